@@ -104,6 +104,14 @@ impl Survey {
         &self.state
     }
 
+    /// Whether a group's offsets are being polled. Snapshots keep them for a while after that has stopped.
+    pub fn has_current_offsets(&self, now: Time, group: &str) -> bool {
+        const MAX_AGE_MS: i64 = 5_000;
+        let group = self.model.groups.get(group);
+        let received_at = group.and_then(|group| group.offsets_received_at);
+        received_at.is_some_and(|at| now <= at.plus_ms(MAX_AGE_MS))
+    }
+
     /// Returns true once after the snapshot has changed in more than the budget usage.
     pub fn take_changed(&mut self) -> bool {
         std::mem::replace(&mut self.reported_changes, self.model.changes) != self.model.changes

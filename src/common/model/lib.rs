@@ -38,7 +38,13 @@ pub use check::*;
 pub use clients::activity::*;
 pub use clients::consumers::*;
 pub use clients::groups::*;
+pub use clients::health_memory::*;
+#[doc(hidden)]
+pub use clients::libraries::*;
+pub use clients::problem::*;
 pub use clients::reads::*;
+#[doc(hidden)]
+pub use clients::refusals::*;
 pub use clients::share_consumers::*;
 pub use clients::share_groups::*;
 pub use clients::transactions::*;

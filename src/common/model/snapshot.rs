@@ -50,10 +50,13 @@ pub struct ClusterSnapshot {
     /// Recently closed client connections of running brokers, at most
     /// [`MAX_CLOSED_CONNECTIONS`](super::MAX_CLOSED_CONNECTIONS) per broker.
     pub gone: Vec<ConnectionSnapshot>,
-    /// The connections that consumers had to brokers which then went down. A restarted broker uses their ids again.
+    /// The connections that clients had to brokers which then went down. A restarted broker uses their ids again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
     pub lost_connections: Vec<Arc<ConnectionSnapshot>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub registry_refusals: Vec<super::RegistryRefusal>,
     /// Counts of idle requests on connections between brokers.
     pub polls: Vec<IdleRequestCount>,
     /// Requests without a response yet, at most [`IN_FLIGHT_SHOWN`] per broker.
@@ -137,6 +140,10 @@ pub struct ClusterSnapshot {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
     pub share_consumers: Vec<super::ShareConsumerSnapshot>,
+    /// What earlier snapshots have shown about the progress and the problems of applications.
+    #[serde(default, skip_serializing_if = "super::HealthMemory::is_empty")]
+    #[doc(hidden)]
+    pub health_memory: Arc<super::HealthMemory>,
 }
 
 impl ClusterSnapshot {
@@ -429,28 +436,6 @@ pub struct PaceSnapshot {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<crate::PacePeriod>,
-}
-
-impl PaceSnapshot {
-    /// Whether time is neither slowed nor paused and replication is not frozen.
-    pub fn is_real(&self) -> bool {
-        self.slowdown == 1 && !self.paused && !self.replication_frozen
-    }
-}
-
-impl Default for PaceSnapshot {
-    fn default() -> PaceSnapshot {
-        PaceSnapshot {
-            slowdown: 1,
-            paused: false,
-            searching: false,
-            replication_frozen: false,
-            behind_ms: 0,
-            ahead_ms: 0,
-            earlier: Vec::new(),
-            held: Vec::new(),
-        }
-    }
 }
 
 /// A request or response between two brokers that is held back.

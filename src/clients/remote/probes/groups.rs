@@ -27,6 +27,7 @@ pub struct SurveyedGroup {
     pub snapshot: Arc<GroupSnapshot>,
     /// When its offsets were last requested.
     pub offsets_requested_at: Option<Time>,
+    pub offsets_received_at: Option<Time>,
     /// Which request describes its members; `None` for streams groups.
     pub(super) protocol: Option<GroupType>,
     pub(super) has_members: bool,
@@ -51,10 +52,12 @@ impl SurveyedGroup {
             members: Vec::new(),
             offsets: Vec::new(),
             pending: Vec::new(),
+            awaited: Vec::new(),
         };
         SurveyedGroup {
             snapshot: Arc::new(snapshot),
             offsets_requested_at: None,
+            offsets_received_at: None,
             protocol: None,
             has_members: false,
             has_offsets: false,
@@ -291,6 +294,7 @@ pub fn handle_offsets(
             && let Some(group) = model.groups.get_mut(&name)
         {
             offsets.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+            group.offsets_received_at = Some(decoder.now);
             update(&mut group.has_offsets, true, &mut model.changes);
             group.edit(decoder.now, &mut model.changes, |snapshot| {
                 snapshot.offsets = offsets

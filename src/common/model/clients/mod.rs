@@ -3,7 +3,11 @@
 pub(crate) mod activity;
 pub(crate) mod consumers;
 pub(crate) mod groups;
+pub(crate) mod health_memory;
+pub(crate) mod libraries;
+pub(crate) mod problem;
 pub(crate) mod reads;
+pub(crate) mod refusals;
 pub(crate) mod share_consumers;
 pub(crate) mod share_groups;
 pub(crate) mod transactions;

@@ -1,0 +1,258 @@
+//! Turns a series of snapshots into their [`HealthMemory`]. Its owner decides when to sample, and reads records for it.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use klar_base::ids::{Offset, Time};
+use klar_model::{
+    ClusterSnapshot, GroupMember, HealthMemory, MAX_ENDED_PROBLEMS, MAX_LASTING_PROBLEMS,
+    MAX_MONITORED_PARTITIONS, NamedPartition, OddRecord, RememberedProblem,
+};
+
+use super::HealthReport;
+use super::lasting::{self, ProblemStatus};
+use super::offset_tracker::GroupTracker;
+use super::positions::ReadPositions;
+use crate::problems::DiagnosisScope;
+
+const MIN_SAMPLE_INTERVAL_US: u64 = 1_000_000;
+const MAX_SAMPLE_INTERVAL_US: u64 = 10_000_000;
+/// What each partition, connection, group and committed offset adds to the interval.
+const INTERVAL_PER_ITEM_US: u64 = 1_000;
+/// After a longer time without samples, what is known about offsets is outdated.
+const MAX_SAMPLE_GAP_US: u64 = 60_000_000;
+/// Texts contain durations, so renewing them with each sample would fill recordings.
+const TEXT_RENEWAL_US: u64 = 10_000_000;
+const MAX_STANDSTILLS_AT_ONCE: usize = 8;
+/// How many offsets are read before and after a group's position.
+const OFFSETS_BEFORE: i64 = 20;
+const OFFSETS_AFTER: i64 = 100;
+
+#[derive(Debug, Default)]
+pub struct HealthMonitor {
+    memory: Arc<HealthMemory>,
+    groups: BTreeMap<String, GroupTracker>,
+    /// By id, as of the last sample. The texts in `memory` may be older.
+    lasting: Vec<Arc<RememberedProblem>>,
+    sampled_at: Time,
+    texts_renewed_at: Time,
+}
+
+/// A partition in which a group does not move.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GroupStandstill {
+    pub group: String,
+    pub partition: NamedPartition,
+    pub position: Offset,
+    /// The offsets whose formats are to be compared.
+    pub neighbours: Range<Offset>,
+    pub is_compacted: bool,
+    since: Option<Time>,
+}
+
+impl HealthMonitor {
+    pub fn memory(&self) -> &Arc<HealthMemory> {
+        &self.memory
+    }
+
+    /// The time between two samples of a cluster of this size.
+    pub fn sample_interval_us(snapshot: &ClusterSnapshot) -> u64 {
+        let partitions = snapshot.topics.iter().map(|topic| topic.partitions.len());
+        let offsets = snapshot.groups.iter().map(|group| 1 + group.offsets.len());
+        let items = partitions.chain(offsets).sum::<usize>() + snapshot.connections.len();
+        (items as u64 * INTERVAL_PER_ITEM_US).clamp(MIN_SAMPLE_INTERVAL_US, MAX_SAMPLE_INTERVAL_US)
+    }
+
+    pub fn is_sample_due(&self, snapshot: &ClusterSnapshot) -> bool {
+        snapshot.time.since_us(self.sampled_at) >= HealthMonitor::sample_interval_us(snapshot)
+    }
+
+    /// Takes a sample and gives the snapshot the new memory. Returns whether that differs in more than texts.
+    pub fn observe(&mut self, snapshot: &mut ClusterSnapshot) -> bool {
+        self.observe_groups(snapshot, &|_| true)
+    }
+
+    /// Like [`HealthMonitor::observe`], but it forgets the groups whose offsets are not current.
+    pub fn observe_groups(
+        &mut self,
+        snapshot: &mut ClusterSnapshot,
+        is_current: &dyn Fn(&str) -> bool,
+    ) -> bool {
+        let have_offsets_changed = self.follow_offsets(snapshot, is_current);
+        snapshot.health_memory = Arc::clone(&self.memory);
+
+        // Nobody knows whether the problems of the other groups have ended.
+        self.lasting.retain(|known| {
+            known
+                .problem
+                .subject
+                .group
+                .as_deref()
+                .is_none_or(is_current)
+        });
+        let report = HealthReport::of_moment(snapshot, snapshot.time, DiagnosisScope::External);
+        let have_problems_changed = self.follow_problems(snapshot, report);
+        snapshot.health_memory = Arc::clone(&self.memory);
+
+        have_offsets_changed || have_problems_changed
+    }
+
+    /// Call when sampling stops, since nothing would end the lasting problems.
+    pub fn suspend(&mut self) {
+        if !std::mem::take(&mut self.lasting).is_empty() {
+            Arc::make_mut(&mut self.memory).lasting.clear();
+        }
+    }
+
+    fn follow_offsets(
+        &mut self,
+        snapshot: &ClusterSnapshot,
+        is_current: &dyn Fn(&str) -> bool,
+    ) -> bool {
+        let now = snapshot.time;
+        let mut before = std::mem::take(&mut self.groups);
+        if now.since_us(std::mem::replace(&mut self.sampled_at, now)) > MAX_SAMPLE_GAP_US {
+            before.clear();
+        }
+
+        // At the limit, groups without members are left out first.
+        let mut groups = Vec::from_iter(
+            snapshot
+                .groups
+                .iter()
+                .filter(|group| is_current(&group.group)),
+        );
+        groups.sort_by_key(|group| group.members.is_empty());
+        let positions = ReadPositions::of(snapshot);
+        let mut room = MAX_MONITORED_PARTITIONS;
+        for group in groups {
+            if room == 0 {
+                break;
+            }
+            let mut lags = group.lags(snapshot);
+            lags.truncate(room);
+            room -= lags.len().max(1);
+
+            let mut tracker = before.remove(&group.group).unwrap_or_default();
+            tracker.observe(now, group, &lags, &positions);
+            self.groups.insert(group.group.clone(), tracker);
+        }
+
+        let groups = self.groups.values().map(|tracker| &tracker.memory);
+        let has_changed = !groups.clone().eq(&self.memory.groups);
+        if has_changed {
+            Arc::make_mut(&mut self.memory).groups = groups.cloned().collect();
+        }
+        has_changed
+    }
+
+    fn follow_problems(&mut self, snapshot: &ClusterSnapshot, mut report: HealthReport) -> bool {
+        let now = snapshot.time;
+        let (mut held, mut ended) = (BTreeMap::new(), Vec::new());
+        for mut known in std::mem::take(&mut self.lasting) {
+            match lasting::status_of(&known, &report, snapshot, now) {
+                ProblemStatus::Listed(id) => lasting::backdate(&mut report, &id, &known),
+                ProblemStatus::HeldUntil(end) => {
+                    lasting::hold(&mut report, &known, end);
+                    Arc::make_mut(&mut known).missing_since.get_or_insert(now);
+                    held.insert(known.problem.id.clone(), known);
+                }
+                ProblemStatus::Ended => ended.push(known),
+            }
+        }
+
+        let counted = report
+            .problems
+            .iter()
+            .filter(|problem| problem.is_counted());
+        for problem in counted.take(MAX_LASTING_PROBLEMS) {
+            let remember = || Arc::new(lasting::remember(problem, &report, snapshot));
+            self.lasting
+                .push(held.remove(&problem.id).unwrap_or_else(remember));
+        }
+        self.lasting.sort_by(|a, b| a.problem.id.cmp(&b.problem.id));
+
+        let has_changed = !outline(&self.lasting).eq(outline(&self.memory.lasting));
+        let are_texts_old = now.since_us(self.texts_renewed_at) >= TEXT_RENEWAL_US;
+        if has_changed || are_texts_old && self.lasting != self.memory.lasting {
+            self.texts_renewed_at = now;
+            let memory = Arc::make_mut(&mut self.memory);
+            memory.lasting.clone_from(&self.lasting);
+            memory.ended.splice(..0, ended);
+            memory
+                .ended
+                .retain(|old| report.problem(&old.problem.id).is_none());
+            memory.ended.truncate(MAX_ENDED_PROBLEMS);
+        }
+        has_changed
+    }
+
+    /// Where the groups of applications stand still. Each standstill is returned once.
+    pub fn take_standstills(&mut self, snapshot: &ClusterSnapshot) -> Vec<GroupStandstill> {
+        let is_external = |member: &GroupMember| {
+            snapshot
+                .consumers
+                .iter()
+                .all(|own| own.client_id != member.client_id)
+        };
+
+        let mut found = Vec::new();
+        for (name, group) in &mut self.groups {
+            if !snapshot
+                .group(name)
+                .is_some_and(|group| group.members.iter().any(is_external))
+            {
+                continue;
+            }
+            for (key, tracker) in &mut group.partitions {
+                if found.len() < MAX_STANDSTILLS_AT_ONCE
+                    && !tracker.is_inspected
+                    && tracker.stands_still(snapshot.time)
+                    && let Some(topic) = snapshot.topic(&key.0)
+                    && let Some(log) = topic.partition(key.1).filter(|log| log.has_live_leader())
+                {
+                    tracker.is_inspected = true;
+                    let position = tracker
+                        .memory
+                        .committed
+                        .unwrap_or_default()
+                        .max(log.log_start);
+                    let first = Offset(position.0 - OFFSETS_BEFORE).max(log.log_start);
+                    found.push(GroupStandstill {
+                        group: name.clone(),
+                        partition: key.clone(),
+                        position,
+                        neighbours: first..(position + OFFSETS_AFTER).min(log.high_watermark),
+                        is_compacted: log.cleaning.is_some(),
+                        since: tracker.memory.waiting_since,
+                    });
+                }
+            }
+        }
+        found
+    }
+
+    /// The record shows from the next sample on, unless the group has moved meanwhile.
+    pub fn on_odd_record(&mut self, standstill: &GroupStandstill, record: OddRecord) {
+        if let Some(group) = self.groups.get_mut(&standstill.group)
+            && let Some(tracker) = group.partitions.get_mut(&standstill.partition)
+            && tracker.memory.waiting_since == standstill.since
+        {
+            tracker.memory.odd_record = Some(record);
+        }
+    }
+}
+
+/// What decides whether these problems are held.
+fn outline(problems: &[Arc<RememberedProblem>]) -> impl Iterator<Item = impl PartialEq> {
+    problems.iter().map(|known| {
+        let problem = (&known.problem.id, &known.problem.subject);
+        (
+            problem,
+            known.steps.len(),
+            &known.fingerprint,
+            known.missing_since,
+        )
+    })
+}

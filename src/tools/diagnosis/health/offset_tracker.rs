@@ -1,0 +1,188 @@
+//! Follows one group's committed offsets from sample to sample.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use klar_base::ids::{Offset, Time};
+use klar_model::{
+    GroupLag, GroupMemory, GroupSnapshot, LagGrowth, NamedPartition, PartitionMemory,
+};
+
+use super::positions::ReadPositions;
+
+/// A group that is empty for less than this is restarting.
+const MAX_RESTART_US: u64 = 30_000_000;
+/// A pause in which no record waited may be a commit timer's, up to this length.
+const MAX_COMMIT_INTERVAL_US: u64 = 60_000_000;
+const MIN_LAG_RISES: u32 = 3;
+/// A lag grows once it has risen for this long, and until it has not risen for as long.
+const LAG_TREND_US: u64 = 10_000_000;
+/// Just above the default `auto.commit.interval.ms`.
+const MIN_STANDSTILL_US: u64 = 6_000_000;
+
+#[derive(Debug, Default)]
+pub(super) struct GroupTracker {
+    /// It keeps its allocation while nothing changes.
+    pub memory: Arc<GroupMemory>,
+    pub partitions: BTreeMap<NamedPartition, PartitionTracker>,
+    /// The first and the last sample with members.
+    membership: Option<(Time, Time)>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct PartitionTracker {
+    pub memory: PartitionMemory,
+    /// Whether the records at the present position were requested.
+    pub is_inspected: bool,
+    trend: Option<LagTrend>,
+}
+
+/// The lag right after each advance. Between advances every lag rises, so that says nothing.
+#[derive(Debug, Clone, Copy)]
+struct LagTrend {
+    start: LagGrowth,
+    peak: i64,
+    peak_at: Time,
+    rises: u32,
+    /// The high watermark at the last advance.
+    end: Offset,
+}
+
+impl GroupTracker {
+    pub fn observe(
+        &mut self,
+        now: Time,
+        group: &GroupSnapshot,
+        lags: &[GroupLag<'_>],
+        positions: &ReadPositions<'_>,
+    ) {
+        self.membership
+            .take_if(|(_, last)| now.since_us(*last) > MAX_RESTART_US);
+        let members_since = (!group.members.is_empty()).then(|| {
+            let (first, last) = self.membership.get_or_insert((now, now));
+            *last = now;
+            *first
+        });
+
+        let mut before = std::mem::take(&mut self.partitions);
+        for lag in lags {
+            let key = (lag.topic.to_owned(), lag.partition);
+            let mut tracker = before
+                .remove(&key)
+                .unwrap_or_else(|| PartitionTracker::new(lag));
+            let next = positions.next_record(&group.group, lag);
+            tracker.observe(
+                now,
+                lag,
+                next.is_some_and(|next| next < lag.end),
+                members_since,
+            );
+            self.partitions.insert(key, tracker);
+        }
+
+        let trackers = self.partitions.values();
+        let memory = GroupMemory {
+            group: group.group.clone(),
+            members_since,
+            partitions: trackers.map(|tracker| tracker.memory.clone()).collect(),
+        };
+        if *self.memory != memory {
+            self.memory = Arc::new(memory);
+        }
+    }
+}
+
+impl PartitionTracker {
+    fn new(lag: &GroupLag<'_>) -> PartitionTracker {
+        let memory = PartitionMemory {
+            topic: lag.topic.to_owned(),
+            partition: lag.partition,
+            committed: lag.committed,
+            ..PartitionMemory::default()
+        };
+        PartitionTracker {
+            memory,
+            ..PartitionTracker::default()
+        }
+    }
+
+    /// Whether records have waited for longer than this group's commits explain.
+    pub fn stands_still(&self, now: Time) -> bool {
+        let usual_us = self.memory.usual_pause_us.unwrap_or(0);
+        let limit_us = usual_us.saturating_mul(2).max(MIN_STANDSTILL_US);
+        self.memory
+            .waiting_since
+            .is_some_and(|since| now.since_us(since) >= limit_us)
+    }
+
+    fn observe(
+        &mut self,
+        now: Time,
+        lag: &GroupLag<'_>,
+        has_lag: bool,
+        members_since: Option<Time>,
+    ) {
+        let has_advanced = lag.committed > self.memory.committed;
+        if has_advanced {
+            self.measure_pause(now, members_since);
+            self.follow_trend(now, lag);
+            self.memory.committed = lag.committed;
+        } else if lag.committed < self.memory.committed {
+            *self = PartitionTracker::new(lag);
+        }
+
+        let memory = &mut self.memory;
+        if has_advanced || !has_lag {
+            (memory.waiting_since, memory.odd_record) = (None, None);
+            self.is_inspected = false;
+        }
+        if has_lag {
+            memory.waiting_since.get_or_insert(now);
+            memory.odd_record.take_if(|odd| odd.offset < lag.log_start);
+        } else {
+            (self.trend, memory.lag_growth) = (None, None);
+        }
+    }
+
+    fn measure_pause(&mut self, now: Time, members_since: Option<Time>) {
+        let memory = &mut self.memory;
+        let Some(previous) = memory.advanced_at.replace(now) else {
+            return;
+        };
+
+        let waiting = memory.waiting_since.unwrap_or(now);
+        let waited_us = now.since_us(waiting.max(members_since.unwrap_or(waiting)));
+        let pause_us = now.since_us(previous).min(MAX_COMMIT_INTERVAL_US);
+        let faded_us = memory.usual_pause_us.unwrap_or(0) / 4 * 3;
+        memory.usual_pause_us = Some(pause_us.max(waited_us).max(faded_us));
+    }
+
+    fn follow_trend(&mut self, now: Time, lag: &GroupLag<'_>) {
+        let behind = lag.lag().unwrap_or(0);
+        let continued = self.trend.filter(|trend| {
+            let has_caught_up = lag.committed >= Some(trend.end) || behind < trend.start.from;
+            let is_rising = behind > trend.peak || now.since_us(trend.peak_at) < LAG_TREND_US;
+            is_rising && !has_caught_up
+        });
+        let trend = self.trend.insert(continued.unwrap_or(LagTrend {
+            start: LagGrowth {
+                since: now,
+                from: behind,
+            },
+            peak: behind,
+            peak_at: now,
+            rises: 0,
+            end: lag.end,
+        }));
+
+        trend.end = lag.end;
+        if behind > trend.peak {
+            (trend.peak, trend.peak_at) = (behind, now);
+            trend.rises = trend.rises.saturating_add(1);
+        }
+
+        let has_lasted = trend.peak_at.since_us(trend.start.since) >= LAG_TREND_US;
+        self.memory.lag_growth =
+            (has_lasted && trend.rises >= MIN_LAG_RISES).then_some(trend.start);
+    }
+}

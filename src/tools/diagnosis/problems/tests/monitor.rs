@@ -1,0 +1,138 @@
+//! The memory over a series of samples, one a second.
+
+use super::*;
+use crate::health::{HealthMonitor, HealthState};
+
+struct MonitoredGroup {
+    snapshot: ClusterSnapshot,
+    monitor: HealthMonitor,
+}
+
+impl MonitoredGroup {
+    fn new(snapshot: ClusterSnapshot) -> MonitoredGroup {
+        let monitor = HealthMonitor::default();
+        MonitoredGroup { snapshot, monitor }
+    }
+
+    /// Returns how many of the samples changed the memory.
+    fn pass(&mut self, seconds: usize, committed: i64, end: i64) -> usize {
+        commit(&mut self.snapshot, committed);
+        self.snapshot.topics = vec![topic("payments", end)];
+        let changes = (0..seconds).filter(|_| {
+            self.snapshot.time = self.snapshot.time.plus_ms(1_000);
+            self.monitor.observe(&mut self.snapshot)
+        });
+        changes.count()
+    }
+
+    fn partition(&self) -> &PartitionMemory {
+        let memory = &self.snapshot.health_memory;
+        memory
+            .partition("billing", "payments", PartitionIndex(0))
+            .unwrap()
+    }
+
+    fn report(&self) -> HealthReport {
+        HealthReport::of(&self.snapshot, self.snapshot.time, DiagnosisScope::External)
+    }
+}
+
+#[test]
+fn only_a_lag_that_keeps_rising_at_commits_grows() {
+    type OffsetsAt = fn(i64) -> (i64, i64);
+    let cases: [(&str, OffsetsAt, bool, u64); 5] = [
+        ("too slow", |second| (second * 5, second * 9), true, 1),
+        (
+            "commits once a minute",
+            |second| (second / 60 * 540, second * 9 + second / 60),
+            false,
+            60,
+        ),
+        (
+            "a steady distance",
+            |second| (second * 9, second * 9 + 500),
+            false,
+            1,
+        ),
+        ("a backlog", |second| (second * 9, 9_000), false, 1),
+        (
+            "the producer has stopped",
+            |second| (second, second.min(280) * 9),
+            false,
+            1,
+        ),
+    ];
+    for (name, offsets_at, grows, pause_s) in cases {
+        let mut billing = MonitoredGroup::new(system("payments"));
+        for (committed, end) in (0..310).map(offsets_at) {
+            billing.pass(1, committed, end);
+        }
+        let memory = billing.partition();
+        assert_eq!(memory.lag_growth.is_some(), grows, "{name}");
+        assert_eq!(memory.usual_pause_us, Some(pause_s * 1_000_000), "{name}");
+    }
+}
+
+#[test]
+fn neither_an_idle_nor_a_blocked_group_keeps_changing_the_memory() {
+    let mut billing = MonitoredGroup::new(system("payments"));
+    assert_eq!(billing.pass(100, 50, 50), 1);
+    assert_eq!(billing.partition().waiting_since, None);
+
+    billing.pass(100, 50, 60);
+    assert_eq!(billing.partition().waiting_since, Some(ago(-101)));
+    assert_eq!(billing.monitor.memory().lasting.len(), 1);
+    assert_eq!(billing.pass(100, 50, 70), 0);
+
+    // Stale offsets show neither a standstill nor its end.
+    billing
+        .monitor
+        .observe_groups(&mut billing.snapshot, &|_| false);
+    assert!(billing.snapshot.health_memory.is_empty());
+}
+
+#[test]
+fn a_standstill_is_inspected_once_and_a_late_result_is_dropped() {
+    let mut billing = MonitoredGroup::new(system("payments"));
+    let found = [5, 5, 5].map(|seconds| {
+        billing.pass(seconds, 30, 50);
+        billing.monitor.take_standstills(&billing.snapshot)
+    });
+    assert_eq!(found.each_ref().map(Vec::len), [0, 1, 0]);
+    assert_eq!(found[1][0].neighbours, Offset(10)..Offset(50));
+
+    for (committed, is_kept) in [(30, true), (31, false), (31, false)] {
+        billing
+            .monitor
+            .on_odd_record(&found[1][0], OddRecord::default());
+        billing.pass(1, committed, 50);
+        assert_eq!(billing.partition().odd_record.is_some(), is_kept);
+    }
+}
+
+#[test]
+fn a_problem_outlasts_a_restart_until_a_repair_or_the_end_of_the_grace_time() {
+    for is_repaired in [true, false] {
+        let mut billing = MonitoredGroup::new(retrying(30, ago(20), ago(0)));
+        billing.pass(1, 7, 50);
+        let stuck = billing.report().problems;
+        assert_eq!(stuck[0].kind, "stuck-consumer");
+
+        billing.snapshot.connections = vec![connection(2)];
+        for seconds in [0, 1, 30] {
+            billing.pass(seconds, 7, 50);
+            let report = billing.report();
+            assert_eq!(report.problems, stuck);
+            assert_eq!(report.progress[0].state, HealthState::Blocked);
+        }
+
+        billing.snapshot.connections.clear();
+        group(&mut billing.snapshot).members.clear();
+        let (first_wait, committed) = if is_repaired { (0, 8) } else { (30, 7) };
+        for seconds in [first_wait, 1] {
+            billing.pass(seconds, committed, 50);
+            let report = billing.report();
+            assert_eq!((report.problems, &report.ended), (vec![], &stuck));
+        }
+    }
+}
