@@ -20,7 +20,7 @@ use super::link::ClusterRequest;
 /// Connections that are announced while this many wait get no process.
 const MAX_QUEUED_CONNECTIONS: usize = 1_024;
 /// The thread rests this many times as long as a lookup took.
-const REST_FACTOR: u32 = 9;
+pub const REST_FACTOR: u32 = 9;
 const MAX_REST: Duration = Duration::from_secs(2);
 /// The size of each of the two generations of [`ClientProcesses`]. It exceeds what a snapshot lists.
 const MAX_CONNECTIONS_PER_GENERATION: usize = 8_192;
@@ -48,25 +48,34 @@ fn look_up(announced: &Receiver<NewClientConnection>, updates: &mpsc::Sender<Clu
         batch.extend(announced.try_iter().take(MAX_QUEUED_CONNECTIONS));
         let ends: Vec<_> = batch.iter().map(|one| (one.peer, one.local)).collect();
         let mut found = Vec::new();
-        for owner in klar_os::socket_owners(&ends) {
-            let process = Arc::new(ClientProcess {
-                id: owner.process_id,
-                program: one_line(&owner.program.name).into_owned(),
-                language: owner.program.language.to_owned(),
-            });
-            let owned = owner.connections.iter();
+        for (process, indexes) in processes_of(&ends) {
+            let (process, owned) = (Arc::new(process), indexes.iter());
             found.extend(owned.map(|index| (batch[*index], Arc::clone(&process))));
         }
         let rest = (began.elapsed() * REST_FACTOR).min(MAX_REST);
-        if !found.is_empty()
-            && updates
-                .blocking_send(ClusterRequest::ClientProcesses(found))
-                .is_err()
+        // An empty list still starts the health monitor.
+        if updates
+            .blocking_send(ClusterRequest::ClientProcesses(found))
+            .is_err()
         {
             return;
         }
         std::thread::sleep(rest);
     }
+}
+
+/// The local processes that have opened these connections, each with the indexes of its own.
+pub fn processes_of(ends: &[(SocketAddr, SocketAddr)]) -> Vec<(ClientProcess, Vec<usize>)> {
+    let owners = klar_os::socket_owners(ends).into_iter();
+    let processes = owners.map(|owner| {
+        let process = ClientProcess {
+            id: owner.process_id,
+            program: one_line(&owner.program.name).into_owned(),
+            language: owner.program.language.to_owned(),
+        };
+        (process, owner.connections)
+    });
+    processes.collect()
 }
 
 /// The processes that were found. A connection is forgotten once two generations have passed without a snapshot of it.

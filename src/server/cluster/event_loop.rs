@@ -5,6 +5,7 @@
 //! last report.
 
 mod disk_problems;
+mod health;
 mod propagation;
 mod shutdown;
 mod snapshots;
@@ -23,6 +24,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use self::disk_problems::HeldRecords;
+use self::health::HealthSampler;
 use self::propagation::PropagationWaiters;
 use self::shutdown::ClusterShutdown;
 use self::viewers::{OWN_WINDOW, ViewerInterests};
@@ -70,6 +72,7 @@ pub struct ClusterLoop {
     merged_share_groups: MergedShareGroups,
     client_processes: ClientProcesses,
     lost_connections: LostConnections,
+    health: HealthSampler,
     /// Selects the details that snapshots contain.
     focus: SnapshotFocus,
     viewers: ViewerInterests,
@@ -129,6 +132,7 @@ impl ClusterLoop {
             merged_share_groups: MergedShareGroups::default(),
             client_processes: ClientProcesses::default(),
             lost_connections: LostConnections::default(),
+            health: HealthSampler::new(job_requests.clone()),
             focus: SnapshotFocus::default(),
             viewers: ViewerInterests::default(),
             event_log: EventLog::default(),
@@ -201,6 +205,7 @@ impl ClusterLoop {
             let is_busy = self.commands.is_finishing() || self.transfers.any_running();
             self.shutdown
                 .stop_brokers_if_due(&mut self.brokers, is_busy);
+            self.sample_health_if_due();
             self.reply_to_snapshot_waiters();
             self.poll_propagation();
             self.publish_if_due();
@@ -224,6 +229,7 @@ impl ClusterLoop {
             self.propagation.next_poll(),
             self.held_records.next_deadline(),
             self.injections.next_poll(),
+            self.health.due,
         ];
         deadlines.into_iter().flatten().min()
     }
@@ -317,13 +323,15 @@ impl ClusterLoop {
                 self.publisher.mark_changed();
             }
             ClusterRequest::Traffic(update) => self.on_tracer_update(update),
-            ClusterRequest::ClientProcesses(found) => {
-                self.client_processes.on_found(found);
-                self.publisher.mark_changed();
-            }
+            ClusterRequest::ClientProcesses(found) => self.on_applications_connected(found),
+            ClusterRequest::OddRecords(found) => self.health.on_odd_records(found),
             ClusterRequest::Check(request) => self.on_check_request(request),
             ClusterRequest::Registry(message) => {
-                let results = self.registry.on_message(message, &self.brokers.listeners());
+                let results = self.registry.on_message(
+                    self.iteration_time,
+                    message,
+                    &self.brokers.listeners(),
+                );
                 self.on_registry_changed(results);
             }
             ClusterRequest::StartRecording(_ack) => self.start_recording(),
@@ -417,6 +425,9 @@ impl ClusterLoop {
     }
 
     fn run_on_clients(&mut self, id: CommandId, command: ClientCommand) {
+        if matches!(command, ClientCommand::Consumer(_)) {
+            self.health.on_client();
+        }
         if self.brokers.any_alive() || command.works_without_brokers() {
             if command.must_reach_every_broker() {
                 self.propagation.commands.insert(id);

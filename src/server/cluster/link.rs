@@ -11,12 +11,14 @@ use klar_base::ids::{BrokerId, TopicId};
 use klar_client::BrokerAddress;
 use klar_connection::ClusterAccess;
 use klar_decode::SchemaLookup;
+use klar_diagnosis::health::GroupStandstill;
 use klar_files::RecordEncoders;
 use klar_model::{
     AclBinding, AuthorizerSettings, BrokerFiles, CheckStatus, ClientProcess, ClusterSnapshot,
     Command, CommandId, CommandSuccess, CompatibilityLevel, CreatedResources, EventKind,
-    ExportDecoding, ExportPlan, Failure, FailureKind, Isolation, QuotaEntity, RegistrySnapshot,
-    ResolvedSchema, SnapshotFocus, StartFrom, SubjectSnapshot, TrafficSnapshot, VisibleRows,
+    ExportDecoding, ExportPlan, Failure, FailureKind, Isolation, OddRecord, QuotaEntity,
+    RegistrySnapshot, ResolvedSchema, SnapshotFocus, StartFrom, SubjectSnapshot, TrafficSnapshot,
+    VisibleRows,
 };
 use klar_registry::{RegistryClient, RegistryClientError};
 use klar_runtime::{
@@ -96,9 +98,6 @@ pub struct ExportRequest {
     pub limit: Option<u64>,
     /// At the end of the topic, the export waits for more records.
     pub follow: bool,
-    /// The output is only looked at, so plain lines need not import as the same bytes.
-    #[serde(default)]
-    pub is_for_terminal: bool,
 }
 
 impl ExportRequest {
@@ -109,7 +108,6 @@ impl ExportRequest {
             decoding,
             limit: None,
             follow: false,
-            is_for_terminal: false,
         }
     }
 }
@@ -163,6 +161,8 @@ pub enum RegistryChange {
 pub enum RegistryMessage {
     /// The registry has loaded its schemas, or they have changed.
     Contents(Arc<RegistrySnapshot>),
+    /// An application's request was refused, or has succeeded after that.
+    Refusal(Box<klar_model::RegistryRefusal>),
     /// The registry's thread has ended.
     Ended(Result<(), Failure>),
     /// Makes the registry read its topic now. A reset names the `_schemas` that it has deleted, which a broker may still
@@ -230,8 +230,9 @@ pub enum ClusterRequest {
     Focus(SnapshotFocus),
     Viewer(u64, ViewerRequest),
     Traffic(TracerUpdate),
-    /// The local processes that have opened these connections.
+    /// Applications have connected. The list has those connections that a local process has opened.
     ClientProcesses(Vec<(NewClientConnection, Arc<ClientProcess>)>),
+    OddRecords(Vec<(GroupStandstill, OddRecord)>),
     VisibleRows(VisibleRows),
     /// The latest snapshot was read; publish another when something changes.
     NextSnapshot,

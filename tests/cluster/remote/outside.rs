@@ -9,6 +9,7 @@ use klar::inspect::*;
 use klar::source::{SnapshotSource as _, SourceCapabilities};
 use klar_connection::ClusterAccess;
 
+use super::harness::groups;
 use super::watcher::Watcher;
 
 const FIRST: PartitionIndex = PartitionIndex(0);
@@ -284,4 +285,37 @@ fn a_port_with_another_protocol_is_named() {
             matches!(&snapshot.remote.as_ref().unwrap().state, RemoteState::Connecting { trouble: Some(trouble), .. } if trouble.what.ends_with(expected))
         });
     }
+}
+
+#[test]
+fn a_group_is_monitored_only_while_its_offsets_are_polled() {
+    let cluster = Cluster::with_brokers(1).unwrap();
+    cluster.create_topic("t", 1).unwrap();
+    let reads = ConsumerMode::Group(MemberPlan {
+        group: "billing".into(),
+        subscription: TopicSubscription::Topics(vec!["t".into()]),
+        protocol: MemberProtocol::Consumer { assignor: None },
+        instance: None,
+        reset: AutoOffsetReset::Earliest,
+        commit: CommitWhen::After,
+        max_poll_records: 1,
+    });
+    let plan = ConsumerPlan { reads, rate: 0.0 };
+    cluster
+        .run(Command::StartConsumer { plan, members: 1 })
+        .unwrap();
+    cluster
+        .wait_until("the group", |own| own.group("billing").is_some())
+        .unwrap();
+
+    let watcher = open(cluster.bootstrap());
+    watcher.0.set_sight(groups(&["billing"]));
+    watcher.until("a sample", |seen| {
+        seen.health_memory
+            .partition("billing", "t", FIRST)
+            .is_some()
+    });
+
+    watcher.0.set_sight(groups(&[]));
+    watcher.until("it is forgotten", |seen| seen.health_memory.is_empty());
 }

@@ -108,6 +108,8 @@ impl ClusterLoop {
             },
         );
         merged.share_groups = self.merged_share_groups.merge(&views, &merged.topics);
+        merged.registry_refusals = self.registry.refusals.clone();
+        merged.health_memory = Arc::clone(self.health.monitor.memory());
         let lost = &self.lost_connections;
         merged.lost_connections = lost.snapshots();
         merged.gone.retain(|one| !lost.ended_before_reset(one));

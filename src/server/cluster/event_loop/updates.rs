@@ -1,6 +1,9 @@
-//! Applies what other threads report to the event loop: start-file jobs, `klar check` and the tracer.
+//! Applies what other threads report to the event loop: start-file jobs, process lookups, `klar check` and the tracer.
 
-use klar_model::CommandId;
+use std::sync::Arc;
+
+use klar_model::{ClientProcess, CommandId};
+use klar_runtime::NewClientConnection;
 
 use super::ClusterLoop;
 use crate::link::{CheckRequest, StartFileJobResult, TracerUpdate, stopping_failure};
@@ -9,6 +12,8 @@ impl ClusterLoop {
     pub(super) fn on_start_file_job(&mut self, id: CommandId, mut ended: StartFileJobResult) {
         if ended.cleared {
             self.lost_connections.on_reset(self.iteration_time);
+            self.registry.refusals.clear();
+            self.health.on_reset();
             self.transfers.forget_finished();
             self.restart_recording();
         }
@@ -18,6 +23,17 @@ impl ClusterLoop {
         }
         for result in self.start_files.on_job_finished(id, ended) {
             self.complete_command(result);
+        }
+    }
+
+    pub(super) fn on_applications_connected(
+        &mut self,
+        processes: Vec<(NewClientConnection, Arc<ClientProcess>)>,
+    ) {
+        self.health.on_client();
+        if !processes.is_empty() {
+            self.client_processes.on_found(processes);
+            self.publisher.mark_changed();
         }
     }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
 use klar_client::ClientMachine as _;
+use klar_diagnosis::health::HealthMonitor;
 use klar_files::RecordEncoders;
 use klar_model::{
     ClusterSnapshot, Command, CommandEffect, CommandId, Failure, PaceSnapshot, RemoteState,
@@ -45,6 +46,7 @@ pub struct RemoteLoop {
     remote: RemoteClusterConfig,
     clock: ClusterClock,
     survey: Survey,
+    health: HealthMonitor,
     /// The survey's connections.
     connections: ClientConnections,
     commands: CommandRunner,
@@ -89,6 +91,7 @@ impl RemoteLoop {
             remote,
             clock,
             survey,
+            health: HealthMonitor::default(),
             encoder_queue: EncoderQueue::new(requests.clone()),
             transfers: RunningTransfers::new(requests),
             waiters,
@@ -279,6 +282,7 @@ impl RemoteLoop {
             | ClusterRequest::Registry(_)
             | ClusterRequest::Traffic(_)
             | ClusterRequest::ClientProcesses(_)
+            | ClusterRequest::OddRecords(_)
             | ClusterRequest::Viewer(..)
             | ClusterRequest::Check(_)
             | ClusterRequest::StartRecording(_)
@@ -375,6 +379,7 @@ impl RemoteLoop {
             event_number: self.event_log.last_event_number,
             events: self.event_log.events.iter().cloned().collect(),
             outcomes: self.event_log.outcomes.iter().cloned().collect(),
+            health_memory: Arc::clone(self.health.memory()),
             browse: extras.browse,
             producers: extras.producers,
             consumers: extras.consumers,
@@ -397,6 +402,18 @@ impl RemoteLoop {
         }
         let mut snapshot = self.schemas.complete_snapshot(snapshot);
         snapshot.record_labels = self.commands.label_lanes(now, &snapshot);
+
+        // While the survey runs, there is a snapshot at least once a second.
+        let has_offsets = snapshot
+            .remote
+            .iter()
+            .any(|remote| !remote.described.is_empty());
+        if (has_offsets || !snapshot.health_memory.is_empty())
+            && self.health.is_sample_due(&snapshot)
+        {
+            let is_current = |group: &str| self.survey.has_current_offsets(now, group);
+            self.health.observe_groups(&mut snapshot, &is_current);
+        }
         Arc::new(snapshot)
     }
 }

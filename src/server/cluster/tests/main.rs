@@ -5,6 +5,7 @@
 mod as_user;
 mod check_support;
 mod embedded;
+mod health_memory;
 #[path = "../../../records/registry/tests/http_call.rs"]
 mod http_call;
 mod incidents;

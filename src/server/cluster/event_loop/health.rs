@@ -1,0 +1,122 @@
+//! Feeds the health monitor while applications or klar's own consumers are connected, whether or not anybody watches.
+//! Without them it has no timer.
+
+use std::time::Duration;
+
+use klar_diagnosis::health::{GroupStandstill, HealthMonitor};
+use klar_model::{ClusterSnapshot, ConnectionSnapshot, ConsumerState, OddRecord, is_broker_name};
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use super::ClusterLoop;
+use crate::jobs::odd_records;
+use crate::link::ClusterRequest;
+
+/// How long before a sample the brokers are asked for their state. A late broker's previous state is used.
+const COLLECTION_TIME: Duration = Duration::from_millis(100);
+const FIRST_SAMPLE_DELAY: Duration = Duration::from_millis(500);
+/// How long problems are followed after the last client has left, which is enough for its own to end.
+const MAX_LINGER: Duration = Duration::from_secs(180);
+
+pub struct HealthSampler {
+    pub monitor: HealthMonitor,
+    /// `None` while nothing is sampled.
+    pub due: Option<Instant>,
+    are_brokers_queried: bool,
+    last_client_at: Instant,
+    is_reading_records: bool,
+    requests: mpsc::Sender<ClusterRequest>,
+}
+
+impl HealthSampler {
+    pub fn new(requests: mpsc::Sender<ClusterRequest>) -> HealthSampler {
+        HealthSampler {
+            monitor: HealthMonitor::default(),
+            due: None,
+            are_brokers_queried: false,
+            last_client_at: Instant::now(),
+            is_reading_records: false,
+            requests,
+        }
+    }
+
+    /// Call when an application has connected, or one of klar's own consumers gets a command.
+    pub fn on_client(&mut self) {
+        self.last_client_at = Instant::now();
+        self.due
+            .get_or_insert(self.last_client_at + FIRST_SAMPLE_DELAY);
+    }
+
+    pub fn on_reset(&mut self) {
+        self.monitor = HealthMonitor::default();
+    }
+
+    pub fn on_odd_records(&mut self, found: Vec<(GroupStandstill, OddRecord)>) {
+        self.is_reading_records = false;
+        for (standstill, record) in found {
+            self.monitor.on_odd_record(&standstill, record);
+        }
+    }
+
+    /// Returns whether the memory has changed.
+    fn sample(&mut self, mut snapshot: ClusterSnapshot) -> bool {
+        let has_changed = self.monitor.observe(&mut snapshot);
+
+        // `klar check` stalls applications on purpose.
+        if !self.is_reading_records && snapshot.check.is_none() {
+            let standstills = self.monitor.take_standstills(&snapshot);
+            self.is_reading_records = !standstills.is_empty()
+                && odd_records::spawn(self.requests.clone(), standstills).is_ok();
+        }
+
+        let now = Instant::now();
+        if has_clients(&snapshot) {
+            self.last_client_at = now;
+        }
+        let interval = Duration::from_micros(HealthMonitor::sample_interval_us(&snapshot));
+        let has_problems = !snapshot.health_memory.lasting.is_empty();
+        // A client that has only just connected may be missing from this sample.
+        let linger = if has_problems {
+            MAX_LINGER
+        } else {
+            5 * interval
+        };
+        self.due = (now < self.last_client_at + linger).then_some(now + interval);
+        if self.due.is_none() {
+            self.monitor.suspend();
+        }
+        has_changed
+    }
+}
+
+fn has_clients(snapshot: &ClusterSnapshot) -> bool {
+    let is_application = |connection: &ConnectionSnapshot| {
+        !connection.own
+            && (connection.is_surely_a_client() || !is_broker_name(&connection.client_id))
+    };
+    let mut own_states = snapshot.consumers.iter().map(|consumer| &consumer.state);
+    let mut served_groups = snapshot.groups.iter().filter(|group| !group.orphaned);
+
+    snapshot.connections.iter().any(is_application)
+        || own_states.any(|state| matches!(state, ConsumerState::Running | ConsumerState::Paused))
+        || served_groups.any(|group| !group.members.is_empty())
+}
+
+impl ClusterLoop {
+    pub(super) fn sample_health_if_due(&mut self) {
+        if self.health.due.is_none_or(|due| Instant::now() < due) {
+            return;
+        }
+
+        if std::mem::take(&mut self.health.are_brokers_queried) {
+            let snapshot = self.build_snapshot();
+            if self.health.sample(snapshot) {
+                self.publisher.mark_changed();
+            }
+        } else {
+            self.brokers.request_snapshots(None, None);
+            self.health.are_brokers_queried = true;
+            self.health.due = Some(Instant::now() + COLLECTION_TIME);
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! Reads the records where groups stand still, and looks for one whose value has another format than its neighbours.
+
+use std::io;
+
+use klar_base::ids::Offset;
+use klar_decode::{InputHeaders, RecordInput};
+use klar_diagnosis::health::GroupStandstill;
+use klar_model::{FieldTreeLimit, Isolation, OddRecord, RecordFormat, TopicFormats};
+use tokio::sync::mpsc;
+
+use super::start_files::read_spans;
+use super::{JobContext, spawn_job};
+use crate::clients::decoding::{SchemaFinder, TopicDecoder};
+use crate::link::ClusterRequest;
+
+const TOMBSTONE: &str = "a tombstone";
+
+pub fn spawn(
+    requests: mpsc::Sender<ClusterRequest>,
+    standstills: Vec<GroupStandstill>,
+) -> io::Result<()> {
+    let job = async move |context: &JobContext| {
+        let mut found = Vec::new();
+        for standstill in standstills {
+            let record = inspect(context, &standstill).await;
+            found.extend(record.map(|record| (standstill, record)));
+        }
+        found
+    };
+    spawn_job("odd-records", requests, job, |found| {
+        ClusterRequest::OddRecords(found.unwrap_or_default())
+    })
+    .map(drop)
+}
+
+/// If the records cannot be read, the standstill merely stays unexplained.
+async fn inspect(context: &JobContext, standstill: &GroupStandstill) -> Option<OddRecord> {
+    let GroupStandstill {
+        partition,
+        neighbours,
+        ..
+    } = standstill;
+    let spans = vec![(partition.clone(), (neighbours.start, neighbours.end))];
+    let driver = context.driver().await.ok()?;
+    let records = read_spans(driver, spans, Isolation::ReadUncommitted)
+        .await
+        .ok()?;
+
+    let finder = SchemaFinder::for_cluster(context.requests.clone());
+    let mut decoder = TopicDecoder::new(&partition.0, TopicFormats::default(), finder);
+    let mut formats = Vec::new();
+    for (offset, record) in records.get(partition)? {
+        // A compacted topic is meant to have tombstones, so only one right at the position is suspect.
+        if record.value.is_none() && standstill.is_compacted && *offset > standstill.position {
+            continue;
+        }
+        let input = RecordInput {
+            partition: partition.1,
+            offset: *offset,
+            timestamp_ms: 0,
+            key: None,
+            value: record.value.as_deref(),
+            headers: InputHeaders::Listed(&record.headers),
+        };
+        let decoded = decoder.call(|decoder| decoder.decode(&input, FieldTreeLimit::ROW));
+        let value = decoded.await.ok()?.value;
+        formats.push((
+            *offset,
+            value.map_or(TOMBSTONE, |value| format_name(value.format)),
+        ));
+    }
+    find_odd_record(&formats, standstill.position)
+}
+
+/// Formats that are only guessed from a few bytes count as one.
+fn format_name(format: RecordFormat) -> &'static str {
+    match format {
+        RecordFormat::Registry(None) => "encoded with an unknown schema",
+        RecordFormat::Registry(Some(_)) | RecordFormat::Json => format.label(),
+        RecordFormat::Text | RecordFormat::Uuid => "text",
+        _ => "binary",
+    }
+}
+
+/// The usual format is that of most records which the group has passed, or of most records if it has passed none.
+fn find_odd_record(formats: &[(Offset, &str)], position: Offset) -> Option<OddRecord> {
+    let (passed, ahead) =
+        formats.split_at(formats.partition_point(|(offset, _)| *offset < position));
+    let count = |records: &[(Offset, &str)], wanted: &str| {
+        records
+            .iter()
+            .filter(|(_, format)| *format == wanted)
+            .count()
+    };
+
+    let sample = if passed.is_empty() { ahead } else { passed };
+    let is_usual = |format| format != TOMBSTONE && 3 * count(sample, format) >= 2 * sample.len();
+    let (_, usual) = sample.iter().find(|(_, format)| is_usual(*format))?;
+
+    let is_odd = |format| format != *usual && count(passed, format) == 0;
+    let (offset, format) = ahead.iter().find(|(_, format)| is_odd(*format))?;
+    Some(OddRecord {
+        offset: *offset,
+        format: (*format).to_owned(),
+        usual_format: (*usual).to_owned(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_is_odd_if_the_group_has_passed_none_like_it() {
+        for (formats, position, odd) in [
+            ("Avro Avro JSON Avro", 2, Some(2)),
+            ("Avro Avro JSON JSON JSON JSON", 1, Some(2)),
+            ("text JSON JSON", 0, Some(0)),
+            ("JSON JSON JSON", 1, None),
+            ("JSON text JSON text JSON", 3, None),
+            ("JSON text JSON text", 0, None),
+        ] {
+            let records = Vec::from_iter((0..).map(Offset).zip(formats.split(' ')));
+            let found = find_odd_record(&records, Offset(position));
+            assert_eq!(found.map(|record| record.offset.0), odd, "{formats}");
+        }
+    }
+}
