@@ -111,7 +111,7 @@ fn dispatch(dir: &Path, ctl: CtlCommand) -> Result<(), CtlError> {
         CtlCommand::Requests(command) => match command {
             RequestsCommand::Flow(arguments) => flow::print(&fetch_snapshot(dir)?, &arguments),
             RequestsCommand::Traffic(arguments) => traffic::run(dir, arguments),
-            RequestsCommand::Findings { json } => super::findings::print(dir, json),
+            RequestsCommand::Findings { json, ended } => super::findings::print(dir, json, ended),
             RequestsCommand::Inject(arguments) => injections::inject(dir, *arguments),
             RequestsCommand::Injections(arguments) => injections::list_or_remove(dir, &arguments),
         },

@@ -3,10 +3,12 @@
 use std::path::Path;
 
 use klar_base::ids::{Offset, PartitionIndex};
+use klar_base::wall_clock::WallTime;
+use klar_diagnosis::health::{HealthReport, steps_of_problem};
 use klar_diagnosis::problems::{
-    DiagnosedProblem, ProblemLink, ProblemSeverity, find_problems_and_past_findings,
+    DiagnosedProblem, DiagnosisScope, ProblemLink, ProblemSeverity, find_problems_and_past_findings,
 };
-use klar_model::{TrafficFinding, one_line};
+use klar_model::{ClusterSnapshot, RememberedStep, TrafficFinding, one_line};
 use serde::Serialize;
 
 use super::control::{CtlError, fetch_snapshot};
@@ -22,6 +24,10 @@ struct PrintedFinding<'a> {
     severity: ProblemSeverity,
     records: Vec<LinkedRecord<'a>>,
     topics: Vec<&'a str>,
+    application: Option<String>,
+    step: Option<String>,
+    #[serde(skip)]
+    ended_at: Option<WallTime>,
 }
 
 #[derive(Serialize)]
@@ -32,7 +38,11 @@ struct LinkedRecord<'a> {
 }
 
 impl<'a> PrintedFinding<'a> {
-    fn new(problem: &'a DiagnosedProblem) -> PrintedFinding<'a> {
+    fn new(
+        problem: &'a DiagnosedProblem,
+        step: Option<RememberedStep>,
+        ended: bool,
+    ) -> PrintedFinding<'a> {
         let (mut examples, mut records) = (Vec::new(), Vec::new());
         for link in &problem.links {
             match link {
@@ -51,6 +61,8 @@ impl<'a> PrintedFinding<'a> {
                 _ => {}
             }
         }
+
+        let (application, step) = step.map(|step| (step.application, step.step)).unzip();
         let subject = problem.subject.clone();
         PrintedFinding {
             finding: TrafficFinding {
@@ -69,6 +81,9 @@ impl<'a> PrintedFinding<'a> {
             severity: problem.severity,
             records,
             topics: problem.subject.topics().collect(),
+            application,
+            step,
+            ended_at: ended.then_some(problem.last_seen),
         }
     }
 
@@ -84,8 +99,10 @@ impl<'a> PrintedFinding<'a> {
         } else {
             &finding.client_id
         };
+        let ended_at = self.ended_at.map(WallTime::to_iso).unwrap_or_default();
         let rows = [
             ("severity", self.severity.name()),
+            ("ended", &ended_at),
             ("client", client),
             ("topic", &self.topics.join(", ")),
             ("group", finding.group.as_deref().unwrap_or_default()),
@@ -102,13 +119,32 @@ impl<'a> PrintedFinding<'a> {
     }
 }
 
-pub fn print(dir: &Path, json: bool) -> Result<(), CtlError> {
+/// The first step that a problem blocks, or did block.
+fn step_of(snapshot: &ClusterSnapshot, health: &HealthReport, id: &str) -> Option<RememberedStep> {
+    steps_of_problem(health, id).into_iter().next().or_else(|| {
+        let memory = &snapshot.health_memory;
+        let mut remembered = memory.lasting.iter().chain(&memory.ended);
+        let known = remembered.find(|known| known.problem.id == id)?;
+        known.steps.first().cloned()
+    })
+}
+
+pub fn print(dir: &Path, json: bool, ended: bool) -> Result<(), CtlError> {
     let snapshot = fetch_snapshot(dir)?;
     if snapshot.traffic.is_none() {
         return Err(older_klar_error());
     }
-    let problems = find_problems_and_past_findings(&snapshot, snapshot.time);
-    let mut findings = problems.iter().map(PrintedFinding::new);
+
+    let health = HealthReport::of(&snapshot, snapshot.time, DiagnosisScope::External);
+    let problems = if ended {
+        health.ended.clone()
+    } else {
+        find_problems_and_past_findings(&snapshot, snapshot.time)
+    };
+    let mut findings = problems.iter().map(|problem| {
+        PrintedFinding::new(problem, step_of(&snapshot, &health, &problem.id), ended)
+    });
+
     if json {
         return findings.try_for_each(|finding| print_as_json(&finding));
     }

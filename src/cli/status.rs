@@ -1,7 +1,11 @@
-//! `klar ctl status`: the brokers, a few counts, and the problems that the window counts. It succeeds whatever it finds.
+//! `klar ctl status`: the brokers, applications, faults, and the problems that the window counts. It succeeds whatever it finds.
+
+mod faults;
 
 use klar_base::ids::BrokerId;
-use klar_diagnosis::problems::{DiagnosedProblem, ProblemSubject, find_problems};
+use klar_diagnosis::flow::FlowGraph;
+use klar_diagnosis::health::{HealthReport, StepOutcome, worst};
+use klar_diagnosis::problems::{DiagnosedProblem, DiagnosisScope, ProblemSubject};
 use klar_model::amounts::pluralize;
 use klar_model::{
     BrokerSnapshot, BrokerState, ClusterSnapshot, SCHEMAS_TOPIC, TopicSnapshot, one_line,
@@ -12,6 +16,9 @@ use serde_json::{Value, json};
 use super::control::CtlError;
 use super::print::{is_json, print_as_json, print_line, print_table};
 
+/// The most applications in the text. The JSON has all.
+const MAX_PRINTED_APPLICATIONS: usize = 20;
+
 #[derive(Serialize)]
 struct PrintedBrokerStatus {
     id: BrokerId,
@@ -21,8 +28,10 @@ struct PrintedBrokerStatus {
 }
 
 pub fn print(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
-    let mut problems = find_problems(snapshot, snapshot.time);
+    let health = HealthReport::of(snapshot, snapshot.time, DiagnosisScope::External);
+    let mut problems = health.problems.clone();
     problems.retain(DiagnosedProblem::is_counted);
+
     let own_topics = || snapshot.topics.iter().filter(|topic| is_own(topic));
     let own_partitions = || own_topics().flat_map(|topic| &topic.partitions);
     let brokers = snapshot.brokers.iter().map(|broker| PrintedBrokerStatus {
@@ -44,6 +53,7 @@ pub fn print(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
         .filter(|one| one.is_armed)
         .count();
     let registry = snapshot.registry.as_ref().map(|on| &on.url);
+
     if is_json() {
         return print_as_json(&json!({
             "bootstrap": snapshot.bootstrap,
@@ -55,9 +65,12 @@ pub fn print(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
             "offline_partitions": offline,
             "groups": groups,
             "armed_rules": rules,
+            "faults": faults::list(snapshot),
+            "progress": health.progress,
             "problems": Vec::from_iter(problems.iter().map(problem_json)),
         }));
     }
+
     print_line(&format!("Bootstrap: {}", snapshot.bootstrap))?;
     if let Some(url) = registry {
         print_line(&format!("Registry: {url}"))?;
@@ -70,34 +83,74 @@ pub fn print(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
     ];
     let counts = counts.map(|(count, noun)| pluralize(count as u64, noun));
     print_line(&format!("{}\n", counts.join(", ")))?;
-    let rows = brokers.map(|one| {
-        let role = if snapshot.controller == Some(one.id) {
+    print_brokers(snapshot, brokers)?;
+    print_applications(snapshot, &health)?;
+    print_problems(&outages(snapshot, offline), &problems)
+}
+
+fn print_brokers(
+    snapshot: &ClusterSnapshot,
+    brokers: impl Iterator<Item = PrintedBrokerStatus>,
+) -> Result<(), CtlError> {
+    let rows = brokers.map(|broker| {
+        let role = if snapshot.controller == Some(broker.id) {
             "controller"
         } else {
             "-"
         };
         vec![
-            one.id.to_string(),
-            one.state.into(),
-            one.port.to_string(),
-            one.leaders.to_string(),
+            broker.id.to_string(),
+            broker.state.into(),
+            broker.port.to_string(),
+            broker.leaders.to_string(),
             role.into(),
         ]
     });
-    print_table(&["broker", "state", "port", "leaders", "role"], rows)?;
-    print_problems(&outages(snapshot, offline), &problems)
+    print_table(&["broker", "state", "port", "leaders", "role"], rows)
+}
+
+/// Prints each application with the topic on which it does worst, the worst application first.
+fn print_applications(snapshot: &ClusterSnapshot, health: &HealthReport) -> Result<(), CtlError> {
+    let graph = FlowGraph::of(snapshot, snapshot.time);
+    let mut listed = Vec::from_iter(graph.applications.iter().filter_map(|application| {
+        let progress = worst(health.of_application(&application.id))?;
+        let is_listed = !application.is_stopped || progress.state.needs_attention();
+        is_listed.then_some((&application.name, progress))
+    }));
+    if listed.is_empty() {
+        return Ok(());
+    }
+    listed.sort_by_key(|(_, progress)| progress.state);
+
+    let rows = listed.iter().map(|(name, progress)| {
+        let mut steps = progress.steps.iter();
+        let failing =
+            steps.rfind(|step| matches!(step.outcome, StepOutcome::Blocked | StepOutcome::Slow));
+        let step = failing.map_or("-", |step| &step.title);
+        let topic = progress.topic.as_deref().unwrap_or("-");
+        [name, progress.state.name(), topic, step]
+            .map(str::to_owned)
+            .into()
+    });
+    print_line("")?;
+    print_table(
+        &["application", "state", "topic", "step"],
+        rows.take(MAX_PRINTED_APPLICATIONS),
+    )?;
+
+    match listed.len().saturating_sub(MAX_PRINTED_APPLICATIONS) {
+        0 => Ok(()),
+        more => print_line(&format!("and {more} more; --json lists all")),
+    }
 }
 
 fn is_own(topic: &TopicSnapshot) -> bool {
     !topic.internal && topic.name != SCHEMAS_TOPIC
 }
 
-/// What is down right now. It counts as a problem only once it has outlasted a failover.
+/// What is down or held right now. It counts as a problem only once it has outlasted a failover.
 fn outages(snapshot: &ClusterSnapshot, offline: usize) -> Vec<String> {
-    let brokers = snapshot.brokers.iter();
-    let down = brokers.filter(|one| one.state != BrokerState::Running || !one.is_in_use());
-    let mut lines =
-        Vec::from_iter(down.map(|one| format!("Broker {}: {}", one.id, state_name(one))));
+    let mut lines = Vec::from_iter(faults::list(snapshot).into_iter().map(|fault| fault.text));
     if snapshot.controller.is_none() {
         lines.push("Controller: none".into());
     }

@@ -224,6 +224,36 @@ fn status_reports_an_outage_at_once_and_does_not_count_the_schemas_topic() {
 }
 
 #[test]
+fn status_names_what_klar_was_told_to_break_or_hold() {
+    let klar = serve("2");
+    assert_eq!(run(&klar, "status")[0]["faults"], json!([]));
+    assert!(run(&klar, "findings --ended").is_empty());
+    for line in [
+        "inject --disconnect",
+        "slow 1 2 5",
+        "replication freeze",
+        "time pause",
+    ] {
+        run(&klar, line);
+    }
+
+    let status = &run(&klar, "status")[0];
+    let faults = status["faults"].as_array().unwrap();
+    let kinds = Vec::from_iter(faults.iter().map(|fault| &fault["kind"]));
+    assert_eq!(
+        kinds[..5],
+        ["time", "replication", "injection", "link", "link"]
+    );
+    assert_eq!(status["progress"], json!([]));
+    let text = klar.ctl_ok(&["status"]);
+    assert!(
+        text.contains("Link from broker 1 to 2: delayed by 5 ms"),
+        "{text}"
+    );
+    assert!(!text.contains("No problems"), "{text}");
+}
+
+#[test]
 fn what_is_missing_has_its_kafka_name_and_fitting_advice() {
     let klar = serve("1");
     for (line, part) in [

@@ -30,7 +30,7 @@ pub enum CtlCommand {
     Stream,
     /// Fail if a broker has crashed, its disk is full or its directory was deleted
     Health,
-    /// Print the brokers, the numbers of topics and groups, and the current problems
+    /// Print the brokers, the state of each application, the active faults and the current problems
     Status,
     /// Wait for leaders, an assignment, zero lag, records or a rule's hit
     Wait(crate::cli::wait::WaitArguments),
@@ -214,6 +214,9 @@ pub enum RequestsCommand {
     Traffic(TrafficArguments),
     /// Print the problems of clients, such as a stuck consumer, with the evidence and the fix
     Findings {
+        /// Print the problems that have ended instead, the latest first
+        #[arg(long)]
+        ended: bool,
         /// Print a JSON object for each finding, with all its fields
         #[arg(long)]
         json: bool,
