@@ -182,6 +182,11 @@ pub(super) fn stall(
             "The group has never committed an offset. Either it does not commit, or its handler does not return.".to_owned(),
             "Commit after processing, or a restart loses its position. If it does, look at its log and its threads.".to_owned(),
         ),
+        None if stalled.waiting() == 1 && lag.committed == stalled.next => (
+            BLOCKED,
+            "Only the last record waits, so it may commit each record's own offset, or else not finish that record.".to_owned(),
+            "Commit the offset of the processed record plus one. If it does, look at that record and at its log.".to_owned(),
+        ),
         None => (
             BLOCKED,
             "It may retry a record in memory, hang in its handler, or have paused the partition.".to_owned(),

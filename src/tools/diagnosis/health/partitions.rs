@@ -284,7 +284,10 @@ impl<'a> PartitionJudge<'a> {
             .is_some_and(|odd| !odd.format.contains("tombstone"));
         let limit_ms = if self.retry_topics.contains(lag.topic) {
             MAX_STALL_MS
-        } else if !member.is_busy && member.last_commit >= undisturbed.plus_ms(EVIDENT_STALL_MS) {
+        } else if !member.is_busy
+            && member.last_commit >= undisturbed.plus_ms(EVIDENT_STALL_MS)
+            && !search.forwards_failures(group, lag.topic)
+        {
             EVIDENT_STALL_MS
         } else {
             rhythm_ms(memory).max(if is_odd { EVIDENT_STALL_MS } else { STALL_MS })

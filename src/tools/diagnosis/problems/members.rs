@@ -7,7 +7,7 @@ use klar_base::ids::Time;
 use klar_model::amounts::pluralize;
 use klar_model::{AwaitedMember, ClientSetting, EventKind, GroupSnapshot};
 
-use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity};
+use super::problem::{DiagnosedProblem, ProblemLink};
 use super::search::{DiagnosedClient, ProblemSearch, client_name, duration_text};
 use super::{EXPELLED_MEMBER, REBALANCE_LOOP, REBALANCE_WAITS, SLOW_PROCESSING, STUCK_CONSUMER};
 
@@ -51,11 +51,8 @@ pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProbl
 
     // Expulsions and crashes cause rebalances, which a fixed member id would not cure.
     let explained: BTreeSet<_> = (problems.iter())
-        .filter(|problem| match problem.kind.as_str() {
-            EXPELLED_MEMBER | SLOW_PROCESSING => true,
-            // A program that never commits may just open a new consumer for each poll.
-            STUCK_CONSUMER => problem.severity == ProblemSeverity::Error,
-            _ => false,
+        .filter(|problem| {
+            [EXPELLED_MEMBER, SLOW_PROCESSING, STUCK_CONSUMER].contains(&problem.kind.as_str())
         })
         .map(|problem| problem.subject.group.clone())
         .collect();

@@ -20,6 +20,8 @@ pub(crate) const SETTLING_MS: i64 = 5_000;
 const AFTER_EXIT_MS: i64 = 60_000;
 /// The time for an election and for the client's reconnect backoff.
 pub(crate) const MAX_RECONNECT_US: u64 = 30_000_000;
+/// How long a record in a retry or dead-letter topic shows that an error handler works.
+const RECENT_FORWARD_MS: i64 = 15_000;
 /// How the client ids begin that libraries choose if the program sets none.
 const DEFAULT_CLIENT_IDS: &[&str] = &[
     "rdkafka",
@@ -212,6 +214,34 @@ impl<'a> ProblemSearch<'a> {
         libraries
             .find(|library| *library != ClientLibrary::Unknown)
             .unwrap_or_default()
+    }
+
+    /// Whether a group's program has just moved a failed record of this topic to a retry or dead-letter topic. Spring
+    /// then seeks back in its other partitions, which get the same records again until it is their turn.
+    pub fn forwards_failures(&self, group: &GroupSnapshot, topic: &str) -> bool {
+        let is_for_failures = |name: &str| {
+            let suffix = name
+                .strip_prefix(topic)
+                .and_then(|rest| rest.strip_prefix(['-', '.', '_']));
+            let suffix = suffix.unwrap_or_default().to_lowercase();
+            ["retry", "dlt", "dlq"]
+                .iter()
+                .any(|word| suffix.starts_with(word))
+        };
+        let is_recent = |time: Time| !self.has_reached(time.plus_ms(RECENT_FORWARD_MS));
+
+        self.snapshot.connections.iter().any(|producer| {
+            let mut produced = producer.contact.activity.produced.iter();
+            produced.any(|written| {
+                is_for_failures(&written.topic) && written.last_record.is_some_and(is_recent)
+            }) && self
+                .clients_of(group)
+                .flat_map(DiagnosedClient::open_connections)
+                .any(|consumer| {
+                    consumer.host() == producer.host()
+                        && consumer.contact.process == producer.contact.process
+                })
+        })
     }
 
     pub fn next_check(&self) -> Option<Time> {

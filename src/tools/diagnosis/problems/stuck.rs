@@ -171,6 +171,7 @@ fn retry_problem(
         .iter()
         .filter(|group| committed(group) <= Some(offset + 1));
     let (name, subject, severity) = match behind.max_by_key(|group| committed(group)) {
+        Some(group) if search.forwards_failures(group, topic) => return None,
         Some(group) => {
             let subject = search.group_subject(group, Some(topic));
             (group.group.as_str(), subject, ProblemSeverity::Error)
@@ -297,7 +298,7 @@ fn restart_problem(
             "It has started at least {} times at {place} of {topic}, received records and disconnected without committing them. {suspect}",
             times.len().max(MIN_RESTARTS)
         ),
-        fix: "Catch the error, and skip the record or send it to a dead-letter topic. If the program ends normally, let it commit first.".to_owned(),
+        fix: "Catch the error, and skip the record or send it to a dead-letter topic. If the program ends normally, let it commit first, or keep one consumer open.".to_owned(),
         subject: search.group_subject(group, Some(topic)),
         links: records.map(|(index, offset)| record_link(topic, *index, *offset)).collect(),
         ..search.problem(STUCK_CONSUMER, &[name, topic], times[0])

@@ -143,6 +143,9 @@ const MISTAKES: &[(&str, &str, i64, HealthState, Scenario)] = &[
         Blocked,
         |snapshot, _| commit(snapshot, 7),
     ),
+    ("blocked", "own offset", 75, Blocked, |snapshot, _| {
+        commit(snapshot, 49)
+    }),
     ("blocked", "never committed", 75, Blocked, |_, _| {}),
     (
         "blocked",
@@ -472,4 +475,51 @@ fn rare_records_in_one_partition_do_not_excuse_a_stall_in_another() {
             .range(30..)
             .all(|(_, report)| state(report) == Blocked)
     );
+}
+
+#[test]
+fn crashes_before_the_first_commit_block_the_group_and_explain_its_rebalances() {
+    let mut snapshot = system("payments");
+    snapshot.connections.clear();
+    group(&mut snapshot).members.clear();
+    for run in 1..=3 {
+        let (mut closed, at) = (connection(run), ago(20 - 5 * run as i64));
+        closed.contact.reads.partitions = vec![read(0, at, true)];
+        closed.contact.activity.fetched = activity("payments");
+        end(&mut closed, at, "");
+        snapshot.gone.push(closed);
+    }
+    let mut rebalances = finding(REBALANCE_LOOP, "payments");
+    rebalances.group = Some("billing".into());
+    with_findings(&mut snapshot, vec![rebalances]);
+
+    assert_eq!(only(&snapshot).kind, STUCK_CONSUMER);
+    assert_eq!(
+        state(&HealthReport::of(&snapshot, NOW, DiagnosisScope::External)),
+        Blocked
+    );
+}
+
+#[test]
+fn seeks_are_no_evidence_while_failed_records_are_forwarded() {
+    for (written, blocked_from) in [
+        ("payments-retry-2000", 75),
+        ("payments.DLT", 75),
+        ("payments-done", 0),
+    ] {
+        let reports = play(|snapshot, second| {
+            snapshot.connections = retrying(9, ago(23), snapshot.time).connections;
+            commit(snapshot, 7);
+            commit_every(snapshot, second, 5, 7);
+            let activity = &mut snapshot.connections[0].contact.activity;
+            activity.on_produced(snapshot.time, &written.into(), 1, ProducerId::NONE);
+        });
+
+        let first = reports.iter().find(|(_, report)| state(report) == Blocked);
+        assert_eq!(
+            first.map(|(second, _)| *second),
+            Some(blocked_from),
+            "{written}"
+        );
+    }
 }
