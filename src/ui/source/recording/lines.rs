@@ -13,6 +13,7 @@ use klar_model::{
 use serde::{Deserialize, Serialize};
 use serde_json::ser::{CompactFormatter, Formatter};
 
+use super::health::HealthMemoryDelta;
 use super::security::RepeatedSecurityLists;
 use super::{BrokerSettingList, KEPT_BYTES};
 
@@ -108,6 +109,8 @@ pub struct StoredSnapshot {
     pub repeated_security: RepeatedSecurityLists,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub details: Option<StoredDetails>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<HealthMemoryDelta>,
     pub rest: ClusterSnapshot,
 }
 

@@ -14,6 +14,7 @@ use klar_model::{
 use serde::Serialize;
 use serde::ser::{self, Serializer};
 
+use super::health::HealthMemoryDelta;
 use super::security::RepeatedSecurityLists;
 
 /// The allocator's overhead per allocation.
@@ -125,6 +126,8 @@ pub fn of_shared(snapshot: &ClusterSnapshot, neighbour: &ClusterSnapshot) -> usi
         let empty = of(&SecuritySnapshot::default());
         bytes += of(&*repeated.leave_out(&snapshot.security)).saturating_sub(empty);
     }
+    let health = HealthMemoryDelta::between(&neighbour.health_memory, &snapshot.health_memory);
+    bytes += health.as_ref().map_or(0, of);
     bytes += of_one(&snapshot.record, &neighbour.record);
     bytes += of_one(&snapshot.record_fields, &neighbour.record_fields);
     bytes += of_one(&snapshot.registry, &neighbour.registry);

@@ -6,6 +6,7 @@
 mod appendix;
 mod discard;
 mod file;
+mod health;
 mod lines;
 mod memory_size;
 mod reader;

@@ -9,11 +9,12 @@ use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
 use klar_model::{
     BrokerFiles, BrowseRow, ClusterEvent, ClusterSnapshot, FocusedRecordFields, GroupSnapshot,
-    MAX_TRAFFIC_ROWS, PREVIEWED_CELLS, RecordLane, RecordLookup, RegistrySnapshot, RequestDetail,
-    SegmentDetail, ShareGroupSnapshot, SharePartitionSnapshot, TopicLabels, TopicSnapshot,
-    TracedRequest, one_line,
+    HealthMemory, MAX_ENDED_PROBLEMS, MAX_LASTING_PROBLEMS, MAX_TRAFFIC_ROWS, PREVIEWED_CELLS,
+    RecordLane, RecordLookup, RegistrySnapshot, RequestDetail, SegmentDetail, ShareGroupSnapshot,
+    SharePartitionSnapshot, TopicLabels, TopicSnapshot, TracedRequest, one_line,
 };
 
+use super::health::{HealthMemoryDelta, ListDelta};
 use super::lines::{
     DetailPart, MAX_LOADED_BYTES, MAX_MAGNITUDE, RecordingError, RecordingLine, StoredAppendix,
     StoredDetails, StoredSnapshot,
@@ -263,7 +264,16 @@ impl RecordingLoader {
             &security_before.unwrap_or_default(),
             &snapshot.rest.security,
         );
+
+        let health_before = last.map(|last| Arc::clone(&last.snapshot.health_memory));
+        let mut health_memory = health_before.unwrap_or_default();
+        if let Some(delta) = &snapshot.health {
+            self.bytes += memory_size::of(delta);
+            health_memory = Arc::new(resolve_health(&health_memory, delta)?);
+        }
+
         let mut rest = ClusterSnapshot {
+            health_memory,
             security,
             topics: resolve_all(&self.topics, &snapshot.topics, MAX_TOPICS, "topic")?,
             groups: resolve_all(&self.groups, &snapshot.groups, MAX_GROUPS, "group")?,
@@ -408,6 +418,19 @@ fn resolve_all<T>(
     }
     let all = numbers.iter().map(|number| resolve(parts, *number, what));
     all.collect()
+}
+
+fn resolve_health(old: &HealthMemory, delta: &HealthMemoryDelta) -> Result<HealthMemory, String> {
+    fn list<T>(old: &[Arc<T>], delta: &ListDelta<T>, max: usize) -> Result<Vec<Arc<T>>, String> {
+        let parts = [old, &delta.added].concat();
+        resolve_all(&parts, &delta.indexes, max, "health item")
+    }
+
+    Ok(HealthMemory {
+        groups: list(&old.groups, &delta.groups, MAX_GROUPS)?,
+        lasting: list(&old.lasting, &delta.lasting, MAX_LASTING_PROBLEMS)?,
+        ended: list(&old.ended, &delta.ended, MAX_ENDED_PROBLEMS)?,
+    })
 }
 
 fn resolve_optional<T>(

@@ -138,6 +138,25 @@ fn snapshot_is_restored_and_shares_unchanged_parts() {
     assert_eq!(kept.index_at(Time(0)), None);
 }
 
+#[test]
+fn a_file_has_each_part_of_the_health_memory_once() {
+    let mut cluster = RecorderFixture::new(SnapshotRecorder::default());
+    let mut shown = Vec::new();
+    for _ in 0..3 {
+        let memory = Arc::make_mut(&mut cluster.snapshot.health_memory);
+        memory.groups.insert(0, Arc::default());
+        shown.extend([cluster.advance(1_000), cluster.advance(1_000)]);
+    }
+    let mut file = Vec::new();
+    cluster.recorder.recording().write(&mut file).unwrap();
+
+    let read = SnapshotRecording::read(&file[..]).unwrap();
+    let memory = |nth| Arc::clone(&read.snapshot(nth).unwrap().health_memory);
+    assert_eq!(memory(4), shown[4].health_memory);
+    assert!(Arc::ptr_eq(&memory(2), &memory(3)));
+    assert!(Arc::ptr_eq(&memory(0).groups[0], &memory(4).groups[2]));
+}
+
 /// A one-minute recording with a broker kill, as a file.
 fn written() -> (SnapshotRecording, Vec<u8>) {
     let mut cluster = RecorderFixture::new(SnapshotRecorder::default());

@@ -5,8 +5,11 @@ use std::collections::HashMap;
 use std::io;
 use std::sync::{Arc, Weak};
 
-use klar_model::{ClusterSnapshot, SecuritySnapshot, ShareGroupSnapshot, TrafficPage};
+use klar_model::{
+    ClusterSnapshot, HealthMemory, SecuritySnapshot, ShareGroupSnapshot, TrafficPage,
+};
 
+use super::health::HealthMemoryDelta;
 use super::lines::{
     DetailPart, RecordingLine, RecordingLineWriter, StoredAppendix, StoredDetails, StoredSnapshot,
 };
@@ -23,6 +26,7 @@ pub struct PartIndex {
     /// How many there are of each kind.
     counts: HashMap<&'static str, usize>,
     security_before: Arc<SecuritySnapshot>,
+    health_before: Arc<HealthMemory>,
 }
 
 impl PartIndex {
@@ -89,12 +93,16 @@ impl PartIndex {
         let snapshot = &frame.snapshot;
         let before = std::mem::replace(&mut self.security_before, Arc::clone(&snapshot.security));
         let repeated_security = RepeatedSecurityLists::between(&snapshot.security, &before);
+        let health = HealthMemoryDelta::between(&self.health_before, &snapshot.health_memory);
+        self.health_before = Arc::clone(&snapshot.health_memory);
+
         let share_groups = snapshot.share_groups.iter();
         let share_groups = share_groups.map(|group| self.index_share_group(group, lines));
         Ok(StoredSnapshot {
             share_groups: share_groups.collect::<io::Result<_>>()?,
             repeated_security,
             details: None,
+            health,
             at: frame.at,
             seen: frame.seen.as_time(),
             unseen_before: frame.unseen_before,
@@ -113,6 +121,7 @@ impl PartIndex {
                 record: None,
                 segment: None,
                 files: None,
+                health_memory: Arc::default(),
                 // These and the traced requests are stored only by `index_details`.
                 browse: None,
                 record_labels: Vec::new(),

@@ -1,0 +1,47 @@
+//! Stores a snapshot's health memory as its difference from that of the snapshot before.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use klar_model::{GroupMemory, HealthMemory, RememberedProblem};
+use serde::{Deserialize, Serialize};
+
+#[derive(Serialize, Deserialize)]
+pub struct HealthMemoryDelta {
+    pub groups: ListDelta<GroupMemory>,
+    pub lasting: ListDelta<RememberedProblem>,
+    pub ended: ListDelta<RememberedProblem>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct ListDelta<T> {
+    pub added: Vec<Arc<T>>,
+    /// The new list, as indexes into the old one followed by `added`.
+    pub indexes: Vec<usize>,
+}
+
+impl HealthMemoryDelta {
+    /// `None` if nothing has changed.
+    pub fn between(old: &Arc<HealthMemory>, new: &Arc<HealthMemory>) -> Option<HealthMemoryDelta> {
+        let is_same = Arc::ptr_eq(old, new) || old.is_empty() && new.is_empty();
+        (!is_same).then(|| HealthMemoryDelta {
+            groups: ListDelta::between(&old.groups, &new.groups),
+            lasting: ListDelta::between(&old.lasting, &new.lasting),
+            ended: ListDelta::between(&old.ended, &new.ended),
+        })
+    }
+}
+
+impl<T> ListDelta<T> {
+    fn between(old: &[Arc<T>], new: &[Arc<T>]) -> ListDelta<T> {
+        let known = BTreeMap::from_iter(old.iter().map(Arc::as_ptr).zip(0..));
+        let mut added = Vec::new();
+        let indexes = Vec::from_iter(new.iter().map(|part| {
+            known.get(&Arc::as_ptr(part)).copied().unwrap_or_else(|| {
+                added.push(Arc::clone(part));
+                old.len() + added.len() - 1
+            })
+        }));
+        ListDelta { added, indexes }
+    }
+}
