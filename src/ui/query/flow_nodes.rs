@@ -27,19 +27,18 @@ impl GraphIndex {
         }
     }
 
-    /// The nodes on which a problem is shown: its application, or else its topics.
+    /// The nodes on which a problem is shown: its applications, or else its topics.
     pub fn of_problem(graph: &FlowGraph, problem: &DiagnosedProblem) -> Vec<GraphIndex> {
         let subject = &problem.subject;
-        let mut connections = subject.connections.iter();
-        let application = (subject.group.as_deref())
-            .and_then(|group| graph.application_of_group(group))
-            .or_else(|| connections.find_map(|(at, id)| graph.application_of_connection(*at, *id)))
-            .or_else(|| graph.application_of_client_id(subject.client_id.as_deref()?));
-        let topics = subject.topics().filter_map(|name| graph.topic_index(name));
-        match application {
-            Some(at) => vec![GraphIndex::Application(at)],
-            None => topics.map(GraphIndex::Topic).collect(),
+        let applications = graph.applications_of_problem(subject);
+        if applications.is_empty() {
+            let topics = subject.topics().filter_map(|name| graph.topic_index(name));
+            return topics.map(GraphIndex::Topic).collect();
         }
+        applications
+            .into_iter()
+            .map(GraphIndex::Application)
+            .collect()
     }
 
     /// The source and the target of an edge.

@@ -112,6 +112,12 @@ fn instance_count(clients: &JoinedClients<'_>, places: usize) -> usize {
     if places > 0 {
         return places + own;
     }
+    // The members of a connector's group are tasks.
+    let workers = (clients
+        .connect_cluster()
+        .map(|cluster| cluster.members.len()))
+    .or(clients.connector().map(|_| 0));
+
     // The threads of one Streams instance are members with the same client id before the thread's name.
     let instances = |members: &[(&str, &str)]| {
         let threads = members
@@ -130,12 +136,25 @@ fn instance_count(clients: &JoinedClients<'_>, places: usize) -> usize {
     let is_open =
         |one: &&ConnectionSnapshot| one.contact.ended.is_none() && !(one.own && has_own_clients);
     let is_connected = clients.connections.iter().any(is_open);
-    members.unwrap_or(0).max(own).max(is_connected.into())
+    workers
+        .or(members)
+        .unwrap_or(0)
+        .max(own)
+        .max(is_connected.into())
 }
 
 fn name(id: &str, clients: &JoinedClients<'_>) -> String {
+    if let Some(program) = clients.sharing_program {
+        return program.to_owned();
+    } else if let Some(cluster) = clients.connect_cluster() {
+        return cluster.name.to_owned();
+    } else if clients.connector().is_some() {
+        return "Kafka Connect".to_owned();
+    }
+
     let groups = base_groups(&clients.groups.iter().map(|group| group.name).collect());
-    if groups.len() > 1 {
+    // NestJS gives every program the same group unless the user chooses one.
+    if groups.len() > 1 || groups.iter().any(|group| group.starts_with("nestjs-group")) {
         let program = clients.program().filter(|(_, is_specific)| *is_specific);
         let name = clients
             .client_name()

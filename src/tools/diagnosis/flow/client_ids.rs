@@ -3,17 +3,31 @@
 /// The ids that libraries send when the user has chosen none, without their numbers.
 const DEFAULT_CLIENT_IDS: &[&str] = &[
     "aiokafka",
+    "benthos",
     "brod",
+    "faststream",
+    "faust",
     "franz-go",
+    "kafka-node-client",
     "kafka-python",
     "kafkajs",
     "karafka",
     "kgo",
+    "racecar",
     "rdkafka",
     "rskafka",
     "ruby-kafka",
     "sarama",
     "waterdrop",
+    "watermill",
+];
+
+/// How the default ids of NestJS and Quarkus begin, and that of kafka-go under `go run main.go`.
+const DEFAULT_CLIENT_ID_PREFIXES: &[&str] = &[
+    "nestjs-consumer",
+    "kafka-consumer-",
+    "kafka-producer-",
+    "main@",
 ];
 
 /// What frameworks append to an application's name for each of its clients.
@@ -34,6 +48,7 @@ const LIBRARY_LANGUAGES: &[(&str, &str)] = &[
     ("aiokafka", "Python"),
     ("javascript", "Node"),
     ("kafkajs", "Node"),
+    ("nestjs", "Node"),
     ("node-rdkafka", "Node"),
     ("java", "Java"),
     ("dotnet", ".NET"),
@@ -50,9 +65,15 @@ const UUID_BYTES: usize = 36;
 /// The name that the user gave a client, without what its library has appended: `billing` for
 /// `billing-StreamThread-1-producer`. `None` for a default id, which says nothing.
 pub fn chosen_name(client_id: &str) -> Option<&str> {
-    if is_named_after_group(client_id) {
+    let mut prefixes = DEFAULT_CLIENT_ID_PREFIXES.iter();
+    if is_named_after_group(client_id) || prefixes.any(|prefix| client_id.starts_with(prefix)) {
         return None;
     }
+    // Kafka's console tools are two programs.
+    if matches!(client_id, "console-consumer" | "console-producer") {
+        return Some(client_id);
+    }
+
     // kafka-go sends `program@host (library)`.
     let mut name = client_id.split('@').next().unwrap_or_default().trim();
     while let Some(shorter) = without_suffix(name) {
@@ -87,10 +108,25 @@ pub fn is_named_after_group(client_id: &str) -> bool {
     parts.is_some_and(|(_, number)| is_number(number))
 }
 
+/// The connector for which a Kafka Connect worker runs this client: `files` for `connector-producer-files-0`.
+pub fn connector_of(client_id: &str) -> Option<&str> {
+    let rest = client_id.strip_prefix("connector-")?;
+    let rest = rest.strip_prefix("dlq-").unwrap_or(rest);
+    let (role, task) = rest.split_once('-')?;
+    let (connector, number) = task.rsplit_once('-')?;
+    (ROLE_WORDS.contains(&role) && is_number(number)).then_some(connector)
+}
+
+/// Whether a worker of this Connect cluster uses the client for the cluster's own topics.
+pub fn is_connect_storage(client_id: &str, cluster: &str) -> bool {
+    let endings = ["-offsets", "-configs", "-statuses", "-shared-admin"];
+    client_id.starts_with(cluster) && endings.iter().any(|ending| client_id.ends_with(ending))
+}
+
 /// An admin client asks about topics and groups that it does not use.
 pub fn is_admin(client_id: &str) -> bool {
     let name = client_id.trim_end_matches(|c: char| c.is_ascii_digit() || c == '-');
-    name == "adminclient" || name.ends_with("-admin")
+    name == "adminclient" || name.ends_with("-admin") || name.contains("-adminclient-")
 }
 
 /// The language of a library, by the name that it reports or, if it reports none, by its default client id.

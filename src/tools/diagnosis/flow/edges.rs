@@ -25,7 +25,7 @@ pub fn is_shown(topic: &TopicSnapshot) -> bool {
 
 /// The edges with the names of their topics, in the graph's order. Their indexes are not set yet.
 pub fn edges_of<'a>(
-    snapshot: &ClusterSnapshot,
+    snapshot: &'a ClusterSnapshot,
     now: Time,
     clients: &JoinedClients<'a>,
     is_stopped: bool,
@@ -74,18 +74,10 @@ pub fn edges_of<'a>(
     for topic in standalone.filter(|topic| exists(topic)) {
         edges.entry((Read, topic, None)).or_default();
     }
-    for &connection in &clients.connections {
-        // An earlier run may have had a mistake that the running one has not.
-        let is_current = is_stopped || connection.contact.ended.is_none();
-        if is_current && !connection.own && !is_admin(&connection.client_id) {
-            let missing = connection.contact.activity.missing_topics.iter();
-            for topic in missing.filter(|topic| !exists(topic)) {
-                edges
-                    .entry(missing_topic_edge(clients, connection, topic))
-                    .or_default();
-            }
-        }
+    for key in attempted_edges(snapshot, clients, is_stopped) {
+        edges.entry(key).or_default();
     }
+
     edges.retain(|(_, topic, _), _| snapshot.topic(topic).is_none_or(|topic| is_shown(topic)));
     let complete = |((direction, topic, group), edge): (EdgeKey<'a>, FlowEdge)| {
         let group = group.map(str::to_owned);
@@ -99,6 +91,47 @@ pub fn edges_of<'a>(
         )
     };
     edges.into_iter().map(complete).collect()
+}
+
+/// The reads and writes that were refused, or whose topic is missing.
+fn attempted_edges<'a>(
+    snapshot: &'a ClusterSnapshot,
+    clients: &JoinedClients<'a>,
+    is_stopped: bool,
+) -> Vec<EdgeKey<'a>> {
+    let mut keys = Vec::new();
+    for &connection in &clients.connections {
+        if connection.own || is_admin(&connection.client_id) {
+            continue;
+        }
+
+        // An earlier run may have misspelt a topic that the running one has right.
+        let is_current = is_stopped || connection.contact.ended.is_none();
+        let counts = |topic: &&str| is_current || snapshot.topic(topic).is_some();
+        let activity = &connection.contact.activity;
+        for topic in activity.refused_writes().filter(counts) {
+            keys.push((Write, topic, None));
+        }
+        for topic in activity.refused_reads().filter(counts) {
+            keys.push((Read, topic, fetching_group(clients, connection, topic)));
+        }
+
+        let missing = activity.missing_topics.iter();
+        for topic in missing.filter(|topic| is_current && snapshot.topic(topic).is_none()) {
+            keys.push(missing_topic_edge(clients, connection, topic));
+        }
+    }
+
+    // A producer whose schema is refused sends the brokers nothing about its topic.
+    for refused in &snapshot.registry_refusals {
+        let mut connections = clients.connections.iter();
+        if let (Some(process), Some(topic)) = (&refused.process, refused.refusal.topic.as_deref())
+            && connections.any(|connection| connection.contact.process.as_deref() == Some(process))
+        {
+            keys.push((Write, topic, None));
+        }
+    }
+    keys
 }
 
 fn count(edge: &mut FlowEdge, now: Time, activity: &TopicActivity) {

@@ -4,6 +4,8 @@ use klar_base::ids::{BrokerId, ConnectionId, ProducerId, Time};
 use klar_model::amounts::pluralize;
 use serde::Serialize;
 
+use crate::problems::ProblemSubject;
+
 /// Applications and topics, and the edges between them. Every index points into this graph's own lists.
 #[derive(Debug, Clone, PartialEq, Default, Serialize)]
 pub struct FlowGraph {
@@ -74,6 +76,8 @@ pub struct FlowTopic {
     pub records: Option<u64>,
     /// For a changelog or repartition topic of Kafka Streams, its application.
     pub internal_to: Option<usize>,
+    /// For a retry topic, such as `orders-retry-2000`, the topic whose records it holds.
+    pub retry_of: Option<usize>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize)]
@@ -153,9 +157,35 @@ impl FlowGraph {
         self.topics.binary_search_by(by_name).ok()
     }
 
+    /// There are several if different programs have the same group id.
+    pub fn applications_of_group(&self, group: &str) -> impl Iterator<Item = usize> {
+        (0..self.applications.len()).filter(move |index| {
+            self.applications[*index]
+                .groups
+                .iter()
+                .any(|known| known == group)
+        })
+    }
+
     pub fn application_of_group(&self, group: &str) -> Option<usize> {
-        let has_it = |one: &FlowApplication| one.groups.iter().any(|known| known == group);
-        self.applications.iter().position(has_it)
+        self.applications_of_group(group).next()
+    }
+
+    /// The applications that have a problem: all that use its group, or else the one with its connection or client id.
+    pub fn applications_of_problem(&self, subject: &ProblemSubject) -> Vec<usize> {
+        let groups = subject.group.iter();
+        let mut found: Vec<usize> = groups
+            .flat_map(|group| self.applications_of_group(group))
+            .collect();
+        if found.is_empty() {
+            let mut connections = subject.connections.iter();
+            let connected =
+                connections.find_map(|(broker, id)| self.application_of_connection(*broker, *id));
+            found.extend(
+                connected.or_else(|| self.application_of_client_id(subject.client_id.as_deref()?)),
+            );
+        }
+        found
     }
 
     pub fn application_of_connection(&self, broker: BrokerId, id: ConnectionId) -> Option<usize> {

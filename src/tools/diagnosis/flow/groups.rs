@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_model::{ClusterSnapshot, GroupSnapshot, ShareGroupSnapshot};
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct ReadingGroup<'a> {
     pub name: &'a str,
     pub is_share_group: bool,
+    /// Its members are Kafka Connect workers.
+    pub is_connect_cluster: bool,
     /// The client id and host of each member.
     pub members: Vec<(&'a str, &'a str)>,
     /// The topics that it reads, each with its lag if that is known.
@@ -46,6 +48,7 @@ fn consumer_group<'a>(snapshot: &'a ClusterSnapshot, group: &'a GroupSnapshot) -
     ReadingGroup {
         name: &group.group,
         is_share_group: false,
+        is_connect_cluster: group.protocol_type == "connect",
         members: members
             .map(|one| (&*one.client_id, host(&one.host)))
             .collect(),
@@ -61,6 +64,7 @@ fn share_group<'a>(snapshot: &ClusterSnapshot, group: &'a ShareGroupSnapshot) ->
     ReadingGroup {
         name: &group.group,
         is_share_group: true,
+        is_connect_cluster: false,
         members: members
             .map(|one| (&*one.client_id, host(&one.host)))
             .collect(),

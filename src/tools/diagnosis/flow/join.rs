@@ -11,9 +11,13 @@ use klar_model::{
     is_broker_name,
 };
 
-use super::client_ids::{chosen_name, is_admin, is_named_after_group};
-use super::graph::{JoinEvidence, only};
+use super::client_ids::{
+    chosen_name, connector_of, is_admin, is_connect_storage, is_named_after_group,
+};
+use super::graph::JoinEvidence;
 use super::groups::{ReadingGroup, base_group, base_groups, host, reading_groups};
+use super::identity::identity;
+use super::shared_groups::split_by_program;
 use super::short_runs::short_run_pairs;
 
 /// How long a client without a group stays in the graph after it has ended.
@@ -21,12 +25,6 @@ pub const STOPPED_CLIENT_VISIBLE_MS: i64 = 10 * 60 * 1_000;
 
 /// A process or client id with more unrelated groups or client names than this is shown as several applications.
 const MAX_UNRELATED_PARTS: usize = 2;
-
-/// Programs whose name does not say what they do.
-const GENERAL_PROGRAMS: &[&str] = &[
-    "bun", "dotnet", "java", "kaf", "kafkacat", "kafkactl", "kcat", "node", "nodejs", "php",
-    "pypy", "python", "rpk", "ruby",
-];
 
 /// The parts of one application.
 #[derive(Debug, Default)]
@@ -37,6 +35,8 @@ pub struct JoinedClients<'a> {
     pub own_producers: Vec<&'a ProducerSnapshot>,
     pub own_consumers: Vec<OwnConsumerFacts<'a>>,
     pub evidence: JoinEvidence,
+    /// Its program, if another program is in one of its groups.
+    pub sharing_program: Option<&'a str>,
 }
 
 /// One of klar's own consumers or share consumers.
@@ -85,6 +85,8 @@ enum JoinKey<'a> {
     Transaction(&'a str),
     Place(ClientPlace<'a>),
     Name(&'a str, Option<ClientPlace<'a>>),
+    /// The standalone Connect worker on this host.
+    ConnectWorker(&'a str),
 }
 
 /// Disjoint sets of keys, each with the weakest evidence that has merged it.
@@ -142,10 +144,14 @@ pub fn join_clients(snapshot: &ClusterSnapshot, now: Time) -> BTreeMap<String, J
     };
     joiner.join_by_requests();
     let mut loose = joiner.join_by_place();
+    joiner.join_connect_workers(&mut loose);
     joiner.join_short_runs(&mut loose);
+    joiner.leave_out_bootstrap_connections(&mut loose);
     joiner.join_by_inference(&loose);
+
     let mut applications: BTreeMap<String, JoinedClients<'_>> = BTreeMap::new();
-    for clients in joiner.into_sets(snapshot) {
+    let sets = joiner.into_sets(snapshot).into_iter();
+    for clients in sets.flat_map(|clients| split_by_program(snapshot, clients)) {
         let Some((id, evidence)) = identity(&clients) else {
             continue;
         };
@@ -173,7 +179,15 @@ pub fn join_clients(snapshot: &ClusterSnapshot, now: Time) -> BTreeMap<String, J
 fn client_connections(snapshot: &ClusterSnapshot, now: Time) -> Vec<&ConnectionSnapshot> {
     let running: BTreeSet<_> = snapshot.connections.iter().filter_map(place_of).collect();
     let since = now.plus_ms(-STOPPED_CLIENT_VISIBLE_MS);
-    let closed = snapshot.gone.iter().filter(|one| {
+
+    // A producer keeps its edge when the leader goes down. A restarted broker gives its connection ids out again.
+    let listed = snapshot.connections.iter().chain(&snapshot.gone);
+    let key = |connection: &ConnectionSnapshot| (connection.broker, connection.id);
+    let mut keys: BTreeSet<_> = listed.map(key).collect();
+    let lost = snapshot.lost_connections.iter().rev().map(AsRef::as_ref);
+    let lost = lost.filter(|connection| keys.insert(key(connection)));
+
+    let closed = snapshot.gone.iter().chain(lost).filter(|one| {
         one.contact.ended.as_ref().is_some_and(|end| end.at > since)
             || place_of(one).is_some_and(|place| running.contains(&place))
     });
@@ -267,8 +281,16 @@ impl<'a> ClientJoiner<'a> {
             let groups = indexes.iter().flat_map(|index| &self.used_groups[*index]);
             let groups: BTreeSet<&str> = groups.copied().collect();
             let ids = indexes.iter().map(|index| self.connections[*index]);
+            let is_worker = ids
+                .clone()
+                .any(|connection| connector_of(&connection.client_id).is_some())
+                || groups
+                    .iter()
+                    .any(|group| self.groups[group].is_connect_cluster);
             let names: BTreeSet<&str> = ids.filter_map(|one| chosen_name(&one.client_id)).collect();
-            if base_groups(&groups).len().max(base_groups(&names).len()) <= MAX_UNRELATED_PARTS {
+            if is_worker
+                || base_groups(&groups).len().max(base_groups(&names).len()) <= MAX_UNRELATED_PARTS
+            {
                 for index in indexes {
                     self.sets
                         .join(JoinKey::Connection(index), JoinKey::Place(place), evidence);
@@ -282,6 +304,35 @@ impl<'a> ClientJoiner<'a> {
             loose.extend(indexes);
         }
         loose
+    }
+
+    /// Joins the clients of a Connect worker whose process is unknown, by the ids that Connect gives them.
+    fn join_connect_workers(&mut self, loose: &mut Vec<usize>) {
+        let clusters = self
+            .groups
+            .values()
+            .filter(|group| group.is_connect_cluster);
+        let clusters: Vec<_> = clusters.collect();
+
+        loose.retain(|&index| {
+            let connection = self.connections[index];
+            let (id, address) = (connection.client_id.as_str(), host(connection.host()));
+            let is_task = connector_of(id).is_some();
+            let mut candidates = clusters.iter().filter(|cluster| {
+                let mut workers = cluster.members.iter();
+                is_connect_storage(id, cluster.name)
+                    || workers.any(|worker| worker.1 == address && (is_task || worker.0 == id))
+            });
+            let worker = match (candidates.next(), candidates.next()) {
+                (Some(cluster), None) => JoinKey::Group(cluster.name),
+                (None, _) if is_task => JoinKey::ConnectWorker(address),
+                _ => return true,
+            };
+
+            self.sets
+                .join(JoinKey::Connection(index), worker, JoinEvidence::ClientId);
+            false
+        });
     }
 
     /// Joins the connections that closed before their process was found. Those with a chosen name stay in `loose`.
@@ -313,6 +364,35 @@ impl<'a> ClientJoiner<'a> {
             }
         }
         loose.retain(|index| !joined.contains(index));
+    }
+
+    /// A connection that has done nothing is an application only if it cannot be another one's. Otherwise each reconnect
+    /// would add one for a moment.
+    fn leave_out_bootstrap_connections(&mut self, loose: &mut Vec<usize>) {
+        let is_unused = |index: usize| {
+            self.used_groups[index].is_empty() && is_idle(&self.connections[index].contact.activity)
+        };
+        let (mut placed, mut used) = (BTreeSet::new(), BTreeSet::new());
+        for (index, connection) in self.connections.iter().enumerate() {
+            let client = (connection.client_id.as_str(), host(connection.host()));
+            placed.extend(place_of(connection).map(|_| client));
+            used.extend((!is_unused(index)).then_some(client));
+        }
+        used.extend(self.groups.values().flat_map(|group| &group.members));
+
+        loose.retain(|&index| {
+            let connection = self.connections[index];
+            let client @ (id, _) = (connection.client_id.as_str(), host(connection.host()));
+            let is_anothers = if chosen_name(id).is_some() || is_named_after_group(id) {
+                place_of(connection).is_none() && placed.contains(&client)
+            } else {
+                is_admin(id) || placed.contains(&client) || used.contains(&client)
+            };
+
+            let is_left_out = is_anothers && is_unused(index);
+            self.left_out.extend(is_left_out.then_some(index));
+            !is_left_out
+        });
     }
 
     /// Joins by chosen client ids, and finds the group of a connection that only fetches.
@@ -380,7 +460,7 @@ impl<'a> ClientJoiner<'a> {
                     .sets
                     .join(part, JoinKey::Group(group), JoinEvidence::Address),
                 _ if name.is_some() => {}
-                [] if !is_idle(activity) => {}
+                [] => {}
                 _ => _ = self.left_out.insert(index),
             }
         }
@@ -432,6 +512,11 @@ fn is_idle(activity: &ClientActivity) -> bool {
         && activity.fetched.is_empty()
         && activity.missing_topics.is_empty()
         && activity.transactional_ids.is_empty()
+        && activity
+            .refused_writes()
+            .chain(activity.refused_reads())
+            .next()
+            .is_none()
 }
 
 fn own_consumers(snapshot: &ClusterSnapshot) -> Vec<OwnConsumerFacts<'_>> {
@@ -453,69 +538,4 @@ fn own_consumers(snapshot: &ClusterSnapshot) -> Vec<OwnConsumerFacts<'_>> {
         topic: None,
     });
     consumers.chain(sharers).collect()
-}
-
-impl<'a> JoinedClients<'a> {
-    /// The name that the user has given all of its named clients.
-    pub fn client_name(&self) -> Option<&'a str> {
-        let external = self.connections.iter().filter(|one| !one.own);
-        let names = external.filter_map(|one| chosen_name(&one.client_id));
-        only(base_groups(&names.collect()))
-    }
-
-    /// The program that all of its processes run, and whether its name says what it does.
-    pub fn program(&self) -> Option<(&'a str, bool)> {
-        let processes = self
-            .connections
-            .iter()
-            .filter_map(|one| one.contact.process.as_ref());
-        let programs: BTreeSet<&str> = processes.map(|one| one.program.as_str()).collect();
-        only(programs).map(|program| (program, !GENERAL_PROGRAMS.contains(&program)))
-    }
-}
-
-/// An application's id, and the evidence on which sets with the same id are merged. For an application without a group
-/// or own client, the part after the colon is its name.
-fn identity(clients: &JoinedClients<'_>) -> Option<(String, JoinEvidence)> {
-    let certain = |id| Some((id, JoinEvidence::Certain));
-    if let Some(group) = clients.groups.first() {
-        return certain(format!("group:{}", group.name));
-    } else if let Some(producer) = clients.own_producers.first() {
-        return certain(format!("klar-producer:{}", producer.id));
-    } else if let Some(consumer) = clients.own_consumers.first() {
-        return certain(format!("klar-consumer:{}", consumer.id));
-    }
-    let first = clients.connections.first()?;
-    if first.own {
-        return certain(format!("klar:{}", first.client_id));
-    } else if let Some(name) = clients.client_name() {
-        return Some((format!("client:{name}"), JoinEvidence::ClientId));
-    }
-    let activities = clients.connections.iter().map(|one| &one.contact.activity);
-    let written = activities
-        .clone()
-        .filter_map(|one| Some(&*one.produced.first()?.topic))
-        .min();
-    let read = activities
-        .clone()
-        .filter_map(|one| Some(&*one.fetched.first()?.topic))
-        .min();
-    let missing = activities
-        .filter_map(|one| one.missing_topics.first())
-        .min();
-    if let Some((program, is_specific)) = clients.program() {
-        let role = match (is_specific, written, read) {
-            (false, Some(_), None) => " producer",
-            (false, None, Some(_)) => " consumer",
-            _ => "",
-        };
-        return Some((format!("program:{program}{role}"), JoinEvidence::Program));
-    }
-    let id = match (place_of(first), written, read) {
-        (Some(ClientPlace::Host(host)), ..) => format!("host:{host}"),
-        (_, Some(topic), _) => format!("unnamed:producer of {topic}"),
-        (_, _, Some(topic)) => format!("unnamed:consumer of {topic}"),
-        _ => format!("unnamed:client of {}", missing?),
-    };
-    Some((id, JoinEvidence::Address))
 }

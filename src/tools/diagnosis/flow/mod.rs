@@ -1,15 +1,18 @@
 //! The graph of applications and topics: who writes what, and who reads what. It is a function of one snapshot.
 //!
 //! Reading order: `graph` has the types. `join` decides which connections, groups and clients of klar's own are one
-//! application, with the help of `client_ids` and `groups`. `applications` names the result, and `edges` finds its
-//! topics. docs/guides/flow.md has the rules in words.
+//! application, with the help of `client_ids` and `groups`. `shared_groups` separates programs with one group id.
+//! `identity` and `applications` name the result, and `edges` finds its topics. docs/guides/flow.md has the rules in words.
 
 mod applications;
 mod client_ids;
 mod edges;
 mod graph;
 mod groups;
+mod identity;
 mod join;
+mod progress;
+mod shared_groups;
 mod short_runs;
 
 use std::collections::BTreeMap;
@@ -19,6 +22,7 @@ pub use graph::{FlowApplication, FlowDirection, FlowEdge, FlowGraph, FlowTopic, 
 pub use join::STOPPED_CLIENT_VISIBLE_MS;
 use klar_base::ids::Time;
 use klar_model::{ClusterSnapshot, DetailLevel, PartitionSnapshot, TopicSnapshot};
+pub use progress::{FlowProgress, state_of, symptom_of};
 
 /// How Kafka Streams ends the names of its internal topics, which begin with `application.id`.
 const STREAMS_SUFFIXES: [&str; 4] = [
@@ -28,6 +32,9 @@ const STREAMS_SUFFIXES: [&str; 4] = [
     "-subscription-response-topic",
 ];
 
+/// A client that never gets to a topic may close each connection before it tries again. It stays for this long.
+const RECONNECT_GRACE_MS: i64 = 30_000;
+
 impl FlowGraph {
     /// `now` is cluster time. A remote cluster reports no connections, so it has one application for each group.
     pub fn of(snapshot: &ClusterSnapshot, now: Time) -> FlowGraph {
@@ -36,7 +43,9 @@ impl FlowGraph {
             let application = applications::describe(id, &clients);
             let edges = edges::edges_of(snapshot, now, &clients, application.is_stopped);
             // A client that uses no topic matters only while the user runs it.
-            if !(edges.is_empty() && (application.is_stopped || application.is_own)) {
+            let has_ended = application.is_stopped
+                && application.last_active <= Some(now.plus_ms(-RECONNECT_GRACE_MS));
+            if !(edges.is_empty() && (has_ended || application.is_own)) {
                 found.push((application, edges));
             }
         }
@@ -65,6 +74,9 @@ impl FlowGraph {
         }
         applications::make_names_unique(&mut graph.applications);
         mark_streams_topics(&mut graph);
+        for index in 0..graph.topics.len() {
+            graph.topics[index].retry_of = retried_topic(&graph, &graph.topics[index].name);
+        }
         graph
     }
 }
@@ -84,7 +96,21 @@ fn describe_topic((name, topic): (&str, Option<&TopicSnapshot>)) -> FlowTopic {
         partitions: topic.map_or(0, |topic| topic.partitions.len()),
         records: topic.and_then(sum),
         internal_to: None,
+        retry_of: None,
     }
+}
+
+/// Finds `orders` for `orders-retry`, `orders-retry-2000` and `orders.RETRY.5m`, but not for `orders-retry-policy`.
+fn retried_topic(graph: &FlowGraph, name: &str) -> Option<usize> {
+    const SEPARATORS: [char; 3] = ['-', '.', '_'];
+    let (before, after) = name
+        .rsplit_once("retry")
+        .or_else(|| name.rsplit_once("RETRY"))?;
+    let is_delay_or_attempt = |word: &str| word.chars().next().is_none_or(|c| c.is_ascii_digit());
+
+    let topic = graph.topic_index(before.strip_suffix(SEPARATORS)?)?;
+    (graph.topics[topic].exists && after.split(SEPARATORS).all(is_delay_or_attempt))
+        .then_some(topic)
 }
 
 /// A Streams application's group is its `application.id`. The longest one that begins a topic's name owns the topic.

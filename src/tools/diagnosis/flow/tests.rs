@@ -12,6 +12,8 @@ use klar_model::{
 use super::client_ids::chosen_name;
 use super::{FlowDirection, FlowGraph, JoinEvidence, STOPPED_CLIENT_VISIBLE_MS};
 
+mod programs;
+
 const NOW: Time = Time(1_000_000_000);
 
 /// A client id, and the id and program of its process.
@@ -154,6 +156,7 @@ fn empty_group(group: &str, topic: &str) -> GroupSnapshot {
             at: NOW,
         }],
         pending: Vec::new(),
+        awaited: Vec::new(),
     }
 }
 
@@ -394,6 +397,10 @@ fn client_ids_lose_what_libraries_append() {
         ("", None),
         ("rdkafka", None),
         ("producer-1", None),
+        ("nestjs-consumer-client", None),
+        ("kafka-producer-prices", None),
+        ("faststream-0.5.3", None),
+        ("console-producer", Some("console-producer")),
         ("adminclient-12", None),
         ("consumer-billing-3", None),
         ("kafka-python-producer-1", None),

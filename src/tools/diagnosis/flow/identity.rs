@@ -1,0 +1,124 @@
+//! Gives an application its id. An id has no connection, port or process id in it, so it outlasts a reconnect.
+
+use std::collections::BTreeSet;
+
+use super::client_ids::{chosen_name, connector_of};
+use super::graph::{JoinEvidence, only};
+use super::groups::{ReadingGroup, base_groups};
+use super::join::{ClientPlace, JoinedClients, place_of};
+
+/// A process has one of these names if what it runs is unknown.
+pub const INTERPRETERS: &[&str] = &[
+    "bun", "dotnet", "java", "node", "nodejs", "php", "pypy", "python", "ruby",
+];
+
+/// Programs that both produce and consume, as their arguments say.
+const GENERAL_TOOLS: &[&str] = &["kaf", "kafkacat", "kafkactl", "kcat", "rpk"];
+
+impl<'a> JoinedClients<'a> {
+    /// The name that the user has given all of its named clients.
+    pub fn client_name(&self) -> Option<&'a str> {
+        let external = self.connections.iter().filter(|one| !one.own);
+        let names = external.filter_map(|one| chosen_name(&one.client_id));
+        only(base_groups(&names.collect()))
+    }
+
+    /// The program that all of its processes run, and whether its name says what it does.
+    pub fn program(&self) -> Option<(&'a str, bool)> {
+        let processes = self
+            .connections
+            .iter()
+            .filter_map(|one| one.contact.process.as_ref());
+        let programs: BTreeSet<&str> = processes.map(|one| one.program.as_str()).collect();
+        let program = only(programs)?;
+        Some((
+            program,
+            !INTERPRETERS.contains(&program) && !GENERAL_TOOLS.contains(&program),
+        ))
+    }
+
+    pub fn connect_cluster(&self) -> Option<&ReadingGroup<'a>> {
+        self.groups.iter().find(|group| group.is_connect_cluster)
+    }
+
+    /// The first of its connectors by name, if it is a Connect worker.
+    pub fn connector(&self) -> Option<&'a str> {
+        let connections = self.connections.iter();
+        connections
+            .filter_map(|connection| connector_of(&connection.client_id))
+            .min()
+    }
+}
+
+/// An application's id, and the evidence on which sets with the same id are merged. For an application without a group
+/// or own client, the part after the colon is its name.
+pub fn identity(clients: &JoinedClients<'_>) -> Option<(String, JoinEvidence)> {
+    let certain = |id| Some((id, JoinEvidence::Certain));
+    if let Some(group) = clients.connect_cluster().or(clients.groups.first()) {
+        return certain(match clients.sharing_program {
+            Some(program) => format!("group:{}/{program}", group.name),
+            None => format!("group:{}", group.name),
+        });
+    } else if let Some(connector) = clients.connector() {
+        return Some((format!("connector:{connector}"), JoinEvidence::ClientId));
+    } else if let Some(producer) = clients.own_producers.first() {
+        return certain(format!("klar-producer:{}", producer.id));
+    } else if let Some(consumer) = clients.own_consumers.first() {
+        return certain(format!("klar-consumer:{}", consumer.id));
+    }
+
+    let first = clients.connections.first()?;
+    if first.own {
+        return certain(format!("klar:{}", first.client_id));
+    } else if let Some(name) = clients.client_name() {
+        return Some((format!("client:{name}"), JoinEvidence::ClientId));
+    }
+
+    let activities = clients.connections.iter().map(|one| &one.contact.activity);
+    let written = activities
+        .clone()
+        .filter_map(|one| Some(&*one.produced.first()?.topic))
+        .chain(
+            activities
+                .clone()
+                .flat_map(|activity| activity.refused_writes()),
+        )
+        .min();
+    let read = activities
+        .clone()
+        .filter_map(|one| Some(&*one.fetched.first()?.topic))
+        .chain(
+            activities
+                .clone()
+                .flat_map(|activity| activity.refused_reads()),
+        )
+        .min();
+    let missing = activities
+        .filter_map(|one| one.missing_topics.first())
+        .min();
+    if let Some((program, is_specific)) = clients.program() {
+        let role = match (is_specific, written, read) {
+            (false, Some(_), None) => " producer",
+            (false, None, Some(_)) => " consumer",
+            _ => "",
+        };
+        // Only their topics tell the programs of one interpreter apart.
+        let id = match written.or(read).filter(|_| INTERPRETERS.contains(&program)) {
+            Some(topic) => format!("program:{program}{role} ({topic})"),
+            None => format!("program:{program}{role}"),
+        };
+        return Some((id, JoinEvidence::Program));
+    }
+
+    let id = match (place_of(first), written, read) {
+        (Some(ClientPlace::Host(host)), ..) => format!("host:{host}"),
+        (_, Some(topic), _) => format!("unnamed:producer of {topic}"),
+        (_, _, Some(topic)) => format!("unnamed:consumer of {topic}"),
+        _ => match missing {
+            Some(topic) => format!("unnamed:client of {topic}"),
+            None if first.client_id.is_empty() => "unnamed:client".to_owned(),
+            None => format!("unnamed:{}", first.client_id),
+        },
+    };
+    Some((id, JoinEvidence::Address))
+}

@@ -1,0 +1,146 @@
+//! Which programs are one application, and which are not.
+
+use klar_model::RequestRefusal;
+
+use super::*;
+
+fn ids(system: &TestSystem) -> Vec<String> {
+    let applications = system.graph().applications.into_iter();
+    applications.map(|application| application.id).collect()
+}
+
+#[test]
+fn programs_that_share_a_group_are_two_applications_with_their_own_topics() {
+    for (first, second, topic) in [
+        ("billing", "shipping", "a"),
+        ("billing", "shipping", "b"),
+        ("rdkafka", "rdkafka", "b"),
+    ] {
+        let mut system = TestSystem::with_topics(&["a", "b", "c"]);
+        system.consume((first, Some((1, "billing.py"))), "g", "a");
+        system.consume((first, Some((2, "billing.py"))), "g", "a");
+        system.produce((first, Some((2, "billing.py"))), "c");
+        system.consume((second, Some((3, "shipping.py"))), "g", topic);
+
+        let shipping = format!("shipping.py x1 <{topic}");
+        assert_eq!(system.lines(), ["billing.py x2 <a >c", &shipping]);
+        assert_eq!(ids(&system), ["group:g/billing.py", "group:g/shipping.py"]);
+        assert!(system.graph().applications_of_group("g").eq([0, 1]));
+    }
+}
+
+#[test]
+fn instances_are_one_application_however_they_are_started_or_were_once_named() {
+    let mut system = TestSystem::with_topics(&["a"]);
+    system.consume(("red", Some((1, "draft"))), "g", "a");
+    system.exit(60_000, 1_000);
+    system.consume(("red", Some((2, "MailerApplication"))), "g", "a");
+    system.consume(("green", Some((3, "mailer"))), "g", "a");
+    system.consume(("blue", Some((4, "java"))), "g", "a");
+
+    assert_eq!(system.lines(), ["g x3 <a"]);
+}
+
+#[test]
+fn the_name_of_a_framework_or_an_interpreter_merges_nothing() {
+    for (programs, names) in [
+        (
+            [Some("a/main.js"), Some("b/main.js")],
+            ["a/main.js", "b/main.js"],
+        ),
+        (
+            [Some("node"); 2],
+            ["node producer (a)", "node producer (b)"],
+        ),
+        ([None; 2], ["producer of a", "producer of b"]),
+    ] {
+        let mut system = TestSystem::with_topics(&["a", "b"]);
+        system.produce(("nestjs-consumer-client", Some(1).zip(programs[0])), "a");
+        system.produce(("nestjs-consumer-client", Some(2).zip(programs[1])), "b");
+
+        let [a, b] = names;
+        assert_eq!(system.lines(), [format!("{a} x1 >a"), format!("{b} x1 >b")]);
+    }
+}
+
+#[test]
+fn a_connect_worker_is_one_application() {
+    for (process, mark) in [(Some((1, "ConnectDistributed")), ""), (None, "?")] {
+        let mut system = TestSystem::with_topics(&["a", "b", "c", "status"]);
+        system.consume(("connector-consumer-s3-0", process), "connect-s3", "a");
+        system.consume(("connector-consumer-s3-1", process), "connect-s3", "a");
+        system.consume(("connector-consumer-db-0", process), "connect-db", "b");
+        system.produce(("connector-producer-files-0", process), "c");
+        assert_eq!(system.lines(), [format!("Kafka Connect{mark} x1 <a <b >c")]);
+
+        system.consume(("connect-1", process), "workers", "status");
+        Arc::make_mut(&mut system.0.groups[2]).protocol_type = "connect".into();
+        system.produce(("workers-statuses", process), "status");
+        assert_eq!(
+            system.lines(),
+            [format!("workers{mark} x1 <a <b <status >c >status")]
+        );
+        assert_eq!(ids(&system), ["group:workers"]);
+    }
+}
+
+#[test]
+fn a_client_that_gets_nowhere_keeps_its_id_while_it_reconnects() {
+    for (client, id) in [
+        (("rdkafka", Some((1, "web.py"))), "program:web.py"),
+        (("web", None), "client:web"),
+        (("kafkajs", None), "unnamed:kafkajs"),
+    ] {
+        let mut system = TestSystem::with_topics(&[]);
+        system.connect(client);
+        assert_eq!(ids(&system), [id]);
+        system.exit(2_000, 1_000);
+        assert_eq!(ids(&system), [id]);
+        assert_eq!(
+            FlowGraph::of(&system.0, NOW.plus_ms(60_000)).applications,
+            []
+        );
+
+        // The process of a new connection is found a moment later.
+        system.connect((client.0, None));
+        assert_eq!(ids(&system), [id]);
+    }
+}
+
+#[test]
+fn a_retry_topic_is_known_by_its_suffix() {
+    for (name, retry_of) in [
+        ("a-retry", Some(0)),
+        ("a-retry-0", Some(0)),
+        ("a-retry-2000-1", Some(0)),
+        ("a.RETRY.5m", Some(0)),
+        ("a_retry2", Some(0)),
+        ("a-retry-policy", None),
+        ("a-retry-0-dlt", None),
+        ("b-retry", None),
+    ] {
+        let graph = TestSystem::with_topics(&["a", name]).graph();
+        assert_eq!(graph.topics[1].retry_of, retry_of, "{name}");
+    }
+}
+
+#[test]
+fn a_producer_has_the_same_id_and_edge_when_it_is_refused_accepted_or_loses_its_broker() {
+    let [mut refused, mut accepted, mut lost] = [(); 3].map(|()| TestSystem::with_topics(&["a"]));
+    refused.connect(KCAT).refusals.push(RequestRefusal {
+        api: "Produce".into(),
+        topic: Some("a".into()),
+        ..RequestRefusal::at(NOW)
+    });
+    accepted.produce(KCAT, "a");
+    lost.produce(KCAT, "a");
+    lost.exit(60_000, 0);
+    lost.0.lost_connections = lost.0.gone.drain(..).map(Arc::new).collect();
+    lost.connect(KCAT);
+    lost.0.connections[0].broker = BrokerId(2);
+
+    for system in [refused, accepted, lost] {
+        assert_eq!(system.lines(), ["kcat producer x1 >a"]);
+        assert_eq!(ids(&system), ["program:kcat producer"]);
+    }
+}
