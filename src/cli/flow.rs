@@ -1,8 +1,13 @@
-//! `klar ctl flow`: the graph of applications and topics, with each problem on its node, as text, JSON or Mermaid.
+//! `klar ctl flow`: the graph of applications and topics, with their states and problems, as text, JSON or Mermaid.
+
+use std::sync::Arc;
 
 use clap::Args;
-use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph, FlowTopic};
-use klar_diagnosis::problems::{DiagnosedProblem, ProblemSubject, find_problems};
+use klar_diagnosis::flow::{
+    FlowDirection, FlowEdge, FlowGraph, FlowProgress, FlowTopic, state_of, symptom_of,
+};
+use klar_diagnosis::health::{HealthReport, TopicProgress};
+use klar_diagnosis::problems::{DiagnosedProblem, DiagnosisScope};
 use klar_model::amounts::{count, pluralize};
 use klar_model::{ClusterSnapshot, one_line};
 use serde_json::{Value, json};
@@ -23,13 +28,15 @@ pub struct FlowArguments {
 /// The graph, and the problems of each of its applications and topics.
 struct FlowReport {
     graph: FlowGraph,
+    progress: FlowProgress,
     application_problems: Vec<Vec<DiagnosedProblem>>,
     topic_problems: Vec<Vec<DiagnosedProblem>>,
 }
 
 pub fn print(snapshot: &ClusterSnapshot, arguments: &FlowArguments) -> Result<(), CtlError> {
     let graph = FlowGraph::of(snapshot, snapshot.time);
-    let report = FlowReport::new(graph, find_problems(snapshot, snapshot.time));
+    let health = HealthReport::of(snapshot, snapshot.time, DiagnosisScope::External);
+    let report = FlowReport::new(graph, health);
     let lines = match (arguments.json, arguments.mermaid) {
         (true, _) => return print_as_json(&report.json()),
         (_, true) => report.mermaid(),
@@ -51,13 +58,16 @@ pub fn print(snapshot: &ClusterSnapshot, arguments: &FlowArguments) -> Result<()
 }
 
 impl FlowReport {
-    fn new(graph: FlowGraph, problems: Vec<DiagnosedProblem>) -> FlowReport {
+    fn new(graph: FlowGraph, mut health: HealthReport) -> FlowReport {
+        let problems = std::mem::take(&mut health.problems);
         let mut application_problems = vec![Vec::new(); graph.applications.len()];
         let mut topic_problems = vec![Vec::new(); graph.topics.len()];
         for mut problem in problems.into_iter().filter(DiagnosedProblem::is_counted) {
-            if let Some(index) = application_of(&graph, &problem.subject) {
-                application_problems[index].push(problem);
-            } else {
+            let applications = graph.applications_of_problem(&problem.subject);
+            for index in &applications {
+                application_problems[*index].push(problem.clone());
+            }
+            if applications.is_empty() {
                 // Each copy would otherwise name every affected topic.
                 let subject = std::mem::take(&mut problem.subject);
                 for index in subject.topics().filter_map(|name| graph.topic_index(name)) {
@@ -66,6 +76,7 @@ impl FlowReport {
             }
         }
         FlowReport {
+            progress: FlowProgress::new(&graph, Arc::new(health)),
             graph,
             application_problems,
             topic_problems,
@@ -89,11 +100,13 @@ impl FlowReport {
                 ""
             };
             lines.push(format!(
-                "application\t{}\t{}{inferred}",
+                "application\t{}\t{}{inferred}\t{}",
                 application.name,
-                application.summary()
+                application.summary(),
+                state_text(self.progress.of_application(index))
             ));
-            for edge in graph.edges_of_application(index) {
+            let edges = graph.edges.iter().enumerate();
+            for (at, edge) in edges.filter(|(_, edge)| edge.application == index) {
                 let topic = &graph.topics[edge.topic];
                 let verb = match edge.direction {
                     FlowDirection::Read => "reads",
@@ -102,6 +115,7 @@ impl FlowReport {
                 let mut columns = vec![format!("  {verb}"), one_line(&topic.name).into_owned()];
                 columns.extend((!topic.exists).then(|| topic_summary(topic)));
                 columns.extend(self.edge_facts(edge));
+                columns.push(state_text(self.progress.of_edge(at)));
                 lines.push(columns.join("\t"));
             }
             lines.extend(self.application_problems[index].iter().map(problem_line));
@@ -222,21 +236,27 @@ impl FlowReport {
             problems.iter().map(fields).collect()
         };
         let id = |index: usize| &graph.applications[index].id;
-        let applications = graph.applications.iter().zip(&self.application_problems);
-        let applications = applications.map(|(one, found)| json!({
+        let applications = graph
+            .applications
+            .iter()
+            .zip(&self.application_problems)
+            .enumerate();
+        let applications = applications.map(|(at, (one, found))| json!({
             "id": one.id, "name": one.name, "language": one.language, "software": one.software,
             "instances": one.instances, "process_ids": one.process_ids, "client_ids": one.client_ids,
             "groups": one.groups, "transactional_ids": one.transactional_ids, "joined_by": one.joined_by,
             "inferred": one.is_inferred(), "own": one.is_own, "stopped": one.is_stopped, "problems": problems(found),
+            "state": state_of(self.progress.of_application(at)), "symptom": symptom_of(self.progress.of_application(at)),
         }));
         let topics = graph.topics.iter().zip(&self.topic_problems).map(|(one, found)| json!({
             "name": one.name, "exists": one.exists, "partitions": one.partitions, "records": one.records,
-            "internal_to": one.internal_to.map(id), "problems": problems(found),
+            "internal_to": one.internal_to.map(id), "retry_of": one.retry_of.map(|at| &graph.topics[at].name),
+            "problems": problems(found),
         }));
-        let edges = graph.edges.iter().map(|one| json!({
+        let edges = graph.edges.iter().enumerate().map(|(at, one)| json!({
             "application": id(one.application), "topic": graph.topics[one.topic].name, "direction": one.direction,
             "group": one.group, "share_group": one.is_share_group, "records": one.records, "rate": one.rate,
-            "lag": one.lag,
+            "lag": one.lag, "state": state_of(self.progress.of_edge(at)), "symptom": symptom_of(self.progress.of_edge(at)),
         }));
         json!({
             "applications": Value::from_iter(applications),
@@ -246,14 +266,12 @@ impl FlowReport {
     }
 }
 
-fn application_of(graph: &FlowGraph, subject: &ProblemSubject) -> Option<usize> {
-    let mut connections = subject.connections.iter();
-    (subject
-        .group
-        .as_deref()
-        .and_then(|group| graph.application_of_group(group)))
-    .or_else(|| connections.find_map(|(broker, id)| graph.application_of_connection(*broker, *id)))
-    .or_else(|| graph.application_of_client_id(subject.client_id.as_deref()?))
+/// `working`, or `blocked: writes refused`.
+fn state_text(progress: Option<&TopicProgress>) -> String {
+    let state = state_of(progress).name();
+    symptom_of(progress).map_or(state.to_owned(), |symptom| {
+        format!("{state}: {}", one_line(symptom))
+    })
 }
 
 fn topic_summary(topic: &FlowTopic) -> String {
@@ -313,7 +331,7 @@ mod tests {
                 })
                 .into(),
         };
-        let report = FlowReport::new(graph, Vec::new());
+        let report = FlowReport::new(graph, HealthReport::default());
         let expected = [
             "flowchart TD",
             "  a0([\"a#34;#93;#41;#60;b#62;<br>1 instance\"])",
@@ -321,6 +339,6 @@ mod tests {
             "  t1 -.-> a0",
         ];
         assert_eq!(report.mermaid()[..4], expected);
-        assert_eq!(report.text()[2], "  reads\tx\\n%%\tdoes not exist");
+        assert_eq!(report.text()[2], "  reads\tx\\n%%\tdoes not exist\tunknown");
     }
 }

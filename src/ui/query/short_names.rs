@@ -89,10 +89,13 @@ impl ShortNames {
         &self.main_namespace
     }
 
-    /// `name` without the main namespace, unless the rest is another name of the set.
+    /// `name` without the main namespace, unless the rest is another name of the set, or does not name anything by
+    /// itself: a number, or a suffix such as the `dlt` of `order-events-dlt`.
     pub fn local<'a>(&self, name: &'a str) -> &'a str {
-        let rest = name.strip_prefix(self.main_namespace());
-        rest.filter(|rest| !rest.is_empty() && !self.contains(rest))
+        let namespace = self.main_namespace();
+        let is_suffix = self.contains(namespace.trim_end_matches(is_separator));
+        let rest = name.strip_prefix(namespace).filter(|_| !is_suffix);
+        rest.filter(|rest| rest.starts_with(char::is_alphabetic) && !self.contains(rest))
             .unwrap_or(name)
     }
 
@@ -260,7 +263,10 @@ fn word_prefixes(name: &str) -> impl Iterator<Item = &str> {
 fn find_namespaces(mut names: &[&str]) -> Vec<(String, usize)> {
     let mut namespaces = Vec::new();
     while let Some(first) = names.first() {
-        let prefixes = word_prefixes(first).skip(1);
+        // Of a retry topic, only the delay would remain.
+        let prefixes = word_prefixes(first)
+            .skip(1)
+            .take_while(|prefix| !prefix.trim_end_matches(is_separator).ends_with("retry"));
         let mut prefixes = prefixes.filter(|prefix| prefix.len() >= MIN_NAMESPACE_BYTES);
         let is_common = |prefix: &&str| {
             let enough = names.get(MIN_NAMESPACE_NAMES - 1);

@@ -15,7 +15,7 @@ use crate::context::state::{SelectedItem, ViewKey};
 /// The most neighbours that are listed under one heading.
 const MAX_LISTED_NEIGHBOURS: usize = 30;
 
-/// Draws a node's problems, what it is connected to, and the button that shows it in the Flow view or focuses on it.
+/// Draws a topic's problems, what a node is connected to, and the button that shows it in the Flow view or focuses on it.
 pub fn draw_connections(
     ui: &mut Ui,
     view: &mut ViewContext<'_>,
@@ -38,10 +38,15 @@ pub fn draw_connections(
             (graph.edges_of_topic(at).collect(), headings)
         }
     };
-    problem_cards::draw_cards(ui, view, |problem| match node {
-        GraphIndex::Topic(_) => problem.subject.topics().any(|one| one == node.name(graph)),
-        GraphIndex::Application(_) => GraphIndex::of_problem(graph, problem).contains(&node),
-    });
+    // An application's problems are in its checklist.
+    if let GraphIndex::Topic(_) = node {
+        problem_cards::draw_cards(ui, view, |problem| {
+            problem
+                .subject
+                .topics()
+                .any(|topic| topic == node.name(graph))
+        });
+    }
     for (heading, direction) in headings {
         let edges = edges.iter().filter(|edge| edge.direction == direction);
         draw_neighbours(
@@ -77,7 +82,6 @@ fn draw_neighbours(
     if edges.is_empty() {
         return;
     }
-    let names = view.topic_names();
     ui.add_space(space::XS);
     ui.scope(|ui| {
         ui.spacing_mut().item_spacing.y = 0.0;
@@ -90,7 +94,7 @@ fn draw_neighbours(
             let rate = edge.rate.filter(|rate| *rate > 0.0 && edge.lag.is_some());
             let rate = rate.map_or(String::new(), |rate| format!("{} · ", format::rate(rate)));
             let row = ListRow {
-                name: names.local(other.name(graph)),
+                name: other.name(graph),
                 number: &(rate + &edge_text(edge, view.now)),
                 selected: false,
                 height: size::ROW,

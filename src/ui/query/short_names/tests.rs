@@ -118,3 +118,19 @@ fn a_line_keeps_partitions_and_offsets() {
     }
     assert_eq!(line("a broker of link 1-2", 10.0), None);
 }
+
+#[test]
+fn a_number_or_a_suffix_never_stands_for_a_name() {
+    for all in [
+        "topic4 topic4-retry-2000 topic4-retry-4000 topic4-retry-8000",
+        "order-events order-events-dlt order-events-retry-0 order-events-retry-1",
+        "sensor-data-1 sensor-data-2 sensor-data-3",
+    ] {
+        let names = ShortNames::new(all.split(' '));
+        assert!(
+            all.split(' ').all(|name| names.local(name) == name),
+            "{all}"
+        );
+        assert!(!names.main_namespace().contains("retry"), "{all}");
+    }
+}

@@ -1,13 +1,16 @@
-//! An application's facts: what it is, how it was recognised, its problems, and what it reads and writes.
+//! An application's facts: how far it gets with each topic, what it reads and writes, and how it was recognised.
 
 use egui::Ui;
+use klar_diagnosis::flow::FlowApplication;
+use klar_model::TrafficFilter;
 use klar_query::flow_nodes::GraphIndex;
 use klar_query::format;
-use klar_widgets::theme::{self, ColorTheme};
+use klar_widgets::theme::{self, ColorTheme, space};
 use klar_widgets::{self as widgets, header, missing_item_panel};
 
-use crate::components::flow_neighbours;
+use crate::components::{flow_neighbours, progress_checklist};
 use crate::context::ViewContext;
+use crate::context::state::NavigationTarget;
 
 /// The most ids or groups of one kind that are listed.
 const MAX_LISTED_IDS: usize = 5;
@@ -22,6 +25,36 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: &str) {
     let application = &graph.applications[index];
     header(ui, &application.name, "application");
     widgets::paragraph(ui, &application.summary());
+    ui.add_space(space::S);
+
+    let health = view.state.problems.health();
+    progress_checklist::draw(ui, view, health.of_application(id), |problem| {
+        graph
+            .applications_of_problem(&problem.subject)
+            .contains(&index)
+    });
+
+    // Traffic filters by one client id, which must not be another application's too.
+    let mut filter = TrafficFilter::default();
+    match &application.client_ids[..] {
+        [client] if graph.application_of_client_id(client).is_some() => {
+            filter.client = Some(client.clone())
+        }
+        _ => filter.group = application.groups.first().cloned(),
+    }
+    let link = (filter.client.as_ref().map(|_| "Show its requests"))
+        .or(filter.group.as_ref().map(|_| "Show its group's requests"));
+    if view.is_tracing() && link.is_some_and(|text| widgets::link(ui, text).clicked()) {
+        view.state
+            .navigate(NavigationTarget::Requests(Box::new(filter)));
+    }
+
+    flow_neighbours::draw_connections(ui, view, &graph, GraphIndex::Application(index));
+    ui.add_space(space::S);
+    draw_identity(ui, view, application);
+}
+
+fn draw_identity(ui: &mut Ui, view: &mut ViewContext<'_>, application: &FlowApplication) {
     let process_ids: Vec<String> = application.process_ids.iter().map(u32::to_string).collect();
     widgets::property_list(ui, |facts| {
         if !application.software.is_empty() {
@@ -50,7 +83,6 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: &str) {
     if view.profile().knows_requests {
         widgets::small_wrapped(ui, application.joined_by.explanation());
     }
-    flow_neighbours::draw_connections(ui, view, &graph, GraphIndex::Application(index));
 }
 
 fn listed(ids: &[String]) -> String {

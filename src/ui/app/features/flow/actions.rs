@@ -6,7 +6,7 @@ use klar_query::flow_nodes::FlowNodeId;
 use super::state::FlowViewState;
 use crate::components::flow_neighbours::{selected_node, toggle_focus};
 use crate::context::ViewContext;
-use crate::context::action::{UiAction, with_shortcut};
+use crate::context::action::{UiAction, with_shortcut, without_shortcut};
 use crate::context::shortcut::KeyShortcut;
 use crate::context::state::{LaneMove, ViewKey};
 
@@ -52,6 +52,17 @@ pub const ACTIONS: &[UiAction] = &[
         Key::A,
         |view| {
             view.state.features.get_mut::<FlowViewState>().fits_window ^= true;
+        },
+    ),
+    without_shortcut(
+        GROUP,
+        "Unfold or fold the retry topics",
+        |_| true,
+        |view| {
+            view.state
+                .features
+                .get_mut::<FlowViewState>()
+                .shows_retry_topics ^= true;
         },
     ),
 ];

@@ -1,4 +1,4 @@
-//! Chooses the applications and topics that the Flow view shows, and gives each its cell and its problems.
+//! Chooses the applications and topics that the Flow view shows, and gives each its cell, its state and its problems.
 //!
 //! Guarantees: a diagram has at most [`MAX_NODES`] nodes and [`MAX_LINKS`] links. It is laid out again only if its nodes
 //! or links differ from those of the previous diagram, never because of rates or lag.
@@ -7,10 +7,12 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use klar_diagnosis::flow::FlowGraph;
+use klar_diagnosis::flow::{FlowGraph, FlowProgress, state_of};
+use klar_diagnosis::health::HealthReport;
 use klar_diagnosis::problems::DiagnosedProblem;
 use klar_query::flow_nodes::{FlowNodeId, GraphIndex};
 
+use super::folding::fold_topics;
 use super::layout::{GridCell, GridLayout};
 
 pub const MAX_NODES: usize = 300;
@@ -25,6 +27,7 @@ pub struct DiagramScope {
     pub filter: String,
     /// Whether the changelog and repartition topics of Kafka Streams are nodes of their own.
     pub shows_internal_topics: bool,
+    pub shows_retry_topics: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -33,7 +36,7 @@ pub struct DiagramNode {
     pub index: GraphIndex,
     /// Indexes into [`FlowDiagram::problems`], the most severe first.
     pub problems: Vec<usize>,
-    /// The number of internal topics that are folded into this application.
+    /// The number of internal topics that are folded into this application, or of retry topics into this topic.
     pub folded_topics: usize,
     /// Whether anything reads this topic, or this application writes anything, whether that is shown or not.
     pub has_targets: bool,
@@ -52,6 +55,7 @@ pub struct DiagramLink {
 #[derive(Debug, Clone)]
 pub struct FlowDiagram {
     pub graph: Arc<FlowGraph>,
+    pub progress: FlowProgress,
     pub problems: Arc<[DiagnosedProblem]>,
     pub scope: DiagramScope,
     /// By id.
@@ -66,9 +70,10 @@ pub struct FlowDiagram {
 }
 
 impl FlowDiagram {
-    /// If not everything fits, the nodes with problems and the `preferred` ones are shown first.
+    /// If not everything fits, the nodes that need attention and the `preferred` ones are shown first.
     pub fn new(
         graph: Arc<FlowGraph>,
+        health: Arc<HealthReport>,
         problems: Arc<[DiagnosedProblem]>,
         scope: DiagramScope,
         preferred: &[GraphIndex],
@@ -81,9 +86,12 @@ impl FlowDiagram {
         let troubled: Vec<(usize, GraphIndex)> = counted
             .flat_map(|(nth, one)| std::iter::repeat(nth).zip(GraphIndex::of_problem(&graph, one)))
             .collect();
-        let mut first = preferred.to_vec();
-        first.extend(troubled.iter().map(|(_, index)| *index));
-        let adjacency = GraphAdjacency::new(&graph, &scope);
+        let progress = FlowProgress::new(&graph, health);
+        let mut unwell = nodes_needing_attention(&graph, &progress);
+        unwell.extend(troubled.iter().map(|(_, index)| *index));
+
+        let first = [preferred, &unwell].concat();
+        let adjacency = GraphAdjacency::new(&graph, fold_topics(&graph, &scope, &unwell));
         let mut chosen = adjacency.in_scope(&scope, &first);
         let omitted_nodes = chosen.len().saturating_sub(MAX_NODES);
         chosen.truncate(MAX_NODES);
@@ -95,6 +103,7 @@ impl FlowDiagram {
                 nodes[*place].problems.push(nth);
             }
         }
+
         let mut links = links_between(&graph, &places);
         let omitted_links = links.len().saturating_sub(MAX_LINKS);
         links.truncate(MAX_LINKS);
@@ -102,6 +111,7 @@ impl FlowDiagram {
         assign_ports(&mut links, &layout);
         FlowDiagram {
             graph,
+            progress,
             problems,
             scope,
             nodes,
@@ -127,6 +137,19 @@ impl FlowDiagram {
         let cells = self.layout.cells.iter().enumerate();
         cells.filter_map(distance).min().map(|(_, node)| node)
     }
+}
+
+/// The applications that are blocked or fall behind, and the topics with which they do.
+fn nodes_needing_attention(graph: &FlowGraph, progress: &FlowProgress) -> Vec<GraphIndex> {
+    let applications = (0..graph.applications.len())
+        .filter(|at| state_of(progress.of_application(*at)).needs_attention());
+    let edges =
+        (0..graph.edges.len()).filter(|at| state_of(progress.of_edge(*at)).needs_attention());
+    let topics = edges.map(|at| GraphIndex::Topic(graph.edges[at].topic));
+    applications
+        .map(GraphIndex::Application)
+        .chain(topics)
+        .collect()
 }
 
 fn links_between(graph: &FlowGraph, places: &BTreeMap<GraphIndex, usize>) -> Vec<DiagramLink> {
@@ -197,30 +220,19 @@ struct GraphAdjacency<'a> {
     graph: &'a FlowGraph,
     sources: Vec<Vec<GraphIndex>>,
     targets: Vec<Vec<GraphIndex>>,
-    /// By topic: the application that it is folded into.
-    folded_into: Vec<Option<usize>>,
+    /// By topic: the node that it is folded into.
+    folded_into: Vec<Option<GraphIndex>>,
 }
 
 impl<'a> GraphAdjacency<'a> {
-    fn new(graph: &'a FlowGraph, scope: &DiagramScope) -> GraphAdjacency<'a> {
-        let focus = scope.focus.as_ref();
-        let focus = focus.and_then(|id| GraphIndex::find(graph, id));
-        let folded_into = graph.topics.iter().enumerate().map(|(at, topic)| {
-            let owner = topic.internal_to.filter(|_| !scope.shows_internal_topics)?;
-            let own = [GraphIndex::Application(owner), GraphIndex::Topic(at)];
-            (!focus.is_some_and(|focus| own.contains(&focus))).then_some(owner)
-        });
+    fn new(graph: &'a FlowGraph, folded_into: Vec<Option<GraphIndex>>) -> GraphAdjacency<'a> {
         let count = graph.applications.len() + graph.topics.len();
         let mut all = GraphAdjacency {
             graph,
             sources: vec![Vec::new(); count],
             targets: vec![Vec::new(); count],
-            folded_into: folded_into.collect(),
+            folded_into,
         };
-        // A topic that another application uses is not internal.
-        for edge in &graph.edges {
-            all.folded_into[edge.topic].take_if(|owner| *owner != edge.application);
-        }
         for edge in &graph.edges {
             if all.folded_into[edge.topic].is_none() {
                 let (from, to) = GraphIndex::ends(edge);
@@ -240,13 +252,8 @@ impl<'a> GraphAdjacency<'a> {
     }
 
     fn node(&self, index: GraphIndex) -> DiagramNode {
-        let folded_topics = match index {
-            GraphIndex::Application(at) => {
-                let owners = self.folded_into.iter();
-                owners.filter(|owner| **owner == Some(at)).count()
-            }
-            GraphIndex::Topic(_) => 0,
-        };
+        let owners = self.folded_into.iter();
+        let folded_topics = owners.filter(|owner| **owner == Some(index)).count();
         DiagramNode {
             id: index.id(self.graph),
             index,
@@ -349,7 +356,14 @@ pub mod tests {
     }
 
     fn diagram(graph: FlowGraph, scope: DiagramScope, old: Option<&FlowDiagram>) -> FlowDiagram {
-        FlowDiagram::new(Arc::new(graph), Arc::default(), scope, &[], old)
+        FlowDiagram::new(
+            Arc::new(graph),
+            Arc::default(),
+            Arc::default(),
+            scope,
+            &[],
+            old,
+        )
     }
 
     fn names(graph: &FlowGraph, scope: DiagramScope) -> String {
@@ -409,6 +423,27 @@ pub mod tests {
     }
 
     #[test]
+    fn retry_topics_are_folded_unless_asked_for_or_used_without_their_topic() {
+        let mut graph = graph_of(&[
+            ("app", &["t", "t-retry-0"], &["t-retry-0", "t-retry-1"]),
+            ("worker", &["t-retry-1"], &[]),
+        ]);
+        (graph.topics[1].retry_of, graph.topics[2].retry_of) = (Some(0), Some(0));
+        assert_eq!(
+            names(&graph, DiagramScope::default()),
+            "app worker t t-retry-1"
+        );
+
+        let mut scopes = [(); 3].map(|()| DiagramScope::default());
+        scopes[0].filter = "retry".into();
+        scopes[1].focus = Some(FlowNodeId::Topic("t".into()));
+        scopes[2].shows_retry_topics = true;
+        for scope in scopes {
+            assert!(names(&graph, scope).contains("t-retry-0"));
+        }
+    }
+
+    #[test]
     fn a_large_graph_is_cut_to_the_limits_and_keeps_the_preferred_nodes() {
         let names: Vec<String> = (0..2_000).map(|nth| format!("t{nth:04}")).collect();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
@@ -417,7 +452,14 @@ pub mod tests {
             .collect();
         let graph = Arc::new(graph_of(&services));
         let last = [GraphIndex::Topic(1_999)];
-        let shown = FlowDiagram::new(graph, Arc::default(), DiagramScope::default(), &last, None);
+        let shown = FlowDiagram::new(
+            graph,
+            Arc::default(),
+            Arc::default(),
+            DiagramScope::default(),
+            &last,
+            None,
+        );
         assert_eq!(
             (shown.nodes.len(), shown.omitted_nodes),
             (MAX_NODES, 2_500 - MAX_NODES)

@@ -80,7 +80,7 @@ fn draw_following(ui: &mut Ui, view: &mut ViewContext<'_>, followed: &FollowedId
 }
 
 fn draw_path(ui: &mut Ui, view: &mut ViewContext<'_>, path: &KeyPath) {
-    let (theme, names) = (ColorTheme::of(ui), view.topic_names());
+    let theme = ColorTheme::of(ui);
     let start_ms = path.steps.first().map_or(0, |step| step.timestamp_ms);
     for (nth, step) in path.steps.iter().enumerate() {
         let elapsed = format::duration_ms(step.timestamp_ms.abs_diff(start_ms));
@@ -90,7 +90,7 @@ fn draw_path(ui: &mut Ui, view: &mut ViewContext<'_>, path: &KeyPath) {
                 if nth == 0 { "" } else { "+" },
                 elapsed.replace("≈ ", "")
             ),
-            title: names.local(&step.topic),
+            title: &step.topic,
             color: theme.text,
             details: &step_details(step),
         };
@@ -105,10 +105,7 @@ fn draw_path(ui: &mut Ui, view: &mut ViewContext<'_>, path: &KeyPath) {
             time: "now",
             title: &format!("Waiting for {}", wait.application_name),
             color: theme.warning,
-            details: &[
-                wait.reason.clone(),
-                format!("in {}", names.local(&wait.topic)),
-            ],
+            details: &[wait.reason.clone(), format!("in {}", wait.topic)],
         };
         if row.draw(ui).clicked() {
             (view.state).select(SelectedItem::Application(wait.application_id.clone()));

@@ -27,6 +27,7 @@ pub const RECORD_GAP: f32 = 2.0;
 /// The length and half the width of an arrowhead.
 pub const ARROW: [f32; 2] = [8.0, 4.5];
 pub const LINK_WIDTH: f32 = 1.5;
+pub const EMPHASIZED_LINK_WIDTH: f32 = 2.5;
 /// The greatest distance between two links that enter one node.
 pub const PORT_PITCH: f32 = 28.0;
 /// The distance between two links that run side by side between two columns.

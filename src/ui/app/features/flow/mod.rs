@@ -2,6 +2,7 @@
 
 pub mod actions;
 pub mod diagram;
+mod folding;
 pub mod inspector;
 mod layout;
 mod measures;

@@ -6,6 +6,7 @@ use super::path::KeyPath;
 pub struct FlowViewState {
     /// Whether a diagram that is larger than the view is shrunk to fit.
     pub fits_window: bool,
+    pub shows_retry_topics: bool,
     /// What the view has found of the followed key, for the inspector.
     pub report: PathReport,
     /// Set to make the view repeat its search.

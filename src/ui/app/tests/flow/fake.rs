@@ -90,7 +90,7 @@ pub fn shop_with(more: impl Fn(&mut ClusterSnapshot) + 'static) -> Fixture {
             &[(SHIPMENTS, 9)],
         );
         add_service(snapshot, "analytics", &[(ORDERS, 562)], &[]);
-        retry_one_record(snapshot);
+        retry_one_record(snapshot, ORDERS);
         add_service(snapshot, "catalog", &[(PRODUCTS, 0)], &[]);
         begin_at_the_end(snapshot);
         add_service(snapshot, "mailer", &[(MISSPELT, 0)], &[]);
@@ -111,9 +111,9 @@ fn read_from(topic: &str, partition: i32, offset: i64) -> PartitionRead {
     }
 }
 
-/// Makes the service that was added last fetch one order again and again.
-fn retry_one_record(snapshot: &mut ClusterSnapshot) {
-    let mut read = read_from(ORDERS, 2, 0);
+/// Makes the service that was added last fetch one record again and again.
+fn retry_one_record(snapshot: &mut ClusterSnapshot, topic: &str) {
+    let mut read = read_from(topic, 2, 0);
     read.has_received = true;
     read.repeated = Some(RepeatedFetch {
         offset: Offset(811),
@@ -189,6 +189,55 @@ pub fn streams_and_retries() -> Fixture {
             &reads,
             &[("orders", 1), ("sums-retry", 1)],
         );
+    })
+}
+
+/// A refused producer, a client that cannot reach the brokers, and a listener that is stuck on one of its retry topics.
+pub fn blocked_services() -> Fixture {
+    let topics = [
+        "images",
+        "mails",
+        "mails-retry-2000",
+        "mails-retry-4000",
+        "mails-retry-8000",
+    ];
+    system(&topics.map(|name| (name, 3_000, 5.0)), move |snapshot| {
+        let (now, earlier) = (snapshot.time, snapshot.time.plus_ms(-60_000));
+        add_service(snapshot, "web", &[], &[("mails", 5)]);
+
+        let reads = [
+            ("mails", 0),
+            (topics[2], 0),
+            (topics[3], 0),
+            (topics[4], 2_900),
+        ];
+        let writes = [2, 3, 4].map(|index| (topics[index], 1));
+        add_service(snapshot, "mailer", &reads, &writes);
+        retry_one_record(snapshot, topics[4]);
+
+        add_service(snapshot, "uploader", &[], &[]);
+        let uploader = &mut snapshot.connections.last_mut().unwrap().contact;
+        uploader.activity.refusals = vec![RequestRefusal {
+            api: "Produce".into(),
+            topic: Some("images".into()),
+            error: "MESSAGE_TOO_LARGE".into(),
+            count: 30,
+            first: earlier,
+            earlier_successes: u64::MAX,
+            ..RequestRefusal::at(now)
+        }];
+
+        add_service(snapshot, "reports", &[], &[]);
+        let reports = snapshot.connections.last_mut().unwrap();
+        (reports.client_id, reports.since) = ("reports".into(), earlier);
+        reports
+            .contact
+            .asked
+            .retain(|usage| usage.api == "Metadata");
+        reports.contact.told = Some(Arc::new(AdvertisedBrokers {
+            at: earlier,
+            addresses: vec![(reports.broker, "kafka:9092".into())],
+        }));
     })
 }
 

@@ -1,6 +1,7 @@
 //! Tests of the Flow view: the diagram, its selection and limits, and the path of a followed key.
 
 pub mod fake;
+mod health;
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -70,10 +71,6 @@ fn flow_shows_every_service_with_its_input_and_output_at_once() {
         for text in [
             "web",
             "shipping-service",
-            "payments.completed.v1",
-            "payment.completed.v1",
-            "orders.created.v1.DLT",
-            "shipments.v1",
             "does not exist",
             "2 min ago",
             "lag 0",
@@ -81,6 +78,21 @@ fn flow_shows_every_service_with_its_input_and_output_at_once() {
             assert!(is_fully_visible(window, text), "{text}");
         }
         let texts = texts_within(window, Rect::EVERYTHING);
+        let drawn = nodes(window)
+            .into_iter()
+            .flat_map(|(_, rect)| texts_within(window, rect));
+        let drawn: Vec<String> = drawn.collect();
+        for name in [
+            "payments.completed.v1",
+            "payment.completed.v1",
+            "orders.created.v1.DLT",
+            "shipments.v1",
+        ] {
+            assert!(
+                drawn.iter().any(|text| text.ends_with(name)),
+                "{name}: {drawn:?}"
+            );
+        }
         for mistake in [
             "stuck at partition 2",
             "began at the end",
@@ -102,8 +114,8 @@ fn flow_shows_every_service_with_its_input_and_output_at_once() {
 fn flow_folds_internal_topics_and_draws_cycles() {
     check_themes_and_sizes("flow-streams", &fake::streams_and_retries(), |window| {
         show(window);
-        assert_eq!(nodes(window).len(), 7);
-        window.get_by_label_contains("billing. Reads sums, sums-retry. Writes orders, sums-retry.");
+        assert_eq!(nodes(window).len(), 6);
+        window.get_by_label_contains("billing. Reads sums. Writes orders.");
     });
     let mut window = open_flow(&fake::streams_and_retries(), SIZES[0]);
     window.get_by_label_contains("Application totals.").click();
@@ -114,7 +126,7 @@ fn flow_folds_internal_topics_and_draws_cycles() {
     save_screenshot(&mut window, "flow-focus", true, SIZES[0]);
     window.get_by_label("Show everything").click();
     window.run();
-    assert_eq!(nodes(&window).len(), 7);
+    assert_eq!(nodes(&window).len(), 6);
 }
 
 #[test]
@@ -183,9 +195,9 @@ fn flow_follows_a_key_to_where_it_waits() {
         show(window);
         follow(window, KEY);
         for step in [
-            "0 ms: orders.created.v1, by web, partition 1",
-            "+14 ms: payments.requested.v1, by order-service",
-            "+131 ms: payments.completed.v1, by payment-service",
+            "0 ms: com.acme.shop.orders.created.v1, by web, partition 1",
+            "+14 ms: com.acme.shop.payments.requested.v1, by order-service",
+            "+131 ms: com.acme.shop.payments.completed.v1, by payment-service",
             "now: Waiting for shipping-service, 68 records are ahead of it",
             "now: Waiting for analytics, 560 records are ahead of it",
         ] {
@@ -267,25 +279,25 @@ fn flow_draws_only_what_is_visible_and_no_more_than_its_limit() {
     assert!(nodes(&window).len() <= 8);
 }
 
-/// The colour of the arrowhead that points at an application.
-fn arrow_color(window: &Window, application: &str) -> egui::Color32 {
-    let label = format!("Application {application}.");
+/// The colour of the arrowhead that points at a node, such as `Topic orders`.
+fn arrow_color(window: &Window, node: &str) -> egui::Color32 {
+    let label = format!("{node}.");
     let tip = window.get_by_label_contains(&label).rect().center_top();
     let mut shapes = window.output().shapes.iter();
     let color = shapes.find_map(|clipped| match &clipped.shape {
         Shape::Path(path) if path.closed && path.points[0].distance(tip) < 1.0 => Some(path.fill),
         _ => None,
     });
-    color.expect(application)
+    color.expect(node)
 }
 
 #[test]
 fn flow_lights_the_arrow_where_a_key_waits() {
     let mut window = open_flow(&fake::shop(), SIZES[0]);
     follow(&mut window, KEY);
-    let waiting = arrow_color(&window, "shipping-service");
-    assert_eq!(waiting, arrow_color(&window, "payment-service"));
-    assert_ne!(waiting, arrow_color(&window, "catalog"));
+    let waiting = arrow_color(&window, "Application shipping-service");
+    assert_eq!(waiting, arrow_color(&window, "Application payment-service"));
+    assert_ne!(waiting, arrow_color(&window, "Application catalog"));
 }
 
 #[test]

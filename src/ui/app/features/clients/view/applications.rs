@@ -1,8 +1,10 @@
 //! The table of applications: the user's first, one row each. klar's own and stopped ones are folded away.
 
 use egui::Ui;
-use klar_diagnosis::flow::{FlowApplication, FlowDirection, FlowEdge, FlowGraph};
+use klar_diagnosis::flow::{FlowApplication, FlowDirection, FlowEdge, FlowGraph, state_of};
+use klar_diagnosis::health::{HealthReport, worst};
 use klar_query::format;
+use klar_widgets::health::health_colour;
 use klar_widgets::theme::{ColorTheme, size};
 use klar_widgets::{self as widgets, DataTable, TableCell, TableColumn};
 
@@ -12,9 +14,10 @@ use crate::context::state::SelectedItem;
 
 const COLUMNS: &[TableColumn] = &[
     TableColumn::text("application").at_least(CLIENT_ID_WIDTH),
+    TableColumn::text("state").at_least(88.0),
     TableColumn::text("runs as").at_least(140.0).hide_order(1),
-    TableColumn::text("reads").at_least(132.0),
-    TableColumn::text("writes to").at_least(132.0),
+    TableColumn::text("reads").at_least(108.0),
+    TableColumn::text("writes to").at_least(108.0),
     TableColumn::number("rate", 56.0).hide_order(2),
     TableColumn::number("lag", 48.0).hide_order(3),
 ];
@@ -42,8 +45,14 @@ pub struct ApplicationTable {
     is_open: [Option<bool>; 2],
 }
 
-fn folded_part(application: &FlowApplication) -> Option<FoldedPart> {
+fn folded_part(application: &FlowApplication, health: &HealthReport) -> Option<FoldedPart> {
     match (application.is_stopped, application.is_own) {
+        // A blocked client may have no connection between two attempts.
+        (true, false)
+            if state_of(worst(health.of_application(&application.id))).needs_attention() =>
+        {
+            None
+        }
         (true, _) => Some(FoldedPart::Stopped),
         (false, true) => Some(FoldedPart::Own),
         (false, false) => None,
@@ -54,7 +63,7 @@ impl ApplicationTable {
     /// Draws the applications that match the lower-case filter text. Returns false if there are none.
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, wanted: &str) -> bool {
         let graph = view.flow();
-        let rows = self.rows(&graph, wanted);
+        let rows = self.rows(&graph, &view.state.problems.health(), wanted);
         if rows.is_empty() {
             return false;
         }
@@ -98,10 +107,10 @@ impl ApplicationTable {
     }
 
     /// A part begins open if nothing else is listed, or while a filter is set.
-    fn rows(&self, graph: &FlowGraph, wanted: &str) -> Vec<ApplicationRow> {
+    fn rows(&self, graph: &FlowGraph, health: &HealthReport, wanted: &str) -> Vec<ApplicationRow> {
         let in_part = |part: Option<FoldedPart>| -> Vec<ApplicationRow> {
             (0..graph.applications.len())
-                .filter(|index| folded_part(&graph.applications[*index]) == part)
+                .filter(|index| folded_part(&graph.applications[*index], health) == part)
                 .filter(|index| wanted.is_empty() || matches_filter(graph, *index, wanted))
                 .map(ApplicationRow::Application)
                 .collect()
@@ -206,6 +215,33 @@ fn processing_rate(view: &ViewContext<'_>, application: &FlowApplication) -> Opt
         .reduce(|a, b| a + b)
 }
 
+/// The topics that an application reads or writes, as text and as a cell.
+fn topics_cell(
+    theme: &ColorTheme,
+    graph: &FlowGraph,
+    index: usize,
+    direction: FlowDirection,
+) -> (String, TableCell) {
+    let mut topics: Vec<_> = graph
+        .edges_of_application(index)
+        .filter(|edge| edge.direction == direction)
+        .map(|edge| &graph.topics[edge.topic])
+        .collect();
+    topics.retain(|topic| topic.internal_to != Some(index));
+    topics.dedup_by_key(|topic| &topic.name);
+    let text = topics
+        .iter()
+        .map(|topic| topic.name.as_str())
+        .collect::<Vec<_>>()
+        .join(", ");
+    let cell = TableCell::text(&text);
+    if topics.iter().all(|topic| topic.exists) {
+        (text, cell)
+    } else {
+        (text, cell.color(theme.warning).with_tag("missing"))
+    }
+}
+
 fn draw_application(
     ui: &mut Ui,
     view: &ViewContext<'_>,
@@ -217,25 +253,7 @@ fn draw_application(
     let application = &graph.applications[index];
     let edges: Vec<&FlowEdge> = graph.edges_of_application(index).collect();
     let towards = |direction| edges.iter().filter(move |edge| edge.direction == direction);
-    let names = view.topic_names();
-    let topics = |direction| {
-        let mut topics: Vec<_> = towards(direction)
-            .map(|edge| &graph.topics[edge.topic])
-            .collect();
-        topics.retain(|topic| topic.internal_to != Some(index));
-        topics.dedup_by_key(|topic| &topic.name);
-        let text = topics
-            .iter()
-            .map(|topic| names.local(&topic.name))
-            .collect::<Vec<_>>()
-            .join(", ");
-        let cell = TableCell::text(&text);
-        if topics.iter().all(|topic| topic.exists) {
-            (text, cell)
-        } else {
-            (text, cell.color(theme.warning).with_tag("missing"))
-        }
-    };
+    let topics = |direction| topics_cell(theme, graph, index, direction);
     let ((reads, reads_cell), (writes, writes_cell)) =
         (topics(FlowDirection::Read), topics(FlowDirection::Write));
     let rate = |direction| {
@@ -252,6 +270,10 @@ fn draw_application(
         .iter()
         .filter_map(|edge| edge.lag)
         .reduce(i64::saturating_add);
+
+    let state = state_of(worst(
+        view.state.problems.health().of_application(&application.id),
+    ));
     let name = TableCell::text(&application.name);
     let cells = [
         if application.is_inferred() {
@@ -259,6 +281,7 @@ fn draw_application(
         } else {
             name
         },
+        TableCell::text(state.name()).color(health_colour(theme, state)),
         TableCell::text(application.summary()).color(theme.muted),
         reads_cell,
         writes_cell,
@@ -274,6 +297,9 @@ fn draw_application(
         if !topics.is_empty() {
             label += &format!(", {verb} {topics}");
         }
+    }
+    if state.needs_attention() {
+        label += &format!(", {}", state.name());
     }
     table.row(ui, &cells, is_selected, &label).clicked()
 }

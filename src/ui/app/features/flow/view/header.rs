@@ -40,9 +40,13 @@ impl FlowHeader {
                 if view.present.is_none() && !diagram.graph.topics.is_empty() {
                     self.draw_follow_field(ui, view, width, !has_filter);
                 }
-                let fits_window = &mut view.state.features.get_mut::<FlowViewState>().fits_window;
-                if (overflows || *fits_window) && !diagram.nodes.is_empty() {
-                    *fits_window ^= widgets::choice(ui, *fits_window, "Fit").clicked();
+                let flow = view.state.features.get_mut::<FlowViewState>();
+                if (overflows || flow.fits_window) && !diagram.nodes.is_empty() {
+                    flow.fits_window ^= widgets::choice(ui, flow.fits_window, "Fit").clicked();
+                }
+                if (diagram.graph.topics.iter()).any(|topic| topic.retry_of.is_some()) {
+                    flow.shows_retry_topics ^=
+                        widgets::choice(ui, flow.shows_retry_topics, "Retry topics").clicked();
                 }
                 draw_text(ui, &summaries(view, diagram));
             });
@@ -138,11 +142,7 @@ fn summaries(view: &ViewContext<'_>, diagram: &FlowDiagram) -> Vec<String> {
     };
     let applications = format::pluralize(applications, noun);
     let counts = format!("{applications} · {}", format::pluralize(topics, "topic"));
-    let mut texts = vec![counts.clone()];
-    let names = view.topic_names();
-    if !names.main_namespace().is_empty() {
-        texts.insert(0, format!("{counts} in {}", names.main_namespace()));
-    }
+    let mut texts = vec![counts, applications];
     if !knows_producers {
         texts.insert(0, format!("{} · Kafka does not report producers", texts[0]));
     }

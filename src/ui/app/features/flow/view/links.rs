@@ -1,27 +1,23 @@
-//! Paints the arrows of the diagram with their rates and lag. A label without room is shortened or left out; the
+//! Paints the arrows of the diagram with their states, rates and lag. A label without room is shortened or left out; the
 //! inspector has all of them.
 
 use std::collections::BTreeMap;
 
 use egui::{Align2, Color32, Rangef, Rect, Shape, Stroke, Ui, vec2};
-use klar_diagnosis::flow::{FlowDirection, FlowEdge};
-use klar_diagnosis::problems::DiagnosedProblem;
+use klar_diagnosis::flow::{FlowDirection, FlowEdge, state_of, symptom_of};
+use klar_diagnosis::health::{HealthState, TopicProgress};
 use klar_query::flow_edges::edge_text;
 use klar_query::groups::approx_seconds;
-use klar_query::history::LagTrend;
 use klar_widgets::fewer_phrases;
-use klar_widgets::theme::{self, ColorTheme, lane, size, space};
+use klar_widgets::health::health_colour;
+use klar_widgets::theme::{self, ColorTheme, lane, space};
 
 use super::geometry::{DiagramGeometry, LinkRoute};
 use super::label_row::LabelRow;
-use crate::components::problem_cards::severity_color;
 use crate::context::ViewContext;
 use crate::features::flow::diagram::{DiagramLink, FlowDiagram};
 use crate::features::flow::measures;
 use crate::features::flow::state::FlowViewState;
-
-/// Automatic commits keep a healthy consumer up to five seconds behind, so only a longer delay is named.
-const MIN_NOTABLE_DELAY_S: f64 = 15.0;
 
 pub struct LinkPainter<'a, 'b> {
     pub view: &'a ViewContext<'b>,
@@ -35,8 +31,8 @@ pub struct LinkPainter<'a, 'b> {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum LinkEmphasis {
     Plain,
-    Problem,
     OfNode,
+    NeedsAttention,
     OnPath,
     /// The followed record has yet to pass it.
     Waiting,
@@ -53,13 +49,19 @@ impl LinkPainter<'_, '_> {
         links.sort_by_key(|(emphasis, ..)| *emphasis);
         for (emphasis, link, route) in &links {
             let is_missing = !self.diagram.graph.topics[self.edge(link).topic].exists;
-            let stroke = match emphasis {
-                LinkEmphasis::OnPath | LinkEmphasis::Waiting => {
-                    Stroke::new(size::LINE_STRONG, theme.accent)
+            let state = state_of(self.progress(link));
+            let color = match (state, emphasis) {
+                (HealthState::Blocked, _) => health_colour(theme, state),
+                (_, LinkEmphasis::OnPath | LinkEmphasis::Waiting) => theme.accent,
+                (HealthState::FallingBehind | HealthState::Working, _) => {
+                    health_colour(theme, state)
                 }
-                _ if is_missing => Stroke::new(measures::LINK_WIDTH, theme.warning),
-                LinkEmphasis::OfNode => Stroke::new(measures::LINK_WIDTH, theme.text),
-                _ => Stroke::new(measures::LINK_WIDTH, theme.faint),
+                (_, LinkEmphasis::OfNode) => theme.text,
+                _ => theme.faint,
+            };
+            let stroke = match emphasis {
+                LinkEmphasis::Plain => Stroke::new(measures::LINK_WIDTH, color),
+                _ => Stroke::new(measures::EMPHASIZED_LINK_WIDTH, color),
             };
             let is_dashed = is_missing || *emphasis == LinkEmphasis::Waiting;
             paint_arrow(ui, route, stroke, is_dashed);
@@ -96,15 +98,8 @@ impl LinkPainter<'_, '_> {
         (&graph.topics[edge.topic].name, &application.id)
     }
 
-    /// The application's worst problem with this topic.
-    fn problem(&self, link: &DiagramLink) -> Option<&DiagnosedProblem> {
-        let application = match self.edge(link).direction {
-            FlowDirection::Read => link.to,
-            FlowDirection::Write => link.from,
-        };
-        let problems = self.diagram.nodes[application].problems.iter();
-        let mut problems = problems.map(|nth| &self.diagram.problems[*nth]);
-        problems.find(|problem| problem.subject.topic.as_deref() == Some(self.ends(link).0))
+    fn progress(&self, link: &DiagramLink) -> Option<&TopicProgress> {
+        self.diagram.progress.of_edges(link.edges.clone())
     }
 
     fn emphasis(&self, link: &DiagramLink) -> LinkEmphasis {
@@ -121,57 +116,57 @@ impl LinkPainter<'_, '_> {
             LinkEmphasis::Waiting
         } else if is_on_path {
             LinkEmphasis::OnPath
+        } else if state_of(self.progress(link)).needs_attention() {
+            LinkEmphasis::NeedsAttention
         } else if self.emphasized == Some(link.from) || self.emphasized == Some(link.to) {
             LinkEmphasis::OfNode
-        } else if self.problem(link).is_some() {
-            LinkEmphasis::Problem
         } else {
             LinkEmphasis::Plain
         }
     }
 
-    fn label(&self, link: &DiagramLink, theme: &ColorTheme) -> (String, Color32) {
+    /// The label in ever fewer words.
+    fn label(&self, link: &DiagramLink, theme: &ColorTheme) -> (Vec<String>, Color32) {
         let (view, (topic, _)) = (self.view, self.ends(link));
         let edges = self.diagram.graph.edges[link.edges.clone()].iter();
         let edge = edges.max_by_key(|edge| edge.lag).unwrap_or(self.edge(link));
-        let mut text = edge_text(edge, view.now);
-        let delay = self.delay_s(edge, topic);
-        if let (Some(group), Some(delay)) = (&edge.group, delay) {
-            text = format!("{text} · {} behind", approx_seconds(delay));
-            if view.history.groups().trend(group) == Some(LagTrend::Rising) {
-                text = text.replacen(" · ", " · rising · ", 1);
-            }
-        }
-        let color = match self.problem(link) {
-            Some(problem) => severity_color(theme, problem.severity),
-            None if delay.is_some() => theme.warning,
-            None if self.emphasis(link) == LinkEmphasis::Waiting => theme.warning,
-            None => theme.muted,
+        let (figure, progress) = (edge_text(edge, view.now), self.progress(link));
+        let Some(symptom) = symptom_of(progress) else {
+            let texts = Some(figure).filter(|figure| !figure.is_empty());
+            return (Vec::from_iter(texts), theme.muted);
         };
-        (text, color)
+
+        let state = state_of(progress);
+        let delay = self
+            .delay_s(edge, topic)
+            .filter(|_| state == HealthState::FallingBehind);
+        let texts = match (edge.lag, delay) {
+            (_, Some(delay)) => {
+                fewer_phrases(&format!("{figure} · {} behind", approx_seconds(delay)))
+            }
+            (Some(1..), None) => fewer_phrases(&format!("{figure} · {symptom}")),
+            _ => vec![symptom.to_owned(), state.name().to_owned()],
+        };
+        (texts, health_colour(theme, state))
     }
 
-    /// How long ago the oldest uncommitted record was written, if that is notable.
+    /// How long ago the oldest uncommitted record was written.
     fn delay_s(&self, edge: &FlowEdge, topic: &str) -> Option<f64> {
         let group = edge.group.as_deref().filter(|_| edge.lag > Some(0))?;
         let (history, now) = (self.view.history.groups(), self.view.now);
         let partitions = self.view.snapshot.topic(topic)?.partitions.iter();
         let delays = partitions.filter_map(|one| history.time_lag_s(now, group, topic, one.index));
-        let longest = delays.reduce(f64::max);
-        longest.filter(|delay| *delay >= MIN_NOTABLE_DELAY_S)
+        delays.reduce(f64::max)
     }
 
     /// Paints the label beside the arrowhead, if possible on the side that the link does not come from.
     fn paint_label(&self, ui: &Ui, link: &DiagramLink, route: &LinkRoute, row: &mut LabelRow) {
         let theme = ColorTheme::of(ui);
-        let (text, color) = self.label(link, theme);
-        if text.is_empty() {
-            return;
-        }
+        let (texts, color) = self.label(link, theme);
         let bend = route.points[route.points.len() - 2].x - route.tip.x;
         let (port, ports) = link.port;
         let is_left = route.direction < 0.0 || 2 * port + 1 < ports || ports == 1 && bend > 0.0;
-        if let Some((rect, text)) = row.place(route.tip.x, is_left, &fewer_phrases(&text)) {
+        if let Some((rect, text)) = row.place(route.tip.x, is_left, &texts) {
             let (painter, font) = (ui.painter(), theme::mono_small());
             painter.rect_filled(rect, 0.0, theme.window);
             painter.text(rect.center(), Align2::CENTER_CENTER, text, font, color);

@@ -74,6 +74,7 @@ impl MainView for FlowView {
 impl FlowView {
     fn current_diagram(&mut self, view: &mut ViewContext<'_>) -> Arc<FlowDiagram> {
         let (graph, problems) = (view.flow(), view.problems());
+        let health = view.state.problems.health();
         (view.state.location.flow_focus).take_if(|id| GraphIndex::find(&graph, id).is_none());
         let scope = scope(view);
         let steps = view
@@ -90,11 +91,19 @@ impl FlowView {
         if let Some(old) = old
             && Arc::ptr_eq(&old.graph, &graph)
             && Arc::ptr_eq(&old.problems, &problems)
+            && Arc::ptr_eq(&old.progress.health, &health)
             && self.preferred == preferred
         {
             return Arc::clone(old);
         }
-        let new = FlowDiagram::new(graph, problems, scope, &preferred, old.map(Arc::as_ref));
+        let new = FlowDiagram::new(
+            graph,
+            health,
+            problems,
+            scope,
+            &preferred,
+            old.map(Arc::as_ref),
+        );
         if let Some(old) = old
             && !Arc::ptr_eq(&old.layout, &new.layout)
             && click_guard::is_guarding(view.ctx)
@@ -111,6 +120,11 @@ fn scope(view: &ViewContext<'_>) -> DiagramScope {
         focus: view.state.location.flow_focus.clone(),
         filter: view.state.location.filters.flow.clone(),
         shows_internal_topics: view.state.preferences.internal_topics,
+        shows_retry_topics: view
+            .state
+            .features
+            .get::<FlowViewState>()
+            .shows_retry_topics,
     }
 }
 

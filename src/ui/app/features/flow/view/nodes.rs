@@ -8,15 +8,16 @@ use egui::{
     Color32, Galley, Id, Rect, Response, Role, Sense, Shape, Stroke, StrokeKind, Ui, WidgetInfo,
     pos2, vec2,
 };
-use klar_diagnosis::flow::{FlowApplication, FlowTopic};
+use klar_diagnosis::flow::{FlowApplication, FlowTopic, state_of, symptom_of};
+use klar_diagnosis::health::{HealthState, TopicProgress};
 use klar_model::TopicSnapshot;
 use klar_query::flow_nodes::{FlowNodeId, GraphIndex};
 use klar_query::record_count::{record_count_text, with_record_noun};
 use klar_query::scenes::group_role;
-use klar_query::short_names::ShortNames;
 use klar_query::{format, reported};
+use klar_widgets::health::health_colour;
 use klar_widgets::theme::{self, ColorTheme, lane, radius, size, space};
-use klar_widgets::{elided, fewer_phrases, first_that_fits};
+use klar_widgets::{fewer_phrases, first_that_fits};
 
 use crate::components::problem_cards::severity_color;
 use crate::context::ViewContext;
@@ -33,7 +34,6 @@ const MAX_NAMED_NEIGHBOURS: usize = 8;
 pub struct NodePainter<'a, 'b> {
     view: &'a ViewContext<'b>,
     diagram: &'a FlowDiagram,
-    names: Arc<ShortNames>,
     selected: Option<usize>,
 }
 
@@ -46,7 +46,6 @@ impl<'a, 'b> NodePainter<'a, 'b> {
         NodePainter {
             view,
             diagram,
-            names: view.topic_names(),
             selected,
         }
     }
@@ -59,7 +58,9 @@ impl<'a, 'b> NodePainter<'a, 'b> {
             WidgetInfo::selected(Role::Button, true, is_selected, self.description(nth))
         });
         let problem = node.problems.first().map(|at| &self.diagram.problems[*at]);
-        let health = problem.map(|problem| severity_color(theme, problem.severity));
+        let state = state_of(self.progress(node));
+        let health = (state.needs_attention().then(|| health_colour(theme, state)))
+            .or(problem.map(|problem| severity_color(theme, problem.severity)));
         let (corner, fill, is_missing) = match node.index {
             GraphIndex::Application(_) => (rect.height() / 2.0, theme.selected, false),
             GraphIndex::Topic(at) => {
@@ -72,6 +73,7 @@ impl<'a, 'b> NodePainter<'a, 'b> {
             Some(color) => color,
             None if self.is_on_path(node) => theme.accent,
             None if response.hovered() => theme.muted,
+            None if state == HealthState::Working => health_colour(theme, state),
             None if rect.height() < measures::TWO_LINES => theme.faint,
             None => theme.line,
         };
@@ -88,6 +90,13 @@ impl<'a, 'b> NodePainter<'a, 'b> {
             self.paint_content(ui, node, rect, health, is_missing);
         }
         response.on_hover_ui(|ui| _ = ui.label(self.description(nth)))
+    }
+
+    fn progress(&self, node: &DiagramNode) -> Option<&TopicProgress> {
+        match node.index {
+            GraphIndex::Application(at) => self.diagram.progress.of_application(at),
+            GraphIndex::Topic(_) => None,
+        }
     }
 
     fn is_on_path(&self, node: &DiagramNode) -> bool {
@@ -116,7 +125,7 @@ impl<'a, 'b> NodePainter<'a, 'b> {
         };
         let mut inner = rect.shrink2(vec2(padding, 0.0));
         let has_two_lines = rect.height() >= measures::TWO_LINES;
-        let (name, details, ink, is_centred) = match node.index {
+        let (names, details, ink, is_centred) = match node.index {
             GraphIndex::Application(at) => {
                 let application = &graph.applications[at];
                 let mark = if application.is_inferred() {
@@ -130,21 +139,18 @@ impl<'a, 'b> NodePainter<'a, 'b> {
                     theme.text
                 };
                 let details = self.application_details(application, node);
-                (format!("{mark}{}", application.name), details, ink, true)
+                let name = format!("{mark}{}", application.name);
+                (vec![name], details, ink, true)
             }
             GraphIndex::Topic(at) => {
                 let topic = &graph.topics[at];
                 let ink = health.filter(|_| is_missing).unwrap_or(theme.text);
-                let name = self.names.local(&topic.name).to_owned();
-                (
-                    name,
-                    self.topic_details(topic, node),
-                    ink,
-                    rect.width() < measures::WIDE_NODE,
-                )
+                let details = self.topic_details(topic, node);
+                let is_narrow = rect.width() < measures::WIDE_NODE;
+                (self.topic_names(topic), details, ink, is_narrow)
             }
         };
-        let name = elided(ui, &name, font, ink, inner.width());
+        let name = first_that_fits(ui, &names, font, ink, inner.width());
         // A name that needs the space is more important than the sketch.
         let sketch_width = SKETCH_CELLS as f32 * (measures::RECORD[0] + measures::RECORD_GAP);
         if let FlowNodeId::Topic(topic) = &node.id
@@ -180,17 +186,28 @@ impl<'a, 'b> NodePainter<'a, 'b> {
         );
     }
 
-    /// The node's worst problem, in ever fewer words.
+    /// The whole name, and then the name without its namespace.
+    fn topic_names(&self, topic: &FlowTopic) -> Vec<String> {
+        let local = self.view.topic_names().local(&topic.name);
+        vec![topic.name.clone(), format!("…{local}"), local.to_owned()]
+    }
+
+    /// The node's worst problem, or else its symptom, in ever fewer words.
     fn problem_texts(&self, node: &DiagramNode) -> Option<Vec<String>> {
-        let (worst, others) = node.problems.split_first()?;
-        let label = &self.diagram.problems[*worst].label;
-        let with_count = (!others.is_empty()).then(|| format!("{label} · {} more", others.len()));
+        let worst = node
+            .problems
+            .first()
+            .map(|at| &*self.diagram.problems[*at].label);
+        let label = worst.or(symptom_of(self.progress(node)))?;
+        let others = node.problems.len().saturating_sub(1);
+        let with_count = (others > 0).then(|| format!("{label} · {others} more"));
         let start = label.split_once(", ").map(|(start, _)| start.to_owned());
         Some(
             with_count
                 .into_iter()
-                .chain([label.clone()])
+                .chain([label.to_owned()])
                 .chain(start)
+                .chain(symptom_of(self.progress(node)).map(str::to_owned))
                 .collect(),
         )
     }
@@ -204,7 +221,10 @@ impl<'a, 'b> NodePainter<'a, 'b> {
         let folded = (node.folded_topics > 0)
             .then(|| format::pluralize(node.folded_topics as u64, "internal topic"));
         let summary = Some(application.summary()).filter(|summary| !summary.is_empty());
-        let phrases: Vec<String> = folded.into_iter().chain(summary).collect();
+        let state = Some(state_of(self.progress(node)))
+            .filter(|state| *state != HealthState::Unknown && !application.is_stopped);
+        let state = state.map(|state| state.name().to_owned());
+        let phrases: Vec<String> = [state, folded, summary].into_iter().flatten().collect();
         phrases.join(" · ")
     }
 
@@ -228,7 +248,12 @@ impl<'a, 'b> NodePainter<'a, 'b> {
             None => format::pluralize(topic.partitions as u64, "partition"),
             Some(count) => with_record_noun(count),
         };
-        let phrases: Vec<String> = [format, Some(size), last].into_iter().flatten().collect();
+        let folded = (node.folded_topics > 0)
+            .then(|| format::pluralize(node.folded_topics as u64, "retry topic"));
+        let phrases: Vec<String> = [folded, format, Some(size), last]
+            .into_iter()
+            .flatten()
+            .collect();
         phrases.join(" · ")
     }
 
@@ -313,6 +338,8 @@ impl<'a, 'b> NodePainter<'a, 'b> {
         sentences.extend(note.map(str::to_owned));
         let problem = node.problems.first().map(|at| &diagram.problems[*at]);
         sentences.extend(problem.map(|problem| format!("Problem: {}.", problem.title)));
+        let state = Some(state_of(self.progress(node))).filter(|state| state.needs_attention());
+        sentences.extend(state.map(|state| format!("It is {}.", state.name())));
         klar_model::one_line(&sentences.join(" ")).into_owned()
     }
 }

@@ -1,0 +1,48 @@
+//! Decides which topics get no node: Streams' internal topics fold into their application, and retry topics into
+//! their topic.
+
+use std::collections::BTreeSet;
+
+use klar_diagnosis::flow::FlowGraph;
+use klar_query::flow_nodes::GraphIndex;
+
+use super::diagram::DiagramScope;
+
+/// By topic, the node that it is folded into. The `kept` topics are never folded.
+pub fn fold_topics(
+    graph: &FlowGraph,
+    scope: &DiagramScope,
+    kept: &[GraphIndex],
+) -> Vec<Option<GraphIndex>> {
+    let focus = (scope.focus.as_ref()).and_then(|id| GraphIndex::find(graph, id));
+    let filter = scope.filter.trim().to_lowercase();
+    let is_match = |name: &str| name.to_lowercase().contains(&filter);
+    let owners = graph.topics.iter().map(|topic| {
+        let owner = match (topic.internal_to, topic.retry_of) {
+            (Some(at), _) if !scope.shows_internal_topics => GraphIndex::Application(at),
+            (_, Some(at)) if !scope.shows_retry_topics => GraphIndex::Topic(at),
+            _ => return None,
+        };
+        let is_sought = is_match(&topic.name) && !is_match(owner.name(graph));
+        (focus != Some(owner) && !is_sought).then_some(owner)
+    });
+    let mut owners: Vec<_> = owners.collect();
+
+    for node in kept.iter().chain(&focus) {
+        if let GraphIndex::Topic(at) = node {
+            owners[*at] = None;
+        }
+    }
+
+    // An application that has nothing to do with the owner would lose its arrow.
+    let uses: BTreeSet<_> = (graph.edges.iter())
+        .map(|edge| (edge.application, edge.topic))
+        .collect();
+    for &(application, topic) in &uses {
+        owners[topic].take_if(|owner| match *owner {
+            GraphIndex::Application(at) => at != application,
+            GraphIndex::Topic(at) => !uses.contains(&(application, at)),
+        });
+    }
+    owners
+}
