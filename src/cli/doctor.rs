@@ -1,6 +1,8 @@
 //! `klar ctl doctor`: the address each client dialed, the addresses Metadata returned, and whether it reached them.
 
-use klar_model::{AddressContact, ApiUsage, ClientDiagnosis, ClusterSnapshot};
+use klar_diagnosis::health::{ClientVerdict, HealthReport};
+use klar_diagnosis::problems::DiagnosisScope;
+use klar_model::{AddressContact, ApiUsage, ClusterSnapshot};
 
 use super::control::CtlError;
 use super::print::{
@@ -10,9 +12,10 @@ use super::print::{
 
 /// Prints the diagnosis of every client, or of those with the given client id, worst first.
 pub fn print(snapshot: &ClusterSnapshot, client_id: Option<&str>) -> Result<(), CtlError> {
-    let mut diagnoses = snapshot.client_diagnoses(snapshot.time);
+    let health = HealthReport::of(snapshot, snapshot.time, DiagnosisScope::External);
+    let mut diagnoses = health.client_verdicts(snapshot, snapshot.time);
     if let Some(client_id) = client_id {
-        diagnoses.retain(|diagnosis| diagnosis.client_id == client_id);
+        diagnoses.retain(|verdict| verdict.diagnosis.client_id == client_id);
         if diagnoses.is_empty() {
             let why = format!("no client {client_id} is connected or was connected recently");
             return Err(CtlError::Usage(why));
@@ -32,14 +35,16 @@ pub fn print(snapshot: &ClusterSnapshot, client_id: Option<&str>) -> Result<(), 
 
 fn print_diagnosis(
     snapshot: &ClusterSnapshot,
-    diagnosis: &ClientDiagnosis,
+    ClientVerdict {
+        diagnosis, label, ..
+    }: &ClientVerdict,
 ) -> Result<(), CtlError> {
     let or_dash = |text: &str| if text.is_empty() { "-" } else { text }.to_owned();
     let row = vec![
         or_dash(&diagnosis.client_id),
         diagnosis.host.clone(),
         or_dash(&diagnosis.software),
-        diagnosis.finding.label().to_string(),
+        label.clone(),
         suffixed(diagnosis.open, "open"),
         suffixed(diagnosis.gone, "ended"),
     ];

@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use klar_model::amounts::pluralize;
 use klar_model::{
     AccessDenial, ClientDiagnosis, ClientFinding, CloseReason, ConnectionSnapshot, DenialCause,
-    SECOND_DIAL_TIMEOUT_MS, TrafficFilter, TrafficFinding,
+    RefusalKind, SECOND_DIAL_TIMEOUT_MS, TrafficFilter, TrafficFinding,
 };
 
+use super::MISSING_TOPIC;
 use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubject};
 use super::search::{ProblemSearch, client_name, client_subject};
-use super::topics::MISSING_TOPIC;
 
 const DENIED: &str = "denied";
 /// The findings about programs that work correctly, only at a higher cost.
@@ -153,11 +153,34 @@ fn diagnosed(
         ClientFinding::Refused => ("rejected", ProblemSeverity::Error, "was rejected"),
         // Health checks of containers do this all the time.
         ClientFinding::Silent => ("no-requests", ProblemSeverity::Advice, "sent no request"),
+        ClientFinding::Looking => {
+            // The verdict may change then, without another request.
+            search.has_reached(diagnosis.told_at?.plus_ms(SECOND_DIAL_TIMEOUT_MS));
+            return None;
+        }
         _ => return None,
     };
-    let connections = connections_of(search, &diagnosis.client_id, &diagnosis.host);
+    let mut connections = connections_of(search, &diagnosis.client_id, &diagnosis.host);
+    if diagnosis.finding == ClientFinding::NeverArrived {
+        // Another program with this id may work on another listener.
+        connections.retain(|connection| {
+            let mut addresses = connection
+                .contact
+                .told
+                .iter()
+                .flat_map(|told| &told.addresses);
+            let is_same = |address: &str| diagnosis.told.iter().any(|told| told.address == address);
+            connection.contact.dialed == diagnosis.first_dial.1
+                || addresses.any(|(_, address)| is_same(address))
+        });
+    }
     let is_problem = match diagnosis.finding {
-        ClientFinding::NeverArrived => !connections.iter().any(|one| is_local_program(one)),
+        // A refused client has another reason to get no further.
+        ClientFinding::NeverArrived => !connections.iter().any(|connection| {
+            let mut refusals = connection.contact.activity.refusals.iter();
+            connection.is_local_program()
+                || refusals.any(|refusal| refusal.kind == RefusalKind::Final)
+        }),
         ClientFinding::Refused => is_rejected(diagnosis, &connections, known),
         _ => true,
     };
@@ -178,15 +201,7 @@ fn diagnosed(
     })
 }
 
-/// Whether it is a program on this machine that was given the address that it dialed, and so can reach the brokers. A
-/// producer that has nothing to send yet connects to none of them. Known proxies are not reported as processes.
-fn is_local_program(connection: &ConnectionSnapshot) -> bool {
-    let history = &connection.contact;
-    let mut advertised = history.told.iter().flat_map(|told| &told.addresses);
-    history.process.is_some() && advertised.any(|(_, address)| *address == history.dialed)
-}
-
-/// Whether the doctor's verdict is about more than a denial, an idle connection or an injected fault.
+/// Whether the doctor's verdict is about more than a denial, a refused write, an idle connection or an injected fault.
 fn is_rejected(
     diagnosis: &ClientDiagnosis,
     connections: &[&ConnectionSnapshot],
@@ -205,7 +220,22 @@ fn is_rejected(
         .closed
         .first()
         .map(|(why, _)| CloseReason::parse(why));
+    // With acks=0, closing the connection is how a broker refuses a write.
+    let is_refused_write = connections.iter().any(|connection| {
+        connection
+            .contact
+            .ended
+            .as_ref()
+            .is_some_and(|end| !end.is_by_client())
+            && connection
+                .contact
+                .activity
+                .refused_writes()
+                .next()
+                .is_some()
+    });
     !is_denied
+        && !is_refused_write
         && !matches!(
             reason,
             None | Some(CloseReason::Idle { .. } | CloseReason::Injected { .. })

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use egui::{Align, Layout as Place, ScrollArea, Ui};
 use klar_base::ids::Time;
+use klar_diagnosis::health::ClientVerdict;
 use klar_model::{AddressContact, ApiUsage, ClientDiagnosis, ClientFinding};
 use klar_query::empty_state::no_filter_match;
 use klar_query::format;
+use klar_widgets::health::health_colour;
 use klar_widgets::theme::{self, ColorTheme, space};
 use klar_widgets::{self as widgets, PropertyList};
 
@@ -21,9 +23,13 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Draws every current or recent client, the most serious problems first. Returns true if the filter should be cleared.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, wanted: &str) -> bool {
     view.focus.counters = true;
-    let mut checkups = view.snapshot.client_diagnoses(view.now);
+    let mut checkups = view
+        .state
+        .problems
+        .health()
+        .client_verdicts(view.snapshot, view.now);
     let all = checkups.len();
-    checkups.retain(|checkup| matches_filter(checkup, wanted));
+    checkups.retain(|checkup| matches_filter(&checkup.diagnosis, wanted));
     if checkups.is_empty() && all > 0 {
         let reason = no_filter_match("client", wanted, "its name, address or software");
         return widgets::empty_state(ui, &reason, true);
@@ -38,7 +44,10 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, wanted: &str) -> bool {
             ClientFinding::Looking | ClientFinding::NotTold
         )
     };
-    if checkups.iter().any(|c| c.open > 0 && waits(c)) {
+    if checkups
+        .iter()
+        .any(|verdict| verdict.diagnosis.open > 0 && waits(&verdict.diagnosis))
+    {
         ui.ctx().request_repaint_after(RECHECK_INTERVAL);
     }
     let more = checkups.len().saturating_sub(MAX_SHOWN_CLIENTS);
@@ -56,8 +65,15 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, wanted: &str) -> bool {
 
 /// The number of clients with a problem that needs fixing.
 pub fn problem_count(view: &ViewContext<'_>) -> usize {
-    let checkups = view.snapshot.client_diagnoses(view.now);
-    checkups.iter().filter(|c| c.finding.is_trouble()).count()
+    let checkups = view
+        .state
+        .problems
+        .health()
+        .client_verdicts(view.snapshot, view.now);
+    checkups
+        .iter()
+        .filter(|verdict| verdict.state.needs_attention())
+        .count()
 }
 
 fn matches_filter(checkup: &ClientDiagnosis, wanted: &str) -> bool {
@@ -66,7 +82,8 @@ fn matches_filter(checkup: &ClientDiagnosis, wanted: &str) -> bool {
     wanted.is_empty() || texts.any(|text| text.contains(wanted))
 }
 
-fn draw_client_card(ui: &mut Ui, now: Time, checkup: &ClientDiagnosis) {
+fn draw_client_card(ui: &mut Ui, now: Time, verdict: &ClientVerdict) {
+    let checkup = &verdict.diagnosis;
     let theme = ColorTheme::of(ui);
     widgets::card(ui, |ui| {
         ui.set_width(ui.available_width());
@@ -78,13 +95,7 @@ fn draw_client_card(ui: &mut Ui, now: Time, checkup: &ClientDiagnosis) {
             widgets::muted(ui, &format!("from {}", checkup.host));
             widgets::muted(ui, &checkup.software);
             ui.with_layout(Place::right_to_left(Align::Center), |ui| {
-                let color = match checkup.finding {
-                    finding if finding.is_trouble() => theme.bad,
-                    ClientFinding::Errors => theme.warning,
-                    ClientFinding::Fine => theme.ok,
-                    _ => theme.muted,
-                };
-                widgets::badge(ui, checkup.finding.label(), color);
+                widgets::badge(ui, &verdict.label, health_colour(theme, verdict.state));
             });
         });
         widgets::paragraph(ui, &checkup.means);

@@ -1,0 +1,347 @@
+//! What producers and consumers have in common: whether they reach the brokers, and which of their requests are refused.
+
+use std::collections::BTreeMap;
+
+use klar_model::{ClientLibrary, ConnectionSnapshot, RefusalKind};
+
+use super::refusals::LastingRefusal;
+use super::{ProgressStep, StepOutcome, StepReport};
+use crate::flow::{FlowGraph, chosen_name};
+use crate::problems::DiagnosedProblem;
+use crate::problems::search::{ProblemSearch, client_name};
+
+pub(super) struct ClientAccess<'a> {
+    /// In the graph's order, followed by the refused clients that the graph does not show.
+    pub applications: Vec<ApplicationAccess<'a>>,
+}
+
+#[derive(Default)]
+pub(super) struct ApplicationAccess<'a> {
+    id: String,
+    name: String,
+    pub connections: Vec<&'a ConnectionSnapshot>,
+    pub refusals: Vec<LastingRefusal<'a>>,
+    /// The first step and its label, if that is blocked.
+    shut_out: Option<(StepReport, String)>,
+}
+
+impl<'a> ClientAccess<'a> {
+    /// `problems` has those of the detectors, and gets one for each lasting refusal that none of them explains.
+    pub fn find(
+        search: &ProblemSearch<'a>,
+        graph: &FlowGraph,
+        problems: &mut Vec<DiagnosedProblem>,
+    ) -> ClientAccess<'a> {
+        let mut access = ClientAccess::of_connections(search, graph);
+        for application in &mut access.applications {
+            application.shut_out = application.find_shut_out(search, problems);
+            application.refusals = LastingRefusal::by_brokers(search, &application.connections);
+        }
+        access.add_registry_refusals(search);
+
+        let applications = access.applications.iter_mut();
+        let added: Vec<_> = applications
+            .flat_map(|application| application.explain_refusals(search, problems))
+            .collect();
+        problems.extend(added);
+        access
+    }
+
+    fn of_connections(search: &ProblemSearch<'a>, graph: &FlowGraph) -> ClientAccess<'a> {
+        let snapshot = search.snapshot;
+        let lost = snapshot.lost_connections.iter().map(|lost| &**lost);
+        let all = lost.chain(&snapshot.gone).chain(&snapshot.connections);
+        let mut unclaimed: BTreeMap<_, _> = all
+            .map(|connection| ((connection.broker, connection.id), connection))
+            .collect();
+        let applications = graph
+            .applications
+            .iter()
+            .map(|application| ApplicationAccess {
+                id: application.id.clone(),
+                name: application.name.clone(),
+                connections: application
+                    .connections
+                    .iter()
+                    .filter_map(|key| {
+                        let activity = &unclaimed.get(key)?.contact.activity;
+                        let is_of_other = activity.groups.last().is_some_and(|group| {
+                            !activity.refusals.is_empty()
+                                && application.groups.is_empty()
+                                && graph.application_of_group(group).is_some()
+                        });
+                        (!is_of_other).then(|| unclaimed.remove(key))?
+                    })
+                    .collect(),
+                ..ApplicationAccess::default()
+            });
+        let mut access = ClientAccess {
+            applications: applications.collect(),
+        };
+
+        unclaimed.retain(|_, connection| {
+            !connection.own && !connection.contact.activity.refusals.is_empty()
+        });
+        for connection in unclaimed.into_values() {
+            // A group whose only join was refused does not exist, so the graph may not know its connection.
+            if let Some(group) = connection.contact.activity.groups.last() {
+                let index = graph
+                    .application_of_group(group)
+                    .unwrap_or_else(|| access.index_of("group", group));
+                access.applications[index].connections.push(connection);
+                continue;
+            }
+
+            let index = match (
+                chosen_name(&connection.client_id),
+                &connection.contact.process,
+            ) {
+                (Some(name), _) => access.index_of("client", name),
+                (None, Some(process)) => access.index_of("program", &process.program),
+                (None, None) => access.index_of("unnamed", client_name(&connection.client_id)),
+            };
+            access.applications[index].connections.push(connection);
+        }
+        access
+    }
+
+    /// Finds or adds an application, with the id that the graph would give it.
+    fn index_of(&mut self, prefix: &str, name: &str) -> usize {
+        let id = format!("{prefix}:{name}");
+        let known = self.applications.iter().position(|known| known.id == id);
+        known.unwrap_or_else(|| {
+            self.applications.push(ApplicationAccess {
+                id,
+                name: name.to_owned(),
+                ..ApplicationAccess::default()
+            });
+            self.applications.len() - 1
+        })
+    }
+
+    fn add_registry_refusals(&mut self, search: &ProblemSearch<'a>) {
+        for recorded in &search.snapshot.registry_refusals {
+            let is_sender = |connection: &&ConnectionSnapshot| {
+                !connection.own
+                    && connection.contact.process.as_deref() == recorded.process.as_ref()
+                    && (recorded.process.is_some()
+                        || connection.host() == recorded.host && !recorded.host.ends_with(".1"))
+            };
+            let mut senders = (0..self.applications.len())
+                .filter(|index| self.applications[*index].connections.iter().any(is_sender));
+            let index = match (senders.next(), senders.next(), &recorded.process) {
+                (Some(only), None, _) => only,
+                (.., Some(process)) => self.index_of("program", &process.program),
+                (.., None) => self.index_of("host", &recorded.host),
+            };
+
+            let application = &mut self.applications[index];
+            application.refusals.extend(LastingRefusal::by_registry(
+                search,
+                recorded,
+                &application.connections,
+            ));
+        }
+    }
+
+    /// The first step and its label; `None` if no connection is known.
+    pub fn reach_step(
+        &self,
+        application: usize,
+        group: Option<&str>,
+    ) -> Option<(StepReport, String)> {
+        let application = self.applications.get(application)?;
+        let mut connections = application.connections.iter();
+        let dialed = &application.connections.first()?.contact.dialed;
+        let arrived = connections.find(|connection| {
+            connection.own || connection.did_real_work() && may_serve(connection, group)
+        });
+
+        let report = |outcome, title, address: &str| {
+            step_report(ProgressStep::ReachBrokers, outcome, title, address)
+        };
+        Some(match (arrived, &application.shut_out) {
+            (_, Some(blocked))
+                if arrived.is_none_or(|connection| connection.contact.ended.is_some()) =>
+            {
+                blocked.clone()
+            }
+            (Some(connection), _) => (
+                report(
+                    StepOutcome::Passed,
+                    "Reached the brokers",
+                    &connection.contact.dialed,
+                ),
+                String::new(),
+            ),
+            _ if application
+                .connections
+                .iter()
+                .any(|connection| connection.is_local_program()) =>
+            {
+                (
+                    report(StepOutcome::Passed, "Reached the brokers", dialed),
+                    String::new(),
+                )
+            }
+            _ => (
+                report(
+                    StepOutcome::Pending,
+                    "Has reached only its bootstrap address",
+                    dialed,
+                ),
+                "connecting".to_owned(),
+            ),
+        })
+    }
+
+    /// The step and its label, if a refusal blocks it.
+    pub fn refused_step(
+        &self,
+        application: usize,
+        step: ProgressStep,
+        group: Option<&str>,
+        topic: Option<&str>,
+    ) -> Option<(StepReport, String)> {
+        let mut refusals = self.applications.get(application)?.refusals.iter();
+        let refusal = refusals.find(|refusal| {
+            refusal.step() == Some(step)
+                && refusal
+                    .series
+                    .topic
+                    .as_deref()
+                    .zip(topic)
+                    .is_none_or(|(refused, topic)| refused == topic)
+                && refusal
+                    .connections
+                    .iter()
+                    .any(|connection| may_serve(connection, group))
+        })?;
+        Some(refusal.report(step))
+    }
+}
+
+impl ApplicationAccess<'_> {
+    fn find_shut_out(
+        &self,
+        search: &ProblemSearch<'_>,
+        problems: &[DiagnosedProblem],
+    ) -> Option<(StepReport, String)> {
+        problems.iter().find_map(|problem| {
+            let (title, label) = match &*problem.kind {
+                "unreachable-brokers" => ("Does not reach the brokers", "can't reach brokers"),
+                "rejected" => ("Is rejected by the brokers", "rejected"),
+                _ => return None,
+            };
+            let connection = self
+                .connections
+                .iter()
+                .find(|connection| is_about(problem, connection))?;
+            let detail = format!("it got no further than {}", connection.contact.dialed);
+            Some((
+                blocked_by(search, problem, ProgressStep::ReachBrokers, title, &detail),
+                label.to_owned(),
+            ))
+        })
+    }
+
+    /// Gives each refusal its problem, and returns the new ones.
+    fn explain_refusals(
+        &mut self,
+        search: &ProblemSearch<'_>,
+        known: &[DiagnosedProblem],
+    ) -> Vec<DiagnosedProblem> {
+        let mut added = BTreeMap::new();
+        self.refusals.retain_mut(|refusal| {
+            let series = &refusal.series;
+            let is_real = series.injected_by.is_none();
+            let is_denial = is_real && series.error.ends_with("AUTHORIZATION_FAILED");
+            let explains = |problem: &&DiagnosedProblem| match &*problem.kind {
+                "denied" => {
+                    is_denial
+                        && refusal
+                            .connections
+                            .iter()
+                            .any(|connection| is_about(problem, connection))
+                }
+                "offline-partitions" | "under-min-isr" => {
+                    let is_needed = |topic: &str| {
+                        Some(topic) == series.topic.as_deref()
+                            || topic.starts_with("__") && series.error.contains("COORDINATOR")
+                    };
+                    is_real
+                        && series.kind >= RefusalKind::Retriable
+                        && problem.subject.topics().any(is_needed)
+                }
+                _ => false,
+            };
+
+            refusal.problem = known
+                .iter()
+                .find(explains)
+                .map(|problem| problem.id.clone());
+            if refusal.problem.is_some()
+                || refusal
+                    .connections
+                    .last()
+                    .is_some_and(|connection| connection.own)
+            {
+                return true;
+            } else if is_denial {
+                // The ACLs allow it by now.
+                return false;
+            }
+
+            // One cause, such as a fenced producer, fails requests to several APIs.
+            let cause = (series.error.clone(), series.topic.clone(), refusal.step());
+            let library = ClientLibrary::of_any(self.connections.iter().copied());
+            let problem = refusal.to_problem(search, (&self.id, &self.name), library);
+            refusal.problem = Some(added.entry(cause).or_insert(problem).id.clone());
+            true
+        });
+        added.into_values().collect()
+    }
+}
+
+pub(super) fn is_about(problem: &DiagnosedProblem, connection: &ConnectionSnapshot) -> bool {
+    problem
+        .subject
+        .connections
+        .contains(&(connection.broker, connection.id))
+}
+
+/// Whether the connection is not known to belong to other groups only.
+fn may_serve(connection: &ConnectionSnapshot, group: Option<&str>) -> bool {
+    let groups = &connection.contact.activity.groups;
+    group.is_none_or(|group| groups.is_empty() || groups.iter().any(|known| known == group))
+}
+
+pub(super) fn step_report(
+    step: ProgressStep,
+    outcome: StepOutcome,
+    title: &str,
+    detail: &str,
+) -> StepReport {
+    StepReport {
+        step,
+        outcome,
+        title: title.to_owned(),
+        detail: detail.to_owned(),
+        since: None,
+        problem: None,
+    }
+}
+
+pub(super) fn blocked_by(
+    search: &ProblemSearch<'_>,
+    problem: &DiagnosedProblem,
+    step: ProgressStep,
+    title: &str,
+    detail: &str,
+) -> StepReport {
+    StepReport {
+        since: Some(search.snapshot.cluster_time_at(problem.first_seen)),
+        problem: Some(problem.id.clone()),
+        ..step_report(step, StepOutcome::Blocked, title, detail)
+    }
+}

@@ -1,0 +1,293 @@
+//! A producer's steps: it reaches the brokers, reaches its partitions' leaders, and has its records acknowledged.
+
+use std::collections::BTreeMap;
+
+use klar_model::amounts::pluralize;
+use klar_model::{Requester, WaitReason};
+
+use super::ProgressStep::{GetAcknowledged, ReachLeader};
+use super::StepOutcome::{Blocked, Passed, Pending};
+use super::access::{ClientAccess, blocked_by, step_report};
+use super::refusals::is_consumer;
+use super::{HealthState, StepReport, TopicProgress};
+use crate::AvailabilityCheck;
+use crate::flow::{FlowDirection, FlowEdge, FlowGraph};
+use crate::problems::DiagnosedProblem;
+use crate::problems::search::{ProblemSearch, is_closed_by_client};
+
+/// For this long after its last record, a client is working rather than idle.
+pub(super) const RECENT_RECORD_MS: i64 = 30_000;
+/// A write that has waited this long for its replicas is no evidence of progress.
+const SLOW_ACK_MS: i64 = 2_000;
+
+/// Adds the entries of all writers, and one for each blocked application that no other entry shows as such.
+pub(super) fn add_progress(
+    search: &ProblemSearch<'_>,
+    graph: &FlowGraph,
+    access: &ClientAccess<'_>,
+    problems: &[DiagnosedProblem],
+    progress: &mut Vec<TopicProgress>,
+) {
+    let steps = ProducerSteps {
+        search,
+        graph,
+        access,
+        problems,
+        availability: AvailabilityCheck::new(search.snapshot),
+    };
+    for ((application, topic), edge) in steps.written_topics() {
+        progress.push(steps.progress(application, topic, edge));
+    }
+    for application in 0..graph.applications.len() {
+        progress.extend(steps.blocked_without_topic(application, progress));
+    }
+}
+
+struct ProducerSteps<'a> {
+    search: &'a ProblemSearch<'a>,
+    graph: &'a FlowGraph,
+    access: &'a ClientAccess<'a>,
+    problems: &'a [DiagnosedProblem],
+    availability: AvailabilityCheck,
+}
+
+impl<'a> ProducerSteps<'a> {
+    /// By application and topic. A producer whose leader is down may have no edge.
+    fn written_topics(&self) -> BTreeMap<(usize, &'a str), Option<&'a FlowEdge>> {
+        let graph = self.graph;
+        let writes = graph
+            .edges
+            .iter()
+            .filter(|edge| edge.direction == FlowDirection::Write);
+        let mut topics: BTreeMap<_, _> = writes
+            .map(|edge| {
+                (
+                    (edge.application, &*graph.topics[edge.topic].name),
+                    Some(edge),
+                )
+            })
+            .collect();
+
+        for client in &self.search.clients {
+            let lost = client
+                .lost_connections
+                .iter()
+                .flat_map(|connection| &connection.contact.activity.produced);
+            let awaited = client
+                .open_connections()
+                .flat_map(|connection| &connection.contact.activity.leaderless_topics);
+            let awaited = awaited.filter(|_| {
+                !client.client_id.contains("admin") && !client.all_connections().any(is_consumer)
+            });
+            let names = lost
+                .map(|written| &*written.topic)
+                .chain(awaited.map(String::as_str));
+            for topic in names.filter(|topic| self.offline_partitions(topic) > 0) {
+                let application = client.open_connections().find_map(|connection| {
+                    graph.application_of_connection(connection.broker, connection.id)
+                });
+                if let Some(application) = application {
+                    topics.entry((application, topic)).or_default();
+                }
+            }
+        }
+        topics
+    }
+
+    fn offline_partitions(&self, topic: &str) -> u64 {
+        let partitions = self
+            .search
+            .snapshot
+            .topic(topic)
+            .into_iter()
+            .flat_map(|topic| &topic.partitions);
+        partitions
+            .filter(|partition| self.availability.is_offline(partition))
+            .count() as u64
+    }
+
+    fn progress(&self, index: usize, topic: &str, edge: Option<&FlowEdge>) -> TopicProgress {
+        let application = &self.graph.applications[index];
+        let refused = |step| self.access.refused_step(index, step, None, Some(topic));
+        let mut steps = Vec::from_iter(self.access.reach_step(index, None));
+        steps.push(refused(ReachLeader).unwrap_or_else(|| self.leader_step(index, topic)));
+        steps.push(
+            refused(GetAcknowledged)
+                .unwrap_or_else(|| self.acknowledgement_step(index, topic, edge)),
+        );
+
+        let first = |outcome| steps.iter().position(|(step, _)| step.outcome == outcome);
+        let last_record = edge.and_then(|edge| edge.last_active);
+        let (state, label) = match (first(Blocked), first(Pending), last_record) {
+            (Some(blocked), ..) => {
+                steps.truncate(blocked + 1);
+                (HealthState::Blocked, &*steps[blocked].1)
+            }
+            _ if application.is_stopped => (HealthState::Idle, "stopped"),
+            (_, Some(pending), _) => (HealthState::Unknown, &*steps[pending].1),
+            (.., None) => (HealthState::Unknown, "has written"),
+            (.., Some(last)) if self.search.has_reached(last.plus_ms(RECENT_RECORD_MS)) => {
+                (HealthState::Idle, "idle")
+            }
+            _ => (HealthState::Working, "writes"),
+        };
+
+        TopicProgress {
+            application: application.id.clone(),
+            topic: Some(topic.to_owned()),
+            direction: FlowDirection::Write,
+            group: None,
+            state,
+            label: label.to_owned(),
+            steps: steps.into_iter().map(|(step, _)| step).collect(),
+            partitions: Vec::new(),
+        }
+    }
+
+    /// It is pending until the detector of the cause has waited long enough.
+    fn leader_step(&self, index: usize, topic: &str) -> (StepReport, String) {
+        let application = &self.graph.applications[index];
+        let offline = self.offline_partitions(topic);
+        // An application whose only broker went down looks stopped.
+        let was_cut_off = || {
+            self.search.snapshot.lost_connections.iter().any(|lost| {
+                !is_closed_by_client(lost)
+                    && application.connections.contains(&(lost.broker, lost.id))
+            })
+        };
+
+        let (kind, label, detail) = if self.search.snapshot.topic(topic).is_none() {
+            (
+                "missing-topic",
+                "topic missing",
+                "the topic does not exist".to_owned(),
+            )
+        } else if offline > 0 && (!application.is_stopped || was_cut_off()) {
+            (
+                "offline-partitions",
+                "partitions offline",
+                format!("{} offline", pluralize(offline, "partition")),
+            )
+        } else {
+            return (
+                step_report(ReachLeader, Passed, "Its partitions have leaders", ""),
+                String::new(),
+            );
+        };
+
+        let problem = self.problems.iter().find(|problem| {
+            let connections = &problem.subject.connections;
+            problem.kind == kind
+                && problem.subject.topics().any(|name| name == topic)
+                && (connections.is_empty()
+                    || connections
+                        .iter()
+                        .any(|key| application.connections.contains(key)))
+        });
+        let report = match problem {
+            Some(problem) => blocked_by(
+                self.search,
+                problem,
+                ReachLeader,
+                "Does not reach a leader",
+                &detail,
+            ),
+            None => step_report(ReachLeader, Pending, "Waits for a leader", &detail),
+        };
+        (report, label.to_owned())
+    }
+
+    fn acknowledgement_step(
+        &self,
+        index: usize,
+        topic: &str,
+        edge: Option<&FlowEdge>,
+    ) -> (StepReport, String) {
+        let pending = |title, label: &str| {
+            (
+                step_report(GetAcknowledged, Pending, title, ""),
+                label.to_owned(),
+            )
+        };
+        let connections = &self.graph.applications[index].connections;
+        let waits = self.search.snapshot.in_flight.iter().any(|request| {
+            request.waits_for == WaitReason::Replicas
+                && request.partitions.iter().any(|(name, _)| name == topic)
+                && matches!(request.from, Requester::Client(id) if connections.contains(&(request.to, id)))
+                && self.search.has_reached(request.since.plus_ms(SLOW_ACK_MS))
+        });
+        if waits {
+            return pending("Waits for the replicas", "waits for replicas");
+        }
+
+        let Some((edge, records @ 1..)) = edge.and_then(|edge| Some((edge, edge.records?))) else {
+            return pending("No record acknowledged yet", "nothing written yet");
+        };
+        let connections = self.access.applications[index].connections.iter();
+        let mut refusals = connections.flat_map(|connection| &connection.contact.activity.refusals);
+        if refusals.any(|refusal| {
+            refusal.is_write()
+                && refusal.topic.as_deref() == Some(topic)
+                && Some(refusal.last) > edge.last_active
+                && !self
+                    .search
+                    .has_reached(refusal.last.plus_ms(RECENT_RECORD_MS))
+        }) {
+            return pending("Its last write was refused", "last write refused");
+        }
+
+        let title = format!("{} acknowledged", pluralize(records, "record"));
+        (
+            step_report(GetAcknowledged, Passed, &title, ""),
+            String::new(),
+        )
+    }
+
+    fn blocked_without_topic(
+        &self,
+        index: usize,
+        progress: &[TopicProgress],
+    ) -> Option<TopicProgress> {
+        let (application, access) = (
+            &self.graph.applications[index],
+            &self.access.applications[index],
+        );
+        let has_entry = |state| {
+            progress
+                .iter()
+                .any(|entry| entry.application == application.id && entry.state == state)
+        };
+
+        let (reach, mut label) = self.access.reach_step(index, None)?;
+        let mut reads = access
+            .connections
+            .iter()
+            .any(|connection| is_consumer(connection));
+        let mut steps = vec![reach];
+        if steps[0].outcome != Blocked {
+            // Refused administration does not block an application that moves records.
+            let refusal = access
+                .refusals
+                .iter()
+                .find(|refusal| refusal.step().is_some() || !has_entry(HealthState::Working))?;
+            let (report, refused) = refusal.report(refusal.step().unwrap_or(ReachLeader));
+            (reads, label) = (report.step < ReachLeader, refused);
+            steps.push(report);
+        }
+
+        (!has_entry(HealthState::Blocked)).then(|| TopicProgress {
+            application: application.id.clone(),
+            topic: None,
+            direction: if reads {
+                FlowDirection::Read
+            } else {
+                FlowDirection::Write
+            },
+            group: application.groups.first().filter(|_| reads).cloned(),
+            state: HealthState::Blocked,
+            label,
+            steps,
+            partitions: Vec::new(),
+        })
+    }
+}

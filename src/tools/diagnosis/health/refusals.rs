@@ -1,0 +1,320 @@
+//! Decides which refusals last, and words their problems. Every error goes the same way; only the remedies are a table.
+
+use std::collections::BTreeMap;
+
+use klar_base::ids::Time;
+use klar_model::amounts::pluralize;
+use klar_model::{
+    ClientLibrary, ClientSetting, ConnectionSnapshot, EventKind, RefusalKind, RegistryRefusal,
+    RequestRefusal, TrafficFilter,
+};
+
+use super::{ProgressStep, StepOutcome, StepReport};
+use crate::problems::search::{ProblemSearch, SETTLING_MS, client_subject};
+use crate::problems::{DiagnosedProblem, ProblemLink, ProblemSeverity};
+use crate::{AvailabilityCheck, PartitionAvailability};
+
+pub(super) const REFUSED_REQUEST: &str = "refused-request";
+/// An error that a retry can overcome counts from this many requests on.
+const MIN_RETRIES: u64 = 3;
+const LONGEST_FAILOVER_MS: i64 = 20_000;
+/// After a success, a series is over once this many of its longest pauses have passed without a refusal.
+const QUIET_PAUSES: u64 = 3;
+const AFTER_DISCONNECT_MS: i64 = 60_000;
+
+/// The errors, the advice, and the client's setting that it refers to.
+#[rustfmt::skip]
+const REMEDIES: &[(&[&str], &str, Option<ClientSetting>)] = &[
+    (&["MESSAGE_TOO_LARGE"], "Send smaller records or batches, or raise the topic's max.message.bytes", None),
+    (&["RECORD_LIST_TOO_LARGE"], "Send smaller batches, or raise the topic's segment.bytes", None),
+    (&["INVALID_RECORD"], "Correct the records. On a compacted topic, each needs a key", None),
+    (&["INVALID_TIMESTAMP"], "Give timestamps in milliseconds, or raise the topic's message.timestamp.after.max.ms or message.timestamp.before.max.ms", None),
+    (&["INVALID_TOPIC_EXCEPTION"], "Name a topic that is not internal, with at most 249 ASCII letters, digits, '.', '_' and '-'", None),
+    (&["INVALID_REPLICATION_FACTOR"], "Ask for no more replicas than there are running brokers, or for -1, the default", None),
+    (&["PRODUCER_FENCED", "INVALID_PRODUCER_EPOCH"], "End each transaction before its timeout, and give each running producer its own id", Some(ClientSetting::TransactionalId)),
+    (&["INVALID_TRANSACTION_TIMEOUT"], "Keep the timeout within the broker's transaction.max.timeout.ms", Some(ClientSetting::TransactionTimeout)),
+    (&["INVALID_SESSION_TIMEOUT"], "Keep the timeout between the broker's group.min.session.timeout.ms and group.max.session.timeout.ms", Some(ClientSetting::SessionTimeout)),
+    (&["INCONSISTENT_GROUP_PROTOCOL"], "Give all members of the group an assignor in common", Some(ClientSetting::Assignor)),
+    (&["FENCED_INSTANCE_ID", "UNRELEASED_INSTANCE_ID"], "Give each running member its own id", Some(ClientSetting::InstanceId)),
+    (&["error 40901"], "Make the schema compatible, or change the subject's compatibility level", None),
+    (&["error 40401", "error 40402", "error 40403"], "Register the schema, and check that producers and consumers use the same registry", None),
+];
+
+/// A series of refusals over all connections of an application.
+#[derive(Default)]
+pub(super) struct LastingRefusal<'a> {
+    pub series: RequestRefusal,
+    /// The refused connections; for the registry, the application's.
+    pub connections: Vec<&'a ConnectionSnapshot>,
+    /// What the registry was asked for.
+    resource: Option<&'a str>,
+    pub problem: Option<String>,
+}
+
+impl<'a> LastingRefusal<'a> {
+    pub fn by_brokers(
+        search: &ProblemSearch<'_>,
+        connections: &[&'a ConnectionSnapshot],
+    ) -> Vec<LastingRefusal<'a>> {
+        let mut recorded = Vec::new();
+        for &connection in connections {
+            // A member's stale commits are a matter of its group's rebalances.
+            let is_member = || {
+                connection.successes("JoinGroup") > 0
+                    || connection.successes("ConsumerGroupHeartbeat") > 0
+            };
+            let refusals = connection.contact.activity.refusals.iter();
+            let refusals = refusals.filter(|refusal| {
+                refusal.error != "UNKNOWN_MEMBER_ID"
+                    || refusal.injected_by.is_some()
+                    || !is_member()
+            });
+            recorded.extend(refusals.map(|refusal| (refusal, connection)));
+        }
+        recorded.sort_by_key(|(refusal, _)| refusal.last);
+
+        let mut merged: BTreeMap<_, LastingRefusal<'a>> = BTreeMap::new();
+        for (refusal, connection) in recorded {
+            let known = merged
+                .entry((refusal.kind, &refusal.api, &refusal.topic, &refusal.error))
+                .or_default();
+            let earlier = std::mem::replace(&mut known.series, refusal.clone());
+            if earlier.count > 0 {
+                known.series.continue_from(&earlier);
+            }
+            known.connections.push(connection);
+        }
+
+        let lasts = |refusal: &LastingRefusal<'_>| {
+            refusal.lasts(search, refusal.has_succeeded_since(connections))
+                && !is_outdated(search, &refusal.series)
+        };
+        merged.into_values().filter(lasts).collect()
+    }
+
+    pub fn by_registry(
+        search: &ProblemSearch<'_>,
+        recorded: &'a RegistryRefusal,
+        connections: &[&'a ConnectionSnapshot],
+    ) -> Option<LastingRefusal<'a>> {
+        let refusal = LastingRefusal {
+            series: recorded.refusal.clone(),
+            connections: connections.to_vec(),
+            resource: Some(&recorded.resource),
+            problem: None,
+        };
+        refusal
+            .lasts(search, recorded.has_succeeded_since)
+            .then_some(refusal)
+    }
+
+    /// Only the refused client and its successors count: a fenced instance is not helped by its rival's success.
+    fn has_succeeded_since(&self, all: &[&ConnectionSnapshot]) -> bool {
+        let (series, Some(&refused)) = (&self.series, self.connections.last()) else {
+            return false;
+        };
+        all.iter().any(|&other| {
+            let is_later = other.since > series.last;
+            if series.api == "Produce" {
+                let is_same_client = other.client_id == refused.client_id
+                    && other.contact.process == refused.contact.process;
+                let mut produced = other.contact.activity.produced.iter();
+                (is_later || is_same_client)
+                    && produced.any(|written| {
+                        Some(&*written.topic) == series.topic.as_deref()
+                            && written.last_record > Some(series.last)
+                    })
+            } else if std::ptr::eq(other, refused) {
+                other.successes(&series.api) > series.earlier_successes
+            } else {
+                is_later && other.successes(&series.api) > 0
+            }
+        })
+    }
+
+    fn lasts(&self, search: &ProblemSearch<'_>, has_succeeded: bool) -> bool {
+        let series = &self.series;
+        let goes_on_for =
+            |ms| series.count >= MIN_RETRIES && series.last >= series.first.plus_ms(ms);
+        let has_begun = match series.kind {
+            RefusalKind::Final => true,
+            RefusalKind::NotRegistered => search.has_reached(series.first.plus_ms(SETTLING_MS)),
+            RefusalKind::Retriable => goes_on_for(SETTLING_MS),
+            RefusalKind::Transitional => goes_on_for(LONGEST_FAILOVER_MS),
+        };
+
+        let mut end = series.last.plus_us(series.kind.max_pause_us());
+        if self
+            .connections
+            .iter()
+            .all(|connection| connection.contact.ended.is_some())
+        {
+            end = end.min(series.last.plus_ms(AFTER_DISCONNECT_MS));
+        }
+        if has_succeeded {
+            let quiet = series
+                .last
+                .plus_us(series.longest_pause_us.saturating_mul(QUIET_PAUSES));
+            end = end.min(quiet.max(series.last.plus_ms(SETTLING_MS)));
+        }
+        has_begun && !search.has_reached(end)
+    }
+
+    /// The step that it blocks; `None` for administration.
+    pub fn step(&self) -> Option<ProgressStep> {
+        let is_consumer = self
+            .connections
+            .iter()
+            .any(|connection| is_consumer(connection));
+        Some(match &*self.series.api {
+            "JoinGroup"
+            | "SyncGroup"
+            | "Heartbeat"
+            | "ConsumerGroupHeartbeat"
+            | "ShareGroupHeartbeat" => ProgressStep::JoinGroup,
+            "FindCoordinator" if is_consumer || self.series.error.starts_with("GROUP_") => {
+                ProgressStep::JoinGroup
+            }
+            "Fetch" | "ShareFetch" | "ListOffsets" | "OffsetFetch" => ProgressStep::ReceiveRecords,
+            "Metadata" if is_consumer => ProgressStep::ReceiveRecords,
+            "OffsetCommit" | "ShareAcknowledge" => ProgressStep::MoveOn,
+            "Metadata" | "FindCoordinator" => ProgressStep::ReachLeader,
+            "Produce" | "InitProducerId" | "AddPartitionsToTxn" | "AddOffsetsToTxn"
+            | "TxnOffsetCommit" | "EndTxn" => ProgressStep::GetAcknowledged,
+            _ if self.resource?.starts_with("subject") => ProgressStep::GetAcknowledged,
+            _ => ProgressStep::MoveOn,
+        })
+    }
+
+    /// What is refused, in the plural.
+    fn noun(&self) -> &'static str {
+        match self.step() {
+            _ if self.resource.is_some() => "schema requests",
+            Some(ProgressStep::JoinGroup) => "group requests",
+            Some(ProgressStep::ReceiveRecords) => "reads",
+            Some(ProgressStep::MoveOn) => "commits",
+            Some(ProgressStep::GetAcknowledged) => "writes",
+            _ => "requests",
+        }
+    }
+
+    fn requests(&self) -> String {
+        pluralize(self.series.count, &format!("{} request", self.series.api))
+    }
+
+    /// The blocked step and its label.
+    pub fn report(&self, step: ProgressStep) -> (StepReport, String) {
+        let injected = self.series.injected_by.map_or("", |_| " (injected)");
+        let report = StepReport {
+            step,
+            outcome: StepOutcome::Blocked,
+            title: format!("Has {} refused", self.noun()),
+            detail: format!("{} got {}{injected}", self.requests(), self.series.error),
+            since: Some(self.series.first),
+            problem: self.problem.clone(),
+        };
+        (report, format!("{} refused", self.noun()))
+    }
+
+    pub fn to_problem(
+        &self,
+        search: &ProblemSearch<'_>,
+        (id, name): (&str, &str),
+        library: ClientLibrary,
+    ) -> DiagnosedProblem {
+        let RequestRefusal {
+            error, explanation, ..
+        } = &self.series;
+        let topic = self.series.topic.as_deref();
+        let target = self.resource.or(topic);
+        let place = target.map_or_else(String::new, |target| format!(" for {target}"));
+        let symptom = format!("{}{place} got {error}", self.requests());
+
+        let (text, fix) = if let Some(rule) = self.series.injected_by {
+            (
+                format!("{symptom}, which rule {rule} injected."),
+                format!("Remove injection rule {rule} when the test is over."),
+            )
+        } else {
+            let fix = match REMEDIES
+                .iter()
+                .find(|(errors, ..)| errors.contains(&&**error))
+            {
+                Some((_, advice, Some(setting))) => library.remedy(advice, *setting),
+                Some((_, advice, None)) => format!("{advice}."),
+                None => String::new(),
+            };
+            (format!("{symptom}: {explanation}"), fix)
+        };
+
+        let mut subject = client_subject(&self.connections, topic);
+        let latest = self.connections.last();
+        subject.group =
+            latest.and_then(|connection| connection.contact.activity.groups.last().cloned());
+        let requests = TrafficFilter {
+            client: latest.map(|connection| connection.client_id.clone()),
+            ..TrafficFilter::default()
+        };
+        let requests = self
+            .resource
+            .is_none()
+            .then(|| ProblemLink::Requests(Box::new(requests)));
+        let topic = topic.filter(|topic| search.snapshot.topic(topic).is_some());
+
+        DiagnosedProblem {
+            severity: ProblemSeverity::Error,
+            title: format!("{name} has {} refused", self.noun()),
+            label: format!("{} refused", self.noun()),
+            text,
+            fix,
+            subject,
+            links: requests
+                .into_iter()
+                .chain(topic.map(|topic| ProblemLink::Topic(topic.to_owned())))
+                .collect(),
+            ..search.problem(
+                REFUSED_REQUEST,
+                &[id, target.unwrap_or_default(), error],
+                self.series.first,
+            )
+        }
+    }
+}
+
+pub(super) fn is_consumer(connection: &ConnectionSnapshot) -> bool {
+    let activity = &connection.contact.activity;
+    !(activity.groups.is_empty()
+        && activity.looked_up_groups.is_empty()
+        && activity.fetched.is_empty())
+}
+
+/// Whether the cluster has changed so that the refusal says nothing about the next request.
+fn is_outdated(search: &ProblemSearch<'_>, series: &RequestRefusal) -> bool {
+    let snapshot = search.snapshot;
+    let topic = series.topic.as_deref().map(|name| snapshot.topic(name));
+    let has_elected_since = |since: Time| {
+        let mut recent = snapshot
+            .events
+            .iter()
+            .rev()
+            .take_while(|event| event.time > since);
+        recent.any(|event| matches!(event.kind, EventKind::LeaderElected { .. }))
+    };
+
+    match topic {
+        Some(None) if series.is_write() || series.is_read() => true,
+        Some(Some(_)) if series.api == "CreateTopics" => true,
+        Some(Some(topic))
+            if series.injected_by.is_none() && series.error.starts_with("NOT_ENOUGH_REPLICAS") =>
+        {
+            let check = AvailabilityCheck::new(snapshot);
+            check
+                .partitions(topic)
+                .all(|(_, state)| state == PartitionAvailability::Available)
+        }
+        _ => {
+            series.kind == RefusalKind::Transitional
+                && has_elected_since(series.last.plus_ms(-LONGEST_FAILOVER_MS))
+        }
+    }
+}
