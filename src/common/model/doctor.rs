@@ -4,6 +4,7 @@
 //! The diagnosis is derived from what the brokers recorded about open and closed connections. Where it infers something
 //! that no broker can see, such as a name that the client could not resolve, the text says "probably".
 
+mod arrival;
 mod explanations;
 mod login_advice;
 mod second_dial;
@@ -28,15 +29,6 @@ pub const SECOND_DIAL_TIMEOUT_MS: i64 = 5_000;
 
 /// The prefix of an error text that is followed by the name of the missing topic.
 pub const UNKNOWN_TOPIC: &str = "UNKNOWN_TOPIC_OR_PARTITION: ";
-
-/// The APIs that a client uses only to bootstrap. Any other request counts as real work.
-const BOOTSTRAP_APIS: &[&str] = &[
-    "ApiVersions",
-    "Metadata",
-    "SaslHandshake",
-    "SaslAuthenticate",
-    "DescribeCluster",
-];
 
 /// What a broker recorded about how a client connected and which requests it sent.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -89,6 +81,13 @@ impl ApiUsage {
         self.last_error = Some(format!("{UNKNOWN_TOPIC}{topic}").into());
     }
 
+    pub fn successes(all: &[ApiUsage], api: &str) -> u64 {
+        let versions = all.iter().filter(|usage| usage.api == api);
+        versions.fold(0, |sum, usage| {
+            sum.saturating_add(usage.requests.saturating_sub(usage.errors))
+        })
+    }
+
     pub fn missing_topic(&self) -> Option<&str> {
         self.last_error.as_ref()?.strip_prefix(UNKNOWN_TOPIC)
     }
@@ -127,6 +126,12 @@ impl ConnectionSnapshot {
     pub fn failed(&self) -> bool {
         let closed = self.contact.ended.as_ref();
         closed.is_some_and(|end| !end.is_by_client()) || self.errors > 0 || self.requests == 0
+    }
+
+    /// How many of its requests to this API got no error.
+    #[doc(hidden)]
+    pub fn successes(&self, api: &str) -> u64 {
+        ApiUsage::successes(&self.contact.asked, api)
     }
 
     /// Whether the client closed it without a request or a failed handshake.
@@ -295,13 +300,37 @@ impl ClusterSnapshot {
                 clients.entry(key).or_default().push(connection);
             }
         }
-        let diagnoses = clients.into_values();
+        let diagnoses = clients
+            .into_values()
+            .flat_map(|connections| split_by_listener(connections, self));
         let mut diagnoses: Vec<ClientDiagnosis> = diagnoses
             .filter_map(|connections| diagnose_client(now, connections, self))
             .collect();
         diagnoses.sort_by_key(|diagnosis| diagnosis.finding);
         diagnoses
     }
+}
+
+/// Separates the connections to listeners on which the client id gets addresses but does no work. Programs share default
+/// ids, and one that works must not hide one that was given a wrong address.
+fn split_by_listener<'a>(
+    connections: Vec<&'a ConnectionSnapshot>,
+    snapshot: &ClusterSnapshot,
+) -> [Vec<&'a ConnectionSnapshot>; 2] {
+    let listener = |connection: &ConnectionSnapshot| {
+        listener_of(connection, &snapshot.listeners).map(|listener| &listener.name)
+    };
+    let working = connections
+        .iter()
+        .filter(|connection| connection.did_real_work());
+    let working: BTreeSet<_> = working.map(|connection| listener(connection)).collect();
+
+    let is_apart = |connection: &&ConnectionSnapshot| {
+        connection.contact.told.is_some()
+            && !working.is_empty()
+            && !working.contains(&listener(connection))
+    };
+    connections.into_iter().partition(is_apart).into()
 }
 
 fn diagnose_client(
@@ -344,7 +373,7 @@ fn diagnose_client(
         (diagnosis.means, diagnosis.remedy) = explanation;
         return Some(diagnosis);
     }
-    diagnosis.finding = classify(now, &diagnosis, &connections);
+    diagnosis.finding = classify(now, &diagnosis, &connections, snapshot);
     let listener = listener_of(connections.last()?, listeners);
     let needs = listener.map(|one| one.security.clone()).unwrap_or_default();
     (diagnosis.means, diagnosis.remedy) = explain(&diagnosis, listeners, &needs);
@@ -384,26 +413,14 @@ fn missing_topics(
     missing.into_iter().map(str::to_owned).collect()
 }
 
-/// Whether the connection got a response to anything other than a bootstrap request.
-fn did_real_work(connection: &ConnectionSnapshot) -> bool {
-    let ended = connection.contact.ended.as_ref();
-    let refused = |asked: &ApiUsage| match ended.map(ConnectionEnd::reason) {
-        Some(CloseReason::UnsupportedVersion { api, version }) => {
-            api == asked.api && version == asked.version
-        }
-        Some(CloseReason::UnsupportedApi { api }) => api == asked.api,
-        _ => false,
-    };
-    let mut asked = connection.contact.asked.iter();
-    asked.any(|asked| {
-        !BOOTSTRAP_APIS.contains(&asked.api.as_ref()) && asked.requests > u64::from(refused(asked))
-    })
-}
-
 fn address_contacts(
     advertised: &AdvertisedBrokers,
     connections: &[&ConnectionSnapshot],
 ) -> Vec<AddressContact> {
+    // Without real work, a later connection may be another one to the bootstrap address.
+    let has_worked = connections
+        .iter()
+        .any(|connection| connection.did_real_work());
     let arrival = |(broker, address): &(BrokerId, String)| {
         let there = || connections.iter().filter(|c| c.broker == *broker);
         AddressContact {
@@ -411,8 +428,8 @@ fn address_contacts(
             address: address.clone(),
             since: there()
                 .map(|c| c.since)
-                .find(|since| *since > advertised.at),
-            by_first_dial: there().any(|c| c.since <= advertised.at && did_real_work(c)),
+                .find(|since| has_worked && *since > advertised.at),
+            by_first_dial: there().any(|c| c.since <= advertised.at && c.did_real_work()),
             open: there().any(|c| c.contact.ended.is_none()),
         }
     };
@@ -439,9 +456,10 @@ fn classify(
     now: Time,
     diagnosis: &ClientDiagnosis,
     connections: &[&ConnectionSnapshot],
+    snapshot: &ClusterSnapshot,
 ) -> ClientFinding {
     let waited = |since: Time| now >= since.plus_ms(SECOND_DIAL_TIMEOUT_MS);
-    if connections.iter().any(|c| did_real_work(c)) {
+    if connections.iter().any(|c| c.did_real_work()) {
         let failed = diagnosis.asked.iter().any(|asked| asked.errors > 0);
         let closed = connections.last().and_then(|c| c.contact.ended.as_ref());
         return match closed.is_some_and(|end| !end.is_by_client()) && diagnosis.open == 0 {
@@ -462,21 +480,15 @@ fn classify(
     if !diagnosis.missing.is_empty() {
         return ClientFinding::MissingTopic;
     }
-    let Some(told_at) = diagnosis.told_at else {
+    if diagnosis.told_at.is_none() {
         let silent = diagnosis.asked.is_empty();
         return if silent && (diagnosis.open == 0 || waited(diagnosis.first_dial.2)) {
             ClientFinding::Silent
         } else {
             ClientFinding::NotTold
         };
-    };
-    // A client that lists topics requests Metadata once and disconnects. One that keeps coming back wants more.
-    let comes_again = connections
-        .iter()
-        .filter(|c| c.contact.told.is_some())
-        .count()
-        > 2;
-    if waited(told_at) && (diagnosis.open > 0 || comes_again) {
+    }
+    if arrival::has_never_arrived(now, connections, &snapshot.connections) {
         ClientFinding::NeverArrived
     } else {
         ClientFinding::Looking
@@ -581,6 +593,31 @@ mod tests {
         );
     }
 
+    #[test]
+    fn bootstrap_requests_and_reconnects_are_no_evidence_of_arrival() {
+        for api in ["FindCoordinator", "InitProducerId", "PushTelemetry"] {
+            let first = ended(connection(1, 1, 9_000, &["Metadata", api]), "");
+            for open in [vec![], vec![connection(2, 1, 1, &["Metadata", api])]] {
+                let diagnosis = check(open, vec![first.clone()]);
+                assert_eq!(diagnosis.finding, ClientFinding::NeverArrived, "{api}");
+                assert!(!diagnosis.told.iter().any(AddressContact::arrived));
+            }
+        }
+    }
+
+    #[test]
+    fn a_producer_with_nothing_to_send_is_not_lost() {
+        let mut first = connection(1, 1, 9_000, &["Metadata"]);
+        let second = connection(2, 2, 8_000, &["InitProducerId"]);
+        assert_eq!(
+            check(vec![first.clone(), second], vec![]).finding,
+            ClientFinding::Looking
+        );
+
+        first.contact.process = Some(Arc::default());
+        assert_eq!(check(vec![first], vec![]).finding, ClientFinding::Looking);
+    }
+
     /// Listener PLAINTEXT is advertised as `host`, and EXTERNAL under a container's name for this machine.
     fn lost_at(host: &str, client: &str) -> ClientDiagnosis {
         let listener = |name: &str, first: u16, host: &str| ListenerSnapshot {
@@ -665,7 +702,14 @@ mod tests {
 
     #[test]
     fn metadata_only_client_is_fine_unless_it_keeps_reconnecting() {
-        let gone = |id| ended(connection(id, 1, 9_000, &["ApiVersions", "Metadata"]), "");
+        let gone = |id| {
+            let mut brief = connection(id, 1, 9_000, &["ApiVersions", "Metadata"]);
+            brief.contact.ended = Some(ConnectionEnd {
+                at: brief.since.plus_ms(50),
+                why: String::new(),
+            });
+            brief
+        };
         assert_eq!(check(vec![], vec![gone(1)]).finding, ClientFinding::Looking);
         let again = check(vec![], vec![gone(1), gone(2), gone(3)]);
         assert_eq!(

@@ -1,9 +1,13 @@
 //! Requests, responses and errors of the REST API, as plain values.
 
 use std::fmt::Display;
+use std::net::SocketAddr;
 
 use bytes::Bytes;
 use serde_json::{Value, json};
+
+/// The `User-Agent` of klar's own client. It grants nothing.
+pub(crate) const OWN_USER_AGENT: &str = "klar";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RestRequest {
@@ -11,6 +15,8 @@ pub struct RestRequest {
     /// The path and the query, still percent-encoded.
     pub target: String,
     pub body: Bytes,
+    /// The client's and the registry's end of the connection, unless the client is klar.
+    pub application: Option<(SocketAddr, SocketAddr)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,6 +5,7 @@
 
 use std::cell::Cell;
 use std::convert::Infallible;
+use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -12,7 +13,8 @@ use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use hyper::body::{Body as _, Incoming};
 use hyper::header::{
-    ACCEPT, CONNECTION, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
+    ACCEPT, CONNECTION, CONTENT_TYPE, HeaderValue, USER_AGENT, WWW_AUTHENTICATE,
+    X_CONTENT_TYPE_OPTIONS,
 };
 use hyper::http::request::Parts;
 use hyper::server::conn::http1;
@@ -26,7 +28,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::guard::{AllowedHosts, MEDIA_TYPE};
 use crate::https::{ConnectionStanding, HttpStream, HttpsPolicy};
-use crate::rest::{RestError, RestRequest, RestResponse};
+use crate::rest::{OWN_USER_AGENT, RestError, RestRequest, RestResponse};
 
 /// It leaves room for the largest schema with its quotes escaped.
 const MAX_BODY_BYTES: usize = 2 * 1024 * 1024;
@@ -117,6 +119,7 @@ impl<H: AsyncFn(RestRequest) -> RestResponse + 'static> HttpServer<H> {
         };
         // Without it the connection works, only more slowly.
         let _ = socket.set_nodelay(true);
+        let ends = socket.peer_addr().ok().zip(socket.local_addr().ok());
         let idle_timeout = if is_admitted {
             self.limits.idle_timeout
         } else {
@@ -141,7 +144,7 @@ impl<H: AsyncFn(RestRequest) -> RestResponse + 'static> HttpServer<H> {
         let deadline = &Cell::new(Some(Instant::now() + first_timeout));
         let service = service_fn(move |request| async move {
             deadline.set(None);
-            let response = self.respond(request, standing).await;
+            let response = self.respond(request, standing, ends).await;
             deadline.set(Some(Instant::now() + idle_timeout));
             Ok::<_, Infallible>(response)
         });
@@ -171,6 +174,7 @@ impl<H: AsyncFn(RestRequest) -> RestResponse + 'static> HttpServer<H> {
         &self,
         request: Request<Incoming>,
         standing: ConnectionStanding,
+        ends: Option<(SocketAddr, SocketAddr)>,
     ) -> Response<Full<Bytes>> {
         let accepted = request
             .headers()
@@ -184,7 +188,7 @@ impl<H: AsyncFn(RestRequest) -> RestResponse + 'static> HttpServer<H> {
         let admission = self.admit(&head, standing).await;
         let is_turned_away = admission.is_err() && standing != ConnectionStanding::Admitted;
         let request = match admission {
-            Ok(()) => self.read_request(head, body).await,
+            Ok(()) => self.read_request(head, body, ends).await,
             Err(error) => Err(error),
         };
         let RestResponse { status, body } = match request {
@@ -237,7 +241,12 @@ impl<H: AsyncFn(RestRequest) -> RestResponse + 'static> HttpServer<H> {
         }
     }
 
-    async fn read_request(&self, head: Parts, body: Incoming) -> Result<RestRequest, RestError> {
+    async fn read_request(
+        &self,
+        head: Parts,
+        body: Incoming,
+        ends: Option<(SocketAddr, SocketAddr)>,
+    ) -> Result<RestRequest, RestError> {
         let too_large = || {
             let message = format!("A request body has at most {} KiB.", MAX_BODY_BYTES / 1024);
             RestError::new(RestError::BODY_TOO_LARGE, message)
@@ -259,10 +268,15 @@ impl<H: AsyncFn(RestRequest) -> RestResponse + 'static> HttpServer<H> {
             }
         };
         let target = head.uri.path_and_query().map(ToString::to_string);
+        let is_own = head
+            .headers
+            .get(USER_AGENT)
+            .is_some_and(|agent| agent == OWN_USER_AGENT);
         Ok(RestRequest {
             method: head.method.to_string(),
             target: target.unwrap_or_default(),
             body,
+            application: ends.filter(|_| !is_own),
         })
     }
 }

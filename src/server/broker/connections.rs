@@ -9,7 +9,7 @@ use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_base::wall_clock::WallTime;
 use klar_model::{
     AdvertisedBrokers, ApiUsage, ClientActivity, ConnectionEnd, ConnectionHistory,
-    ConnectionSnapshot, Isolation, LoginFailure, MAX_CLOSED_CONNECTIONS, one_line,
+    ConnectionSnapshot, Isolation, LoginFailure, MAX_CLOSED_CONNECTIONS, RequestRefusal, one_line,
 };
 use klar_protocol::{ApiKey, ErrorCode};
 
@@ -25,6 +25,10 @@ const MAX_NAME_CHARS: usize = 128;
 const MAX_REASON_CHARS: usize = 512;
 /// How many APIs are counted separately per connection. A typical client uses a dozen.
 const MAX_TRACKED_APIS: usize = 24;
+/// How many vain attempts of one client are kept when room is needed.
+const MIN_KEPT_ATTEMPTS: usize = 3;
+/// An attempt that follows another within this time belongs to the same loop.
+const MAX_ATTEMPT_PAUSE_MS: i64 = 30_000;
 /// How many connections a snapshot lists; `broker.connections` counts all.
 pub const MAX_CONNECTIONS_IN_SNAPSHOT: usize = 256;
 
@@ -132,7 +136,7 @@ impl ConnectionTable {
     /// are the minority, so that a short-lived producer stays visible. An unused connection has not failed: working
     /// clients leave those, too.
     fn record_closed(&mut self, closed: ConnectionSnapshot) {
-        if self.closed.len() == MAX_CLOSED_CONNECTIONS {
+        if self.closed.len() == MAX_CLOSED_CONNECTIONS && self.fold_oldest_attempt().is_none() {
             let is_normal =
                 |closed: &ConnectionSnapshot| !closed.failed() || closed.was_closed_unused();
             let first_normal = self.closed.iter().position(is_normal);
@@ -147,6 +151,43 @@ impl ConnectionTable {
         }
         self.closed.push_back(closed);
         self.closed_snapshots = None;
+    }
+
+    /// Makes room at the cost of the client that reconnects in vain most often, so that it does not push out the evidence
+    /// about others. Its next attempt inherits since when that has been going on.
+    fn fold_oldest_attempt(&mut self) -> Option<()> {
+        let mut clients: BTreeMap<_, Vec<usize>> = BTreeMap::new();
+        for (index, closed) in self.closed.iter().enumerate() {
+            let history = &closed.contact;
+            let is_refused = !history.activity.refusals.is_empty();
+            if is_refused || history.told.is_some() && !closed.did_real_work() {
+                let key = (
+                    &closed.client_id,
+                    closed.host(),
+                    &history.dialed,
+                    is_refused,
+                );
+                clients.entry(key).or_default().push(index);
+            }
+        }
+        let attempts = clients.into_values().max_by_key(Vec::len);
+        let attempts = attempts.filter(|attempts| attempts.len() > MIN_KEPT_ATTEMPTS)?;
+
+        let oldest = self.closed.remove(attempts[0])?;
+        let next = &mut self.closed[attempts[1] - 1];
+        if let (Some(told), Some(earlier)) = (&mut next.contact.told, oldest.contact.told)
+            && told.addresses == earlier.addresses
+            && next.since <= oldest.since.plus_ms(MAX_ATTEMPT_PAUSE_MS)
+        {
+            *told = earlier;
+        }
+        for refusal in &mut next.contact.activity.refusals {
+            let mut earlier = oldest.contact.activity.refusals.iter();
+            if let Some(earlier) = earlier.find(|earlier| earlier.is_like(refusal)) {
+                refusal.continue_from(earlier);
+            }
+        }
+        Some(())
     }
 
     /// Closed client connections, oldest first.
@@ -289,6 +330,14 @@ impl ConnectionRecord {
         }
     }
 
+    /// Records what was refused of a request whose error has been counted.
+    pub fn on_refused(&mut self, refusals: Vec<RequestRefusal>) {
+        for mut refusal in refusals {
+            refusal.earlier_successes = ApiUsage::successes(&self.api_stats, &refusal.api);
+            self.activity.on_refused(refusal);
+        }
+    }
+
     fn api_stats_mut(&mut self, api: ApiKey, version: i16) -> Option<&mut ApiUsage> {
         let mut all = self.api_stats.iter_mut();
         all.find(|stats| stats.version == version && stats.api == api.name())
@@ -388,4 +437,36 @@ pub(crate) fn sanitize_reason(reason: &str) -> String {
 /// that it cannot forge a line of its own.
 pub(crate) fn sanitize_name(name: &str) -> String {
     one_line(name).chars().take(MAX_NAME_CHARS).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_that_reconnects_in_a_loop_displaces_only_itself() {
+        let mut table = ConnectionTable::default();
+        let address = SocketAddr::from(([127, 0, 0, 1], 9092));
+        for number in 0..200 {
+            let (now, id) = (Time(0).plus_us(number), ConnectionId(number));
+            table.add(
+                now,
+                id,
+                ConnectionInfo {
+                    local: address,
+                    peer: address,
+                },
+            );
+            let connection = table.get_mut(id).expect("it is open");
+            let client_id = if number == 0 { "quiet" } else { "busy" };
+            connection.on_request(now, ApiKey::Metadata, 12, Some(client_id));
+            connection.on_brokers_advertised(now, Vec::new());
+            table.remove(now, BrokerId(1), id, "");
+        }
+
+        assert_eq!(table.closed.len(), MAX_CLOSED_CONNECTIONS);
+        assert_eq!(table.closed[0].client_id, "quiet");
+        let told = table.closed[1].contact.told.as_ref();
+        assert_eq!(told.map(|told| told.at), Some(Time(1)));
+    }
 }

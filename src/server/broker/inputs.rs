@@ -5,8 +5,11 @@ use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_base::plants::{PlantedBug, is_planted};
 use klar_base::wall_clock::WallOffset;
 use klar_model::{AuthorizerSettings, CloseReason, EventKind, LoginFailure};
+use klar_protocol::WireReader;
+use klar_protocol::request::decode_header;
 use klar_state::quorum::QuorumChannel;
 use klar_storage::CleanerRun;
+use klar_traffic::{InjectedError, MessageFormat};
 
 use crate::api::sasl::{fail_login, handle_bare_token};
 use crate::config::{ConnectionIdentity, ConnectionInfo};
@@ -126,6 +129,28 @@ impl Broker {
         }
         self.change_count += 1;
         after_input(self, now);
+    }
+
+    /// Records that the driver has failed a request in the broker's place. It changes only what snapshots show.
+    pub fn on_injected_error(&mut self, now: Time, id: ConnectionId, injected: &InjectedError<'_>) {
+        let header = decode_header(&mut WireReader::new(injected.request.clone()));
+        let connection = self
+            .connections
+            .get_mut(id)
+            .filter(|connection| !connection.is_from_broker());
+        let (Ok(header), Some(connection)) = (header, connection) else {
+            return;
+        };
+
+        let (api, version) = (header.api_key, header.api_version);
+        if connection.requests == 0 {
+            // Nothing else would name the client.
+            connection.on_request(now, api, version, header.client_id.as_deref());
+            connection.on_error(api, version, injected.error);
+        }
+        let topic_names = |id| Some(self.node.image.topic(id)?.name.clone());
+        connection.on_refused(injected.refusals(now, MessageFormat { api, version }, &topic_names));
+        self.change_count += 1;
     }
 
     /// Records why a connection's bytes were rejected. Call it before [`Broker::on_disconnected`].

@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, Offset, Time};
-use klar_model::EventKind;
+use klar_model::{EventKind, RequestRefusal};
+use klar_traffic::{MessageFormat, refusals_in_response};
 
 use crate::control::ControlPlane;
 use crate::parked::{MetadataCommitWait, ParkedRequest, ParkedRequests, PropagationWait};
@@ -20,8 +21,17 @@ const NOT_SYNCED: &str = "the metadata log could not be synced, so the outcome i
 pub(crate) fn finish_request(broker: &mut Broker, context: &RequestContext, result: HandlerResult) {
     if let Some(error) = context.take_failure() {
         broker.totals.errors += 1;
+        let refusals = match &result {
+            Ok(
+                Disposition::Reply(parts)
+                | Disposition::AfterMetadataSync(parts)
+                | Disposition::AfterPropagation { parts, .. },
+            ) => find_refusals(broker, context, parts),
+            _ => Vec::new(),
+        };
         if let Some(connection) = broker.connections.get_mut(context.connection) {
             connection.on_error(context.api, context.version, error);
+            connection.on_refused(refusals);
         }
     }
     let committed = std::mem::take(&mut broker.wrote_metadata)
@@ -69,6 +79,26 @@ pub(crate) fn finish_request(broker: &mut Broker, context: &RequestContext, resu
             close_connection(broker, context.now, context.connection, why);
         }
     }
+}
+
+/// What a response refuses a client. The broker that forwarded a request records that itself.
+pub(crate) fn find_refusals(
+    broker: &Broker,
+    context: &RequestContext,
+    parts: &[Bytes],
+) -> Vec<RequestRefusal> {
+    let connection = broker.connections.get(context.connection);
+    if context.envelope.is_some() || connection.is_none_or(|connection| connection.is_from_broker())
+    {
+        return Vec::new();
+    }
+
+    let format = MessageFormat {
+        api: context.api,
+        version: context.version,
+    };
+    let topic_names = |id| Some(broker.node.image.topic(id)?.name.clone());
+    refusals_in_response(context.now, format, parts, &topic_names)
 }
 
 /// Closes a connection and removes its state.

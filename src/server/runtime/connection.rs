@@ -16,6 +16,7 @@ use klar_base::ids::ConnectionId;
 use klar_broker::ConnectionIdentity;
 use klar_inject::FaultAction;
 use klar_model::{CloseReason, LoginFailure, RequestEnding};
+use klar_traffic::InjectedError;
 use tokio::time::timeout;
 
 use super::driver::{BrokerDown, BrokerDriver};
@@ -416,6 +417,16 @@ impl ClientConnection<'_> {
                     None => None,
                 };
                 let parts = response.build(from_broker);
+                if let Some(error) = trace.injected_error() {
+                    let injected = InjectedError {
+                        rule,
+                        error,
+                        request: &frame,
+                        response: parts.as_deref(),
+                    };
+                    self.driver
+                        .drive(|broker, now| broker.on_injected_error(now, id, &injected))?;
+                }
                 trace.set_response(parts.as_ref());
                 trace.end_stage(|stages, us| stages.handle_us += us);
                 if parts.is_some() {

@@ -1,5 +1,6 @@
 //! The errors that healthy clients meet as normal steps of the protocol.
 
+use klar_model::RefusalKind;
 use klar_protocol::{ApiKey, ErrorCode};
 
 /// Why the error is normal for this API; `None` if it is a failure.
@@ -41,4 +42,41 @@ pub(crate) fn why_expected(
         (ElectionNotNeeded, _) => "The partition already has the leader that was asked for.",
         _ => return Option::None,
     })
+}
+
+/// How lasting the error is; `None` if healthy programs meet it, or if the login or the group tells more about it.
+pub(crate) fn refusal_kind(api: ApiKey, error: ErrorCode) -> Option<RefusalKind> {
+    use ErrorCode::*;
+    let name = api.name();
+    let is_lookup =
+        name.contains("Describe") || name.starts_with("List") && api != ApiKey::ListOffsets;
+    if is_lookup
+        || name.starts_with("Sasl")
+        || name.contains("Telemetry")
+        || api == ApiKey::LeaveGroup
+    {
+        return Option::None;
+    }
+
+    match (error, api) {
+        (UnknownTopicOrPartition | UnknownTopicId, ApiKey::Produce | ApiKey::Fetch)
+        | (UnknownMemberId, ApiKey::OffsetCommit)
+        | (CoordinatorNotAvailable, _) => Some(RefusalKind::Transitional),
+        _ if why_expected(api, error, false).is_some() => Option::None,
+        (GroupIdNotFound, ApiKey::ConsumerGroupHeartbeat | ApiKey::ShareGroupHeartbeat) => {
+            Some(RefusalKind::Final)
+        }
+        // What was to be created or deleted already is.
+        (TopicAlreadyExists | NoReassignmentInProgress | ResourceNotFound, _)
+        | (UnknownTopicOrPartition | UnknownTopicId | GroupIdNotFound, _)
+        | (RebalanceInProgress | IllegalGeneration | UnknownMemberId | FencedMemberEpoch, _)
+        | (OperationNotAttempted, _) => Option::None,
+        // Clients recover from these by themselves.
+        (OffsetOutOfRange | OutOfOrderSequenceNumber | DuplicateSequenceNumber, _)
+        | (UnknownProducerId | RebootstrapRequired, _) => Some(RefusalKind::Transitional),
+        (NotEnoughReplicas | NotEnoughReplicasAfterAppend | KafkaStorageError, _)
+        | (RequestTimedOut | InvalidRecordState, _) => Some(RefusalKind::Retriable),
+        _ if error.retriable() && error != CorruptMessage => Some(RefusalKind::Transitional),
+        _ => Some(RefusalKind::Final),
+    }
 }

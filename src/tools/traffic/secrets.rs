@@ -6,8 +6,8 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use klar_protocol::ApiKey;
 use klar_protocol::fields::{DecodedField, DecodedValue, FrameDirection};
+use klar_protocol::{ApiKey, ErrorCode};
 use klar_state::metadata::configs::{ConfigType, broker_config_def};
 
 use crate::frame::{MessageFormat, RequestStart};
@@ -94,6 +94,16 @@ pub(crate) fn find_secrets(
         add_forwarded_secrets(&mut secrets, &request, response.as_ref());
     }
     secrets
+}
+
+/// Whether the message of this error could repeat a secret of its request.
+pub(crate) fn may_quote_secret(api: ApiKey, error: ErrorCode) -> bool {
+    use ErrorCode::{InvalidPartitions, InvalidReplicationFactor, InvalidTopicException};
+    may_hold_secrets(api)
+        && !matches!(
+            error,
+            InvalidPartitions | InvalidReplicationFactor | InvalidTopicException
+        )
 }
 
 fn may_hold_secrets(api: ApiKey) -> bool {

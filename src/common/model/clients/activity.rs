@@ -6,6 +6,8 @@ use std::sync::Arc;
 use klar_base::ids::{ProducerId, Time};
 use serde::{Deserialize, Serialize};
 
+use super::refusals::{MAX_CONNECTION_REFUSALS, RequestRefusal};
+
 /// The most topics that a connection lists as produced, and as fetched. Later ones are not listed.
 pub const MAX_CONNECTION_TOPICS: usize = 256;
 
@@ -38,6 +40,12 @@ pub struct ClientActivity {
     pub transactional_ids: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub producer_ids: Vec<ProducerId>,
+    /// The topics that had a partition without a leader when Metadata was asked for them by name.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub leaderless_topics: Vec<String>,
+    /// The latest is last.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub refusals: Vec<RequestRefusal>,
 }
 
 impl ClientActivity {
@@ -58,6 +66,34 @@ impl ClientActivity {
 
     pub fn on_missing_topic(&mut self, topic: &str) {
         remember_name(&mut self.missing_topics, topic);
+    }
+
+    pub fn on_leaderless_topic(&mut self, topic: &str) {
+        remember_name(&mut self.leaderless_topics, topic);
+    }
+
+    pub fn on_refused(&mut self, mut refusal: RequestRefusal) {
+        match self
+            .refusals
+            .iter()
+            .position(|known| known.is_like(&refusal))
+        {
+            Some(index) => refusal.continue_from(&self.refusals.remove(index)),
+            None if self.refusals.len() == MAX_CONNECTION_REFUSALS => drop(self.refusals.remove(0)),
+            None => {}
+        }
+        self.refusals.push(refusal);
+    }
+
+    /// The topics to which a write was refused. They may repeat, and need not exist.
+    pub fn refused_writes(&self) -> impl Iterator<Item = &str> {
+        let writes = self.refusals.iter().filter(|refusal| refusal.is_write());
+        writes.filter_map(|refusal| refusal.topic.as_deref())
+    }
+
+    pub fn refused_reads(&self) -> impl Iterator<Item = &str> {
+        let reads = self.refusals.iter().filter(|refusal| refusal.is_read());
+        reads.filter_map(|refusal| refusal.topic.as_deref())
     }
 
     pub fn on_group_request(&mut self, group: &str) {
@@ -188,7 +224,12 @@ mod tests {
             activity.on_produced(Time(0), &name.as_str().into(), 1, ProducerId(number));
             activity.on_group_request(&name);
             activity.on_group_request(&name);
+            activity.on_refused(RequestRefusal {
+                topic: Some(name),
+                ..RequestRefusal::at(Time(0))
+            });
         }
+        assert_eq!(activity.refusals.len(), MAX_CONNECTION_REFUSALS);
         activity.on_group_request(&"g".repeat(MAX_NAME_BYTES + 1));
         assert_eq!(activity.produced.len(), MAX_CONNECTION_TOPICS);
         assert_eq!(activity.producer_ids.len(), MAX_CONNECTION_NAMES);

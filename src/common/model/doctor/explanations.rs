@@ -20,7 +20,7 @@ pub(super) fn explain(
     match diagnosis.finding {
         ClientFinding::NeverArrived => (
             format!(
-                "{first}, was given {} and has sent nothing since. It probably cannot reach {} from where it runs.",
+                "{first}, was given {} and has got no further since. It probably cannot reach {} from where it runs.",
                 advertised_addresses(diagnosis),
                 match diagnosis.told.len() {
                     1 => "that address",

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, RETRY_AFTER};
+use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, RETRY_AFTER, USER_AGENT};
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use klar_connection::RegistryAccess;
@@ -16,6 +16,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::guard::MEDIA_TYPE;
+use crate::rest::OWN_USER_AGENT;
 
 /// The longest time for one request, including the connection's set-up.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
@@ -152,6 +153,7 @@ impl<'a> RegistryConnection<'a> {
             .method(method)
             .uri(format!("{}{path}", self.access.base_path()))
             .header(HOST, self.access.authority())
+            .header(USER_AGENT, OWN_USER_AGENT)
             .header(ACCEPT, format!("{MEDIA_TYPE}, application/json"));
         if !body.is_empty() {
             request = request.header(CONTENT_TYPE, MEDIA_TYPE);

@@ -6,6 +6,7 @@
 mod context;
 mod delete;
 mod register;
+pub(crate) mod schema_use;
 mod schemas;
 mod settings;
 mod subjects;

@@ -18,6 +18,7 @@ impl LoggedRegistry {
             method: method.to_owned(),
             target: target.to_owned(),
             body: body.to_vec().into(),
+            application: None,
         });
         let may_write = decision.response.status == 200 && method != "GET";
         assert!(may_write || decision.records.is_empty());

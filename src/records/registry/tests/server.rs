@@ -24,6 +24,7 @@ fn serve(hosts: AllowedHosts, limits: HttpLimits) -> (String, oneshot::Sender<()
                                       method,
                                       target,
                                       body,
+                                      ..
                                   }| {
             registry
                 .borrow_mut()

@@ -51,6 +51,10 @@ fn init_transactional_producer(
     id: &str,
     request: &InitProducerIdRequest,
 ) -> HandlerResult {
+    broker
+        .connections
+        .on_transactional_request(context.connection, id);
+
     let epochs = broker.transactions.recovery.epoch_safety(context.now);
     let init = InitProducerParams {
         timeout_ms: request.transaction_timeout_ms,

@@ -112,10 +112,14 @@ pub(super) fn handle(
                 .map(|topic| topic_metadata(&broker.node, topic))
                 .collect()
         }
-        Some(topics) => requested_topics_metadata(broker, context, topics, may_create),
+        Some(topics) => {
+            let topics = requested_topics_metadata(broker, context, topics, may_create);
+            record_leaderless_topics(&mut broker.connections, context, &topics);
+            topics
+        }
     };
     if request.include_topic_authorized_operations {
-        let unknown_id = context.error_code(ErrorCode::UnknownTopicId);
+        let unknown_id = ErrorCode::UnknownTopicId.code();
         let requested = response.topics.iter_mut();
         for topic in requested.filter(|topic| topic.error_code != unknown_id) {
             topic.topic_authorized_operations = TOPIC_OPERATIONS;
@@ -227,6 +231,25 @@ fn record_advertised_endpoints(
     let advertised_to_client = advertised_to_client.collect();
     if let Some(connection) = connections.get_mut(context.connection) {
         connection.on_brokers_advertised(context.now, advertised_to_client);
+    }
+}
+
+/// A producer sends no request for a partition without a leader, so only this shows what it waits for.
+fn record_leaderless_topics(
+    connections: &mut ConnectionTable,
+    context: &RequestContext,
+    topics: &[MetadataResponseTopic],
+) {
+    for topic in topics {
+        if topic
+            .partitions
+            .iter()
+            .any(|partition| partition.leader_id < 0)
+            && let Some(name) = &topic.name
+            && let Some(activity) = connections.activity_mut(context.connection)
+        {
+            activity.on_leaderless_topic(name);
+        }
     }
 }
 

@@ -47,7 +47,7 @@ use crate::partition_key::PartitionKey;
 use crate::replicas::ReplicaManager;
 use crate::replicas::partition::PartitionRole;
 use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_entry_count};
-use crate::responses::finish_request;
+use crate::responses::{find_refusals, finish_request};
 use crate::state::Broker;
 use crate::txn_verification::VerifiedPartitions;
 
@@ -272,8 +272,8 @@ pub(super) fn finish_produce(
 ) -> HandlerResult {
     let topics = response.responses.iter();
     let partitions = topics.flat_map(|topic| &topic.partition_responses);
-    let failed = partitions.filter(|partition| partition.error_code != 0);
-    broker.totals.failed_produces += failed.count() as u64;
+    let mut failed = partitions.filter(|partition| partition.error_code != 0);
+    broker.totals.failed_produces += failed.clone().count() as u64;
     if acks != 0 {
         broker.replicas.report_first_acks(
             &mut broker.node,
@@ -283,18 +283,20 @@ pub(super) fn finish_produce(
         let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
         return Ok(Disposition::Reply(parts));
     }
-    let partitions = response
-        .responses
-        .iter()
-        .flat_map(|t| &t.partition_responses);
-    let mut failed = partitions.filter(|partition| partition.error_code != 0);
-    Ok(match failed.next() {
-        Some(partition) => Disposition::Close(format!(
-            "a produce with acks=0 failed with {}, which can only be reported by closing the connection",
-            ErrorCode::from_code(partition.error_code).map_or("an error", ErrorCode::name)
-        )),
-        None => Disposition::NoReply,
-    })
+
+    let Some(partition) = failed.next() else {
+        return Ok(Disposition::NoReply);
+    };
+
+    let unsent = context.encode_response(|writer| response.encode(writer, context.version))?;
+    let refusals = find_refusals(broker, context, &unsent);
+    if let Some(connection) = broker.connections.get_mut(context.connection) {
+        connection.on_refused(refusals);
+    }
+    Ok(Disposition::Close(format!(
+        "a produce with acks=0 failed with {}, which can only be reported by closing the connection",
+        ErrorCode::from_code(partition.error_code).map_or("an error", ErrorCode::name)
+    )))
 }
 
 pub(super) fn resolve_produce_topic(

@@ -11,7 +11,7 @@ use crate::control::ControlPlane;
 use crate::parked::{ParkedRequest, ParkedRequests};
 use crate::peers::ForwardedRequest;
 use crate::request::{Disposition, HandlerResult, RequestContext};
-use crate::responses::close_connection;
+use crate::responses::{close_connection, find_refusals};
 use crate::state::Broker;
 
 const FORWARD_RETRY_BACKOFF_MS: i64 = 20;
@@ -66,7 +66,16 @@ pub(crate) fn on_forward_response(
         (ErrorCode::None, Some(inner)) => {
             let mut frame = WireWriter::new();
             frame.raw_bytes(&inner);
-            broker.node.send_response(connection, frame.finish_frame());
+            let parts = frame.finish_frame();
+
+            let refusals = find_refusals(broker, &origin, &parts);
+            if !refusals.is_empty()
+                && let Some(client) = broker.connections.get_mut(connection)
+            {
+                client.on_error(origin.api, origin.version, ErrorCode::None);
+                client.on_refused(refusals);
+            }
+            broker.node.send_response(connection, parts);
         }
         (error, _) => {
             let why = format!(

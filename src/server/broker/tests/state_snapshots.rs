@@ -369,3 +369,35 @@ fn a_record_that_cannot_be_decompressed_is_tried_once_however_the_log_grows() {
     rig.produce("t", 0, &["and more"]);
     assert!(matches!(&*look(&mut rig, 2), RecordLookup::Found(_)));
 }
+
+#[test]
+fn a_refused_write_is_recorded_with_its_topic_and_reason_whatever_its_acks() {
+    for acks in [0, 1, -1] {
+        let mut rig = TestBroker::new();
+        rig.create("t", 1, &[("max.message.bytes", "100")]);
+        let connection = rig.connect();
+        let request = produce_request("t", 0, Some(batch(rig.now, &[&"x".repeat(200)])), acks);
+        rig.send(connection, klar_protocol::ApiKey::Produce, 9, |writer| {
+            request.encode(writer, 9).unwrap()
+        });
+
+        let snapshot = rig
+            .broker
+            .build_snapshot(rig.now, &SnapshotFocus::default());
+        let connections = snapshot
+            .connections
+            .iter()
+            .chain(&*snapshot.closed_connections);
+        let refusals: Vec<_> = connections
+            .flat_map(|connection| &connection.contact.activity.refusals)
+            .collect();
+        let [refusal] = refusals[..] else {
+            panic!("acks={acks}: {refusals:?}")
+        };
+        assert_eq!(
+            (refusal.topic.as_deref(), &*refusal.error, refusal.count),
+            (Some("t"), "MESSAGE_TOO_LARGE", 1)
+        );
+        assert!(refusal.explanation.contains("100"), "{refusal:?}");
+    }
+}

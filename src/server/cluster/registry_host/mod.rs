@@ -6,6 +6,7 @@
 mod client_file;
 mod login;
 mod ports;
+mod refusals;
 mod schema_log;
 mod service;
 
@@ -14,8 +15,11 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use klar_auth::ListenerSecurity;
+use klar_base::ids::Time;
 use klar_connection::TlsServer;
-use klar_model::{CommandId, Failure, ListenerSnapshot, RegistrySnapshot, RegistryStatus};
+use klar_model::{
+    CommandId, Failure, ListenerSnapshot, RegistryRefusal, RegistrySnapshot, RegistryStatus,
+};
 use tokio::sync::mpsc;
 
 use self::login::RegistryProtection;
@@ -44,6 +48,7 @@ pub struct RegistryHost {
     running: Option<RunningRegistry>,
     /// The first command completes when the registry has started or stopped.
     commands: VecDeque<(CommandId, RegistrySwitch)>,
+    pub refusals: Vec<RegistryRefusal>,
 }
 
 struct RunningRegistry {
@@ -72,6 +77,7 @@ impl RegistryHost {
             logins: listeners.logins(),
             running: None,
             commands: VecDeque::new(),
+            refusals: Vec::new(),
         }
     }
 
@@ -103,6 +109,7 @@ impl RegistryHost {
     /// Returns the results of the commands that the message completes.
     pub fn on_message(
         &mut self,
+        now: Time,
         message: RegistryMessage,
         listeners: &[ListenerSnapshot],
     ) -> Vec<CommandResult> {
@@ -110,6 +117,9 @@ impl RegistryHost {
         match (message, &mut self.running) {
             (_, None) => {}
             (RegistryMessage::Contents(snapshot), Some(running)) => running.snapshot = snapshot,
+            (RegistryMessage::Refusal(report), Some(_)) => {
+                refusals::record(&mut self.refusals, now, *report)
+            }
             (RegistryMessage::Reload(deleted, reloaded), Some(running)) => {
                 if let Some(reloads) = &running.reloads {
                     // Resets run one at a time, so the queue has room.

@@ -23,8 +23,10 @@ use super::client_file::RegistryClientSettings;
 use super::internal_failure;
 use super::login::RegistryProtection;
 use super::ports::RegistryPorts;
+use super::refusals::RefusalWatcher;
 use super::schema_log::{SchemaLog, check_existing_topic};
 use crate::jobs::JobContext;
+use crate::link::{ClusterRequest, RegistryMessage};
 
 /// How often the idle registry looks for changes that others have made to `_schemas`.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -78,8 +80,7 @@ impl RegistryService {
             }
         }
         let (writes, mut queued_writes) = mpsc::channel(MAX_QUEUED_WRITES);
-        let served = Rc::clone(&registry);
-        let handler = async move |request| handle(&served, &writes, request).await;
+        let handler = reporting_handler(Rc::clone(&registry), writes, context.requests.clone());
         let https = self
             .protection
             .map(|protection| protection.into_policy(context));
@@ -118,6 +119,26 @@ fn decide(registry: &RefCell<SchemaRegistry>, request: &RestRequest) -> Registry
         response: RestError::new(RestError::INTERNAL, "A bug in klar ended this request.").into(),
         records: Vec::new(),
     })
+}
+
+/// Handles requests, and reports their refusals to the cluster.
+fn reporting_handler(
+    registry: Rc<RefCell<SchemaRegistry>>,
+    writes: mpsc::Sender<QueuedWrite>,
+    cluster: mpsc::Sender<ClusterRequest>,
+) -> impl AsyncFn(RestRequest) -> RestResponse {
+    let watcher = RefCell::new(RefusalWatcher::default());
+    async move |request: RestRequest| {
+        let response = handle(&registry, &writes, request.clone()).await;
+
+        let report = watcher.borrow_mut().observe(&request, &response);
+        if let Some(report) = report {
+            let message = RegistryMessage::Refusal(Box::new(report));
+            // This fails only if the cluster has stopped.
+            let _ = cluster.send(ClusterRequest::Registry(message)).await;
+        }
+        response
+    }
 }
 
 async fn handle(

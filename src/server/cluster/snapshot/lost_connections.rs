@@ -1,4 +1,4 @@
-//! Keeps what consumers had done on a broker that went down, because it is the evidence for their problems.
+//! Keeps what clients had done on a broker that went down, because it is the evidence for their problems.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -29,6 +29,8 @@ impl LostConnections {
         for connection in connections.filter(|one| !one.own) {
             let history = &connection.contact;
             let has_evidence = !history.reads.is_empty()
+                || history.ended.is_none() && !history.activity.produced.is_empty()
+                || !history.activity.refusals.is_empty()
                 || !history.activity.groups.is_empty()
                 || !history.activity.missing_topics.is_empty();
             // A broker that fails to start still has the snapshot of its previous run.

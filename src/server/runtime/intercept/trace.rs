@@ -292,6 +292,17 @@ impl RequestTrace {
         Some((hit.rule, self.fault.take()?))
     }
 
+    /// The error of the rule that hit the request, if it injects one.
+    pub fn injected_error(&self) -> Option<klar_protocol::ErrorCode> {
+        match &self.captured.as_ref()?.injection.as_ref()?.fault {
+            klar_model::InjectedFault::Error(name) => klar_protocol::errors::ERRORS
+                .iter()
+                .find(|row| row.name == name)
+                .map(|row| row.error),
+            _ => None,
+        }
+    }
+
     /// Ends a stage, and passes its duration in microseconds to `record`.
     pub fn end_stage(&mut self, record: impl FnOnce(&mut RequestStages, u64)) {
         let now = Instant::now();

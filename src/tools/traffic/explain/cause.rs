@@ -33,6 +33,12 @@ pub(super) fn cause(entry: &LogEntry, ring: &RequestRing, events: &[Arc<ClusterE
     sentences.join(" ")
 }
 
+/// Quotes the broker's message if it says more than the error itself.
+pub(super) fn message_sentence(error: ErrorCode, message: Option<&str>) -> Option<String> {
+    let message = message.filter(|message| *message != error.message())?;
+    Some(format!("The broker's message is “{message}”."))
+}
+
 /// The latest time on the cluster's clock at which the request can have ended.
 ///
 /// Its stages are real time, of which a slowed clock counts less. A request that arrived after the end is a closer bound then.
@@ -127,9 +133,7 @@ impl<'a> ErrorFacts<'a> {
             )],
             None => vec![format!("{subject}: {}", code.message())],
         };
-        let message = self.message.as_ref();
-        let message = message.filter(|message| *message != code.message());
-        sentences.extend(message.map(|message| format!("The broker's message is “{message}”.")));
+        sentences.extend(message_sentence(code, self.message.as_deref()));
         sentences.extend(self.circumstances(code, ring).into_iter().flatten());
         sentences.extend(share_advice(api, code).map(str::to_owned));
         sentences

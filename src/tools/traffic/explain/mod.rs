@@ -6,6 +6,7 @@
 mod cause;
 mod ending;
 mod reactions;
+pub(crate) mod refusals;
 mod retry;
 mod share_errors;
 

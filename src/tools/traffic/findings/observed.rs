@@ -136,8 +136,11 @@ impl ClientTracker {
             && let Some(api_versions) =
                 format.decode_request::<ApiVersionsRequest>(&captured.request)
         {
-            application.library =
-                ClientLibrary::from_software_name(&api_versions.client_software_name);
+            application.library = ClientLibrary::recognise(
+                &api_versions.client_software_name,
+                Some(format.version),
+                &summary.client_id,
+            );
             connection.library = Some(application.library);
         }
         if is_fault(captured, summary) {

@@ -91,6 +91,8 @@ struct SendAttempt {
 #[derive(Debug, Clone)]
 enum RetryCause {
     Error(String),
+    /// The broker was not the leader, perhaps because the partition was new.
+    NotLeader(String),
     NoResponse,
     /// The producer may have timed out and closed the connection without the broker noticing.
     Delay,
@@ -233,7 +235,10 @@ impl ProducerDetector {
             (this, other)
         };
         let cause = match first.retry_cause? {
-            RetryCause::Error(name) => name,
+            RetryCause::NotLeader(_) if retry.written_at.as_ref()?.start == Offset(0) => {
+                return None;
+            }
+            RetryCause::Error(name) | RetryCause::NotLeader(name) => name,
             RetryCause::NoResponse => "it got no response".to_owned(),
             RetryCause::Delay if first.connection == retry.connection => return None,
             RetryCause::Delay => "the response was late".to_owned(),
@@ -274,7 +279,12 @@ fn send_attempt(request: &ObservedRequest<'_>, batch: &ObservedBatch<'_>) -> Sen
         result.and_then(|p| p.error.clone()),
     ) {
         (RequestEnding::NoResponseExpected, _) => None,
-        (RequestEnding::Responded, Some(name)) => Some(RetryCause::Error(name)),
+        (RequestEnding::Responded, Some(name)) => match (&*name, fault) {
+            // A first write can reach the leader before the metadata of its new topic does.
+            ("UNKNOWN_TOPIC_OR_PARTITION" | "UNKNOWN_TOPIC_ID", None) => None,
+            ("NOT_LEADER_OR_FOLLOWER", None) => Some(RetryCause::NotLeader(name)),
+            _ => Some(RetryCause::Error(name)),
+        },
         (RequestEnding::Responded, None) => {
             matches!(fault, Some(InjectedFault::DelayMs(_))).then_some(RetryCause::Delay)
         }

@@ -420,7 +420,21 @@ fn retry(trace: &mut TestTrace, client_id: &str, software: &str, origin: Request
     producer.origin = origin;
     let batch = built(batch_at(trace.now_ms, 1, b"v"));
     trace.see(producer.produce(&batch, Err(ErrorCode::NotLeaderOrFollower)));
-    trace.see_after(10, producer.produce(&batch, Ok(0)));
+    trace.see_after(10, producer.produce(&batch, Ok(7)));
+}
+
+#[test]
+fn a_first_write_that_reaches_the_leader_before_its_topic_is_no_finding() {
+    use ErrorCode::{NotLeaderOrFollower, UnknownTopicId, UnknownTopicOrPartition};
+    for error in [UnknownTopicOrPartition, UnknownTopicId, NotLeaderOrFollower] {
+        let mut trace = TestTrace::default();
+        let mut producer = trace.connect("app", JAVA);
+        let batch = built(batch_at(7, 1, b"v"));
+        for result in [Err(error), Err(error), Ok(0)] {
+            trace.see_after(10, producer.produce(&batch, result));
+        }
+        assert_eq!(trace.finding("retry-without-idempotence"), None);
+    }
 }
 
 #[test]
