@@ -25,11 +25,18 @@ pub fn row(ui: &mut Ui, row: &ListRow<'_>) -> Response {
 
 /// Like [`row`], with a square in a key's colour before the name.
 pub fn marked_row(ui: &mut Ui, row: &ListRow<'_>, mark: Option<Color32>) -> Response {
-    labelled_row(ui, row, row.name, mark)
+    labelled_row(ui, row, row.name, mark, None)
 }
 
 /// Like [`marked_row`], but it draws `text`, a part of the name. The tooltip and screen readers get the whole name.
-pub fn labelled_row(ui: &mut Ui, row: &ListRow<'_>, text: &str, mark: Option<Color32>) -> Response {
+/// `dot` is the colour of a dot before the number.
+pub fn labelled_row(
+    ui: &mut Ui,
+    row: &ListRow<'_>,
+    text: &str,
+    mark: Option<Color32>,
+    dot: Option<Color32>,
+) -> Response {
     let theme = ColorTheme::of(ui);
     let (rect, response) =
         ui.allocate_exact_size(vec2(ui.available_width(), row.height), Sense::click());
@@ -61,7 +68,15 @@ pub fn labelled_row(ui: &mut Ui, row: &ListRow<'_>, text: &str, mark: Option<Col
         key_mark(ui, inner.left_center(), color);
         left += theme::size::KEY_MARK + space::S;
     }
-    let available = inner.right() - left - number.size().x - space::S;
+
+    let mut right = inner.right() - number.size().x - space::S;
+    if let Some(color) = dot {
+        let center = pos2(right - theme::size::DOT, inner.center().y);
+        ui.painter().circle_filled(center, theme::size::DOT, color);
+        right -= space::M;
+    }
+
+    let available = right - left;
     let name = elided(ui, text, theme::body(), text_color, available);
     let cut = name.elided || text != row.name;
     ui.painter().galley(

@@ -1,19 +1,8 @@
-//! The header of a group's page, and the colour of its lag.
+//! The header of a group's page.
 
 use egui::{Align, Layout, Ui};
-use klar_query::history::LagTrend;
 use klar_widgets::theme::{self, ColorTheme, space};
 use klar_widgets::{self as widgets, elided, fewer_phrases, first_that_fits};
-
-/// The colour of a lag: a warning if it is rising, healthy if it is falling.
-pub fn lag_color(theme: &ColorTheme, lag: i64, trend: Option<LagTrend>) -> egui::Color32 {
-    match (lag, trend) {
-        (0, _) => theme.muted,
-        (_, Some(LagTrend::Rising)) => theme.warning,
-        (_, Some(LagTrend::Falling)) => theme.ok,
-        _ => theme.text,
-    }
-}
 
 /// Draws a group's name and subtitle. `draw_actions` adds buttons from the right.
 pub fn draw_header(

@@ -20,7 +20,7 @@ use crate::context::state::SelectedItem;
 pub fn state_badge(ui: &mut Ui, state: ConsumerState) {
     let theme = ColorTheme::of(ui);
     let color = match state {
-        ConsumerState::Running => theme.ok,
+        ConsumerState::Running => theme.text,
         ConsumerState::Paused | ConsumerState::Stopping => theme.warning,
         ConsumerState::Crashed | ConsumerState::Failed => theme.bad,
         ConsumerState::Stopped => theme.muted,

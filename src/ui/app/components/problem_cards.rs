@@ -2,6 +2,7 @@
 
 use egui::{Color32, Label, Popup, RichText, Ui};
 use klar_base::ids::BrokerId;
+use klar_diagnosis::health::{StepReport, has_cause};
 use klar_diagnosis::problems::{DiagnosedProblem, ProblemLink, ProblemSeverity};
 use klar_model::{RequestSelection, one_line};
 use klar_query::faults::{self, ClusterOperation, OperationKind};
@@ -24,7 +25,7 @@ pub fn severity_color(theme: &ColorTheme, severity: ProblemSeverity) -> Color32 
     }
 }
 
-/// Draws the heading, the problems, and the advice behind a link. It has no scroll area of its own.
+/// Draws the heading, the problems, and links to the advice and the history. It has no scroll area of its own.
 pub fn draw_list(ui: &mut Ui, view: &mut ViewContext<'_>) {
     if view.state.lesson.hides_diagnosis {
         let text = "Select an application or a topic to inspect it. Problems are hidden until the last hint.";
@@ -40,7 +41,7 @@ pub fn draw_list(ui: &mut Ui, view: &mut ViewContext<'_>) {
     if !view.profile().knows_requests {
         widgets::paragraph(
             ui,
-            "klar finds problems in the requests that its own brokers receive.",
+            "klar does not see this cluster's requests, so it finds only what offsets show.",
         );
     } else if counted == 0 && dismissed == 0 {
         let text = if view.state.lesson.is_incident_open {
@@ -63,6 +64,63 @@ pub fn draw_list(ui: &mut Ui, view: &mut ViewContext<'_>) {
     if dismissed > 0 && widgets::link(ui, &format!("Show dismissed ({dismissed})")).clicked() {
         view.state.problems.restore_dismissed();
     }
+    draw_ended(ui, view);
+}
+
+/// Draws the history behind a link. Its entries have no fix and no links, because their evidence may be gone.
+fn draw_ended(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let report = view.state.problems.health();
+    if report.ended.is_empty() {
+        return;
+    }
+
+    let shows_ended = &mut view.state.problems.shows_ended;
+    let verb = if *shows_ended { "Hide" } else { "Show" };
+    *shows_ended ^= widgets::link(ui, &format!("{verb} ended ({})", report.ended.len())).clicked();
+    if !*shows_ended {
+        return;
+    }
+
+    for problem in &report.ended {
+        problem_card(ui, |ui| {
+            let title = with_short_topics(view, problem, &problem.title);
+            widgets::colored_paragraph(ui, &title, ColorTheme::of(ui).text);
+            let [from, to] =
+                [problem.first_seen, problem.last_seen].map(|time| format::moment(view.wall, time));
+            widgets::small_wrapped(ui, &format!("From {from} to {to}"));
+            widgets::paragraph(ui, &problem.text);
+        });
+    }
+}
+
+fn problem_card(ui: &mut Ui, content: impl FnOnce(&mut Ui)) {
+    widgets::card(ui, |ui| {
+        ui.set_width(ui.available_width());
+        ui.spacing_mut().item_spacing.y = space::XS;
+        content(ui);
+    });
+}
+
+/// Draws the card below a step of a checklist, which has already named the symptom.
+pub fn draw_explanation(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    step: &StepReport,
+    problem: &DiagnosedProblem,
+) {
+    ui.push_id(&problem.id, |ui| {
+        problem_card(ui, |ui| {
+            if has_cause(problem) {
+                widgets::heading(ui, "Probable cause");
+                let after_symptom = problem.text.split_once(&format!(": {}. ", step.detail));
+                let cause = after_symptom.map_or(problem.text.as_str(), |(_, cause)| cause);
+                draw_evidence(ui, view, problem, cause);
+            } else {
+                widgets::heading(ui, "What to check");
+            }
+            draw_fix_and_links(ui, view, problem);
+        });
+    });
 }
 
 /// Draws the cards of the wanted problems, and nothing if there is none.
@@ -75,7 +133,7 @@ pub fn draw_cards(
     let mut wanted = problems.iter().filter(|problem| is_wanted(problem));
     for problem in wanted.by_ref().take(MAX_CARDS) {
         ui.push_id(&problem.id, |ui| {
-            widgets::card(ui, |ui| draw_problem(ui, view, problem))
+            problem_card(ui, |ui| draw_problem(ui, view, problem))
         });
     }
     let more = wanted.count() as u64;
@@ -92,8 +150,6 @@ pub fn draw_cards(
 
 fn draw_problem(ui: &mut Ui, view: &mut ViewContext<'_>, problem: &DiagnosedProblem) {
     let theme = ColorTheme::of(ui);
-    ui.set_width(ui.available_width());
-    ui.spacing_mut().item_spacing.y = space::XS;
     let color = match problem.severity {
         ProblemSeverity::Advice => theme.text,
         severity => severity_color(theme, severity),
@@ -110,11 +166,19 @@ fn draw_problem(ui: &mut Ui, view: &mut ViewContext<'_>, problem: &DiagnosedProb
     if let Some(subject) = subject_line(problem) {
         widgets::small_wrapped(ui, &short(&subject));
     }
-    let text = short(&problem.text);
-    let paragraph = widgets::colored_paragraph(ui, &text, theme.text);
+    draw_evidence(ui, view, problem, &problem.text);
+    draw_fix_and_links(ui, view, problem);
+}
+
+fn draw_evidence(ui: &mut Ui, view: &ViewContext<'_>, problem: &DiagnosedProblem, text: &str) {
+    let text = with_short_topics(view, problem, text);
+    let paragraph = widgets::colored_paragraph(ui, &text, ColorTheme::of(ui).text);
     if text != problem.text {
         paragraph.on_hover_text(&problem.text);
     }
+}
+
+fn draw_fix_and_links(ui: &mut Ui, view: &mut ViewContext<'_>, problem: &DiagnosedProblem) {
     // The fix keeps whole names, because the user may have to type them.
     if !problem.fix.is_empty() {
         widgets::paragraph(ui, &problem.fix);
@@ -212,6 +276,12 @@ fn link_text(
             "Show the topic"
         }
         ProblemLink::Topic(_) => "Show the similar topic",
+        ProblemLink::Group(group)
+            if view.state.location.view == ViewKey::Groups
+                && view.state.location.open_group.as_ref() == Some(group) =>
+        {
+            return None;
+        }
         ProblemLink::Group(_) => "Show the group",
         ProblemLink::Transaction(_) => "Show the transaction",
         ProblemLink::Request(_) | ProblemLink::Requests(_) if !view.is_tracing() => return None,

@@ -1,16 +1,21 @@
 //! The sidebar: the views with their counts, and below them the topics by namespace, with their write rates.
+//! A dot marks those that need attention.
 
 use std::sync::Arc;
 
-use egui::{Label, Rect, ScrollArea, Sense, Ui, pos2, vec2};
+use egui::{Label, Rect, Response, ScrollArea, Sense, Ui, pos2, vec2};
+use klar_diagnosis::health::{HealthState, TopicProgress, worst};
+use klar_diagnosis::problems::ProblemSubject;
 use klar_model::TopicSnapshot;
 use klar_query::reported;
 use klar_query::short_names::ShortNames;
 use klar_widgets as widgets;
+use klar_widgets::health::health_colour;
 use klar_widgets::input::file_drop::register_drop_target;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::followed_key;
+use crate::components::problem_cards::severity_color;
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
 use crate::context::state::{ClusterListRequest, SelectedItem, ViewKey};
@@ -91,9 +96,69 @@ fn draw_view_row(ui: &mut Ui, view: &dyn MainView, context: &mut ViewContext<'_>
         height: size::NAV_TOPIC_ROW,
         dimmed: false,
     };
-    if widgets::row(ui, &row).clicked() {
+
+    let report = context.state.problems.health();
+    let all = report.progress.iter();
+    let alert = match view.key() {
+        ViewKey::Flow => find_alert(ui, context, all, |_| true),
+        ViewKey::Groups => {
+            let of_groups = all.filter(|progress| progress.group.is_some());
+            find_alert(ui, context, of_groups, |subject| subject.group.is_some())
+        }
+        _ => None,
+    };
+    if draw_row(ui, &row, row.name, alert).clicked() {
         go_to(context, view.key());
     }
+}
+
+/// A row's dot, and the reason that its tooltip and screen readers give.
+struct RowAlert {
+    color: egui::Color32,
+    reason: String,
+}
+
+/// The worst state that needs attention, or else the worst listed problem.
+fn find_alert<'a>(
+    ui: &Ui,
+    view: &ViewContext<'_>,
+    progress: impl Iterator<Item = &'a TopicProgress>,
+    is_related: impl Fn(&ProblemSubject) -> bool,
+) -> Option<RowAlert> {
+    let theme = ColorTheme::of(ui);
+    let state = worst(progress).map_or(HealthState::Idle, |progress| progress.state);
+    if state.needs_attention() {
+        return Some(RowAlert {
+            color: health_colour(theme, state),
+            reason: format!("An application is {}", state.name()),
+        });
+    }
+
+    let problems = view.problems();
+    let problem = problems
+        .iter()
+        .find(|problem| problem.is_counted() && is_related(&problem.subject))?;
+    Some(RowAlert {
+        color: severity_color(theme, problem.severity),
+        reason: problem.title.clone(),
+    })
+}
+
+fn draw_row(
+    ui: &mut Ui,
+    row: &widgets::ListRow<'_>,
+    text: &str,
+    alert: Option<RowAlert>,
+) -> Response {
+    let dot = alert.as_ref().map(|alert| alert.color);
+    let response = widgets::labelled_row(ui, row, text, None, dot);
+    let Some(RowAlert { reason, .. }) = alert else {
+        return response;
+    };
+
+    ui.ctx()
+        .accesskit_node_builder(response.id, |node| node.set_description(&*reason));
+    response.on_hover_text(reason)
 }
 
 fn open_cluster_link(ui: &mut Ui, view: &mut ViewContext<'_>) {
@@ -225,7 +290,12 @@ fn draw_topic_row(
         height: size::NAV_TOPIC_ROW,
         dimmed: view.is_deleting(&topic.name),
     };
-    let response = widgets::labelled_row(ui, &row, label, None);
+
+    let report = view.state.problems.health();
+    let alert = find_alert(ui, view, report.of_topic(&topic.name), |subject| {
+        subject.topics().any(|name| name == topic.name)
+    });
+    let response = draw_row(ui, &row, label, alert);
     widgets::copy_name_menu(&response, &topic.name);
     register_drop_target(ui, response.rect, &topic.name);
     if response.clicked() {

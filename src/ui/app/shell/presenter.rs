@@ -26,6 +26,7 @@ use crate::context::main_view::MainView;
 use crate::context::replay::replay_from;
 use crate::context::state::{PLAYBACK_SLOWDOWNS, UiState, ViewKey};
 use crate::features::lessons::state::LessonController;
+use crate::features::problems;
 use crate::features::timeline::replay_actions::last_failover;
 use crate::features::{lessons, timeline};
 
@@ -129,7 +130,14 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
 /// Draws the controls from the right, then the last key press, and the cluster's health in the space that is left.
 fn draw_status_line(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let theme = ColorTheme::of(ui);
-    let (color, words, _) = topbar::health(view, theme);
+    let (mut color, mut words, _) = topbar::health(view, theme);
+    // There is no room for a count of problems, so healthy brokers must not speak for everything.
+    let blocked = problems::count::blocked_applications(view).len();
+    if blocked > 0 && color == theme.ok {
+        let blocked = klar_query::format::pluralize(blocked as u64, "application");
+        (color, words) = (theme.bad, format!("{blocked} blocked · {words}"));
+    }
+
     ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
         ui.spacing_mut().item_spacing.x = space::XS;
         ui.spacing_mut().interact_size.y = 0.0;

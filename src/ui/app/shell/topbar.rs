@@ -257,7 +257,9 @@ fn health_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
             Sense::click(),
         )
         .on_hover_text(format!("{summary}\n{reasons}"));
-    response.widget_info(|| WidgetInfo::labeled(Role::Button, true, format!("Health: {summary}")));
+    response.widget_info(|| {
+        WidgetInfo::labeled(Role::Button, true, format!("Cluster status: {summary}"))
+    });
     // A click selects a broker that is down, if there is one.
     let brokers = &view.snapshot.brokers;
     let down = brokers.iter().find(|broker| !is_up(&broker.state));

@@ -20,6 +20,7 @@ use crate::three_brokers::shop_with;
 
 /// Labels that an engineer who has never seen Kafka understands, or that appear next to their term.
 const EVERYDAY: &[&str] = &[
+    "progress",
     "Advertised",
     "Application",
     "Broker internals",
@@ -355,7 +356,7 @@ fn terms_have_examples_in_a_cluster_that_is_used() {
         "_schemas",
         "injection rule",
         "lost response",
-        "finding",
+        "problem",
         "correlation id",
         "request stages",
         "ACL",

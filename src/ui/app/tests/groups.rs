@@ -64,6 +64,7 @@ pub fn group(name: &str, members: Vec<GroupMember>) -> GroupSnapshot {
         cause: String::new(),
         members,
         offsets: Vec::new(),
+        awaited: Vec::new(),
     }
 }
 
@@ -374,8 +375,8 @@ fn cells_members_and_idle_members_have_accessibility_text() {
     window.get_by_label_contains(
         "c3 has no partitions: orders has 3 partitions, and a partition has",
     );
-    window.get_by_label_contains("Lag over time: orders-0 from");
-    window.get_by_label_contains("2 rebalances");
+    window.get_by_label_contains("Lag over time: orders-1 from");
+    window.get_by_label_contains("; 2 rebalances");
     window.get_by_label_contains("initial rebalance delay 0 ms");
     window
         .get_by_label_contains("c1, 127.0.0.1: orders-0, orders-1")
@@ -415,7 +416,7 @@ fn bands_show_who_owned_a_partition_when() {
 #[test]
 fn flags_in_the_log_across_themes_and_sizes() {
     check_themes_and_sizes("topic-log-flags", &shop(), |window| {
-        window.state_mut().state_mut().open_topic("orders");
+        crate::topics::lanes_of("orders")(window.state_mut().state_mut());
     });
 }
 
@@ -714,15 +715,19 @@ fn a_partition_belongs_to_its_member_until_it_is_revoked() {
 }
 
 #[test]
-fn members_take_the_space_that_is_too_low_for_the_chart() {
+fn members_leave_room_for_the_chart_unless_the_window_is_too_low() {
     let fixture = shop().with_groups(|snapshot| {
         let members =
             (0..6).map(|nth| member(&format!("m{nth}"), &["orders"], &[("orders", &[nth])]));
         snapshot.groups = vec![Arc::new(group("tracking", members.collect()))];
     });
-    let window = open(&fixture, egui::vec2(1280.0, 600.0), true, |state| {
-        state.open_group("tracking");
-    });
-    let text = crate::harness::screen_text(&window);
-    assert!(text.contains("m5"), "{text}");
+    let text_in = |size| {
+        let window = open(&fixture, size, true, |state| state.open_group("tracking"));
+        crate::harness::screen_text(&window)
+    };
+
+    let text = text_in(SIZES[2]);
+    assert!(text.contains("Lag of tracking"), "{text}");
+    let text = text_in(egui::vec2(1280.0, 500.0));
+    assert!(text.contains("m3") && !text.contains("Lag of t"), "{text}");
 }

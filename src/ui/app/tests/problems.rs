@@ -169,3 +169,28 @@ fn advice_is_no_problem_and_is_found_from_its_connection_and_from_traffic() {
     window.get_by_label("0 problems");
     window.get_by_label("Set linger.ms=5.");
 }
+
+#[test]
+fn ended_problems_are_folded_and_not_counted() {
+    let before = with_mistakes().latest();
+    let ended = klar_diagnosis::problems::find_problems(&before, before.time);
+    let fixture = Fixture::shop();
+    fixture.edit(move |snapshot| {
+        let remembered = ended[..2].iter().map(|problem| RememberedProblem {
+            problem: problem.clone(),
+            steps: Vec::new(),
+            fingerprint: String::new(),
+            missing_since: None,
+        });
+        Arc::make_mut(&mut snapshot.health_memory).ended = remembered.map(Arc::new).collect();
+    });
+
+    check_themes_and_sizes("problems-ended", &fixture, |window| {
+        crate::cluster::palette(window, "show problems");
+        window.get_by_label("0 problems");
+        assert!(window.query_by_label("analytics is stuck").is_none());
+
+        click(window, "Show ended (2)");
+        window.get_by_label("analytics is stuck");
+    });
+}

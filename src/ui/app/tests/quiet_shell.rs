@@ -148,7 +148,7 @@ fn internal_partitions_stay_out_of_the_top_bar() {
             Arc::make_mut(topic).partitions[0].leader = None;
         }
     });
-    open(&fixture, SIZES[0], true, |_| {}).get_by_label("Health: 1 broker up");
+    open(&fixture, SIZES[0], true, |_| {}).get_by_label("Cluster status: 1 broker up");
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn a_full_disk_is_in_the_top_bar() {
     fixture.edit(|snapshot| snapshot.brokers[0].disk_problem = Some("the disk is full".into()));
     for size in SIZES {
         let window = open(&fixture, size, true, |_| {});
-        let chip = window.get_by_label("Health: 1 broker up · cannot write to disk");
+        let chip = window.get_by_label("Cluster status: 1 broker up · cannot write to disk");
         let shown = texts_within(&window, chip.rect()).concat();
         assert!(shown.contains("cannot write"), "{size}: {shown}");
     }

@@ -140,7 +140,7 @@ fn the_past_across_themes_and_sizes() {
 fn the_timeline_is_dragged_to_a_moment_and_escape_leads_back() {
     let fixture = dying();
     let mut window = watched(&fixture);
-    window.get_by_label_contains("Health: 2 of 3 brokers");
+    window.get_by_label_contains("Cluster status: 2 of 3 brokers");
     // Before the broker died. A drag shows the past even if it starts on an event.
     let (from, to) = (
         timeline_position(&window, 2_000),
@@ -159,7 +159,7 @@ fn the_timeline_is_dragged_to_a_moment_and_escape_leads_back() {
     let at = looking(&mut window).expect("the past is shown").at.as_ms();
     assert!((at - (NOW_MS + WATCHED_MS - 9_000)).abs() < 400, "{at}");
     window.get_by_label_contains("Replay at 22:17:0");
-    window.get_by_label_contains("Health: 3 of 3 brokers");
+    window.get_by_label_contains("Cluster status: 3 of 3 brokers");
     assert!(window.query_by_label_contains("Kill broker 1").is_none());
 
     // Every view shows that moment.
@@ -179,7 +179,7 @@ fn the_timeline_is_dragged_to_a_moment_and_escape_leads_back() {
     window.run();
     assert_eq!(looking(&mut window), None);
     assert!(window.query_by_label_contains("Replay at").is_none());
-    window.get_by_label_contains("Health: 2 of 3 brokers");
+    window.get_by_label_contains("Cluster status: 2 of 3 brokers");
 }
 
 #[test]
@@ -263,7 +263,7 @@ fn a_failover_is_replayed_at_a_fiftieth_snapshot_by_snapshot() {
     window.run();
     let shown = looking(&mut window).unwrap();
     assert_eq!((shown.is_playing, shown.slowdown), (true, 50));
-    window.get_by_label_contains("Health: 3 of 3 brokers");
+    window.get_by_label_contains("Cluster status: 3 of 3 brokers");
     // Fifty seconds of playback show one second, and the election came 400 ms after the death.
     let now = fixture.latest().time.as_ms();
     let wall = |window: &mut Window, ms: i64| {
@@ -272,7 +272,7 @@ fn a_failover_is_replayed_at_a_fiftieth_snapshot_by_snapshot() {
         window.step();
     };
     wall(&mut window, 15_000);
-    window.get_by_label_contains("Health: 2 of 3 brokers");
+    window.get_by_label_contains("Cluster status: 2 of 3 brokers");
     let leads = |window: &Window| {
         window
             .query_by_label_contains("orders-1 on broker 3: leader")
@@ -420,7 +420,7 @@ fn the_last_minutes_are_saved_and_another_window_shows_them() {
     window.run();
     window.get_by_label_contains("Recording at");
     look_at(&mut window, KILLED_MS + 200);
-    window.get_by_label_contains("Health: 2 of 3 brokers");
+    window.get_by_label_contains("Cluster status: 2 of 3 brokers");
     assert!(window.query_by_label_contains("Restart broker 2").is_none());
 
     // Clients cannot connect to a recording, so the view explains what it is instead.

@@ -34,12 +34,12 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         example: |_| None,
     },
     GlossaryEntry {
-        term: "finding",
-        aliases: &[],
+        term: "problem",
+        aliases: &["advice", "finding"],
         labels: &[],
         definition: [
-            "A costly or risky habit that klar has noticed in a client's requests, such as a commit for every record.",
-            "It names what was measured, and the setting or the change that fixes it.",
+            "Something that keeps an application from working, or advice about a costly habit such as a commit for every record.",
+            "It names what klar saw and, if klar knows them, the probable cause and the fix.",
         ],
         example: |context| {
             let finding = context.snapshot.traffic.as_ref()?.findings.first()?;

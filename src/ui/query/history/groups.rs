@@ -29,10 +29,6 @@ const MAX_REBALANCES_PER_GROUP: usize = 200;
 const MAX_OWNERS_PER_PARTITION: usize = 64;
 /// Most clients commit every 5 s, so rates are measured over two commits.
 const RATE_WINDOW_US: u64 = 10_000_000;
-/// The window over which the lag trend is computed.
-const TREND_WINDOW_US: u64 = 30_000_000;
-/// Lag counts as steady if it changes by less than this many records, or by less than one part in this many.
-const STEADY_LAG_THRESHOLD: (i64, i64) = (10, 10);
 
 /// A partition's committed offset, end offset and lag at one moment, or their sums over a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,13 +37,6 @@ pub struct LagSample {
     pub committed: i64,
     pub end: i64,
     pub lag: i64,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LagTrend {
-    Rising,
-    Steady,
-    Falling,
 }
 
 /// The member, if any, that owned a partition from `since` until the next entry.
@@ -97,17 +86,6 @@ impl LagSeries {
         let near = |sample: &&LagSample| newest.time.since_us(sample.time) <= us;
         let oldest = self.0.iter().rev().take_while(near).last()?;
         Some((oldest, newest))
-    }
-
-    fn trend(&self) -> Option<LagTrend> {
-        let (previous, is) = self.window(TREND_WINDOW_US)?;
-        let moved = is.lag - previous.lag;
-        let (records, part) = STEADY_LAG_THRESHOLD;
-        Some(match moved {
-            moved if moved.abs() < records.max(previous.lag / part) => LagTrend::Steady,
-            moved if moved > 0 => LagTrend::Rising,
-            _ => LagTrend::Falling,
-        })
     }
 }
 
@@ -340,21 +318,6 @@ impl GroupLagHistory {
     pub fn totals(&self, group: &str) -> impl DoubleEndedIterator<Item = &LagSample> {
         let kept = self.groups.get(group).into_iter();
         kept.flat_map(|kept| kept.total.0.iter())
-    }
-
-    /// The trend of a group's total lag.
-    pub fn trend(&self, group: &str) -> Option<LagTrend> {
-        self.groups.get(group)?.total.trend()
-    }
-
-    /// The trend of one partition's lag.
-    pub fn partition_trend(
-        &self,
-        group: &str,
-        topic: &str,
-        partition: PartitionIndex,
-    ) -> Option<LagTrend> {
-        self.series_of(group, topic, partition)?.trend()
     }
 
     /// How fast the committed offset advances, in offsets per second; `None` before two samples.

@@ -18,7 +18,7 @@ use klar_model::{
     TopicSnapshot, VisibleRows,
 };
 
-pub use self::groups::{GroupLagHistory, LagSample, LagTrend, OwnershipSpan, RebalanceRecord};
+pub use self::groups::{GroupLagHistory, LagSample, OwnershipSpan, RebalanceRecord};
 use crate::partition_stats::PartitionStats;
 use crate::reported;
 use crate::short_names::SnapshotNames;

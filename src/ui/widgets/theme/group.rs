@@ -19,8 +19,6 @@ pub const BAR_HEIGHT: f32 = 26.0;
 pub const BAR_HEAD: f32 = 18.0;
 /// Height of the bar in a cell.
 pub const METER: f32 = 6.0;
-/// The minimum height of the lag chart.
-pub const CHART_MIN: f32 = 96.0;
 /// Height of a band in the rebalance chart, and the distance between bands.
 pub const BAND: f32 = 16.0;
 pub const BAND_PITCH: f32 = 22.0;

@@ -17,6 +17,7 @@ const SEARCH_INTERVAL_S: f64 = 0.5;
 #[derive(Debug, Clone, Default)]
 pub struct ProblemListState {
     pub shows_advice: bool,
+    pub shows_ended: bool,
     searched: Weak<ClusterSnapshot>,
     /// In seconds of the window's own clock.
     searched_at: Option<f64>,

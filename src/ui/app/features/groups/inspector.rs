@@ -10,7 +10,7 @@ use klar_query::groups::{self, group_type_label, host, member_names, state_label
 use klar_widgets::{self as widgets, header, missing_item_panel, theme};
 
 use crate::components::own_consumer::state_badge;
-use crate::components::problem_cards::draw_cards;
+use crate::components::progress_checklist;
 use crate::components::recent_events::draw_recent_events;
 use crate::components::remote_facts;
 use crate::context::ViewContext;
@@ -27,6 +27,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
         return;
     };
     header(ui, name, "group");
+    progress_checklist::draw_for_group(ui, view, name);
+
     widgets::property_list(ui, |facts| {
         if !view.profile().knows_coordinator_state {
             return remote_facts::add_group_facts(facts, view.snapshot, &group);
@@ -57,9 +59,6 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
         if !group.protocol_type.is_empty() {
             facts.text("Protocol type", &group.protocol_type);
         }
-    });
-    draw_cards(ui, view, |problem| {
-        problem.subject.group.as_deref() == Some(name)
     });
     draw_pending_offsets(ui, view.snapshot, &group);
     draw_recent_events(ui, view, |event| event.kind.group_id() == Some(name));

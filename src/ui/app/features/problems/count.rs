@@ -1,13 +1,20 @@
 //! The top bar's count of problems. A click opens the list below it.
+//!
+//! While no problem is listed, because they are hidden or dismissed, it counts the blocked applications instead.
 
-use egui::{Button, Frame, Popup, PopupCloseBehavior, ScrollArea, Stroke, Ui, vec2};
+use egui::{
+    Button, Color32, Frame, Popup, PopupCloseBehavior, Response, ScrollArea, Stroke, Ui, vec2,
+};
+use klar_diagnosis::health::HealthState;
 use klar_query::format;
 use klar_widgets as widgets;
+use klar_widgets::health::health_colour;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::measures;
 use crate::components::problem_cards::{draw_list, severity_color};
 use crate::context::ViewContext;
+use crate::context::state::{SelectedItem, ViewKey};
 
 /// A healthy system has no count, except as the anchor of the open list.
 fn is_shown(view: &ViewContext<'_>) -> bool {
@@ -15,42 +22,78 @@ fn is_shown(view: &ViewContext<'_>) -> bool {
         || view.state.shows_problems() && Popup::is_id_open(view.ctx, view.problems_popup())
 }
 
+/// The ids of the blocked applications.
+pub fn blocked_applications(view: &ViewContext<'_>) -> Vec<String> {
+    let report = view.state.problems.health();
+    let blocked = report
+        .progress
+        .iter()
+        .filter(|progress| progress.state == HealthState::Blocked);
+    let mut ids = Vec::from_iter(blocked.map(|progress| progress.application.clone()));
+    ids.dedup();
+    ids
+}
+
 /// The width to leave for the count, in points.
 pub fn width(view: &ViewContext<'_>) -> f32 {
-    if is_shown(view) {
+    if is_shown(view) || !blocked_applications(view).is_empty() {
         measures::COUNT_WIDTH
     } else {
         0.0
     }
 }
 
-/// Draws the count with its noun if that fits into `room`, and otherwise only the number.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, room: f32) {
-    if !is_shown(view) {
-        return;
-    }
     let (theme, problems) = (ColorTheme::of(ui), view.problems());
-    let count = problems.iter().filter(|one| one.is_counted()).count() as u64;
-    let color = problems
-        .first()
-        .map_or(theme.muted, |worst| severity_color(theme, worst.severity));
-    let name = format::pluralize(count, "problem");
+    let blocked = blocked_applications(view);
+    let color = match problems.first() {
+        _ if !blocked.is_empty() => health_colour(theme, HealthState::Blocked),
+        Some(worst) => severity_color(theme, worst.severity),
+        None => theme.muted,
+    };
+
+    if is_shown(view) {
+        let count = problems
+            .iter()
+            .filter(|problem| problem.is_counted())
+            .count();
+        let name = format::pluralize(count as u64, "problem");
+        let button = count_button(ui, count, &name, color, room);
+        draw_popup(ui, view, &button);
+    } else if let Some(first) = blocked.first() {
+        let name = format!("{} blocked", blocked.len());
+        let button = count_button(ui, blocked.len(), &name, color, room);
+        if button
+            .on_hover_text("Show where an application is blocked")
+            .clicked()
+        {
+            view.state.go_to(ViewKey::Flow);
+            view.state.select(SelectedItem::Application(first.clone()));
+            view.state.preferences.inspector_open = true;
+        }
+    }
+}
+
+/// Draws `name` if that fits into `room`, and otherwise only the number.
+fn count_button(ui: &mut Ui, count: usize, name: &str, color: Color32, room: f32) -> Response {
     let width = (room - 2.0 * ui.spacing().button_padding.x).max(size::CONTROL);
     let text = widgets::first_that_fits(
         ui,
-        &[name.clone(), count.to_string()],
+        &[name.to_owned(), count.to_string()],
         theme::body(),
         color,
         width,
     );
     let button = Button::new(text)
-        .fill(theme.card)
+        .fill(ColorTheme::of(ui).card)
         .stroke(Stroke::new(size::LINE, color));
-    let button = ui
-        .add(button.min_size(vec2(size::CONTROL, size::CONTROL)))
-        .accessible_name(&name);
+    ui.add(button.min_size(vec2(size::CONTROL, size::CONTROL)))
+        .accessible_name(name)
+}
+
+fn draw_popup(ui: &Ui, view: &mut ViewContext<'_>, button: &Response) {
     let max_height = ui.ctx().content_rect().height() - measures::LIST_SURROUNDINGS;
-    Popup::from_toggle_button_response(&button)
+    Popup::from_toggle_button_response(button)
         .id(view.problems_popup())
         .gap(space::XS)
         .close_behavior(PopupCloseBehavior::CloseOnClickOutside)

@@ -12,6 +12,7 @@ use klar_query::{consumers, format, reported};
 use klar_widgets::{self as widgets, header, missing_item_panel};
 
 use crate::components::own_consumer::{behaviour_field, draw_held_records, draw_records};
+use crate::components::progress_checklist;
 use crate::components::recent_events::draw_recent_events;
 use crate::context::ViewContext;
 
@@ -20,6 +21,8 @@ const MAX_NEWEST_RECORDS: usize = 6;
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &ShareGroupSnapshot) {
     let (name, snapshot) = (group.group.as_str(), view.snapshot);
     header(ui, name, "share group");
+    progress_checklist::draw_for_group(ui, view, name);
+
     widgets::property_list(ui, |facts| {
         facts.text("State", &state_label(&group.state));
         let members = format::count(group.members.len() as u64);

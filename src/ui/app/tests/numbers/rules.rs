@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use egui::Rangef;
-use klar_diagnosis::problems::find_problems;
+use klar_diagnosis::health::{HealthReport, HealthState};
+use klar_diagnosis::problems::DiagnosisScope;
 use klar_model::ClusterSnapshot;
 use klar_query::format::{bytes, count, signed};
 use serde_json::Value;
@@ -192,7 +193,7 @@ fn names_of_keys(frame: &FrameContent) -> impl Iterator<Item = &str> {
 
 /// The top bar, the navigation and the timeline.
 fn everywhere(report: &mut ComparisonReport, frame: &FrameContent, printed: &PrintedSnapshot) {
-    let health = after(frame, "Health: ").map(str::to_owned);
+    let health = after(frame, "Cluster status: ").map(str::to_owned);
     report.expect_drawn("health", health, expected_health(printed));
     let total = printed.list("brokers").iter().map(|b| int(&b["log_bytes"]));
     let total = bytes(u64::try_from(total.sum::<i64>()).unwrap());
@@ -224,14 +225,30 @@ fn everywhere(report: &mut ComparisonReport, frame: &FrameContent, printed: &Pri
 /// The top bar counts the errors and warnings of `klar ctl findings`. Only a long outage counts as a problem.
 fn problem_count(report: &mut ComparisonReport, frame: &FrameContent, printed: &PrintedSnapshot) {
     let snapshot: ClusterSnapshot = serde_json::from_value(printed.0.clone()).unwrap();
-    let problems = find_problems(&snapshot, snapshot.time);
-    let counted = problems.iter().filter(|one| one.is_counted()).count();
+    let health = HealthReport::of(&snapshot, snapshot.time, DiagnosisScope::External);
+    let counted = health
+        .problems
+        .iter()
+        .filter(|problem| problem.is_counted())
+        .count();
     let drawn = frame.names.iter().find_map(|name| {
         let (number, noun) = name.text.split_once(' ')?;
-        matches!(noun, "problem" | "problems").then(|| (number.to_owned(), name.text.clone()))
+        (name.at.top() < klar_widgets::theme::size::TOP_BAR
+            && matches!(noun, "problem" | "problems" | "blocked"))
+        .then(|| (number.to_owned(), name.text.clone()))
     });
+
+    let blocked = health
+        .progress
+        .iter()
+        .filter(|progress| progress.state == HealthState::Blocked);
+    let blocked = BTreeSet::from_iter(blocked.map(|progress| &progress.application)).len();
     // Where space is short, only the number is painted.
-    let expected = (counted > 0).then(|| (counted.to_string(), plural(counted, "problem")));
+    let expected = match (counted, blocked) {
+        (0, 0) => None,
+        (0, _) => Some((blocked.to_string(), format!("{blocked} blocked"))),
+        _ => Some((counted.to_string(), plural(counted, "problem"))),
+    };
     report.expect_eq("problems", drawn, expected);
 }
 
@@ -378,6 +395,12 @@ fn painted_row(
                 by.clone()
             };
             report.expect_eq("painted offset", text.to_owned(), printed);
+        } else if text.ends_with(" behind") {
+            let printed = format!(
+                "{} behind",
+                signed(printed_snapshot::reference_end(p) - end)
+            );
+            report.expect_eq("distance", text.to_owned(), printed);
         } else if text.ends_with(" waiting") {
             let printed = format!("{} waiting", signed(waiting));
             report.expect_eq("waiting", text.to_owned(), printed);

@@ -281,7 +281,7 @@ fn a_cluster_that_does_not_answer_says_why() {
     });
     screenshots("lost", &lost, |state| state.go_to(ViewKey::Topics));
     let window = open(&lost, "topics");
-    window.get_by_label("Health: connection lost");
+    window.get_by_label("Cluster status: connection lost");
     assert_shows(&window, "The views show the last known state.");
     assert_shows(&window, "throttled by the cluster");
 }

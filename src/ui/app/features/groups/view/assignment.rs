@@ -10,15 +10,15 @@ use klar_query::reported;
 use klar_widgets::theme::{group, space};
 use klar_widgets::{self as widgets, step_index};
 
-use super::{lag_chart, matrix};
-use crate::components::remedies;
+use super::matrix;
+use crate::components::{lag_chart, remedies};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 
 /// The largest share of the tab's height that the members take above the chart.
 const MAX_MEMBERS_SHARE: f32 = 0.62;
-/// The height of the chart's heading, legend and spacing.
-const CHART_CHROME_HEIGHT: f32 = 64.0;
+/// The chart is left out if it would leave the members less than two rows.
+const MIN_MEMBERS_HEIGHT: f32 = group::HEAD + 2.0 * (group::CELL_HEIGHT + group::GAP);
 /// The height kept for a sentence below the members.
 const NOTE_HEIGHT: f32 = 56.0;
 
@@ -55,9 +55,12 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
         let has_note = idle_note.is_some() || caught_up_note.is_some();
         let room = ui.available_height() - if has_note { NOTE_HEIGHT } else { 0.0 };
         let share = whole * MAX_MEMBERS_SHARE;
-        let chart_fits =
-            room - share - ui.spacing().item_spacing.y >= CHART_CHROME_HEIGHT + group::CHART_MIN;
-        let most = if chart_fits { share } else { room.max(share) };
+        let above_chart = room - lag_chart::MIN_HEIGHT - 2.0 * space::L;
+        let most = if above_chart >= MIN_MEMBERS_HEIGHT {
+            above_chart.min(share)
+        } else {
+            room.max(share)
+        };
         matrix::draw(ui, view, group, &shown, &names, most);
     }
     if let Some(sentence) = idle_note {
@@ -69,12 +72,12 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
             view.state.open_reset_to_start(&group.group);
         }
     }
-    let height = ui.available_height() - CHART_CHROME_HEIGHT;
-    if shown.is_empty() || height < group::CHART_MIN {
+    let height = ui.available_height() - space::S;
+    if shown.is_empty() || height < lag_chart::MIN_HEIGHT {
         return;
     }
     ui.add_space(space::S);
-    lag_chart::draw(ui, view, group, &shown, height);
+    lag_chart::draw(ui, view, group, None, height);
 }
 
 /// Explains above the partitions why nothing is consumed, and offers a remedy.

@@ -1,4 +1,4 @@
-//! The list of consumer groups and share groups: type, state, members, lag and its trend.
+//! The list of consumer groups and share groups: type, state, members, lag and progress.
 //!
 //! Rows are re-sorted when [`SortThrottle`] says so; the numbers in the visible rows always come from the newest
 //! snapshot.
@@ -11,51 +11,50 @@ use klar_model::FactKind;
 use klar_query::any_group::AnyGroup;
 use klar_query::empty_state::no_filter_match;
 use klar_query::groups::state_label;
-use klar_query::history::{LagSample, LagTrend};
+use klar_query::history::LagSample;
 use klar_query::{format, reported};
 use klar_widgets::theme::{self, ColorTheme, space};
 use klar_widgets::{
-    DataTable, TableCell, TableColumn, TableRows, empty_state, fitting_columns, muted,
-    name_column_width, placeholder, search_field, small_wrapped, step_index, title,
-    with_name_width,
+    DataTable, TableCell, TableColumn, TableRows, empty_state, muted, name_column_width,
+    placeholder, search_field, small_wrapped, step_index, title, with_name_width,
 };
 
-use crate::components::group_header::lag_color;
+use crate::components::group_health::GroupHealth;
 use crate::components::sort_throttle::SortThrottle;
 use crate::context::ViewContext;
 use crate::context::state::{DialogKind, SelectedItem};
 
 const SPARKLINE_POINTS: usize = 48;
+const PROGRESS_WIDTH: f32 = 116.0;
 
-static COLUMNS: [TableColumn; 8] = [
+static COLUMNS: [TableColumn; 9] = [
     TableColumn::text("group"),
     TableColumn::fixed("type", 56.0).hide_order(1),
-    TableColumn::fixed("state", 116.0),
+    TableColumn::fixed("state", 116.0).hide_order(3),
     TableColumn::fixed("assignor", 116.0).hide_order(1),
     TableColumn::number("members", 54.0),
     TableColumn::number("lag", 64.0),
+    TableColumn::text("progress").at_least(PROGRESS_WIDTH),
     TableColumn::fixed("lag over time", 76.0),
-    TableColumn::fixed("coordinator", 68.0),
+    TableColumn::fixed("coordinator", 68.0).hide_order(2),
 ];
 
 /// Remote groups have long names and large lags, so type and assignor are left to the inspector.
-static REMOTE_COLUMNS: [TableColumn; 6] = [
+static REMOTE_COLUMNS: [TableColumn; 7] = [
     TableColumn::text("group"),
-    TableColumn::fixed("state", 116.0),
+    TableColumn::fixed("state", 116.0).hide_order(3),
     TableColumn::number("members", 54.0),
     TableColumn::number("lag", 96.0),
+    TableColumn::text("progress").at_least(PROGRESS_WIDTH),
     TableColumn::fixed("lag over time", 76.0),
-    TableColumn::fixed("coordinator", 76.0),
+    TableColumn::fixed("coordinator", 76.0).hide_order(2),
 ];
 /// For each remote column, its index in [`COLUMNS`].
-const REMOTE_SORT_COLUMNS: [usize; 6] = [BY_NAME, 2, BY_MEMBERS, BY_LAG, BY_TREND, 7];
+const REMOTE_SORT_COLUMNS: [usize; 7] = [BY_NAME, 2, BY_MEMBERS, BY_LAG, BY_PROGRESS, BY_TREND, 8];
 
 fn columns(ui: &Ui, view: &ViewContext<'_>) -> Vec<TableColumn> {
     let columns = if view.profile().is_polled {
-        fitting_columns(
-            &REMOTE_COLUMNS,
-            ui.available_width() - theme::size::FIELD_NUMBER,
-        )
+        &REMOTE_COLUMNS[..]
     } else {
         &COLUMNS
     };
@@ -68,7 +67,8 @@ const BY_NAME: usize = 0;
 const BY_TYPE: usize = 1;
 const BY_MEMBERS: usize = 4;
 const BY_LAG: usize = 5;
-const BY_TREND: usize = 6;
+const BY_PROGRESS: usize = 6;
+const BY_TREND: usize = 7;
 
 /// The list and how it is sorted and filtered.
 #[derive(Default)]
@@ -263,16 +263,14 @@ fn sort_groups(groups: &mut [AnyGroup<'_>], view: &ViewContext<'_>, sort: usize)
         3 => groups.sort_by_key(|group| group.assignor()),
         BY_MEMBERS => groups.sort_by_key(|group| group.member_count()),
         BY_LAG => groups.sort_by_cached_key(|group| group.lag(snapshot)),
-        BY_TREND => groups.sort_by_cached_key(|group| {
-            let trend = view.history.groups().trend(group.name());
-            let rank = match trend {
-                Some(LagTrend::Rising) => 2,
-                Some(LagTrend::Falling) => 1,
-                _ => 0,
-            };
-            (rank, group.lag(snapshot))
-        }),
-        7 => groups.sort_by_key(|group| Reverse(group.coordinator())),
+        BY_PROGRESS | BY_TREND => {
+            let report = view.state.problems.health();
+            groups.sort_by_cached_key(|group| {
+                let state = GroupHealth::of(&report, group.name()).whole().state;
+                (Reverse(state), group.lag(snapshot))
+            });
+        }
+        8 => groups.sort_by_key(|group| Reverse(group.coordinator())),
         _ => {}
     }
 }
@@ -291,24 +289,19 @@ fn fill_row(
     if !view.profile().is_polled {
         cells.push(TableCell::text(group.type_label()).color(theme.muted));
     }
-    let color = match group.state() {
-        _ if group.is_orphaned() => theme.bad,
-        "Stable" => theme.ok,
-        "Empty" | "Dead" | "" => theme.muted,
-        _ => theme.warning,
-    };
-    let state = if group.is_orphaned() {
-        "no coordinator".to_owned()
+    let (state, color) = if group.is_orphaned() {
+        ("no coordinator".to_owned(), theme.bad)
     } else {
-        state_label(group.state())
+        (state_label(group.state()), theme.muted)
     };
     cells.push(TableCell::text(state).color(color));
     if !view.profile().is_polled {
         cells.push(TableCell::text(group.assignor()).color(theme.muted));
     }
     let is_described = group.is_described(view.snapshot);
-    let trend = history.trend(group.name());
-    let color = lag_color(theme, group.lag(view.snapshot), trend);
+    let report = view.state.problems.health();
+    let health = GroupHealth::of(&report, group.name()).whole();
+    let color = health.color(theme);
     let coordinator = group.coordinator().map(|id| format!("broker {id}"));
     cells.extend([
         match group.member_count() {
@@ -316,24 +309,12 @@ fn fill_row(
             0 => TableCell::mono("0").color(theme.muted),
             some => TableCell::mono(format::count(some as u64)),
         },
-        TableCell::mono(reported::or_dash(group.lag_text(view.snapshot))).color(color),
-        TableCell::sparkline(
-            sparkline_points(history.totals(group.name())),
-            trend_label(trend),
-        )
-        .color(color),
+        TableCell::mono(reported::or_dash(group.lag_text(view.snapshot))),
+        TableCell::text(health.label).color(color),
+        TableCell::sparkline(sparkline_points(history.totals(group.name())), "").color(color),
         TableCell::text(reported::or_dash(coordinator)).color(theme.muted),
     ]);
     cells
-}
-
-pub fn trend_label(trend: Option<LagTrend>) -> &'static str {
-    match trend {
-        None => "",
-        Some(LagTrend::Rising) => "rising",
-        Some(LagTrend::Steady) => "steady",
-        Some(LagTrend::Falling) => "falling",
-    }
 }
 
 /// At most [`SPARKLINE_POINTS`] of the newest lag samples, evenly spaced.

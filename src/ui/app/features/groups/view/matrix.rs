@@ -1,4 +1,4 @@
-//! The assignment matrix of members and partitions, with a cell that shows the progress wherever a member owns a
+//! The assignment matrix of members and partitions, with a cell that shows lag and state wherever a member owns a
 //! partition. With many partitions, the cells become bars.
 //!
 //! Names of members and partitions stay in view while the rest scrolls. Only visible cells are drawn.
@@ -6,12 +6,10 @@
 use std::ops::Range;
 
 use egui::{
-    Color32, CornerRadius, Rect, Role, ScrollArea, Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2,
-    vec2,
+    CornerRadius, Rect, Role, ScrollArea, Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2, vec2,
 };
 use klar_model::{GroupLag, GroupMember, GroupSnapshot};
 use klar_query::groups::member_subtitle;
-use klar_query::history::LagTrend;
 use klar_query::{format, reported};
 use klar_widgets::theme::{self, ColorTheme, group, radius, size, space};
 use klar_widgets::{
@@ -20,17 +18,21 @@ use klar_widgets::{
 };
 
 use super::matrix_layout::MatrixLayout;
+use crate::components::group_health::GroupHealth;
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 
 /// The label of the row for partitions without an owner.
 const UNASSIGNED_LABEL: &str = "Unassigned";
+/// A full bar stands for at least this lag, so that a few records do not fill it.
+const MIN_FULL_BAR_LAG: i64 = 100;
 
 /// What a matrix is drawn from.
 struct AssignmentMatrix<'a> {
     group: &'a GroupSnapshot,
     partitions: &'a [GroupLag<'a>],
     names: &'a [String],
+    health: GroupHealth<'a>,
     /// The row of each partition's owner.
     owners: Vec<usize>,
     /// The largest lag of a partition.
@@ -62,10 +64,12 @@ pub fn draw(
     let name_width = name_column_width(ui, topics, PARTITION_SUFFIX, &theme::heading());
     let layout =
         MatrixLayout::new(width, partitions.len(), rows).widened_for_names(width, name_width);
+    let report = view.state.problems.health();
     let matrix = AssignmentMatrix {
         group,
         partitions,
         names,
+        health: GroupHealth::of(&report, &group.group),
         owners,
         max_lag: partitions
             .iter()
@@ -234,11 +238,11 @@ impl AssignmentMatrix<'_> {
             );
             WidgetInfo::selected(Role::ListBoxOption, true, selected, text)
         });
-        paint_member_frame(ui, &response, member.is_some(), selected);
+        paint_member_frame(ui, &response, selected);
         let inner = rect.shrink2(vec2(space::M, 0.0));
         let color = match member {
             Some(_) => theme.text,
-            None => theme.warning,
+            None => theme.muted,
         };
         let name = elided(
             ui,
@@ -333,36 +337,47 @@ impl AssignmentMatrix<'_> {
             Stroke::new(size::LINE, theme.faint)
         };
         let corner = CornerRadius::same(radius::CONTROL);
-        let fill = theme.selected;
+        let fill = theme.card;
         let painter = ui.painter();
         painter.rect(rect, corner, fill, stroke, StrokeKind::Inside);
-        let inner = rect.shrink2(vec2(space::M, space::S));
+        self.paint_cell_content(ui, rect.shrink2(vec2(space::S, space::XS)), lag, &rate);
+
+        if response.clicked() {
+            view.state.select(selection);
+        }
+        response.on_hover_text(description);
+    }
+
+    /// Paints the lag and the rate, the state in words, and a bar as long as the lag.
+    fn paint_cell_content(&self, ui: &Ui, inner: Rect, lag: &GroupLag<'_>, rate: &str) {
+        let theme = ColorTheme::of(ui);
         let caption = match lag.lag() {
             Some(lag) => format!("lag {}", format::signed(lag)),
             None => "no commit".to_owned(),
         };
         let left = elided(ui, &caption, theme::body(), theme.text, inner.width());
         let room = inner.width() - left.size().x - space::XS;
-        let right = elided(ui, &rate, theme::small(), theme.muted, room);
+        let right = elided(ui, rate, theme::small(), theme.muted, room);
         let x = inner.right() - right.size().x;
         let painter = ui.painter();
+        let second_line = inner.min + vec2(0.0, left.size().y);
         painter.galley(inner.min, left, theme.text);
         if !right.elided {
             painter.galley(pos2(x, inner.top() + 1.0), right, theme.muted);
         }
-        let track = Rect::from_min_max(
-            pos2(inner.left(), inner.bottom() - group::METER),
-            inner.right_bottom(),
-        );
-        let corner = CornerRadius::same(radius::SMALL);
-        painter.rect_filled(track, corner, theme.window);
-        let mut bar = track;
-        bar.set_width(track.width() * self.lag_fraction(lag));
-        painter.rect_filled(bar, corner, self.lag_color(view, theme, lag));
-        if response.clicked() {
-            view.state.select(selection);
+
+        let health = self.health.partition(lag);
+        let color = health.color(theme);
+        let words = [health.label, health.state.name()].map(str::to_owned);
+        let words = first_that_fits(ui, &words, theme::small(), color, inner.width() + space::XS);
+        painter.galley(second_line, words, color);
+
+        let length = inner.width() * self.lag_fraction(lag);
+        if length > 0.0 {
+            let top_left = inner.left_bottom() - vec2(0.0, group::METER + 2.0 * size::LINE);
+            let bar = Rect::from_min_size(top_left, vec2(length, group::METER));
+            painter.rect_filled(bar, CornerRadius::same(radius::SMALL), color);
         }
-        response.on_hover_text(description);
     }
 
     /// Draws a row of bars, one per partition, each as high as its lag.
@@ -391,7 +406,14 @@ impl AssignmentMatrix<'_> {
                 continue;
             }
             let lag = &self.partitions[column];
-            let color = self.lag_color(view, theme, lag);
+            let health = self.health.partition(lag);
+            // Without lag, only the foot shows who owns the partition.
+            let is_plain = self.lag_fraction(lag) == 0.0 && !health.state.needs_attention();
+            let color = if is_plain {
+                theme.faint
+            } else {
+                health.color(theme)
+            };
             let high = ((rect.height() - 3.0) * self.lag_fraction(lag)).max(2.0);
             let mut bar = rect;
             bar.set_top(rect.bottom() - high);
@@ -418,20 +440,9 @@ impl AssignmentMatrix<'_> {
 
     /// A partition's lag as a fraction of the largest lag.
     fn lag_fraction(&self, lag: &GroupLag<'_>) -> f32 {
-        match (lag.lag(), self.max_lag) {
+        match (lag.lag(), self.max_lag.max(MIN_FULL_BAR_LAG)) {
             (Some(lag), most) if lag > 0 => (lag as f32 / most as f32).max(0.03),
             _ => 0.0,
-        }
-    }
-
-    /// The failure colour for a partition without an owner, a warning for rising lag, and otherwise the healthy colour.
-    fn lag_color(&self, view: &ViewContext<'_>, theme: &ColorTheme, lag: &GroupLag<'_>) -> Color32 {
-        let history = view.history.groups();
-        let trend = history.partition_trend(&self.group.group, lag.topic, lag.partition);
-        match trend {
-            _ if lag.owner.is_none() => theme.bad,
-            Some(LagTrend::Rising) => theme.warning,
-            _ => theme.ok,
         }
     }
 
@@ -450,19 +461,20 @@ impl AssignmentMatrix<'_> {
             _ => format!("nothing committed, log end {end}"),
         };
         let name = format!("{}-{}", lag.topic, lag.partition);
+        let state = self.health.partition(lag).label;
         match rate {
-            "" => format!("{name} {who}: {how_far}"),
-            rate => format!("{name} {who}: {how_far}, {rate}"),
+            "" => format!("{name} {who}: {how_far}, {state}"),
+            rate => format!("{name} {who}: {how_far}, {state}, {rate}"),
         }
     }
 }
 
-fn paint_member_frame(ui: &Ui, response: &egui::Response, is_member: bool, selected: bool) {
+fn paint_member_frame(ui: &Ui, response: &egui::Response, selected: bool) {
     let theme = ColorTheme::of(ui);
-    let stroke = match (is_member, selected || response.has_focus()) {
-        (_, true) => Stroke::new(size::LINE, theme.accent),
-        (false, _) => Stroke::new(size::LINE, theme.warning),
-        _ => theme.hairline(),
+    let stroke = if selected || response.has_focus() {
+        Stroke::new(size::LINE, theme.accent)
+    } else {
+        theme.hairline()
     };
     let fill = if response.hovered() {
         theme.hover

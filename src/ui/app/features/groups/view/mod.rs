@@ -4,7 +4,6 @@
 //! Guarantees: a frame's cost depends on what is visible, not on how many groups or partitions there are.
 
 mod assignment;
-mod lag_chart;
 mod list;
 mod matrix;
 mod matrix_layout;

@@ -13,7 +13,8 @@ use klar_widgets::{
     self as widgets, DataTable, TableCell, TableColumn, TableRows, fitting_columns, step_index,
 };
 
-use crate::components::{group_header, remedies};
+use crate::components::group_health::GroupHealth;
+use crate::components::remedies;
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 
@@ -22,17 +23,19 @@ const COMMITTED: TableColumn = TableColumn::number("committed", 72.0);
 const PENDING: TableColumn = TableColumn::number("pending", 64.0);
 const LOG_END: TableColumn = TableColumn::number("log end", 72.0);
 const LAG: TableColumn = TableColumn::number("lag", 56.0);
+const PROGRESS: TableColumn = TableColumn::fixed("progress", 100.0);
 const TO_RECEIVE: TableColumn = TableColumn::number("to receive", 72.0);
 const BEHIND: TableColumn = TableColumn::number("behind", 56.0);
 const OWNER: TableColumn = TableColumn::fixed("owner", 76.0);
 const COMMITTED_AT: TableColumn = TableColumn::fixed("committed at", 92.0);
 const METADATA: TableColumn = TableColumn::fixed("metadata", 56.0);
 
-static COLUMNS: [TableColumn; 9] = [
+static COLUMNS: [TableColumn; 10] = [
     PARTITION,
     COMMITTED,
     LOG_END,
     LAG,
+    PROGRESS,
     TO_RECEIVE,
     BEHIND,
     OWNER,
@@ -41,12 +44,13 @@ static COLUMNS: [TableColumn; 9] = [
 ];
 
 /// The columns for a group whose offsets are committed in transactions. Such commits rarely have metadata.
-static TRANSACTIONAL_COLUMNS: [TableColumn; 9] = [
+static TRANSACTIONAL_COLUMNS: [TableColumn; 10] = [
     PARTITION,
     COMMITTED,
     PENDING,
     LOG_END,
     LAG,
+    PROGRESS,
     TO_RECEIVE,
     BEHIND,
     OWNER,
@@ -54,11 +58,12 @@ static TRANSACTIONAL_COLUMNS: [TableColumn; 9] = [
 ];
 
 /// A remote cluster does not report when an offset was committed, and its offsets run into billions.
-static REMOTE_COLUMNS: [TableColumn; 8] = [
+static REMOTE_COLUMNS: [TableColumn; 9] = [
     PARTITION,
     TableColumn::number("committed", 104.0),
     TableColumn::number("high watermark", 104.0),
     TableColumn::number("lag", 80.0),
+    PROGRESS,
     TO_RECEIVE,
     BEHIND,
     OWNER,
@@ -106,9 +111,11 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
         inserted_above: 0,
     };
     let theme = ColorTheme::of(ui);
+    let report = view.state.problems.health();
+    let health = GroupHealth::of(&report, &group.group);
     let clicked = table.scrolling_rows(ui, ("offsets", &group.group), &rows, |index| {
         let lag = &shown[index];
-        fill_row(view, theme, group, &names, transactional, lag)
+        fill_row(view, theme, group, &health, &names, transactional, lag)
     });
     if let Some(index) = clicked {
         select(view, &shown[index]);
@@ -141,12 +148,12 @@ fn fill_row(
     view: &ViewContext<'_>,
     theme: &ColorTheme,
     group: &GroupSnapshot,
+    health: &GroupHealth<'_>,
     names: &[String],
     transactional: bool,
     lag: &GroupLag<'_>,
 ) -> Vec<TableCell> {
     let history = view.history.groups();
-    let trend = history.partition_trend(&group.group, lag.topic, lag.partition);
     let number = |number: Option<i64>, color| match number {
         Some(number) => TableCell::mono(format::signed(number)).color(color),
         None => TableCell::mono("–").color(theme.muted),
@@ -162,13 +169,14 @@ fn fill_row(
             theme.warning,
         ));
     }
-    let lag_color = group_header::lag_color(theme, lag.lag().unwrap_or(0), trend);
+    let health = health.partition(lag);
     let behind = lag
         .committed
         .and_then(|_| history.time_lag_s(view.now, &group.group, lag.topic, lag.partition));
     cells.extend([
         TableCell::mono(format::signed(lag.end.0)),
-        number(lag.lag(), lag_color),
+        number(lag.lag(), theme.text),
+        TableCell::text(health.label).color(health.color(theme)),
         fill_remaining_records(theme, lag),
         TableCell::mono(behind.map_or_else(|| "–".to_owned(), approx_seconds)).color(theme.muted),
         match lag.owner {

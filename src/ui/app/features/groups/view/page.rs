@@ -13,6 +13,7 @@ use klar_widgets::{
 
 use super::{assignment, offsets, rebalances};
 use crate::components::group_header::draw_header;
+use crate::components::group_health::GroupHealth;
 use crate::context::ViewContext;
 use crate::context::state::{DialogKind, GroupTab, NavigationTarget};
 use crate::features::groups::actions::selected_offset;
@@ -26,6 +27,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
     draw_header(ui, &group.group, &subtitle(group), group.orphaned, |ui| {
         draw_actions(ui, view, group);
     });
+    GroupHealth::of(&view.state.problems.health(), &group.group).draw_summary(ui);
+
     let rebalance_count = view.history.groups().rebalances(&group.group).count();
     let rebalances = match rebalance_count {
         0 => "Rebalances".to_owned(),

@@ -14,6 +14,7 @@ use klar_widgets::{self as widgets, button, button_unless, danger_button, primar
 
 use crate::components::config_tab::{ConfigOwner, ConfigTab};
 use crate::components::group_header::draw_header;
+use crate::components::group_health::GroupHealth;
 use crate::context::ViewContext;
 use crate::context::main_view::CoveringPage;
 use crate::context::state::{DialogKind, NavigationTarget, ShareGroupTab};
@@ -42,6 +43,8 @@ impl ShareGroupPage {
         draw_header(ui, &group.group, &subtitle, group.orphaned, |ui| {
             draw_actions(ui, view, group);
         });
+        GroupHealth::of(&view.state.problems.health(), &group.group).draw_summary(ui);
+
         draw_tabs(ui, view, group);
         if !is_share_group_described(view.snapshot, group) {
             let reason = reported::missing_reason(view.snapshot, FactKind::Groups);

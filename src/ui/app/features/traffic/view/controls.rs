@@ -59,7 +59,7 @@ fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>) {
     if !view.is_tracing() {
         return;
     }
-    let hint = "Forgets all traced requests and findings.";
+    let hint = "Forgets all traced requests, and the problems found in them.";
     if widgets::button(ui, "Clear").on_hover_text(hint).clicked() {
         clear(view);
     }

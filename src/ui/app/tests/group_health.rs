@@ -1,0 +1,226 @@
+//! How the health model is drawn in Groups, the checklist, the sidebar and the top bar.
+
+use std::sync::Arc;
+
+use egui::{Color32, Rect, Shape};
+use egui_kittest::kittest::{NodeT as _, Queryable as _};
+use klar_app::context::state::{SelectedItem, ViewKey};
+use klar_base::ids::*;
+use klar_model::*;
+use klar_widgets::theme::DARK;
+
+use crate::fixture::{Fixture, NOW_MS, fake_topic};
+use crate::groups::{commit, group, member};
+use crate::harness::{SIZES, Window, a_second_later, check_themes_and_sizes, open, screen_text};
+use crate::legibility::{is_fully_visible, texts_within};
+
+/// `billing` keeps up in partition 0 and falls behind in 1. If it is stuck, that is in partition 2.
+fn billing(is_stuck: bool, has_odd_record: bool) -> Fixture {
+    let topics = vec![
+        fake_topic("orders", 3, 41_042, 15.0),
+        fake_topic("payments", 2, 9_311, 0.0),
+    ];
+    Fixture::new(topics).with_groups(move |snapshot| {
+        let ago = |seconds: i64| Time::from_ms(NOW_MS - 1_000 * seconds);
+        let age_s = (NOW_MS - snapshot.time.as_ms()) / 1_000;
+        let lags = [
+            0,
+            1_200 - 4 * age_s,
+            i64::from(is_stuck) * (600 - 5 * age_s).max(0),
+        ];
+        let members = (0..3).map(|nth| {
+            member(
+                &format!("billing-{nth}"),
+                &["orders"],
+                &[("orders", &[nth])],
+            )
+        });
+        let mut billing = group("billing", members.collect());
+        billing.since = ago(300);
+        commit(snapshot, &mut billing, "orders", |index| {
+            lags[index as usize]
+        });
+
+        let mut partitions = Vec::from_iter(billing.offsets.iter().map(|offset| PartitionMemory {
+            topic: offset.topic.clone(),
+            partition: offset.partition,
+            committed: Some(offset.committed),
+            advanced_at: Some(ago(1)),
+            ..PartitionMemory::default()
+        }));
+        partitions[1].waiting_since = Some(ago(1));
+        partitions[1].lag_growth = Some(LagGrowth {
+            since: ago(300),
+            from: 0,
+        });
+        if is_stuck {
+            billing.offsets[2].at = ago(120);
+            partitions[2].advanced_at = Some(ago(120));
+            partitions[2].waiting_since = Some(ago(120));
+            partitions[2].odd_record = has_odd_record.then(|| OddRecord {
+                offset: billing.offsets[2].committed,
+                format: "JSON".into(),
+                usual_format: "Avro".into(),
+            });
+        }
+
+        snapshot.groups = vec![Arc::new(billing)];
+        Arc::make_mut(&mut snapshot.health_memory).groups = vec![Arc::new(GroupMemory {
+            group: "billing".into(),
+            members_since: Some(ago(300)),
+            partitions,
+        })];
+    })
+}
+
+fn page(fixture: &Fixture) -> Window {
+    open(fixture, SIZES[0], true, |state| state.open_group("billing"))
+}
+
+/// The colours and widths of the bars and dots in a part of the window that have a health colour.
+fn health_marks(window: &Window, part: Rect) -> Vec<(Color32, f32)> {
+    let marks = window.output().shapes.iter().filter_map(|clipped| {
+        let (color, bounds) = match &clipped.shape {
+            Shape::Rect(bar) => (bar.fill, bar.rect),
+            Shape::Circle(dot) => (dot.fill, dot.visual_bounding_rect()),
+            _ => return None,
+        };
+        let is_health = [DARK.ok, DARK.warning, DARK.bad].contains(&color);
+        (is_health && part.contains_rect(bounds)).then_some((color, bounds.width()))
+    });
+    marks.collect()
+}
+
+fn cell(window: &Window, partition: i32) -> Rect {
+    window
+        .get_by_label_contains(&format!("orders-{partition} read by"))
+        .rect()
+}
+
+/// The colour of the dot in a row of the sidebar.
+fn dot(window: &Window, name: &str) -> Option<Color32> {
+    let mut rows = window.get_all_by_label_contains(name);
+    let row = rows
+        .find(|row| row.rect().right() < klar_widgets::theme::size::NAV)
+        .unwrap();
+    let color = health_marks(window, row.rect())
+        .first()
+        .map(|(color, _)| *color);
+    assert_eq!(
+        row.accesskit_node().description().is_some(),
+        color.is_some()
+    );
+    color
+}
+
+#[test]
+fn a_stuck_group_across_themes_and_sizes() {
+    check_themes_and_sizes("group-stuck", &billing(true, true), |window| {
+        window.state_mut().state_mut().open_group("billing");
+        window.run();
+        for text in [
+            "partition 1",
+            "partition 2",
+            "others",
+            "now",
+            "Probable cause",
+        ] {
+            assert!(
+                is_fully_visible(window, text),
+                "{text}: {}",
+                screen_text(window)
+            );
+        }
+    });
+    check_themes_and_sizes("group-stuck-list", &billing(true, false), |window| {
+        let state = window.state_mut().state_mut();
+        state.go_to(ViewKey::Groups);
+        state.select(SelectedItem::Group("billing".into()));
+        window.run();
+        let row = window.get_by_label_contains("billing, classic").rect();
+        let cells = texts_within(window, row);
+        assert!(cells.iter().any(|text| text.contains("stuck")), "{cells:?}");
+    });
+}
+
+#[test]
+fn bars_mean_lag_and_their_colours_come_with_words() {
+    let window = page(&billing(true, false));
+    let bars = [0, 1, 2].map(|partition| health_marks(&window, cell(&window, partition)));
+    let full = bars[1][0].1;
+    assert_eq!(
+        bars,
+        [
+            vec![],
+            vec![(DARK.warning, full)],
+            vec![(DARK.bad, full / 2.0)]
+        ]
+    );
+
+    for (partition, words) in (0..).zip(["keeps up", "falls behind", "stuck for 2 min"]) {
+        let texts = texts_within(&window, cell(&window, partition));
+        assert!(texts.iter().any(|text| text == words), "{texts:?}");
+    }
+}
+
+#[test]
+fn a_stable_group_is_not_green_without_evidence() {
+    let fixture = billing(true, false);
+    fixture.edit(|snapshot| snapshot.health_memory = Arc::default());
+    let window = page(&fixture);
+    let bars = health_marks(&window, cell(&window, 2));
+    assert!(bars.iter().all(|(color, _)| *color != DARK.ok), "{bars:?}");
+}
+
+#[test]
+fn a_problem_appears_once_and_is_called_a_cause_only_if_it_has_one() {
+    for has_cause in [true, false] {
+        let window = page(&billing(true, has_cause));
+        window.get_by_label("Reading orders");
+        assert!(
+            window
+                .query_by_label_contains("It does not get past")
+                .is_none()
+        );
+        window.get_by_label_contains("blocked: Does not get past partition 2");
+        assert_eq!(window.query_all_by_label_contains("Dismiss: ").count(), 1);
+        assert_eq!(window.query_by_label("Probable cause").is_some(), has_cause);
+    }
+}
+
+#[test]
+fn the_sidebar_marks_what_needs_attention() {
+    for (is_stuck, color) in [(true, DARK.bad), (false, DARK.warning)] {
+        let window = page(&billing(is_stuck, false));
+        let dots = ["Flow", "Groups", "orders", "payments"].map(|name| dot(&window, name));
+        assert_eq!(dots, [Some(color), Some(color), Some(color), None]);
+    }
+}
+
+#[test]
+fn the_symptom_stays_when_its_problem_is_not_listed() {
+    let mut window = page(&billing(true, true));
+    window.get_by_label_contains("Dismiss: ").click();
+    a_second_later(&mut window);
+    assert!(!screen_text(&window).contains("Avro"));
+    window.get_by_label_contains("blocked: Does not get past partition 2");
+    assert_eq!(dot(&window, "Groups"), Some(DARK.bad));
+
+    window.get_by_label("1 blocked").click();
+    window.run();
+    assert_eq!(window.state_mut().state_mut().location.view, ViewKey::Flow);
+    window.get_by_label_contains("blocked: Does not get past partition 2");
+}
+
+#[test]
+fn close_rebalances_share_a_mark_that_explains_them_on_hover() {
+    let mut window = open(&crate::groups::shop(), SIZES[2], true, |state| {
+        state.open_group("billing")
+    });
+    assert!(!screen_text(&window).contains("c2 left · 180 ms"));
+
+    window.get_by_label("2 rebalances").hover();
+    a_second_later(&mut window);
+    window.get_by_label_contains("c2 left · 180 ms");
+    window.get_by_label_contains("c2 joined · 92 ms");
+}
