@@ -18,8 +18,10 @@ mod short_runs;
 use std::collections::BTreeMap;
 
 pub use client_ids::chosen_name;
+pub(crate) use client_ids::is_admin;
 pub use graph::{FlowApplication, FlowDirection, FlowEdge, FlowGraph, FlowTopic, JoinEvidence};
 pub use join::STOPPED_CLIENT_VISIBLE_MS;
+pub(crate) use join::{ClientPlace, place_of};
 use klar_base::ids::Time;
 use klar_model::{ClusterSnapshot, DetailLevel, PartitionSnapshot, TopicSnapshot};
 pub use progress::{FlowProgress, state_of, symptom_of};

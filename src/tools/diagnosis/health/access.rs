@@ -6,9 +6,11 @@ use klar_model::{ClientLibrary, ConnectionSnapshot, RefusalKind};
 
 use super::refusals::LastingRefusal;
 use super::{ProgressStep, StepOutcome, StepReport};
-use crate::flow::{FlowGraph, chosen_name};
-use crate::problems::DiagnosedProblem;
+use crate::flow::{ClientPlace, FlowGraph, chosen_name, place_of};
 use crate::problems::search::{ProblemSearch, client_name};
+use crate::problems::{
+    DENIED, DiagnosedProblem, OFFLINE_PARTITIONS, REJECTED, UNDER_MIN_ISR, UNREACHABLE_BROKERS,
+};
 
 pub(super) struct ClientAccess<'a> {
     /// In the graph's order, followed by the refused clients that the graph does not show.
@@ -22,7 +24,7 @@ pub(super) struct ApplicationAccess<'a> {
     pub connections: Vec<&'a ConnectionSnapshot>,
     pub refusals: Vec<LastingRefusal<'a>>,
     /// The first step and its label, if that is blocked.
-    shut_out: Option<(StepReport, String)>,
+    blocked_reach_step: Option<(StepReport, String)>,
 }
 
 impl<'a> ClientAccess<'a> {
@@ -34,7 +36,7 @@ impl<'a> ClientAccess<'a> {
     ) -> ClientAccess<'a> {
         let mut access = ClientAccess::of_connections(search, graph);
         for application in &mut access.applications {
-            application.shut_out = application.find_shut_out(search, problems);
+            application.blocked_reach_step = application.find_blocked_reach_step(search, problems);
             application.refusals = LastingRefusal::by_brokers(search, &application.connections);
         }
         access.add_registry_refusals(search);
@@ -125,7 +127,7 @@ impl<'a> ClientAccess<'a> {
                 !connection.own
                     && connection.contact.process.as_deref() == recorded.process.as_ref()
                     && (recorded.process.is_some()
-                        || connection.host() == recorded.host && !recorded.host.ends_with(".1"))
+                        || place_of(connection) == Some(ClientPlace::Host(&recorded.host)))
             };
             let mut senders = (0..self.applications.len())
                 .filter(|index| self.applications[*index].connections.iter().any(is_sender));
@@ -158,9 +160,9 @@ impl<'a> ClientAccess<'a> {
         });
 
         let report = |outcome, title, address: &str| {
-            step_report(ProgressStep::ReachBrokers, outcome, title, address)
+            StepReport::new(ProgressStep::ReachBrokers, outcome, title, address)
         };
-        Some(match (arrived, &application.shut_out) {
+        Some(match (arrived, &application.blocked_reach_step) {
             (_, Some(blocked))
                 if arrived.is_none_or(|connection| connection.contact.ended.is_some()) =>
             {
@@ -222,15 +224,15 @@ impl<'a> ClientAccess<'a> {
 }
 
 impl ApplicationAccess<'_> {
-    fn find_shut_out(
+    fn find_blocked_reach_step(
         &self,
         search: &ProblemSearch<'_>,
         problems: &[DiagnosedProblem],
     ) -> Option<(StepReport, String)> {
         problems.iter().find_map(|problem| {
             let (title, label) = match &*problem.kind {
-                "unreachable-brokers" => ("Does not reach the brokers", "can't reach brokers"),
-                "rejected" => ("Is rejected by the brokers", "rejected"),
+                UNREACHABLE_BROKERS => ("Does not reach the brokers", "can't reach brokers"),
+                REJECTED => ("Is rejected by the brokers", "rejected"),
                 _ => return None,
             };
             let connection = self
@@ -257,14 +259,14 @@ impl ApplicationAccess<'_> {
             let is_real = series.injected_by.is_none();
             let is_denial = is_real && series.error.ends_with("AUTHORIZATION_FAILED");
             let explains = |problem: &&DiagnosedProblem| match &*problem.kind {
-                "denied" => {
+                DENIED => {
                     is_denial
                         && refusal
                             .connections
                             .iter()
                             .any(|connection| is_about(problem, connection))
                 }
-                "offline-partitions" | "under-min-isr" => {
+                OFFLINE_PARTITIONS | UNDER_MIN_ISR => {
                     let is_needed = |topic: &str| {
                         Some(topic) == series.topic.as_deref()
                             || topic.starts_with("__") && series.error.contains("COORDINATOR")
@@ -316,22 +318,6 @@ fn may_serve(connection: &ConnectionSnapshot, group: Option<&str>) -> bool {
     group.is_none_or(|group| groups.is_empty() || groups.iter().any(|known| known == group))
 }
 
-pub(super) fn step_report(
-    step: ProgressStep,
-    outcome: StepOutcome,
-    title: &str,
-    detail: &str,
-) -> StepReport {
-    StepReport {
-        step,
-        outcome,
-        title: title.to_owned(),
-        detail: detail.to_owned(),
-        since: None,
-        problem: None,
-    }
-}
-
 pub(super) fn blocked_by(
     search: &ProblemSearch<'_>,
     problem: &DiagnosedProblem,
@@ -342,6 +328,6 @@ pub(super) fn blocked_by(
     StepReport {
         since: Some(search.snapshot.cluster_time_at(problem.first_seen)),
         problem: Some(problem.id.clone()),
-        ..step_report(step, StepOutcome::Blocked, title, detail)
+        ..StepReport::new(step, StepOutcome::Blocked, title, detail)
     }
 }

@@ -1,11 +1,15 @@
 //! The progress of every consumer: what its kinds share, and the steps of those without a consumer group.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
 use klar_model::amounts::pluralize;
-use klar_model::{ConnectionSnapshot, ShareGroupSnapshot};
+use klar_model::{
+    ConnectionSnapshot, ShareGroupSnapshot, SharePartitionSnapshot, ShareRecordState,
+    ShareReturnCause,
+};
 
 use super::HealthState::{Blocked, Idle, Unknown, Working};
 use super::ProgressStep::{GetPartitions, JoinGroup, MoveOn, ReceiveRecords};
@@ -137,20 +141,31 @@ impl<'a> ConsumerSurvey<'a> {
     }
 }
 
-pub(super) fn step(
-    step: ProgressStep,
-    outcome: StepOutcome,
-    title: &str,
-    detail: String,
-) -> StepReport {
-    StepReport {
-        step,
-        outcome,
-        title: title.to_owned(),
-        detail,
-        since: None,
-        problem: None,
-    }
+/// A time since which records have certainly waited for a share group that has lag in these partitions.
+fn share_work_since<'a>(
+    search: &ProblemSearch<'_>,
+    partitions: impl Iterator<Item = &'a Arc<SharePartitionSnapshot>> + Clone,
+) -> Option<Time> {
+    let snapshot = search.snapshot;
+    let last_written = (partitions.clone())
+        .filter_map(|partition| snapshot.partition(&partition.topic, partition.partition))
+        .map(|log| snapshot.cluster_time_at(WallTime::from_ms(log.max_timestamp_ms.max(0))))
+        .max();
+
+    // A record whose lock has expired is older than the last acquisition, however many have been written since.
+    let expired = ShareRecordState::Available {
+        returned: Some(ShareReturnCause::LockExpired),
+    };
+    let has_expired_record = (partitions.clone())
+        .flat_map(|partition| &partition.ranges)
+        .any(|range| range.state == expired);
+    let members = partitions.flat_map(|partition| &partition.members);
+    let last_active = members.map(|member| member.last_active).max();
+
+    last_written
+        .into_iter()
+        .chain(last_active.filter(|_| has_expired_record))
+        .min()
 }
 
 impl<'a> Checklist<'a> {
@@ -175,7 +190,7 @@ impl<'a> Checklist<'a> {
     }
 
     pub fn add(&mut self, kind: ProgressStep, outcome: StepOutcome, title: &str, detail: String) {
-        self.push(step(kind, outcome, title, detail), "");
+        self.push(StepReport::new(kind, outcome, title, detail), "");
     }
 
     /// Blocks a step. The title must be short enough for a label.
@@ -190,7 +205,7 @@ impl<'a> Checklist<'a> {
         let blocked = StepReport {
             since: Some(since),
             problem: cause.map(|cause| cause.id.clone()),
-            ..step(kind, StepOutcome::Blocked, title, detail)
+            ..StepReport::new(kind, StepOutcome::Blocked, title, detail)
         };
         self.push(blocked, &title.to_lowercase());
     }
@@ -327,23 +342,11 @@ impl<'a> Checklist<'a> {
             .unsigned_abs();
         let detail = format!("{} waiting", pluralize(waiting, "record"));
 
-        // Without returned records, only the newest record's timestamp says for how long there has been work.
-        let logs = partitions.filter_map(|partition| {
-            search
-                .snapshot
-                .partition(&partition.topic, partition.partition)
-        });
-        let written = logs
-            .map(|log| {
-                search
-                    .snapshot
-                    .cluster_time_at(WallTime::from_ms(log.max_timestamp_ms.max(0)))
-            })
-            .max();
-        let written = written.filter(|_| !has_returned || last_finished.is_some());
+        let work_since = share_work_since(search, partitions)
+            .filter(|_| !has_returned || last_finished.is_some());
         let connections = self.survey.connections[self.application].iter();
         let connected = connections.map(|connection| connection.since).min();
-        let since = connected.and(connected.max(last_finished).max(written));
+        let since = connected.and(connected.max(last_finished).max(work_since));
 
         if self.is_recent(last_finished) {
             self.add(MoveOn, Passed, "Acknowledges records", detail);

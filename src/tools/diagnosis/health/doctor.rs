@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::access::is_about;
 use super::producers::RECENT_RECORD_MS;
 use super::refusals::REFUSED_REQUEST;
-use super::{HealthReport, HealthState, worst};
+use super::{HealthReport, HealthState, TopicProgress, worst};
 use crate::flow::FlowDirection;
 use crate::problems::DiagnosedProblem;
 
@@ -75,47 +75,24 @@ impl HealthReport {
                     .any(|connection| is_about(problem, connection))
         });
         if let Some(problem) = refusal {
-            overrule(diagnosis, Some(problem));
+            overrule(diagnosis, HealthState::Blocked, Some(problem));
             return (HealthState::Blocked, &problem.label);
         } else if finding.is_trouble() {
             return (HealthState::Blocked, finding.label());
         }
 
-        let activities = || {
-            connections
-                .iter()
-                .map(|connection| &connection.contact.activity)
-        };
-        let entry =
-            worst(
-                self.progress
-                    .iter()
-                    .filter(|entry| match (&entry.group, &entry.topic) {
-                        (Some(group), _) => {
-                            activities().any(|activity| activity.groups.contains(group))
-                        }
-                        (None, topic) => self.problem_of(entry).is_some_and(|problem| {
-                            let writes = || {
-                                activities()
-                                    .flat_map(|activity| &activity.produced)
-                                    .any(|written| Some(&*written.topic) == topic.as_deref())
-                            };
-                            connections
-                                .iter()
-                                .any(|connection| is_about(problem, connection))
-                                || entry.direction == FlowDirection::Write
-                                    && problem.subject.connections.is_empty()
-                                    && writes()
-                        }),
-                    }),
-            );
+        let entries = self.progress.iter();
+        let entry = worst(entries.filter(|entry| self.is_entry_of_client(entry, connections)));
+        let activities = connections
+            .iter()
+            .map(|connection| &connection.contact.activity);
         let topics =
-            activities().flat_map(|activity| activity.produced.iter().chain(&activity.fetched));
+            activities.flat_map(|activity| activity.produced.iter().chain(&activity.fetched));
         let last_record = topics.filter_map(|topic| topic.last_record).max();
 
         match (entry.filter(|_| diagnosis.open > 0), last_record) {
             (Some(entry), _) if entry.state.needs_attention() => {
-                overrule(diagnosis, self.problem_of(entry));
+                overrule(diagnosis, entry.state, self.problem_of(entry));
                 (entry.state, &entry.label)
             }
             _ if !matches!(finding, ClientFinding::Fine | ClientFinding::Errors) => {
@@ -130,7 +107,34 @@ impl HealthReport {
         }
     }
 
-    fn problem_of(&self, entry: &super::TopicProgress) -> Option<&DiagnosedProblem> {
+    /// An entry belongs to a client through its group, or else through its problem.
+    fn is_entry_of_client(
+        &self,
+        entry: &TopicProgress,
+        connections: &[&ConnectionSnapshot],
+    ) -> bool {
+        let mut activities = connections
+            .iter()
+            .map(|connection| &connection.contact.activity);
+        if let Some(group) = &entry.group {
+            return activities.any(|activity| activity.groups.contains(group));
+        }
+        let Some(problem) = self.problem_of(entry) else {
+            return false;
+        };
+
+        // A problem of the cluster names no connection, and affects every producer of the topic.
+        if problem.subject.connections.is_empty() {
+            let mut produced = activities.flat_map(|activity| &activity.produced);
+            return entry.direction == FlowDirection::Write
+                && produced.any(|written| Some(&*written.topic) == entry.topic.as_deref());
+        }
+        connections
+            .iter()
+            .any(|connection| is_about(problem, connection))
+    }
+
+    fn problem_of(&self, entry: &TopicProgress) -> Option<&DiagnosedProblem> {
         entry
             .steps
             .iter()
@@ -139,9 +143,16 @@ impl HealthReport {
     }
 }
 
-/// Corrects the diagnosis of a client that got in, but does not work.
-fn overrule(diagnosis: &mut ClientDiagnosis, problem: Option<&DiagnosedProblem>) {
-    diagnosis.finding = diagnosis.finding.min(ClientFinding::Errors);
+/// Corrects the diagnosis of a client that got in, but is blocked or falls behind.
+fn overrule(
+    diagnosis: &mut ClientDiagnosis,
+    state: HealthState,
+    problem: Option<&DiagnosedProblem>,
+) {
+    // Scripts read the finding, and a growing lag is no error.
+    if state == HealthState::Blocked {
+        diagnosis.finding = diagnosis.finding.min(ClientFinding::Errors);
+    }
     if let Some(problem) = problem {
         (diagnosis.means, diagnosis.remedy) = (problem.text.clone(), problem.fix.clone());
     }

@@ -180,12 +180,12 @@ pub(super) fn stall(
         None if group.offsets.is_empty() => (
             BLOCKED,
             "The group has never committed an offset. Either it does not commit, or its handler does not return.".to_owned(),
-            "Commit after processing, or a restart loses its position. If it does, look at its log and its threads.".to_owned(),
+            "Commit after processing, or a restart loses its position. If it already does, look at its log and its threads.".to_owned(),
         ),
         None if stalled.waiting() == 1 && lag.committed == stalled.next => (
             BLOCKED,
             "Only the last record waits, so it may commit each record's own offset, or else not finish that record.".to_owned(),
-            "Commit the offset of the processed record plus one. If it does, look at that record and at its log.".to_owned(),
+            "Commit the offset of the processed record plus one. If it already does, look at that record and at its log.".to_owned(),
         ),
         None => (
             BLOCKED,
@@ -288,6 +288,10 @@ pub(super) fn shared_group(
             "If each needs every record, give each a group of its own",
             ClientSetting::GroupId,
         ),
+        first_seen: survey
+            .search
+            .snapshot
+            .coordinator_wall_time(group.coordinator, group.since),
         ..group_problem(list, group, SHARED_GROUP, Some(group.since))
     })
 }

@@ -10,7 +10,7 @@ use klar_model::amounts::pluralize;
 use super::HealthState::{Blocked, FallingBehind, Idle, Unknown, Working};
 use super::ProgressStep::{GetPartitions, JoinGroup, MoveOn, ReceiveRecords};
 use super::StepOutcome::{Passed, Pending, Slow};
-use super::consumers::{Checklist, ConsumerSurvey, step};
+use super::consumers::{Checklist, ConsumerSurvey};
 use super::partitions::{PartitionVerdict, RECENT_MS};
 use super::{StepOutcome, StepReport, explanations};
 use crate::AvailabilityCheck;
@@ -115,7 +115,7 @@ impl<'a> GroupReading<'a> {
         let shared = explanations::shared_group(list, self.group, sharers);
         match &shared {
             Some(shared) => {
-                let partial = step(
+                let partial = StepReport::new(
                     GetPartitions,
                     Pending,
                     "Shares the partitions with another program",
@@ -281,7 +281,7 @@ impl<'a> GroupReading<'a> {
                 let behind =
                     explanations::falling_behind(list, self.group, worst, waiting(verdicts));
                 let title = format!("Falls behind in partition {}", worst.lag.partition);
-                let slow = step(MoveOn, Slow, &title, detail);
+                let slow = StepReport::new(MoveOn, Slow, &title, detail);
                 list.push(
                     StepReport {
                         since: worst.since,
@@ -360,7 +360,7 @@ fn stuck_step(list: &Checklist<'_>, place: &str, since: Time, waiting: i64) -> S
     let title = format!("Does not get past {place}");
     StepReport {
         since: Some(since),
-        ..step(MoveOn, StepOutcome::Blocked, &title, detail)
+        ..StepReport::new(MoveOn, StepOutcome::Blocked, &title, detail)
     }
 }
 

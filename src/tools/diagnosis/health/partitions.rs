@@ -19,7 +19,7 @@ pub(super) const RECENT_MS: i64 = 20_000;
 pub(super) const STALL_MS: i64 = 75_000;
 /// The limit if there is more evidence than silence. Spring's default retries take a quarter of it.
 const EVIDENT_STALL_MS: i64 = 20_000;
-/// The most that a group's own rhythm extends the limit to, and the limit of a retry topic, whose records wait on purpose.
+/// The highest limit for a group that commits rarely, and the limit of a retry topic, whose records wait on purpose.
 const MAX_STALL_MS: i64 = 900_000;
 /// Two intervals of the default auto-commit.
 const ORDINARY_COMMIT_MS: i64 = 10_000;
@@ -134,7 +134,7 @@ impl<'a> PartitionJudge<'a> {
         let mut verdicts: Vec<_> = lags
             .map(|lag| {
                 let memory = memory.and_then(|memory| memory.partition(lag.topic, lag.partition));
-                self.by_advance(group, lag, memory)
+                self.verdict_from_commits(group, lag, memory)
             })
             .collect();
 
@@ -162,7 +162,7 @@ impl<'a> PartitionJudge<'a> {
                 .is_some_and(|at| !self.search.has_reached(at.plus_ms(within_ms)))
     }
 
-    fn by_advance(
+    fn verdict_from_commits(
         &self,
         group: &GroupSnapshot,
         lag: GroupLag<'a>,
@@ -172,12 +172,12 @@ impl<'a> PartitionJudge<'a> {
         let waits = next.unwrap_or(lag.log_start) < lag.end;
         let is_moving = lag.committed > Some(Offset(0))
             && memory.is_some_and(|memory| {
-                let rhythm_ms = if waits {
-                    rhythm_ms(memory).min(STALL_MS)
+                let ordinary_wait_ms = if waits {
+                    ordinary_wait_ms(memory).min(STALL_MS)
                 } else {
                     0
                 };
-                self.has_advanced(&lag, memory, rhythm_ms.max(RECENT_MS))
+                self.has_advanced(&lag, memory, ordinary_wait_ms.max(RECENT_MS))
             });
         let growth = memory.and_then(|memory| memory.lag_growth.as_ref());
         let growth =
@@ -204,8 +204,8 @@ impl<'a> PartitionJudge<'a> {
         }
     }
 
-    /// Whether it has more lag than new records cause between two commits. Without new records, all progress is
-    /// that through a backlog.
+    /// Whether it has more lag than new records cause between two commits. Without new records, any progress means
+    /// that it works through a backlog.
     fn has_backlog(&self, lag: &GroupLag<'_>) -> bool {
         self.write_rates.get(lag.topic).is_none_or(|rate| {
             lag.to_receive().unwrap_or(0) as f64 > rate * ORDINARY_COMMIT_MS as f64 / 1e3
@@ -290,7 +290,7 @@ impl<'a> PartitionJudge<'a> {
         {
             EVIDENT_STALL_MS
         } else {
-            rhythm_ms(memory).max(if is_odd { EVIDENT_STALL_MS } else { STALL_MS })
+            ordinary_wait_ms(memory).max(if is_odd { EVIDENT_STALL_MS } else { STALL_MS })
         };
         // Rebalances that never end must not excuse it for ever.
         let deadline = undisturbed.min(since.plus_ms(STALL_MS)).plus_ms(limit_ms);
@@ -312,7 +312,7 @@ fn owner_id<'a>(verdict: &PartitionVerdict<'a>) -> Option<&'a str> {
 }
 
 /// The wait that is still ordinary for this partition: twice the longest recent one.
-fn rhythm_ms(memory: &PartitionMemory) -> i64 {
+fn ordinary_wait_ms(memory: &PartitionMemory) -> i64 {
     let pause_ms = memory.usual_pause_us.unwrap_or(0) / 1_000;
     i64::try_from(2 * pause_ms).map_or(MAX_STALL_MS, |ms| ms.min(MAX_STALL_MS))
 }

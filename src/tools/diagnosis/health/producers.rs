@@ -7,20 +7,20 @@ use klar_model::{Requester, WaitReason};
 
 use super::ProgressStep::{GetAcknowledged, ReachLeader};
 use super::StepOutcome::{Blocked, Passed, Pending};
-use super::access::{ClientAccess, blocked_by, step_report};
+use super::access::{ClientAccess, blocked_by};
 use super::refusals::is_consumer;
 use super::{HealthState, StepReport, TopicProgress};
 use crate::AvailabilityCheck;
-use crate::flow::{FlowDirection, FlowEdge, FlowGraph};
-use crate::problems::DiagnosedProblem;
+use crate::flow::{FlowDirection, FlowEdge, FlowGraph, is_admin};
 use crate::problems::search::{ProblemSearch, is_closed_by_client};
+use crate::problems::{DiagnosedProblem, MISSING_TOPIC, OFFLINE_PARTITIONS};
 
 /// For this long after its last record, a client is working rather than idle.
 pub(super) const RECENT_RECORD_MS: i64 = 30_000;
 /// A write that has waited this long for its replicas is no evidence of progress.
 const SLOW_ACK_MS: i64 = 2_000;
 
-/// Adds the entries of all writers, and one for each blocked application that no other entry shows as such.
+/// Adds the entries of all producers, and one for each blocked application that no other entry shows as such.
 pub(super) fn add_progress(
     search: &ProblemSearch<'_>,
     graph: &FlowGraph,
@@ -77,7 +77,7 @@ impl<'a> ProducerSteps<'a> {
                 .open_connections()
                 .flat_map(|connection| &connection.contact.activity.leaderless_topics);
             let awaited = awaited.filter(|_| {
-                !client.client_id.contains("admin") && !client.all_connections().any(is_consumer)
+                !is_admin(client.client_id) && !client.all_connections().any(is_consumer)
             });
             let names = lost
                 .map(|written| &*written.topic)
@@ -158,19 +158,19 @@ impl<'a> ProducerSteps<'a> {
 
         let (kind, label, detail) = if self.search.snapshot.topic(topic).is_none() {
             (
-                "missing-topic",
+                MISSING_TOPIC,
                 "topic missing",
                 "the topic does not exist".to_owned(),
             )
         } else if offline > 0 && (!application.is_stopped || was_cut_off()) {
             (
-                "offline-partitions",
+                OFFLINE_PARTITIONS,
                 "partitions offline",
                 format!("{} offline", pluralize(offline, "partition")),
             )
         } else {
             return (
-                step_report(ReachLeader, Passed, "Its partitions have leaders", ""),
+                StepReport::new(ReachLeader, Passed, "Its partitions have leaders", ""),
                 String::new(),
             );
         };
@@ -192,7 +192,7 @@ impl<'a> ProducerSteps<'a> {
                 "Does not reach a leader",
                 &detail,
             ),
-            None => step_report(ReachLeader, Pending, "Waits for a leader", &detail),
+            None => StepReport::new(ReachLeader, Pending, "Waits for a leader", detail),
         };
         (report, label.to_owned())
     }
@@ -205,7 +205,7 @@ impl<'a> ProducerSteps<'a> {
     ) -> (StepReport, String) {
         let pending = |title, label: &str| {
             (
-                step_report(GetAcknowledged, Pending, title, ""),
+                StepReport::new(GetAcknowledged, Pending, title, ""),
                 label.to_owned(),
             )
         };
@@ -238,7 +238,7 @@ impl<'a> ProducerSteps<'a> {
 
         let title = format!("{} acknowledged", pluralize(records, "record"));
         (
-            step_report(GetAcknowledged, Passed, &title, ""),
+            StepReport::new(GetAcknowledged, Passed, &title, ""),
             String::new(),
         )
     }

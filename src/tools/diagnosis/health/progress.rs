@@ -76,6 +76,24 @@ pub struct StepReport {
     pub problem: Option<String>,
 }
 
+impl StepReport {
+    pub(super) fn new(
+        step: ProgressStep,
+        outcome: StepOutcome,
+        title: &str,
+        detail: impl Into<String>,
+    ) -> StepReport {
+        StepReport {
+            step,
+            outcome,
+            title: title.to_owned(),
+            detail: detail.into(),
+            since: None,
+            problem: None,
+        }
+    }
+}
+
 /// A group's progress in one partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct PartitionProgress {

@@ -208,7 +208,7 @@ impl<'a> LastingRefusal<'a> {
         let report = StepReport {
             step,
             outcome: StepOutcome::Blocked,
-            title: format!("Has {} refused", self.noun()),
+            title: format!("Its {} are refused", self.noun()),
             detail: format!("{} got {}{injected}", self.requests(), self.series.error),
             since: Some(self.series.first),
             problem: self.problem.clone(),
@@ -263,7 +263,7 @@ impl<'a> LastingRefusal<'a> {
 
         DiagnosedProblem {
             severity: ProblemSeverity::Error,
-            title: format!("{name} has {} refused", self.noun()),
+            title: format!("{name} has its {} refused", self.noun()),
             label: format!("{} refused", self.noun()),
             text,
             fix,

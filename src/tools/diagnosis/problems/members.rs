@@ -113,7 +113,7 @@ fn waiting_rebalance(
         fix,
         subject: search.group_subject(group, None),
         links: vec![ProblemLink::Group(name.clone())],
-        ..search.problem(REBALANCE_WAITS, &[name], group.since)
+        ..search.group_problem(REBALANCE_WAITS, &[name], group)
     })
 }
 
@@ -203,13 +203,17 @@ fn expelled(
             ),
         ),
     };
+    let times = match removals.len() {
+        1 => "once".to_owned(),
+        count => pluralize(count as u64, "time"),
+    };
+
     let name = &group.group;
     Some(DiagnosedProblem {
         title: format!("{name} loses members that still run"),
         label: "drops out of its group".to_owned(),
         text: format!(
-            "A member was removed {} because it {reason}, probably while it was processing. What it had not committed is delivered again.",
-            pluralize(removals.len() as u64, "time")
+            "A member was removed {times} because it {reason}, probably while it was processing. What it had not committed is delivered again."
         ),
         fix,
         subject: search.group_subject(group, None),

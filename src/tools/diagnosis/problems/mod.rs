@@ -28,7 +28,8 @@ use search::ProblemSearch;
 
 use crate::health::HealthReport;
 
-// The kinds that explain a step of a consumer.
+// The kinds that explain a step.
+pub(crate) const DENIED: &str = "denied";
 pub(crate) const EXPELLED_MEMBER: &str = "expelled-member";
 pub(crate) const IDLE_MEMBER: &str = "idle-member";
 pub(crate) const MISSING_TOPIC: &str = "missing-topic";
@@ -37,11 +38,13 @@ pub(crate) const OFFLINE_PARTITIONS: &str = "offline-partitions";
 pub(crate) const OPEN_TRANSACTION: &str = "open-transaction";
 pub(crate) const REBALANCE_LOOP: &str = "rebalance-loop";
 pub(crate) const REBALANCE_WAITS: &str = "rebalance-waits";
+pub(crate) const REJECTED: &str = "rejected";
 pub(crate) const SKIPPED_RECORDS: &str = "skipped-records";
 pub(crate) const SLOW_PROCESSING: &str = "slow-processing";
 pub(crate) const STARTED_AT_END: &str = "started-at-end";
 pub(crate) const STUCK_CONSUMER: &str = "stuck-consumer";
 pub(crate) const UNDER_MIN_ISR: &str = "under-min-isr";
+pub(crate) const UNREACHABLE_BROKERS: &str = "unreachable-brokers";
 
 /// The most problems in a list. The mildest are left out.
 const MAX_PROBLEMS: usize = 500;

@@ -10,11 +10,10 @@ use klar_model::{
     RefusalKind, SECOND_DIAL_TIMEOUT_MS, TrafficFilter, TrafficFinding,
 };
 
-use super::MISSING_TOPIC;
 use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubject};
 use super::search::{ProblemSearch, client_name, client_subject};
+use super::{DENIED, MISSING_TOPIC, REJECTED, UNREACHABLE_BROKERS};
 
-const DENIED: &str = "denied";
 /// The findings about programs that work correctly, only at a higher cost.
 const ADVICE: &[&str] = &[
     "commit-per-record",
@@ -146,11 +145,11 @@ fn diagnosed(
 ) -> Option<DiagnosedProblem> {
     let (kind, severity, predicate) = match diagnosis.finding {
         ClientFinding::NeverArrived => (
-            "unreachable-brokers",
+            UNREACHABLE_BROKERS,
             ProblemSeverity::Warning,
             "may not reach the brokers",
         ),
-        ClientFinding::Refused => ("rejected", ProblemSeverity::Error, "was rejected"),
+        ClientFinding::Refused => (REJECTED, ProblemSeverity::Error, "was rejected"),
         // Health checks of containers do this all the time.
         ClientFinding::Silent => ("no-requests", ProblemSeverity::Advice, "sent no request"),
         ClientFinding::Looking => {

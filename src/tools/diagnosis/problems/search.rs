@@ -210,10 +210,7 @@ impl<'a> ProblemSearch<'a> {
         let connections = self
             .clients_of(group)
             .flat_map(DiagnosedClient::all_connections);
-        let mut libraries = connections.map(ClientLibrary::of);
-        libraries
-            .find(|library| *library != ClientLibrary::Unknown)
-            .unwrap_or_default()
+        ClientLibrary::of_any(connections)
     }
 
     /// Whether a group's program has just moved a failed record of this topic to a retry or dead-letter topic. Spring

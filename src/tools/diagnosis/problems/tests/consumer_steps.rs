@@ -258,6 +258,22 @@ fn each_mistake_is_one_problem_that_stays() {
 }
 
 #[test]
+fn falling_behind_does_not_change_the_doctors_finding() {
+    let reports = play(|snapshot, second| {
+        write_up_to(snapshot, 50 + 2 * second);
+        commit_every(snapshot, second, 5, second);
+    });
+
+    let snapshot = system("payments");
+    let verdict = reports[&300].client_verdicts(&snapshot, NOW).remove(0);
+    assert_eq!(verdict.state, FallingBehind);
+    assert_eq!(
+        verdict.diagnosis.finding,
+        snapshot.client_diagnoses(NOW)[0].finding
+    );
+}
+
+#[test]
 fn receiving_records_is_progress_only_without_a_group() {
     let receive = |snapshot: &mut ClusterSnapshot, second: i64| {
         snapshot.connections[0].contact.activity.fetched[0].add(ago(-second), 1);
@@ -373,7 +389,7 @@ fn two_programs_in_one_group_are_a_problem_and_two_instances_are_not() {
 
 #[test]
 fn a_share_group_works_only_if_it_finishes_records() {
-    for (accepted, expected) in [(0, Blocked), (1, Working)] {
+    for (accepted, silent_s, expected) in [(0, 0, Blocked), (1, 0, Working), (1, 80, Blocked)] {
         let counts = ShareDeliveryCounts {
             accepted,
             expired: 5,
@@ -389,7 +405,14 @@ fn a_share_group_works_only_if_it_finishes_records() {
             has_chosen_start: false,
             completed_count: 0,
             reported_lag: None,
-            ranges: Vec::new(),
+            ranges: vec![ShareRecordRange {
+                first: Offset(7),
+                last: Offset(11),
+                state: ShareRecordState::Available {
+                    returned: Some(ShareReturnCause::LockExpired),
+                },
+                delivery_count: 1,
+            }],
             truncated_from: None,
             locked_count: 0,
             counts,
@@ -397,11 +420,13 @@ fn a_share_group_works_only_if_it_finishes_records() {
                 member: "a".into(),
                 locked_count: 0,
                 counts,
-                last_active: NOW,
+                last_active: ago(silent_s),
             }],
             archived: Vec::new(),
         };
         let mut snapshot = system("payments");
+        let just_written_ms = snapshot.wall_time_at(NOW).as_ms();
+        Arc::make_mut(&mut snapshot.topics[0]).partitions[0].max_timestamp_ms = just_written_ms;
         snapshot.groups.clear();
         snapshot.share_groups = vec![Arc::new(ShareGroupSnapshot {
             group: "billing".into(),

@@ -97,6 +97,8 @@ fn a_producer_that_waits_for_offline_partitions_is_blocked() {
         "no records yet"
     );
 
+    // This name is a program's, not an admin client's.
+    snapshot.connections[0].client_id = "admin-portal".into();
     snapshot.connections[0]
         .contact
         .activity
