@@ -49,6 +49,8 @@ impl HealthSampler {
 
     pub fn on_reset(&mut self) {
         self.monitor = HealthMonitor::default();
+        // The state that the brokers have already reported may be from before the reset.
+        self.are_brokers_queried = false;
     }
 
     pub fn on_odd_records(&mut self, found: Vec<(GroupStandstill, OddRecord)>) {

@@ -37,5 +37,7 @@ fn an_advance_is_remembered_until_a_reset() {
         .unwrap();
 
     cluster.reset().unwrap();
-    assert!(cluster.snapshot().unwrap().health_memory.is_empty());
+    cluster
+        .wait_until("an empty memory", |now| now.health_memory.is_empty())
+        .unwrap();
 }
