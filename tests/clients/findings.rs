@@ -45,13 +45,13 @@ mistakes! {
 }
 
 /// A client in a process of its own, which ends when this is dropped.
-struct RunningClient {
+pub struct RunningClient {
     child: Child,
     lines: Receiver<String>,
 }
 
 impl RunningClient {
-    fn start(command: &mut Command) -> RunningClient {
+    pub fn start(command: &mut Command) -> RunningClient {
         let command = command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();
         let (sender, lines) = channel();
@@ -64,8 +64,13 @@ impl RunningClient {
         RunningClient::start(script.args([name, &klar.bootstrap]))
     }
 
+    /// The last of the lines that have not been read yet.
+    pub fn last_line(&self) -> Option<String> {
+        self.lines.try_iter().last()
+    }
+
     /// Waits for this many further lines that start with `prefix`.
-    fn wait_for(&self, prefix: &str, count: usize) {
+    pub fn wait_for(&self, prefix: &str, count: usize) {
         let deadline = Instant::now() + TIMEOUT;
         for _ in 0..count {
             let left = || deadline.saturating_duration_since(Instant::now());
@@ -82,7 +87,7 @@ impl Drop for RunningClient {
     }
 }
 
-fn ctl(klar: &ClusterUnderTest, command: &str) {
+pub fn ctl(klar: &ClusterUnderTest, command: &str) {
     klar.ctl_ok(&command.split(' ').collect::<Vec<_>>());
 }
 

@@ -32,6 +32,7 @@ const CLIENTS: &[ClientPackage] = &[
         pins: &[
             "java/pom.xml",
             "java/Admin.java",
+            "java/Billing.java",
             "java/Driver.java",
             "java/Member.java",
             "java/ShareMember.java",
@@ -88,9 +89,28 @@ const CLIENTS: &[ClientPackage] = &[
             "node/package-lock.json",
             "node/driver.js",
             "node/member.js",
+            "node/billing.js",
+            "node/shipping.js",
         ],
         install: "cp \"$DRIVERS\"/node/package*.json \"$DRIVERS\"/node/*.js . && \
                   npm ci --no-audit --no-fund --loglevel=error",
+    },
+    ClientPackage {
+        names: &["healthy-spring"],
+        programs: &[("javac", "default-jdk-headless"), ("mvn", "maven")],
+        pins: &[
+            "../../../docs/examples/check/spring/pom.xml",
+            "healthy/spring",
+        ],
+        install: "cp \"$ROOT/docs/examples/check/spring/pom.xml\" . && \
+                  mvn -q -B dependency:copy-dependencies -DoutputDirectory=libs && \
+                  javac -cp 'libs/*' -d classes \"$DRIVERS\"/healthy/spring/*.java",
+    },
+    ClientPackage {
+        names: &["healthy-nest"],
+        programs: &[("node", "nodejs"), ("npm", "npm")],
+        pins: &["healthy/nest"],
+        install: "cp \"$DRIVERS\"/healthy/nest/* . && npm install --no-audit --no-fund --loglevel=error",
     },
     // The serializers of `schemas.rs` are apart from the clients above, because they bring many more packages.
     ClientPackage {
@@ -288,10 +308,42 @@ pub fn serializers(client: &str) -> Command {
     command
 }
 
+/// The command that starts the configurable producer or consumer, as the program `Billing` or `Shipping`.
+pub fn application(client: &str, name: &str) -> Command {
+    let file = name.to_lowercase();
+    match client {
+        "java" => small_java_program(client, name),
+        "confluent" => script(&format!("{file}.py")),
+        _ => {
+            let mut node = Command::new("node");
+            node.arg(home(client).join(format!("{file}.js")));
+            node
+        }
+    }
+}
+
+/// The command that runs a main class with little CPU time, so that dozens can run at once.
+pub fn small_java_program(client: &str, class: &str) -> Command {
+    program_with_options(
+        client,
+        class,
+        &[
+            "-XX:TieredStopAtLevel=1",
+            "-XX:+UseSerialGC",
+            "-XX:-UsePerfData",
+        ],
+    )
+}
+
 fn program(client: &str, class: &str) -> Command {
+    program_with_options(client, class, &[])
+}
+
+fn program_with_options(client: &str, class: &str, jvm_options: &[&str]) -> Command {
     let home = home(client);
     let mut command = Command::new("java");
     command
+        .args(jvm_options)
         .args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-Xmx256m"])
         .args(["-cp", "libs/*:classes", class])
         .current_dir(&home);

@@ -29,7 +29,7 @@ const CLIENTS: [(&str, &str); 8] = [
 const RECORDS: usize = 10;
 const TIMEOUT: Duration = Duration::from_secs(300);
 
-fn bootstrap(klar: &ClusterUnderTest) -> String {
+pub fn bootstrap(klar: &ClusterUnderTest) -> String {
     let ports = klar.snapshot()["listeners"][1]["ports"].clone();
     let ports = ports.as_array().unwrap().iter();
     let addresses = ports.map(|port| format!("127.0.0.1:{}", port["opened"]));

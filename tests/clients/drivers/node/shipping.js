@@ -1,0 +1,3 @@
+// The code of billing.js as another program.
+
+require('./billing.js')

@@ -1,0 +1,5 @@
+"""The code of billing.py as another program."""
+
+import billing
+
+billing.main()
