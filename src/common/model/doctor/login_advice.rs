@@ -183,7 +183,7 @@ pub(super) fn required_settings(needs: &ListenerRequirements) -> String {
         let mechanisms = needs.mechanisms.join(" or ");
         text = format!("{text} and sasl.mechanism={mechanisms}, with the client's credentials");
     }
-    match &needs.client_files {
+    let text = match &needs.client_files {
         Some(files) => format!(
             "{text}. All settings are in {} (Java) and {} (librdkafka).",
             files.java_properties, files.librdkafka_properties
@@ -192,7 +192,16 @@ pub(super) fn required_settings(needs: &ListenerRequirements) -> String {
             format!("{text}, and {CLIENT_CERTIFICATE_SETTINGS}.")
         }
         None => format!("{text}."),
-    }
+    };
+
+    // A client that fails this early has not shown its library.
+    let ssl = needs.protocol.has_tls();
+    let sasl = if needs.protocol.has_sasl() {
+        "sasl"
+    } else {
+        "no sasl"
+    };
+    format!("{text} In kafkajs, set ssl: {ssl} and {sasl}.")
 }
 
 /// The probable cause and the remedy. Clients send no server name if they dial an IP address.
@@ -281,4 +290,17 @@ fn explain_denial(denial: &AccessDenial, cause: &DenialCause) -> (String, String
         one_line(&means).into_owned(),
         one_line(&remedy).into_owned(),
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_required_settings_cover_kafkajs() {
+        assert_eq!(
+            required_settings(&ListenerRequirements::default()),
+            "Set security.protocol=PLAINTEXT. In kafkajs, set ssl: false and no sasl."
+        );
+    }
 }
