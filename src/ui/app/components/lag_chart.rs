@@ -6,7 +6,11 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use egui::{Align2, Color32, Pos2, Rect, Role, Sense, Shape, Stroke, Ui, WidgetInfo, pos2, vec2};
+use egui::{
+    Align2, Color32, Pos2, Rect, Role, Sense, Shape, Stroke, Ui, UiBuilder, Vec2, WidgetInfo, pos2,
+    vec2,
+};
+use egui_plot::{Line, Plot};
 use klar_base::ids::Time;
 use klar_diagnosis::health::HealthState;
 use klar_model::{GroupLag, GroupSnapshot};
@@ -135,7 +139,8 @@ pub fn draw(
             .hline(scale.plot.x_range(), scale.y(0), theme.hairline());
     } else {
         paint_grid(ui, &scale);
-        draw_lines(ui, &scale, &lines, name_width);
+        plot_lines(ui, &scale, &lines);
+        draw_line_names(ui, &scale, &lines, name_width);
     }
     draw_time_axis(ui, view, &scale, &rebalances, rect);
 }
@@ -248,17 +253,46 @@ fn paint_grid(ui: &Ui, scale: &LagScale) {
     }
 }
 
-fn draw_lines(ui: &Ui, scale: &LagScale, lines: &[LagLine], name_width: f32) {
-    // The worst line lies on top.
-    for line in lines.iter().rev() {
-        let points = line
-            .points
-            .iter()
-            .map(|(time, lag)| pos2(scale.x(*time), scale.y(*lag)));
-        ui.painter()
-            .line(points.collect(), Stroke::new(LINE_WIDTH, line.color));
-    }
+fn plot_lines(ui: &mut Ui, scale: &LagScale, lines: &[LagLine]) {
+    // A plot clips to its frame, so a margin keeps the lines at zero and at the top whole.
+    let frame = scale.plot.expand2(vec2(0.0, LINE_WIDTH));
+    let top = scale.top_lag as f64;
+    let margin = top * f64::from(LINE_WIDTH / scale.plot.height().max(1.0));
 
+    Plot::new("lag over time")
+        .width(frame.width())
+        .height(frame.height())
+        .min_size(Vec2::splat(1.0))
+        .sense(Sense::hover())
+        .allow_zoom(false)
+        .allow_scroll(false)
+        .show_background(false)
+        .show_axes(false)
+        .show_grid(false)
+        .show_x(false)
+        .show_y(false)
+        .show(
+            &mut ui.new_child(UiBuilder::new().max_rect(frame)),
+            |plot| {
+                plot.set_plot_bounds_x(-(scale.span_us as f64)..=0.0);
+                plot.set_plot_bounds_y(-margin..=top + margin);
+
+                // The worst line lies on top.
+                for line in lines.iter().rev() {
+                    let points = line
+                        .points
+                        .iter()
+                        .map(|(time, lag)| [(time.0 - scale.now.0) as f64, *lag as f64]);
+                    plot.line(
+                        Line::new(&line.name, Vec::from_iter(points))
+                            .stroke(Stroke::new(LINE_WIDTH, line.color)),
+                    );
+                }
+            },
+        );
+}
+
+fn draw_line_names(ui: &Ui, scale: &LagScale, lines: &[LagLine], name_width: f32) {
     let mut from_top = Vec::from_iter(lines);
     from_top.sort_by_key(|line| Reverse(line.newest_lag()));
     let mut heights = Vec::from_iter(from_top.iter().map(|line| scale.y(line.newest_lag())));
