@@ -325,9 +325,12 @@ fn split_by_listener<'a>(
         .filter(|connection| connection.did_real_work());
     let working: BTreeSet<_> = working.map(|connection| listener(connection)).collect();
 
+    // An unknown listener, such as that of a removed broker, may be any of the others.
     let is_apart = |connection: &&ConnectionSnapshot| {
         connection.contact.told.is_some()
             && !working.is_empty()
+            && !working.contains(&None)
+            && listener(connection).is_some()
             && !working.contains(&listener(connection))
     };
     connections.into_iter().partition(is_apart).into()
