@@ -316,7 +316,7 @@ impl<'a> MistakeRun<'a> {
             println!(
                 "  {}",
                 fields
-                    .map(|field| progress[field].as_str().unwrap())
+                    .map(|field| progress[field].as_str().unwrap_or("-"))
                     .join(", ")
             );
         }

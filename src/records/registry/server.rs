@@ -61,6 +61,9 @@ impl Default for HttpLimits {
     }
 }
 
+/// Gets each request that failed to log in, without its body. Such a request never reaches the handler.
+pub type UnauthorizedObserver = Box<dyn Fn(&RestRequest, &RestResponse)>;
+
 struct HttpServer<H> {
     hosts: AllowedHosts,
     limits: HttpLimits,
@@ -68,6 +71,7 @@ struct HttpServer<H> {
     connections: Semaphore,
     refused_connections: Semaphore,
     handler: H,
+    on_unauthorized: UnauthorizedObserver,
 }
 
 /// Serves requests until the future is dropped, which closes all connections. Use it inside a local runtime.
@@ -77,6 +81,7 @@ pub async fn serve_http(
     limits: HttpLimits,
     https: Option<HttpsPolicy>,
     handler: impl AsyncFn(RestRequest) -> RestResponse + 'static,
+    on_unauthorized: UnauthorizedObserver,
 ) -> Infallible {
     let server = Rc::new(HttpServer {
         hosts,
@@ -85,6 +90,7 @@ pub async fn serve_http(
         connections: Semaphore::new(limits.max_connections),
         refused_connections: Semaphore::new(MAX_REFUSED_CONNECTIONS),
         handler,
+        on_unauthorized,
     });
     let mut acceptors = JoinSet::new();
     for listener in listeners {
@@ -187,14 +193,20 @@ impl<H: AsyncFn(RestRequest) -> RestResponse + 'static> HttpServer<H> {
         let (head, body) = request.into_parts();
         let admission = self.admit(&head, standing).await;
         let is_turned_away = admission.is_err() && standing != ConnectionStanding::Admitted;
-        let request = match admission {
-            Ok(()) => self.read_request(head, body, ends).await,
-            Err(error) => Err(error),
+        let RestResponse { status, body } = match admission {
+            Ok(()) => match self.read_request(head, body, ends).await {
+                Ok(request) => (self.handler)(request).await,
+                Err(error) => error.into(),
+            },
+            Err(error) => {
+                let response: RestResponse = error.into();
+                if u32::from(response.status) == RestError::UNAUTHORIZED {
+                    (self.on_unauthorized)(&rest_request(&head, Bytes::new(), ends), &response);
+                }
+                response
+            }
         };
-        let RestResponse { status, body } = match request {
-            Ok(request) => (self.handler)(request).await,
-            Err(error) => error.into(),
-        };
+
         let mut response = Response::new(Full::from(body));
         *response.status_mut() =
             StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
@@ -267,16 +279,20 @@ impl<H: AsyncFn(RestRequest) -> RestResponse + 'static> HttpServer<H> {
                 return Err(RestError::new(RestError::SLOW_BODY, message));
             }
         };
-        let target = head.uri.path_and_query().map(ToString::to_string);
-        let is_own = head
-            .headers
-            .get(USER_AGENT)
-            .is_some_and(|agent| agent == OWN_USER_AGENT);
-        Ok(RestRequest {
-            method: head.method.to_string(),
-            target: target.unwrap_or_default(),
-            body,
-            application: ends.filter(|_| !is_own),
-        })
+        Ok(rest_request(&head, body, ends))
+    }
+}
+
+fn rest_request(head: &Parts, body: Bytes, ends: Option<(SocketAddr, SocketAddr)>) -> RestRequest {
+    let target = head.uri.path_and_query().map(ToString::to_string);
+    let is_own = head
+        .headers
+        .get(USER_AGENT)
+        .is_some_and(|agent| agent == OWN_USER_AGENT);
+    RestRequest {
+        method: head.method.to_string(),
+        target: target.unwrap_or_default(),
+        body,
+        application: ends.filter(|_| !is_own),
     }
 }

@@ -66,6 +66,8 @@ pub struct OddRecord {
     /// Words that follow "is", such as `JSON` or `a tombstone`.
     pub format: String,
     pub usual_format: String,
+    #[serde(default)]
+    pub is_tombstone: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -201,6 +201,10 @@ pub struct ShareMemberActivity {
     pub counts: ShareDeliveryCounts,
     /// When it last acquired or acknowledged a record. An empty fetch does not count.
     pub last_active: Time,
+    /// When it last accepted or rejected a record.
+    #[doc(hidden)]
+    #[serde(default)]
+    pub last_finished: Option<Time>,
 }
 
 /// A record that was rejected or reached the delivery limit.

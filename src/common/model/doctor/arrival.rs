@@ -54,6 +54,11 @@ impl ConnectionSnapshot {
     /// Whether it is a program on this machine that was given the address that it dialed, and so can reach the brokers.
     /// Known proxies are not reported as processes.
     pub fn is_local_program(&self) -> bool {
+        self.contact.process.is_some() && self.was_given_dialed_address()
+    }
+
+    /// Whether Metadata advertised the address at which the broker accepted this connection.
+    pub fn was_given_dialed_address(&self) -> bool {
         let history = &self.contact;
         let (host, port) = history.dialed.rsplit_once(':').unwrap_or_default();
         let is_dialed = |address: &str| {
@@ -63,7 +68,7 @@ impl ConnectionSnapshot {
         };
 
         let mut advertised = history.told.iter().flat_map(|told| &told.addresses);
-        history.process.is_some() && advertised.any(|(_, address)| is_dialed(address))
+        advertised.any(|(_, address)| is_dialed(address))
     }
 }
 

@@ -35,7 +35,7 @@ fn serve(hosts: AllowedHosts, limits: HttpLimits) -> (String, oneshot::Sender<()
         runtime.unwrap().block_on(async {
             let listeners = vec![tokio::net::TcpListener::from_std(listener).unwrap()];
             tokio::select! {
-                never = serve_http(listeners, hosts, limits, None, handler) => match never {},
+                never = serve_http(listeners, hosts, limits, None, handler, Box::new(|_, _| {})) => match never {},
                 _ = stopped => {}
             }
         });

@@ -42,6 +42,7 @@ struct FetchingMember {
     required_read: u64,
     counts: ShareDeliveryCounts,
     last_active: Time,
+    last_finished: Option<Time>,
 }
 
 fn initial_dead_letter_status(settings: &ShareGroupSettings) -> DeadLetterStatus {
@@ -77,6 +78,7 @@ impl SharePartitionActivity {
             required_read: next_read,
             counts: ShareDeliveryCounts::default(),
             last_active: now,
+            last_finished: None,
         };
         self.members.insert(Arc::clone(member), new);
         true
@@ -126,6 +128,9 @@ impl SharePartitionActivity {
             count_ending(&mut self.counts, *ending, records);
             if let Some(known) = self.members.get_mut(member) {
                 count_ending(&mut known.counts, *ending, records);
+                if matches!(ending, DeliveryEnding::Accepted | DeliveryEnding::Rejected) {
+                    known.last_finished = Some(now);
+                }
             }
         }
         if ended.archived.is_some() {
@@ -258,6 +263,7 @@ impl LeaderSharePartition {
                     .map_or(0, |count| u32::try_from(*count).unwrap_or(u32::MAX)),
                 counts: member.counts,
                 last_active: member.last_active,
+                last_finished: member.last_finished,
             });
             snapshot.members = members.collect();
             snapshot.leader = Some(leader);

@@ -103,6 +103,7 @@ fn find_odd_record(formats: &[(Offset, &str)], position: Offset) -> Option<OddRe
         offset: *offset,
         format: (*format).to_owned(),
         usual_format: (*usual).to_owned(),
+        is_tombstone: *format == TOMBSTONE,
     })
 }
 

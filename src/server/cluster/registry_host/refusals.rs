@@ -127,6 +127,7 @@ mod tests {
         let register = |code| ("POST", "/subjects/a-value/versions", code);
 
         assert_eq!(recorded(&[lookup]), [("error 40401".into(), 1)]);
+        assert_eq!(recorded(&[register(401)]), [("error 401".into(), 1)]);
         assert_eq!(recorded(&[lookup, register(200)]), []);
         assert_eq!(
             recorded(&[lookup, register(40901), lookup, register(40901)]),

@@ -13,7 +13,8 @@ use std::time::Duration;
 use klar_base::ids::TopicId;
 use klar_model::{Failure, RegistrySnapshot};
 use klar_registry::{
-    HttpLimits, RegistryDecision, RestError, RestRequest, RestResponse, SchemaRegistry, serve_http,
+    HttpLimits, RegistryDecision, RestError, RestRequest, RestResponse, SchemaRegistry,
+    UnauthorizedObserver, serve_http,
 };
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
@@ -80,7 +81,8 @@ impl RegistryService {
             }
         }
         let (writes, mut queued_writes) = mpsc::channel(MAX_QUEUED_WRITES);
-        let handler = reporting_handler(Rc::clone(&registry), writes, context.requests.clone());
+        let (handler, on_unauthorized) =
+            reporting_handler(Rc::clone(&registry), writes, context.requests.clone());
         let https = self
             .protection
             .map(|protection| protection.into_policy(context));
@@ -90,6 +92,7 @@ impl RegistryService {
             HttpLimits::default(),
             https,
             handler,
+            on_unauthorized,
         );
         let follower = async {
             let mut reloaded = None;
@@ -126,9 +129,22 @@ fn reporting_handler(
     registry: Rc<RefCell<SchemaRegistry>>,
     writes: mpsc::Sender<QueuedWrite>,
     cluster: mpsc::Sender<ClusterRequest>,
-) -> impl AsyncFn(RestRequest) -> RestResponse {
-    let watcher = RefCell::new(RefusalWatcher::default());
-    async move |request: RestRequest| {
+) -> (
+    impl AsyncFn(RestRequest) -> RestResponse,
+    UnauthorizedObserver,
+) {
+    let watcher = Rc::new(RefCell::new(RefusalWatcher::default()));
+    let (login_watcher, login_reports) = (Rc::clone(&watcher), cluster.clone());
+    let on_unauthorized: UnauthorizedObserver = Box::new(move |request, response| {
+        let report = login_watcher.borrow_mut().observe(request, response);
+        if let Some(report) = report {
+            let message = RegistryMessage::Refusal(Box::new(report));
+            // A client that has not logged in must not wait in the cluster's queue.
+            let _ = login_reports.try_send(ClusterRequest::Registry(message));
+        }
+    });
+
+    let handler = async move |request: RestRequest| {
         let response = handle(&registry, &writes, request.clone()).await;
 
         let report = watcher.borrow_mut().observe(&request, &response);
@@ -138,7 +154,8 @@ fn reporting_handler(
             let _ = cluster.send(ClusterRequest::Registry(message)).await;
         }
         response
-    }
+    };
+    (handler, on_unauthorized)
 }
 
 async fn handle(

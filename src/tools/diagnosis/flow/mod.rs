@@ -103,16 +103,22 @@ fn describe_topic((name, topic): (&str, Option<&TopicSnapshot>)) -> FlowTopic {
 }
 
 /// Finds `orders` for `orders-retry`, `orders-retry-2000` and `orders.RETRY.5m`, but not for `orders-retry-policy`.
-fn retried_topic(graph: &FlowGraph, name: &str) -> Option<usize> {
+pub(crate) fn retried_name(name: &str) -> Option<&str> {
     const SEPARATORS: [char; 3] = ['-', '.', '_'];
-    let (before, after) = name
-        .rsplit_once("retry")
-        .or_else(|| name.rsplit_once("RETRY"))?;
+    let lowercase = name.to_ascii_lowercase();
+    let (before, after) = lowercase.rsplit_once("retry")?;
     let is_delay_or_attempt = |word: &str| word.chars().next().is_none_or(|c| c.is_ascii_digit());
 
-    let topic = graph.topic_index(before.strip_suffix(SEPARATORS)?)?;
-    (graph.topics[topic].exists && after.split(SEPARATORS).all(is_delay_or_attempt))
-        .then_some(topic)
+    let retried = name[..before.len()].strip_suffix(SEPARATORS)?;
+    after
+        .split(SEPARATORS)
+        .all(is_delay_or_attempt)
+        .then_some(retried)
+}
+
+fn retried_topic(graph: &FlowGraph, name: &str) -> Option<usize> {
+    let topic = graph.topic_index(retried_name(name)?)?;
+    graph.topics[topic].exists.then_some(topic)
 }
 
 /// A Streams application's group is its `application.id`. The longest one that begins a topic's name owns the topic.

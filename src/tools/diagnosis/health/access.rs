@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use klar_model::{ClientLibrary, ConnectionSnapshot, RefusalKind};
 
-use super::refusals::LastingRefusal;
+use super::refusals::{LastingRefusal, is_consumer};
 use super::{ProgressStep, StepOutcome, StepReport};
 use crate::flow::{ClientPlace, FlowGraph, chosen_name, place_of};
 use crate::problems::search::{ProblemSearch, client_name};
@@ -303,6 +303,19 @@ impl ApplicationAccess<'_> {
         });
         added.into_values().collect()
     }
+}
+
+/// Whether a client of an unknown process may just have nothing to send. It may also be unable to reach the brokers,
+/// because behind port forwarding the dialed address is only the broker's view.
+pub(crate) fn may_be_idle_producer(connections: &[&ConnectionSnapshot]) -> bool {
+    let mut open = connections
+        .iter()
+        .filter(|connection| connection.contact.ended.is_none());
+    open.any(|connection| {
+        connection.contact.process.is_none() && connection.was_given_dialed_address()
+    }) && !connections
+        .iter()
+        .any(|connection| connection.did_real_work() || is_consumer(connection))
 }
 
 pub(super) fn is_about(problem: &DiagnosedProblem, connection: &ConnectionSnapshot) -> bool {

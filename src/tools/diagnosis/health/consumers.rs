@@ -14,7 +14,7 @@ use klar_model::{
 use super::HealthState::{Blocked, Idle, Unknown, Working};
 use super::ProgressStep::{GetPartitions, JoinGroup, MoveOn, ReceiveRecords};
 use super::StepOutcome::{Passed, Pending};
-use super::access::ClientAccess;
+use super::access::{ClientAccess, may_be_idle_producer};
 use super::explanations::Explanations;
 use super::group_steps::GroupReading;
 use super::partitions::{PartitionJudge, RECENT_MS, STALL_MS};
@@ -103,7 +103,13 @@ impl<'a> ConsumerSurvey<'a> {
         let remaining =
             applications.filter(|(_, application)| !listed.contains(application.id.as_str()));
         let entries: Vec<_> = remaining
-            .map(|(index, _)| self.checklist(index, None, None).entry)
+            .map(|(index, _)| {
+                let mut list = self.checklist(index, None, None);
+                if may_be_idle_producer(&self.connections[index]) {
+                    list.conclude(Unknown, "may be idle");
+                }
+                list.entry
+            })
             .collect();
         progress.extend(entries);
     }
@@ -119,6 +125,7 @@ impl<'a> ConsumerSurvey<'a> {
             application: self.graph.applications[application].id.clone(),
             topic: topic.map(str::to_owned),
             direction: FlowDirection::Read,
+            known_direction: group.or(topic).map(|_| FlowDirection::Read),
             group: group.map(str::to_owned),
             state: Idle,
             label: "uses no topic".to_owned(),
@@ -331,7 +338,10 @@ impl<'a> Checklist<'a> {
         let members = partitions.clone().flat_map(|partition| &partition.members);
         let finishing =
             members.filter(|member| member.counts.accepted + member.counts.rejected > 0);
-        let last_finished = finishing.map(|member| member.last_active).max();
+        // Older recordings have only the time of the last activity.
+        let last_finished = finishing
+            .map(|member| member.last_finished.unwrap_or(member.last_active))
+            .max();
         let has_returned = partitions
             .clone()
             .any(|partition| partition.counts.expired + partition.counts.released > 0);

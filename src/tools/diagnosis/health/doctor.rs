@@ -7,12 +7,14 @@ use klar_base::ids::Time;
 use klar_model::{ClientDiagnosis, ClientFinding, ClusterSnapshot, ConnectionSnapshot};
 use serde::Serialize;
 
-use super::access::is_about;
+use super::access::{is_about, may_be_idle_producer};
 use super::producers::RECENT_RECORD_MS;
 use super::refusals::REFUSED_REQUEST;
 use super::{HealthReport, HealthState, TopicProgress, worst};
 use crate::flow::FlowDirection;
 use crate::problems::DiagnosedProblem;
+
+const IDLE_OR_UNREACHABLE: &str = "It was given the address at which it arrived, so it may just have nothing to send. If it runs in a container or behind port forwarding, it may be unable to reach that address.";
 
 #[derive(Debug, Clone, Serialize)]
 #[non_exhaustive]
@@ -77,6 +79,10 @@ impl HealthReport {
         if let Some(problem) = refusal {
             overrule(diagnosis, HealthState::Blocked, Some(problem));
             return (HealthState::Blocked, &problem.label);
+        } else if finding == ClientFinding::NeverArrived && may_be_idle_producer(connections) {
+            diagnosis.finding = ClientFinding::Looking;
+            diagnosis.means = IDLE_OR_UNREACHABLE.to_owned();
+            return (HealthState::Unknown, "may be idle");
         } else if finding.is_trouble() {
             return (HealthState::Blocked, finding.label());
         }

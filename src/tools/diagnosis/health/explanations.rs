@@ -154,9 +154,54 @@ pub(super) fn stall(
 ) -> DiagnosedProblem {
     let (search, lag) = (list.survey.search, &stalled.lag);
     let odd = stalled.memory.and_then(|memory| memory.odd_record.as_ref());
+    let (kind, guess, fix) = stall_cause(list, group, stalled);
+
+    let mut problem = group_problem(list, group, kind, step.since);
+    let offset = odd
+        .map(|odd| odd.offset)
+        .or(stalled.next)
+        .unwrap_or(lag.log_start);
+    problem.links.insert(
+        0,
+        ProblemLink::Record {
+            topic: lag.topic.to_owned(),
+            partition: lag.partition,
+            offset,
+        },
+    );
+    // It may work without committing, and a remote cluster does not show what the waiting offsets hold.
+    let is_uncertain =
+        group.offsets.is_empty() && odd.is_none() || search.snapshot.remote.is_some();
+    DiagnosedProblem {
+        severity: if is_uncertain {
+            ProblemSeverity::Warning
+        } else {
+            ProblemSeverity::Error
+        },
+        title: format!("{} makes no progress", group.group),
+        label: stalled.progress.label.clone(),
+        text: format!(
+            "It {} of {}: {}. {guess}",
+            step.title.to_lowercase(),
+            lag.topic,
+            step.detail
+        ),
+        fix,
+        ..problem
+    }
+}
+
+/// The kind of a stall's problem, its likely cause and the fix.
+fn stall_cause(
+    list: &Checklist<'_>,
+    group: &GroupSnapshot,
+    stalled: &PartitionVerdict<'_>,
+) -> (&'static str, String, String) {
+    let (search, lag) = (list.survey.search, &stalled.lag);
+    let odd = stalled.memory.and_then(|memory| memory.odd_record.as_ref());
     let is_overtaken = lag.deleted() > Some(0) && list.has_received_nothing();
 
-    let (kind, guess, fix) = match odd {
+    match odd {
         _ if lag.owner.is_none() && group.state == "Stable" => (
             BLOCKED,
             "No member has that partition.".to_owned(),
@@ -192,40 +237,6 @@ pub(super) fn stall(
             "It may retry a record in memory, hang in its handler, or have paused the partition.".to_owned(),
             "Look at that record, and at the application's log and its threads.".to_owned(),
         ),
-    };
-
-    let mut problem = group_problem(list, group, kind, step.since);
-    let offset = odd
-        .map(|odd| odd.offset)
-        .or(stalled.next)
-        .unwrap_or(lag.log_start);
-    problem.links.insert(
-        0,
-        ProblemLink::Record {
-            topic: lag.topic.to_owned(),
-            partition: lag.partition,
-            offset,
-        },
-    );
-    // It may work without committing, and a remote cluster does not show what the waiting offsets hold.
-    let is_uncertain =
-        group.offsets.is_empty() && odd.is_none() || search.snapshot.remote.is_some();
-    DiagnosedProblem {
-        severity: if is_uncertain {
-            ProblemSeverity::Warning
-        } else {
-            ProblemSeverity::Error
-        },
-        title: format!("{} makes no progress", group.group),
-        label: stalled.progress.label.clone(),
-        text: format!(
-            "It {} of {}: {}. {guess}",
-            step.title.to_lowercase(),
-            lag.topic,
-            step.detail
-        ),
-        fix,
-        ..problem
     }
 }
 
@@ -278,10 +289,10 @@ pub(super) fn shared_group(
         .collect();
 
     Some(DiagnosedProblem {
-        title: format!("Different programs share {}", group.group),
-        label: "shares its group".to_owned(),
+        title: format!("Different programs may share {}", group.group),
+        label: "may share its group".to_owned(),
         text: format!(
-            "{} read {topic} in the same group, so each record goes to only one of them.",
+            "{} read {topic} in the same group, so each record goes to only one of them. Their names suggest different programs, but they may be copies of one.",
             names.join(" and ")
         ),
         fix: survey.search.library_of(group).remedy(

@@ -32,6 +32,8 @@ pub(super) struct GroupReading<'a> {
     applications: BTreeMap<Option<&'a str>, Vec<usize>>,
     /// It has no members, although a consumer that did not mean to leave is still connected.
     has_dropped_out: bool,
+    /// Its last member left without a reason and is still connected. It may have unsubscribed, or hang.
+    has_left_silently: bool,
     /// Its consumers assign their partitions themselves, and only commit to it.
     is_self_assigned: bool,
 }
@@ -66,10 +68,12 @@ impl<'a> GroupReading<'a> {
             });
         let is_self_assigned =
             connected.is_some() && group.offsets.iter().any(|offset| offset.at > group.since);
+        let stays_connected =
+            !is_self_assigned && connected.is_some_and(|connected| connected < group.since);
         // librdkafka gives no reason for leaving.
-        let has_dropped_out = !is_self_assigned
-            && connected.is_some_and(|connected| connected < group.since)
-            && (group.cause.ends_with(" left") || MemberRemoval::parse(&group.cause).is_some());
+        let has_left_silently = stays_connected && group.cause.ends_with(" left");
+        let has_dropped_out = stays_connected && MemberRemoval::parse(&group.cause).is_some()
+            || has_left_silently && lists.iter().any(|list| list.cause(EXPULSIONS).is_some());
 
         let memory = survey.search.snapshot.health_memory.group(&group.group);
         let running_since = if group.members.is_empty() {
@@ -86,6 +90,7 @@ impl<'a> GroupReading<'a> {
             verdicts,
             applications,
             has_dropped_out,
+            has_left_silently,
             is_self_assigned,
         }
     }
@@ -115,31 +120,15 @@ impl<'a> GroupReading<'a> {
         let shared = explanations::shared_group(list, self.group, sharers);
         match &shared {
             Some(shared) => {
-                let partial = StepReport::new(
-                    GetPartitions,
-                    Pending,
-                    "Shares the partitions with another program",
-                    String::new(),
-                );
-                list.push(
-                    StepReport {
-                        problem: Some(shared.id.clone()),
-                        ..partial
-                    },
-                    "",
-                );
+                let title = "May share the partitions with another program";
+                let mut partial = StepReport::new(GetPartitions, Pending, title, "");
+                partial.problem = Some(shared.id.clone());
+                list.push(partial, "");
             }
             None => self.add_assignment_step(list, &verdicts),
         }
 
-        let passed = verdicts
-            .iter()
-            .filter_map(|verdict| Some(verdict.progress.position? - verdict.lag.log_start));
-        let passed = passed.fold(0, i64::saturating_add).max(0).unsigned_abs();
-        list.add_receive_step(match passed {
-            0 => String::new(),
-            _ => format!("it began after {}", pluralize(passed, "existing record")),
-        });
+        list.add_receive_step(start_text(&verdicts));
 
         list.check_refusals(MoveOn);
         let is_moving = verdicts
@@ -163,7 +152,9 @@ impl<'a> GroupReading<'a> {
         }
 
         if shared.is_some() && !list.entry.state.needs_attention() {
-            list.conclude(Unknown, "shares its group");
+            list.conclude(Unknown, "may share its group");
+        } else if self.has_left_silently && has_work(list, &verdicts) {
+            list.conclude(Unknown, "has left its group");
         }
         problems.extend(shared);
     }
@@ -189,8 +180,10 @@ impl<'a> GroupReading<'a> {
         }
         list.block_by(&[REBALANCE_WAITS], JoinGroup, "Waits for a rebalance");
 
-        let has_work = waiting(verdicts) > 0 || verdicts.is_empty() && !list.has_received_nothing();
-        if self.has_dropped_out && has_work && search.has_reached(group.since.plus_ms(RECENT_MS)) {
+        if self.has_dropped_out
+            && has_work(list, verdicts)
+            && search.has_reached(group.since.plus_ms(RECENT_MS))
+        {
             let detail = "it is still connected, but has not joined again".to_owned();
             list.block(
                 JoinGroup,
@@ -342,6 +335,21 @@ impl<'a> GroupReading<'a> {
         list.push(blocked, &stalled.progress.label);
         found
     }
+}
+
+fn start_text(verdicts: &[&PartitionVerdict<'_>]) -> String {
+    let passed = verdicts
+        .iter()
+        .filter_map(|verdict| Some(verdict.progress.position? - verdict.lag.log_start));
+    let passed = passed.fold(0, i64::saturating_add).max(0).unsigned_abs();
+    match passed {
+        0 => String::new(),
+        _ => format!("it began after {}", pluralize(passed, "existing record")),
+    }
+}
+
+fn has_work(list: &Checklist<'_>, verdicts: &[&PartitionVerdict<'_>]) -> bool {
+    waiting(verdicts) > 0 || verdicts.is_empty() && !list.has_received_nothing()
 }
 
 fn waiting(verdicts: &[&PartitionVerdict<'_>]) -> u64 {

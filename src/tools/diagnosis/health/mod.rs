@@ -25,6 +25,7 @@ use klar_model::ClusterSnapshot;
 use crate::flow::{FlowDirection, FlowGraph};
 use crate::problems::search::ProblemSearch;
 use crate::problems::{DiagnosedProblem, DiagnosisScope, detect, finish_list};
+pub(crate) use access::may_be_idle_producer;
 use consumers::ConsumerSurvey;
 pub use doctor::ClientVerdict;
 use explanations::Explanations;

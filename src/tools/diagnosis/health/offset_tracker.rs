@@ -8,6 +8,7 @@ use klar_model::{
     GroupLag, GroupMemory, GroupSnapshot, LagGrowth, NamedPartition, PartitionMemory,
 };
 
+use super::partitions::{STALL_MS, ordinary_wait_ms};
 use super::positions::ReadPositions;
 
 /// A group that is empty for less than this is restarting.
@@ -35,6 +36,8 @@ pub(super) struct PartitionTracker {
     /// Whether the records at the present position were requested.
     pub is_inspected: bool,
     trend: Option<LagTrend>,
+    /// How long records had waited at the last advance.
+    last_wait_us: u64,
 }
 
 /// The lag right after each advance. Between advances every lag rises, so that says nothing.
@@ -146,12 +149,19 @@ impl PartitionTracker {
 
     fn measure_pause(&mut self, now: Time, members_since: Option<Time>) {
         let memory = &mut self.memory;
+        let waiting = memory.waiting_since.unwrap_or(now);
+        let waited_us = now.since_us(waiting.max(members_since.unwrap_or(waiting)));
+        let wait_before_us = std::mem::replace(&mut self.last_wait_us, waited_us);
         let Some(previous) = memory.advanced_at.replace(now) else {
             return;
         };
 
-        let waiting = memory.waiting_since.unwrap_or(now);
-        let waited_us = now.since_us(waiting.max(members_since.unwrap_or(waiting)));
+        // One long wait is a stall. Two in a row are how the group commits.
+        let limit_us = ordinary_wait_ms(memory).max(STALL_MS).unsigned_abs() * 1_000;
+        if waited_us >= limit_us && wait_before_us < waited_us / 2 {
+            return;
+        }
+
         let pause_us = now.since_us(previous).min(MAX_COMMIT_INTERVAL_US);
         let faded_us = memory.usual_pause_us.unwrap_or(0) / 4 * 3;
         memory.usual_pause_us = Some(pause_us.max(waited_us).max(faded_us));

@@ -10,7 +10,7 @@ use klar_model::{
 
 use super::positions::ReadPositions;
 use super::{HealthState, PartitionProgress};
-use crate::flow::{FlowDirection, FlowGraph};
+use crate::flow::{FlowDirection, FlowGraph, retried_name};
 use crate::problems::search::{ProblemSearch, duration_text};
 
 /// How long progress counts as evidence that a consumer works.
@@ -91,16 +91,12 @@ impl<'a> PartitionJudge<'a> {
         }
 
         let names = graph.topics.iter().map(|topic| topic.name.as_str());
-        let is_retry = |name: &&str| {
-            name.split(['-', '.', '_'])
-                .any(|word| word.eq_ignore_ascii_case("retry"))
-        };
         PartitionJudge {
             search,
             positions: ReadPositions::of(snapshot),
             topic_changes,
             write_rates,
-            retry_topics: names.filter(is_retry).collect(),
+            retry_topics: names.filter(|name| retried_name(name).is_some()).collect(),
             own_consumers: snapshot
                 .consumers
                 .iter()
@@ -281,7 +277,7 @@ impl<'a> PartitionJudge<'a> {
         let is_odd = memory
             .odd_record
             .as_ref()
-            .is_some_and(|odd| !odd.format.contains("tombstone"));
+            .is_some_and(|odd| !odd.is_tombstone);
         let limit_ms = if self.retry_topics.contains(lag.topic) {
             MAX_STALL_MS
         } else if !member.is_busy
@@ -312,7 +308,7 @@ fn owner_id<'a>(verdict: &PartitionVerdict<'a>) -> Option<&'a str> {
 }
 
 /// The wait that is still ordinary for this partition: twice the longest recent one.
-fn ordinary_wait_ms(memory: &PartitionMemory) -> i64 {
+pub(super) fn ordinary_wait_ms(memory: &PartitionMemory) -> i64 {
     let pause_ms = memory.usual_pause_us.unwrap_or(0) / 1_000;
     i64::try_from(2 * pause_ms).map_or(MAX_STALL_MS, |ms| ms.min(MAX_STALL_MS))
 }

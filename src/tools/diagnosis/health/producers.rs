@@ -94,6 +94,32 @@ impl<'a> ProducerSteps<'a> {
         topics
     }
 
+    /// Whether the application has done something that only producers do. Consumers request metadata too.
+    fn is_producer(&self, index: usize) -> bool {
+        let access = &self.access.applications[index];
+        let is_producer_api = |api: &str| matches!(api, "Produce" | "InitProducerId");
+        let produces = access.connections.iter().any(|connection| {
+            let history = &connection.contact;
+            !history.activity.produced.is_empty()
+                || history
+                    .asked
+                    .iter()
+                    .any(|usage| is_producer_api(&usage.api))
+                || history
+                    .activity
+                    .refusals
+                    .iter()
+                    .any(|refusal| is_producer_api(&refusal.api))
+        });
+
+        produces
+            || self.graph.applications[index].is_own
+            || access
+                .refusals
+                .iter()
+                .any(|refusal| refusal.series.api == "registry" && refusal.series.topic.is_some())
+    }
+
     fn offline_partitions(&self, topic: &str) -> u64 {
         let partitions = self
             .search
@@ -136,6 +162,7 @@ impl<'a> ProducerSteps<'a> {
             application: application.id.clone(),
             topic: Some(topic.to_owned()),
             direction: FlowDirection::Write,
+            known_direction: self.is_producer(index).then_some(FlowDirection::Write),
             group: None,
             state,
             label: label.to_owned(),
@@ -221,7 +248,11 @@ impl<'a> ProducerSteps<'a> {
         }
 
         let Some((edge, records @ 1..)) = edge.and_then(|edge| Some((edge, edge.records?))) else {
-            return pending("No record acknowledged yet", "nothing written yet");
+            return if self.is_producer(index) {
+                pending("No record acknowledged yet", "nothing written yet")
+            } else {
+                pending("No records yet", "no records yet")
+            };
         };
         let connections = self.access.applications[index].connections.iter();
         let mut refusals = connections.flat_map(|connection| &connection.contact.activity.refusals);
@@ -282,6 +313,11 @@ impl<'a> ProducerSteps<'a> {
                 FlowDirection::Read
             } else {
                 FlowDirection::Write
+            },
+            known_direction: if reads {
+                Some(FlowDirection::Read)
+            } else {
+                self.is_producer(index).then_some(FlowDirection::Write)
             },
             group: application.groups.first().filter(|_| reads).cloned(),
             state: HealthState::Blocked,

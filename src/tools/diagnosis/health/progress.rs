@@ -112,7 +112,12 @@ pub struct TopicProgress {
     pub application: String,
     /// `None` if the application has not got far enough to name one.
     pub topic: Option<String>,
+    /// The direction of its edge in the graph, which may be a guess.
+    #[serde(skip)]
     pub direction: FlowDirection,
+    /// `None` if its requests do not show whether it reads or writes.
+    #[serde(rename = "direction")]
+    pub known_direction: Option<FlowDirection>,
     pub group: Option<String>,
     pub state: HealthState,
     /// The symptom in a few words, such as `writes refused`.

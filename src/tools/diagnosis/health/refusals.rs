@@ -36,6 +36,7 @@ const REMEDIES: &[(&[&str], &str, Option<ClientSetting>)] = &[
     (&["INVALID_SESSION_TIMEOUT"], "Keep the timeout between the broker's group.min.session.timeout.ms and group.max.session.timeout.ms", Some(ClientSetting::SessionTimeout)),
     (&["INCONSISTENT_GROUP_PROTOCOL"], "Give all members of the group an assignor in common", Some(ClientSetting::Assignor)),
     (&["FENCED_INSTANCE_ID", "UNRELEASED_INSTANCE_ID"], "Give each running member its own id", Some(ClientSetting::InstanceId)),
+    (&["error 401"], "Give the registry client the name and password of a Kafka user (basic.auth.user.info)", None),
     (&["error 40901"], "Make the schema compatible, or change the subject's compatibility level", None),
     (&["error 40401", "error 40402", "error 40403"], "Register the schema, and check that producers and consumers use the same registry", None),
 ];

@@ -37,7 +37,7 @@ pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProbl
             && removals
                 .iter()
                 .all(|(_, why)| *why == MemberRemoval::PollTimeout);
-        if !is_reported {
+        if !is_reported && !has_recovered(group, &removals) {
             problems.extend(expelled(search, group, &removals));
             slow.push(group.group.clone());
         }
@@ -172,14 +172,17 @@ fn was_running(
 }
 
 /// A single expulsion is a problem only until the group commits again.
+fn has_recovered(group: &GroupSnapshot, removals: &[Expulsion]) -> bool {
+    matches!(removals, [(time, _)] if group.offsets.iter().any(|offset| offset.at > *time))
+}
+
 fn expelled(
     search: &ProblemSearch<'_>,
     group: &GroupSnapshot,
     removals: &[Expulsion],
 ) -> Option<DiagnosedProblem> {
     let (&(first, _), &(last, removal)) = (removals.first()?, removals.last()?);
-    let has_committed = group.offsets.iter().any(|offset| offset.at > last);
-    if removals.len() == 1 && (has_committed || !search.has_reached(last.plus_ms(RECOVERY_MS))) {
+    if removals.len() == 1 && !search.has_reached(last.plus_ms(RECOVERY_MS)) {
         return None;
     }
 

@@ -13,6 +13,7 @@ use klar_model::{
 use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubject};
 use super::search::{ProblemSearch, client_name, client_subject};
 use super::{DENIED, MISSING_TOPIC, REJECTED, UNREACHABLE_BROKERS};
+use crate::health::may_be_idle_producer;
 
 /// The findings about programs that work correctly, only at a higher cost.
 const ADVICE: &[&str] = &[
@@ -174,6 +175,7 @@ fn diagnosed(
         });
     }
     let is_problem = match diagnosis.finding {
+        ClientFinding::NeverArrived if may_be_idle_producer(&connections) => false,
         // A refused client has another reason to get no further.
         ClientFinding::NeverArrived => !connections.iter().any(|connection| {
             let mut refusals = connection.contact.activity.refusals.iter();

@@ -12,6 +12,7 @@ use klar_model::{
 
 use super::DiagnosisScope;
 use super::problem::{DiagnosedProblem, ProblemSeverity, ProblemSubject};
+use crate::flow::{chosen_name, retried_name};
 
 /// How long a group or a client must have been in a state before it counts. Programs start in any order, and a rebalance
 /// takes several steps.
@@ -22,15 +23,6 @@ const AFTER_EXIT_MS: i64 = 60_000;
 pub(crate) const MAX_RECONNECT_US: u64 = 30_000_000;
 /// How long a record in a retry or dead-letter topic shows that an error handler works.
 const RECENT_FORWARD_MS: i64 = 15_000;
-/// How the client ids begin that libraries choose if the program sets none.
-const DEFAULT_CLIENT_IDS: &[&str] = &[
-    "rdkafka",
-    "producer-",
-    "kafka-python",
-    "kafkajs",
-    "sarama",
-    "kgo",
-];
 
 /// The connections with one client id from one process, or from one host where the process is not known.
 #[derive(Default)]
@@ -67,8 +59,7 @@ impl<'a> DiagnosedClient<'a> {
 
     /// Its client id, or its only group or its program if the id says nothing.
     pub fn name(&self) -> &'a str {
-        let mut defaults = DEFAULT_CLIENT_IDS.iter();
-        if !self.client_id.is_empty() && !defaults.any(|id| self.client_id.starts_with(id)) {
+        if chosen_name(self.client_id).is_some() {
             return self.client_id;
         }
         let process = self
@@ -221,9 +212,8 @@ impl<'a> ProblemSearch<'a> {
                 .strip_prefix(topic)
                 .and_then(|rest| rest.strip_prefix(['-', '.', '_']));
             let suffix = suffix.unwrap_or_default().to_lowercase();
-            ["retry", "dlt", "dlq"]
-                .iter()
-                .any(|word| suffix.starts_with(word))
+            retried_name(name) == Some(topic)
+                || ["dlt", "dlq"].iter().any(|word| suffix.starts_with(word))
         };
         let is_recent = |time: Time| !self.has_reached(time.plus_ms(RECENT_FORWARD_MS));
 

@@ -90,9 +90,10 @@ fn draw_heading(
     names_application: bool,
 ) {
     let names = view.topic_names();
-    let heading = match (section.direction, &section.topic) {
-        (FlowDirection::Read, Some(topic)) => format!("Reading {}", names.local(topic)),
-        (FlowDirection::Write, Some(topic)) => format!("Writing {}", names.local(topic)),
+    let heading = match (section.known_direction, &section.topic) {
+        (Some(FlowDirection::Read), Some(topic)) => format!("Reading {}", names.local(topic)),
+        (Some(FlowDirection::Write), Some(topic)) => format!("Writing {}", names.local(topic)),
+        (None, Some(topic)) => format!("Looking up {}", names.local(topic)),
         (_, None) => "Connecting".to_owned(),
     };
     widgets::elided_label(ui, &heading, theme::heading(), ColorTheme::of(ui).text);

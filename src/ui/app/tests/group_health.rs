@@ -58,6 +58,7 @@ fn billing(is_stuck: bool, has_odd_record: bool) -> Fixture {
             partitions[2].advanced_at = Some(ago(120));
             partitions[2].waiting_since = Some(ago(120));
             partitions[2].odd_record = has_odd_record.then(|| OddRecord {
+                is_tombstone: false,
                 offset: billing.offsets[2].committed,
                 format: "JSON".into(),
                 usual_format: "Avro".into(),

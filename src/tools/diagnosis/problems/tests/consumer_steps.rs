@@ -108,6 +108,12 @@ const HEALTHY: &[(&str, HealthState, Scenario)] = &[
         group(snapshot).state = "Empty".into();
         snapshot.connections.clear();
     }),
+    ("an unsubscribed consumer", Unknown, |snapshot, _| {
+        commit(snapshot, 7);
+        let group = group(snapshot);
+        group.members.clear();
+        (group.state, group.since, group.cause) = ("Empty".into(), NOW, "rdkafka left".into());
+    }),
     ("a retry topic's backoff", Unknown, |snapshot, _| {
         snapshot.topics = vec![topic("payments-retry-600000", 1)];
         snapshot.groups = system("payments-retry-600000").groups;
@@ -163,7 +169,8 @@ const MISTAKES: &[(&str, &str, i64, HealthState, Scenario)] = &[
             commit(snapshot, 7);
             let group = group(snapshot);
             group.members.clear();
-            (group.state, group.since, group.cause) = ("Empty".into(), NOW, "rdkafka left".into());
+            (group.state, group.since) = ("Empty".into(), NOW);
+            group.cause = "a left (consumer poll timeout has expired.)".into();
         },
     ),
     (
@@ -301,6 +308,7 @@ fn a_record_in_another_format_explains_a_stall() {
         offset: Offset(8),
         format: "JSON".into(),
         usual_format: "Avro".into(),
+        is_tombstone: false,
     });
 
     let problem = find_problems(&snapshot, ago(-20)).remove(0);
@@ -347,6 +355,14 @@ fn an_expulsion_rules_out_a_bad_record_and_a_crash_does_not() {
     }
 }
 
+#[test]
+fn an_expulsion_hides_no_bad_record_once_the_group_has_committed() {
+    let mut snapshot = retrying(5, ago(40), NOW);
+    group(&mut snapshot).offsets[0].at = ago(50);
+    lose_member(&mut snapshot, ago(60), "a sent no heartbeat for 6000 ms");
+    assert_eq!(only(&snapshot).kind, STUCK_CONSUMER);
+}
+
 fn process(id: u32, program: &str) -> Option<Arc<ClientProcess>> {
     Some(Arc::new(ClientProcess {
         id,
@@ -380,6 +396,10 @@ fn two_programs_in_one_group_are_a_problem_and_two_instances_are_not() {
     assert_healthy(&snapshot);
 
     snapshot.connections[1].contact.process = process(2, "shipping.py");
+    assert_eq!(
+        only(&snapshot).title,
+        "Different programs may share billing"
+    );
     assert!(
         only(&snapshot)
             .text
@@ -389,7 +409,12 @@ fn two_programs_in_one_group_are_a_problem_and_two_instances_are_not() {
 
 #[test]
 fn a_share_group_works_only_if_it_finishes_records() {
-    for (accepted, silent_s, expected) in [(0, 0, Blocked), (1, 0, Working), (1, 80, Blocked)] {
+    for (accepted, finished_s, silent_s, expected) in [
+        (0, 0, 0, Blocked),
+        (1, 0, 0, Working),
+        (1, 80, 80, Blocked),
+        (1, 80, 0, Unknown),
+    ] {
         let counts = ShareDeliveryCounts {
             accepted,
             expired: 5,
@@ -421,6 +446,7 @@ fn a_share_group_works_only_if_it_finishes_records() {
                 locked_count: 0,
                 counts,
                 last_active: ago(silent_s),
+                last_finished: (accepted > 0).then(|| ago(finished_s)),
             }],
             archived: Vec::new(),
         };
@@ -438,7 +464,7 @@ fn a_share_group_works_only_if_it_finishes_records() {
         let report = HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
         assert_eq!(
             (state(&report), report.problems.is_empty()),
-            (expected, expected == Working)
+            (expected, expected != Blocked)
         );
     }
 }

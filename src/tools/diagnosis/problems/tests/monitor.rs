@@ -136,3 +136,19 @@ fn a_problem_outlasts_a_restart_until_a_repair_or_the_end_of_the_grace_time() {
         }
     }
 }
+
+#[test]
+fn a_long_wait_is_usual_only_if_it_repeats() {
+    for (waits, usual_s) in [([5, 5, 600], 5), ([5, 300, 300], 300)] {
+        let mut billing = MonitoredGroup::new(system("payments"));
+        for (committed, seconds) in (1..).zip(waits) {
+            billing.pass(seconds, committed, 50);
+        }
+
+        billing.pass(1, 4, 50);
+        assert_eq!(
+            billing.partition().usual_pause_us,
+            Some(usual_s * 1_000_000)
+        );
+    }
+}

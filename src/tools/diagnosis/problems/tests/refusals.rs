@@ -1,6 +1,7 @@
 //! When refused requests become a problem and end, and the state that they leave a producer in.
 
 use super::*;
+use crate::flow::FlowDirection;
 use crate::health::{HealthReport, HealthState};
 
 /// A producer of `payments` that was refused and acknowledged so many seconds ago.
@@ -136,4 +137,44 @@ fn a_consumer_that_exits_after_a_refused_join_is_blocked() {
         .of_application("group:billing")
         .map(|entry| entry.state);
     assert_eq!(states.min(), Some(HealthState::Blocked));
+}
+
+#[test]
+fn a_silent_client_that_was_given_the_address_it_dialed_may_be_idle() {
+    for (advertised, state) in [
+        ("127.0.0.1:9092", HealthState::Unknown),
+        ("kafka:9092", HealthState::Blocked),
+    ] {
+        let mut snapshot = producer(RefusalKind::Final, &[], &[]);
+        let history = &mut snapshot.connections[0].contact;
+        history.asked[0].api = "Metadata".into();
+        (history.dialed, history.isolation) = ("127.0.0.1:9092".into(), None);
+        history.told = Some(Arc::new(AdvertisedBrokers {
+            at: ago(60),
+            addresses: vec![(BrokerId(1), advertised.into())],
+        }));
+
+        let health = HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
+        assert_eq!(health.client_verdicts(&snapshot, NOW)[0].state, state);
+        assert_eq!(health.problems.is_empty(), state == HealthState::Unknown);
+    }
+}
+
+#[test]
+fn metadata_alone_shows_no_direction() {
+    for (api, direction) in [
+        ("Metadata", None),
+        ("InitProducerId", Some(FlowDirection::Write)),
+    ] {
+        let mut snapshot = producer(RefusalKind::Final, &[], &[]);
+        let history = &mut snapshot.connections[0].contact;
+        (history.asked[0].api, history.isolation) = (api.into(), None);
+        history.activity.missing_topics = vec!["orders".into()];
+
+        let health = HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
+        assert_eq!(
+            health.of_topic("orders").next().unwrap().known_direction,
+            direction
+        );
+    }
 }

@@ -1,10 +1,10 @@
 //! The Problems list of the shown snapshot, and which of its entries the user has dismissed.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use klar_base::ids::Time;
-use klar_diagnosis::health::HealthReport;
+use klar_diagnosis::health::{ClientVerdict, HealthReport};
 use klar_diagnosis::problems::{DiagnosedProblem, DiagnosisScope};
 use klar_model::ClusterSnapshot;
 
@@ -13,6 +13,8 @@ use super::UiState;
 /// A snapshot with more connections, groups and topics than this is searched only at intervals.
 const MAX_ITEMS_SEARCHED_AT_ONCE: usize = 200;
 const SEARCH_INTERVAL_S: f64 = 0.5;
+/// A verdict can change with time alone.
+const VERDICT_LIFETIME_MS: i64 = 500;
 
 #[derive(Debug, Clone, Default)]
 pub struct ProblemListState {
@@ -23,6 +25,8 @@ pub struct ProblemListState {
     searched_at: Option<f64>,
     scope: DiagnosisScope,
     report: Arc<HealthReport>,
+    /// With the time at which they expire.
+    verdicts: OnceLock<(Time, Arc<[ClientVerdict]>)>,
     /// An id is forgotten when its problem ends, so that the problem is shown if it comes back.
     dismissed: BTreeSet<String>,
     listed: Arc<[DiagnosedProblem]>,
@@ -39,6 +43,14 @@ impl ProblemListState {
         is_present: bool,
         scope: DiagnosisScope,
     ) -> Option<f64> {
+        if self
+            .verdicts
+            .get()
+            .is_some_and(|(expiry, _)| now >= *expiry)
+        {
+            self.verdicts.take();
+        }
+
         let is_due = self.report.next_check.is_some_and(|next| now >= next);
         if is_due || scope != self.scope || self.searched.as_ptr() != Arc::as_ptr(snapshot) {
             let items = snapshot.connections.len() + snapshot.groups.len() + snapshot.topics.len();
@@ -50,6 +62,7 @@ impl ProblemListState {
             }
             (self.searched, self.searched_at) = (Arc::downgrade(snapshot), Some(frame_s));
             self.scope = scope;
+            self.verdicts.take();
             self.report = Arc::new(HealthReport::of(snapshot, now, scope));
             if is_present {
                 let problems = &self.report.problems;
@@ -68,6 +81,15 @@ impl ProblemListState {
     /// The health model of the shown snapshot. Its symptoms may be drawn even while problems are hidden.
     pub fn health(&self) -> Arc<HealthReport> {
         Arc::clone(&self.report)
+    }
+
+    /// The connection doctor's verdicts, computed when they are first needed.
+    pub fn client_verdicts(&self, snapshot: &ClusterSnapshot, now: Time) -> Arc<[ClientVerdict]> {
+        let (_, verdicts) = self.verdicts.get_or_init(|| {
+            let verdicts = self.report.client_verdicts(snapshot, now);
+            (now.plus_ms(VERDICT_LIFETIME_MS), verdicts.into())
+        });
+        Arc::clone(verdicts)
     }
 
     pub fn dismiss(&mut self, id: &str) {

@@ -256,6 +256,7 @@ fn activity(member: &str, locked_count: u32, accepted: u64, seconds: i64) -> Sha
             ..ShareDeliveryCounts::default()
         },
         last_active: seconds_ago(seconds),
+        last_finished: (accepted > 0).then(|| seconds_ago(seconds)),
     }
 }
 

@@ -23,11 +23,8 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Draws every current or recent client, the most serious problems first. Returns true if the filter should be cleared.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, wanted: &str) -> bool {
     view.focus.counters = true;
-    let mut checkups = view
-        .state
-        .problems
-        .health()
-        .client_verdicts(view.snapshot, view.now);
+    let verdicts = view.state.problems.client_verdicts(view.snapshot, view.now);
+    let mut checkups: Vec<&ClientVerdict> = verdicts.iter().collect();
     let all = checkups.len();
     checkups.retain(|checkup| matches_filter(&checkup.diagnosis, wanted));
     if checkups.is_empty() && all > 0 {
@@ -65,11 +62,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, wanted: &str) -> bool {
 
 /// The number of clients with a problem that needs fixing.
 pub fn problem_count(view: &ViewContext<'_>) -> usize {
-    let checkups = view
-        .state
-        .problems
-        .health()
-        .client_verdicts(view.snapshot, view.now);
+    let checkups = view.state.problems.client_verdicts(view.snapshot, view.now);
     checkups
         .iter()
         .filter(|verdict| verdict.state.needs_attention())
