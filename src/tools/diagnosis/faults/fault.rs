@@ -8,11 +8,13 @@ use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex,
 use klar_model::{ClusterEvent, ClusterSnapshot, Durability, EventKind, NamedPartition};
 
 use super::clients::ClientImpact;
+use super::impact::ClusterImpact;
 use super::losses::{DivergentTail, LostRange, ProducerAcks};
 use super::milestone::{FailoverMilestone, FailureDetection};
 use super::queries::{
     has_single_replica, is_external_producer, is_internal, led_by, min_insync_replicas,
 };
+use super::recovery::RecoveryTimes;
 use crate::PartitionAvailability;
 
 /// The most partitions that a fault tracks individually. The rest are only counted.
@@ -80,6 +82,9 @@ pub struct TrackedFault {
     /// The numbers of running and of all voters, while the running ones are not a majority.
     pub(super) votes: Option<(usize, usize)>,
     pub(super) clients: ClientImpact,
+    /// What is broken now. Empty unless the fault is ongoing.
+    pub(super) impact: ClusterImpact,
+    pub(super) recovery: RecoveryTimes,
     /// Losses that events reported.
     reported_losses: Vec<LostRange>,
     /// Whether clients other than klar's own produce to the cluster.
@@ -87,7 +92,7 @@ pub struct TrackedFault {
     /// The broker epochs before the fault. A broker that is back has a newer one.
     epochs: BTreeMap<BrokerId, BrokerEpoch>,
     /// Whether another fault has hit the same broker since.
-    superseded: bool,
+    pub(super) superseded: bool,
     /// Time of the newest event that belongs to it.
     last_event_time: Time,
 }
@@ -169,6 +174,8 @@ impl TrackedFault {
             single_broker: snapshot.brokers.len() == 1,
             votes: None,
             clients: before.map(ClientImpact::before).unwrap_or_default(),
+            impact: ClusterImpact::default(),
+            recovery: RecoveryTimes::default(),
             reported_losses: Vec::new(),
             has_external_producers: earlier.connections.iter().any(is_external_producer),
             epochs: BTreeMap::new(),
@@ -223,7 +230,10 @@ impl TrackedFault {
 
     /// Notes that a new fault begins. If it hits the same broker, it supersedes this one.
     pub(super) fn supersede(&mut self, broker: BrokerId) {
-        self.superseded |= self.brokers.contains(&broker);
+        if self.brokers.contains(&broker) {
+            self.superseded = true;
+            self.impact = ClusterImpact::default();
+        }
         self.clients.end();
     }
 
@@ -235,6 +245,7 @@ impl TrackedFault {
         let opens = !self.superseded && just_back && self.brokers.contains(&broker);
         if opens {
             self.back = None;
+            self.recovery = RecoveryTimes::default();
         }
         opens
     }
@@ -259,6 +270,9 @@ impl TrackedFault {
             EventKind::LogTruncated { .. } => self.on_log_truncated(event, snapshot),
             EventKind::IsrChanged { .. } => {
                 self.on_isr_changed(event, snapshot);
+                if self.is_ongoing() {
+                    self.recovery.last_isr_change = Some(event.time);
+                }
                 // The event may also end an ISR shortage of an earlier fault.
                 false
             }

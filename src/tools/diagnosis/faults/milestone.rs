@@ -23,6 +23,12 @@ pub enum FailoverMilestone {
     WritesResume,
     /// The broker is in use again.
     Back,
+    /// The broker is in the ISR of all its partitions.
+    CaughtUp,
+    /// The broker is back, and every partition takes writes with acks=all.
+    Writable,
+    /// Every ISR is complete, and nothing else is broken.
+    Recovered,
 }
 
 impl FailoverMilestone {
@@ -99,6 +105,9 @@ impl TrackedFault {
             FailoverMilestone::Stopped => self.ended,
             FailoverMilestone::WritesResume => self.write_resumed_time().map(|(time, _)| time),
             FailoverMilestone::Back => self.back,
+            FailoverMilestone::CaughtUp => self.recovery.caught_up,
+            FailoverMilestone::Writable => self.recovery.writable,
+            FailoverMilestone::Recovered => self.recovery.completed,
         }
     }
 }

@@ -6,12 +6,15 @@
 
 mod clients;
 mod fault;
+mod headline;
+mod impact;
 mod leaderless;
 mod losses;
 mod milestone;
 mod phrases;
 mod progress;
 mod queries;
+mod recovery;
 mod report;
 mod timeline;
 
@@ -23,6 +26,7 @@ use klar_base::ids::{BrokerId, Time};
 use klar_model::{ClusterEvent, ClusterSnapshot, EventKind};
 
 pub use fault::{FaultKind, TrackedFault};
+pub use impact::{ClusterImpact, FaultSeverity};
 pub use losses::LostRange;
 pub use milestone::FailoverMilestone;
 pub(crate) use milestone::FailureDetection;
@@ -86,8 +90,14 @@ impl FaultTracker {
             self.apply_event(event, before.as_deref(), snapshot);
         }
         self.last_event = snapshot.event_number;
+
+        let (mut impact, previous) = (None, before.map(|before| before.time));
         for fault in &mut self.faults {
             fault.update(snapshot);
+            if fault.is_ongoing() {
+                let impact = impact.get_or_insert_with(|| ClusterImpact::of(snapshot));
+                fault.follow_recovery(snapshot, impact, previous);
+            }
         }
         true
     }

@@ -1,4 +1,4 @@
-//! A fault's progress while it happens: which steps of the failover are done, which one is under way, and why.
+//! A fault's progress while it happens: which steps of the failover or the recovery are done, and which is under way.
 //!
 //! Finished steps come from events. The countdown comes from the controller's deadline in the snapshot.
 
@@ -6,8 +6,10 @@ use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_model::{BrokerSessionSnapshot, ClusterSnapshot};
 
 use super::fault::{FaultKind, TrackedFault};
+use super::impact::FaultSeverity;
 use super::milestone::FailoverMilestone::{
-    self, Back, Began, ConnectionLost, DeclaredDead, Fenced, NewLeader, WritesResume,
+    self, Back, Began, CaughtUp, ConnectionLost, DeclaredDead, Fenced, NewLeader, Recovered,
+    Writable, WritesResume,
 };
 use super::phrases::{brokers, brokers_capitalized, format_elapsed};
 use crate::PartitionAvailability;
@@ -18,6 +20,7 @@ use crate::PartitionAvailability;
 pub struct FailoverProgress {
     /// What is happening now, or what the outcome was.
     pub sentence: String,
+    pub severity: FaultSeverity,
     /// In the order in which they happen, including those that are still to come.
     pub steps: Vec<ProgressStep>,
 }
@@ -68,6 +71,7 @@ impl TrackedFault {
         let mut is_next = true;
         let steps = self.expected_steps().into_iter().map(|(milestone, label)| {
             let state = match self.progress_time(milestone, session) {
+                _ if self.is_write_step_blocked(milestone) => ProgressState::Blocked,
                 Some(time) => ProgressState::Done {
                     after_us: time.since_us(self.began),
                 },
@@ -85,7 +89,8 @@ impl TrackedFault {
 
         let sentence = self.waiting_sentence(snapshot, session, now);
         FailoverProgress {
-            sentence: sentence.unwrap_or_else(|| self.report().headline),
+            sentence: sentence.unwrap_or_else(|| self.headline()),
+            severity: self.severity(),
             steps,
         }
     }
@@ -122,7 +127,8 @@ impl TrackedFault {
         sessions.find(|session| self.brokers.contains(&session.broker))
     }
 
-    /// The steps that this kind of fault has, each with its label.
+    /// The steps of the failover, each with its label. Those of the recovery replace them once the broker is back, or
+    /// if there is nothing to fail over.
     fn expected_steps(&self) -> Vec<(FailoverMilestone, &'static str)> {
         let first = match self.kind {
             FaultKind::Killed => KILL_STEP_LABELS[0],
@@ -134,8 +140,21 @@ impl TrackedFault {
             FaultKind::Silent => "No heartbeat",
             FaultKind::Plug { .. } => "Power cut",
         };
-        if self.single_broker || self.is_power_loss() {
-            return vec![(Began, first), (Back, "Running again")];
+        if self.single_broker
+            || self.is_power_loss()
+            || self.back.is_some()
+            || self.is_skipped(NewLeader)
+        {
+            let mut steps = vec![(Began, first), (Back, self.return_label())];
+            if !self.single_broker {
+                steps.push((CaughtUp, "Caught up"));
+                steps.extend(
+                    self.writes_need_recovery()
+                        .then_some((Writable, "Writable")),
+                );
+                steps.push((Recovered, "All in sync"));
+            }
+            return steps;
         }
 
         let mut steps = vec![(Began, first)];
@@ -147,6 +166,40 @@ impl TrackedFault {
         }
         steps.extend([(NewLeader, NEW_LEADER), (WritesResume, WRITES_RESUME)]);
         steps
+    }
+
+    fn return_label(&self) -> &'static str {
+        match self.kind {
+            FaultKind::Cut { .. } | FaultKind::Silent => "Reconnected",
+            _ => "Running again",
+        }
+    }
+
+    /// Whether some writes have or had to wait for the broker's return.
+    pub(super) fn writes_need_recovery(&self) -> bool {
+        self.is_power_loss()
+            || self.is_leader_again()
+            || !self.under_min_isr.is_empty()
+            || self.impact.stops_writes()
+    }
+
+    /// A write to one partition does not complete a step while another partition takes none.
+    fn is_write_step_blocked(&self, milestone: FailoverMilestone) -> bool {
+        let is_lasting = |availability: &PartitionAvailability| {
+            matches!(
+                availability,
+                PartitionAvailability::UnderMinIsr
+                    | PartitionAvailability::StaleLeader(_)
+                    | PartitionAvailability::UnwritableDisk(_)
+            )
+        };
+        match milestone {
+            Writable => self.impact.stops_writes(),
+            WritesResume => {
+                self.unavailable.values().any(is_lasting) || !self.leaderless().is_empty()
+            }
+            _ => false,
+        }
     }
 
     /// When a step happened. Two steps can be known without an event of their own.
@@ -171,6 +224,7 @@ impl TrackedFault {
             NewLeader | WritesResume => {
                 has_no_outage && (!self.is_open() || is_detected && self.led.is_empty())
             }
+            Back | CaughtUp | Writable | Recovered => self.superseded,
             _ => false,
         }
     }
@@ -183,22 +237,12 @@ impl TrackedFault {
         now: Time,
     ) -> ProgressState {
         let is_leaderless = self.user_outages().any(|(_, one)| one.leader.is_none());
-        let mut availability = self.unavailable.values();
-        let is_lasting = |one: &PartitionAvailability| {
-            matches!(
-                one,
-                PartitionAvailability::UnderMinIsr
-                    | PartitionAvailability::StaleLeader(_)
-                    | PartitionAvailability::UnwritableDisk(_)
-            )
-        };
         match (milestone, session) {
             (ConnectionLost | DeclaredDead | NewLeader, _)
                 if self.lacks_quorum() || is_leaderless =>
             {
                 ProgressState::Blocked
             }
-            (WritesResume, _) if availability.any(is_lasting) => ProgressState::Blocked,
             (DeclaredDead, Some(session)) => {
                 let since = session.disconnected_at.unwrap_or(self.began);
                 let total_us = session.expires_at.since_us(since).max(1);
@@ -221,7 +265,10 @@ impl TrackedFault {
             return None;
         }
         let effect = match self.led.len() {
-            0 => format!("{} is down.", brokers_capitalized(&self.brokers)),
+            0 => self
+                .impact
+                .worst()
+                .unwrap_or_else(|| format!("{} is down.", brokers_capitalized(&self.brokers))),
             1 => format!("{} has no working leader.", self.led_partition_names()),
             _ => format!("{} have no working leader.", self.led_partition_names()),
         };

@@ -8,6 +8,7 @@ use klar_model::amounts::pluralize;
 use klar_model::{Durability, NamedPartition, one_line};
 
 use super::fault::{FaultKind, PartitionOutage, TrackedFault, UnderMinIsr};
+use super::impact::FaultSeverity;
 use super::losses::{LostRange, ProducerAcks};
 use super::milestone::{FailoverMilestone, FailureDetection};
 use super::phrases::{brokers, brokers_capitalized, format_elapsed, list};
@@ -22,14 +23,14 @@ pub const SETTINGS: [&str; 3] = [SESSION_TIMEOUT_KEY, UNCLEAN_ELECTION_KEY, MIN_
 /// Apache Kafka's default for [`SESSION_TIMEOUT_KEY`].
 const KAFKA_DEFAULT_SESSION_MS: i64 = 9_000;
 /// The most names that are listed. Beyond that, only a count is given.
-const MAX_LISTED: usize = 3;
+pub(super) const MAX_LISTED: usize = 3;
 /// The most characters shown of a crash message.
 const MESSAGE_CHARS: usize = 200;
 
 /// A description of a fault and its effects.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FaultReport {
-    /// What was done, who took over after how long, and what was lost.
+    /// The worst consequence, what was done, who took over after how long, and how far the cluster has recovered.
     pub headline: String,
     /// The effect on clients.
     pub felt: String,
@@ -69,7 +70,7 @@ impl TrackedFault {
         let named =
             |lost: &LostRange| format!("{}-{}: {}", lost.topic, lost.partition, lost.describe());
         FaultReport {
-            headline: join_sentences([self.summary(), self.outcome(), self.loss_summary()]),
+            headline: self.headline(),
             felt: join_sentences(self.client_impact()),
             why: join_sentences(self.explain_duration()),
             steps: self.steps(),
@@ -106,7 +107,7 @@ impl TrackedFault {
         }
     }
 
-    fn elapsed_text(&self, time: Time) -> String {
+    pub(super) fn elapsed_text(&self, time: Time) -> String {
         format_elapsed(time.since_us(self.began))
     }
 
@@ -159,7 +160,7 @@ impl TrackedFault {
     }
 
     /// Whether the affected broker itself leads its partitions again, because no other could.
-    fn is_leader_again(&self) -> bool {
+    pub(super) fn is_leader_again(&self) -> bool {
         let mut leaders = self
             .user_outages()
             .map(|(_, outage)| outage.leader)
@@ -180,7 +181,7 @@ impl TrackedFault {
     }
 
     /// Who took over, or why nobody did.
-    fn outcome(&self) -> String {
+    pub(super) fn outcome(&self) -> String {
         if self.is_power_loss() {
             return String::new();
         }
@@ -197,8 +198,9 @@ impl TrackedFault {
                 "Only {left} of {all} controllers {are} up and a majority needs {needed}, so no leader can be elected."
             );
         }
-        if !self.leaderless().is_empty() {
-            return self.no_successor();
+        // The headline begins with these partitions.
+        if !self.leaderless().is_empty() || self.is_leader_again() {
+            return String::new();
         }
         match self.time_of(FailoverMilestone::NewLeader) {
             Some(time) => self.takeover(&self.elapsed_text(time)),
@@ -207,12 +209,6 @@ impl TrackedFault {
     }
 
     fn takeover(&self, after: &str) -> String {
-        if self.is_leader_again() {
-            let places: Vec<&NamedPartition> =
-                self.user_outages().map(|(place, _)| place).collect();
-            let places = self.partition_names(&places);
-            return format!("{places} had no leader until the broker came back after {after}.");
-        }
         let leaders = self.user_outages().filter_map(|(_, outage)| outage.leader);
         let leaders: Vec<BrokerId> = leaders.collect::<BTreeSet<_>>().into_iter().collect();
         let first = brokers_capitalized(&leaders);
@@ -269,7 +265,16 @@ impl TrackedFault {
         if !self.is_taken_over() {
             return "Its partitions are waiting for a new leader.".to_owned();
         }
-        if self.outages.is_empty() {
+
+        if self
+            .unavailable
+            .values()
+            .any(|state| *state == PartitionAvailability::UnderMinIsr)
+        {
+            format!("Fewer replicas are in sync than {MIN_ISR_KEY}.")
+        } else if self.back.is_some() || self.impact.severity() == FaultSeverity::Outage {
+            String::new()
+        } else if self.outages.is_empty() {
             format!("{it} led no partitions, so no election was needed.")
         } else {
             format!("{it} led only internal partitions.")
@@ -277,7 +282,7 @@ impl TrackedFault {
     }
 
     /// What was lost, or that nothing was where that is known.
-    fn loss_summary(&self) -> String {
+    pub(super) fn loss_summary(&self) -> String {
         let records: u64 = self.lost.iter().map(LostRange::records).sum();
         let were = if records == 1 { "was" } else { "were" };
         let of = match self.lost.as_slice() {
@@ -305,13 +310,13 @@ impl TrackedFault {
     fn client_impact(&self) -> Vec<String> {
         let mut felt = vec![self.outage()];
         felt.extend(self.blocked_writes());
+        felt.extend(self.impact.coordination_sentences());
         felt.push(self.unaffected_partitions());
         let shortage = self.under_min_isr.iter().take(MAX_LISTED);
         felt.extend(shortage.map(|(place, shortage)| describe_rejected_writes(place, shortage)));
         felt.extend(self.clients.sentences());
         felt.push(self.unreplicated_records());
-        let already_mentioned =
-            self.single_broker || self.returned_undetected() || self.is_leader_again();
+        let already_mentioned = self.single_broker || self.returned_undetected();
         let already_mentioned = already_mentioned && !self.is_power_loss();
         if let Some(back) = self.back.filter(|_| !already_mentioned) {
             let it = if self.is_power_loss() {

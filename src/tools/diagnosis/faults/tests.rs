@@ -1,5 +1,7 @@
 //! Tests the report for each kind of fault.
 
+mod recovery;
+
 use klar_base::ids::{BrokerEpoch, ConnectionId, LeaderEpoch, Offset, PartitionIndex, ProducerId};
 use klar_model::{
     Acks, BrokerSnapshot, BrokerState, ConfigValue, Durability, InFlightRequest, LinkSnapshot,
@@ -99,6 +101,7 @@ impl FaultFixture {
             time: Time::from_ms(BEGAN_MS),
             brokers: [1, 2, 3].map(BrokerId).map(BrokerSnapshot::running).into(),
             topics: vec![Arc::new(topic)],
+            controller: Some(BrokerId(1)),
             producers: vec![producer(acks)],
             quorum: Some(QuorumSnapshot {
                 replicas: (1..=3).map(voter).collect(),
@@ -231,7 +234,7 @@ fn killed_leader_is_reported_from_kill_to_first_write() {
     let story = cluster.report();
     assert_eq!(
         story.headline,
-        "Broker 2 was killed. The controller is still waiting for its heartbeat."
+        "orders-1 is offline. Broker 2 was killed. The controller is still waiting for its heartbeat."
     );
     assert_eq!(
         story.felt,
@@ -242,7 +245,7 @@ fn killed_leader_is_reported_from_kill_to_first_write() {
     let story = cluster.report();
     assert_eq!(
         story.headline,
-        "Broker 2 was killed. Broker 3 took over after 243 ms. No acknowledged records were lost."
+        "3 partitions are under-replicated. Broker 2 was killed. Broker 3 took over after 243 ms. No acknowledged records were lost."
     );
     assert_eq!(
         story.felt,
@@ -340,7 +343,12 @@ fn unreplicated_records_count_as_lost_without_acks_all() {
         cluster.fail_over();
         cluster.find_files(log_end);
         let story = cluster.report();
-        assert!(story.headline.ends_with(headline), "{story:?}");
+        let place = if lost.is_some() {
+            0
+        } else {
+            story.headline.len() - headline.len()
+        };
+        assert_eq!(story.headline.find(headline), Some(place), "{story:?}");
         let gone = cluster.lost();
         assert_eq!(gone.map(LostRange::describe).as_deref(), lost);
     }
@@ -391,6 +399,7 @@ fn paused_shortly(cluster: &mut FaultFixture) {
         cause: test_cause(),
     };
     cluster.end(0, told, BrokerState::Paused);
+    cluster.broker(DEAD).state = BrokerState::Running;
     cluster.emit(
         300,
         DEAD,
@@ -446,12 +455,12 @@ type InjectFault = fn(&mut FaultFixture);
 const OTHERS: [(InjectFault, &str, &str); 7] = [
     (
         crashed,
-        "Broker 2 crashed. Broker 3 took over after 243 ms. No acknowledged records were lost.",
+        "3 partitions are under-replicated. Broker 2 crashed. Broker 3 took over after 243 ms. No acknowledged records were lost.",
         "Error message: index out of bounds",
     ),
     (
         paused,
-        "Broker 2 was paused. Broker 3 was elected after 703 ms, but writes to orders-1 have not resumed. \
+        "3 partitions are under-replicated. Broker 2 was paused. Broker 3 was elected after 703 ms, but writes to orders-1 have not resumed. \
              No acknowledged records were lost.",
         "orders-1 had no leader for 703 ms. Every other",
     ),
@@ -462,24 +471,24 @@ const OTHERS: [(InjectFault, &str, &str); 7] = [
     ),
     (
         stopped,
-        "Broker 2 was stopped cleanly. It handed its partitions over to broker 3 in 12 ms. \
+        "3 partitions are under-replicated. Broker 2 was stopped cleanly. It handed its partitions over to broker 3 in 12 ms. \
              No acknowledged records were lost.",
         "No partition was ever without a leader.",
     ),
     (
         cut,
-        "The link between brokers 1 and 2 was cut. Broker 3 was elected after 703 ms, but writes to orders-1 \
+        "3 partitions are under-replicated. The link between brokers 1 and 2 was cut. Broker 3 was elected after 703 ms, but writes to orders-1 \
              have not resumed. No acknowledged records were lost.",
         "orders-1 had no leader for 703 ms.",
     ),
     (
         led_nothing,
-        "Broker 2 was killed. It led no partitions, so no election was needed.",
+        "3 partitions are under-replicated. Broker 2 was killed. It led no partitions, so no election was needed.",
         "Every partition kept its leader.",
     ),
     (
         was_alone_in_sync,
-        "Broker 2 was killed. orders-1 has no other replica in sync, so it is offline.",
+        "orders-1 has no other replica in sync, so it is offline. Broker 2 was killed.",
         "orders-1 is offline and cannot be written or read.",
     ),
 ];
@@ -505,7 +514,7 @@ fn a_partition_with_one_replica_is_said_to_have_no_copy() {
     let story = cluster.report();
     assert_eq!(
         story.headline,
-        "Broker 2 was killed. orders-1 has no copy on another broker, so it is offline."
+        "orders-1 has no copy on another broker, so it is offline. Broker 2 was killed."
     );
     assert!(story.why.contains("A topic gets one replica"), "{story:?}");
     assert!(!story.why.contains("unclean"), "{story:?}");
@@ -519,7 +528,7 @@ fn without_a_majority_nobody_can_take_over() {
     let story = cluster.report();
     assert_eq!(
         story.headline,
-        "Broker 2 was killed. Only 1 of 3 controllers is up and a majority needs 2, so no leader can be elected."
+        "orders-0 and orders-1 are offline. Broker 2 was killed. Only 1 of 3 controllers is up and a majority needs 2, so no leader can be elected."
     );
     assert!(
         story
@@ -538,11 +547,12 @@ fn only_in_sync_replica_leads_again_after_returning() {
     cluster.observe();
     cluster.broker(DEAD).state = BrokerState::Running;
     cluster.elect(8_000, None, Some(DEAD), false);
+    cluster.set_isr(8_000, &[1, 2, 3]);
     let story = cluster.report();
     assert!(
-        story.headline.starts_with(
-            "Broker 2 was killed. orders-1 had no leader until the broker came back after 8.0 s."
-        ),
+        story
+            .headline
+            .starts_with("orders-1 was offline for 8.0 s. Broker 2 was killed."),
         "{story:?}"
     );
 }
@@ -589,9 +599,8 @@ fn an_unclean_election_loses_what_its_leader_lacked() {
     cluster.elect(9_000, None, Some(3), true);
     let story = cluster.report();
     assert!(
-        story
-            .headline
-            .ends_with("Broker 3 took over after 9.0 s. 40 records in orders-1 were lost."),
+        story.headline
+            == "40 records in orders-1 were lost. 3 partitions are under-replicated. Broker 2 was killed. Broker 3 took over after 9.0 s.",
         "{story:?}"
     );
     assert_eq!(story.lost, ["orders-1: 60 to 99 lost"]);
@@ -605,7 +614,10 @@ fn power_loss_is_one_fault_of_all_brokers() {
         cluster.emit(0, id, EventKind::BrokerKilled { cause });
         cluster.broker(id).state = BrokerState::Killed;
     }
-    assert_eq!(cluster.report().headline, "Brokers 1, 2 and 3 lost power.");
+    assert_eq!(
+        cluster.report().headline,
+        "3 partitions are offline. Brokers 1, 2 and 3 lost power."
+    );
     let pulled = EventKind::PlugPulled {
         durability: Durability::Os,
         brokers: 3,
@@ -643,7 +655,7 @@ fn power_loss_is_one_fault_of_all_brokers() {
     let story = cluster.report();
     assert_eq!(
         story.headline,
-        "Brokers 1, 2 and 3 lost power. 50 records in orders-1 were lost."
+        "50 records in orders-1 were lost. Brokers 1, 2 and 3 lost power. All replicas were in sync after 2.3 s."
     );
     assert_eq!(story.lost, ["orders-1: 50 to 99 lost"]);
     assert!(
@@ -760,7 +772,11 @@ fn an_isolated_controller_is_one_fault_although_it_suspects_everybody_else() {
     cluster.fence(1_800, None);
     cluster.elect(1_801, Some(DEAD), Some(3), false);
     let report = cluster.report();
-    assert!(report.headline.starts_with("Broker 2 was isolated."));
+    assert!(
+        report
+            .headline
+            .starts_with("3 partitions are under-replicated. Broker 2 was isolated.")
+    );
     assert!(report.why.starts_with("Broker 2 was the controller"));
     assert_eq!(cluster.faults.reportable().count(), 1);
 }
@@ -778,6 +794,6 @@ fn a_broker_that_was_declared_dead_is_no_longer_awaited() {
     cluster.emit(700, 1, unheard);
     assert_eq!(
         cluster.report().headline,
-        "Broker 2 was killed. The controller has declared it dead and is electing new leaders."
+        "orders-1 is offline. Broker 2 was killed. The controller has declared it dead and is electing new leaders."
     );
 }

@@ -7,8 +7,8 @@ use klar_model::NamedPartition;
 
 use super::fault::{FaultKind, TrackedFault};
 use super::milestone::FailoverMilestone::{
-    self, Back, Began, ConnectionLost, DeclaredDead, Fenced, NewController, NewLeader, Stopped,
-    WritesResume,
+    self, Back, Began, CaughtUp, ConnectionLost, DeclaredDead, Fenced, NewController, NewLeader,
+    Recovered, Stopped, Writable, WritesResume,
 };
 
 /// Steps closer together than this are merged, in microseconds.
@@ -63,6 +63,9 @@ impl TrackedFault {
             (Stopped, "stopped"),
             (WritesResume, "writes resume"),
             (Back, "back"),
+            (CaughtUp, "caught up"),
+            (Writable, "writes accepted"),
+            (Recovered, "all in sync"),
         ];
 
         let mut reached: Vec<_> = labels
@@ -96,8 +99,11 @@ impl TrackedFault {
             ConnectionLost | DeclaredDead if self.kind == FaultKind::Silent => false,
             DeclaredDead => self.time_of(ConnectionLost).is_none(),
             Fenced => self.kind != FaultKind::Stopped && self.fenced > Some(self.began),
-            Back => self.single_broker || self.returned_undetected() || self.is_power_loss(),
-            Began | NewController | ConnectionLost | NewLeader | Stopped | WritesResume => true,
+            CaughtUp | Recovered => !self.single_broker,
+            Writable => self.writes_need_recovery(),
+            Back | Began | NewController | ConnectionLost | NewLeader | Stopped | WritesResume => {
+                true
+            }
         }
     }
 
