@@ -574,7 +574,7 @@ fn another_leader_is_elected_among_those_in_sync() {
 
 #[test]
 fn a_failover_is_timed_in_the_fault_card() {
-    let mut window = open(&three_brokers::shop(), SIZES[0], true, |_| {});
+    let mut window = open(&crate::fault_cards::killed(), SIZES[0], true, |_| {});
     show(&mut window);
     for step in [
         "Killed: 0 ms",

@@ -330,7 +330,7 @@ fn presenter_mode_opens_by_button_slows_time_and_shows_keys_in_its_status_line()
     assert_eq!(fixture.commands(), [Command::SlowTime { times: 50 }]);
     window.key_press(Key::D);
     window.run();
-    window.get_by_label("Broker 2 is down.");
+    window.get_by_label("orders-1 is offline. Broker 2 is down.");
     // The key press is shown in the status line, where it covers nothing.
     let key = window.get_by_label("D").rect();
     assert!(key.bottom() <= window.get_by_label("Exit").rect().bottom());

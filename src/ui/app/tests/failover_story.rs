@@ -290,6 +290,9 @@ fn killing_brokers_shows_failover_refused_writes_and_recovery() {
     ));
     let errors = stage.source.latest().totals.errors;
     stage.wait_until("writes refused", |p| p.totals.errors > errors);
+    stage.wait_for_text(&format!(
+        "Writes to orders-0 with acks=all are blocked. Broker {second} was killed."
+    ));
     stage.save_screenshots("4-not-enough-replicas", &orders);
 
     for broker in [first, second] {
@@ -307,6 +310,7 @@ fn killing_brokers_shows_failover_refused_writes_and_recovery() {
             .is_none(),
         "nothing is broken any more"
     );
+    stage.wait_for_text("All replicas were in sync after ");
     stage.save_screenshots("5-healed", &orders);
 
     stage.close();

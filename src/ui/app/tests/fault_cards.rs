@@ -18,11 +18,10 @@ use crate::harness::{
 use crate::legibility::problems_within;
 use crate::three_brokers::{log_of, shop_with};
 
-const HEADLINE: &str =
-    "Broker 2 was killed. Broker 3 took over after 3.0 s. No acknowledged records were lost.";
+const HEADLINE: &str = "3 partitions are under-replicated. Broker 2 was killed. Broker 3 took over after 3.0 s. No acknowledged records were lost.";
 
 /// One topic on three brokers, of which the second was killed.
-fn killed() -> Fixture {
+pub fn killed() -> Fixture {
     shop_with(|snapshot| snapshot.topics.retain(|topic| topic.name == "orders"))
 }
 

@@ -116,6 +116,7 @@ impl BrokerCard<'_> {
             let mut parts = self.columns.parts(rect);
             let lost = lost_records(view, row);
             gaps.extend(lost.and_then(|lost| LostRecordsGap::reserve(ui, row, lost, &mut parts)));
+            lanes::draw_distance(ui, row, &mut parts);
             let into = match row.role {
                 ReplicaDisplayRole::Offline => &mut dim,
                 _ => &mut normal,

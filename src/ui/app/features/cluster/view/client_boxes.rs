@@ -11,10 +11,13 @@ use egui::{
 };
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_diagnosis::AvailabilityCheck;
+use klar_diagnosis::flow::{state_of, symptom_of};
+use klar_diagnosis::health::{HealthState, TopicProgress};
 use klar_model::{ClusterSnapshot, ConnectionSnapshot, InFlightRequest, Requester, WaitReason};
 use klar_query::format;
 use klar_query::replicas::is_up;
 use klar_query::source_profile::SourceProfile;
+use klar_widgets::health::health_colour;
 use klar_widgets::theme::{self, ColorTheme, cluster as measure, radius, size, space};
 use klar_widgets::{self as widgets, record_card};
 
@@ -43,13 +46,37 @@ pub struct ClientBox<'a> {
     pub description: String,
     pub selection: SelectedItem,
     pub connectors: Vec<BrokerConnector<'a>>,
+    pub health: ClientHealth,
 }
 
 /// A line of text in a client's box.
 pub struct ClientBoxLine {
     /// Alternative wordings, the longest first.
     pub variants: Vec<String>,
-    pub color: Color32,
+    /// Whether it is about the client's progress, and so has the colour of its state.
+    pub shows_progress: bool,
+}
+
+/// What the health model says of a client.
+pub struct ClientHealth {
+    state: HealthState,
+    /// Set if the client is blocked or falls behind. It replaces the first line.
+    symptom: Option<String>,
+}
+
+impl ClientHealth {
+    pub fn of(progress: Option<&TopicProgress>) -> ClientHealth {
+        ClientHealth {
+            state: state_of(progress),
+            symptom: symptom_of(progress).map(str::to_owned),
+        }
+    }
+
+    fn alarm_color(&self, theme: &ColorTheme) -> Option<Color32> {
+        self.state
+            .needs_attention()
+            .then(|| health_colour(theme, self.state))
+    }
 }
 
 /// The line between a client's box and one broker.
@@ -126,7 +153,7 @@ impl BrokerCards<'_, '_> {
         for (nth, (client_box, rect)) in boxes.iter().zip(places).enumerate() {
             let share = (nth as f32 + 1.0) / (places.len() as f32 + 1.0);
             for connector in &client_box.connectors {
-                self.draw_connector(ui, view, connector, *rect, share);
+                self.draw_connector(ui, view, connector, &client_box.health, *rect, share);
             }
         }
         for (client_box, rect) in boxes.iter().zip(places) {
@@ -190,6 +217,7 @@ impl BrokerCards<'_, '_> {
         ui: &Ui,
         view: &ViewContext<'_>,
         connector: &BrokerConnector<'_>,
+        health: &ClientHealth,
         from: Rect,
         share: f32,
     ) {
@@ -209,7 +237,7 @@ impl BrokerCards<'_, '_> {
         let is_broken = !broker.is_some_and(|broker| is_up(&broker.state));
         let color = match (is_broken, left) {
             (true, _) => theme.bad,
-            (false, true) => theme.accent,
+            (false, true) => health.alarm_color(theme).unwrap_or(theme.accent),
             (false, false) => theme.faint,
         };
         let Some(trunk) = draw_bundle(ui, start, &ports, color, is_broken) else {
@@ -311,10 +339,19 @@ fn box_id(ui: &Ui, client_box: &str) -> Id {
 impl ClientBox<'_> {
     fn draw(&self, ui: &Ui, view: &mut ViewContext<'_>, rect: Rect) {
         let theme = ColorTheme::of(ui);
+        let ClientHealth { state, symptom } = &self.health;
+        let mut description = self.description.clone();
+        if let Some(symptom) = symptom {
+            description.push_str(&format!(
+                ". {}: {symptom}",
+                format::capitalized(state.name())
+            ));
+        }
+
         let is_selected = view.state.location.selection == self.selection;
         let response = ui.interact(rect, box_id(ui, &self.id), Sense::click());
         response.widget_info(|| {
-            WidgetInfo::selected(Role::ListBoxOption, true, is_selected, &self.description)
+            WidgetInfo::selected(Role::ListBoxOption, true, is_selected, &description)
         });
         if response.clicked() {
             view.state.select(self.selection.clone());
@@ -330,7 +367,7 @@ impl ClientBox<'_> {
             if is_selected {
                 theme.accent
             } else {
-                theme.line
+                self.health.alarm_color(theme).unwrap_or(theme.line)
             },
         );
         ui.painter()
@@ -339,17 +376,27 @@ impl ClientBox<'_> {
         let width = rect.width() - space::M - space::XS;
         let name = widgets::elided(ui, &self.name, theme::heading(), theme.text, width);
         let mut all = vec![(name, theme.text)];
-        for line in &self.lines {
-            let text =
-                widgets::first_that_fits(ui, &line.variants, theme::small(), line.color, width);
-            all.push((text, line.color));
+        let symptom = symptom.as_ref().map(|symptom| ClientBoxLine {
+            variants: vec![symptom.clone(), state.name().to_owned()],
+            shows_progress: true,
+        });
+        let replaced = usize::from(symptom.is_some());
+        for line in symptom.iter().chain(self.lines.iter().skip(replaced)) {
+            let color = if line.shows_progress {
+                health_colour(theme, *state)
+            } else {
+                theme.muted
+            };
+            let text = widgets::first_that_fits(ui, &line.variants, theme::small(), color, width);
+            all.push((text, color));
         }
+
         let pitch = rect.height() / (all.len() as f32 + 1.0);
         for (nth, (text, color)) in all.into_iter().enumerate() {
             let middle = rect.top() + pitch * (nth as f32 + 1.0);
             let at = pos2(rect.left() + space::M, middle - text.size().y / 2.0);
             ui.painter().galley(at, text, color);
         }
-        response.on_hover_text_at_pointer(&self.description);
+        response.on_hover_text_at_pointer(description);
     }
 }

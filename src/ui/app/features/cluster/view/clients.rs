@@ -8,16 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use egui::{Rect, Ui};
 use klar_base::ids::BrokerId;
 use klar_diagnosis::flow::{FlowDirection, FlowGraph};
-use klar_diagnosis::{AvailabilityCheck, PartitionAvailability};
 use klar_model::{ClusterSnapshot, ConnectionSnapshot, ProducerSnapshot};
 use klar_query::format;
 use klar_query::links::wait_reason_text;
 use klar_query::replicas::{brokers_text, is_inter_broker, is_up};
 use klar_query::requests::waiting_records;
-use klar_widgets::theme::ColorTheme;
 
 use super::client_boxes::{
-    BrokerCards, BrokerConnector, ClientBox, ClientBoxLine, pending_requests,
+    BrokerCards, BrokerConnector, ClientBox, ClientBoxLine, ClientHealth, pending_requests,
 };
 use super::diagram::DiagramScope;
 use super::external_clients::{ExternalClient, application_of, topic_activity};
@@ -68,6 +66,11 @@ fn left_side_clients<'a>(
         // Recordings of earlier releases do not say which topics a connection wrote.
         let is_unreported = writes && connection.contact.activity.produced.is_empty();
         let is_in_scope = topic.is_none()
+            || connection
+                .contact
+                .activity
+                .refused_writes()
+                .any(|refused| Some(refused) == topic)
             || is_unreported && !scope.is_presenting
             || topic_activity(connection, FlowDirection::Write, topic)
                 .next()
@@ -106,19 +109,13 @@ pub fn draw(ui: &Ui, view: &mut ViewContext<'_>, side: Rect, cards: &BrokerCards
         }
     }
     let places = cards.layout.side_boxes(side, all.len());
-    let theme = ColorTheme::of(ui);
     let shown = all.iter().take(places.len());
     let boxes: Vec<ClientBox<'_>> = shown
         .map(|client| match client {
-            LeftSideClient::Producer(producer, connections) => producer_box(
-                view,
-                &snapshot,
-                cards.availability,
-                producer,
-                connections,
-                theme,
-            ),
-            LeftSideClient::Other(client) => client.client_box(view, &snapshot, theme),
+            LeftSideClient::Producer(producer, connections) => {
+                producer_box(view, &snapshot, producer, connections)
+            }
+            LeftSideClient::Other(client) => client.client_box(view, &snapshot),
         })
         .collect();
     cards.draw_boxes(ui, view, &boxes, &places, all.len());
@@ -141,10 +138,8 @@ pub fn connections_to_broker<'a>(
 fn producer_box<'a>(
     view: &ViewContext<'_>,
     snapshot: &'a ClusterSnapshot,
-    availability: &AvailabilityCheck,
     producer: &ProducerSnapshot,
     connections: &[&'a ConnectionSnapshot],
-    theme: &ColorTheme,
 ) -> ClientBox<'a> {
     let plan = &producer.plan;
     let name = match plan.name.trim() {
@@ -169,11 +164,14 @@ fn producer_box<'a>(
             connections: connections_to_broker(connections, *broker),
         })
     };
-    let mut partitions = topic
-        .iter()
-        .flat_map(|topic| availability.partitions(topic));
-    let is_held_up =
-        waiting > 0 && partitions.any(|(_, one)| one != PartitionAvailability::Available);
+
+    let (flow, health) = (view.flow(), view.state.problems.health());
+    let mut applications = flow.applications.iter();
+    let application =
+        applications.find(|application| application.own_producers.contains(&producer.id));
+    let progress = application
+        .and_then(|application| health.of_edge(&application.id, FlowDirection::Write, &plan.topic));
+
     let waiting = format!("{} waiting", format::count(waiting));
     let mut description = format!("Producer {name}, {activity} to {}", plan.topic);
     // A leader that is down has no connection, but the producer still needs it.
@@ -187,18 +185,15 @@ fn producer_box<'a>(
         lines: vec![
             ClientBoxLine {
                 variants: vec![activity, rate],
-                color: theme.muted,
+                shows_progress: true,
             },
             ClientBoxLine {
                 variants: vec![waiting],
-                color: if is_held_up {
-                    theme.warning
-                } else {
-                    theme.muted
-                },
+                shows_progress: false,
             },
         ],
         description,
+        health: ClientHealth::of(progress),
         selection: SelectedItem::Producer(producer.id),
         connectors: needed.filter_map(|broker| connector(&broker.id)).collect(),
     }

@@ -221,7 +221,7 @@ impl<'a> ClusterDiagram<'a> {
             let partitions = topics.entry(row.topic_name()).or_default();
             partitions
                 .entry(row.partition.index)
-                .or_insert((row.partition, row.max_log_end()));
+                .or_insert((row.partition, row.reference_log_end()));
         }
         let wanted = topics.into_iter().map(|(topic, partitions)| {
             lanes::lane_request(topic, partitions.into_values(), columns.cell_count)

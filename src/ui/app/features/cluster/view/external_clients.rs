@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use klar_base::ids::BrokerId;
 use klar_diagnosis::flow::{FlowApplication, FlowDirection, FlowGraph};
+use klar_diagnosis::health::worst;
 use klar_model::{ClusterSnapshot, ConnectionSnapshot, TopicActivity};
 use klar_query::format;
 use klar_query::replicas::brokers_text;
 use klar_widgets as widgets;
-use klar_widgets::theme::ColorTheme;
 
-use super::client_boxes::{BrokerConnector, ClientBox, ClientBoxLine};
+use super::client_boxes::{BrokerConnector, ClientBox, ClientBoxLine, ClientHealth};
 use super::clients::{connected_brokers, connections_to_broker, describe_pending_requests};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
@@ -150,11 +150,25 @@ impl<'a> ExternalClient<'a> {
         Some(connector)
     }
 
+    /// An application that has not got far enough to name a topic is blocked on either side of the diagram.
+    fn health(&self, view: &ViewContext<'_>) -> ClientHealth {
+        let report = view.state.problems.health();
+        let entries = self
+            .application
+            .iter()
+            .flat_map(|application| report.of_application(&application.id));
+        ClientHealth::of(worst(entries.filter(|progress| {
+            progress.topic.as_deref().is_none_or(|topic| {
+                progress.direction == self.direction
+                    && self.topic.is_none_or(|shown| shown == topic)
+            })
+        })))
+    }
+
     pub fn client_box(
         &self,
         view: &ViewContext<'_>,
         snapshot: &'a ClusterSnapshot,
-        theme: &ColorTheme,
     ) -> ClientBox<'a> {
         let (name, first) = (self.name, self.connections[0]);
         let rate = self.rate_variants(view);
@@ -186,17 +200,18 @@ impl<'a> ExternalClient<'a> {
         if let Some(application) = self.application.filter(|one| one.is_inferred()) {
             description.push_str(&format!(". {}", application.joined_by.explanation()));
         }
-        let line = |variants| ClientBoxLine {
+        let line = |variants, shows_progress| ClientBoxLine {
             variants,
-            color: theme.muted,
+            shows_progress,
         };
-        let kind = (!kind.is_empty()).then(|| widgets::fewer_phrases(&kind));
+        let kind = (!kind.is_empty()).then(|| line(widgets::fewer_phrases(&kind), false));
         let identity = self.application.map_or(&first.software, |one| &one.id);
         ClientBox {
             id: format!("client {name} {identity} {:?}", self.direction),
             name: name.to_owned(),
-            lines: [rate].into_iter().chain(kind).map(line).collect(),
+            lines: [line(rate, true)].into_iter().chain(kind).collect(),
             description,
+            health: self.health(view),
             selection: SelectedItem::Connection(first.broker, first.id),
             connectors: ids
                 .iter()

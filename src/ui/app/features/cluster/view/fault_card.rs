@@ -11,7 +11,9 @@ use egui::{
     Ui, UiBuilder, WidgetInfo, pos2, vec2,
 };
 use klar_base::ids::BrokerId;
-use klar_diagnosis::faults::{FaultReport, SETTINGS, TrackedFault};
+use klar_diagnosis::faults::{
+    ClusterImpact, FailoverProgress, FaultReport, FaultSeverity, SETTINGS, TrackedFault,
+};
 use klar_model::one_line;
 use klar_query::replicas::{brokers_text, is_up};
 use klar_query::{faults, format, injections, single_replicas};
@@ -44,7 +46,15 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, rect: Rect, is_presenting: 
     let fault = view.state.fault_cards.fault().cloned();
     let fault = fault.as_ref();
     let progress = fault.map(|fault| fault.progress(view.snapshot, view.now));
-    draw_background(ui, rect, fault);
+    let (sentence, severity) = summary(view, fault.zip(progress.as_ref()));
+    let theme = ColorTheme::of(ui);
+    let edge = match severity {
+        FaultSeverity::Outage => theme.bad,
+        FaultSeverity::Degraded => theme.warning,
+        FaultSeverity::Recovered => theme.line,
+    };
+    draw_background(ui, rect, edge);
+
     let inner = rect.shrink2(vec2(space::M, space::XS));
     let (mut top, steps) = inner.split_top_bottom_at_y(inner.top() + measure::FAULT_SENTENCE);
     if !is_presenting {
@@ -54,14 +64,23 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, rect: Rect, is_presenting: 
         draw_buttons(&mut row, view, fault, is_wide(rect));
         top.max.x = row.cursor().right() - space::XS;
     }
-    let sentence = match &progress {
-        Some(progress) => progress.sentence.clone(),
-        None => idle_sentence(view),
-    };
+
     let broker = fault.and_then(|fault| fault.brokers.first().copied());
-    draw_sentence(ui, view, &sentence, broker, top, is_presenting);
+    let ink = match severity {
+        FaultSeverity::Outage => theme.bad,
+        FaultSeverity::Recovered if fault.is_none() => theme.muted,
+        _ => theme.text,
+    };
+    draw_sentence(ui, view, &sentence, ink, broker, top, is_presenting);
+
     let steps = steps.with_min_y(steps.top() + space::XS);
-    fault_steps::draw(ui, view, progress.as_ref().map(|one| &one.steps[..]), steps);
+    fault_steps::draw(
+        ui,
+        view,
+        progress.as_ref().map(|one| &one.steps[..]),
+        severity,
+        steps,
+    );
     if let Some(fault) = fault.filter(|_| view.state.fault_cards.is_expanded) {
         draw_details(ui, view, fault, rect);
     }
@@ -86,11 +105,45 @@ fn invites_faults(view: &ViewContext<'_>) -> bool {
     view.abilities.break_things && !is_lesson && view.snapshot.check.is_none()
 }
 
-/// What the card says while it has no fault to report.
-fn idle_sentence(view: &ViewContext<'_>) -> String {
+/// The card's sentence. What is broken now comes before the report of a fault that is over.
+fn summary(
+    view: &ViewContext<'_>,
+    fault: Option<(&TrackedFault, &FailoverProgress)>,
+) -> (String, FaultSeverity) {
     if view.state.lesson.hides_diagnosis {
-        return "Fault reports are hidden until the last hint.".to_owned();
+        let sentence = "Fault reports are hidden until the last hint.";
+        return (sentence.to_owned(), FaultSeverity::Recovered);
     }
+    let Some((fault, progress)) = fault else {
+        return current_trouble(view)
+            .unwrap_or_else(|| (idle_sentence(view), FaultSeverity::Recovered));
+    };
+
+    if !fault.is_ongoing()
+        && let Some((trouble, severity)) = current_trouble(view)
+    {
+        return (
+            format!("{trouble} Earlier: {}", progress.sentence),
+            severity.min(progress.severity),
+        );
+    }
+    (progress.sentence.clone(), progress.severity)
+}
+
+/// The worst consequence and the faults in force, for those that were dismissed or got no broker fenced.
+fn current_trouble(view: &ViewContext<'_>) -> Option<(String, FaultSeverity)> {
+    let counts = view.partition_stats().problems.users;
+    let impact = match counts.offline + counts.write_blocked + counts.under_replicated {
+        0 => ClusterImpact::of_coordination(view.snapshot),
+        _ => ClusterImpact::of(view.snapshot),
+    };
+
+    let sentences = Vec::from_iter(impact.worst().into_iter().chain(faults_in_force(view)));
+    let severity = impact.severity().min(FaultSeverity::Degraded);
+    (!sentences.is_empty()).then(|| (sentences.join(" "), severity))
+}
+
+fn faults_in_force(view: &ViewContext<'_>) -> Option<String> {
     let brokers = &view.snapshot.brokers;
     let down = brokers.iter().filter(|broker| !is_up(&broker.state));
     let down: Vec<BrokerId> = down.map(|broker| broker.id).collect();
@@ -108,10 +161,15 @@ fn idle_sentence(view: &ViewContext<'_>) -> String {
             brokers_text(&unwritable)
         ));
     }
-    if !problems.is_empty() {
-        return format!("{}.", format::capitalized(&problems.join(", ")));
+    if view.snapshot.pace.replication_frozen {
+        problems.push("replication is frozen".to_owned());
     }
-    let sentence = match brokers.len() {
+    (!problems.is_empty()).then(|| format!("{}.", format::capitalized(&problems.join(", "))))
+}
+
+/// What the card says while nothing is broken.
+fn idle_sentence(view: &ViewContext<'_>) -> String {
+    let sentence = match view.snapshot.brokers.len() {
         0 | 1 => "With one broker there is no failover: while it is down, clients must wait.",
         _ if invites_faults(view) => match single_replicas::risk_sentence(view.partition_stats()) {
             Some(risk) => return risk,
@@ -122,10 +180,9 @@ fn idle_sentence(view: &ViewContext<'_>) -> String {
     sentence.to_owned()
 }
 
-fn draw_background(ui: &Ui, rect: Rect, fault: Option<&TrackedFault>) {
+fn draw_background(ui: &Ui, rect: Rect, edge: Color32) {
     let theme = ColorTheme::of(ui);
-    let has_losses = fault.is_some_and(|fault| !fault.lost.is_empty());
-    let edge = Stroke::new(size::LINE, if has_losses { theme.bad } else { theme.line });
+    let edge = Stroke::new(size::LINE, edge);
     let corner = CornerRadius::same(radius::CARD);
     ui.painter()
         .rect(rect, corner, theme.panel, edge, StrokeKind::Inside);
@@ -136,12 +193,11 @@ fn draw_sentence(
     ui: &Ui,
     view: &mut ViewContext<'_>,
     sentence: &str,
+    ink: Color32,
     broker: Option<BrokerId>,
     available: Rect,
     is_presenting: bool,
 ) {
-    let theme = ColorTheme::of(ui);
-    let ink = broker.map_or(theme.muted, |_| theme.text);
     let layout = |(font, rows)| layout_paragraph(ui, sentence, font, ink, available.width(), rows);
     let fonts = [(theme::headline(), 1), (theme::heading(), 2)];
     let mut galleys = fonts.into_iter().skip(usize::from(!is_presenting));
@@ -232,7 +288,7 @@ fn draw_details(ui: &mut Ui, view: &mut ViewContext<'_>, fault: &TrackedFault, c
     if text.elided {
         response.on_hover_text_at_pointer(full_text());
     }
-    draw_background(ui, rect, Some(fault));
+    draw_background(ui, rect, ColorTheme::of(ui).line);
     let inner = rect.shrink(space::M);
     ui.painter().galley(inner.min, text, muted);
     let buttons = inner.with_min_y(inner.bottom() - size::CONTROL);

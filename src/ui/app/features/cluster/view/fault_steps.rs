@@ -2,7 +2,7 @@
 
 use egui::{Color32, Rect, Role, Sense, Ui, WidgetInfo, pos2, vec2};
 use klar_diagnosis::faults::{
-    FailoverMilestone, KILL_STEP_LABELS, ProgressState, ProgressStep, format_elapsed,
+    FailoverMilestone, FaultSeverity, KILL_STEP_LABELS, ProgressState, ProgressStep, format_elapsed,
 };
 use klar_query::format;
 use klar_query::requests::waiting_records;
@@ -35,7 +35,12 @@ impl StepAppearance {
     }
 
     /// `waiting` is the number of records that klar's own producers have sent without a response.
-    fn new(step: &ProgressStep, waiting: u64, theme: &ColorTheme) -> StepAppearance {
+    fn new(
+        step: &ProgressStep,
+        waiting: u64,
+        severity: FaultSeverity,
+        theme: &ColorTheme,
+    ) -> StepAppearance {
         let pending = StepAppearance::pending(step.label);
         let unreached = |detail: &str| StepAppearance {
             detail: detail.to_owned(),
@@ -55,7 +60,11 @@ impl StepAppearance {
                     us => format_elapsed(us),
                 },
                 filled: 1.0,
-                color: Some(theme.ok),
+                // Green means that all is well, which a finished step alone does not show.
+                color: Some(match severity {
+                    FaultSeverity::Recovered => theme.ok,
+                    _ => theme.muted,
+                }),
                 ..pending
             },
             ProgressState::CountingDown { left_us, elapsed } => {
@@ -134,7 +143,13 @@ impl StepAppearance {
 }
 
 /// Draws the steps of a failover into `rect`. Without one, it draws the steps that a kill would start.
-pub fn draw(ui: &Ui, view: &ViewContext<'_>, steps: Option<&[ProgressStep]>, rect: Rect) {
+pub fn draw(
+    ui: &Ui,
+    view: &ViewContext<'_>,
+    steps: Option<&[ProgressStep]>,
+    severity: FaultSeverity,
+    rect: Rect,
+) {
     let theme = ColorTheme::of(ui);
     let producers = view.snapshot.producers.iter().filter(|one| one.running);
     let waiting = producers.map(waiting_records).sum();
@@ -142,7 +157,7 @@ pub fn draw(ui: &Ui, view: &ViewContext<'_>, steps: Option<&[ProgressStep]>, rec
     let steps: Vec<StepAppearance> = match steps {
         Some(steps) => steps
             .iter()
-            .map(|step| StepAppearance::new(step, waiting, theme))
+            .map(|step| StepAppearance::new(step, waiting, severity, theme))
             .collect(),
         None if view.snapshot.brokers.len() < 2 => ["Killed", "Running again"]
             .map(StepAppearance::pending)
@@ -159,12 +174,14 @@ pub fn draw(ui: &Ui, view: &ViewContext<'_>, steps: Option<&[ProgressStep]>, rec
     }
 }
 
-/// The index of the step that took longest, once all steps are done.
+/// The index of the step that took longest, once all steps are done. A broker's return is up to the user.
 fn longest_step(steps: &[ProgressStep]) -> Option<usize> {
     let time = |step: &ProgressStep| match step.state {
         ProgressState::Done { after_us } => Some(after_us),
         _ => None,
     };
     let times: Vec<_> = steps.iter().map(time).collect::<Option<_>>()?;
-    (1..times.len()).max_by_key(|nth| times[*nth].saturating_sub(times[nth - 1]))
+    (1..times.len())
+        .max_by_key(|nth| times[*nth].saturating_sub(times[nth - 1]))
+        .filter(|nth| steps[*nth].milestone != FailoverMilestone::Back)
 }

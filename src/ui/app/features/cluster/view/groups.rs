@@ -7,18 +7,17 @@ use egui::{Rect, Ui};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_diagnosis::AvailabilityCheck;
 use klar_diagnosis::flow::{FlowDirection, FlowGraph};
+use klar_diagnosis::health::worst;
 use klar_model::{ClusterSnapshot, ConnectionSnapshot, ConsumerSnapshot};
 use klar_query::any_group::AnyGroup;
 use klar_query::groups::state_label;
 use klar_query::replicas::brokers_text;
 use klar_query::share_groups::shared_topics;
 use klar_query::{consumers, format, reported};
-use klar_widgets::theme::ColorTheme;
 
-use super::client_boxes::{BrokerCards, BrokerConnector, ClientBox, ClientBoxLine};
+use super::client_boxes::{BrokerCards, BrokerConnector, ClientBox, ClientBoxLine, ClientHealth};
 use super::clients::{connections_to_broker, describe_pending_requests, has_produced};
 use super::external_clients::{ExternalClient, application_of, live_rate, topic_activity};
-use crate::components::group_header::lag_color;
 use crate::context::ViewContext;
 use crate::context::state::{NavigationTarget, SelectedItem};
 
@@ -137,18 +136,16 @@ pub fn draw(ui: &Ui, view: &mut ViewContext<'_>, side: Rect, cards: &BrokerCards
         // If not all fit, empty groups are dropped first.
         all.sort_by_key(|client| !client.is_active());
     }
-    let theme = ColorTheme::of(ui);
     let shown = all.iter().take(places.len());
     for client in shown.clone() {
         if let RightSideClient::Group(group) = client {
             view.mark_group_visible(group.name());
         }
     }
-    let boxes =
-        shown.map(|client| consumer_box(view, &snapshot, cards.availability, client, theme));
+    let boxes = shown.map(|client| consumer_box(view, &snapshot, cards.availability, client));
     let external = external
         .iter()
-        .map(|client| client.client_box(view, &snapshot, theme));
+        .map(|client| client.client_box(view, &snapshot));
     let boxes: Vec<ClientBox<'_>> = boxes.chain(external).take(places.len()).collect();
     cards.draw_boxes(ui, view, &boxes, &places, count);
 }
@@ -170,7 +167,9 @@ fn external_consumers<'a>(
 
 /// The records per second that a group receives; `None` if it has received none, or brokers do not report it.
 fn group_rate(flow: &FlowGraph, group: &str) -> Option<f64> {
-    let edges = flow.edges_of_application(flow.application_of_group(group)?);
+    let edges = flow
+        .applications_of_group(group)
+        .flat_map(|application| flow.edges_of_application(application));
     let used =
         edges.filter(|edge| edge.group.as_deref() == Some(group) && edge.last_active.is_some());
     used.filter_map(|edge| edge.rate)
@@ -184,16 +183,16 @@ fn fetching_connections<'a>(
     client: &RightSideClient<'a>,
 ) -> Vec<&'a ConnectionSnapshot> {
     let ids = client.client_ids();
-    let application = match client {
-        RightSideClient::Group(group) => flow.application_of_group(group.name()),
-        RightSideClient::Standalone(_) => None,
+    let applications = match client {
+        RightSideClient::Group(group) => flow.applications_of_group(group.name()).collect(),
+        RightSideClient::Standalone(_) => Vec::new(),
     };
     let connections = snapshot.connections.iter().filter(|one| {
         ids.contains(one.client_id.as_str())
             && !has_produced(one)
-            && application
-                .zip(flow.application_of_connection(one.broker, one.id))
-                .is_none_or(|(own, its)| one.own || own == its)
+            && flow
+                .application_of_connection(one.broker, one.id)
+                .is_none_or(|its| one.own || applications.is_empty() || applications.contains(&its))
     });
     connections.collect()
 }
@@ -203,7 +202,6 @@ fn consumer_box<'a>(
     snapshot: &'a ClusterSnapshot,
     availability: &AvailabilityCheck,
     client: &RightSideClient<'a>,
-    theme: &ColorTheme,
 ) -> ClientBox<'a> {
     let flow = view.flow();
     let connections = fetching_connections(snapshot, &flow, client);
@@ -225,18 +223,11 @@ fn consumer_box<'a>(
             vec![format!("reads {}", consumer.plan.subject())],
         ),
     };
-    let (id, lag, trend) = match client {
-        RightSideClient::Group(group) => {
-            let trend = view.history.groups().trend(&name);
-            (format!("Group {name}"), whole_lag(snapshot, *group), trend)
-        }
-        RightSideClient::Standalone(consumer) => {
-            (name.clone(), consumers::lag(consumer, snapshot), None)
-        }
+    let (id, lag) = match client {
+        RightSideClient::Group(group) => (format!("Group {name}"), whole_lag(snapshot, *group)),
+        RightSideClient::Standalone(consumer) => (name.clone(), consumers::lag(consumer, snapshot)),
     };
-    let color = lag_color(theme, lag.unwrap_or(0), trend);
-    let lag = lag.map_or("–".to_owned(), format::signed);
-    let lag = format!("lag {lag}");
+    let lag = format!("lag {}", lag.map_or("–".to_owned(), format::signed));
     let from: Vec<BrokerId> = connectors
         .iter()
         .map(|connector| connector.broker)
@@ -255,17 +246,36 @@ fn consumer_box<'a>(
         lines: vec![
             ClientBoxLine {
                 variants: activity,
-                color: theme.muted,
+                shows_progress: false,
             },
             ClientBoxLine {
                 variants: with_rate.into_iter().chain([lag]).collect(),
-                color,
+                shows_progress: true,
             },
         ],
         description,
+        health: consumer_health(view, &flow, client),
         selection,
         connectors,
     }
+}
+
+fn consumer_health(
+    view: &ViewContext<'_>,
+    flow: &FlowGraph,
+    client: &RightSideClient<'_>,
+) -> ClientHealth {
+    let report = view.state.problems.health();
+    ClientHealth::of(match client {
+        RightSideClient::Group(group) => worst(report.of_group(group.name())),
+        RightSideClient::Standalone(consumer) => {
+            let applications = flow.applications.iter();
+            let own =
+                applications.filter(|application| application.own_consumers.contains(&consumer.id));
+            let entries = own.flat_map(|application| report.of_application(&application.id));
+            worst(entries.filter(|progress| progress.direction == FlowDirection::Read))
+        }
+    })
 }
 
 /// One connector for each broker that leads some of these partitions.

@@ -1,12 +1,13 @@
 //! One replica as shapes: its badge, its records as cells or a bar. Plain data for `lane_paint`.
 //!
 //! Guarantees: role and commit state are recognizable without colour. A cell is drawn only for a record the replica
-//! provably has; any further records are a band.
+//! provably has; any further records are a band. A column is the same offset on every replica of a partition.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
-use egui::{FontId, Rect, Ui, Vec2, pos2, vec2};
+use egui::{FontId, Rangef, Rect, Ui, Vec2, pos2, vec2};
 use klar_base::ids::{BrokerId, Offset};
 use klar_model::{GroupSnapshot, LaneFocus, PartitionSnapshot, RecordLane};
 use klar_query::format;
@@ -28,10 +29,8 @@ use crate::context::ViewContext;
 const MAX_FLAGGED_GROUPS: usize = 12;
 /// The size of a flag, without its pole.
 const FLAG_SIZE: egui::Vec2 = vec2(5.0, 3.0);
-/// A gap takes at most this part of a lane: one third.
-const MAX_GAP_DIVISOR: i64 = 3;
-/// Records are requested only for replicas at most this many offsets behind the furthest one.
-const MAX_REQUESTED_LAG: i64 = 1_024;
+/// Records that a replica has beyond its leader take at most this part of a lane: one third.
+const MAX_AHEAD_DIVISOR: i64 = 3;
 /// Requested ranges begin at multiples of this, so that a few new records ask for nothing new.
 const REQUEST_STEP: i64 = 32;
 /// Requested ranges reach this many offsets past the log end.
@@ -147,6 +146,7 @@ impl LaneColumns {
             badge,
             name: across(name_left, self.name - space::XS),
             cells,
+            axis: cells.x_range(),
             note: across(cells.right() + space::S, self.note),
             number: across(row.right() - self.number, self.number),
             cell_width: self.cell.x,
@@ -172,6 +172,8 @@ pub struct ReplicaRowRects {
     pub badge: Rect,
     pub name: Rect,
     pub cells: Rect,
+    /// The part of `cells` that every replica of the partition has for records.
+    pub axis: Rangef,
     /// Empty where the card is too narrow for notes.
     pub note: Rect,
     pub number: Rect,
@@ -183,7 +185,7 @@ pub struct ReplicaRowRects {
 impl ReplicaRowRects {
     /// The number of records that fit.
     fn cell_count(&self) -> i64 {
-        (self.cells.width() / self.cell_width).round() as i64
+        (self.axis.span() / self.cell_width).round() as i64
     }
 }
 
@@ -198,22 +200,17 @@ fn round(rect: Rect) -> Rect {
     Rect::from_min_max(rect.min.round(), rect.max.round())
 }
 
-/// The records the lanes of a topic need: the newest `count` of each replica and what comes next. Replicas far behind
-/// the furthest are shown without contents.
+/// The records the lanes of a topic need: the newest `count` of each partition and what comes next.
 pub fn lane_request<'a>(
     topic: &str,
     partitions: impl Iterator<Item = (&'a PartitionSnapshot, i64)>,
     count: i64,
 ) -> LaneFocus {
-    let ranges = partitions.map(|(p, furthest)| {
-        let ends = p.replicas.iter().map(|replica| replica.log_end.0);
-        let least = ends
-            .filter(|end| *end >= furthest - MAX_REQUESTED_LAG)
-            .min();
-        let from = least.unwrap_or(furthest).min(furthest) - count.max(MIN_REQUESTED_RECORDS);
+    let ranges = partitions.map(|(p, end)| {
+        let from = end - count.max(MIN_REQUESTED_RECORDS);
         let from = from.div_euclid(REQUEST_STEP) * REQUEST_STEP;
         let from = from.max(p.log_start.0).max(0);
-        let upto = furthest + REQUEST_AHEAD;
+        let upto = end + REQUEST_AHEAD;
         (
             p.index,
             Offset(from),
@@ -247,45 +244,50 @@ pub fn badge_letter(role: ReplicaDisplayRole) -> &'static str {
     }
 }
 
-/// Maps a replica's offsets to positions in its lane. The newest record of any replica ends at the right edge; a
-/// labelled lane keeps some space there, so that its high watermark stands still. What this replica lacks is a gap,
-/// limited to a part of the lane so that its own newest records stay visible.
+/// Maps offsets to positions in a lane, in the same way for all replicas of a partition. The newest record ends at the
+/// right edge; a labelled lane keeps some space there, so that its high watermark stands still.
 struct ReplicaLaneScale<'a> {
     parts: &'a ReplicaRowRects,
+    /// The offset at the right end of the axis.
+    edge: i64,
+    /// The offsets that have a column.
+    columns: Range<i64>,
+    /// This replica's records among them.
     first: i64,
     end: i64,
-    /// The x coordinate of the replica's log end.
-    end_x: f32,
-    /// The width of the gap in points.
-    gap: f32,
 }
 
 impl<'a> ReplicaLaneScale<'a> {
     fn new(row: &ReplicaRow<'_>, parts: &'a ReplicaRowRects) -> ReplicaLaneScale<'a> {
-        let (end, count) = (row.log_end().0.max(0), parts.cell_count());
-        let furthest = row.max_log_end();
-        let gap = (furthest - end).min(count / MAX_GAP_DIVISOR).max(0);
-        let mut free = 0;
+        let count = parts.cell_count();
+        let limit = row
+            .reference_log_end()
+            .saturating_add(count / MAX_AHEAD_DIVISOR);
+        let mut edge = row.max_log_end().min(limit).max(0);
         if parts.is_labelled {
             let slots = (count / UNCOMMITTED_DIVISOR).min(MAX_UNCOMMITTED_SLOTS);
-            let edge = row.partition.high_watermark.0.saturating_add(slots);
+            edge = edge.max(row.partition.high_watermark.0.saturating_add(slots));
             // A short log begins at the left edge.
-            let edge = edge.max(row.partition.log_start.0.saturating_add(count));
-            free = edge.saturating_sub(furthest).clamp(0, count - gap);
+            edge = edge.max(row.partition.log_start.0.saturating_add(count));
         }
-        let records = count - gap - free;
+
+        let offset_at =
+            |x: f32| edge.saturating_add(((x - parts.axis.max) / parts.cell_width).round() as i64);
+        let left = offset_at(parts.cells.left());
+        let right = offset_at(parts.cells.right()).max(left);
+        let end = row.log_end().0.max(0).clamp(left, right);
         ReplicaLaneScale {
             parts,
-            first: (end - records).max(row.replica.log_start.0).max(0).min(end),
+            edge,
+            columns: left..right,
+            first: row.replica.log_start.0.max(0).clamp(left, end),
             end,
-            end_x: parts.cells.right() - (gap + free) as f32 * parts.cell_width,
-            gap: gap as f32 * parts.cell_width,
         }
     }
 
     fn x(&self, offset: i64) -> f32 {
-        let before_end = (self.end - offset.clamp(self.first, self.end)) as f32;
-        self.end_x - before_end * self.parts.cell_width
+        let before_edge = self.edge - offset.clamp(self.columns.start, self.columns.end);
+        self.parts.axis.max - before_edge as f32 * self.parts.cell_width
     }
 
     fn rect(&self, from: i64, to: i64) -> Rect {
@@ -297,7 +299,35 @@ impl<'a> ReplicaLaneScale<'a> {
     }
 }
 
-/// Adds a replica's newest records, as far as they are known, and the gap to the furthest replica.
+/// Writes `47 behind` into the lane of a replica whose log ends left of all columns, and takes that space from its cells.
+pub fn draw_distance(ui: &Ui, row: &ReplicaRow<'_>, parts: &mut ReplicaRowRects) {
+    let end = row.log_end().0;
+    let behind = row.reference_log_end().saturating_sub(end);
+    if end < 0 || behind <= 0 || end > ReplicaLaneScale::new(row, parts).columns.start {
+        return;
+    }
+
+    let theme = ColorTheme::of(ui);
+    let color = if row.replica.in_sync {
+        theme.muted
+    } else {
+        theme.warning
+    };
+    let font = if parts.is_labelled {
+        theme::body()
+    } else {
+        theme::small()
+    };
+    let text = format!("{} behind", format::signed(behind));
+    let text = klar_widgets::elided(ui, &text, font, color, parts.cells.width());
+
+    let corner = parts.cells.left_center() - vec2(0.0, text.size().y / 2.0);
+    let columns = ((text.size().x + space::XS) / parts.cell_width).ceil();
+    parts.cells.min.x = (corner.x + columns * parts.cell_width).min(parts.cells.right());
+    ui.painter().galley(corner.round(), text, color);
+}
+
+/// Adds a replica's newest records, as far as they are known, and the gap to its leader.
 pub fn push_cells(
     shapes: &mut LaneShapes,
     row: &ReplicaRow<'_>,
@@ -345,9 +375,8 @@ pub fn push_cells(
             style,
         });
     }
-    if scale.gap > 0.0 && row.log_end() >= Offset::ZERO {
-        let missing = scale.end_x..=scale.end_x + scale.gap;
-        let gap = Rect::from_x_y_ranges(missing, parts.cells.y_range());
+    let gap = scale.rect(scale.end, row.reference_log_end());
+    if gap.width() > 0.0 && row.log_end() >= Offset::ZERO {
         let rect = gap.shrink2(vec2(size::LINE, space::XS));
         quads.push(LaneQuad {
             rect,
@@ -355,7 +384,7 @@ pub fn push_cells(
             style: QuadStyle::Dashed,
         });
     }
-    push_high_watermark(quads, &scale, hw.0);
+    push_high_watermark(quads, &scale, hw.min(row.log_end()).0);
 }
 
 /// Adds a small flag on a pole for each committed offset among a leader's cells.
@@ -378,9 +407,7 @@ pub fn push_flags(
             continue;
         }
         let x = scale.x(offset.0);
-        let color_role = ColorRole::Flag {
-            behind: offset < row.high_watermark(),
-        };
+        let color_role = ColorRole::Flag;
         let top = cells.top() - FLAG_SIZE.y;
         let pole = Rect::from_min_max(pos2(x, top), pos2(x + size::LINE, cells.bottom()));
         let cloth = Rect::from_min_size(pos2(x, top), FLAG_SIZE);
@@ -393,7 +420,7 @@ pub fn push_flags(
 }
 
 fn push_high_watermark(quads: &mut Vec<LaneQuad>, scale: &ReplicaLaneScale<'_>, hw: i64) {
-    if hw <= 0 || hw < scale.first {
+    if hw <= 0 || hw < scale.first || hw > scale.columns.end {
         return;
     }
     let (middle, cells) = (scale.x(hw), scale.parts.cells);

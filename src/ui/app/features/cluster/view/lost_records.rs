@@ -39,9 +39,6 @@ impl LostRecordsGap {
         } else {
             row.log_end() <= lost.from
         };
-        if !shows {
-            return None;
-        }
         let caption = lost.describe();
         let font = theme::small();
         let text = ui
@@ -51,13 +48,20 @@ impl LostRecordsGap {
         let wanted = text.size().x + 2.0 * space::S;
         let width = wanted.min(cells.width() / 2.0) / parts.cell_width;
         let width = width.ceil() * parts.cell_width;
+
+        // The axis shrinks on every replica, so that their columns stay aligned.
         let rect = if is_overwritten {
-            parts.cells.min.x = (cells.left() + width).min(cells.right());
-            cells.with_max_x(parts.cells.left() - space::XS)
+            parts.axis.min = (cells.left() + width).min(cells.right());
+            cells.with_max_x(parts.axis.min - space::XS)
         } else {
-            parts.cells.max.x = (cells.right() - width).max(cells.left());
-            cells.with_min_x(parts.cells.right() + space::XS)
+            parts.axis.max = (cells.right() - width).max(cells.left());
+            cells.with_min_x(parts.axis.max + space::XS)
         };
+        if !shows {
+            return None;
+        }
+
+        parts.cells = Rect::from_x_y_ranges(parts.axis, cells.y_range());
         Some(LostRecordsGap {
             rect,
             text: caption,

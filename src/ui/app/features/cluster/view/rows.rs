@@ -141,11 +141,23 @@ impl<'a> ReplicaRow<'a> {
         }
     }
 
-    /// The highest log end offset that any replica reported. The lanes of a partition are aligned to it.
+    /// The highest log end offset that any replica reported.
     pub fn max_log_end(&self) -> i64 {
         let replicas = self.partition.replicas.iter();
         let furthest = replicas.map(|replica| replica.log_end.0).max();
         furthest.unwrap_or(0).max(self.partition.log_end.0)
+    }
+
+    /// The log end that all lanes of the partition are aligned to: the leader's, or without one the furthest.
+    pub fn reference_log_end(&self) -> i64 {
+        let mut replicas = self.partition.replicas.iter();
+        if replicas.any(|replica| {
+            ReplicaDisplayRole::of(self.partition, replica) == ReplicaDisplayRole::Leader
+        }) {
+            self.partition.log_end.0
+        } else {
+            self.max_log_end()
+        }
     }
 
     /// Milliseconds until this follower leaves the ISR, `elapsed_ms` after the snapshot was taken.
