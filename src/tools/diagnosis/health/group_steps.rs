@@ -11,7 +11,7 @@ use super::HealthState::{Blocked, FallingBehind, Idle, Unknown, Working};
 use super::ProgressStep::{GetPartitions, JoinGroup, MoveOn, ReceiveRecords};
 use super::StepOutcome::{Passed, Pending, Slow};
 use super::consumers::{Checklist, ConsumerSurvey};
-use super::partitions::{PartitionVerdict, RECENT_MS};
+use super::partitions::{PartitionVerdict, RECENT_MS, STALL_MS};
 use super::{StepOutcome, StepReport, explanations};
 use crate::AvailabilityCheck;
 use crate::problems::search::{duration_text, place_text};
@@ -70,12 +70,17 @@ impl<'a> GroupReading<'a> {
             connected.is_some() && group.offsets.iter().any(|offset| offset.at > group.since);
         let stays_connected =
             !is_self_assigned && connected.is_some_and(|connected| connected < group.since);
-        // librdkafka gives no reason for leaving.
+
+        // librdkafka gives no reason for leaving. After a stall, that is its poll timeout.
+        let memory = survey.search.snapshot.health_memory.group(&group.group);
+        let had_stalled = (memory.iter().flat_map(|memory| &memory.partitions))
+            .filter_map(|partition| Some(partition.waiting_since?.max(connected?)))
+            .any(|since| since.plus_ms(STALL_MS) <= group.since);
         let has_left_silently = stays_connected && group.cause.ends_with(" left");
         let has_dropped_out = stays_connected && MemberRemoval::parse(&group.cause).is_some()
-            || has_left_silently && lists.iter().any(|list| list.cause(EXPULSIONS).is_some());
+            || has_left_silently
+                && (had_stalled || lists.iter().any(|list| list.cause(EXPULSIONS).is_some()));
 
-        let memory = survey.search.snapshot.health_memory.group(&group.group);
         let running_since = if group.members.is_empty() {
             connected.filter(|_| is_self_assigned || has_dropped_out)
         } else {

@@ -152,6 +152,16 @@ const MISTAKES: &[(&str, &str, i64, HealthState, Scenario)] = &[
     ("blocked", "own offset", 75, Blocked, |snapshot, _| {
         commit(snapshot, 49)
     }),
+    // A hung librdkafka consumer leaves without a reason at its poll timeout.
+    ("blocked", "offset 8", 75, Blocked, |snapshot, second| {
+        commit(snapshot, 8);
+        if second == 100 {
+            let group = group(snapshot);
+            group.members.clear();
+            (group.state, group.since, group.cause) =
+                ("Empty".into(), ago(-second), "rdkafka left".into());
+        }
+    }),
     ("blocked", "never committed", 75, Blocked, |_, _| {}),
     (
         "blocked",
