@@ -22,8 +22,8 @@ use super::{HealthState, ProgressStep, StepOutcome, StepReport, TopicProgress};
 use crate::flow::{FlowDirection, FlowEdge, FlowGraph};
 use crate::problems::search::{ProblemSearch, duration_text};
 use crate::problems::{
-    DiagnosedProblem, MISSING_TOPIC, MISSPELT_TOPIC, OFFLINE_PARTITIONS, OPEN_TRANSACTION,
-    STARTED_AT_END, STUCK_CONSUMER,
+    DENIED, DiagnosedProblem, MISSING_TOPIC, MISSPELT_TOPIC, OFFLINE_PARTITIONS, OPEN_TRANSACTION,
+    ProblemLink, ProblemSeverity, STARTED_AT_END, STUCK_CONSUMER,
 };
 
 pub(super) struct ConsumerSurvey<'a> {
@@ -76,7 +76,10 @@ impl<'a> ConsumerSurvey<'a> {
                 match (name.and_then(|name| snapshot.share_group(name)), &reading) {
                     (Some(group), _) => list.add_share_steps(group),
                     (None, Some(reading)) => reading.add_steps(&mut list, &mut problems),
-                    (None, None) => list.add_standalone_steps(),
+                    (None, None) => {
+                        problems.extend(list.check_own_denial());
+                        list.add_standalone_steps();
+                    }
                 }
                 progress.push(list.entry);
             }
@@ -292,6 +295,45 @@ impl<'a> Checklist<'a> {
         if self.has_received_nothing() {
             self.add(ReceiveRecords, Pending, "Has received nothing", position);
         }
+    }
+
+    /// One of klar's own consumers leaves no connection behind when it stops, so only the authorizer knows of its denial.
+    fn check_own_denial(&mut self) -> Option<DiagnosedProblem> {
+        let (search, topic) = (self.survey.search, self.topic?);
+        let application = &self.survey.graph.applications[self.application];
+        if !(application.is_own && application.is_stopped) {
+            return None;
+        }
+
+        let security = &search.snapshot.security;
+        let (denial, cause) = (security.denials.iter())
+            .filter(|denial| {
+                denial.action.resource_name == topic
+                    && application.client_ids.contains(&denial.client_id)
+            })
+            .find_map(|denial| Some((denial, security.present_cause(denial, &[])?)))?;
+        let problem = DiagnosedProblem {
+            severity: ProblemSeverity::Error,
+            title: format!("{} was denied access", application.name),
+            label: "reads refused".to_owned(),
+            text: format!(
+                "{} may not {}, because {cause}.",
+                denial.principal, denial.action
+            ),
+            fix: "Change the ACLs if it should be able to read.".to_owned(),
+            links: vec![ProblemLink::Denials],
+            ..search.problem(DENIED, &[&application.id, topic], denial.time)
+        };
+
+        let detail = format!("it ran as {}", denial.principal);
+        self.block(
+            ReceiveRecords,
+            "Reads refused",
+            detail,
+            denial.time,
+            Some(&problem),
+        );
+        Some(problem)
     }
 
     /// Without commits, a consumer that has stopped reading on purpose looks like a stalled one. So silence is no alarm.

@@ -18,6 +18,8 @@ use crate::problems::{
 const BLOCKED: &str = "blocked";
 const FALLING_BEHIND: &str = "falling-behind";
 const SHARED_GROUP: &str = "shared-group";
+/// A partition with this many times the lag of all others together is hot, even if its member's other ones lag too.
+const HOT_LAG_RATIO: u64 = 3;
 
 /// Whether a problem says more than the symptom of its step.
 pub fn has_cause(problem: &DiagnosedProblem) -> bool {
@@ -252,7 +254,12 @@ pub(super) fn falling_behind(
     let behind = partitions
         .iter()
         .filter(|partition| partition.state.needs_attention());
-    let fix = if partitions.len() > 1 && behind.count() == 1 && here > waiting / 2 {
+    let ratio = if behind.count() == 1 {
+        1
+    } else {
+        HOT_LAG_RATIO
+    };
+    let fix = if partitions.len() > 1 && here / ratio > waiting.saturating_sub(here) {
         "Only one member can read that partition. Check whether one key gets most of the records, or process faster."
     } else if group.members.len() < partitions.len() {
         "Process faster, or run more consumers."

@@ -255,11 +255,13 @@ impl<'a> GroupReading<'a> {
         list: &mut Checklist<'a>,
         verdicts: &[&PartitionVerdict<'_>],
     ) -> Option<DiagnosedProblem> {
-        // A partition whose commit is not due yet says less than one that has just had one.
+        // A partition whose commit is not due yet says less than one that has just had one. A record that hangs a
+        // consumer stops its other partitions too, whatever their lag.
         let worst = verdicts
             .iter()
             .min_by_key(|verdict| match verdict.progress.state {
                 Unknown if verdict.since.is_none() => (Working, 1),
+                Blocked if verdict.has_odd_record() => (Blocked, i64::MIN),
                 state => (state, -verdict.waiting()),
             });
         let Some(worst) = worst else {

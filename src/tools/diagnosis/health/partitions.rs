@@ -41,6 +41,11 @@ impl PartitionVerdict<'_> {
         self.next.map_or(0, |next| self.lag.end - next)
     }
 
+    pub fn has_odd_record(&self) -> bool {
+        let odd = self.memory.and_then(|memory| memory.odd_record.as_ref());
+        odd.is_some_and(|odd| !odd.is_tombstone)
+    }
+
     pub fn set(&mut self, state: HealthState, label: &str) {
         (self.progress.state, self.progress.label) = (state, label.to_owned());
     }
@@ -274,10 +279,7 @@ impl<'a> PartitionJudge<'a> {
         }
 
         let undisturbed = since.max(self.undisturbed_since(group, lag.topic));
-        let is_odd = memory
-            .odd_record
-            .as_ref()
-            .is_some_and(|odd| !odd.is_tombstone);
+        let is_odd = verdict.has_odd_record();
         let limit_ms = if self.retry_topics.contains(lag.topic) {
             MAX_STALL_MS
         } else if !member.is_busy

@@ -13,7 +13,7 @@ use super::{HealthState, StepReport, TopicProgress};
 use crate::AvailabilityCheck;
 use crate::flow::{FlowDirection, FlowEdge, FlowGraph, is_admin};
 use crate::problems::search::{ProblemSearch, is_closed_by_client};
-use crate::problems::{DiagnosedProblem, MISSING_TOPIC, OFFLINE_PARTITIONS};
+use crate::problems::{DiagnosedProblem, MISSING_TOPIC, OFFLINE_PARTITIONS, UNDER_MIN_ISR};
 
 /// For this long after its last record, a client is working rather than idle.
 pub(super) const RECENT_RECORD_MS: i64 = 30_000;
@@ -244,7 +244,18 @@ impl<'a> ProducerSteps<'a> {
                 && self.search.has_reached(request.since.plus_ms(SLOW_ACK_MS))
         });
         if waits {
-            return pending("Waits for the replicas", "waits for replicas");
+            // A write that was appended just before the ISR shrank gets no error until it times out.
+            let (title, label) = ("Waits for the replicas", "waits for replicas");
+            let cause = self.problems.iter().find(|problem| {
+                problem.kind == UNDER_MIN_ISR && problem.subject.topics().any(|name| name == topic)
+            });
+            return match cause {
+                Some(cause) => (
+                    blocked_by(self.search, cause, GetAcknowledged, title, ""),
+                    label.to_owned(),
+                ),
+                None => pending(title, label),
+            };
         }
 
         let Some((edge, records @ 1..)) = edge.and_then(|edge| Some((edge, edge.records?))) else {

@@ -456,9 +456,7 @@ fn an_old_open_transaction_holds_back_only_read_committed() {
     assert_eq!(find_problems(&snapshot, ago(25)), []);
 }
 
-#[test]
-fn a_denial_is_listed_once_while_the_acls_would_repeat_it() {
-    let mut snapshot = system("payments");
+fn deny_reading(snapshot: &mut ClusterSnapshot, client_id: &str) {
     let denial = AccessDenial {
         principal: "User:ANONYMOUS".into(),
         action: AclAction {
@@ -470,12 +468,18 @@ fn a_denial_is_listed_once_while_the_acls_would_repeat_it() {
         time: ago(1),
         cause: DenialCause::NoAclFound,
         api: "Fetch".into(),
-        client_id: "rdkafka".into(),
+        client_id: client_id.into(),
         host: "127.0.0.1".into(),
     };
     let security = Arc::make_mut(&mut snapshot.security);
     (security.authorizer, security.denials) =
         (Some(AuthorizerSettings::default()), Arc::new(vec![denial]));
+}
+
+#[test]
+fn a_denial_is_listed_once_while_the_acls_would_repeat_it() {
+    let mut snapshot = system("payments");
+    deny_reading(&mut snapshot, "rdkafka");
     assert_eq!(
         snapshot.client_diagnoses(NOW)[0].finding,
         ClientFinding::Refused

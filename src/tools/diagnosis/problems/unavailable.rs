@@ -185,7 +185,7 @@ fn min_isr_problem(
     let partitions = pluralize(affected.len() as u64, "partition");
     Some(DiagnosedProblem {
         title: format!("Writes to {partitions} are blocked"),
-        label: "rejects writes with acks=all".to_owned(),
+        label: "rejects writes, if acks=all".to_owned(),
         text: format!(
             "{}Fewer replicas are in sync than min.insync.replicas requires, so writes with acks=all are rejected in {partitions} of {}.",
             causes.broker_sentences(&affected),

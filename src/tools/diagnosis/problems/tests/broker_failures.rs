@@ -177,6 +177,24 @@ fn a_failover_is_a_problem_only_if_it_does_not_end_or_leaves_too_few_replicas() 
     }]);
     assert_healthy(&snapshot);
     assert_eq!(kinds_after(&snapshot, 5), ["under-min-isr"]);
+
+    let mut writing = snapshot.clone();
+    writing.connections[0].contact.activity.produced = activity("payments");
+    writing.in_flight.push(InFlightRequest {
+        from: Requester::Client(writing.connections[0].id),
+        to: BrokerId(2),
+        api: "Produce v10".into(),
+        since: NOW,
+        waits_for: WaitReason::Replicas,
+        partitions: vec![("payments".into(), PartitionIndex(0))],
+    });
+    let health = HealthReport::of(&writing, ago(-5), DiagnosisScope::External);
+    let waiting = health
+        .progress
+        .iter()
+        .find(|entry| entry.label == "waits for replicas");
+    assert_eq!(waiting.unwrap().state, crate::health::HealthState::Blocked);
+
     // A leader never requires more replicas than the partition has.
     partition(&mut snapshot).replicas.remove(0);
     assert_eq!(kinds_after(&snapshot, 5), [""; 0]);

@@ -308,10 +308,35 @@ fn receiving_records_is_progress_only_without_a_group() {
     );
 }
 
+fn commit_both(snapshot: &mut ClusterSnapshot, first: i64, second: i64) {
+    commit(snapshot, first);
+    let offsets = &mut group(snapshot).offsets;
+    offsets.push(GroupOffset {
+        partition: PartitionIndex(1),
+        committed: Offset(second),
+        ..offsets[0].clone()
+    });
+}
+
+#[test]
+fn more_consumers_are_advised_only_if_the_lag_is_spread() {
+    for (other_rate, advice) in [(18, "one key"), (2, "more consumers")] {
+        let reports = play(|snapshot, second| {
+            write_two_partitions(snapshot, 50 + 20 * second);
+            commit_both(snapshot, 50 + second, 50 + other_rate * second);
+        });
+
+        let report = &reports[&300];
+        assert_eq!(report.progress[0].partitions[1].state, FallingBehind);
+        assert!(report.problems[0].fix.contains(advice), "{report:?}");
+    }
+}
+
 #[test]
 fn a_record_in_another_format_explains_a_stall() {
     let mut snapshot = system("payments");
-    commit(&mut snapshot, 7);
+    write_two_partitions(&mut snapshot, 50);
+    commit_both(&mut snapshot, 7, 2);
     HealthMonitor::default().observe(&mut snapshot);
     let memory = Arc::make_mut(&mut Arc::make_mut(&mut snapshot.health_memory).groups[0]);
     memory.partitions[0].odd_record = Some(OddRecord {
@@ -328,6 +353,9 @@ fn a_record_in_another_format_explains_a_stall() {
             .text
             .contains("offset 8 is JSON, while its neighbours are Avro")
     );
+
+    // By now the other partition, which has more lag, is stuck too.
+    assert_eq!(find_problems(&snapshot, ago(-100))[0].id, problem.id);
 }
 
 #[test]

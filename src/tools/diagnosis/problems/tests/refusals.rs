@@ -69,6 +69,49 @@ fn a_producer_is_blocked_while_its_refusals_last() {
 }
 
 #[test]
+fn an_own_consumer_that_stopped_at_a_denial_is_blocked_until_it_is_allowed() {
+    let mut snapshot = ClusterSnapshot {
+        topics: vec![topic("payments", 2)],
+        ..ClusterSnapshot::default()
+    };
+    let reads = ConsumerMode::Standalone {
+        topic: "payments".into(),
+        partition: None,
+        from: ReadFrom::Earliest,
+    };
+    snapshot.consumers.push(ConsumerSnapshot {
+        id: 1,
+        client_id: "job".into(),
+        plan: ConsumerPlan { reads, rate: 0.0 },
+        isolation: Isolation::default(),
+        state: ConsumerState::Stopped,
+        since: NOW,
+        member: None,
+        partitions: Vec::new(),
+        partition_count: 0,
+        max_poll_interval_ms: None,
+        in_hand: 0,
+        records: 0,
+        bytes: 0,
+        newest: Arc::default(),
+        last_error: None,
+    });
+    deny_reading(&mut snapshot, "job");
+
+    let scope = DiagnosisScope::ExternalAndOwnConsumers;
+    let health = HealthReport::of(&snapshot, NOW, scope);
+    assert_eq!(health.progress[0].state, HealthState::Blocked);
+    assert_eq!(health.problems[0].links, [ProblemLink::Denials]);
+    assert_healthy(&snapshot);
+
+    Arc::make_mut(&mut snapshot.security).authorizer = None;
+    assert_eq!(
+        HealthReport::of(&snapshot, NOW, scope).progress[0].state,
+        HealthState::Idle
+    );
+}
+
+#[test]
 fn a_refusal_survives_the_reconnects_of_acks_0_and_names_its_rule() {
     let mut snapshot = producer(RefusalKind::Final, &[2], &[]);
     let before = only(&snapshot);
