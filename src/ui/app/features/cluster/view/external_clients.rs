@@ -150,14 +150,19 @@ impl<'a> ExternalClient<'a> {
         Some(connector)
     }
 
-    /// An application that has not got far enough to name a topic is blocked on either side of the diagram.
+    /// An application that has not got far enough to name a topic is blocked on either side of the diagram. One that
+    /// has moved no record is drawn beside every topic, so all its topics count.
     fn health(&self, view: &ViewContext<'_>) -> ClientHealth {
         let report = view.state.problems.health();
         let entries = self
             .application
             .iter()
             .flat_map(|application| report.of_application(&application.id));
+        let has_topics = self.has_topics();
         ClientHealth::of(worst(entries.filter(|progress| {
+            if !has_topics && progress.state.needs_attention() {
+                return true;
+            }
             progress.topic.as_deref().is_none_or(|topic| {
                 progress.direction == self.direction
                     && self.topic.is_none_or(|shown| shown == topic)

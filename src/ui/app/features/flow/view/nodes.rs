@@ -9,7 +9,7 @@ use egui::{
     pos2, vec2,
 };
 use klar_diagnosis::flow::{FlowApplication, FlowTopic, state_of, symptom_of};
-use klar_diagnosis::health::{HealthState, TopicProgress};
+use klar_diagnosis::health::{HealthState, StepOutcome, TopicProgress};
 use klar_model::TopicSnapshot;
 use klar_query::flow_nodes::{FlowNodeId, GraphIndex};
 use klar_query::record_count::{record_count_text, with_record_noun};
@@ -176,7 +176,7 @@ impl<'a, 'b> NodePainter<'a, 'b> {
         }
         let (texts, color) = match (self.problem_texts(node), health) {
             (Some(texts), Some(color)) if !is_missing => (texts, color),
-            _ => (fewer_phrases(&details), theme.muted),
+            _ => (self.detail_texts(node, &details), theme.muted),
         };
         let offset = rect.height() * measures::LINE_OFFSET_SHARE;
         paint(name, -offset);
@@ -184,6 +184,16 @@ impl<'a, 'b> NodePainter<'a, 'b> {
             first_that_fits(ui, &texts, theme::small(), color, inner.width()),
             offset,
         );
+    }
+
+    /// The details in ever fewer words. A label that does not fit gives way to its state.
+    fn detail_texts(&self, node: &DiagramNode, details: &str) -> Vec<String> {
+        let labelled = self
+            .progress(node)
+            .filter(|progress| details.starts_with(&progress.label));
+        let mut texts = fewer_phrases(details);
+        texts.extend(labelled.map(|progress| progress.state.name().to_owned()));
+        texts
     }
 
     /// The whole name, and then the name without its namespace.
@@ -221,9 +231,17 @@ impl<'a, 'b> NodePainter<'a, 'b> {
         let folded = (node.folded_topics > 0)
             .then(|| format::pluralize(node.folded_topics as u64, "internal topic"));
         let summary = Some(application.summary()).filter(|summary| !summary.is_empty());
-        let state = Some(state_of(self.progress(node)))
-            .filter(|state| *state != HealthState::Unknown && !application.is_stopped);
-        let state = state.map(|state| state.name().to_owned());
+        let progress = self.progress(node).filter(|_| !application.is_stopped);
+        let state = progress.map(|progress| {
+            let last_outcome = progress.steps.last().map(|step| step.outcome);
+            // Grey alone would hide what it is waiting for.
+            match (progress.state, last_outcome) {
+                (HealthState::Unknown, _) | (HealthState::Idle, Some(StepOutcome::Pending)) => {
+                    progress.label.clone()
+                }
+                (state, _) => state.name().to_owned(),
+            }
+        });
         let phrases: Vec<String> = [state, folded, summary].into_iter().flatten().collect();
         phrases.join(" · ")
     }
@@ -258,7 +276,7 @@ impl<'a, 'b> NodePainter<'a, 'b> {
     }
 
     /// Paints a row for each of the first partitions, and returns the width used. A cell is a record, or an equal share
-    /// of a longer log. The cell with the followed record is lit, and its partition always has a row.
+    /// of the longest row. The cell with the followed record is lit, and its partition always has a row.
     fn paint_sketch(&self, ui: &Ui, topic: &TopicSnapshot, inner: Rect) -> f32 {
         let theme = ColorTheme::of(ui);
         let mut steps = self
@@ -280,10 +298,14 @@ impl<'a, 'b> NodePainter<'a, 'b> {
         let cell = egui::Vec2::from(measures::RECORD);
         let pitch = cell + egui::Vec2::splat(measures::RECORD_GAP);
         let top = inner.center().y - (rows.len() as f32 * pitch.y - measures::RECORD_GAP) / 2.0;
+        let lengths = rows.iter().map(|row| row.high_watermark - row.log_start);
+        let per_cell = lengths.fold(SKETCH_CELLS, i64::max) as f64 / SKETCH_CELLS as f64;
+
         let mut most_cells = 0;
         for (row, partition) in rows.into_iter().enumerate() {
             let length = partition.high_watermark - partition.log_start;
-            let cells = length.clamp(0, SKETCH_CELLS) * i64::from(reported::has_offsets(partition));
+            let cells = (length as f64 / per_cell).ceil() as i64;
+            let cells = cells.clamp(0, SKETCH_CELLS) * i64::from(reported::has_offsets(partition));
             let lit = step
                 .filter(|step| step.partition == partition.index)
                 .map(|step| {

@@ -98,7 +98,21 @@ fn total_text(facts: &LogFacts<'_>) -> Option<String> {
     };
     let partitions = facts.topic.partitions.iter().filter_map(offset_count);
     let partitions = format::pluralize(partitions.count() as u64, "partition");
-    Some(format!("{} in {partitions}", with_record_noun(&count)))
+    let total = format!("{} in {partitions}", with_record_noun(&count));
+
+    // Lanes begin at the log start, so they do not show that something came before it.
+    let starts = facts
+        .topic
+        .partitions
+        .iter()
+        .map(|partition| partition.log_start.0.max(0).unsigned_abs());
+    Some(match starts.fold(0, u64::saturating_add) {
+        0 => total,
+        deleted => format!(
+            "{total} · {} deleted",
+            format::pluralize(deleted, "older offset")
+        ),
+    })
 }
 
 /// Draws the group's lag and state in the whole topic, for the heatmap, which has no rows.
