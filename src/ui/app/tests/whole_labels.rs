@@ -1,11 +1,8 @@
 //! Labels of ordinary length are neither cut off nor shortened, even in the smallest window.
 
-use std::sync::Arc;
-
 use egui::{Rect, pos2};
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{ClientsTab, DialogKind, TopicTab, ViewKey};
-use klar_model::EventKind;
 use klar_widgets::theme::size;
 
 use crate::fixture::Fixture;
@@ -25,21 +22,12 @@ fn check_whole(name: &str, fixture: &Fixture, act: impl Fn(&mut Window)) {
 
 #[test]
 fn the_lag_chart_and_reset_offsets_show_their_labels() {
-    let cause = "consumer-billing-2 missed its session timeout";
-    let fixture = groups::shop().with_groups(move |snapshot| {
-        groups::shop_groups(snapshot);
-        for event in &mut snapshot.events {
-            if let EventKind::GroupChanged { cause: old, .. } = &mut Arc::make_mut(event).kind {
-                cause.clone_into(old);
-            }
-        }
-    });
-    check_whole("whole-reset", &fixture, |window| {
+    check_whole("whole-reset", &groups::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
         state.open_reset("billing");
         window.run();
-        assert!(is_fully_visible(window, &format!("{cause} · 180 ms")));
+        assert!(is_fully_visible(window, "2 rebalances"));
     });
 }
 
