@@ -96,6 +96,14 @@ impl<'a> ConsumerSurvey<'a> {
         (group.members.is_empty() && group.offsets.is_empty()).then_some(name)
     }
 
+    /// Whether an external application had connections, and has none now.
+    pub fn has_disconnected(&self, index: usize) -> bool {
+        let application = &self.graph.applications[index];
+        !application.is_own
+            && !application.connections.is_empty()
+            && self.connections[index].is_empty()
+    }
+
     /// Gives an entry to each application that has named neither a topic nor a group.
     pub fn add_remaining(&'a self, progress: &mut Vec<TopicProgress>) {
         let listed: BTreeSet<&str> = progress

@@ -58,8 +58,12 @@ impl HealthReport {
         }
 
         // Cards must not change places whenever a client pauses.
-        verdicts
-            .sort_by_key(|verdict| (!verdict.state.needs_attention(), verdict.diagnosis.finding));
+        verdicts.sort_by_key(|verdict| {
+            (
+                verdict.state.min(HealthState::Unknown),
+                verdict.diagnosis.finding,
+            )
+        });
         verdicts
     }
 

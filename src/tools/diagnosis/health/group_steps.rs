@@ -88,7 +88,17 @@ impl<'a> GroupReading<'a> {
                 .and_then(|memory| memory.members_since)
                 .or(Some(survey.search.now))
         };
-        let verdicts = survey.judge.judge(group, running_since);
+        let mut verdicts = survey.judge.judge(group, running_since);
+
+        // A killed member stays in its group until its session ends.
+        if distinct.iter().all(|index| survey.has_disconnected(*index)) {
+            for verdict in &mut verdicts {
+                if verdict.progress.state == Working {
+                    verdict.set(Unknown, "not connected");
+                }
+            }
+        }
+
         GroupReading {
             survey,
             group,

@@ -33,6 +33,8 @@ const OFFSETS_AFTER: i64 = 100;
 pub struct HealthMonitor {
     memory: Arc<HealthMemory>,
     groups: BTreeMap<String, GroupTracker>,
+    /// The remote groups that are out of view. If their offsets are the same later, they have stood still meanwhile.
+    unwatched: BTreeMap<String, GroupTracker>,
     /// By id, as of the last sample. The texts in `memory` may be older.
     lasting: Vec<Arc<RememberedProblem>>,
     sampled_at: Time,
@@ -73,7 +75,7 @@ impl HealthMonitor {
         self.observe_groups(snapshot, &|_| true)
     }
 
-    /// Like [`HealthMonitor::observe`], but it forgets the groups whose offsets are not current.
+    /// Like [`HealthMonitor::observe`], but it leaves out the groups whose offsets are not current.
     pub fn observe_groups(
         &mut self,
         snapshot: &mut ClusterSnapshot,
@@ -135,9 +137,21 @@ impl HealthMonitor {
             room -= lags.len().max(1);
 
             let mut tracker = before.remove(&group.group).unwrap_or_default();
+            if !lags.is_empty()
+                && let Some(earlier) = self.unwatched.remove(&group.group)
+            {
+                tracker = earlier.resume(now, group);
+            }
             tracker.observe(now, group, &lags, &positions);
             self.groups.insert(group.group.clone(), tracker);
         }
+
+        self.unwatched
+            .extend(before.into_iter().filter(|(name, _)| !is_current(name)));
+        self.unwatched.retain(|name, tracker| {
+            room = room.saturating_sub(tracker.partitions.len().max(1));
+            room > 0 && snapshot.group(name).is_some()
+        });
 
         let groups = self.groups.values().map(|tracker| &tracker.memory);
         let has_changed = !groups.clone().eq(&self.memory.groups);

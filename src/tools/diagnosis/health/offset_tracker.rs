@@ -52,6 +52,19 @@ struct LagTrend {
 }
 
 impl GroupTracker {
+    /// Continues after a time without samples. An offset that has moved is forgotten, since nobody saw when it did.
+    pub fn resume(mut self, now: Time, group: &GroupSnapshot) -> GroupTracker {
+        let mut before = std::mem::take(&mut self.partitions);
+        let unmoved = group.offsets.iter().filter_map(|offset| {
+            let known = before.remove_entry(&(offset.topic.clone(), offset.partition));
+            known.filter(|(_, tracker)| tracker.memory.committed == Some(offset.committed))
+        });
+
+        self.partitions = unmoved.collect();
+        self.membership = self.membership.map(|(first, _)| (first, now));
+        self
+    }
+
     pub fn observe(
         &mut self,
         now: Time,

@@ -113,7 +113,9 @@ impl<'a> PartitionJudge<'a> {
     /// Since when neither a rebalance nor an election has interrupted the group's reading of a topic.
     pub fn undisturbed_since(&self, group: &GroupSnapshot, topic: &str) -> Time {
         let changed = self.topic_changes.get(topic);
-        changed.map_or(group.since, |changed| group.since.max(*changed))
+        // The departure of the last member is no rebalance that will end.
+        let rebalanced = (!group.members.is_empty()).then_some(group.since);
+        changed.copied().max(rebalanced).unwrap_or_default()
     }
 
     /// By topic and index. `running_since` is `None` if no consumer of the group runs.

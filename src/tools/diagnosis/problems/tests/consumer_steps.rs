@@ -275,6 +275,41 @@ fn each_mistake_is_one_problem_that_stays() {
 }
 
 #[test]
+fn a_killed_consumer_is_no_longer_working() {
+    let reports = play(|snapshot, second| {
+        commit_every(snapshot, second, 5, second.min(20));
+        if second == 25 {
+            let mut connection = snapshot.connections.remove(0);
+            connection.contact.ended = Some(ConnectionEnd {
+                at: snapshot.time,
+                why: String::new(),
+            });
+            snapshot.gone.push(connection);
+        }
+    });
+    assert_eq!(
+        [20, 25].map(|second| state(&reports[&second])),
+        [Working, Unknown]
+    );
+}
+
+#[test]
+fn a_stall_goes_on_while_its_group_is_out_of_view() {
+    for (later_offset, expected) in [(7, Blocked), (9, Unknown)] {
+        let (mut snapshot, mut monitor) = (system("payments"), HealthMonitor::default());
+        for (second, offset, is_in_view) in [(0, 7, true), (5, 7, false), (100, later_offset, true)]
+        {
+            snapshot.time = ago(-second);
+            commit(&mut snapshot, offset);
+            monitor.observe_groups(&mut snapshot, &|_| is_in_view);
+        }
+
+        let report = HealthReport::of(&snapshot, snapshot.time, DiagnosisScope::External);
+        assert_eq!(state(&report), expected);
+    }
+}
+
+#[test]
 fn falling_behind_does_not_change_the_doctors_finding() {
     let reports = play(|snapshot, second| {
         write_up_to(snapshot, 50 + 2 * second);
