@@ -8,6 +8,7 @@ use klar_model::PartitionSnapshot;
 use klar_query::key_colours::KeyPalette;
 use klar_query::record_count::{record_count_text, with_record_noun};
 use klar_query::replicas::{is_under_replicated, replication_factor};
+use klar_query::source_profile::SourceProfile;
 use klar_query::{format, reported};
 use klar_widgets::health::health_colour;
 use klar_widgets::lane::LaneLayout;
@@ -79,7 +80,7 @@ pub fn draw_header(
             let sample = facts.snapshot.lane(&facts.topic.name, skew.largest);
             (skew.sentence(facts.topic, sample, keys), theme.text)
         }
-        None => (total_text(facts).unwrap_or_default(), theme.muted),
+        None => (total_text(facts).unwrap_or_default(), theme.text),
     };
     let mut ui = ui.new_child(UiBuilder::new().max_rect(text_rect).layout(layout));
     ui.label(elided_to_two_lines(
@@ -92,9 +93,10 @@ pub fn draw_header(
 }
 
 fn total_text(facts: &LogFacts<'_>) -> Option<String> {
-    let count = match facts.snapshot.remote {
-        Some(_) => reported::records(facts.topic)?,
-        None => record_count_text(facts.snapshot, facts.topic),
+    let count = if SourceProfile::of(facts.snapshot).knows_logs {
+        record_count_text(facts.snapshot, facts.topic)
+    } else {
+        reported::records(facts.topic)?
     };
     let partitions = facts.topic.partitions.iter().filter_map(offset_count);
     let partitions = format::pluralize(partitions.count() as u64, "partition");
