@@ -153,12 +153,6 @@ impl RecordCard {
             }
         }
         let value = has_value.then(|| elided(ui, &self.value, theme::mono_small(), ink, width));
-        // The objects of a topic begin alike, so less than a whole field says nothing.
-        let value = value.filter(|galley| {
-            let has_whole_field = galley.rows.iter().any(|row| row.text().contains(','));
-            !galley.elided || !self.value.starts_with('{') || has_whole_field
-        });
-
         let lines = key.iter().chain(&value);
         let height: f32 = lines.clone().map(|galley| galley.size().y).sum();
         let mut top = rect.center().y - height / 2.0;

@@ -303,13 +303,8 @@ fn killing_brokers_shows_failover_refused_writes_and_recovery() {
     stage.wait_until("all brokers up", running);
     let acked = stage.source.latest().producers[0].acked;
     stage.wait_until("writes again", |p| p.producers[0].acked > acked);
-    assert!(
-        stage
-            .window
-            .query_by_label_contains("Restart broker")
-            .is_none(),
-        "nothing is broken any more"
-    );
+    let restart = stage.window.query_by_label_contains("Restart broker");
+    assert!(restart.is_none(), "nothing is broken any more");
     stage.wait_for_text("All replicas were in sync after ");
     stage.save_screenshots("5-healed", &orders);
 

@@ -361,6 +361,10 @@ pub fn push_cells(
         let mut rect = scale.rect(cell.offset.0, cell.offset.0 + 1);
         if parts.is_labelled {
             let mut card = RecordCard::of_cell(lane, cell, keys);
+            // These cards are too narrow to tell JSON objects apart.
+            if card.value.starts_with('{') {
+                card.value.clear();
+            }
             if cell.offset >= hw && card.style == CardStyle::Solid {
                 card.style = CardStyle::Faded;
             }
