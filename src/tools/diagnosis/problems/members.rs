@@ -17,6 +17,7 @@ const MAX_HEARTBEAT_SILENCE_MS: i64 = 10_000;
 const MAX_ORDINARY_REBALANCE_MS: i64 = 30_000;
 /// The time that an expelled member has to rejoin and commit.
 const RECOVERY_MS: i64 = 10_000;
+const MIN_REPEATED_LEAVES: u64 = 3;
 const EXPULSION_REMEMBERED_MS: i64 = 180_000;
 
 /// Runs after the other rules, because an expulsion overrules some of them.
@@ -49,6 +50,12 @@ pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProbl
         problem.kind != STUCK_CONSUMER || group.is_none_or(|group| !slow.contains(group))
     });
 
+    for problem in problems.iter_mut() {
+        if let Some(timeouts) = silent_poll_timeouts(search, problem) {
+            *problem = timeouts;
+        }
+    }
+
     // Expulsions and crashes cause rebalances, which a fixed member id would not cure.
     let explained: BTreeSet<_> = (problems.iter())
         .filter(|problem| {
@@ -59,6 +66,41 @@ pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProbl
     problems.retain(|problem| {
         problem.kind != REBALANCE_LOOP || !explained.contains(&problem.subject.group)
     });
+}
+
+/// The better explanation of a stuck consumer that keeps leaving its group on one connection. librdkafka does that at its
+/// poll timeout, without giving a reason, and under load those requests may not be traced.
+fn silent_poll_timeouts(
+    search: &ProblemSearch<'_>,
+    stuck: &DiagnosedProblem,
+) -> Option<DiagnosedProblem> {
+    let name = stuck
+        .subject
+        .group
+        .as_ref()
+        .filter(|_| stuck.kind == STUCK_CONSUMER)?;
+    let group = search.snapshot.group(name)?;
+    let leaves = (search.clients_of(group))
+        .flat_map(DiagnosedClient::open_connections)
+        .filter(|connection| connection.contact.activity.groups.contains(name))
+        .map(|connection| connection.successes("LeaveGroup"))
+        .find(|leaves| *leaves >= MIN_REPEATED_LEAVES)?;
+
+    Some(DiagnosedProblem {
+        title: format!("{name} keeps leaving its group"),
+        label: "keeps leaving its group".to_owned(),
+        text: format!(
+            "It has left its group {leaves} times without disconnecting, and receives the same records again. It probably does not poll in time."
+        ),
+        fix: search.library_of(group).remedy(
+            "Do less work between two polls, or allow more time",
+            ClientSetting::ProcessingTime,
+        ),
+        subject: search.group_subject(group, None),
+        links: vec![ProblemLink::Group(name.clone())],
+        first_seen: stuck.first_seen,
+        ..search.group_problem(EXPELLED_MEMBER, &[name], group)
+    })
 }
 
 fn waiting_rebalance(

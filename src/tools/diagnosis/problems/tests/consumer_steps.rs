@@ -394,6 +394,24 @@ fn a_record_in_another_format_explains_a_stall() {
 }
 
 #[test]
+fn leaving_again_and_again_on_one_connection_rules_out_a_bad_record() {
+    for (requests, kind) in [(1, STUCK_CONSUMER), (4, EXPELLED_MEMBER)] {
+        let mut snapshot = retrying(5, ago(40), NOW);
+        snapshot.connections[0]
+            .contact
+            .asked
+            .push(klar_model::ApiUsage {
+                api: "LeaveGroup".into(),
+                version: 1,
+                requests,
+                errors: 0,
+                last_error: None,
+            });
+        assert_eq!(only(&snapshot).kind, kind);
+    }
+}
+
+#[test]
 fn an_expulsion_rules_out_a_bad_record_and_a_crash_does_not() {
     for (cause, has_crashed, kind) in [
         (
