@@ -36,7 +36,7 @@ pub const POLL_INTERVAL: Duration = Duration::from_secs(4);
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Mistake {
+struct MistakeCase {
     cluster: Option<OwnCluster>,
     steps: Vec<String>,
     kinds: Vec<String>,
@@ -188,7 +188,7 @@ enum CellVerdict {
 /// One mistake, made with one library.
 struct MistakeRun<'a> {
     name: &'a str,
-    mistake: &'a Mistake,
+    mistake: &'a MistakeCase,
     clients: Vec<RunningClient>,
     own_cluster: Option<(ClusterUnderTest, PortBlock)>,
     history: Vec<PrintedHealth>,
@@ -199,7 +199,7 @@ impl<'a> MistakeRun<'a> {
         shared: &ClusterUnderTest,
         library: &str,
         name: &'a str,
-        mistake: &'a Mistake,
+        mistake: &'a MistakeCase,
     ) -> Self {
         let own_cluster = mistake.cluster.map(|cluster| {
             let ports = PortBlock::claim();
@@ -330,7 +330,7 @@ impl<'a> MistakeRun<'a> {
 fn run_library(
     library: &str,
     foreign_settings: &str,
-    table: &BTreeMap<String, Mistake>,
+    table: &BTreeMap<String, MistakeCase>,
 ) -> Vec<CellVerdict> {
     install::home(library);
     let settings = ["auto.create.topics.enable=false"];
@@ -371,7 +371,7 @@ fn none_looks_healthy_and_four_in_five_get_their_cause() {
 
     let mut rows = BTreeMap::<String, [Option<CellVerdict>; LIBRARIES.len()]>::new();
     for (column, (library, foreign_settings)) in LIBRARIES.into_iter().enumerate() {
-        let mut table: BTreeMap<String, Mistake> = toml::from_str(&text).unwrap();
+        let mut table: BTreeMap<String, MistakeCase> = toml::from_str(&text).unwrap();
         table.retain(|name, _| contains_any(&format!("{library} {name}"), &selection));
         if table.is_empty() {
             continue;

@@ -15,7 +15,7 @@ use super::HealthState::{Blocked, Idle, Unknown, Working};
 use super::ProgressStep::{GetPartitions, JoinGroup, MoveOn, ReceiveRecords};
 use super::StepOutcome::{Passed, Pending};
 use super::access::{ClientAccess, may_be_idle_producer};
-use super::explanations::Explanations;
+use super::explanations::ProblemIndex;
 use super::group_steps::GroupReading;
 use super::partitions::{PartitionJudge, RECENT_MS, STALL_MS};
 use super::{HealthState, ProgressStep, StepOutcome, StepReport, TopicProgress};
@@ -30,14 +30,14 @@ pub(super) struct ConsumerSurvey<'a> {
     pub search: &'a ProblemSearch<'a>,
     pub graph: &'a FlowGraph,
     pub access: &'a ClientAccess<'a>,
-    pub explanations: Explanations<'a>,
+    pub explanations: ProblemIndex<'a>,
     pub judge: PartitionJudge<'a>,
     /// The open connections of each application.
     pub connections: Vec<Vec<&'a ConnectionSnapshot>>,
 }
 
 /// One entry while its steps are added. It ignores whatever follows a blocked step.
-pub(super) struct Checklist<'a> {
+pub(super) struct ConsumerChecklist<'a> {
     pub survey: &'a ConsumerSurvey<'a>,
     pub application: usize,
     pub group: Option<&'a str>,
@@ -49,7 +49,7 @@ pub(super) struct Checklist<'a> {
 impl<'a> ConsumerSurvey<'a> {
     /// An entry for each read edge and each group without one, and the problems that only their steps reveal.
     pub fn progress(&'a self) -> (Vec<TopicProgress>, Vec<DiagnosedProblem>) {
-        let mut by_group: BTreeMap<Option<&str>, Vec<Checklist<'_>>> = BTreeMap::new();
+        let mut by_group: BTreeMap<Option<&str>, Vec<ConsumerChecklist<'_>>> = BTreeMap::new();
         for edge in self
             .graph
             .edges
@@ -130,7 +130,7 @@ impl<'a> ConsumerSurvey<'a> {
         application: usize,
         group: Option<&'a str>,
         edge: Option<&'a FlowEdge>,
-    ) -> Checklist<'a> {
+    ) -> ConsumerChecklist<'a> {
         let topic = edge.map(|edge| self.graph.topics[edge.topic].name.as_str());
         let entry = TopicProgress {
             application: self.graph.applications[application].id.clone(),
@@ -144,7 +144,7 @@ impl<'a> ConsumerSurvey<'a> {
             partitions: Vec::new(),
         };
 
-        let mut list = Checklist {
+        let mut list = ConsumerChecklist {
             survey: self,
             application,
             group,
@@ -186,7 +186,7 @@ fn share_work_since<'a>(
         .min()
 }
 
-impl<'a> Checklist<'a> {
+impl<'a> ConsumerChecklist<'a> {
     pub fn is_blocked(&self) -> bool {
         self.entry.state == Blocked
     }

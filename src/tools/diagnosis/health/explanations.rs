@@ -6,7 +6,7 @@ use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_model::amounts::{count, pluralize};
 use klar_model::{ClientSetting, GroupSnapshot};
 
-use super::consumers::Checklist;
+use super::consumers::ConsumerChecklist;
 use super::partitions::PartitionVerdict;
 use super::{StepReport, TopicProgress};
 use crate::flow::FlowApplication;
@@ -34,15 +34,15 @@ enum ProblemOwner<'a> {
 }
 
 /// Problems by kind, owner and topic.
-pub(super) struct Explanations<'a>(
+pub(super) struct ProblemIndex<'a>(
     BTreeMap<(&'a str, ProblemOwner<'a>, Option<&'a str>), &'a DiagnosedProblem>,
 );
 
-impl<'a> Explanations<'a> {
+impl<'a> ProblemIndex<'a> {
     pub fn new(
         problems: impl Iterator<Item = &'a DiagnosedProblem>,
         applications: &BTreeMap<(BrokerId, ConnectionId), usize>,
-    ) -> Explanations<'a> {
+    ) -> ProblemIndex<'a> {
         let mut index = BTreeMap::new();
         for problem in problems {
             let subject = &problem.subject;
@@ -69,7 +69,7 @@ impl<'a> Explanations<'a> {
                 );
             }
         }
-        Explanations(index)
+        ProblemIndex(index)
     }
 
     pub fn find(
@@ -130,7 +130,7 @@ pub(super) fn symptom(
 }
 
 fn group_problem(
-    list: &Checklist<'_>,
+    list: &ConsumerChecklist<'_>,
     group: &GroupSnapshot,
     kind: &str,
     since: Option<Time>,
@@ -149,7 +149,7 @@ fn group_problem(
 
 /// The problem of a partition whose committed offset stands still.
 pub(super) fn stall(
-    list: &Checklist<'_>,
+    list: &ConsumerChecklist<'_>,
     group: &GroupSnapshot,
     stalled: &PartitionVerdict<'_>,
     step: &StepReport,
@@ -195,7 +195,7 @@ pub(super) fn stall(
 
 /// The kind of a stall's problem, its likely cause and the fix.
 fn stall_cause(
-    list: &Checklist<'_>,
+    list: &ConsumerChecklist<'_>,
     group: &GroupSnapshot,
     stalled: &PartitionVerdict<'_>,
 ) -> (&'static str, String, String) {
@@ -244,7 +244,7 @@ fn stall_cause(
 
 /// `waiting` counts the records in all partitions of the topic.
 pub(super) fn falling_behind(
-    list: &Checklist<'_>,
+    list: &ConsumerChecklist<'_>,
     group: &GroupSnapshot,
     worst: &PartitionVerdict<'_>,
     waiting: u64,
@@ -285,7 +285,7 @@ pub(super) fn falling_behind(
 
 /// The problem of several applications that read one topic in one group.
 pub(super) fn shared_group(
-    list: &Checklist<'_>,
+    list: &ConsumerChecklist<'_>,
     group: &GroupSnapshot,
     applications: &[usize],
 ) -> Option<DiagnosedProblem> {

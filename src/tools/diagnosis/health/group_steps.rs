@@ -10,7 +10,7 @@ use klar_model::amounts::pluralize;
 use super::HealthState::{Blocked, FallingBehind, Idle, Unknown, Working};
 use super::ProgressStep::{GetPartitions, JoinGroup, MoveOn, ReceiveRecords};
 use super::StepOutcome::{Passed, Pending, Slow};
-use super::consumers::{Checklist, ConsumerSurvey};
+use super::consumers::{ConsumerChecklist, ConsumerSurvey};
 use super::partitions::{PartitionVerdict, RECENT_MS, STALL_MS};
 use super::{StepOutcome, StepReport, explanations};
 use crate::AvailabilityCheck;
@@ -42,7 +42,7 @@ impl<'a> GroupReading<'a> {
     pub fn new(
         survey: &'a ConsumerSurvey<'a>,
         group: &'a GroupSnapshot,
-        lists: &[Checklist<'a>],
+        lists: &[ConsumerChecklist<'a>],
     ) -> GroupReading<'a> {
         let mut applications: BTreeMap<_, Vec<usize>> = BTreeMap::new();
         for list in lists {
@@ -110,7 +110,11 @@ impl<'a> GroupReading<'a> {
         }
     }
 
-    pub fn add_steps(&self, list: &mut Checklist<'a>, problems: &mut Vec<DiagnosedProblem>) {
+    pub fn add_steps(
+        &self,
+        list: &mut ConsumerChecklist<'a>,
+        problems: &mut Vec<DiagnosedProblem>,
+    ) {
         let sharers = &self.applications[&list.topic];
         let client_ids = &self.survey.graph.applications[list.application].client_ids;
         let first = self
@@ -174,7 +178,7 @@ impl<'a> GroupReading<'a> {
         problems.extend(shared);
     }
 
-    fn add_join_step(&self, list: &mut Checklist<'a>, verdicts: &[&PartitionVerdict<'_>]) {
+    fn add_join_step(&self, list: &mut ConsumerChecklist<'a>, verdicts: &[&PartitionVerdict<'_>]) {
         let (group, search) = (self.group, self.survey.search);
         list.check_refusals(JoinGroup);
         if group.orphaned
@@ -220,7 +224,11 @@ impl<'a> GroupReading<'a> {
         }
     }
 
-    fn add_assignment_step(&self, list: &mut Checklist<'a>, verdicts: &[&PartitionVerdict<'_>]) {
+    fn add_assignment_step(
+        &self,
+        list: &mut ConsumerChecklist<'a>,
+        verdicts: &[&PartitionVerdict<'_>],
+    ) {
         let (group, search) = (self.group, self.survey.search);
         let owned = verdicts
             .iter()
@@ -262,7 +270,7 @@ impl<'a> GroupReading<'a> {
     /// Concludes from the partitions. Returns the step's problem, unless a detector has found it already.
     fn add_commit_step(
         &self,
-        list: &mut Checklist<'a>,
+        list: &mut ConsumerChecklist<'a>,
         verdicts: &[&PartitionVerdict<'_>],
     ) -> Option<DiagnosedProblem> {
         // A partition whose commit is not due yet says less than one that has just had one. A record that hangs a
@@ -332,7 +340,7 @@ impl<'a> GroupReading<'a> {
 
     fn add_stall_step(
         &self,
-        list: &mut Checklist<'a>,
+        list: &mut ConsumerChecklist<'a>,
         stalled: &PartitionVerdict<'_>,
     ) -> Option<DiagnosedProblem> {
         let place = place_text(stalled.lag.partition, stalled.next?);
@@ -365,7 +373,7 @@ fn start_text(verdicts: &[&PartitionVerdict<'_>]) -> String {
     }
 }
 
-fn has_work(list: &Checklist<'_>, verdicts: &[&PartitionVerdict<'_>]) -> bool {
+fn has_work(list: &ConsumerChecklist<'_>, verdicts: &[&PartitionVerdict<'_>]) -> bool {
     waiting(verdicts) > 0 || verdicts.is_empty() && !list.has_received_nothing()
 }
 
@@ -376,7 +384,7 @@ fn waiting(verdicts: &[&PartitionVerdict<'_>]) -> u64 {
     each.fold(0, u64::saturating_add)
 }
 
-fn stuck_step(list: &Checklist<'_>, place: &str, since: Time, waiting: i64) -> StepReport {
+fn stuck_step(list: &ConsumerChecklist<'_>, place: &str, since: Time, waiting: i64) -> StepReport {
     let detail = format!(
         "no progress there for {}; {} waiting",
         duration_text(list.survey.search.now.since_us(since)),
@@ -390,7 +398,7 @@ fn stuck_step(list: &Checklist<'_>, place: &str, since: Time, waiting: i64) -> S
 }
 
 /// Blocks the partitions in which the consumer gets one record again and again. Returns whether there are any.
-fn add_retry_step(list: &mut Checklist<'_>, verdicts: &[&PartitionVerdict<'_>]) -> bool {
+fn add_retry_step(list: &mut ConsumerChecklist<'_>, verdicts: &[&PartitionVerdict<'_>]) -> bool {
     let Some(cause) = list.cause(&[STUCK_CONSUMER]) else {
         return false;
     };
@@ -436,7 +444,7 @@ fn add_retry_step(list: &mut Checklist<'_>, verdicts: &[&PartitionVerdict<'_>]) 
 }
 
 /// Marks the partitions that a blocked step holds up. An outage or a transaction holds up only its own.
-fn block_waiting_partitions(list: &mut Checklist<'_>, verdicts: &[&PartitionVerdict<'_>]) {
+fn block_waiting_partitions(list: &mut ConsumerChecklist<'_>, verdicts: &[&PartitionVerdict<'_>]) {
     let snapshot = list.survey.search.snapshot;
     let problem = list
         .entry

@@ -28,7 +28,7 @@ use crate::problems::{DiagnosedProblem, DiagnosisScope, detect, finish_list};
 pub(crate) use access::may_be_idle_producer;
 use consumers::ConsumerSurvey;
 pub use doctor::ClientVerdict;
-use explanations::Explanations;
+use explanations::ProblemIndex;
 pub use explanations::has_cause;
 pub use lasting::steps_of_problem;
 pub use monitor::*;
@@ -87,7 +87,7 @@ impl HealthReport {
             search: &search,
             graph: &graph,
             access: &access,
-            explanations: Explanations::new(problems.iter().chain(&unlisted), &owners),
+            explanations: ProblemIndex::new(problems.iter().chain(&unlisted), &owners),
             judge: PartitionJudge::new(&search, &graph),
             connections,
         };
