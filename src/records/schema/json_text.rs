@@ -7,7 +7,7 @@ use crate::SchemaError;
 use crate::limits::MAX_JSON_DEPTH;
 
 /// Splits JSON into strings, punctuation and other words, each with its offset.
-fn tokens(text: &str) -> impl Iterator<Item = (usize, &str)> {
+pub fn tokens(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let bytes = text.as_bytes();
     let is_punctuation = |byte: u8| b"{}[],:".contains(&byte);
     let mut at = 0;

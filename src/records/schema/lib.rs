@@ -24,6 +24,7 @@ pub use compatibility::{
     CompatibilityPolicy, LabelledSchema, check_compatibility, check_reader, check_with_policy,
 };
 pub use json::{JsonSchema, JsonViolation};
+pub use json_text::tokens as json_tokens;
 pub use limits::MAX_REASONS;
 use limits::{MAX_BUNDLE_BYTES, MAX_MESSAGE_CHARS, MAX_NAME_BYTES};
 pub use protobuf::{decode_text, load_proto_file};
