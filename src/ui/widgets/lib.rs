@@ -3,12 +3,14 @@
 //! Each takes its colours and sizes from the theme and gives its control an accessible name. A widget gets
 //! values and returns what was clicked; it knows no feature, and neither navigates nor sends commands.
 
+pub mod bidi;
 mod button;
 mod cell_paint;
 pub mod drop_down;
 mod elision;
 pub mod field_row;
 pub mod filter_box;
+mod fold;
 pub mod glossary_label;
 pub mod health;
 mod inline_code;
@@ -26,6 +28,7 @@ pub mod share_diagram;
 pub mod status_line;
 mod table;
 mod text;
+pub mod text_view;
 pub mod theme;
 pub mod titled_card;
 
@@ -33,6 +36,7 @@ pub use self::button::*;
 pub use self::cell_paint::paint_cell_text;
 pub use self::drop_down::{config_field, drop_down, selected_name};
 pub use self::elision::*;
+pub use self::fold::*;
 pub use self::glossary_label::{glossary_card, muted_term, small_term, term_cell, term_heading};
 pub use self::inline_code::*;
 pub use self::key_legend::*;
