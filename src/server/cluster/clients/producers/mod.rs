@@ -15,6 +15,7 @@ use klar_client::{
     ProducerRecord, SendId,
 };
 use klar_files::RecordEncoders;
+use klar_files::import::MAX_SENT_RECORD_BYTES;
 use klar_model::{
     CommandId, CommandSuccess, EndTransaction, Failure, FailureKind, OneTransaction, PartitionBy,
     ProduceOne, ProducerPlan, ProducerSettings, ProducerSnapshot, TransactionalPlan, one_line,
@@ -405,6 +406,7 @@ impl RunningProducers {
             user,
             machine: Producer::new(ProducerConfig {
                 linger_ms: 0,
+                max_request_bytes: MAX_SENT_RECORD_BYTES,
                 seed: number,
                 ..config
             }),
