@@ -5,8 +5,9 @@ use std::process::Stdio;
 
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{
-    BrowseQuery, Command, CommandSuccess, Failure, LaneFocus, ProduceOne, RecordFocus,
-    RequestSelection, SnapshotFocus, TrafficCommand, TrafficQuery,
+    BrowseQuery, Command, CommandSuccess, Failure, LaneFocus, ProduceOne, RecordAddress,
+    RecordFocus, RecordSelection, RequestSelection, SearchSlot, SnapshotFocus, TrafficCommand,
+    TrafficQuery,
 };
 use klar_source::attached::{AttachedSource, DetachReason};
 use klar_source::{SnapshotSource as _, SourceCapabilities};
@@ -107,7 +108,23 @@ fn two_windows_get_their_own_outcomes_and_share_the_details() {
         second.latest().browse.as_ref()?.rows.first().cloned()
     });
 
+    let apple = RecordAddress {
+        topic: "apples".into(),
+        partition: PartitionIndex(0),
+        offset: Offset(0),
+    };
+    let (slot, selection) = (
+        SearchSlot::Shown,
+        Some(RecordSelection::Listed([apple].into())),
+    );
+    run(&second, Command::SearchBeside { slot, selection }).unwrap();
+    let side_search = || first.latest().side_searches.get(&slot).cloned();
+    eventually("a whole record", || {
+        side_search()?.rows.first()?.whole.clone()
+    });
+
     drop(second);
+    wait_until("the slot is free", || side_search().is_none());
     wait_until("the first focus again", || shows(1, "apples"));
     wait_until("the first query again", || {
         page().unwrap().selected.is_none()

@@ -295,6 +295,26 @@ pub enum Command {
     /// Like [`Command::Browse`], but it decodes the records, and the filter may also be a `/regex/` or a CEL
     /// expression. An empty topic name searches all topics that are not internal.
     SearchRecords(BrowseQuery),
+    /// Like [`Command::SearchRecords`]. With `resume`, the same search continues if it is the current one, or was kept
+    /// when a search of another topic replaced it.
+    #[doc(hidden)]
+    SearchTable {
+        query: BrowseQuery,
+        latest_per_key: bool,
+        resume: bool,
+    },
+    /// Reads listed records or the versions of a key, in place of the slot's search. `None` frees the slot.
+    #[doc(hidden)]
+    SearchBeside {
+        slot: super::SearchSlot,
+        selection: Option<super::RecordSelection>,
+    },
+    /// Pauses a slot's search, which keeps its rows, or continues it.
+    #[doc(hidden)]
+    PauseSearch {
+        slot: super::SearchSlot,
+        paused: bool,
+    },
     /// Chooses how searches and the focused record decode a topic's keys and values.
     #[doc(hidden)]
     SetTopicFormats {

@@ -80,6 +80,7 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
 
         Browse(_) | StopBrowse | SetTopicFormats { .. } | Unlock { .. } => (Reads, &[]),
         LabelRecords { .. } => (Reads, &[Quiet]),
+        SearchTable { .. } | SearchBeside { .. } | PauseSearch { .. } => (Reads, &[Quiet, Repeatable]),
         SearchRecords(_) | BrowseMore | PauseBrowse | FindOffsets { .. } | ListMoves => (Reads, &[Repeatable]),
 
         ImportRecords(_) => (Writes, &[Quiet]),

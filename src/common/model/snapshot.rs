@@ -72,6 +72,10 @@ pub struct ClusterSnapshot {
     /// The files of the focused broker, once it is down and they have been read.
     pub files: Option<Arc<BrokerFiles>>,
     pub browse: Option<Arc<BrowseSnapshot>>,
+    /// The searches beside `browse`. They hold whole records, so they are in no file and no JSON output.
+    #[serde(skip)]
+    #[doc(hidden)]
+    pub side_searches: std::collections::BTreeMap<super::SearchSlot, Arc<BrowseSnapshot>>,
     pub producers: Vec<ProducerSnapshot>,
     pub consumers: Vec<super::ConsumerSnapshot>,
     /// Topics in their undo period, with the time at which they will be deleted.

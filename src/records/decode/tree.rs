@@ -35,7 +35,8 @@ impl TreeBuilder {
         }
     }
 
-    pub fn finish(self) -> FieldTree {
+    pub fn finish(mut self) -> FieldTree {
+        self.tree.nodes.shrink_to_fit();
         self.tree
     }
 
@@ -47,14 +48,14 @@ impl TreeBuilder {
         let Some(parent) = self.open.last() else {
             return true;
         };
-        // Lists leave a quarter of the room, so that a long one does not push out the fields after it.
-        let (len, reserved_quarters) = match &mut self.tree.nodes[*parent].value {
-            FieldValue::List { len } => (len, 1),
-            FieldValue::Object { len } => (len, 0),
+        // Lists and nested objects leave room, so that a large one does not push out the fields after it.
+        let (len, reserved_eighths) = match &mut self.tree.nodes[*parent].value {
+            FieldValue::List { len } => (len, 2),
+            FieldValue::Object { len } => (len, usize::from(self.open.len() > 1)),
             _ => return false,
         };
         *len = len.saturating_add(1);
-        let is_within = |used: usize, limit: usize| used < limit - limit / 4 * reserved_quarters;
+        let is_within = |used: usize, limit: usize| used < limit - limit / 8 * reserved_eighths;
         let has_room = is_within(self.tree.nodes.len(), self.limit.nodes)
             && is_within(self.used_bytes, self.limit.total_bytes);
         self.tree.truncated |= !has_room;

@@ -361,10 +361,12 @@ impl ClusterLoop {
     fn run_command(&mut self, id: CommandId, command: Command) {
         let result = match route(command) {
             RoutedCommand::Client(command) => return self.run_on_clients(id, command),
-            RoutedCommand::Search(query) => {
-                let all_topics = TopicQueue::for_query(&query, || self.build_snapshot().into());
-                let plan = SearchPlan::decoded(query, self.schemas.formats(), all_topics);
-                return self.run_on_clients(id, ClientCommand::Browse(BrowseCommand::Start(plan)));
+            RoutedCommand::Search(slot, request) => {
+                let all_topics =
+                    TopicQueue::for_query(&request.query, || self.build_snapshot().into());
+                let plan = SearchPlan::decoded(request, self.schemas.formats(), all_topics);
+                let start = BrowseCommand::Start(plan);
+                return self.run_on_clients(id, ClientCommand::Browse(slot, start));
             }
             RoutedCommand::Schemas(command) => self.schemas.run(id, command),
             RoutedCommand::Transfer(command) => {

@@ -7,8 +7,8 @@ use klar_base::ids::BrokerId;
 use klar_client::{AbortRequest, AdminRequest, GroupChange};
 use klar_files::RecordEncoders;
 use klar_model::{
-    AuthorizerSettings, BrowseQuery, Command, ExportDecoding, Failure, Isolation, RecordSubjects,
-    RegistryCommand, SecurityCommand, ShareCommand, TrafficCommand,
+    AuthorizerSettings, Command, ExportDecoding, Failure, Isolation, RecordSubjects,
+    RegistryCommand, SearchSlot, SecurityCommand, ShareCommand, TrafficCommand,
 };
 
 use super::brokers::BrokerCommand;
@@ -17,7 +17,7 @@ use super::clients::admin::groups::GroupCommand;
 use super::clients::admin::placement::PlacementStep;
 use super::clients::admin::topics::TopicCommand;
 use super::clients::as_user::{cannot_act_as_user_failure, check_user_name};
-use super::clients::browse::SearchPlan;
+use super::clients::browse::{SearchPlan, SearchRequest};
 use super::clients::commands::{BrowseCommand, ClientCommand, ConsumerCommand, ProducerCommand};
 use super::clients::producers::{RecordSource, RecordsToSend};
 use super::clients::registry_client::SchemaCommand;
@@ -31,7 +31,7 @@ use super::registry_host::RegistrySwitch;
 pub enum RoutedCommand {
     Client(ClientCommand),
     /// A search of decoded records, which needs the topics and their formats.
-    Search(BrowseQuery),
+    Search(SearchSlot, Box<SearchRequest>),
     Schemas(SchemaCommand),
     Transfer(TransferCommand),
     /// Records to send once the schemas of these subjects are known.
@@ -83,7 +83,7 @@ pub fn route(command: Command) -> RoutedCommand {
     let import = |plan, transaction| Transfer(TransferCommand::Import(Box::new(ImportRequest { plan, transaction, subjects: RecordSubjects::default() })));
     let export = |plan, isolation, decoding| Transfer(TransferCommand::Export(Box::new(ExportRequest::new(plan, isolation, decoding))));
     let consumers = |command| Client(ClientCommand::Consumer(command));
-    let browser = |command| Client(ClientCommand::Browse(command));
+    let browser = |command| Client(ClientCommand::Browse(SearchSlot::Table, command));
     let brokers = |command| Local(LocalCommand::Broker(command));
     let pace = |command| Local(LocalCommand::Pace(command));
     let start_files = |command| Local(LocalCommand::StartFile(command));
@@ -132,7 +132,11 @@ pub fn route(command: Command) -> RoutedCommand {
         C::StopConsumer { id } => consumers(ConsumerCommand::Stop(id)),
 
         C::Browse(query) => browser(BrowseCommand::Start(SearchPlan::in_raw_bytes(query))),
-        C::SearchRecords(query) => Search(query),
+        C::SearchRecords(query) => Search(SearchSlot::Table, SearchRequest::for_table(query, false, false)),
+        C::SearchTable { query, latest_per_key, resume } => Search(SearchSlot::Table, SearchRequest::for_table(query, latest_per_key, resume)),
+        C::SearchBeside { slot, selection: Some(selection) } => Search(slot, SearchRequest::for_selection(selection)),
+        C::SearchBeside { slot, selection: None } => Client(ClientCommand::Browse(slot, BrowseCommand::Stop)),
+        C::PauseSearch { slot, paused } => Client(ClientCommand::Browse(slot, if paused { BrowseCommand::Pause } else { BrowseCommand::More })),
         C::LabelRecords { topics } => Client(ClientCommand::Label(topics)),
         C::BrowseMore => browser(BrowseCommand::More),
         C::PauseBrowse => browser(BrowseCommand::Pause),

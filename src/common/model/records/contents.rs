@@ -292,6 +292,17 @@ pub struct BrowseSnapshot {
     /// search is not complete before that.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_partitions: Vec<(String, PartitionIndex)>,
+    #[serde(default, skip_serializing_if = "crate::RecordSelection::is_all")]
+    #[doc(hidden)]
+    pub selection: crate::RecordSelection,
+    /// Sentences about what the selection has left out: because of a limit, or for lack of a key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub left_out: Option<String>,
+    /// Whether a limit of the selection was hit, so that even a complete search lacks something.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[doc(hidden)]
+    pub is_over_limit: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -326,6 +337,33 @@ pub struct BrowseRow {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub decoded: Option<crate::DecodedRecord>,
+    /// Only listed records and the versions of a key have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub whole: Option<Arc<crate::WholeRecord>>,
+    /// The names and values that [`event_headers`] keeps.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub event_headers: Vec<(String, String)>,
+}
+
+/// The headers that describe a CloudEvent in binary mode, each cut at [`ROW_BYTES`].
+#[doc(hidden)]
+pub fn event_headers<'a>(
+    headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
+) -> Vec<(String, String)> {
+    let mut kept = [("ce_type", None), ("ce_subject", None), ("ce_source", None)];
+    for (name, value) in headers {
+        if let Some((_, last)) = kept.iter_mut().find(|(known, _)| known.as_bytes() == name) {
+            *last = value.map(|value| &value[..value.len().min(ROW_BYTES)]);
+        }
+    }
+
+    kept.into_iter()
+        .filter_map(|(name, value)| {
+            value.map(|value| (name.into(), String::from_utf8_lossy(value).into()))
+        })
+        .collect()
 }
 
 /// Bytes of a key or value a browse row carries.

@@ -147,6 +147,12 @@ impl FieldTreeLimit {
         field_bytes: crate::ROW_BYTES,
         total_bytes: 8 * 1024,
     };
+    /// For the rows of a search that has memory to spare. It holds every field of a typical record of 20 kB.
+    pub const WIDE_ROW: FieldTreeLimit = FieldTreeLimit {
+        nodes: 2_560,
+        total_bytes: 32 * 1024,
+        ..FieldTreeLimit::ROW
+    };
     /// For the focused record.
     pub const DETAIL: FieldTreeLimit = FieldTreeLimit {
         nodes: 50_000,

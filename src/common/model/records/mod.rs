@@ -5,5 +5,7 @@ pub(crate) mod copying;
 pub(crate) mod decoding;
 pub(crate) mod fields;
 pub(crate) mod labels;
+pub(crate) mod latest_per_key;
 pub(crate) mod schemas;
+pub(crate) mod selection;
 pub(crate) mod transfers;

@@ -170,6 +170,14 @@ fn a_row_keeps_the_fields_after_a_long_list() {
     assert!(node_json(&tree, 0, false).ends_with(&end));
 }
 
+#[test]
+fn a_row_keeps_the_fields_after_a_large_object() {
+    let fields: Vec<_> = (0..999).map(|n| format!(r#""f{n}":0"#)).collect();
+    let json = format!(r#"{{"before":{{{}}},"op":"u"}}"#, fields.join(","));
+    let part = TestDecoder::automatic().decode(&record(json.as_bytes()), FieldTreeLimit::ROW);
+    assert!(node_json(&part.fields.unwrap(), 0, false).ends_with(r#"0},"op":"u"}"#));
+}
+
 /// The key and value of a record as JSON, or why each cannot be decoded.
 fn decode(topic: &str, key: &[u8], value: &[u8]) -> [String; 2] {
     let (mut decoder, key) = (TestDecoder::new(topic, FormatChoice::Auto), Some(key));

@@ -4,22 +4,26 @@
 //! from their connections, and executes the actions they request.
 
 mod decoded_records;
+mod searches;
+
+use std::collections::BTreeMap;
 
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallOffset;
 use klar_client::{AbortRequest, BrokerAddress, ClientMachine, GroupChange};
 use klar_files::RecordEncoders;
 use klar_model::{
-    AcknowledgeType, CommandId, ConsumerPlan, EndTransaction, Failure, IsolatedPlan, LabelRequest,
-    ShareBehaviour, ShareConsumerPlan,
+    AcknowledgeType, CommandId, ConsumerPlan, EndTransaction, IsolatedPlan, LabelRequest,
+    SearchSlot, ShareBehaviour, ShareConsumerPlan,
 };
 use klar_runtime::administration_client_ids as client_ids;
 
+use self::searches::ActiveSearch;
 use super::admin::groups::{GroupCommand, GroupCommands};
 use super::admin::topics::{TopicCommand, TopicCommands};
 use super::admin::transactions::TransactionCommands;
 use super::as_user::ActingUser;
-use super::browse::{RecordBrowser, SearchPlan};
+use super::browse::{KeptSearches, SearchPlan};
 use super::connections::{
     ClientConnections, ConnectionEvent, OwnClientId, client_config, deliver_event,
 };
@@ -37,7 +41,7 @@ pub enum ClientCommand {
     Abort(AbortRequest),
     Producer(ProducerCommand),
     Consumer(ConsumerCommand),
-    Browse(BrowseCommand),
+    Browse(SearchSlot, BrowseCommand),
     Label(Vec<LabelRequest>),
 }
 
@@ -77,6 +81,7 @@ impl ClientCommand {
             self,
             ClientCommand::Consumer(Pause(_) | Resume(_) | Crash(_) | Stop(_) | SetBehaviour(..))
                 | ClientCommand::Label(_)
+                | ClientCommand::Browse(_, BrowseCommand::Pause | BrowseCommand::Stop)
                 | ClientCommand::Producer(ProducerCommand::EndTransaction(
                     _,
                     EndTransaction::Crash
@@ -107,7 +112,8 @@ pub struct CommandRunner {
     transactions: Option<TransactionCommands>,
     producers: RunningProducers,
     consumers: RunningConsumers,
-    browser: Option<RecordBrowser>,
+    searches: BTreeMap<SearchSlot, ActiveSearch>,
+    kept_searches: KeptSearches,
     browse_id: u64,
     /// Exists while the window asks for labels.
     labeller: Option<RecordLabeller>,
@@ -126,7 +132,8 @@ impl CommandRunner {
             producers: RunningProducers::new(bootstrap.clone()),
             consumers: RunningConsumers::new(bootstrap.clone()),
             bootstrap,
-            browser: None,
+            searches: BTreeMap::new(),
+            kept_searches: KeptSearches::default(),
             browse_id: 0,
             labeller: None,
             labeller_id: 0,
@@ -176,38 +183,10 @@ impl CommandRunner {
             }
             ClientCommand::Producer(command) => self.run_on_producers(now, id, command),
             ClientCommand::Consumer(command) => self.run_on_consumers(now, id, command),
-            ClientCommand::Browse(command) => self.run_on_browser(now, id, command),
+            ClientCommand::Browse(slot, command) => self.run_on_browser(now, id, slot, command),
             ClientCommand::Label(requests) => {
                 let result = self.set_label_requests(id, requests);
                 self.results.push(result);
-            }
-        }
-    }
-
-    fn run_on_browser(&mut self, now: Time, id: CommandId, command: BrowseCommand) {
-        match command {
-            BrowseCommand::Start(plan) => {
-                let sentence = match &plan.all_topics {
-                    Some(_) => "Searching all topics.".to_owned(),
-                    None => format!("Reading topic {}.", plan.query.topic),
-                };
-                let result = match self.browse(now, plan) {
-                    Ok(()) => CommandResult::done(id, sentence),
-                    Err(failure) => CommandResult::failed(id, failure),
-                };
-                self.results.push(result);
-            }
-            BrowseCommand::More => {
-                self.control_browser(now, id, "Resumed reading.", RecordBrowser::resume)
-            }
-            BrowseCommand::Pause => self.control_browser(now, id, "Paused.", |browser, _| {
-                browser.pause();
-            }),
-            BrowseCommand::Stop => {
-                self.drop_browser();
-                self.browser = None;
-                self.results
-                    .push(CommandResult::done(id, "Stopped reading."));
             }
         }
     }
@@ -251,20 +230,6 @@ impl CommandRunner {
         }
     }
 
-    fn browse(&mut self, now: Time, plan: SearchPlan) -> Result<(), Failure> {
-        let browser = RecordBrowser::new(
-            now,
-            plan,
-            client_config(&self.bootstrap, client_ids::BROWSE),
-        )?;
-        self.drop_browser();
-        self.browse_id += 1;
-        self.browser = Some(browser);
-        self.changed = true;
-        self.pump(now, OwnClientId::Browse(self.browse_id));
-        Ok(())
-    }
-
     /// Passes a connection event to its client.
     pub fn on_event(&mut self, now: Time, client_event: ConnectionEvent) {
         if !self.connections.accept_event(&client_event) {
@@ -301,7 +266,12 @@ impl CommandRunner {
             let machine = topics.admin.next_wakeup();
             machine.into_iter().chain(topics.next_due()).min()
         });
-        let browser = self.browser.as_ref().map(RecordBrowser::next_wakeup);
+        let searches = self.searches.values();
+        let browser = Some(
+            searches
+                .filter_map(|search| search.browser.next_wakeup())
+                .min(),
+        );
         let groups = self.groups.as_ref().map(GroupCommands::next_wakeup);
         let transactions = self.transactions.as_ref();
         let transactions = transactions.map(|transactions| transactions.admin.next_wakeup());
@@ -364,8 +334,14 @@ impl CommandRunner {
     /// Returns the clients' part of the snapshot.
     pub fn snapshot_extras(&self) -> SnapshotExtras {
         let consumers = self.consumers.snapshots();
+        let searches = self.searches.iter();
+        let mut searches: BTreeMap<_, _> = searches
+            .map(|(slot, search)| (*slot, search.browser.snapshot()))
+            .collect();
+
         SnapshotExtras {
-            browse: self.browser.as_ref().map(RecordBrowser::snapshot),
+            browse: searches.remove(&SearchSlot::Table),
+            side_searches: searches,
             producers: self.producers.snapshots(),
             consumers: consumers.regular,
             share_consumers: consumers.share,
@@ -388,9 +364,7 @@ impl CommandRunner {
         if self.transactions.is_some() {
             clients.push(OwnClientId::Transactions);
         }
-        if self.browser.is_some() {
-            clients.push(OwnClientId::Browse(self.browse_id));
-        }
+        clients.extend(self.searches.values().map(|search| search.client));
         if self.labeller.is_some() {
             clients.push(OwnClientId::Labels(self.labeller_id));
         }
@@ -415,15 +389,14 @@ impl CommandRunner {
                 .transactions
                 .as_mut()
                 .map(|t| &mut t.admin as &mut dyn ClientMachine),
-            OwnClientId::Browse(number) if number == self.browse_id => self
-                .browser
-                .as_mut()
+            OwnClientId::Browse(_) => self
+                .browser(client)
                 .map(|b| &mut b.reader.consumer as &mut dyn ClientMachine),
             OwnClientId::Labels(number) if number == self.labeller_id => self
                 .labeller
                 .as_mut()
                 .map(|l| &mut l.reader.consumer as &mut dyn ClientMachine),
-            OwnClientId::Browse(_) | OwnClientId::Labels(_) | OwnClientId::Survey => None,
+            OwnClientId::Labels(_) | OwnClientId::Survey => None,
             OwnClientId::Single(_) | OwnClientId::Producer(_) => self.producers.machine(client),
             OwnClientId::Consumer(number) => self.consumers.machine(number),
         }
@@ -494,7 +467,7 @@ impl CommandRunner {
                 self.results.extend(finished);
             }
             OwnClientId::Browse(_) => {
-                if let Some(browser) = &mut self.browser {
+                if let Some(browser) = self.browser(client) {
                     self.changed |= browser.step(now);
                 }
             }
@@ -520,34 +493,5 @@ impl CommandRunner {
         if let Some(client) = started {
             self.pump(now, client);
         }
-    }
-
-    fn control_browser(
-        &mut self,
-        now: Time,
-        id: CommandId,
-        message: &str,
-        control: impl FnOnce(&mut RecordBrowser, Time),
-    ) {
-        match &mut self.browser {
-            Some(browser) => {
-                control(browser, now);
-                self.results.push(CommandResult::done(id, message));
-                self.pump(now, OwnClientId::Browse(self.browse_id));
-            }
-            None => {
-                let failure = Failure {
-                    name: "NOT_READING".into(),
-                    what: "no topic is being read".into(),
-                    what_to_do: "Open a topic's records first.".into(),
-                };
-                self.results.push(CommandResult::failed(id, failure));
-            }
-        }
-    }
-
-    fn drop_browser(&mut self) {
-        self.connections
-            .close_client(OwnClientId::Browse(self.browse_id));
     }
 }

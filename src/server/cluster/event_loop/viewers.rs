@@ -1,11 +1,13 @@
 //! Combines what several windows are showing, because they all get the same snapshot.
 //!
-//! Lanes and labels add up. A snapshot has one record, segment, file list, traffic query and search: the window that chose
-//! last gets it. Except for the search, it returns to the other window afterwards.
+//! Lanes and labels add up. A snapshot has one record, segment, file list, traffic query and search per slot: the window
+//! that chose last gets it. Except for a search, it returns to the other window afterwards.
+
+use std::collections::BTreeMap;
 
 use klar_base::ids::Offset;
 use klar_model::{
-    Command, LANE_CELLS, LabelRequest, LaneFocus, MAX_LABELLED_TOPICS, SnapshotFocus,
+    Command, LANE_CELLS, LabelRequest, LaneFocus, MAX_LABELLED_TOPICS, SearchSlot, SnapshotFocus,
     TrafficCommand, TrafficQuery,
 };
 use tokio::sync::oneshot;
@@ -22,7 +24,7 @@ pub struct ViewerInterests {
     focuses: Vec<(u64, SnapshotFocus)>,
     traffic: Vec<(u64, TrafficQuery)>,
     labels: Vec<(u64, Vec<LabelRequest>)>,
-    searching: Option<u64>,
+    searching: BTreeMap<SearchSlot, u64>,
 }
 
 impl ClusterLoop {
@@ -98,7 +100,10 @@ impl ViewerInterests {
                     }
                 }
             }
-            Command::Browse(_) | Command::SearchRecords(_) => self.searching = Some(viewer),
+            Command::Browse(_) | Command::SearchRecords(_) | Command::SearchTable { .. } => {
+                self.searching.insert(SearchSlot::Table, viewer);
+            }
+            Command::SearchBeside { slot, .. } => _ = self.searching.insert(*slot, viewer),
             _ => {}
         }
         command
@@ -115,9 +120,15 @@ impl ViewerInterests {
         if self.labels.iter().any(|(id, _)| *id == viewer) {
             commands.push(self.combine(viewer, Command::LabelRecords { topics: Vec::new() }));
         }
-        if self.searching.take_if(|id| *id == viewer).is_some() {
-            commands.push(Command::StopBrowse);
-        }
+        self.searching.retain(|&slot, id| {
+            if *id == viewer {
+                commands.push(Command::SearchBeside {
+                    slot,
+                    selection: None,
+                });
+            }
+            *id != viewer
+        });
         commands
     }
 }

@@ -310,11 +310,12 @@ impl RemoteLoop {
                 self.commands.run(now, id, command);
                 None
             }
-            RoutedCommand::Search(query) => {
-                let all_topics = TopicQueue::for_query(&query, || self.snapshot(now));
-                let plan = SearchPlan::decoded(query, self.schemas.formats(), all_topics);
+            RoutedCommand::Search(slot, request) => {
+                let all_topics = TopicQueue::for_query(&request.query, || self.snapshot(now));
+                let plan = SearchPlan::decoded(request, self.schemas.formats(), all_topics);
+                let start = BrowseCommand::Start(plan);
                 self.commands
-                    .run(now, id, ClientCommand::Browse(BrowseCommand::Start(plan)));
+                    .run(now, id, ClientCommand::Browse(slot, start));
                 None
             }
             RoutedCommand::Schemas(command) => self.schemas.run(id, command),
@@ -381,6 +382,7 @@ impl RemoteLoop {
             outcomes: self.event_log.outcomes.iter().cloned().collect(),
             health_memory: Arc::clone(self.health.memory()),
             browse: extras.browse,
+            side_searches: extras.side_searches,
             producers: extras.producers,
             consumers: extras.consumers,
             share_consumers: extras.share_consumers,

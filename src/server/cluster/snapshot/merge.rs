@@ -12,8 +12,9 @@ use klar_model::{
     ClusterSnapshot, ClusterTotals, CommandOutcome, ConnectionSnapshot, ConsumerSnapshot,
     CoordinatorLoad, CreatedResources, EVENTS_KEPT, EventKind, GroupSnapshot, IdleRequestCount,
     InFlightRequest, InjectionSnapshot, LinkSnapshot, ListenerSnapshot, OUTCOMES_KEPT,
-    PaceSnapshot, ProducerSnapshot, QuorumSnapshot, SecuritySnapshot, ShareConsumerSnapshot,
-    SnapshotFocus, TopicSnapshot, TrafficSnapshot, TransactionSnapshot, TransferSnapshot,
+    PaceSnapshot, ProducerSnapshot, QuorumSnapshot, SearchSlot, SecuritySnapshot,
+    ShareConsumerSnapshot, SnapshotFocus, TopicSnapshot, TrafficSnapshot, TransactionSnapshot,
+    TransferSnapshot,
 };
 
 use super::merge_topics::{MergedTopics, leader_of, merge_lanes, most_advanced, pick_from_leader};
@@ -32,6 +33,7 @@ pub struct EventLog {
 #[derive(Debug, Default)]
 pub struct SnapshotExtras {
     pub browse: Option<Arc<BrowseSnapshot>>,
+    pub side_searches: BTreeMap<SearchSlot, Arc<BrowseSnapshot>>,
     pub producers: Vec<ProducerSnapshot>,
     pub consumers: Vec<ConsumerSnapshot>,
     pub share_consumers: Vec<ShareConsumerSnapshot>,
@@ -118,6 +120,7 @@ pub fn merge_snapshots(
         files: focus.files.and_then(|broker| files(views, broker)),
         topics,
         browse: extras.browse,
+        side_searches: extras.side_searches,
         producers: extras.producers,
         consumers: extras.consumers,
         share_consumers: extras.share_consumers,

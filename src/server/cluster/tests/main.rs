@@ -17,6 +17,7 @@ mod lessons;
 mod lessons_abandoned;
 mod record_labels;
 mod record_search;
+mod record_selection;
 mod recorded_traffic;
 mod registry;
 mod secured_registry;

@@ -235,10 +235,21 @@ impl Fixture {
             }
         }
         let browse = commands.iter().rev().find_map(|command| match command {
-            Command::SearchRecords(query) => Some(query.clone()),
+            Command::SearchRecords(query) => Some(search_result(&snapshot, query.clone())),
+            Command::SearchTable {
+                query,
+                latest_per_key,
+                ..
+            } => {
+                let mut result = search_result(&snapshot, query.clone());
+                if *latest_per_key {
+                    result.selection = RecordSelection::LatestPerKey;
+                }
+                Some(result)
+            }
             _ => None,
         });
-        snapshot.browse = browse.map(|query| Arc::new(search_result(&snapshot, query)));
+        snapshot.browse = browse.map(Arc::new);
         (self.inner.edit.borrow())(&mut snapshot);
         if let Some(RecordLookup::Found(found)) = snapshot.record.as_deref()
             && snapshot.record_fields.is_none()

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 /// Both sides must have this version, because the window relies on every command and field that it knows.
 pub const KLAR_VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The longest [`ViewerMessage`]. JSON needs up to four bytes for each byte of a record.
-pub const MAX_MESSAGE_BYTES: usize = 16 * 1024 * 1024;
+pub const MAX_MESSAGE_BYTES: usize = 4 * klar_model::MAX_LISTED_BYTES + 1024 * 1024;
 
 /// The relay's requests on the control socket.
 #[derive(Debug, Serialize, Deserialize)]

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use klar_base::ids::Time;
 use klar_model::{
     BrokerFiles, BrowseRow, BrowseSnapshot, ClusterEvent, ClusterSnapshot, FocusedRecordFields,
-    GroupSnapshot, RecordLane, RecordLookup, RegistrySnapshot, RequestDetail, SegmentDetail,
-    ShareGroupSnapshot, SharePartitionSnapshot, TopicLabels, TopicSnapshot, TracedRequest,
-    TrafficPage, TrafficQuery,
+    GroupSnapshot, RecordLane, RecordLookup, RegistrySnapshot, RequestDetail, SearchSlot,
+    SegmentDetail, ShareGroupSnapshot, SharePartitionSnapshot, TopicLabels, TopicSnapshot,
+    TracedRequest, TrafficPage, TrafficQuery,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::ser::{CompactFormatter, Formatter};
@@ -137,6 +137,9 @@ pub struct StoredDetails {
     /// The search without its rows.
     pub search: Option<BrowseSnapshot>,
     pub search_rows: Vec<usize>,
+    /// Each search without its rows, and the indexes of those. Only a stream has any.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub side_searches: Vec<(SearchSlot, BrowseSnapshot, Vec<usize>)>,
     pub labels: Vec<usize>,
     pub registry: Option<usize>,
     pub record_fields: Option<usize>,

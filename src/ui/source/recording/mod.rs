@@ -155,6 +155,7 @@ impl SnapshotRecording {
         let mut snapshot = Arc::unwrap_or_clone(snapshot);
         snapshot.events = Vec::new();
         snapshot.browse = None;
+        snapshot.side_searches.clear();
         snapshot.record_labels = Vec::new();
         snapshot.key_names = Default::default();
         traffic::keep_newest_requests(&mut snapshot);

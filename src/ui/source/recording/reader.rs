@@ -27,6 +27,8 @@ use super::{
 
 /// The longest line: enough for a topic with thousands of partitions, or a record of some MiB.
 const MAX_LINE_BYTES: u64 = 64 * 1024 * 1024;
+/// A stream also carries searches and whole records, so its lines and its memory may be this many times as large.
+const STREAM_LIMIT_FACTOR: usize = 3;
 /// The last moment a recording may show: the end of the year 9999.
 const MAX_TIME: Time = Time(253_402_300_799_999_999);
 /// The most topics in one snapshot. A cluster cannot have more partitions than this.
@@ -78,6 +80,13 @@ impl RecordingLoader {
 
     /// Reads up to the next snapshot, and adds it to the recording. Returns `false` at the end of the input.
     pub fn read_snapshot(&mut self, from: &mut dyn BufRead) -> Result<bool, RecordingError> {
+        let factor = if self.is_stream {
+            STREAM_LIMIT_FACTOR
+        } else {
+            1
+        };
+        let max_line_bytes = MAX_LINE_BYTES * factor as u64;
+
         let mut text = Vec::new();
         loop {
             self.lines_read += 1;
@@ -85,7 +94,7 @@ impl RecordingLoader {
             text.clear();
             let snapshots = self.recording.len();
             let read = (&mut *from)
-                .take(MAX_LINE_BYTES)
+                .take(max_line_bytes)
                 .read_until(b'\n', &mut text);
             let damaged = |why: String| RecordingError::Damaged {
                 line,
@@ -95,7 +104,7 @@ impl RecordingLoader {
             match read {
                 Ok(0) => return Ok(false),
                 Ok(_) if text.ends_with(b"\n") => {}
-                Ok(read) if read as u64 == MAX_LINE_BYTES => {
+                Ok(read) if read as u64 == max_line_bytes => {
                     return Err(RecordingError::TooLarge {
                         pictures: snapshots,
                     });
@@ -118,7 +127,7 @@ impl RecordingLoader {
             self.add_line(parsed).map_err(damaged)?;
             // A part that snapshots have only alternately is measured each time, which is slow, so this limit also
             // bounds the time.
-            if self.bytes.max(self.recording.bytes()) > MAX_LOADED_BYTES {
+            if self.bytes.max(self.recording.bytes()) > MAX_LOADED_BYTES * factor {
                 return Err(RecordingError::TooLarge {
                     pictures: snapshots,
                 });
@@ -356,6 +365,10 @@ impl DetailParts {
             let rows = &stored.search_rows;
             search.rows = resolve_all(&self.search_rows, rows, MAX_SEARCH_ROWS, "search result")?;
             to.browse = Some(Arc::new(search));
+        }
+        for (slot, mut search, rows) in stored.side_searches {
+            search.rows = resolve_all(&self.search_rows, &rows, MAX_SEARCH_ROWS, "search result")?;
+            to.side_searches.insert(slot, Arc::new(search));
         }
         Ok(())
     }

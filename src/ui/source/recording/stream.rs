@@ -83,7 +83,7 @@ impl<'a> SnapshotStreamWriter<'a> {
     }
 }
 
-/// Reads a stream, with the same checks and limits as a file.
+/// Reads a stream, with the same checks as a file.
 pub struct SnapshotStreamReader<'a> {
     lines: Box<dyn BufRead + 'a>,
     loader: RecordingLoader,
@@ -114,7 +114,7 @@ impl<'a> SnapshotStreamReader<'a> {
 
 #[cfg(test)]
 mod tests {
-    use klar_model::RegistrySnapshot;
+    use klar_model::{BrowseRow, BrowseSnapshot, RegistrySnapshot, SearchSlot};
 
     use super::*;
 
@@ -132,6 +132,34 @@ mod tests {
         let mut reader = SnapshotStreamReader::new(Box::new(&bytes[..])).unwrap();
         let snapshot = reader.read().unwrap().unwrap();
         assert_eq!(snapshot.deleting[0].1, Time(i64::MAX / 4));
+    }
+
+    #[test]
+    fn whole_records_are_streamed_but_never_recorded() {
+        let row = BrowseRow {
+            whole: Some(Arc::default()),
+            ..BrowseRow::default()
+        };
+        let search = BrowseSnapshot {
+            rows: vec![Arc::new(row)],
+            ..BrowseSnapshot::default()
+        };
+        let mut snapshot = ClusterSnapshot::default();
+        snapshot
+            .side_searches
+            .insert(SearchSlot::Shown, Arc::new(search));
+
+        let mut bytes = Vec::new();
+        let mut writer = SnapshotStreamWriter::new(Box::new(&mut bytes)).unwrap();
+        writer.write(snapshot.clone()).unwrap();
+        drop(writer);
+        let mut reader = SnapshotStreamReader::new(Box::new(&bytes[..])).unwrap();
+        let streamed = reader.read().unwrap().unwrap();
+        assert_eq!(streamed.side_searches, snapshot.side_searches);
+
+        let mut recording = crate::recording::SnapshotRecording::default();
+        recording.push(streamed, WallTime(0), false);
+        assert!(recording.snapshot(0).unwrap().side_searches.is_empty());
     }
 
     #[test]

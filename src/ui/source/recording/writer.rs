@@ -6,7 +6,8 @@ use std::io;
 use std::sync::{Arc, Weak};
 
 use klar_model::{
-    ClusterSnapshot, HealthMemory, SecuritySnapshot, ShareGroupSnapshot, TrafficPage,
+    BrowseSnapshot, ClusterSnapshot, HealthMemory, SecuritySnapshot, ShareGroupSnapshot,
+    TrafficPage,
 };
 
 use super::health::HealthMemoryDelta;
@@ -184,6 +185,12 @@ impl PartIndex {
         if let Some(search) = &mut details.search {
             let rows = std::mem::take(&mut search.rows);
             details.search_rows = self.index_all(&rows, |one| Detail(SearchRow(one)), lines)?;
+        }
+        for (slot, search) in &snapshot.side_searches {
+            let mut search = BrowseSnapshot::clone(search);
+            let rows = std::mem::take(&mut search.rows);
+            let rows = self.index_all(&rows, |row| Detail(SearchRow(row)), lines)?;
+            details.side_searches.push((*slot, search, rows));
         }
         Ok(details)
     }

@@ -42,10 +42,11 @@ impl RecordBrowser {
         }
 
         let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
-        self.unbounded = match self.query.partition {
+        let listed = self.selector.listed_partitions(&self.topic);
+        self.unbounded = listed.unwrap_or_else(|| match self.query.partition {
             Some(partition) => [partition].into(),
             None => (0..count).map(PartitionIndex).collect(),
-        };
+        });
         self.find_bounds(now);
         true
     }
@@ -91,12 +92,13 @@ impl RecordBrowser {
         partition: PartitionIndex,
         Range { start, end }: Range<Offset>,
     ) {
-        let scan = match self.start() {
+        let selected = self.selector.first_scan(&self.topic, partition, start..end);
+        let scan = selected.unwrap_or_else(|| match self.start() {
             BrowseFrom::Newest => PartitionScan::backward(start, end),
             BrowseFrom::Offset(offset) => PartitionScan::forward(offset.max(start), end),
             BrowseFrom::LiveTail => PartitionScan::tail(start),
             BrowseFrom::Earliest | BrowseFrom::TimeMs(_) => PartitionScan::forward(start, end),
-        };
+        });
         self.unbounded.remove(&partition);
         self.scans.insert(partition, scan);
         self.read_if_bounded(now);

@@ -3,22 +3,27 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use klar_base::ids::PartitionIndex;
 use klar_client::FetchedRecords;
 use klar_decode::{
     FilterVerdict, RecordDecoder, RecordFilter, RecordInput, SchemaLookup, SchemaNeeded,
     SearchScope,
 };
 use klar_model::{
-    BrowseQuery, BrowseRow, DecodedPart, Failure, FieldTreeLimit, ROW_BYTES, TopicFormats,
+    BrowseQuery, BrowseRow, DecodedPart, DecodedRecord, Failure, FieldTreeLimit, MAX_JSON_GROWTH,
+    ROW_BYTES, RecordFormat, RecordPart, TopicFormats, WholePart, WholeRecord,
 };
-use klar_protocol::records::{RecordView, murmur2};
+use klar_protocol::records::murmur2;
 
+use super::rows::row_bytes;
 use crate::clients::decoding::sample_fetched_keys;
 use crate::clients::registry_client::SchemaResult;
 
 /// A decoder remembers a failed lookup, so a long search replaces it in case the registry has come back.
 const LOOKUP_RETRY_INTERVAL: Duration = Duration::from_secs(30);
+/// Once the rows of a search take this much memory, further ones get fewer fields.
+const MAX_WIDE_ROW_BYTES: usize = 64 * 1024 * 1024;
+/// What a header takes besides its name and value.
+const HEADER_OVERHEAD_BYTES: usize = 48;
 
 /// Whether a search works on the stored bytes or on decoded records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,6 +38,8 @@ pub struct RecordMatcher {
     pub decoder: RecordDecoder,
     /// The topic that rows name, in a search of all topics.
     row_topic: Option<Arc<str>>,
+    /// The memory of the rows, including those that were dropped since the owner last set it.
+    pub row_bytes: usize,
     pub undecodable: u64,
     pub filter_error: Option<String>,
     has_failed_lookup: bool,
@@ -65,6 +72,7 @@ impl RecordMatcher {
             filter,
             decoder: RecordDecoder::new(&query.topic, TopicFormats::default()),
             row_topic: None,
+            row_bytes: 0,
             undecodable: 0,
             filter_error: None,
             has_failed_lookup: false,
@@ -108,15 +116,17 @@ impl RecordMatcher {
         }
     }
 
+    pub fn is_short_of_memory(&self) -> bool {
+        self.row_bytes >= MAX_WIDE_ROW_BYTES
+    }
+
     /// Returns the record's row if it matches.
     pub fn check(
         &mut self,
-        partition: PartitionIndex,
-        record: &RecordView<'_>,
+        record: &RecordInput<'_>,
     ) -> Result<Option<Arc<BrowseRow>>, SchemaNeeded> {
-        let input = RecordInput::from_view(partition, record);
-        match self.decoder.matches(&self.filter, &input)? {
-            FilterVerdict::Match => return self.make_row(&input, record).map(Some),
+        match self.decoder.matches(&self.filter, record)? {
+            FilterVerdict::Match => return self.make_row(record, None).map(Some),
             FilterVerdict::NoMatch => {}
             FilterVerdict::Undecodable => self.undecodable += 1,
             FilterVerdict::Failed(why) => {
@@ -126,35 +136,107 @@ impl RecordMatcher {
         Ok(None)
     }
 
-    fn make_row(
+    /// The row has the whole record if that fits into `whole_bytes_left`, which it reduces.
+    pub fn make_row(
         &mut self,
-        input: &RecordInput<'_>,
-        record: &RecordView<'_>,
+        record: &RecordInput<'_>,
+        whole_bytes_left: Option<&mut usize>,
     ) -> Result<Arc<BrowseRow>, SchemaNeeded> {
+        let limit = if self.is_short_of_memory() {
+            FieldTreeLimit::ROW
+        } else {
+            FieldTreeLimit::WIDE_ROW
+        };
         let decoded = self
             .is_decoding()
-            .then(|| self.decoder.decode(input, FieldTreeLimit::ROW));
+            .then(|| self.decoder.decode(record, limit));
         let decoded = decoded.transpose()?;
+        let whole = match decoded.as_ref().zip(whole_bytes_left) {
+            Some((decoded, bytes_left)) => self.whole_record(record, decoded, bytes_left)?,
+            None => None,
+        };
+
         let has_failed =
             |part: &Option<DecodedPart>| part.as_ref().is_some_and(|part| part.fields.is_err());
         self.has_undecoded_row |= decoded
             .as_ref()
             .is_some_and(|one| has_failed(&one.key) || has_failed(&one.value));
+
         let prefix =
             |bytes: Option<&[u8]>| bytes.map(|bytes| bytes[..bytes.len().min(ROW_BYTES)].to_vec());
         let len = |bytes: Option<&[u8]>| bytes.map_or(0, |bytes| bytes.len() as u64);
-        Ok(Arc::new(BrowseRow {
+        let row = BrowseRow {
+            whole,
             decoded,
             topic: self.row_topic.clone(),
-            partition: input.partition,
+            partition: record.partition,
             offset: record.offset,
             timestamp_ms: record.timestamp_ms,
             key: prefix(record.key),
             key_len: len(record.key),
             value: prefix(record.value),
             value_len: len(record.value),
-            headers: u32::try_from(record.headers().count()).unwrap_or(u32::MAX),
+            headers: u32::try_from(record.headers.iter().count()).unwrap_or(u32::MAX),
             key_hash: record.key.map(murmur2),
-        }))
+            event_headers: klar_model::event_headers(record.headers.iter()),
+        };
+        self.row_bytes += row_bytes(&row);
+        Ok(Arc::new(row))
+    }
+
+    fn whole_record(
+        &mut self,
+        record: &RecordInput<'_>,
+        decoded: &DecodedRecord,
+        bytes_left: &mut usize,
+    ) -> Result<Option<Arc<WholeRecord>>, SchemaNeeded> {
+        let len = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
+        let headers = record.headers.iter();
+        let header_bytes =
+            headers.map(|(name, value)| HEADER_OVERHEAD_BYTES + name.len() + len(value));
+        let stored_bytes = len(record.key) + len(record.value) + header_bytes.sum::<usize>();
+        if stored_bytes > *bytes_left {
+            return Ok(None);
+        }
+
+        let key_json = self.whole_json(record, decoded, RecordPart::Key)?;
+        let value_json = self.whole_json(record, decoded, RecordPart::Value)?;
+        let json_bytes: usize = key_json
+            .iter()
+            .chain(&value_json)
+            .map(|json| json.len())
+            .sum();
+        let Some(rest) = bytes_left.checked_sub(stored_bytes.max(json_bytes / MAX_JSON_GROWTH))
+        else {
+            return Ok(None);
+        };
+        *bytes_left = rest;
+
+        let part = |bytes: Option<&[u8]>, json| {
+            bytes.map(Arc::from).map(|bytes| WholePart { bytes, json })
+        };
+        let headers = record.headers.iter();
+        let headers = headers.map(|(name, value)| (name.to_vec(), value.map(<[u8]>::to_vec)));
+        Ok(Some(Arc::new(WholeRecord {
+            key: part(record.key, key_json),
+            value: part(record.value, value_json),
+            headers: headers.collect(),
+        })))
+    }
+
+    fn whole_json(
+        &mut self,
+        record: &RecordInput<'_>,
+        decoded: &DecodedRecord,
+        part: RecordPart,
+    ) -> Result<Option<Arc<str>>, SchemaNeeded> {
+        use RecordFormat::{Bytes, Json, Text};
+        if let None | Some(Json | Text | Bytes) = decoded.part(part).map(|part| part.format) {
+            return Ok(None);
+        }
+
+        let mut json = Vec::new();
+        let written = self.decoder.write_json(record, part, &mut json)?;
+        Ok(written.ok().map(|_| String::from_utf8_lossy(&json).into()))
     }
 }

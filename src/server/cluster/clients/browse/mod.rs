@@ -6,29 +6,34 @@
 //! for a partition that is unavailable, but reads that when it returns.
 
 mod bounds;
+mod kept;
 mod matcher;
 mod missing;
 mod plan;
 mod rows;
 mod scan;
+mod selector;
 mod topic_queue;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
+pub use kept::KeptSearches;
 use klar_base::ids::{Offset, PartitionIndex, Time};
-use klar_client::{
-    ClientConfig, ClientMachine as _, Consumer, ConsumerConfig, FetchedRecords, OffsetSpec,
+use klar_client::{ClientConfig, ClientMachine as _, FetchedRecords, OffsetSpec};
+use klar_decode::{RecordInput, SchemaLookup, SchemaNeeded};
+use klar_model::{
+    BrowseFrom, BrowseQuery, BrowseSnapshot, BrowseState, Failure, RecordSelection, TopicFormats,
 };
-use klar_decode::{SchemaLookup, SchemaNeeded};
-use klar_model::{BrowseFrom, BrowseQuery, BrowseSnapshot, BrowseState, Failure, TopicFormats};
 use klar_protocol::records::BatchError;
 use matcher::RecordMatcher;
 use missing::MissingPartitions;
-pub use plan::SearchPlan;
+pub use plan::{SearchPlan, SearchRequest};
 use rows::MatchedRows;
 use scan::PartitionScan;
+use selector::RecordSelector;
 pub use topic_queue::TopicQueue;
 
 use crate::clients::range_reader::{RangeChunk, RangeEvent, RangeReader};
@@ -38,13 +43,12 @@ use crate::clients::registry_client::{SchemaResult, TopicKeys};
 const STEP_BYTES: u64 = 256 * 1024;
 /// A step also ends after checking records for this long, because a filter may be slow on each of them.
 const STEP_TIME: Duration = Duration::from_millis(50);
-/// A fetch beyond the end of a range is parked for this long, and delays the next request to that broker.
-const BOUNDED_FETCH_WAIT_MS: i32 = 5;
 
 /// A running or finished record search.
 pub struct RecordBrowser {
     pub reader: RangeReader,
     query: BrowseQuery,
+    selector: RecordSelector,
     matcher: RecordMatcher,
     formats: Arc<BTreeMap<String, TopicFormats>>,
     all_topics: Option<TopicQueue>,
@@ -89,20 +93,22 @@ enum BrowsePhase {
 
 impl RecordBrowser {
     /// # Errors
-    /// The filter has a syntax error.
+    /// The filter has a syntax error, or the plan contradicts itself.
     pub fn new(now: Time, plan: SearchPlan, links: ClientConfig) -> Result<RecordBrowser, Failure> {
-        let mut config = ConsumerConfig::new(links);
-        if plan.query.from != BrowseFrom::LiveTail || plan.all_topics.is_some() {
-            config.max_wait_ms = BOUNDED_FETCH_WAIT_MS;
-        }
+        plan.validate()?;
+        let reader = plan.reader(links);
+        let SearchRequest {
+            query, selection, ..
+        } = *plan.request;
 
         let since_epoch = UNIX_EPOCH.elapsed().unwrap_or_default();
         let mut browser = RecordBrowser {
-            reader: RangeReader::new(Consumer::new(config)),
-            matcher: RecordMatcher::new(&plan.query, plan.mode)?,
-            rows: MatchedRows::new(plan.query.limit),
-            topic: plan.query.topic.clone(),
-            query: plan.query,
+            reader,
+            selector: RecordSelector::new(selection),
+            matcher: RecordMatcher::new(&query, plan.mode)?,
+            rows: MatchedRows::new(query.limit),
+            topic: query.topic.clone(),
+            query,
             formats: plan.formats,
             all_topics: plan.all_topics.map(|queue| *queue),
             waiting_since: now,
@@ -139,20 +145,30 @@ impl RecordBrowser {
         }
     }
 
-    /// Makes the following records use these formats, and the registry's current schemas. Returns the query if the
+    /// Makes the following records use these formats, and the registry's current schemas. Returns a plan if the
     /// search should begin again, because it may have a different result now.
     pub fn renew_decoder(
         &mut self,
         formats: &Arc<BTreeMap<String, TopicFormats>>,
-    ) -> Option<BrowseQuery> {
-        let has_other_formats = formats.get(&self.topic) != self.formats.get(&self.topic);
+    ) -> Option<SearchPlan> {
+        let is_listed = matches!(self.selector.selection, RecordSelection::Listed(_));
+        let has_other_formats = formats.get(&self.topic) != self.formats.get(&self.topic)
+            || is_listed && *formats != self.formats;
         self.formats = Arc::clone(formats);
         self.reset_decoder();
         // A live tail would lose its rows, which is too much for a schema that may still be missing.
         let may_find_more =
             self.matcher.has_missed_schemas() && self.query.from != BrowseFrom::LiveTail;
         let is_outdated = self.matcher.is_decoding() && (has_other_formats || may_find_more);
-        (is_outdated && self.all_topics.is_none()).then(|| self.query.clone())
+
+        (is_outdated && (self.all_topics.is_none() || is_listed)).then(|| {
+            let request = SearchRequest {
+                query: self.query.clone(),
+                selection: self.selector.selection.clone(),
+                resume: false,
+            };
+            SearchPlan::decoded(Box::new(request), formats, None)
+        })
     }
 
     /// Exchanges sampled keys with the other views. A search that has stopped hands its sample over, since it may
@@ -177,6 +193,7 @@ impl RecordBrowser {
     /// Where reading begins. A search of all topics reads each one forward.
     fn start(&self) -> BrowseFrom {
         match self.query.from {
+            _ if self.selector.selection == RecordSelection::LatestPerKey => BrowseFrom::Newest,
             BrowseFrom::TimeMs(_) => self.query.from,
             _ if self.all_topics.is_some() => BrowseFrom::Earliest,
             from => from,
@@ -204,6 +221,7 @@ impl RecordBrowser {
                 self.next_step_at = Some(now);
                 return self.halt(BrowsePhase::AwaitingPartitions);
             }
+            self.selector.forget_keys();
             let failure = self.all_topics.as_ref().and_then(TopicQueue::failure);
             return self.halt(failure.map_or(BrowsePhase::Complete, BrowsePhase::Failed));
         };
@@ -221,7 +239,11 @@ impl RecordBrowser {
 
     fn topic_offsets(&self) -> u64 {
         let total: i64 = self.scans.values().map(PartitionScan::total_offsets).sum();
-        u64::try_from(total).unwrap_or(0)
+        u64::try_from(total + self.selector.other_offsets()).unwrap_or(0)
+    }
+
+    fn row_bytes(&self) -> usize {
+        self.rows.memory_bytes() + self.selector.row_bytes()
     }
 
     /// Continues after a pause or after the row limit was reached.
@@ -242,11 +264,8 @@ impl RecordBrowser {
         }
 
         self.phase = BrowsePhase::Reading;
-        self.show_held();
-        if self.phase == BrowsePhase::Reading {
-            self.assign(now);
-            self.on_progress(now);
-        }
+        self.assign(now);
+        self.on_progress(now);
     }
 
     /// Stops reading until [`RecordBrowser::resume`].
@@ -299,7 +318,12 @@ impl RecordBrowser {
             + self
                 .reading_since
                 .map_or(Duration::ZERO, |since| since.elapsed());
+        let final_rows = (self.phase == BrowsePhase::Complete).then_some(self.rows.shown.len());
+
         Arc::new(BrowseSnapshot {
+            selection: self.selector.selection.clone(),
+            left_out: self.selector.left_out(final_rows),
+            is_over_limit: self.selector.is_over_limit,
             query: self.query.clone(),
             rows: self.rows.shown.iter().cloned().collect(),
             scanned: self.scanned,
@@ -354,9 +378,8 @@ impl RecordBrowser {
                     return true;
                 }
                 RangeEvent::Chunk(deleted) => {
-                    if let Some(scan) = self.scans.get_mut(&deleted.topic_partition.1) {
-                        scan.advance(deleted.offsets.end);
-                    }
+                    let end = deleted.offsets.end;
+                    self.advance_scan(now, deleted.topic_partition.1, end..end);
                     self.on_progress(now);
                 }
                 RangeEvent::Failed(_, error) => self.fail(now, error.to_failure()),
@@ -378,7 +401,11 @@ impl RecordBrowser {
         if self.matcher.is_due_to_retry_lookups() {
             self.reset_decoder();
         }
+        if self.matcher.is_short_of_memory() {
+            self.matcher.row_bytes = self.row_bytes();
+        }
         self.matcher.sample_keys(&fetched);
+
         let (partition, from) = (fetched.partition, fetched.from);
         let is_forward = !matches!(self.start(), BrowseFrom::Newest | BrowseFrom::LiveTail);
         let Some(scan) = self.scans.get_mut(&partition) else {
@@ -401,7 +428,8 @@ impl RecordBrowser {
                 stopped_at = Some(record.offset);
                 return;
             }
-            match self.matcher.check(partition, record) {
+            let input = RecordInput::from_view(partition, record);
+            match self.selector.check(&mut self.matcher, &self.topic, &input) {
                 Ok(row) => {
                     found.extend(row);
                     self.scanned += 1;
@@ -412,8 +440,9 @@ impl RecordBrowser {
                 }
             }
         });
-        fetched.from = stopped_at.unwrap_or(fetched.from);
-        scan.advance(fetched.from);
+
+        let unscanned = stopped_at.unwrap_or(fetched.from)..fetched.next;
+        fetched.from = self.advance_scan(now, partition, unscanned);
         self.rows
             .add(found, self.start(), self.all_topics.is_some());
         if let (Err(error), None) = (visited, stopped_at) {
@@ -427,6 +456,28 @@ impl RecordBrowser {
         } else {
             self.on_progress(now);
         }
+    }
+
+    /// Moves a scan to the rest of its chunk, or further if the selection skips offsets. Returns the next one to scan.
+    fn advance_scan(
+        &mut self,
+        now: Time,
+        partition: PartitionIndex,
+        rest: Range<Offset>,
+    ) -> Offset {
+        let Some(scan) = self.scans.get_mut(&partition) else {
+            return rest.end;
+        };
+        scan.advance(rest.start);
+        self.selector
+            .confirm(&self.topic, partition, scan, &mut self.rows);
+
+        if scan.next > rest.end {
+            let place = (self.topic.clone(), partition);
+            self.reader.stop_partition(&place);
+            self.reader.read(now, place, scan.next..scan.until);
+        }
+        scan.next.max(rest.start)
     }
 
     /// Begins the next windows, or completes the search, when every partition is at the end of its window.
@@ -465,6 +516,14 @@ impl RecordBrowser {
     fn complete_if_done(&mut self, now: Time) {
         if self.phase == BrowsePhase::Reading && self.scans.values().all(PartitionScan::is_complete)
         {
+            if self
+                .scans
+                .values_mut()
+                .any(|scan| self.selector.next_scan(scan))
+            {
+                return self.assign(now);
+            }
+
             self.show_held();
             if self.phase == BrowsePhase::Reading {
                 self.finish_topic(now);

@@ -3,23 +3,73 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klar_model::{BrowseQuery, TopicFormats};
+use klar_client::{ClientConfig, Consumer, ConsumerConfig};
+use klar_model::{
+    BrowseFrom, BrowseQuery, Failure, Isolation, MAX_BROWSE_ROWS, RecordSelection, TopicFormats,
+};
 
 use super::matcher::SearchMode;
 use super::topic_queue::TopicQueue;
+use crate::clients::range_reader::RangeReader;
+
+/// A fetch beyond the end of a range is parked for this long, and delays the next request to that broker.
+const BOUNDED_FETCH_WAIT_MS: i32 = 5;
+
+/// What a command asks for.
+pub struct SearchRequest {
+    pub query: BrowseQuery,
+    pub(super) selection: RecordSelection,
+    /// Whether an equal search continues instead.
+    pub(super) resume: bool,
+}
+
+impl SearchRequest {
+    pub fn for_table(query: BrowseQuery, latest_per_key: bool, resume: bool) -> Box<SearchRequest> {
+        let selection = if latest_per_key {
+            RecordSelection::LatestPerKey
+        } else {
+            RecordSelection::All
+        };
+        Box::new(SearchRequest {
+            query,
+            selection,
+            resume,
+        })
+    }
+
+    pub fn for_selection(selection: RecordSelection) -> Box<SearchRequest> {
+        let first = match &selection {
+            RecordSelection::Versions { around, .. } => Some(around),
+            RecordSelection::Listed(records) => records.first(),
+            RecordSelection::All | RecordSelection::LatestPerKey => None,
+        };
+        let query = BrowseQuery {
+            topic: first.map(|record| record.topic.clone()).unwrap_or_default(),
+            partition: first.map(|record| record.partition),
+            from: BrowseFrom::Earliest,
+            limit: MAX_BROWSE_ROWS,
+            ..BrowseQuery::default()
+        };
+        Box::new(SearchRequest {
+            query,
+            selection,
+            resume: false,
+        })
+    }
+}
 
 pub struct SearchPlan {
-    pub query: BrowseQuery,
+    pub request: Box<SearchRequest>,
     pub(super) mode: SearchMode,
     pub(super) formats: Arc<BTreeMap<String, TopicFormats>>,
     /// `None` searches only the query's topic.
-    pub all_topics: Option<Box<TopicQueue>>,
+    pub(super) all_topics: Option<Box<TopicQueue>>,
 }
 
 impl SearchPlan {
     pub fn in_raw_bytes(query: BrowseQuery) -> SearchPlan {
         SearchPlan {
-            query,
+            request: SearchRequest::for_table(query, false, false),
             mode: SearchMode::RawBytes,
             formats: Arc::default(),
             all_topics: None,
@@ -27,15 +77,63 @@ impl SearchPlan {
     }
 
     pub fn decoded(
-        query: BrowseQuery,
+        request: Box<SearchRequest>,
         formats: &Arc<BTreeMap<String, TopicFormats>>,
         all_topics: Option<TopicQueue>,
     ) -> SearchPlan {
+        let all_topics = match &request.selection {
+            RecordSelection::Listed(records) => Some(TopicQueue::of_records(records)),
+            _ => all_topics,
+        };
         SearchPlan {
-            query,
+            request,
             mode: SearchMode::Decoded,
             formats: Arc::clone(formats),
             all_topics: all_topics.map(Box::new),
         }
+    }
+
+    /// The outcome of the command that starts the search.
+    pub fn sentence(&self) -> String {
+        match self.all_topics {
+            Some(_) if self.request.selection.is_all() => "Searching all topics.".to_owned(),
+            _ => format!("Reading topic {}.", self.request.query.topic),
+        }
+    }
+
+    fn is_by_key(&self) -> bool {
+        matches!(
+            self.request.selection,
+            RecordSelection::LatestPerKey | RecordSelection::Versions { .. }
+        )
+    }
+
+    pub(super) fn validate(&self) -> Result<(), Failure> {
+        if self.is_by_key() && self.all_topics.is_some() {
+            return Err(Failure {
+                name: "INVALID_REQUEST".into(),
+                what: "a search by key cannot cover all topics".into(),
+                what_to_do: "Name a topic.".into(),
+            });
+        }
+        Ok(())
+    }
+
+    pub(super) fn reader(&self, links: ClientConfig) -> RangeReader {
+        let mut config = ConsumerConfig::new(links);
+        if self.request.query.from != BrowseFrom::LiveTail
+            || self.all_topics.is_some()
+            || self.is_by_key()
+        {
+            config.max_wait_ms = BOUNDED_FETCH_WAIT_MS;
+        }
+
+        // An aborted record never was its key's value.
+        let isolation = if self.is_by_key() {
+            Isolation::ReadCommitted
+        } else {
+            Isolation::ReadUncommitted
+        };
+        RangeReader::new(Consumer::new(config).with_isolation(isolation))
     }
 }

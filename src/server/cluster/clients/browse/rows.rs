@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_model::{BrowseFrom, BrowseRow, MAX_BROWSE_ROWS};
+use klar_model::{BrowseFrom, BrowseRow, FieldNode, MAX_BROWSE_ROWS, MAX_KEY_VERSIONS, ROW_BYTES};
 
 #[derive(Default)]
 pub struct MatchedRows {
@@ -24,6 +24,18 @@ fn newest_first(row: &Arc<BrowseRow>) -> (Reverse<(i64, Offset)>, PartitionIndex
 
 fn sorted_position(rows: &VecDeque<Arc<BrowseRow>>, row: &Arc<BrowseRow>) -> usize {
     rows.partition_point(|other| newest_first(other) <= newest_first(row))
+}
+
+/// An estimate of a row's memory, without its whole record.
+pub fn row_bytes(row: &BrowseRow) -> usize {
+    const NODE_BYTES: usize = size_of::<FieldNode>() + 48;
+    let parts = row
+        .decoded
+        .iter()
+        .flat_map(|record| [&record.key, &record.value]);
+    let trees = parts.flatten().flat_map(|part| &part.fields);
+    let nodes: usize = trees.map(|tree| tree.nodes.len()).sum();
+    size_of::<BrowseRow>() + 2 * ROW_BYTES + nodes * NODE_BYTES
 }
 
 impl MatchedRows {
@@ -72,6 +84,29 @@ impl MatchedRows {
             }
             _ => self.shown.extend(found),
         }
+    }
+
+    /// Keeps the versions that are nearest to an offset, highest first. Returns false if it had to drop any.
+    pub fn add_versions(
+        &mut self,
+        found: impl Iterator<Item = Arc<BrowseRow>>,
+        around: Offset,
+    ) -> bool {
+        let rows = &mut self.shown;
+        rows.extend(found);
+        rows.make_contiguous()
+            .sort_by_key(|row| Reverse(row.offset));
+
+        let count = rows.len();
+        let later = rows.partition_point(|row| row.offset > around);
+        rows.truncate(rows.partition_point(|row| row.offset >= around) + MAX_KEY_VERSIONS);
+        rows.drain(..later.saturating_sub(MAX_KEY_VERSIONS));
+        rows.len() == count
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        let rows = self.shown.iter().chain(&self.held);
+        rows.map(|row| row_bytes(row)).sum()
     }
 
     /// Prepares a backward search for rows that are newer than the shown ones.

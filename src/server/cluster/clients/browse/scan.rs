@@ -104,6 +104,15 @@ impl PartitionScan {
         }
     }
 
+    pub fn is_backward(&self) -> bool {
+        self.backward
+    }
+
+    /// Completes the scan without reading any more.
+    pub fn skip_rest(&mut self) {
+        (self.next, self.offsets_scanned) = (self.until, self.total_offsets());
+    }
+
     /// Takes note of the oldest timestamp among records read.
     pub fn record_timestamp(&mut self, oldest_ms: i64) {
         self.oldest_ms = self.oldest_ms.min(oldest_ms);

@@ -1,9 +1,12 @@
 //! The topics that a search of all topics has yet to read, and those that it could not read.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use klar_model::amounts::pluralize;
-use klar_model::{BrowseQuery, ClusterSnapshot, Failure, SCHEMAS_TOPIC};
+use klar_model::{
+    BrowseQuery, ClusterSnapshot, Failure, MAX_LISTED_RECORDS, RecordAddress, SCHEMAS_TOPIC,
+};
 
 /// Topics are read one after the other, which keeps the load on a remote cluster low.
 #[derive(Default)]
@@ -24,6 +27,15 @@ impl TopicQueue {
     ) -> Option<TopicQueue> {
         let searches_all = query.topic.is_empty();
         searches_all.then(|| TopicQueue::of_all_topics(&build_snapshot()))
+    }
+
+    pub(super) fn of_records(records: &[RecordAddress]) -> TopicQueue {
+        let records = records.iter().take(MAX_LISTED_RECORDS);
+        let topics: BTreeSet<_> = records.map(|record| &record.topic).collect();
+        TopicQueue {
+            queued: topics.into_iter().map(|topic| (topic.clone(), 0)).collect(),
+            ..TopicQueue::default()
+        }
     }
 
     /// Queues every topic that is not internal. Small topics come first, so that results appear early.

@@ -5,12 +5,11 @@ use std::sync::Arc;
 
 use klar_base::ids::Time;
 use klar_model::{
-    ClusterSnapshot, CommandId, Failure, LabelRequest, MAX_LABELLED_TOPICS, TopicLabels,
+    ClusterSnapshot, CommandId, Failure, LabelRequest, MAX_LABELLED_TOPICS, SearchSlot, TopicLabels,
 };
 use klar_runtime::administration_client_ids as client_ids;
 
 use super::CommandRunner;
-use crate::clients::browse::SearchPlan;
 use crate::clients::connections::{OwnClientId, client_config};
 use crate::clients::labels::RecordLabeller;
 use crate::clients::registry_client::SchemaService;
@@ -55,7 +54,7 @@ impl CommandRunner {
         labels
     }
 
-    /// Gives the search and the labeller the schemas that they are waiting for, as far as they are known.
+    /// Gives the searches and the labeller the schemas that they are waiting for, as far as they are known.
     pub fn supply_schemas(&mut self, now: Time, schemas: &mut SchemaService) {
         let are_stale = schemas.take_decoders_are_stale();
         if let Some(labeller) = self.labeller.as_mut().filter(|_| are_stale) {
@@ -70,23 +69,41 @@ impl CommandRunner {
             labeller.provide_schema(schema);
             self.pump(now, OwnClientId::Labels(self.labeller_id));
         }
+
+        if are_stale {
+            self.kept_searches.renew_decoders(schemas.formats());
+        }
+        for slot in Vec::from_iter(self.searches.keys().copied()) {
+            self.supply_search(now, slot, schemas, are_stale);
+        }
+    }
+
+    fn supply_search(
+        &mut self,
+        now: Time,
+        slot: SearchSlot,
+        schemas: &mut SchemaService,
+        are_stale: bool,
+    ) {
         if are_stale
-            && let Some(browser) = &mut self.browser
-            && let Some(query) = browser.renew_decoder(schemas.formats())
+            && let Some(search) = self.searches.get_mut(&slot)
+            && let Some(plan) = search.browser.renew_decoder(schemas.formats())
         {
             // The filter was already parsed once, so this cannot fail.
-            let _ = self.browse(now, SearchPlan::decoded(query, schemas.formats(), None));
+            let _ = self.browse(now, slot, plan);
+            self.pump_search(now, slot);
         }
-        if let Some(browser) = &mut self.browser {
-            browser.share_keys(&mut schemas.keys);
+
+        if let Some(search) = self.searches.get_mut(&slot) {
+            search.browser.share_keys(&mut schemas.keys);
         }
-        while let Some(browser) = &mut self.browser
-            && let Some(schema) = browser
-                .needed_schema()
-                .and_then(|query| schemas.look_up(query))
+
+        while let Some(search) = self.searches.get_mut(&slot)
+            && let Some(query) = search.browser.needed_schema()
+            && let Some(schema) = schemas.look_up(query)
         {
-            browser.provide_schema(schema);
-            self.pump(now, OwnClientId::Browse(self.browse_id));
+            search.browser.provide_schema(schema);
+            self.pump_search(now, slot);
         }
     }
 }
