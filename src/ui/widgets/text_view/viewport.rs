@@ -44,6 +44,8 @@ impl TextView {
         let mut inner = ui.new_child(UiBuilder::new().id_salt(id).max_rect(rect));
         inner.shrink_clip_rect(rect);
         inner.spacing_mut().scroll.kinetic.rubber_band = false;
+        // The caret is often in the first or the last row.
+        inner.spacing_mut().scroll.fade.strength = 0.0;
         let area = ScrollArea::vertical()
             .auto_shrink([false, false])
             .min_scrolled_height(0.0);
@@ -227,19 +229,7 @@ impl TextView {
             }
             self.draw_gutter(ui, place, bytes.start);
 
-            for found in self.matches.overlapping(bytes) {
-                row.highlight(painter, place, found, theme.highlight());
-            }
-            row.highlight(
-                painter,
-                place,
-                &self.selection(),
-                ui.visuals().selection.bg_fill,
-            );
-            if let Some(offset) = self.error_offset {
-                let underline = place.with_min_y(place.bottom() - theme::size::LINE_STRONG);
-                row.highlight(painter, underline, &(offset..offset + 1), theme.bad);
-            }
+            self.draw_highlights(ui, &row, place, index);
             row.paint(painter, place.left_center());
 
             if index == caret_row && self.text_has_focus {
@@ -252,6 +242,25 @@ impl TextView {
                 let node = ui.interact(area, response.id.with(slot), Sense::hover());
                 node.widget_info(|| WidgetInfo::labeled(Role::Label, true, label()));
             }
+        }
+    }
+
+    fn draw_highlights(&self, ui: &Ui, row: &ShapedRow, place: Rect, index: usize) {
+        let (theme, painter, selection) = (ColorTheme::of(ui), ui.painter(), self.selection());
+        let underline = place.with_min_y(place.bottom() - theme::size::LINE_STRONG);
+        let matches = self.matches.overlapping(&self.layout.rows()[index]);
+
+        for found in matches {
+            row.highlight(painter, place, found, theme.highlight());
+        }
+        // The selection's blue over a match's yellow would be grey.
+        if matches.contains(&selection) {
+            row.highlight(painter, underline, &selection, theme.accent);
+        } else {
+            row.highlight(painter, place, &selection, ui.visuals().selection.bg_fill);
+        }
+        if let Some(offset) = self.error_offset {
+            row.highlight(painter, underline, &(offset..offset + 1), theme.bad);
         }
     }
 
