@@ -21,14 +21,18 @@ pub struct AttachArguments {
     /// A command that runs `klar ctl stream` elsewhere, such as `docker exec -i NAME klar ctl stream`
     #[arg(last = true, value_name = "COMMAND", conflicts_with = "data_dir")]
     relay: Vec<OsString>,
+    /// File of the window's saved filters and records [default: klar-saved.json of the current project, or else of the user]
+    #[arg(long, value_name = "FILE")]
+    saved: Option<PathBuf>,
 }
 
 pub fn run(options: &GlobalOptions, arguments: &AttachArguments) -> ExitCode {
+    let saved = arguments.saved.as_deref();
     let result = match (&arguments.relay[..], &arguments.cluster, &options.data_dir) {
-        ([program, rest @ ..], _, _) => attach_through(program, rest),
+        ([program, rest @ ..], _, _) => attach_through(program, rest, saved),
         ([], None, None) => list(),
         ([], Some(wanted), _) | ([], None, Some(wanted)) => {
-            find(wanted, &running_clusters()).and_then(|dir| attach_to(&dir))
+            find(wanted, &running_clusters()).and_then(|dir| attach_to(&dir, saved))
         }
     };
     match result {
@@ -44,12 +48,12 @@ pub fn run(options: &GlobalOptions, arguments: &AttachArguments) -> ExitCode {
 const NO_WINDOW: &str = "this build has no window, which attaching needs";
 
 #[cfg(not(feature = "window"))]
-fn attach_through(_: &OsString, _: &[OsString]) -> Result<(), String> {
+fn attach_through(_: &OsString, _: &[OsString], _: Option<&Path>) -> Result<(), String> {
     Err(NO_WINDOW.into())
 }
 
 #[cfg(not(feature = "window"))]
-fn attach_to(_: &Path) -> Result<(), String> {
+fn attach_to(_: &Path, _: Option<&Path>) -> Result<(), String> {
     Err(NO_WINDOW.into())
 }
 

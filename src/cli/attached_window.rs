@@ -35,8 +35,8 @@ pub fn directory_to_attach(options: &GlobalOptions) -> Option<PathBuf> {
     dir.filter(|dir| !needs_start && is_running_on(dir))
 }
 
-pub fn attach_to(dir: &Path) -> Result<(), String> {
-    attach_with(dir, WindowOptions::for_this_user())
+pub fn attach_to(dir: &Path, saved: Option<&Path>) -> Result<(), String> {
+    attach_with(dir, WindowOptions::for_this_user(saved))
 }
 
 /// A local cluster is reached like any other, with this program as the relay.
@@ -52,14 +52,18 @@ pub fn attach_with(dir: &Path, mut window: WindowOptions) -> Result<(), String> 
     show(relay, &target, window)
 }
 
-pub fn attach_through(program: &OsString, arguments: &[OsString]) -> Result<(), String> {
+pub fn attach_through(
+    program: &OsString,
+    arguments: &[OsString],
+    saved: Option<&Path>,
+) -> Result<(), String> {
     let mut relay = klar_os::program_command(program);
     relay.args(arguments);
     let words = std::iter::once(program).chain(arguments);
     let words: Vec<String> = words
         .map(|word| shell_word(&word.to_string_lossy()).to_string())
         .collect();
-    show(relay, &words.join(" "), WindowOptions::for_this_user())
+    show(relay, &words.join(" "), WindowOptions::for_this_user(saved))
 }
 
 /// Returns when the window is closed. Fails if the first attempt to attach did, which the window shows too.

@@ -87,7 +87,7 @@ struct CliArguments {
     #[arg(long, value_name = "FILE", conflicts_with = "replay")]
     config: Option<PathBuf>,
     /// Replay a recording saved from klar's window; starts no broker
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["data_dir", "ephemeral", "brokers", "port", "listen", "advertise", "durability", "settings", "registry", "start", "racks", "secure", "secure_only"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["data_dir", "ephemeral", "brokers", "port", "listen", "advertise", "durability", "settings", "registry", "start", "racks", "secure", "secure_only", "saved"])]
     replay: Option<PathBuf>,
     /// Show the reason for a failed start in a window; the desktop entry passes this
     #[cfg(feature = "window")]
@@ -236,6 +236,11 @@ impl CliArguments {
         }
         if arguments.opens_remote_cluster() && arguments.command.is_some() {
             let why = "--connect and --config open a window and cannot be used with a subcommand";
+            return Err(CliArguments::command().error(ErrorKind::ArgumentConflict, why));
+        }
+        if arguments.options.saved.is_some() && arguments.command.is_some() {
+            let why =
+                "--saved is for the window: use `klar --saved FILE` or `klar attach --saved FILE`";
             return Err(CliArguments::command().error(ErrorKind::ArgumentConflict, why));
         }
         let starts = matches!(arguments.command, None | Some(CliCommand::Serve(_)));

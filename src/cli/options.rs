@@ -63,6 +63,9 @@ pub struct GlobalOptions {
     /// Start file with the brokers, topics, schemas, records, groups, producers and consumers to begin with
     #[arg(long, value_name = "FILE", global = true)]
     pub start: Option<PathBuf>,
+    /// File of the window's saved filters and records [default: klar-saved.json of the current project, or else of the user]
+    #[arg(long, value_name = "FILE")]
+    pub saved: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

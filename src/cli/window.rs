@@ -56,7 +56,7 @@ pub fn replay(file: &Path, reporter: StartupErrorReporter) -> ExitCode {
         let source = RecordedSource::new(last.unwrap_or_default());
         let options = WindowOptions {
             recording: Some(recording),
-            ..WindowOptions::for_this_user()
+            ..WindowOptions::for_this_user(None)
         };
         klar_app::run(Box::new(source), REMOTE_BACKEND, options).map_err(|error| error.to_string())
     });
@@ -119,7 +119,7 @@ pub fn run(
     }
     let window_options = WindowOptions {
         lesson: lesson.clone(),
-        ..WindowOptions::for_this_user()
+        ..WindowOptions::for_this_user(options.saved.as_deref())
     };
     if let Some(dir) = attached_window::directory_to_attach(options) {
         eprintln!("klar: attaching to the klar that is running on this data directory.");
@@ -174,7 +174,7 @@ pub fn connect(
 }
 
 fn show_remote(options: &GlobalOptions, profile: ConnectionProfile) -> Result<ExitCode, String> {
-    let mut window = WindowOptions::for_this_user();
+    let mut window = WindowOptions::for_this_user(options.saved.as_deref());
     let other = SavedClusters::load_beside(window.settings.as_deref()).resolve(profile);
     let access = match other.profile.access(&Default::default()) {
         Ok(access) => Some(access),
@@ -255,7 +255,7 @@ pub fn watch_check(
             }
             status
         });
-        let options = WindowOptions::for_this_user();
+        let options = WindowOptions::for_this_user(None);
         let on_quit = || {
             interrupted.store(true, Ordering::Release);
             std::thread::sleep(QUIT_TIMEOUT);

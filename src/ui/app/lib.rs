@@ -57,11 +57,13 @@ use self::desktop::settings::SettingsFile;
 use self::features::copying::state::CopyList;
 use self::features::lessons::client_filter::LessonClientFilter;
 use self::features::lessons::state::{LessonController, LessonInput};
+use self::features::saved::state::SavedList;
 use self::features::traffic::state::TrafficViewState;
 use self::features::transfers;
 pub use self::shell::clusters::MainWindow;
 pub use self::shell::clusters::saved::{ClusterConnectionConfig, SavedClusters};
 use self::shell::playback::SnapshotPlayer;
+use self::shell::reopening::{LocationKeeper, sync_zoom};
 use self::shell::{actions, dialogs, views};
 
 /// How long a closing window waits for a lesson's changes to be rolled back. The next window removes what is left.
@@ -85,6 +87,7 @@ pub struct App {
     views: Vec<Box<dyn MainView>>,
     dialogs: dialogs::DialogHost,
     settings: SettingsFile,
+    location_keeper: LocationKeeper,
     other_instances: ChildInstances,
     sent_focus: SnapshotFocus,
     sent_visible_rows: VisibleRows,
@@ -127,6 +130,7 @@ impl App {
             views: views::all(),
             dialogs: dialogs::DialogHost::default(),
             settings,
+            location_keeper: LocationKeeper::default(),
             other_instances: ChildInstances::default(),
             sent_focus: SnapshotFocus::default(),
             sent_visible_rows: VisibleRows::default(),
@@ -145,6 +149,16 @@ impl App {
         self.initial_view = Some(self.state.location.view);
         // The first snapshot may predate the first broker report. Reading it requests the next one.
         self.source.latest();
+    }
+
+    /// Does not return to where this cluster was left. Call before the first frame.
+    pub fn skip_stored_location(&mut self) {
+        self.location_keeper.is_overridden = true;
+    }
+
+    /// Names the file of saved filters and records. Call before the first frame.
+    pub fn set_saved_file(&mut self, path: Option<PathBuf>) {
+        self.state.features.get_mut::<SavedList>().path = path;
     }
 
     /// Starts klar's schema registry if the user left it on. Call before the first frame.
@@ -190,6 +204,7 @@ impl App {
                 what_to_do: String::new(),
             };
             self.notices.show_failure(WallTime(0), &failure);
+            self.notices.keep_newest();
         }
         // The view is chosen for this recording only and is not saved as a preference.
         self.state.location.view = ViewKey::Cluster;
@@ -238,6 +253,7 @@ impl App {
     /// Draws one frame into `ui`, which is the whole window.
     pub fn draw(&mut self, ui: &mut egui::Ui) {
         self.apply_preferences(ui.ctx());
+        sync_zoom(ui.ctx(), &mut self.state);
         self.update_attachment();
         match &self.state.attachment {
             Some(status) if status.received_at.is_none() => {
@@ -275,6 +291,10 @@ impl App {
         let wall = self.wall_time(snapshot.time);
         self.observe(ui.ctx(), now, wall, &snapshot);
         self.choose_initial_view(&snapshot);
+        if self.is_live {
+            self.location_keeper
+                .restore(ui.ctx(), &mut self.state, &snapshot);
+        }
         let recording = self.recorder.recording();
         let past = &mut self.past;
         let past = past.update(&mut self.state.playback, recording, &self.history, wall);
@@ -334,6 +354,7 @@ impl App {
             self.sent_visible_rows = visible_rows;
         }
         self.send_traffic_query();
+        self.location_keeper.observe(&mut self.state, &snapshot);
         self.settings.update(&self.state.preferences);
         self.schedule_repaint(&ctx, wall);
         self.schedule_lock_repaint(&ctx, &snapshot);

@@ -58,6 +58,8 @@ impl KeyEffect {
     }
 }
 
+pub const SAVE_KEYS: KeyShortcut = KeyShortcut::command(Key::S);
+
 impl KeyShortcut {
     /// A key by itself.
     pub const fn plain(key: Key) -> KeyShortcut {
@@ -84,6 +86,19 @@ impl KeyShortcut {
         }
     }
 
+    /// A key with Alt, or Option on a Mac.
+    pub const fn alt(key: Key) -> KeyShortcut {
+        KeyShortcut {
+            modifiers: Modifiers::ALT,
+            ..KeyShortcut::plain(key)
+        }
+    }
+
+    /// Whether the shortcut also fires in a text field. On a Mac, Option with an arrow moves by a word.
+    pub fn fires_while_typing(self, mac: bool) -> bool {
+        self == SAVE_KEYS || self == SEND_KEYS || (self.modifiers.alt && !mac)
+    }
+
     pub const fn with_effect(mut self, effect: KeyEffect) -> KeyShortcut {
         self.effect = effect;
         self
@@ -101,7 +116,9 @@ impl KeyShortcut {
 
     /// Whether the shortcut may fire, given what is open and what the user did last.
     pub fn may_fire(self, state: &UiState) -> bool {
-        let leaves_form = matches!(self.key, Key::Escape | Key::F5) || self.modifiers.command;
+        let leaves_form = matches!(self.key, Key::Escape | Key::F5)
+            || self.modifiers.command
+            || self.modifiers.alt;
         self.effect <= KeyEffect::max_allowed(state)
             && (state.shortcut_scope != ShortcutScope::Form || leaves_form)
     }
@@ -115,6 +132,9 @@ impl KeyShortcut {
         let mut parts = Vec::new();
         if self.modifiers.command {
             parts.push(if mac { "⌘" } else { "Ctrl" });
+        }
+        if self.modifiers.alt {
+            parts.push(if mac { "Option" } else { "Alt" });
         }
         if self.modifiers.shift {
             parts.push("Shift");
@@ -134,6 +154,8 @@ impl KeyShortcut {
         parts.join(" ")
     }
 }
+
+pub const SEND_KEYS: KeyShortcut = KeyShortcut::command(Key::Enter);
 
 /// The keys that switch views, in navigation order.
 pub const VIEW_KEYS: [Key; 11] = [

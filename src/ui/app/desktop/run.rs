@@ -1,7 +1,7 @@
 //! The native window: eframe with OpenGL, and the errors reported when it cannot open.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use klar_connection::ClusterAccess;
@@ -25,6 +25,8 @@ pub const SYSTEM_PACKAGES: &str = "libx11-6 libxcursor1 libxi6 libx11-xcb1 libxk
 pub struct WindowOptions {
     /// The file in which the window's settings are stored; with `None`, nothing is stored.
     pub settings: Option<PathBuf>,
+    /// The file of saved filters and records; with `None`, they last until the window closes.
+    pub saved_file: Option<PathBuf>,
     /// The data directory of klar's own cluster.
     pub data_dir: Option<PathBuf>,
     /// Where copies between two remote clusters keep their journals, if not in `data_dir`.
@@ -40,15 +42,33 @@ pub struct WindowOptions {
 }
 
 impl WindowOptions {
-    /// Options with the platform's default location for the settings.
-    pub fn for_this_user() -> WindowOptions {
+    /// Options with the platform's default location for the settings. `saved_file` is from the command line.
+    pub fn for_this_user(saved_file: Option<&Path>) -> WindowOptions {
         let settings = directories::ProjectDirs::from("", "", "klar")
             .map(|dirs| dirs.config_dir().join("window.json"));
+        let saved_file = saved_file
+            .map(|path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned()))
+            .or_else(|| saved_file_of_project(&std::env::current_dir().ok()?))
+            .or_else(|| Some(settings.as_ref()?.with_file_name(SAVED_FILE_NAME)));
+
         WindowOptions {
             settings,
+            saved_file,
             ..WindowOptions::default()
         }
     }
+}
+
+const SAVED_FILE_NAME: &str = "klar-saved.json";
+
+/// The nearest such file from `dir` up to the root of its Git repository. One further up may be a stranger's.
+fn saved_file_of_project(dir: &Path) -> Option<PathBuf> {
+    let levels = dir
+        .ancestors()
+        .position(|above| above.join(".git").exists());
+    let dirs = dir.ancestors().take(levels.unwrap_or(0) + 1);
+    dirs.map(|dir| dir.join(SAVED_FILE_NAME))
+        .find(|file| file.exists())
 }
 
 /// Why the window did not open.
@@ -155,6 +175,10 @@ pub fn run_with_quit_handler(
     let mut app = App::new(source, options.settings);
     app.state_mut().data_dir = options.data_dir;
     app.set_remote_journal_dir(options.remote_journal_dir);
+    app.set_saved_file(options.saved_file);
+    if options.pending_command.is_some() || options.lesson.is_some() {
+        app.skip_stored_location();
+    }
     match (options.pending_command, options.recording) {
         (_, Some(recording)) => app.replay(recording),
         // The command fills the cluster, so the Start view is not needed.
@@ -278,6 +302,19 @@ impl eframe::App for EframeApp<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_saved_file_is_searched_only_inside_the_repository() {
+        let outside = tempfile::tempdir().unwrap();
+        let root = outside.path().join("shop");
+        std::fs::create_dir_all(root.join(".git")).unwrap();
+        std::fs::write(outside.path().join(SAVED_FILE_NAME), "").unwrap();
+        assert_eq!(saved_file_of_project(&root.join("src")), None);
+
+        let file = root.join(SAVED_FILE_NAME);
+        std::fs::write(&file, "").unwrap();
+        assert_eq!(saved_file_of_project(&root.join("src")), Some(file));
+    }
 
     #[test]
     fn updates_are_delayed_only_with_software_rendering() {

@@ -67,7 +67,19 @@ impl SettingsFile {
         let (Some(path), Some((_, choices))) = (&self.path, self.changed.take()) else {
             return;
         };
-        if let Err(error) = write(path, &choices) {
+
+        // Another window may have stored the locations of other clusters in the meantime.
+        let mut merged = choices.clone();
+        if let Some(stored) = read(path) {
+            merged.locations = stored.locations;
+            for location in choices.locations.iter().rev() {
+                if !self.written.locations.contains(location) {
+                    location.clone().put_into(&mut merged.locations);
+                }
+            }
+        }
+
+        if let Err(error) = write(path, &merged) {
             tracing::warn!(path = %path.display(), %error, "settings were not written");
         }
         self.written = choices;
@@ -85,7 +97,8 @@ fn write(path: &PathBuf, choices: &UiPreferences) -> std::io::Result<()> {
     if let Some(dir) = path.parent() {
         fs::create_dir_all(dir)?;
     }
-    let new = path.with_extension("new");
+    // Two windows may write at the same time.
+    let new = path.with_extension(format!("{}.new", std::process::id()));
     fs::write(&new, serde_json::to_vec_pretty(choices)?)?;
     fs::rename(new, path)
 }

@@ -14,6 +14,7 @@ pub mod problems;
 pub mod produce;
 pub mod records;
 pub mod remote;
+pub mod saved;
 pub mod schemas;
 pub mod security;
 pub mod share_groups;

@@ -47,9 +47,21 @@ struct SavedWindowState {
     is_fullscreen: bool,
 }
 
+fn saved_state_id() -> Id {
+    Id::unique("before presenting")
+}
+
+/// Whether the window's zoom is that of presenter mode, not the user's.
+pub fn has_zoomed(ctx: &Context) -> bool {
+    ctx.data(|kept| {
+        kept.get_temp::<SavedWindowState>(saved_state_id())
+            .is_some()
+    })
+}
+
 /// Zooms the window to full screen in presenter mode, and restores it afterwards.
 pub fn sync_window_state(ctx: &Context, is_on: bool) {
-    let id = Id::unique("before presenting");
+    let id = saved_state_id();
     let before = ctx.data(|kept| kept.get_temp::<SavedWindowState>(id));
     match (is_on, before) {
         (false, None) => {}

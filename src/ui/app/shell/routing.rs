@@ -8,7 +8,7 @@ use crate::context::state::{NavigationTarget, TrafficTab, UiState};
 use crate::features::copying::state::CopyList;
 use crate::features::flow::state::FlowViewState;
 use crate::features::records::state::RecordsRequest;
-use crate::features::{cluster, consume, groups, schemas, start, transfers};
+use crate::features::{cluster, consume, groups, saved, schemas, start, transfers};
 
 /// Lets each feature pick up the results that it waits for. Call once per frame, before drawing.
 pub fn observe(state: &mut UiState, now: WallTime, snapshot: &ClusterSnapshot) {
@@ -16,7 +16,7 @@ pub fn observe(state: &mut UiState, now: WallTime, snapshot: &ClusterSnapshot) {
     groups::state::observe(state, now, snapshot);
     consume::state::observe(state, snapshot);
     schemas::state::observe(state, snapshot);
-    transfers::state::observe(state, snapshot);
+    transfers::state::observe(state, now, snapshot);
     state
         .features
         .get_mut::<CopyList>()
@@ -41,10 +41,9 @@ fn open(state: &mut UiState, snapshot: &ClusterSnapshot, target: NavigationTarge
         NavigationTarget::ProduceInTransactions(topic) => {
             state.write_in_transactions(topic.as_deref())
         }
-        NavigationTarget::ResendRecord(resent) => {
-            let (record, subjects) = *resent;
-            state.open_produce_encoded(record, subjects);
-        }
+        NavigationTarget::EditRecord(copy) => state.open_produce_copy(*copy),
+        NavigationTarget::SaveFilter => saved::state::ask_for_name(state, None),
+        NavigationTarget::SaveRecord(record) => saved::state::ask_for_name(state, Some(*record)),
         NavigationTarget::Consume => state.open_consume_panel(snapshot),
         NavigationTarget::ConsumeFrom(topic) => state.consume_from(&topic),
         NavigationTarget::AddMember(group) => state.add_member(snapshot, &group),

@@ -5,4 +5,5 @@
 pub mod compression;
 pub mod create_topic;
 pub mod filter_check;
+pub mod hex;
 pub mod subjects;

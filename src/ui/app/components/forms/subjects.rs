@@ -125,7 +125,7 @@ pub fn latest_of(subject: String) -> SubjectChoice {
     }
 }
 
-fn resolve(
+pub fn resolve(
     registry: Option<&RegistrySnapshot>,
     choice: &SubjectChoice,
 ) -> Result<ResolvedSchema, String> {

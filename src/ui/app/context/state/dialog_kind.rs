@@ -45,6 +45,10 @@ pub enum DialogKind {
     ExportRecords(String, Option<Box<BrowseQuery>>),
     /// Chooses how this topic's keys and values are decoded.
     TopicFormats(String),
+    /// Asks for the name of a filter or record to save.
+    SaveByName,
+    /// Confirms removing the saved filter or record with this name.
+    RemoveSaved(String),
     /// A copy between two clusters.
     Copy(CopyDialogMode),
     /// Exports the events that the timeline shows.

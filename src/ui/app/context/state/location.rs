@@ -4,7 +4,7 @@ use klar_base::ids::BrokerId;
 use klar_diagnosis::EventFilter;
 use klar_model::NamedPartition;
 use klar_query::flow_nodes::FlowNodeId;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::selection::SecurityItem;
 use super::traffic_filter::TrafficFilterInput;
@@ -37,6 +37,8 @@ pub struct WindowLocation {
     pub topic_tab: TopicTab,
     /// Whether the Topics view shows the search of all topics, in front of the list or the open topic.
     pub shows_all_topics: bool,
+    /// Whether the selected record is open at full size.
+    pub shows_reader: bool,
     pub share_group_tab: ShareGroupTab,
     /// A share group, and the partition that its diagram shows.
     pub share_partition: Option<(String, NamedPartition)>,
@@ -82,6 +84,34 @@ impl WindowLocation {
     /// Hides the schema editor, or else returns from a subject to the list. Returns false if the list is already shown.
     pub fn go_up_in_schemas(&mut self) -> bool {
         std::mem::take(&mut self.shows_schema_editor) || self.open_subject.take().is_some()
+    }
+}
+
+const MAX_STORED_LOCATIONS: usize = 32;
+
+/// Where the user left a cluster.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StoredLocation {
+    /// The cluster's id, or its bootstrap servers if it reports none.
+    pub cluster: String,
+    pub location: WindowLocation,
+    pub topic_filters: Vec<(String, String)>,
+}
+
+impl StoredLocation {
+    /// Replaces the cluster's entry, evicting the least recently used one if there are too many.
+    pub fn put_into(self, all: &mut Vec<StoredLocation>) {
+        all.retain(|other| other.cluster != self.cluster);
+        all.insert(0, self);
+        all.truncate(MAX_STORED_LOCATIONS);
+    }
+
+    /// Skips what this version cannot read, such as a view of a later klar, so that the other settings survive.
+    pub(super) fn read_all<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<Self>, D::Error> {
+        let json = serde_json::Value::deserialize(input)?;
+        let entries = json.as_array().into_iter().flatten();
+        Ok(entries.flat_map(StoredLocation::deserialize).collect())
     }
 }
 

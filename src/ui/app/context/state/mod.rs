@@ -7,6 +7,7 @@ mod dialog_kind;
 mod fault_cards;
 mod feature_states;
 mod following;
+mod history;
 mod lesson_status;
 pub mod location;
 mod navigation;
@@ -38,6 +39,7 @@ pub use self::clusters::{ClusterListRequest, OpenCluster};
 pub use self::dialog_kind::{CopyDialogMode, DialogKind, ImageKind};
 pub use self::fault_cards::FaultCards;
 pub use self::feature_states::FeatureStates;
+pub use self::history::{HistoryStep, LocationHistory, TopicFilters};
 pub use self::lesson_status::LessonStatus;
 pub use self::location::WindowLocation;
 pub use self::navigation::NavigationTarget;
@@ -78,6 +80,8 @@ pub enum LaneMove {
 #[derive(Debug, Clone, Default)]
 pub struct UiState {
     pub location: WindowLocation,
+    pub visited: LocationHistory,
+    pub topic_filters: TopicFilters,
     pub features: FeatureStates,
     /// Where features have asked to go, until the shell has opened it.
     navigation_targets: Vec<NavigationTarget>,

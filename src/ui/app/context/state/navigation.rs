@@ -1,8 +1,6 @@
 //! The ways from one place in the window to another.
 
 use klar_base::ids::BrokerId;
-use klar_model::ProduceOne;
-use klar_model::RecordSubjects;
 use klar_model::RequestSelection;
 use klar_model::TrafficFilter;
 use klar_model::{ClusterEvent, ClusterSnapshot, EventKind};
@@ -11,6 +9,7 @@ use super::location::VersionSelection;
 use super::{
     ClientsTab, SecurityTab, SelectedItem, TopicTab, TrafficTab, UiState, ViewKey, WindowLocation,
 };
+use crate::context::record_copy::RecordCopy;
 
 /// The most targets that can wait for the shell, which opens them at least once per frame.
 const MAX_WAITING_TARGETS: usize = 16;
@@ -24,7 +23,10 @@ pub enum NavigationTarget {
     /// The produce panel, set to a stream of records in transactions.
     ProduceInTransactions(Option<String>),
     /// The produce panel, filled with a record and the subjects that encode it.
-    ResendRecord(Box<(ProduceOne, RecordSubjects)>),
+    EditRecord(Box<RecordCopy>),
+    /// The dialog that saves the open topic's filter.
+    SaveFilter,
+    SaveRecord(Box<RecordCopy>),
     /// The consume panel, on the topic or group that is open or selected.
     Consume,
     ConsumeFrom(String),

@@ -10,6 +10,7 @@ use klar_widgets::lane::viewport::LaneAlignment;
 use klar_widgets::theme::size;
 use serde::{Deserialize, Serialize};
 
+use super::location::StoredLocation;
 use super::saved_lessons::{LessonLeftovers, SavedAnswer};
 
 /// Identifies a view.
@@ -41,7 +42,10 @@ pub struct UiPreferences {
     pub internal_topics: bool,
     /// Width and height of the window, points.
     pub window: [f32; 2],
+    pub zoom: f32,
     pub nav_width: f32,
+    /// Whether *More* is unfolded in the sidebar.
+    pub nav_expanded: bool,
     pub inspector_width: f32,
     pub inspector_open: bool,
     /// The height of the expanded timeline, in points.
@@ -70,6 +74,8 @@ pub struct UiPreferences {
     pub lesson_answers: Vec<SavedAnswer>,
     /// What lessons created and have not removed yet, by cluster.
     pub traces: Vec<LessonLeftovers>,
+    #[serde(deserialize_with = "StoredLocation::read_all")]
+    pub locations: Vec<StoredLocation>,
 }
 
 /// The maximum number of topics whose view options are saved.
@@ -82,7 +88,9 @@ impl Default for UiPreferences {
             view: ViewKey::default(),
             internal_topics: false,
             window: size::WINDOW,
+            zoom: 1.0,
             nav_width: size::NAV,
+            nav_expanded: false,
             inspector_width: size::INSPECTOR,
             inspector_open: true,
             timeline_height: size::TIMELINE,
@@ -100,6 +108,7 @@ impl Default for UiPreferences {
             lessons_seen: BTreeSet::new(),
             lesson_answers: Vec::new(),
             traces: Vec::new(),
+            locations: Vec::new(),
         }
     }
 }
@@ -178,15 +187,13 @@ pub struct TopicViewOptions {
     pub colours: Option<ColourChoice>,
 }
 
-/// How a record's value is shown.
+/// How the reader first shows a value: `Hex` as bytes, the others decoded. Earlier releases stored all four.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ValueFormat {
-    /// A tree of fields; a value without fields is shown as text or bytes.
     #[default]
     Fields,
     Json,
-    /// Like `Fields`, but bytes that cannot be decoded are shown as text.
     Text,
     Hex,
 }

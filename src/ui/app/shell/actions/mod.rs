@@ -1,7 +1,8 @@
 //! One table of everything that can be done with the keyboard or the command palette.
 //!
 //! The palette, the shortcut sheet, the manual and the keyboard handler all read [`ACTION_TABLE`], so they cannot
-//! disagree. Only `Ctrl K` and `Ctrl F` fire in a text field, and only `Ctrl K` in a dialog. Letter keys do nothing if
+//! disagree. Only `Ctrl K`, `Ctrl F`, `Ctrl S`, `Ctrl Enter`, Back and Forward fire in a text field, and only `Ctrl K` in a dialog.
+//! Letter keys do nothing if
 //! the last interaction was with a form ([`ShortcutScope`]). A plain or shifted key changes the cluster only while the
 //! Cluster diagram has the focus, and in presenter mode ([`KeyEffect`]).
 
@@ -14,15 +15,15 @@ use egui::Key;
 use klar_widgets::input::key_press::KeyPress;
 use klar_widgets::input::type_ahead;
 
-use super::routing;
+use super::{history, routing};
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
-use crate::context::shortcut::{KeyEffect, KeyShortcut, VIEW_KEYS};
+use crate::context::shortcut::{KeyEffect, KeyShortcut, SEND_KEYS, VIEW_KEYS};
 use crate::context::shortcut_scope::ShortcutScope;
 use crate::context::state::{DialogKind, ViewKey};
 use crate::features::{
-    cluster, consume, copying, flow, groups, lessons, produce, records, remote, schemas, security,
-    start, timeline, topics, traffic, transactions, transfers,
+    cluster, consume, copying, flow, groups, lessons, produce, records, remote, saved, schemas,
+    security, start, timeline, topics, traffic, transactions, transfers,
 };
 
 /// The actions of one view, or of every view.
@@ -38,9 +39,12 @@ pub const ACTION_TABLE: &[ActionSection] = &[
     for_all_views(presenter::ACTIONS),
     // A lesson that waits for Enter gets it, whatever is selected.
     for_all_views(lessons::actions::ACTIONS),
+    for_view(ViewKey::Topics, records::reader::actions::ACTIONS),
     for_all_views(timeline::replay_actions::ACTIONS),
     for_view(ViewKey::Cluster, cluster::actions::ACTIONS),
     for_view(ViewKey::Topics, topics::actions::ACTIONS),
+    for_view(ViewKey::Topics, saved::state::ACTIONS),
+    for_view(ViewKey::Topics, records::row_actions::ACTIONS),
     for_view(ViewKey::Groups, groups::actions::ACTIONS),
     for_view(ViewKey::Timeline, timeline::actions::ACTIONS),
     for_view(ViewKey::Traffic, traffic::actions::VIEW_ACTIONS),
@@ -65,6 +69,7 @@ pub const ACTION_TABLE: &[ActionSection] = &[
     for_all_views(security::actions::ACTIONS),
     for_all_views(traffic::actions::ACTIONS),
     for_all_views(global::ACTIONS),
+    for_all_views(history::ACTIONS),
 ];
 
 const fn for_view(view: ViewKey, actions: &'static [UiAction]) -> ActionSection {
@@ -104,6 +109,7 @@ pub fn run_pressed_shortcuts(
     let views: Vec<ViewKey> = views.collect();
     view.state.palette_only_finds &= view.state.dialog == Some(DialogKind::Palette);
     type_ahead::deliver(ctx);
+    history::handle_mouse_buttons(view);
 
     // A click in this frame has not taken effect yet; it may select something else or lead into a field.
     let is_clicking = ctx.input(|input| input.pointer.any_pressed());
@@ -143,7 +149,6 @@ pub fn run_pressed_shortcuts(
 /// Returns false if the key press is not a shortcut right now and is left to the widgets.
 fn run_shortcut(press: &KeyPress, views: &[ViewKey], context: &mut ViewContext<'_>) -> bool {
     let (ctx, palette) = (context.ctx, KeyShortcut::command(Key::K));
-    // Only the two searches work inside a text field.
     if palette.matches(press) {
         show_key_press(context, palette, "search");
         context.state.dialog = match context.state.dialog {
@@ -156,18 +161,25 @@ fn run_shortcut(press: &KeyPress, views: &[ViewKey], context: &mut ViewContext<'
         show_key_press(context, global::FIND_KEYS, "find");
         egui::Popup::close_all(ctx);
         context.state.focus_filter = true;
+        records::reader::actions::claim_find(context);
         return true;
     }
 
     let state = &*context.state;
     let is_typing = ctx.text_edit_focused() || state.focus_filter;
-    if is_typing || state.dialog.is_some() || egui::Popup::is_any_open(ctx) {
+    if state.dialog.is_some() || egui::Popup::is_any_open(ctx) {
         return false;
     }
     // Space and Enter belong to the focused button, if there is one.
     let on_a_button = ctx.memory(|memory| memory.focused().is_some());
-    let is_free = !(on_a_button && matches!(press.key, Key::Space | Key::Enter));
-    let acts = |keys: KeyShortcut| is_free && keys.matches(press) && keys.may_fire(state);
+    let is_free =
+        press.modifiers.command || !(on_a_button && matches!(press.key, Key::Space | Key::Enter));
+    let acts = |keys: KeyShortcut| {
+        is_free
+            && (!is_typing || keys.fires_while_typing(ctx.os().is_mac()))
+            && keys.matches(press)
+            && keys.may_fire(state)
+    };
     let mut views = views.iter().zip(VIEW_KEYS.map(KeyShortcut::plain));
     if let Some((view, keys)) = views.find(|(_, keys)| acts(*keys)) {
         show_key_press(context, keys, &format!("show {view:?}"));
@@ -182,12 +194,14 @@ fn run_shortcut(press: &KeyPress, views: &[ViewKey], context: &mut ViewContext<'
         ..KeyShortcut::plain(press.key)
     };
     match action {
+        // A held key sends one record.
+        Some(_) if press.is_repeat && SEND_KEYS.matches(press) => {}
         Some(action) => {
             show_key_press(context, keys, action.name);
             (action.run)(context);
             routing::open_requested(context);
         }
-        None if press.is_repeat => {}
+        None if press.is_repeat || is_typing => {}
         // The key may still mean something to the focused widget.
         None => show_key_press(context, keys, ""),
     }

@@ -31,6 +31,7 @@ use crate::context::shortcut_scope::ShortcutScope;
 use crate::context::state::notices::CornerNotice;
 use crate::context::state::{ClusterListRequest, DialogKind, OpenCluster};
 use crate::features::copying::state::CopyList;
+use crate::features::saved::state::SavedList;
 
 /// The index of the tab of klar's own cluster.
 const OWN_TAB: usize = 0;
@@ -313,6 +314,7 @@ impl MainWindow {
                 text: access.ignored().join("\n"),
                 since: WallTime(0),
             });
+            app.notices.keep_newest();
         }
         let tab = ClusterTabState {
             app,
@@ -373,6 +375,10 @@ fn move_window_state(from: &mut App, to: &mut App) {
     swap(
         from.state.features.get_mut::<CopyList>(),
         to.state.features.get_mut::<CopyList>(),
+    );
+    swap(
+        from.state.features.get_mut::<SavedList>(),
+        to.state.features.get_mut::<SavedList>(),
     );
     swap(&mut from.state.data_dir, &mut to.state.data_dir);
     to.state.location.topic_tab = to.state.preferences.topic_tab;

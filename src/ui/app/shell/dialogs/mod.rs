@@ -14,7 +14,7 @@ use crate::context::main_view::MainView;
 use crate::context::state::DialogKind;
 use crate::context::state::notices::NoticePolicy;
 use crate::features::{
-    clients, cluster, copying, groups, lessons, records, remote, schemas, security, start,
+    clients, cluster, copying, groups, lessons, records, remote, saved, schemas, security, start,
     timeline, topics, traffic, transactions, transfers,
 };
 
@@ -40,6 +40,7 @@ pub struct DialogHost {
     recording: timeline::recording_dialog::SaveRecordingDialog,
     image: save_image::SaveImageDialog,
     start_file: start::dialogs::StartFileDialogs,
+    saved: saved::dialogs::SavedDialogs,
     security: security::dialogs::SecurityDialogs,
 }
 
@@ -59,6 +60,7 @@ impl DialogHost {
             self.on_dialog_changed(view, before.as_ref());
         }
         self.import_records.poll(view);
+        self.saved.poll(view);
         let Some(dialog) = view.state.dialog.clone() else {
             return;
         };
@@ -128,6 +130,8 @@ impl DialogHost {
             DialogKind::SaveImage(kind) => self.image.draw(ui, view, *kind),
             DialogKind::OpenStartFile => self.start_file.draw_open(ui, view),
             DialogKind::SaveStartFile => self.start_file.draw_save(ui, view),
+            DialogKind::SaveByName => self.saved.draw_save(ui, view),
+            DialogKind::RemoveSaved(name) => self.saved.draw_remove(ui, view, name),
             DialogKind::Inject => traffic::injection_dialog::draw(ui, view),
             DialogKind::PowerLoss => cluster::dialogs::power_loss::draw(ui, view),
             DialogKind::ConfirmDestructive(_) => self.confirm_destructive.draw(ui, view),
@@ -200,6 +204,7 @@ impl DialogHost {
         self.create.request_focus();
         self.start_file.on_open();
         self.copying.on_close();
+        self.saved.on_dialog_changed(view.state.dialog.as_ref());
         match &view.state.dialog.clone() {
             Some(DialogKind::ExportEvents) => self.export_events.on_open(view.wall_time()),
             Some(DialogKind::Copy(start)) => self.copying.on_open(view, start),
@@ -226,7 +231,9 @@ impl DialogHost {
     /// Whether closing the dialog would lose something that was typed.
     fn has_unsaved_input(&self, dialog: &DialogKind) -> bool {
         match dialog {
-            DialogKind::ConfirmDestructive(_) | DialogKind::Copy(_) => true,
+            DialogKind::ConfirmDestructive(_) | DialogKind::Copy(_) | DialogKind::SaveByName => {
+                true
+            }
             DialogKind::AddAcl | DialogKind::AddUser | DialogKind::AddQuota => true,
             DialogKind::CreateTopic => self.create.has_unsaved_input(),
             DialogKind::SaveImage(_) => self.image.is_saving(),

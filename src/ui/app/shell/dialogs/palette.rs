@@ -18,7 +18,7 @@ use crate::context::shortcut::VIEW_KEYS;
 use crate::context::state::{DialogKind, SelectedItem, UiState, ViewKey};
 use crate::features::lessons::state::ALL_LESSONS;
 use crate::features::start::actions::supports_scenes;
-use crate::features::{cluster, records};
+use crate::features::{cluster, records, saved};
 use crate::shell::actions;
 
 const MAX_LISTED_ENTRIES: usize = 50;
@@ -52,6 +52,9 @@ enum PaletteEntry {
     GlossaryTerm(&'static GlossaryEntry),
     /// Searches the records of all topics for the typed text.
     FindText(String),
+    /// A saved filter or record, with its name and kind.
+    Saved(String, &'static str),
+    RemoveSaved(String),
 }
 
 /// A match that may not end up in the list. It holds only an index, so that of ten thousand topics only the listed
@@ -120,6 +123,8 @@ impl PaletteEntry {
             PaletteEntry::Lesson(nth) => ALL_LESSONS[*nth].title.clone(),
             PaletteEntry::FollowKey(key) => format!("Follow key {}", key.name),
             PaletteEntry::FindText(text) => format!("Find “{text}” in all topics"),
+            PaletteEntry::Saved(name, _) => name.clone(),
+            PaletteEntry::RemoveSaved(name) => format!("Remove saved “{name}”"),
             PaletteEntry::Fault(offer) => offer.label.clone(),
             PaletteEntry::GlossaryTerm(word) => match word.aliases.first() {
                 Some(name) => format!("{} ({name})", word.term),
@@ -131,7 +136,10 @@ impl PaletteEntry {
     fn may_change_cluster(&self) -> bool {
         matches!(
             self,
-            PaletteEntry::RunAction(_) | PaletteEntry::Fault(_) | PaletteEntry::Lesson(_)
+            PaletteEntry::RunAction(_)
+                | PaletteEntry::Fault(_)
+                | PaletteEntry::Lesson(_)
+                | PaletteEntry::RemoveSaved(_)
         )
     }
 
@@ -152,7 +160,8 @@ impl PaletteEntry {
             PaletteEntry::Lesson(_) => "experiment".to_owned(),
             PaletteEntry::FollowKey(_) | PaletteEntry::FindText(_) => "records".to_owned(),
             PaletteEntry::Fault(offer) if offer.is_destructive() => "destructive".to_owned(),
-            PaletteEntry::Fault(_) => String::new(),
+            PaletteEntry::Saved(_, kind) => format!("saved {kind}"),
+            PaletteEntry::Fault(_) | PaletteEntry::RemoveSaved(_) => String::new(),
             PaletteEntry::GlossaryTerm(_) => "glossary".to_owned(),
         }
     }
@@ -174,6 +183,10 @@ impl PaletteEntry {
             PaletteEntry::Lesson(nth) => view.state.begin_lesson(&ALL_LESSONS[*nth]),
             PaletteEntry::FollowKey(key) => view.state.key_palette.follow(key.clone()),
             PaletteEntry::FindText(text) => view.state.find_in_all_topics(text),
+            PaletteEntry::Saved(name, _) => saved::state::open(view, name),
+            PaletteEntry::RemoveSaved(name) => {
+                view.state.dialog = Some(DialogKind::RemoveSaved(name.clone()))
+            }
             PaletteEntry::Fault(offer) => cluster_operations::perform(view, offer),
             PaletteEntry::GlossaryTerm(word) => {
                 view.state.dialog = Some(DialogKind::Glossary(word.term))
@@ -273,8 +286,23 @@ impl CommandPalette {
         let brokers =
             brokers.flat_map(|b| [PaletteEntry::Broker(b.id), PaletteEntry::BrokerPage(b.id)]);
         let keys = context.state.key_palette.in_view();
+        let saved = &context
+            .state
+            .features
+            .get::<saved::state::SavedList>()
+            .items;
         let mut scored: Vec<(i32, PaletteMatch)> = shown_views
+            .chain(
+                saved
+                    .iter()
+                    .map(|item| PaletteEntry::Saved(item.name.clone(), item.kind())),
+            )
             .chain(actions)
+            .chain(
+                saved
+                    .iter()
+                    .map(|item| PaletteEntry::RemoveSaved(item.name.clone())),
+            )
             .chain(brokers)
             .chain(keys.map(|key| PaletteEntry::FollowKey(key.clone())))
             .filter_map(|entry| {

@@ -1,8 +1,14 @@
-//! A location that was stored leads another window to the same place.
+//! Back and Forward, and the stored location that leads another window to the same place.
 
-use klar_app::context::state::{ViewKey, WindowLocation};
+use std::path::Path;
+
+use egui::{Event, Modifiers, PointerButton};
+use klar_app::App;
+use klar_app::context::state::{HistoryStep, ViewKey, WindowLocation};
+use klar_app::features::records::state::RecordsRequest;
 
 use super::*;
+use crate::harness::window_on;
 
 fn through_json(location: &WindowLocation) -> WindowLocation {
     serde_json::from_str(&serde_json::to_string(location).unwrap()).unwrap()
@@ -37,4 +43,129 @@ fn the_location_of_a_deleted_topic_shows_the_filtered_list() {
 
     assert_eq!(state(&mut window).location.open_topic, None);
     assert!(shows(&window, "zebra"));
+}
+
+fn visit(window: &mut Window, topic: &str, filter: &str) {
+    state(window).open_tab(topic, TopicTab::Records);
+    a_second_later(window);
+    search_for(window, filter);
+}
+
+fn start(fixture: &Fixture, home: &Path, setup: fn(&mut App)) -> Window {
+    let mut app =
+        App::new(Box::new(fixture.clone()), Some(home.join("window.json"))).with_frozen_clock();
+    setup(&mut app);
+    let mut window = window_on(app, SIZES[0], true);
+    a_second_later(&mut window);
+    window
+}
+
+#[test]
+fn back_and_forward_pass_pages_but_no_typing_or_selecting() {
+    let fixture = shop::avro_shop();
+    let mut window = open_records(&fixture);
+    search_for(&mut window, OSLO);
+    select_order(&mut window, 2);
+    assert!(!state(&mut window).visited.can_go(HistoryStep::Back));
+    visit(&mut window, "payments", "refund");
+    visit(&mut window, "shipments", "late");
+
+    // The page of a deleted topic is no dead end.
+    fixture.edit(|snapshot| snapshot.topics.retain(|topic| topic.name != "payments"));
+    click(&mut window, "Go back");
+    window.key_press_modifiers(Modifiers::ALT, Key::ArrowLeft);
+    a_second_later(&mut window);
+    assert_eq!(window.get_by_label(FILTER).value().unwrap(), OSLO);
+    assert_eq!(state(&mut window).location.selection, order(2));
+
+    for pressed in [true, false, true, false] {
+        let (pos, button, modifiers) = (egui::Pos2::ZERO, PointerButton::Extra2, Modifiers::NONE);
+        window.event(Event::PointerButton {
+            pos,
+            button,
+            pressed,
+            modifiers,
+        });
+        a_second_later(&mut window);
+    }
+    assert_eq!(window.get_by_label(FILTER).value().unwrap(), "late");
+    assert!(!state(&mut window).visited.can_go(HistoryStep::Forward));
+}
+
+#[test]
+fn a_window_reopens_with_its_page_filters_and_the_users_zoom() {
+    let home = tempfile::tempdir().unwrap();
+    let other_cluster = shop::avro_shop();
+    other_cluster.edit(|snapshot| snapshot.cluster_id = "other".into());
+    let mut other = start(&other_cluster, home.path(), |_| {});
+
+    let mut first = start(&shop::avro_shop(), home.path(), |_| {});
+    visit(&mut first, "payments", "refund");
+    visit(&mut first, "orders", OSLO);
+    select_order(&mut first, 2);
+    first.state_mut().close();
+
+    visit(&mut other, "shipments", "late");
+    other.ctx.set_zoom_factor(1.25);
+    a_second_later(&mut other);
+    state(&mut other).presenter.is_on = true;
+    a_second_later(&mut other);
+    other.state_mut().close();
+
+    let fixture = shop::avro_shop();
+    let mut second = start(&fixture, home.path(), |_| {});
+    assert_eq!(second.ctx.zoom_factor(), 1.25);
+    assert_eq!(last_filter(&fixture), OSLO);
+    assert_eq!(state(&mut second).location.selection, order(2));
+    assert_eq!(state(&mut second).topic_filters.get("payments"), "refund");
+    assert_eq!(state(&mut second).topic_filters.get("shipments"), "");
+
+    // A missing topic leaves the list, and still opens if the cluster reports it a moment later.
+    let late = shop::avro_shop();
+    late.edit(|snapshot| snapshot.topics.retain(|topic| topic.name != "orders"));
+    let mut third = start(&late, home.path(), |_| {});
+    assert_eq!(state(&mut third).location.open_topic, None);
+    late.edit(|_| {});
+    a_second_later(&mut third);
+    assert_eq!(state(&mut third).location.records_topic(), Some("orders"));
+    third.state_mut().close();
+
+    let mut told = start(&fixture, home.path(), App::skip_stored_location);
+    assert_eq!(state(&mut told).location.open_topic, None);
+}
+
+#[test]
+fn an_unreadable_location_loses_no_other_setting() {
+    let home = tempfile::tempdir().unwrap();
+    let settings = r#"{"locations": [{"location": {"view": "future"}}], "times_in_utc": true}"#;
+    std::fs::write(home.path().join("window.json"), settings).unwrap();
+
+    let mut window = start(&Fixture::shop(), home.path(), |_| {});
+    assert!(state(&mut window).preferences.times_in_utc);
+}
+
+#[test]
+fn filters_that_quote_a_remote_record_are_not_stored() {
+    let home = tempfile::tempdir().unwrap();
+    let mut window = start(&crate::remote::fake::unlocked(), home.path(), |_| {});
+    visit(&mut window, "payments", "refund");
+
+    let condition = RecordsRequest::Narrow(r#"key == "secret""#.into());
+    state(&mut window).request_from_records("orders", condition);
+    a_second_later(&mut window);
+    assert!(
+        state(&mut window)
+            .topic_filters
+            .get("orders")
+            .contains("secret")
+    );
+    state(&mut window).find_in_all_topics("secret");
+    a_second_later(&mut window);
+    window.state_mut().close();
+
+    let stored = std::fs::read_to_string(home.path().join("window.json")).unwrap();
+    assert!(
+        stored.contains("refund") && !stored.contains("secret"),
+        "{stored}"
+    );
 }

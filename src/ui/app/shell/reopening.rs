@@ -1,0 +1,150 @@
+//! Keeps each cluster's location and the zoom in the preferences, and returns to them when the window opens.
+
+use egui::{Context, Id};
+use klar_model::ClusterSnapshot;
+use klar_query::reported;
+use klar_query::source_profile::SourceProfile;
+
+use super::presenter;
+use crate::context::state::location::StoredLocation;
+use crate::context::state::{
+    HistoryStep, SelectedItem, UiState, ViewKey, WindowLocation, cluster_key,
+};
+
+/// How long a page is awaited. A cluster reports its groups and subjects later than its topics.
+const PAGE_TIMEOUT_S: f64 = 10.0;
+/// The range that egui's zoom keys reach.
+const MIN_ZOOM: f32 = 0.2;
+const MAX_ZOOM: f32 = 5.0;
+
+#[derive(Debug, Default)]
+pub struct LocationKeeper {
+    /// The command line has said what to show.
+    pub is_overridden: bool,
+    has_read: bool,
+    /// A restored location whose page the cluster has not reported yet, and the deadline for it.
+    awaited: Option<(WindowLocation, f64)>,
+}
+
+impl LocationKeeper {
+    /// Returns to the stored location once the cluster is known. Call before a frame is drawn.
+    pub fn restore(&mut self, ctx: &Context, state: &mut UiState, snapshot: &ClusterSnapshot) {
+        let (now, has_input) = ctx.input(|input| {
+            (
+                input.time,
+                input.pointer.any_pressed() || !input.keys_down.is_empty(),
+            )
+        });
+        let has_moved = state.visited.can_go(HistoryStep::Back);
+        self.awaited
+            .take_if(|(_, deadline)| has_input || has_moved || now > *deadline);
+        if let Some((location, _)) = self
+            .awaited
+            .take_if(|(location, _)| location.page_name(snapshot).is_some())
+        {
+            show(state, snapshot, location);
+        }
+
+        let is_up = snapshot.controller.is_some() || SourceProfile::of(snapshot).is_polled;
+        if !is_up
+            || !reported::has_topic_list(snapshot)
+            || std::mem::replace(&mut self.has_read, true)
+        {
+            return;
+        }
+
+        let mut all = state.preferences.locations.iter();
+        let Some(stored) = all
+            .find(|stored| stored.cluster == cluster_key(snapshot))
+            .cloned()
+        else {
+            return;
+        };
+        state.topic_filters.entries = stored.topic_filters;
+        if self.is_overridden || has_moved || state.location.view == ViewKey::Start {
+            return;
+        }
+
+        if stored.location.page_name(snapshot).is_none() {
+            self.awaited = Some((stored.location.clone(), now + PAGE_TIMEOUT_S));
+        }
+        show(state, snapshot, stored.location);
+    }
+
+    /// Updates the history, the topics' filters and the stored location. Call after a frame is drawn.
+    pub fn observe(&self, state: &mut UiState, snapshot: &ClusterSnapshot) {
+        if state.shows_stage() {
+            return;
+        }
+
+        state.visited.observe(&state.location, snapshot);
+        if let Some((topic, filter)) = &state.location.filters.records {
+            state.topic_filters.set(topic, filter);
+        }
+
+        // Temporary clusters never return, and would push out those that do.
+        let is_polled = SourceProfile::of(snapshot).is_polled;
+        let is_lasting = is_polled || snapshot.data_dir.is_some();
+        if self.has_read
+            && is_lasting
+            && !state.shows_lesson()
+            && state.location.view != ViewKey::Start
+        {
+            let is_relayed = state.attachment.is_some() && state.data_dir.is_none();
+            to_store(state, snapshot, is_polled || is_relayed)
+                .put_into(&mut state.preferences.locations);
+        }
+    }
+}
+
+fn show(state: &mut UiState, snapshot: &ClusterSnapshot, mut location: WindowLocation) {
+    while !location.selection.exists_in(snapshot) {
+        location.selection = location.selection.parent();
+    }
+
+    state.restore(location);
+    state.visited = Default::default();
+}
+
+/// The location without what is valid in this run only. `hides_records` also omits filters that may quote a record.
+fn to_store(state: &UiState, snapshot: &ClusterSnapshot, hides_records: bool) -> StoredLocation {
+    use SelectedItem::{Connection, Consumer, Event, Producer, Request};
+
+    let mut location = state.location.clone();
+    if matches!(
+        location.selection,
+        Connection(..) | Consumer(_) | Event(_) | Producer(_) | Request(_)
+    ) {
+        location.selection = SelectedItem::Nothing;
+    }
+    location.shows_schema_editor = false;
+    location.filters.traffic = Default::default();
+    location.filters.records = None;
+
+    let mut topic_filters = state.topic_filters.entries.clone();
+    if hides_records {
+        topic_filters.retain(|(topic, _)| !state.topic_filters.quoting_records.contains(topic));
+        location.filters.all_topics.clear();
+        location.shows_all_topics = false;
+    }
+
+    StoredLocation {
+        cluster: cluster_key(snapshot).to_owned(),
+        location,
+        topic_filters,
+    }
+}
+
+/// Applies the stored zoom in the window's first frame, and stores the user's from then on.
+pub fn sync_zoom(ctx: &Context, state: &mut UiState) {
+    if state.presenter.is_on || presenter::has_zoomed(ctx) {
+        return;
+    }
+
+    let id = Id::unique("stored zoom is applied");
+    if ctx.data_mut(|data| std::mem::replace(data.get_temp_mut_or_default(id), true)) {
+        state.preferences.zoom = ctx.zoom_factor();
+    } else if state.preferences.zoom != 1.0 {
+        ctx.set_zoom_factor(state.preferences.zoom.clamp(MIN_ZOOM, MAX_ZOOM));
+    }
+}
