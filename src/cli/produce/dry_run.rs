@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use klar_base::ids::Time;
+use klar_decode::HeaderValue;
 use klar_files::import::{FileCheck, TopicLimits};
 use klar_files::{FileRecord, FormatSample, RecordEncoders};
 use klar_model::{ColumnUse, Failure, FileFormat, ImportPlan, RecordSubjects, one_line};
@@ -163,8 +164,9 @@ fn record_line(record: &FileRecord) -> String {
         line += &format!("\tpartition {partition}");
     }
     for (name, value) in &record.headers {
+        let value = HeaderValue::decode(name, value.as_deref()).to_string();
         let name = String::from_utf8_lossy(name);
-        line += &format!("\theader {}={}", shortened(&name), text(value));
+        line += &format!("\theader {}={}", shortened(&name), shortened(&value));
     }
     line
 }

@@ -11,6 +11,7 @@ mod cursor;
 mod decoder;
 mod example;
 mod filter;
+mod header;
 mod input;
 mod internal_topics;
 mod json;
@@ -33,14 +34,17 @@ use klar_model::{RecordDetail, RecordPart, SchemaQuery};
 use klar_protocol::records::{RecordHeaders, RecordView};
 
 pub use avro::read_with_schema;
-pub use codec::{EncodeError, RecordEncoder, SchemaOrigin};
+pub use codec::{EncodeError, RecordEncoder, SchemaOrigin, fingerprint as schema_fingerprint};
 pub use decoder::RecordDecoder;
 pub use filter::{
     FilterCompletion, FilterError, FilterKind, FilterTokenKind, FilterVerdict, RecordExpression,
     RecordFilter, SearchScope, complete_filter, equality_filter, filter_tokens, literal_filter,
 };
+pub use header::HeaderValue;
 pub use key_sample::KeySample;
+pub use klar_schema::json_tokens;
 pub use marker::{SchemaMarker, schema_id_header, schema_marker};
+pub use number::compare_numbers;
 pub use primitive::encode_fixed_width;
 pub use renames::{FollowedField, SchemaOutline};
 pub use tree::node_json;

@@ -45,7 +45,7 @@ pub enum ValueNote<'a> {
     Branch(&'a str),
     /// It is the default of a Protobuf field that is not set.
     Unset,
-    /// It is JSON that stands for the decimal with these digits.
+    /// It is JSON, or the bytes of a header, that stands for the number with these digits.
     Decimal(&'a str),
 }
 

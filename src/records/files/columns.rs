@@ -106,7 +106,7 @@ impl SampledColumns<'_> {
         let is_ignored = |column: &ImportColumn| column.is == ColumnUse::Ignored;
         let columns = detected.iter().enumerate();
         let ignored = columns
-            .filter(|(_, column)| !names::DECODING_ERRORS.contains(&column.name.as_str()))
+            .filter(|(_, column)| !names::is_explanation(&column.name))
             .filter(|(at, column)| is_ignored(column) && chosen.get(*at).is_none_or(is_ignored));
         let names: Vec<String> = ignored
             .map(|(_, column)| format!("`{}`", column.name))

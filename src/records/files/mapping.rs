@@ -210,7 +210,7 @@ impl ColumnMapping {
         name: &str,
         cell: FieldContent<'_>,
     ) -> Result<MappedColumn, RecordFormatError> {
-        if self.has_value && names::DECODING_ERRORS.contains(&name) {
+        if self.has_value && names::is_explanation(name) {
             return Ok(MappedColumn::new(name, ColumnUse::Ignored, true));
         }
         if let Some(role) = names::stored_as_role(name).filter(|_| self.has_value) {

@@ -10,6 +10,14 @@ pub const BASE64_SUFFIX: &str = "_base64";
 /// The columns in which a decoded export says why a key or value is given as bytes.
 pub const DECODING_ERRORS: [&str; 2] = ["key_error", "value_error"];
 
+/// The column in which a decoded export repeats binary headers in readable form.
+pub const DECODED_HEADERS: &str = "headers_decoded";
+
+/// Whether a column of a decoded export only explains another, so that an import loses nothing without it.
+pub fn is_explanation(name: &str) -> bool {
+    DECODING_ERRORS.contains(&name) || name == DECODED_HEADERS
+}
+
 /// The columns in which a decoded export says how a key or value was stored.
 pub const STORED_AS: [&str; 2] = ["key_stored_as", "value_stored_as"];
 
@@ -133,7 +141,10 @@ pub fn infer_roles(names: &[String], times: impl Fn(usize) -> TimeFields) -> Vec
     let has_fields = is_decoded_table(names.iter().map(String::as_str));
     for (name, role) in names.iter().zip(&mut uses) {
         let has_bytes = names.contains(&name.replace("_error", BASE64_SUFFIX));
-        if DECODING_ERRORS.contains(&name.as_str()) && has_bytes && is_dump(names) {
+        let is_error = DECODING_ERRORS.contains(&name.as_str()) && has_bytes && is_dump(names);
+        let is_repetition =
+            name == DECODED_HEADERS && names.iter().any(|name| has_all_headers(name));
+        if is_error || is_repetition {
             *role = ColumnUse::Ignored;
         } else if let Some(part) = stored_as_role(name) {
             *role = part;
@@ -208,10 +219,7 @@ pub fn is_native_member(name: &str) -> bool {
         "offset",
         "topic",
     ];
-    is_payload(name)
-        || others.contains(&name)
-        || DECODING_ERRORS.contains(&name)
-        || STORED_AS.contains(&name)
+    is_payload(name) || others.contains(&name) || is_explanation(name) || STORED_AS.contains(&name)
 }
 
 /// A file's extension in lower case. Windows hides extensions and may add another, so `orders.csv.txt` gives `csv`.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use klar_base::ids::{Offset, Time};
-use klar_decode::{RecordDecoder, RecordInput, SchemaNeeded};
+use klar_decode::{HeaderValue, RecordDecoder, RecordInput, SchemaNeeded};
 use klar_model::{FileFormat, RecordFormat, RecordPart};
 use serde::de::IgnoredAny;
 
@@ -69,6 +69,7 @@ pub struct RecordWriter {
     format: FileFormat,
     separator: char,
     has_begun: bool,
+    is_decoded: bool,
     /// The columns of a decoded table for the fields of keys and of values.
     fields: Option<[FieldColumns; 2]>,
     /// The first records of a decoded table, until its columns are known.
@@ -84,6 +85,7 @@ impl RecordWriter {
             format,
             separator,
             has_begun: false,
+            is_decoded: false,
             fields: None,
             held: Vec::new(),
             held_bytes: 0,
@@ -94,6 +96,7 @@ impl RecordWriter {
     /// For decoded records. A table gets a column for each field of its first records.
     pub fn decoded(format: FileFormat, separator: char) -> RecordWriter {
         RecordWriter {
+            is_decoded: true,
             fields: (format == FileFormat::Table).then(|| ["key", "value"].map(FieldColumns::new)),
             ..RecordWriter::new(format, separator)
         }
@@ -179,7 +182,7 @@ impl RecordWriter {
         parts: &[DecodedPayload; 2],
         to: &mut Vec<u8>,
     ) {
-        let object = || object(record, offset, parts);
+        let object = || object(record, offset, parts, self.is_decoded);
         let text = match self.format {
             FileFormat::Table => self.row(record, offset, parts),
             FileFormat::JsonLines => object(),
@@ -218,6 +221,7 @@ impl RecordWriter {
         columns.extend(["headers", "key_base64", "value_base64", "headers_base64"]);
         columns.extend(self.fields.iter().flat_map(|_| names::DECODING_ERRORS));
         columns.extend(self.fields.iter().flat_map(|_| names::STORED_AS));
+        columns.extend(self.is_decoded.then_some(names::DECODED_HEADERS));
         let header = self.joined(columns.into_iter().map(str::to_owned).collect());
         to.extend_from_slice(format!("{BYTE_ORDER_MARK}{header}\n").as_bytes());
     }
@@ -247,6 +251,7 @@ impl RecordWriter {
                 _ => String::new(),
             }));
             cells.extend([key_stored_as, value_stored_as]);
+            cells.push(decoded_headers(record).unwrap_or_default());
         }
         self.joined(cells)
     }
@@ -362,7 +367,12 @@ fn format_timestamp(ms: i64) -> String {
     }
 }
 
-fn object(record: &FileRecord, offset: Offset, parts: &[DecodedPayload; 2]) -> String {
+fn object(
+    record: &FileRecord,
+    offset: Offset,
+    parts: &[DecodedPayload; 2],
+    is_decoded: bool,
+) -> String {
     let mut members = Vec::new();
     if let Some(partition) = record.partition {
         members.push(format!("\"partition\":{partition}"));
@@ -378,6 +388,9 @@ fn object(record: &FileRecord, offset: Offset, parts: &[DecodedPayload; 2]) -> S
     members.push(payload("value", record.value.as_deref(), &parts[1]));
     if let Some((name, headers)) = headers(record) {
         members.push(format!("\"{name}\":{headers}"));
+    }
+    if is_decoded && let Some(headers) = decoded_headers(record) {
+        members.push(format!("\"{}\":{headers}", names::DECODED_HEADERS));
     }
     format!("{{{}}}", members.join(","))
 }
@@ -421,25 +434,52 @@ fn headers(record: &FileRecord) -> Option<(&'static str, String)> {
         };
         pair(text(name), value)
     });
-    let list = |pairs: Vec<(String, String)>| {
-        let pairs = pairs
-            .iter()
-            .map(|(name, value)| format!("[{name},{value}]"));
-        format!("[{}]", pairs.collect::<Vec<_>>().join(","))
-    };
     if let Some(pairs) = as_text.collect::<Option<Vec<_>>>() {
-        let is_repeated = |at: usize| pairs[..at].iter().any(|(name, _)| *name == pairs[at].0);
-        if (0..pairs.len()).any(is_repeated) {
-            return Some(("headers", list(pairs)));
-        }
-        let members = pairs.iter().map(|(name, value)| format!("{name}:{value}"));
-        let members = members.collect::<Vec<_>>().join(",");
-        return Some(("headers", format!("{{{members}}}")));
+        return Some(("headers", object_or_list(&pairs)));
     }
     let encoded = |bytes: &[u8]| format!("\"{}\"", STANDARD.encode(bytes));
     let pairs = record.headers.iter().map(|(name, value)| {
         let value = value.as_deref().map_or("null".to_owned(), encoded);
         (encoded(name), value)
     });
-    Some(("headers_base64", list(pairs.collect())))
+    Some(("headers_base64", pair_list(&Vec::from_iter(pairs))))
+}
+
+/// All headers as readable JSON, unless [`headers`] writes the same.
+fn decoded_headers(record: &FileRecord) -> Option<String> {
+    let headers = record.headers.iter();
+    let decoded = headers.map(|(name, value)| (name, HeaderValue::decode(name, value.as_deref())));
+    let is_text = decoded.clone().all(|(name, value)| {
+        str::from_utf8(name).is_ok() && matches!(value, HeaderValue::Null | HeaderValue::Text(_))
+    });
+    if is_text {
+        return None;
+    }
+
+    let pairs = decoded.map(|(name, value)| {
+        let json = match value {
+            HeaderValue::Null | HeaderValue::Number(_) => value.to_string(),
+            HeaderValue::Text(_) | HeaderValue::Bytes(_) => json::quoted(&value.to_string()),
+        };
+        (json::quoted(&String::from_utf8_lossy(name)), json)
+    });
+    Some(object_or_list(&Vec::from_iter(pairs)))
+}
+
+/// Joins names and values that are JSON already: as an object, or as a list if a name is repeated.
+fn object_or_list(pairs: &[(String, String)]) -> String {
+    let is_repeated = |at: usize| pairs[..at].iter().any(|(name, _)| *name == pairs[at].0);
+    if (0..pairs.len()).any(is_repeated) {
+        return pair_list(pairs);
+    }
+
+    let members = pairs.iter().map(|(name, value)| format!("{name}:{value}"));
+    format!("{{{}}}", Vec::from_iter(members).join(","))
+}
+
+fn pair_list(pairs: &[(String, String)]) -> String {
+    let pairs = pairs
+        .iter()
+        .map(|(name, value)| format!("[{name},{value}]"));
+    format!("[{}]", Vec::from_iter(pairs).join(","))
 }

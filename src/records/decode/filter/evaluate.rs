@@ -121,7 +121,7 @@ impl<'a> ExpressionEvaluator<'a> {
                 self.value(&nodes[chosen])
             }
             ExpressionNode::Binary(operator, operands) => self.binary(*operator, operands),
-            ExpressionNode::Matches(text, regex) => self.value(text).and_then(|text| {
+            ExpressionNode::Matches(text, regex) => self.string(text).and_then(|text| {
                 let bytes = text.as_bytes().ok_or_else(|| text.mismatch("a string"))?;
                 Ok(FilterValue::Bool(regex.is_match(bytes)))
             }),
@@ -140,6 +140,12 @@ impl<'a> ExpressionEvaluator<'a> {
         }?;
         self.spend_on(&value)?;
         Ok(value)
+    }
+
+    /// Like [`Self::value`], where a number would be an error.
+    fn string(&mut self, node: &'a ExpressionNode) -> ValueResult<'a> {
+        let found = self.locate(node)?;
+        Ok(found.number_bytes().unwrap_or(found.value))
     }
 
     /// Like [`Self::value`], but keeps the place of a field.
@@ -256,7 +262,7 @@ impl<'a> ExpressionEvaluator<'a> {
         operands: &'a [ExpressionNode; 2],
     ) -> ValueResult<'a> {
         let (first, second) = (self.locate(&operands[0])?, self.locate(&operands[1])?);
-        let (left, right) = (&first.value, &second.value);
+        let (left, right) = (&*first.beside(&second.value), &*second.beside(&first.value));
         match operator {
             BinaryOperator::Index => self.member(left, right).map(|found| found.value),
             BinaryOperator::Equality(wanted) => {
@@ -272,7 +278,7 @@ impl<'a> ExpressionEvaluator<'a> {
             BinaryOperator::In => {
                 let items = right.items().ok_or_else(|| right.mismatch("a list"))?;
                 self.decide(true, items, |this, item| {
-                    Ok(this.equals(left, &item)? || first.is_stored_as(&item))
+                    Ok(this.equals(&first.beside(&item), &item)? || first.is_stored_as(&item))
                 })
             }
             BinaryOperator::Arithmetic(operator) => self.calculate(operator, left, right),
@@ -345,7 +351,11 @@ impl<'a> ExpressionEvaluator<'a> {
     fn call(&mut self, function: ScalarFunction, nodes: &'a [ExpressionNode]) -> ValueResult<'a> {
         let mut arguments = [FilterValue::Null, FilterValue::Null, FilterValue::Null];
         for (argument, node) in arguments.iter_mut().zip(nodes) {
-            *argument = self.value(node)?;
+            *argument = if function.takes_strings() {
+                self.string(node)?
+            } else {
+                self.value(node)?
+            };
         }
         let elements = match &arguments[0] {
             FilterValue::Stored(node) => node.children().count(),

@@ -129,6 +129,14 @@ pub fn find_function(name: &str, is_method: bool) -> Option<&'static FilterFunct
 }
 
 impl ScalarFunction {
+    pub fn takes_strings(self) -> bool {
+        match self {
+            Self::Size | Self::Contains | Self::StartsWith | Self::EndsWith => true,
+            Self::Library { name, .. } => name == "bytes",
+            Self::Negate => false,
+        }
+    }
+
     /// The compiler has checked the number of arguments.
     pub fn call(self, arguments: &[FilterValue<'_>]) -> EvaluationResult<FilterValue<'static>> {
         let bytes = |index: usize| {

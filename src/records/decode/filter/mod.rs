@@ -18,8 +18,9 @@ use std::sync::Arc;
 use klar_model::{FieldPath, RecordPart};
 
 use crate::arena::FieldArena;
+use crate::header::binary_number;
 use crate::recognize::FormatRecognizer;
-use crate::sink::{ContainerKind, FieldScalar, FieldSink};
+use crate::sink::{ContainerKind, FieldScalar, FieldSink, ValueNote};
 use crate::{RecordInput, SchemaNeeded};
 use compile::CompiledExpression;
 use evaluate::RecordVariables;
@@ -247,12 +248,20 @@ impl FilterBuffers {
             let sink = &mut self.headers.refill(&expression.headers);
             sink.open("", ContainerKind::Object);
             for (name, value) in record.headers.iter() {
-                if sink.field(&String::from_utf8_lossy(name)) {
-                    let text_or_bytes = |bytes| {
-                        str::from_utf8(bytes).map_or(FieldScalar::Bytes(bytes), FieldScalar::Text)
-                    };
-                    sink.scalar("", value.map_or(FieldScalar::Null, text_or_bytes));
+                if !sink.field(&String::from_utf8_lossy(name)) {
+                    continue;
                 }
+                let scalar = match value {
+                    None => FieldScalar::Null,
+                    Some(bytes) if let Some(number) = binary_number(name, bytes) => {
+                        sink.note(ValueNote::Decimal(&number.to_string()));
+                        FieldScalar::Bytes(bytes)
+                    }
+                    Some(bytes) => {
+                        str::from_utf8(bytes).map_or(FieldScalar::Bytes(bytes), FieldScalar::Text)
+                    }
+                };
+                sink.scalar("", scalar);
             }
             sink.close();
         }

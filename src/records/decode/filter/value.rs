@@ -67,6 +67,22 @@ impl<'a> LocatedValue<'a> {
             && self.node.and_then(ArenaNode::note) != Some(ValueNote::Unset)
     }
 
+    /// The bytes of a header that holds a binary number. They stand in for it wherever a string is needed.
+    pub fn number_bytes(&self) -> Option<FilterValue<'a>> {
+        match (&self.value, self.node?.scalar()) {
+            (FilterValue::Number(_), Ok(FieldScalar::Bytes(bytes))) => {
+                Some(FilterValue::Bytes(bytes.into()))
+            }
+            _ => None,
+        }
+    }
+
+    /// The value as an operand beside `other`.
+    pub fn beside(&self, other: &FilterValue<'_>) -> Cow<'_, FilterValue<'a>> {
+        let bytes = other.as_bytes().and_then(|_| self.number_bytes());
+        bytes.map_or(Cow::Borrowed(&self.value), Cow::Owned)
+    }
+
     /// Whether this is a decimal that its record has as this text, in base64.
     pub fn is_stored_as(&self, other: &FilterValue<'_>) -> bool {
         matches!((&self.value, other), (FilterValue::Number(_), FilterValue::Text(text))

@@ -1,8 +1,8 @@
 //! Text, regular expressions and CEL expressions, and the help with typing them.
 
 use klar_decode::{
-    FilterKind, FilterTokenKind, FilterVerdict, InputHeaders, RecordFilter, SearchScope,
-    complete_filter, filter_tokens, literal_filter,
+    FilterKind, FilterTokenKind, FilterVerdict, HeaderValue, InputHeaders, RecordFilter,
+    SearchScope, complete_filter, filter_tokens, literal_filter,
 };
 use klar_model::FieldPath;
 
@@ -384,5 +384,54 @@ fn functions_and_operators_survive_extreme_arguments() {
             FilterVerdict::Match,
             "{body}"
         );
+    }
+}
+
+#[test]
+fn a_header_is_a_number_only_with_a_known_name_and_its_encoding() {
+    let cases: [(&str, &[u8], &str); 11] = [
+        ("kafka_dlt-original-offset", &200_i64.to_be_bytes(), "200"),
+        ("kafka_dlt-original-timestamp", &[0xff; 8], "-1"),
+        ("kafka_deliveryAttempt", b"\0\0\0\n", "10"),
+        ("retry_topic-attempts", b"\x02", "2"),
+        (
+            "retry_topic-backoff-timestamp",
+            b"\x01\0\0\0\0\0",
+            "1099511627776",
+        ),
+        ("retry_topic-attempts", b"", ""),
+        ("x-original-partition", b"1234", "1234"),
+        (
+            "x-original-offset",
+            &7_i64.to_le_bytes(),
+            "0x0700000000000000",
+        ),
+        ("kafka_dlt-original-offset", b"\0\x07", "0x0007"),
+        ("other", b"\0\0\0\x07", "0x00000007"),
+        ("trace", b"token \0\r\n\tat A", "token \0\r\n\tat A"),
+    ];
+    for (name, bytes, shown) in cases {
+        let decoded = HeaderValue::decode(name.as_bytes(), Some(bytes));
+        assert_eq!(decoded.to_string(), shown, "{name}");
+    }
+}
+
+#[test]
+fn a_binary_header_matches_as_its_number_and_as_its_bytes() {
+    let headers = [("kafka_deliveryAttempt".into(), Some(vec![0, 0, 1, 65]))];
+    let mut record = record(b"x");
+    record.headers = InputHeaders::Listed(&headers);
+
+    for filter in [
+        "H == 321 && int(H) > 320 && H + 1 in [322] && string(H) == '321' && H != 65",
+        r"H == '\u0000\u0000\u0001A' && H == b'\x00\x00\x01A' && H > b'\x00' && H != 'A'",
+        "H == 'AAABQQ==' && H in ['0x00000141'] && H in [321]",
+        "size(H) == 4 && H.endsWith('A') && H.matches('A$') && size(bytes(H)) == 4",
+        "321",
+        "/^321$/",
+    ] {
+        let filter = filter.replace('H', "headers['kafka_deliveryAttempt']");
+        let verdict = TestDecoder::automatic().verdict(&filter, &record);
+        assert_eq!(verdict, FilterVerdict::Match, "{filter}");
     }
 }

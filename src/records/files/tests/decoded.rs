@@ -378,3 +378,37 @@ fn an_export_that_does_not_say_how_it_was_stored_is_imported() {
     assert_eq!(imported(file, &[]).unwrap(), br#"{"id":1}"#);
     assert_eq!(imported(file, &subject).unwrap(), b"\0\0\0\0\x02\0\x08\x01");
 }
+
+#[test]
+fn binary_headers_get_a_readable_field_that_an_import_ignores() {
+    // The bytes of 7 are valid UTF-8, and those of 200 are not.
+    for offset in [7_i64, 200] {
+        let mut dead_letter = record(Some(b"k"), Some(b"v"));
+        dead_letter.headers = vec![
+            ("why".into(), Some("a\nb".into())),
+            (
+                "x-original-offset".into(),
+                Some(offset.to_be_bytes().into()),
+            ),
+            ("id".into(), Some(vec![0, 1])),
+        ];
+        let readable = format!(r#"{{"why":"a\nb","x-original-offset":{offset},"id":"0x0001"}}"#);
+
+        // An import may first meet the field after its sample.
+        for (name, before) in [
+            ("a.csv", 1),
+            ("a.json", 0),
+            ("a.jsonl", 0),
+            ("a.jsonl", 2_000),
+        ] {
+            let mut records = vec![record(Some(b"k"), Some(b"v")); before];
+            records.push(dead_letter.clone());
+            let mut decoder = RecordDecoder::new("t", TopicFormats::default());
+            let (file, _) = export(name, &mut decoder, &records);
+
+            assert!(file.replace("\"\"", "\"").contains(&readable), "{file}");
+            assert_eq!(file.matches("headers_decoded").count(), 1);
+            assert_eq!(import(name, &file, &[]).unwrap(), records, "{name}");
+        }
+    }
+}

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 use klar_client::FetchedRecords;
-use klar_decode::{RecordDecoder, RecordInput, SchemaLookup, SchemaNeeded};
+use klar_decode::{HeaderValue, RecordDecoder, RecordInput, SchemaLookup, SchemaNeeded};
 use klar_model::{
     AttributeValue, ClusterSnapshot, DecodedRecord, FieldPath, FieldTreeLimit, FieldValue,
     OfferedAttribute, RecordAttribute, RecordLabel, RecordPart, TopicLabels,
@@ -207,7 +207,7 @@ impl TopicLabeller {
                 named
                     .last()
                     .and_then(|(_, value)| value)
-                    .map(AttributeValue::of_bytes)
+                    .map(|value| header_label(name, value))
             }
             Some(RecordAttribute::Producer) => batch
                 .filter(|batch| batch.has_producer())
@@ -311,7 +311,7 @@ impl AttributeSample {
             if let Some((name, value)) = name.zip(value) {
                 self.count(
                     RecordAttribute::Header(name.to_owned()),
-                    &AttributeValue::of_bytes(value),
+                    &header_label(name, value),
                 );
             }
         }
@@ -356,5 +356,13 @@ impl AttributeSample {
             values: values.len(),
         });
         offered.collect()
+    }
+}
+
+fn header_label(name: &str, value: &[u8]) -> AttributeValue {
+    match HeaderValue::decode(name.as_bytes(), Some(value)) {
+        HeaderValue::Number(number) => AttributeValue::of_text(&number.to_string()),
+        HeaderValue::Text(text) => AttributeValue::of_text(text),
+        HeaderValue::Null | HeaderValue::Bytes(_) => AttributeValue::of_bytes(value),
     }
 }

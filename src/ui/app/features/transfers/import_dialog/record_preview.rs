@@ -2,6 +2,7 @@
 
 use egui::Ui;
 use klar_base::ids::partition_for_key;
+use klar_decode::HeaderValue;
 use klar_files::{FileRecord, FormatSample};
 use klar_query::format::{self, TimestampMs};
 use klar_query::record_text::preview;
@@ -62,10 +63,8 @@ fn draw_row(ui: &mut Ui, columns: &[TableColumn], record: &FileRecord, partition
         None => TableCell::text("time of import").color(muted),
     };
     let headers = record.headers.iter().map(|(name, value)| {
-        let value = value
-            .as_ref()
-            .map_or("null".to_owned(), |value| text(value));
-        format!("{}={value}", text(name))
+        let value = HeaderValue::decode(name, value.as_deref()).to_string();
+        format!("{}={}", text(name), text(value.as_bytes()))
     });
     let headers = headers.collect::<Vec<_>>().join(", ");
     let cells = [
