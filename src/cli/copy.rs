@@ -10,6 +10,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::{ArgGroup, Args, value_parser};
+use klar_base::ids::Time;
+use klar_base::typed_time::parse_age_ms;
 use klar_connection::{ClientConfigError, ClusterAccess, RegistryAccess};
 use klar_copy::{CopyEndpoint, CopyHandle, CopyRequest, plan_copy};
 use klar_model::amounts::pluralize;
@@ -64,12 +66,12 @@ pub struct CopyArguments {
     /// Translate the offsets of every group that reads these topics
     #[arg(long, conflicts_with = "groups")]
     all_groups: bool,
-    /// Begin with the first record of this time or later, such as "2026-01-31 12:00"
-    #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
-    from_time: Option<i64>,
+    /// Begin with the first record of this time or later, such as 10m or "2026-01-31 12:00"
+    #[arg(long, value_name = "TIME", value_parser = parse_time_bound)]
+    from_time: Option<TimeBound>,
     /// End before the first record of this time or later
-    #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
-    until_time: Option<i64>,
+    #[arg(long, value_name = "TIME", value_parser = parse_time_bound)]
+    until_time: Option<TimeBound>,
     /// Only records that contain this text, ignoring case
     #[arg(long, value_name = "TEXT")]
     find: Option<String>,
@@ -126,6 +128,30 @@ pub struct CopyArguments {
     json: bool,
 }
 
+#[derive(Debug, Clone, Copy)]
+struct TimeBound {
+    ms: i64,
+    is_relative: bool,
+}
+
+fn parse_time_bound(text: &str) -> Result<TimeBound, &'static str> {
+    let is_relative = parse_age_ms(text).is_some();
+    parse_timestamp(text).map(|ms| TimeBound { ms, is_relative })
+}
+
+/// What a command needs in place of its relative times to resume a copy, because they would mean another range by then.
+fn fixed_times(arguments: &CopyArguments) -> String {
+    let bounds = [
+        ("from", arguments.from_time),
+        ("until", arguments.until_time),
+    ];
+    let options = bounds.into_iter().filter_map(|(name, time)| {
+        let time = Time::from_ms(time.filter(|time| time.is_relative)?.ms);
+        Some(format!(" with --{name}-time {}", time.iso()))
+    });
+    Vec::from_iter(options).join(" and")
+}
+
 pub fn run(options: &GlobalOptions, arguments: &CopyArguments) -> ExitCode {
     copy(options, arguments).unwrap_or_else(|error| {
         eprintln!("klar: {}", one_line(&error.to_string()));
@@ -168,6 +194,12 @@ fn copy(options: &GlobalOptions, arguments: &CopyArguments) -> Result<ExitCode, 
     if !arguments.yes {
         confirm(&order.to.name)?;
     }
+
+    let with = fixed_times(arguments);
+    if !with.is_empty() {
+        eprintln!("klar: if this copy stops, resume it{with}.");
+    }
+
     let interrupted = interrupt::listen();
     let interrupted = interrupted.map_err(|error| CtlError::Usage(format!("Ctrl-C: {error}")))?;
     copying.confirm();
@@ -178,7 +210,7 @@ fn copy(options: &GlobalOptions, arguments: &CopyArguments) -> Result<ExitCode, 
         } else {
             ""
         };
-        eprintln!("klar: copy stopped. Run the same command{without} to resume it.");
+        eprintln!("klar: copy stopped. Run the same command{with}{without} to resume it.");
         return Ok(ExitCode::from(EXIT_INTERRUPTED));
     };
     if !arguments.json {
@@ -294,7 +326,7 @@ impl CopyArguments {
         if self
             .from_time
             .zip(self.until_time)
-            .is_some_and(|(from, until)| from >= until)
+            .is_some_and(|(from, until)| from.ms >= until.ms)
         {
             return Err(CtlError::Usage(
                 "--until-time must come after --from-time".into(),
@@ -328,8 +360,8 @@ impl CopyArguments {
         CopyPlan {
             topics: self.topics.clone(),
             slice: CopySlice {
-                from_ms: self.from_time,
-                until_ms: self.until_time,
+                from_ms: self.from_time.map(|time| time.ms),
+                until_ms: self.until_time.map(|time| time.ms),
                 find: self.find.clone().unwrap_or_default(),
                 filter: self.filter.clone().unwrap_or_default(),
                 last: self.last,

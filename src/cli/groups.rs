@@ -13,6 +13,7 @@ use klar_model::{
 };
 use serde_json::{Value, json};
 
+use super::consume::parse_timestamp;
 use super::control::{
     CtlError, execute, execute_and_print, fetch_snapshot, parse_topic_partition,
     require_confirmation,
@@ -80,8 +81,8 @@ struct ResetTargetArguments {
     /// To the high watermark
     #[arg(long)]
     to_latest: bool,
-    /// To the first record with this timestamp or a later one, milliseconds since the Unix epoch
-    #[arg(long, value_name = "MS")]
+    /// To the first record with this timestamp or a later one, such as 10m, 14:05 or milliseconds since the Unix epoch
+    #[arg(long, visible_alias = "to-time", value_name = "TIME", value_parser = parse_timestamp)]
     to_time_ms: Option<i64>,
     /// By this many offsets, forwards or backwards: `--shift-by -100`
     #[arg(long, value_name = "OFFSETS", allow_negative_numbers = true)]

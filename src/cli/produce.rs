@@ -25,7 +25,7 @@ use klar_os::make_private_dir;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::consume::parse_partition_index;
+use super::consume::{parse_partition_index, parse_timestamp};
 use super::control::{CtlError, execute_and_print, parse_timeout_ms};
 use super::decoding::explain_older_klar;
 use super::options::parse_setting;
@@ -42,8 +42,8 @@ pub struct ProduceArguments {
     /// The record's value; without it the record is a tombstone
     #[arg(long, allow_hyphen_values = true)]
     value: Option<String>,
-    /// The record's timestamp, milliseconds since the Unix epoch
-    #[arg(long, allow_negative_numbers = true)]
+    /// The record's timestamp, such as "10 min ago", 14:05 or milliseconds since the Unix epoch
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp, allow_negative_numbers = true)]
     timestamp: Option<i64>,
     /// A header of the record; may be repeated
     #[arg(long = "header", value_name = "KEY=VALUE", value_parser = parse_setting)]

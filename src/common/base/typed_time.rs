@@ -9,10 +9,11 @@ use jiff::civil::{Date, DateTime, Time as TimeOfDay};
 use jiff::{Timestamp, Zoned};
 
 use crate::ids::Time;
+use crate::typed_amounts::{MILLISECOND_NS, parse_plain_duration_ns};
 
 /// The error message for text that is not a time.
 pub const INVALID_TIME: &str =
-    "Not a valid time. Use 14:05, 2026-11-22 14:05, 2026-11-22T14:05Z or ms since 1970.";
+    "Not a valid time. Use now, 10m, 14:05, 2026-11-22 14:05 or ms since 1970.";
 
 /// The years of a date that is not in ISO 8601 form. The limit keeps `26-11-22` from being read as a date in the first
 /// century.
@@ -30,6 +31,11 @@ pub fn parse_time(text: &str, now: &Zoned) -> Result<i64, &'static str> {
     if let Ok(ms) = text.parse() {
         return Ok(ms);
     }
+    if let Some(age_ms) = parse_age_ms(text) {
+        // Kafka gives negative timestamps other meanings, such as the log end.
+        let ms = now.timestamp().as_millisecond().checked_sub(age_ms);
+        return ms.filter(|ms| *ms >= 0).ok_or(INVALID_TIME);
+    }
     if let Ok(timestamp) = text.parse::<Timestamp>() {
         return Ok(timestamp.as_millisecond());
     }
@@ -40,6 +46,21 @@ pub fn parse_time(text: &str, now: &Zoned) -> Result<i64, &'static str> {
     let local = text.parse().ok().or_else(|| lenient(text, now.date()));
     let timestamp = local.and_then(|local| now.time_zone().to_timestamp(local).ok());
     timestamp.map(Timestamp::as_millisecond).ok_or(INVALID_TIME)
+}
+
+/// How far a relative time such as `now`, `10m` or `10 min ago` lies in the past. `None` for any other text.
+pub fn parse_age_ms(text: &str) -> Option<i64> {
+    let text = text.trim().to_ascii_lowercase();
+    if text == "now" {
+        return Some(0);
+    }
+
+    // Both `+10m` and `14:05:00` are valid durations, but neither means one that has passed.
+    if text.contains(['+', ':']) {
+        return None;
+    }
+    let age_ns = parse_plain_duration_ns(text.strip_suffix(" ago").unwrap_or(&text))?;
+    i64::try_from(age_ns / MILLISECOND_NS).ok()
 }
 
 /// Parses a date, a time of day or both, with or without leading zeros.
@@ -112,7 +133,19 @@ mod tests {
             ("0:37:05,4", Some(NOW - 13)),
             ("00:37:05", Some(NOW - 413)),
             ("00:37", Some(NOW - 5_413)),
+            // A duration lies in the past.
+            (" Now ", Some(NOW)),
+            ("10m", Some(NOW - 600_000)),
+            ("10 min ago", Some(NOW - 600_000)),
+            ("1h30m", Some(NOW - 5_400_000)),
+            ("2 days ago", Some(NOW - 172_800_000)),
             // These are not times.
+            ("+10m", None),
+            ("-10m ago", None),
+            ("10 ago", None),
+            ("9999 weeks", None),
+            ("1e30s", None),
+            ("25:00:00", None),
             ("2001-02-29", None),
             ("26-11-22", None),
             ("24:00", None),

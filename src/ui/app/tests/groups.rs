@@ -549,11 +549,11 @@ fn a_time_is_looked_up_before_anything_is_moved() {
         state.open_group("billing");
         state.open_reset("billing");
         state.features.get_mut::<OffsetResetForm>().strategy = ResetStrategy::Time;
-        state.features.get_mut::<OffsetResetForm>().time = "22:15".into();
+        state.features.get_mut::<OffsetResetForm>().time = "10 min ago".into();
     });
     window.run();
     let all = (0..3).map(|p| ("orders".to_owned(), PartitionIndex(p)));
-    let time_ms = NOW_MS - 125_413;
+    let time_ms = NOW_MS - 600_000;
     let asked = Command::FindOffsets {
         time_ms,
         partitions: all.clone().collect(),
@@ -570,6 +570,8 @@ fn a_time_is_looked_up_before_anything_is_moved() {
             result: Ok(done),
         }];
     });
+    // A relative time stays where it was when it was entered.
+    fixture.set_now_ms(NOW_MS + 1_000);
     window.run();
     window.run();
     assert_eq!(
@@ -579,7 +581,7 @@ fn a_time_is_looked_up_before_anything_is_moved() {
     assert_eq!(fixture.commands().len(), 1, "asked once");
 
     // The offsets belong neither to an invalid time nor to one whose lookup is still running.
-    for time in ["10 min ago", "22:16"] {
+    for time in ["10 min ag", "22:16"] {
         window
             .state_mut()
             .state_mut()

@@ -33,6 +33,8 @@ pub struct OffsetResetForm {
     pub group: String,
     pub strategy: ResetStrategy,
     pub time: String,
+    /// The time field's text, and when it was entered.
+    pub time_entered: Option<(String, WallTime)>,
     pub shift: String,
     pub exact: String,
     /// The group whose offsets are copied.
@@ -61,9 +63,22 @@ impl OffsetResetForm {
         }
     }
 
+    /// Makes a time such as `10m` count from its entry, so that it is looked up once and the preview is what is applied.
+    pub fn pin_time(&mut self, now: WallTime) {
+        let is_used = self.strategy == ResetStrategy::Time;
+        self.time_entered = is_used.then(|| (self.time.clone(), self.entered_at(now)));
+    }
+
+    fn entered_at(&self, now: WallTime) -> WallTime {
+        match &self.time_entered {
+            Some((text, at)) if *text == self.time => *at,
+            _ => now,
+        }
+    }
+
     /// The entered timestamp.
-    pub fn time_ms(&self, now: WallTime) -> Option<i64> {
-        parse_time(&self.time, now.as_ms()).ok()
+    pub fn time_ms(&self, now: WallTime) -> Result<i64, &'static str> {
+        parse_time(&self.time, self.entered_at(now).as_ms())
     }
 
     /// The reset target, or an error that says what is missing.
@@ -75,9 +90,7 @@ impl OffsetResetForm {
         Ok(match self.strategy {
             ResetStrategy::Earliest => ResetTo::Earliest,
             ResetStrategy::Latest => ResetTo::Latest,
-            ResetStrategy::Time => {
-                ResetTo::Time(self.looked_up_offsets(parse_time(&self.time, now.as_ms())?))
-            }
+            ResetStrategy::Time => ResetTo::Time(self.looked_up_offsets(self.time_ms(now)?)),
             ResetStrategy::Shift => match self.shift.trim().parse() {
                 Ok(by) => ResetTo::Shift(by),
                 Err(_) => return Err("Enter a number of offsets, such as -100."),

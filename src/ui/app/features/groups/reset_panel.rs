@@ -67,6 +67,7 @@ fn draw_form(
         });
     widgets::header(ui, "Reset offsets", &group.group);
     draw_target_fields(ui, view, form);
+    form.pin_time(now);
     if let Some(note) = target_note(form.target(now, view.snapshot), &rows) {
         widgets::small_wrapped(ui, note);
     }
@@ -186,7 +187,7 @@ fn request_offsets_for_time(
     form: &mut OffsetResetForm,
     rows: &[ResetRow],
 ) {
-    let Some(time_ms) = form.time_ms(view.wall_time()) else {
+    let Ok(time_ms) = form.time_ms(view.wall_time()) else {
         return;
     };
     let wanted: Vec<NamedPartition> = rows
@@ -460,7 +461,10 @@ fn ctl_arguments(now: WallTime, form: &OffsetResetForm, rows: &[ResetRow]) -> St
     let (option, value) = match form.strategy {
         ResetStrategy::Earliest => ("--to-earliest", None),
         ResetStrategy::Latest => ("--to-latest", None),
-        ResetStrategy::Time => ("--to-time-ms", form.time_ms(now).map(|ms| ms.to_string())),
+        ResetStrategy::Time => (
+            "--to-time-ms",
+            form.time_ms(now).ok().map(|ms| ms.to_string()),
+        ),
         ResetStrategy::Shift => ("--shift-by", Some(form.shift.trim().to_owned())),
         ResetStrategy::Exact => ("--to-offset", Some(form.exact.trim().to_owned())),
         ResetStrategy::Copy => ("--from-group", Some(form.source_group.clone())),

@@ -121,7 +121,7 @@ pub fn draw_slice_form(ui: &mut Ui, form: &mut SliceForm, codec: &mut Option<Com
                 "From",
                 &mut form.from,
                 "From time",
-                "14:05 or 2026-11-22 14:05; empty for the log start",
+                "10m or 2026-11-22 14:05; empty for the log start",
             ),
             (
                 "Until",
