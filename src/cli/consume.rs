@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind, IsTerminal as _, Write};
 use std::path::{Path, PathBuf};
 
-use clap::{ArgGroup, Args, ValueEnum};
+use clap::{ArgGroup, Args, ValueEnum, value_parser};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_base::typed_time::parse_time;
 use klar_cluster::control::{
@@ -12,7 +12,7 @@ use klar_cluster::control::{
 use klar_files::{NamedFileFormat, parse_file_format};
 use klar_model::{
     Command, ExportDecoding, ExportEnd, ExportPlan, FileFormat, FormatChoice, Isolation,
-    TopicFormats, one_line,
+    MAX_LAST_RECORDS, TopicFormats, one_line,
 };
 
 use super::control::{CtlError, next_line, parse_response, send_request};
@@ -39,7 +39,7 @@ pub struct ConsumeArguments {
     /// Begin at this offset [default: the log start]
     #[arg(long, value_name = "OFFSET")]
     from_offset: Option<i64>,
-    /// Begin with the first record of this time or later, such as 14:05, "2026-01-31 12:00" (both local), 2026-01-31T12:00:00Z or milliseconds since the Unix epoch
+    /// Begin with the first record of this time or later, such as now, 10m, "10 min ago", 14:05, "2026-01-31 12:00" (both local), 2026-01-31T12:00:00Z or milliseconds since the Unix epoch
     #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
     from_time: Option<i64>,
     /// End before this offset [default: the high watermark]
@@ -54,6 +54,12 @@ pub struct ConsumeArguments {
     /// End after printing this many records
     #[arg(long, value_name = "N", conflicts_with = "file")]
     limit: Option<u64>,
+    /// Only the newest N matching records, of all partitions together; `--last 0 --follow` prints only new ones
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(..=MAX_LAST_RECORDS))]
+    last: Option<u64>,
+    /// Only the latest record of each key, by default read_committed; a tombstone removes its key, and filters apply afterwards
+    #[arg(long)]
+    latest_per_key: bool,
     /// Only records that contain this text, ignoring case
     #[arg(
         long,
@@ -79,6 +85,7 @@ pub struct ConsumeArguments {
     parts: Vec<RecordPart>,
     /// read_committed leaves out aborted records and ends before the first open transaction
     #[arg(long, value_name = "LEVEL", default_value = "read_uncommitted", value_parser = parse_isolation)]
+    #[arg(default_value_if("latest_per_key", "true", "read_committed"))]
     isolation: Isolation,
     /// csv, tsv, json, jsonl or lines (values only) [default: from the file's extension, or jsonl]
     #[arg(long, value_parser = parse_file_format)]
@@ -99,6 +106,7 @@ enum RecordPart {
 }
 
 pub fn run(dir: &Path, mut arguments: ConsumeArguments) -> Result<(), CtlError> {
+    check_selection(&arguments)?;
     check_format(&arguments)?;
     let file = arguments.file.as_deref().map(absolute).transpose()?;
     let (isolation, is_printed) = (arguments.isolation, file.is_none());
@@ -114,18 +122,21 @@ pub fn run(dir: &Path, mut arguments: ConsumeArguments) -> Result<(), CtlError> 
         },
     };
     let (limit, follow) = (arguments.limit, arguments.follow);
-    if follow || limit.is_some() {
-        let plan = plan(arguments, PathBuf::new());
+    let (last, latest_per_key) = (arguments.last, arguments.latest_per_key);
+    if follow || limit.is_some() || last.is_some() || latest_per_key {
         let export = ExportRequest {
-            plan,
+            plan: plan(arguments, file.unwrap_or_default()),
             isolation,
             decoding,
             limit,
             follow,
+            last,
+            latest_per_key,
+            writes_file: !is_printed,
         };
-        return print(dir, &SocketRequest::Consume { export }, is_json)
-            .map_err(|error| explain_older_klar(error, "--follow and --limit"));
+        return run_export(dir, export, is_json);
     }
+
     // Without the new options the requests stay those that an earlier klar knows.
     if decoding != ExportDecoding::default() {
         let plan = Box::new(plan(arguments, file.unwrap_or_default()));
@@ -158,6 +169,36 @@ pub fn run(dir: &Path, mut arguments: ConsumeArguments) -> Result<(), CtlError> 
             transfer::run(dir, Command::ExportIsolated { plan, isolation })
         }
     }
+}
+
+fn run_export(dir: &Path, export: ExportRequest, is_json: bool) -> Result<(), CtlError> {
+    if export.last.is_none() && !export.latest_per_key {
+        return print(dir, &SocketRequest::Consume { export }, is_json)
+            .map_err(|error| explain_older_klar(error, "--follow and --limit"));
+    }
+
+    let result = if export.writes_file {
+        let command = Command::ExportRecords(export.plan.clone());
+        transfer::run_request(dir, SocketRequest::ConsumeLatest { export }, &command)
+    } else {
+        print(dir, &SocketRequest::ConsumeLatest { export }, is_json)
+    };
+    result.map_err(|error| explain_older_klar(error, "--last and --latest-per-key"))
+}
+
+fn check_selection(arguments: &ConsumeArguments) -> Result<(), CtlError> {
+    if arguments.latest_per_key && arguments.follow {
+        let why = "--follow cannot take back a record that --latest-per-key has printed; use --last 0 --follow for the changes";
+        return Err(CtlError::Usage(why.into()));
+    }
+
+    // `--from-time 10m --until-time 1h` is an easy mistake, but scripts may rely on an empty range succeeding.
+    if let (Some(from), Some(until)) = (arguments.from_time, arguments.until_time)
+        && from > until
+    {
+        eprintln!("klar: --from-time is after --until-time, so the range is empty");
+    }
+    Ok(())
 }
 
 fn check_format(arguments: &ConsumeArguments) -> Result<(), CtlError> {
@@ -240,8 +281,10 @@ fn print(dir: &Path, request: &SocketRequest, is_json: bool) -> Result<(), CtlEr
         (true, true) => Box::new(EscapingWriter::json(stdout)),
         (true, false) => Box::new(EscapingWriter::new(stdout)),
     };
-    let is_decoded = match request {
-        SocketRequest::Consume { export } => export.decoding != ExportDecoding::default(),
+    let may_leave_out = match request {
+        SocketRequest::Consume { export } | SocketRequest::ConsumeLatest { export } => {
+            export.latest_per_key || export.decoding != ExportDecoding::default()
+        }
         other => matches!(other, SocketRequest::Public(ControlRequest::Run { .. })),
     };
     let mut response = send_request(dir, request)?;
@@ -258,8 +301,8 @@ fn print(dir: &Path, request: &SocketRequest, is_json: bool) -> Result<(), CtlEr
                 }
             }
             ReceivedControlResponse::Done(done) => {
-                // After decoding, the outcome counts the records that were left out, so it is printed to logs too.
-                if io::stderr().is_terminal() || is_decoded {
+                // The outcome counts the records that were left out, so it is printed to logs too.
+                if io::stderr().is_terminal() || may_leave_out {
                     eprintln!("{}", one_line(&done.sentence));
                 }
                 return Ok(());
@@ -291,6 +334,51 @@ pub fn parse_timestamp(text: &str) -> Result<i64, &'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Checks the options that take a point in time, and lists them.
+    fn check_time_options(command: &clap::Command, found: &mut Vec<String>) {
+        for option in command.get_arguments() {
+            let name = option.get_long().unwrap_or_default();
+            if !["time", "time-ms", "timestamp", "since"]
+                .iter()
+                .any(|end| name.ends_with(end))
+            {
+                continue;
+            }
+
+            let value = clap::Arg::new("time").value_parser(option.get_value_parser().clone());
+            let alone = clap::Command::new("klar").arg(value);
+            for text in ["now", "10m", "10 min ago", "1700000000000", "soon"] {
+                let parsed = alone.clone().try_get_matches_from(["klar", text]);
+                assert_eq!(parsed.is_ok(), text != "soon", "--{name} {text}");
+            }
+            found.push(format!("{} --{name}", command.get_name()));
+        }
+
+        for below in command.get_subcommands() {
+            check_time_options(below, found);
+        }
+    }
+
+    #[test]
+    fn every_time_option_takes_relative_times() {
+        let mut found = Vec::new();
+        check_time_options(&crate::cli::grammar(), &mut found);
+
+        found.sort();
+        assert_eq!(
+            found,
+            [
+                "consume --from-time",
+                "consume --until-time",
+                "copy --from-time",
+                "copy --until-time",
+                "produce --timestamp",
+                "reset --to-time-ms",
+                "reset --to-time-ms"
+            ]
+        );
+    }
 
     #[test]
     fn isolation_levels_are_named_as_kafka_names_them() {

@@ -12,7 +12,9 @@ use klar_cluster::control::{ControlRequest, ReceivedControlResponse};
 use klar_model::{Command, Failure, one_line};
 use serde_json::json;
 
-pub use self::client::{execute, fetch_snapshot, next_line, parse_response, send_request};
+pub use self::client::{
+    execute, fetch_snapshot, next_line, parse_outcome, parse_response, send_request,
+};
 use self::client::{round_trip, snapshot_json};
 pub use self::grammar::*;
 use super::consume;

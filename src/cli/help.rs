@@ -17,7 +17,7 @@ const GROUPS: &[CommandGroup] = &[
         examples: &[
             "topics create orders --partitions 3",
             "produce orders --key bike-17 --value shipped",
-            "consume orders --follow",
+            "consume orders --last 10 --follow",
             "groups reset billing --to-earliest --dry-run",
         ],
     },

@@ -6,10 +6,11 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
+use klar_cluster::control::{ControlRequest, SocketRequest};
 use klar_model::amounts::pluralize;
 use klar_model::{Command, TransferSnapshot, TransferState};
 
-use super::control::{CtlError, execute, fetch_snapshot};
+use super::control::{CtlError, execute, fetch_snapshot, next_line, parse_outcome, send_request};
 use super::interrupt;
 use super::print::print_success;
 
@@ -19,14 +20,22 @@ pub const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Runs the command to completion and prints its outcome.
 pub fn run(dir: &Path, command: Command) -> Result<(), CtlError> {
+    let request = ControlRequest::Run {
+        command: command.clone(),
+    };
+    run_request(dir, SocketRequest::Public(request), &command)
+}
+
+/// Like [`run`], for a request that transfers the same topic and file as `command`.
+pub fn run_request(dir: &Path, request: SocketRequest, command: &Command) -> Result<(), CtlError> {
     let interrupted = interrupt::listen().map_err(CtlError::NoResponse)?;
     let earlier = fetch_snapshot(dir)?.transfers;
     let before = earlier.iter().map(|one| one.id).max().unwrap_or(0);
     let (sender, ended) = mpsc::channel();
-    let (request, data_dir) = (command.clone(), dir.to_owned());
+    let mut response = send_request(dir, &request)?;
     std::thread::spawn(move || {
         // The receiver waits until the outcome arrives, so sending cannot fail.
-        let _ = sender.send(execute(&data_dir, request));
+        let _ = sender.send(next_line(&mut response).and_then(|line| parse_outcome(&line)));
     });
     let is_terminal = std::io::stderr().is_terminal();
     let (mut shown, mut is_cancelled) = (Instant::now(), false);
@@ -48,7 +57,7 @@ pub fn run(dir: &Path, command: Command) -> Result<(), CtlError> {
         shown = Instant::now();
         // A stopping klar serves no snapshots, but still sends the transfer's outcome.
         let now = fetch_snapshot(dir).unwrap_or_default().transfers;
-        let Some(transfer) = find(&now, &command, before) else {
+        let Some(transfer) = find(&now, command, before) else {
             continue;
         };
         if cancels {

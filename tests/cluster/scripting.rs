@@ -346,3 +346,99 @@ fn an_import_says_what_it_unwrapped() {
     assert_eq!(records[0]["value"], "21.5");
     assert_eq!(records[1]["value"], event.trim_end());
 }
+
+#[test]
+fn last_and_latest_per_key_count_records_and_not_offsets() {
+    let klar = serve("1");
+    run(
+        &klar,
+        "topics create u --partitions=3 --config=retention.ms=-1",
+    );
+
+    // The keys a and c go to partition 1, and b to partition 2.
+    for (second, record) in [
+        "--key=a --value=old-a",
+        "--key=b --value=old-b",
+        "--key=c --value=old-c --transactional-id=x",
+        "--key=a --value=new-a",
+        "--key=b",
+        "--value=keyless",
+        "--key=c --value=aborted --transactional-id=x --end=abort",
+    ]
+    .iter()
+    .enumerate()
+    {
+        run(
+            &klar,
+            &format!("produce u --timestamp=170000000{second}000 {record}"),
+        );
+    }
+
+    for (options, expected) in [
+        ("--last=0", json!([])),
+        ("--last=3", json!([null, "keyless", "aborted"])),
+        ("--last=3 --limit=1", json!([null])),
+        (
+            "--last=3 --isolation=read_committed",
+            json!(["new-a", null, "keyless"]),
+        ),
+        ("--last=2 --where=/^old/", json!(["old-b", "old-c"])),
+        (
+            "--last=9 --partition=1 --until-offset=2",
+            json!(["old-a", "old-c"]),
+        ),
+        ("--latest-per-key", json!(["old-c", "new-a"])),
+        ("--latest-per-key --find=old", json!(["old-c"])),
+        ("--latest-per-key --last=1", json!(["new-a"])),
+        (
+            "--latest-per-key --until-offset=1",
+            json!(["old-a", "old-b"]),
+        ),
+    ] {
+        let records = run(&klar, &format!("consume u {options}"));
+        let values = records.iter().map(|record| record["value"].clone());
+        assert_eq!(Value::from_iter(values), expected, "{options}");
+    }
+
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("table.txt");
+    klar.ctl_ok(&[
+        "consume",
+        "u",
+        "--latest-per-key",
+        "--file",
+        file.to_str().unwrap(),
+    ]);
+    assert_eq!(std::fs::read_to_string(file).unwrap(), "old-c\nnew-a\n");
+    assert_fails(
+        &pipe(&klar, "consume u --latest-per-key --follow", b""),
+        "cannot take back",
+    );
+}
+
+#[test]
+fn following_continues_right_after_the_last_records() {
+    let klar = serve("1");
+    assert!(
+        pipe(&klar, "produce t", b"old\nold\nold\n")
+            .status
+            .success()
+    );
+
+    for (last, earliest) in [(2, 1), (0, 4)] {
+        let mut consumer = spawn(
+            &klar,
+            &format!("consume t --last={last} --follow --limit=4"),
+        );
+        eventually("consume ends", || {
+            run(&klar, "produce t --value=new");
+            consumer.try_wait().unwrap()
+        });
+
+        let lines = BufReader::new(consumer.stdout.take().unwrap()).lines();
+        let records = lines.map(|line| line.unwrap().parse::<Value>().unwrap());
+        let offsets = Vec::from_iter(records.map(|record| record["offset"].as_i64().unwrap()));
+        assert!(offsets[0] >= earliest, "{offsets:?}");
+        assert_eq!(offsets, Vec::from_iter(offsets[0]..offsets[0] + 4));
+    }
+}

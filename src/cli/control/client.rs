@@ -53,7 +53,7 @@ pub fn stop(dir: &Path) -> Result<CommandSuccess, CtlError> {
     Ok(done)
 }
 
-fn parse_outcome(line: &str) -> Result<CommandSuccess, CtlError> {
+pub fn parse_outcome(line: &str) -> Result<CommandSuccess, CtlError> {
     match parse_response(line)? {
         ReceivedControlResponse::Done(done) => Ok(done),
         ReceivedControlResponse::Files(_) | ReceivedControlResponse::Text(_) => {

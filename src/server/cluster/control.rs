@@ -70,6 +70,8 @@ pub enum SocketRequest {
     Recording,
     /// Like [`ControlRequest::Read`], with the options that earlier versions would ignore there.
     Consume { export: ExportRequest },
+    /// The same under a name that is unknown to versions that would ignore `last` and `latest_per_key`.
+    ConsumeLatest { export: ExportRequest },
     #[serde(untagged, skip_deserializing)]
     Public(ControlRequest),
 }
@@ -263,7 +265,9 @@ async fn forward_request(
 ) -> io::Result<ControlResponse> {
     let request = match request {
         SocketRequest::Recording => return send_recording(requests, writer).await,
-        SocketRequest::Consume { export } => return send_records(export, requests, writer).await,
+        SocketRequest::Consume { export } | SocketRequest::ConsumeLatest { export } => {
+            return send_records(export, requests, writer).await;
+        }
         SocketRequest::Public(request) => request,
     };
     let export = match request {

@@ -98,6 +98,14 @@ pub struct ExportRequest {
     pub limit: Option<u64>,
     /// At the end of the topic, the export waits for more records.
     pub follow: bool,
+    /// The export begins this many matching records before the range's end.
+    pub last: Option<u64>,
+    /// Only each key's latest record reaches the filters, unless it is a tombstone.
+    #[serde(default)]
+    pub latest_per_key: bool,
+    /// A control client wants the plan's file instead of the text.
+    #[serde(default)]
+    pub writes_file: bool,
 }
 
 impl ExportRequest {
@@ -108,6 +116,9 @@ impl ExportRequest {
             decoding,
             limit: None,
             follow: false,
+            last: None,
+            latest_per_key: false,
+            writes_file: false,
         }
     }
 }

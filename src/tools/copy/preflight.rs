@@ -2,14 +2,13 @@
 //! that the target would reject.
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_cluster::clients::PartitionSpans;
+use klar_cluster::clients::{PartitionSpans, split_off_ends};
 use klar_model::{CopyState, Failure, FailureKind, FieldChange, FieldRule, RecordField};
 
 use super::CopyJob;
 use super::journal::JournalTopic;
 use super::masking::RecordMasker;
 use super::settings::rule_against_compaction;
-use super::slicing::split_off_ends;
 
 /// Reads the first and the last record of each span, which fails if one of them has message format 0 or 1.
 ///

@@ -1,12 +1,13 @@
 //! Selects the source records of a copy, and estimates their size.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::BTreeMap;
 
-use klar_base::ids::{BrokerId, Offset, PartitionIndex};
+use klar_base::ids::BrokerId;
 use klar_client::RawRequest;
 use klar_client::admin_requests::describe_log_dirs;
-use klar_cluster::clients::{PartitionSpans, RangeFilter, TopicRangeReader, span_length};
+use klar_cluster::clients::{
+    NewestRecordSearch, PartitionSpans, RangeFilter, TopicRangeReader, span_length,
+};
 use klar_model::amounts::{count, pluralize};
 use klar_model::{CopyState, Failure, Isolation, MAX_LAST_RECORDS, TopicForecast};
 use klar_protocol::ApiKey;
@@ -15,9 +16,6 @@ use klar_protocol::messages::metadata::MetadataResponseTopic;
 
 use super::session::CopySession;
 use super::{CopyJob, failure};
-
-/// Offsets that one step of the search for the newest records reads, all partitions together.
-const MAX_STEP_OFFSETS: u64 = 1_000_000;
 
 impl CopyJob<'_> {
     /// Reads the committed source records that the slice's filters find.
@@ -96,9 +94,6 @@ async fn log_bytes(source: &mut CopySession, topic: &MetadataResponseTopic) -> O
 }
 
 /// Shortens the spans to their `limit` newest records, and returns how many there are.
-///
-/// Offsets cannot simply be subtracted, because compaction, transactions and the filter leave gaps. So this reads
-/// backwards in growing steps, and drops a partition once it has only older records left.
 async fn keep_newest(
     job: &CopyJob<'_>,
     topic: &str,
@@ -112,73 +107,27 @@ async fn keep_newest(
         );
         return Err(failure("CANNOT_COPY", what, "Choose a time range"));
     }
-    let mut newest = BinaryHeap::new();
-    let mut oldest_ms: BTreeMap<PartitionIndex, i64> = BTreeMap::new();
-    let mut unread = spans.clone();
-    let (mut width, mut looked_at) = (limit.div_ceil(spans.len().max(1) as u64), 0);
-    while limit > 0 && !unread.is_empty() {
-        width = width.min(MAX_STEP_OFFSETS.div_ceil(unread.len() as u64));
-        let step = split_off_ends(&mut unread, width);
-        let read = read_timestamps(job, topic, step, &mut looked_at).await?;
-        for (timestamp_ms, offset, partition) in read.into_iter().rev() {
-            // A record never counts as newer than its successor, so each partition keeps an unbroken tail.
-            let oldest = oldest_ms.entry(partition).or_insert(timestamp_ms);
-            *oldest = timestamp_ms.min(*oldest);
-            newest.push(Reverse((*oldest, offset, partition)));
-            if newest.len() as u64 > limit {
-                newest.pop();
+
+    let (mut search, mut looked_at) = (NewestRecordSearch::new(spans, limit), 0);
+    while let Some(step) = search.next_step() {
+        let before = looked_at;
+        looked_at += count_offsets(&step);
+        let on_progress = |passed| {
+            (job.report_state)(CopyState::Planning {
+                looked_at: before + passed,
+            })
+        };
+
+        let mut records = job.read_slice(topic, step);
+        while job
+            .source
+            .wait_for_records(&mut records, on_progress)
+            .await?
+        {
+            while let Some((offset, record)) = records.next() {
+                search.add(offset, &record);
             }
         }
-        let cutoff = newest.peek().filter(|_| newest.len() as u64 == limit);
-        unread.retain(|partition, (from, end)| {
-            let ms = oldest_ms.get(partition).copied().unwrap_or(i64::MAX);
-            from < end && cutoff.is_none_or(|cutoff| (ms, *end, *partition) > cutoff.0)
-        });
-        width *= 4;
     }
-    for (from, end) in spans.values_mut() {
-        *from = *end;
-    }
-    for Reverse((_, offset, partition)) in &newest {
-        spans
-            .entry(*partition)
-            .and_modify(|span| span.0 = span.0.min(*offset));
-    }
-    Ok(newest.len() as u64)
-}
-
-pub fn split_off_ends(spans: &mut PartitionSpans, width: u64) -> PartitionSpans {
-    let mut ends = PartitionSpans::new();
-    for (partition, (from, end)) in spans {
-        let cut = Offset(end.0 - width as i64).max(*from);
-        ends.insert(*partition, (cut, std::mem::replace(end, cut)));
-    }
-    ends
-}
-
-async fn read_timestamps(
-    job: &CopyJob<'_>,
-    topic: &str,
-    spans: PartitionSpans,
-    looked_at: &mut u64,
-) -> Result<Vec<(i64, Offset, PartitionIndex)>, Failure> {
-    let before = *looked_at;
-    *looked_at += count_offsets(&spans);
-    let on_progress = |passed| {
-        (job.report_state)(CopyState::Planning {
-            looked_at: before + passed,
-        })
-    };
-    let (mut records, mut found) = (job.read_slice(topic, spans), Vec::new());
-    while job
-        .source
-        .wait_for_records(&mut records, on_progress)
-        .await?
-    {
-        while let Some((offset, record)) = records.next() {
-            let partition = record.partition.unwrap_or_default();
-            found.push((record.timestamp_ms.unwrap_or(-1), offset, partition));
-        }
-    }
-    Ok(found)
+    Ok(search.shorten(spans))
 }

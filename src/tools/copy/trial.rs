@@ -4,6 +4,8 @@
 //! and anything with schemas need every record, because each version of a schema may behave differently.
 
 use klar_base::ids::{Offset, PartitionIndex};
+use klar_cluster::clients::split_off_ends;
+use klar_decode::HeaderValue;
 use klar_files::FileRecord;
 use klar_model::amounts::{count, pluralize};
 use klar_model::{CopyPlan, CopyState, Failure, FieldRuleReport, TopicForecast, one_line};
@@ -11,7 +13,6 @@ use klar_model::{CopyPlan, CopyState, Failure, FieldRuleReport, TopicForecast, o
 use super::journal::{CopyJournal, JournalTopic, RuleCounts};
 use super::masking::RecordMasker;
 use super::schemas::{self, SchemaSearch};
-use super::slicing::split_off_ends;
 use super::versions::{MaskedVersion, TopicVersions};
 use super::{CopyJob, failure};
 
@@ -205,8 +206,10 @@ fn format_example(record: &FileRecord) -> String {
         None => one_line(&text).into_owned(),
     };
     let headers = record.headers.iter();
-    let headers = headers
-        .map(|(key, value)| format!(", header {}={}", text(Some(key)), text(value.as_deref())));
+    let headers = headers.map(|(key, value)| {
+        let value = HeaderValue::decode(key, value.as_deref());
+        format!(", header {}={value}", text(Some(key)))
+    });
     let [key, value] = [&record.key, &record.value].map(|part| short(text(part.as_deref())));
     format!("key {key}, value {value}{}", short(headers.collect()))
 }

@@ -13,7 +13,7 @@ use klar_client::{
 };
 use klar_decode::RecordInput;
 use klar_files::FileRecord;
-use klar_model::{ExportEnd, ExportPlan, Failure, Isolation};
+use klar_model::{ExportEnd, ExportPlan, Failure, Isolation, LatestPerKey};
 use klar_protocol::records::batches;
 
 use super::decoding::{RangeFilter, UndecidedRecords};
@@ -39,6 +39,7 @@ pub struct TopicRangeReader {
     reader: RangeReader,
     /// `None` takes every record.
     matcher: Option<RangeFilter>,
+    latest: Option<LatestPerKey>,
     topic: String,
     spans: BTreeMap<PartitionIndex, PartitionRead>,
     producer: Option<ProducerId>,
@@ -78,6 +79,7 @@ impl TopicRangeReader {
         let mut source = TopicRangeReader {
             reader: RangeReader::new(consumer.with_isolation(isolation)),
             matcher: None,
+            latest: None,
             topic: topic.to_owned(),
             producer: None,
             producer_spans: PartitionSpans::new(),
@@ -105,6 +107,12 @@ impl TopicRangeReader {
     /// Leaves out the records that do not match.
     pub fn matching(mut self, matcher: RangeFilter) -> TopicRangeReader {
         self.matcher = Some(matcher);
+        self
+    }
+
+    /// Leaves out tombstones and all but each key's latest record, before any filter.
+    pub(crate) fn only_latest(mut self, latest: LatestPerKey) -> TopicRangeReader {
+        self.latest = Some(latest);
         self
     }
 
@@ -277,6 +285,12 @@ impl TopicRangeReader {
         let mut first_undecided = None;
         let visited = fetched.visit_next(self.step_bytes, |record| {
             unread = record.offset + 1;
+            if let Some(latest) = &self.latest
+                && (record.value.is_none()
+                    || !latest.is_latest(partition, record.offset, record.key))
+            {
+                return;
+            }
             let matches = self.matcher.as_mut().map_or(Some(true), |matcher| {
                 matcher.matches(&RecordInput::from_view(partition, record))
             });

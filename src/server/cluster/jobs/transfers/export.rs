@@ -15,12 +15,13 @@ use klar_os::AtomicFile;
 use tokio::sync::mpsc;
 
 use super::follow::FollowedTopic;
+use super::narrowing::{find_latest, keep_newest};
 use super::{CancelSignal, ProgressReporter, cancelled_failure};
 use crate::clients::decoding::{
-    RangeFilter, SchemaFinder, TopicDecoder, filter_failure, record_input,
+    RangeFilter, SchemaFinder, TopicDecoder, UndecidedRecords, filter_failure, record_input,
 };
 use crate::clients::key_sampling::sample_keys;
-use crate::clients::topic_reader::{TopicRangeReader, find_spans};
+use crate::clients::topic_reader::{PartitionSpans, TopicRangeReader, find_spans};
 use crate::jobs::JobContext;
 use crate::link::{ExportRequest, TransferProgress, TransferResult};
 
@@ -80,7 +81,8 @@ async fn write_file(
     let failed = |error: io::Error| export_failure(plan, &error);
     let name = plan.file.file_name().unwrap_or_default().to_string_lossy();
     let mut file = AtomicFile::create(&plan.file, plan.replace).map_err(failed)?;
-    let mut export = RunningExport::open(context, request, RecordWriter::for_name(&name)).await?;
+    let mut export =
+        RunningExport::open(context, request, RecordWriter::for_name(&name), reporter).await?;
     let (mut text, mut has_more) = (Vec::new(), true);
     while has_more {
         has_more = export
@@ -104,7 +106,7 @@ async fn stream_to_client(
 ) -> Result<CommandSuccess, Failure> {
     let streamed = async {
         let mut export =
-            RunningExport::open(context, request, (FileFormat::JsonLines, ',')).await?;
+            RunningExport::open(context, request, (FileFormat::JsonLines, ','), reporter).await?;
         let (mut text, mut has_more) = (Vec::new(), true);
         while has_more {
             has_more = export
@@ -137,6 +139,10 @@ struct RunningExport {
     records: u64,
     /// Records that were written with the bytes of their key or value.
     undecodable: u64,
+    /// Records that `--latest-per-key` left out because they have no key.
+    keyless: u64,
+    /// What the search for the last records could not filter. Reading them again would count some of it twice.
+    searched: Option<UndecidedRecords>,
     /// The first line that an import would change. It fails a file, but not printed lines, which released scripts read.
     inexact_line: Option<Failure>,
 }
@@ -145,15 +151,11 @@ impl RunningExport {
     /// Resolves the range to offsets and starts reading. The format and separator apply unless the plan has its own.
     async fn open(
         context: &JobContext,
-        ExportRequest {
-            plan,
-            isolation,
-            decoding,
-            follow,
-            ..
-        }: &ExportRequest,
+        request: &ExportRequest,
         (format, separator): (FileFormat, char),
+        reporter: &mut ProgressReporter<'_>,
     ) -> Result<RunningExport, Failure> {
+        let (plan, isolation, decoding) = (&request.plan, request.isolation, &request.decoding);
         let scope = SearchScope {
             key: plan.in_key,
             value: plan.in_value,
@@ -161,39 +163,41 @@ impl RunningExport {
         };
         let filter = RecordFilter::parse(&decoding.filter, scope);
         let filter = filter.map_err(|error| filter_failure(&decoding.filter, &error))?;
-        let finder = SchemaFinder::for_cluster(context.requests.clone());
-        for format in [&decoding.formats.key, &decoding.formats.value] {
-            check_proto_file(&finder, format).await?;
-        }
-        let decoder = || TopicDecoder::new(&plan.topic, decoding.formats.clone(), finder.clone());
-        let mut decoders = [decoder(), decoder()];
-        if decoders[0].wants_keys() && (decoding.decode || filter.kind() != FilterKind::Everything)
-        {
-            let driver = context.driver().await?.in_cluster_time();
-            let sample = sample_keys(driver, CLIENT_ID, plan).await?;
-            for decoder in &mut decoders {
-                decoder.key_sample().clone_from(&sample);
-            }
-        }
-        let [for_filter, for_output] = decoders;
+        let [for_filter, for_output] = open_decoders(context, request, filter.kind()).await?;
 
         let mut driver = context.driver().await?.in_cluster_time();
-        let spans = find_spans(&mut driver, CLIENT_ID, plan, *isolation).await?;
-        let followed = if *follow {
+        let mut spans = find_spans(&mut driver, CLIENT_ID, plan, isolation).await?;
+        let followed = if request.follow {
             Some(FollowedTopic::after(context, &plan.topic, &spans).await?)
         } else {
             None
         };
-        let source = TopicRangeReader::new(driver, CLIENT_ID, (&plan.topic, spans), *isolation);
+
+        let nothing_yet = (plan.topic.as_str(), PartitionSpans::new());
+        let mut source = TopicRangeReader::new(driver, CLIENT_ID, nothing_yet, isolation);
+        let mut keyless = 0;
+        if request.latest_per_key {
+            let latest;
+            (latest, keyless) = find_latest(&mut source, &spans, reporter).await?;
+            source = source.only_latest(latest);
+        }
+
         let filter_kind = filter.kind();
         let filters = [RecordFilter::in_raw_bytes(&plan.filter, scope), filter];
+        source = source.matching(RangeFilter::new(for_filter, &filters));
+        if let Some(count) = request.last {
+            keep_newest(&mut source, &mut spans, count, reporter).await?;
+        }
+        let searched = (request.last.is_some() && !request.follow).then(|| source.undecided());
+        source.add_spans(spans);
+
         let new_writer = if decoding.decode {
             RecordWriter::decoded
         } else {
             RecordWriter::new
         };
         Ok(RunningExport {
-            source: source.matching(RangeFilter::new(for_filter, &filters)),
+            source,
             followed,
             writer: new_writer(
                 plan.format.unwrap_or(format),
@@ -203,6 +207,8 @@ impl RunningExport {
             filter_kind,
             records: 0,
             undecodable: 0,
+            keyless,
+            searched,
             inexact_line: None,
         })
     }
@@ -269,7 +275,14 @@ impl RunningExport {
         if let Some(failure) = &self.inexact_line {
             sentences.push(format!("{}; --format jsonl keeps the bytes.", failure.what));
         }
-        sentences.extend(self.source.undecided().sentences());
+        if self.keyless > 0 {
+            let keyless = pluralize(self.keyless, "record");
+            sentences.push(format!(
+                "--latest-per-key leaves out {keyless} without a key."
+            ));
+        }
+        let undecided = self.source.undecided();
+        sentences.extend(self.searched.as_ref().unwrap_or(&undecided).sentences());
         if self.records == 0 && self.filter_kind == FilterKind::Text {
             let hint =
                 "The filter was searched for as text; an expression looks like value.total > 100.";
@@ -286,6 +299,29 @@ impl RunningExport {
             ..CommandSuccess::default()
         }
     }
+}
+
+/// A decoder for the filter and one for the output, which agree on the keys' format.
+async fn open_decoders(
+    context: &JobContext,
+    ExportRequest { plan, decoding, .. }: &ExportRequest,
+    filter_kind: FilterKind,
+) -> Result<[TopicDecoder; 2], Failure> {
+    let finder = SchemaFinder::for_cluster(context.requests.clone());
+    for format in [&decoding.formats.key, &decoding.formats.value] {
+        check_proto_file(&finder, format).await?;
+    }
+
+    let decoder = || TopicDecoder::new(&plan.topic, decoding.formats.clone(), finder.clone());
+    let mut decoders = [decoder(), decoder()];
+    if decoders[0].wants_keys() && (decoding.decode || filter_kind != FilterKind::Everything) {
+        let driver = context.driver().await?.in_cluster_time();
+        let sample = sample_keys(driver, CLIENT_ID, plan).await?;
+        for decoder in &mut decoders {
+            decoder.key_sample().clone_from(&sample);
+        }
+    }
+    Ok(decoders)
 }
 
 fn inexact_failure(plan: &ExportPlan, record: &FileRecord, offset: Offset, why: &str) -> Failure {

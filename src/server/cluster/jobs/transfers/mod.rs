@@ -6,6 +6,7 @@
 mod export;
 mod follow;
 mod import;
+mod narrowing;
 mod tally;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -133,7 +134,7 @@ impl RunningTransfers {
         }
     }
 
-    /// Streams records as text to a control client.
+    /// Streams records as text to a control client, or writes the file that it asks for.
     pub fn stream_records(
         &mut self,
         now: Time,
@@ -141,7 +142,11 @@ impl RunningTransfers {
         export: Box<ExportRequest>,
         client: mpsc::Sender<Vec<u8>>,
     ) -> Option<CommandResult> {
-        let sink = ExportSink::ControlClient(client);
+        let sink = if export.writes_file {
+            ExportSink::File
+        } else {
+            ExportSink::ControlClient(client)
+        };
         self.spawn(now, id, TransferRequest::Export(export, sink))
     }
 
