@@ -1,7 +1,7 @@
 //! Runs blocking work, such as reading the disk, on a separate thread, so that the window never waits for it.
 
-use std::io;
 use std::sync::mpsc::{Receiver, channel};
+use std::{fmt, io};
 
 /// A task on its own thread whose result arrives in a later frame.
 pub struct BackgroundTask<T> {
@@ -29,5 +29,64 @@ impl<T: Send + 'static> BackgroundTask<T> {
     /// The task's result, once it has finished.
     pub fn try_result(&self) -> Option<T> {
         self.receiver.try_recv().ok()
+    }
+}
+
+/// Keeps a derived value until its input changes. Large inputs are processed on another thread, one at a time.
+pub struct BackgroundMemo<I, V> {
+    done: Option<(I, V)>,
+    running: Option<(I, BackgroundTask<V>)>,
+}
+
+impl<I, V> Default for BackgroundMemo<I, V> {
+    fn default() -> Self {
+        BackgroundMemo {
+            done: None,
+            running: None,
+        }
+    }
+}
+
+/// A clone computes its value anew.
+impl<I, V> Clone for BackgroundMemo<I, V> {
+    fn clone(&self) -> Self {
+        Self::default()
+    }
+}
+
+impl<I, V> fmt::Debug for BackgroundMemo<I, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("BackgroundMemo")
+    }
+}
+
+impl<I: Clone + PartialEq + Send + 'static, V: Send + 'static> BackgroundMemo<I, V> {
+    /// The newest value with its input, which is an earlier one while the value for `input` is being computed.
+    pub fn latest(
+        &mut self,
+        ctx: &egui::Context,
+        input: &I,
+        is_large: impl FnOnce(&I) -> bool,
+        compute: impl Fn(&I) -> V + Copy + Send + 'static,
+    ) -> Option<&(I, V)> {
+        if let Some(value) = self
+            .running
+            .as_ref()
+            .and_then(|(_, task)| task.try_result())
+        {
+            self.done = self.running.take().map(|(input, _)| (input, value));
+        }
+
+        if let Some((done, _)) = self.done.as_mut().filter(|(done, _)| done == input) {
+            // The next comparison of shared values can then stop at their address.
+            done.clone_from(input);
+        } else if self.running.is_none() {
+            let moved = input.clone();
+            match is_large(input).then(|| BackgroundTask::spawn(ctx, move || compute(&moved))) {
+                Some(Ok(task)) => self.running = Some((input.clone(), task)),
+                _ => self.done = Some((input.clone(), compute(input))),
+            }
+        }
+        self.done.as_ref()
     }
 }

@@ -7,24 +7,18 @@ use std::sync::Arc;
 
 use klar_model::{RegistrySnapshot, SchemaSource};
 
-use crate::desktop::background_task::BackgroundTask;
+use crate::desktop::background_task::BackgroundMemo;
 
 /// The most bytes of schemas that are parsed within a frame.
 const MAX_INLINE_BYTES: usize = 16 * 1024;
 
 type MemoKey<I> = (Arc<RegistrySnapshot>, I);
 
-pub struct RegistryMemo<I, V> {
-    done: Option<(MemoKey<I>, V)>,
-    running: Option<(MemoKey<I>, BackgroundTask<V>)>,
-}
+pub struct RegistryMemo<I, V>(BackgroundMemo<MemoKey<I>, V>);
 
 impl<I, V> Default for RegistryMemo<I, V> {
     fn default() -> Self {
-        RegistryMemo {
-            done: None,
-            running: None,
-        }
+        RegistryMemo(BackgroundMemo::default())
     }
 }
 
@@ -40,25 +34,11 @@ impl<I: Clone + PartialEq + Send + 'static, V: Send + 'static> RegistryMemo<I, V
         schemas: impl IntoIterator<Item = &'s SchemaSource>,
         compute: fn(&RegistrySnapshot, &I) -> V,
     ) -> Option<&V> {
-        if let Some(value) = self
-            .running
-            .as_ref()
-            .and_then(|(_, task)| task.try_result())
-        {
-            self.done = self.running.take().map(|(key, _)| (key, value));
-        }
         let key = (Arc::clone(registry), input);
-        let is_current = self.done.as_ref().is_some_and(|(done, _)| *done == key);
-        if !is_current && self.running.is_none() {
-            let moved = key.clone();
-            let work = move || compute(&moved.0, &moved.1);
-            let is_large = is_large(registry, schemas);
-            match is_large.then(|| BackgroundTask::spawn(ctx, work)) {
-                Some(Ok(task)) => self.running = Some((key.clone(), task)),
-                _ => self.done = Some((key.clone(), compute(registry, &key.1))),
-            }
-        }
-        let (done, value) = self.done.as_ref()?;
+        let work = move |(registry, input): &MemoKey<I>| compute(registry, input);
+        let (done, value) = self
+            .0
+            .latest(ctx, &key, |_| is_large(registry, schemas), work)?;
         (done.1 == key.1).then_some(value)
     }
 }
