@@ -1,4 +1,4 @@
-//! Decoded keys and values as text: one field on one line, the rows of a tree that folds, and indented JSON.
+//! Decoded keys and values as text: one field on one line, and the rows of a tree that folds.
 //!
 //! Nothing here recurses, and every text is escaped and has a limit.
 
@@ -9,13 +9,10 @@ use klar_decode::node_json;
 use klar_model::{DecodedPart, FieldTree, FieldValue, RecordFormat};
 
 use crate::format;
-use crate::record_text::{
-    EscapeStyle, SyntaxStyle, WrappedText, WrappedTextWriter, hex_preview, preview,
-};
+use crate::record_text::{SyntaxStyle, hex_preview, preview};
 
 /// An object with more nodes than this starts folded.
 const MAX_UNFOLDED_NODES: u32 = 50;
-const JSON_INDENT_CHARS: usize = 2;
 
 pub fn is_container(value: &FieldValue) -> bool {
     matches!(value, FieldValue::Object { .. } | FieldValue::List { .. })
@@ -154,51 +151,4 @@ pub fn tree_rows(tree: &FieldTree, toggled: &BTreeSet<u64>) -> Vec<FieldTreeRow>
         }
     }
     rows
-}
-
-/// A tree as indented JSON in lines of at most `columns` characters. The flag is false if it stops early, after about
-/// `max_bytes` of names and values.
-pub fn json_lines(tree: &FieldTree, columns: usize, max_bytes: usize) -> (WrappedText, bool) {
-    let mut out = WrappedTextWriter::new(columns);
-    let (mut open, mut bytes_left) = (Vec::<OpenContainer>::new(), max_bytes);
-    for (index, node) in tree.nodes.iter().enumerate() {
-        let indent = open.len() * JSON_INDENT_CHARS;
-        let mut texts = Vec::new();
-        if let Some(parent) = open.last_mut() {
-            if parent.visited > 0 {
-                out.push_word(",", SyntaxStyle::Punctuation);
-            }
-            parent.visited += 1;
-            out.end_line(indent);
-            if !parent.is_list {
-                let name = serde_json::Value::from(&*node.name).to_string();
-                texts.push((name, SyntaxStyle::Name));
-                texts.push((": ".to_owned(), SyntaxStyle::Punctuation));
-            }
-        }
-        let text = match node.value {
-            FieldValue::Object { .. } if node.descendants > 0 => "{".to_owned(),
-            FieldValue::List { .. } if node.descendants > 0 => "[".to_owned(),
-            _ => node_json(tree, index, false),
-        };
-        texts.push((text, style_of(&node.value)));
-        for (text, style) in texts {
-            let start = &text[..text.floor_char_boundary(bytes_left)];
-            out.push_text(start, style, EscapeStyle::Json);
-            if start.len() < text.len() {
-                out.push_word("…", SyntaxStyle::Punctuation);
-                return (out.finish(), false);
-            }
-            bytes_left -= text.len();
-        }
-        if node.descendants > 0 {
-            open.push(OpenContainer::at(tree, index, 0));
-        }
-        while let Some(closed) = open.pop_if(|parent| parent.end <= index + 1) {
-            out.end_line(open.len() * JSON_INDENT_CHARS);
-            let bracket = if closed.is_list { "]" } else { "}" };
-            out.push_word(bracket, SyntaxStyle::Punctuation);
-        }
-    }
-    (out.finish(), true)
 }

@@ -183,6 +183,8 @@ pub mod size {
     pub const NAV_SHORTENED_NAME: f32 = 88.0;
     pub const NAV_ROW: f32 = 30.0;
     pub const NAV_TOPIC_ROW: f32 = 27.0;
+    /// The side panels shrink before the view between them gets narrower than this.
+    pub const CENTRAL_MIN: f32 = 440.0;
     pub const INSPECTOR: f32 = 296.0;
     pub const INSPECTOR_RANGE: std::ops::RangeInclusive<f32> = 240.0..=560.0;
     /// The height of the collapsed timeline; `TIMELINE` is that of the expanded one.
@@ -553,7 +555,7 @@ pub fn install(ctx: &egui::Context) {
     ctx.add_plugin(click_guard::ClickGuard::default());
 }
 
-fn fonts() -> FontDefinitions {
+pub(crate) fn fonts() -> FontDefinitions {
     let mut fonts = FontDefinitions::empty();
     let files: [(&str, &'static [u8]); 3] = [
         ("inter", include_bytes!("assets/fonts/Inter-Regular.otf")),

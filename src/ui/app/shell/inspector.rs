@@ -82,10 +82,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
 fn draw_footer(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let can_produce = view.abilities.produce;
     match view.state.location.selection.clone() {
-        SelectedItem::Record(name, index, offset) => {
-            pinned_footer(ui, |ui| {
-                records::inspector::draw_actions(ui, view, &name, index, offset)
-            });
+        SelectedItem::Record(name, ..) => {
+            pinned_footer(ui, |ui| records::inspector::draw_actions(ui, view, &name));
         }
         SelectedItem::Partition(name, index) => {
             pinned_footer(ui, |ui| {

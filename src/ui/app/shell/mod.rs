@@ -8,14 +8,17 @@ pub mod clusters;
 pub mod dialogs;
 mod followed_key;
 mod glossary_popup;
+pub mod history;
 pub mod image_export;
 mod inspector;
 mod nav;
 mod notices;
 pub mod playback;
 mod presenter;
+pub mod reopening;
 mod repaint;
 pub mod routing;
+mod side_panels;
 mod time_controls;
 mod topbar;
 pub mod views;
@@ -35,7 +38,7 @@ use crate::context::shortcut::{KeyEffect, finish_key_requests, has_cluster_keys}
 use crate::context::shortcut_scope::ScopeRegions;
 use crate::context::state::FormPanel;
 use crate::features::{
-    cluster, consume, copying, groups, lessons, produce, remote, timeline, transfers,
+    cluster, consume, copying, groups, lessons, produce, records, remote, timeline, transfers,
 };
 
 /// Draws the whole window except for dialogs and notices.
@@ -43,6 +46,9 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
     widgets::set_known_names(ui.ctx(), view.history.names());
     view.mark_selection_visible();
     view.update_problems();
+    if !records::reader::is_open(view.state) {
+        records::reader::on_hidden(view);
+    }
     if let Some(status) = &view.state.attachment
         && !view.state.presenter.is_exporting
     {
@@ -73,24 +79,7 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
     if view.state.preferences.timeline_open {
         timeline::panel::draw_panel(ui, view);
     }
-    let drawn = Panel::left("nav")
-        .default_size(view.state.preferences.nav_width)
-        .size_range(size::NAV_RANGE)
-        .frame(panel(space::S, space::S))
-        .show(ui, |ui| nav::draw(ui, views, view));
-    view.state.preferences.nav_width = drawn.response.rect.width().round();
-    let listed = drawn.inner;
-    let mut form = None;
-    if view.state.preferences.inspector_open {
-        let has_form = view.state.form_panel.is_some();
-        let drawn = Panel::right("inspector")
-            .default_size(view.state.preferences.inspector_width)
-            .size_range(size::INSPECTOR_RANGE)
-            .frame(panel(space::L, space::M))
-            .show(ui, |ui| draw_side_panel(ui, view));
-        view.state.preferences.inspector_width = drawn.response.rect.width().round();
-        form = has_form.then_some(drawn.response.rect);
-    }
+    let (listed, form) = side_panels::draw(ui, views, view);
     let room = vec2(space::L, space::M);
     draw_central_area(ui, views, view, room, form, |ui, view| {
         click_guard::with_stable_height(ui, "banner", |ui| {
@@ -121,7 +110,12 @@ fn draw_central_area(
     context.state.has_inline_form = false;
     // Read before drawing: a click that leads to the diagram from another page does not focus it.
     let takes_focus = has_cluster_keys(context.state);
+    let is_covered = ui.available_width() < 2.0 * room.x;
     let drawn = CentralPanel::no_frame().frame(frame).show(ui, |ui| {
+        if is_covered {
+            return views.iter_mut().for_each(|view| view.on_hidden(context));
+        }
+
         above(ui, context);
         if reported::has_never_connected(context.snapshot) {
             return remote::connection_page::draw(ui, context);
@@ -136,6 +130,12 @@ fn draw_central_area(
         }
     });
 
+    let below_notices = if is_covered {
+        context.ctx.content_rect()
+    } else {
+        drawn.response.rect
+    };
+    notices::set_right_edge(context.ctx, below_notices.right());
     let view = takes_focus.then_some(drawn.response.rect);
     // A panel that a click opened in this frame is not drawn yet, and keeps keyboard focus.
     if form.is_some() || !context.state.shows_form_panel() {
@@ -154,12 +154,13 @@ fn draw_central_area(
     finish_key_requests(context.state);
 }
 
-/// Draws the panel beside the view: an open form, else the lesson, else the inspector.
+/// Draws the panel beside the view: an open form, else the reader, else the lesson, else the inspector.
 pub fn draw_side_panel(ui: &mut Ui, view: &mut ViewContext<'_>) {
     match view.state.form_panel {
         Some(FormPanel::Produce) => produce::panel::draw(ui, view),
         Some(FormPanel::Consume) => consume::panel::draw(ui, view),
         Some(FormPanel::Reset) => groups::reset_panel::draw(ui, view),
+        None if records::reader::is_open(view.state) => records::reader::draw(ui, view),
         None if view.state.shows_lesson() => lessons::panel::draw(ui, view),
         None if view.state.has_lesson_panel() => {
             if widgets::link(ui, "← Back to the experiment").clicked() {

@@ -20,6 +20,7 @@ use crate::three_brokers::shop_with;
 
 /// Labels that an engineer who has never seen Kafka understands, or that appear next to their term.
 const EVERYDAY: &[&str] = &[
+    "changes",
     "progress",
     "Advertised",
     "Application",
@@ -186,7 +187,7 @@ fn every_label_is_explained_or_an_everyday_word() {
         !path.starts_with(root.join("tests")) && !path.iter().any(|part| part == "assets")
     });
     let label = Regex::new(
-        r#"(?:facts\s*\.\s*(?:mono|text|coloured|one_line|path|custom)|Column::\w+|\b(?:labeled_)?row)\(\s*(?:ui,\s*)?"([^"]+)""#,
+        r#"(?:facts\s*\.\s*(?:mono|internal_id|text|coloured|one_line|path|custom)|Column::\w+|\b(?:labeled_)?row)\(\s*(?:ui,\s*)?"([^"]+)""#,
     );
     let label = label.unwrap();
     let mut labels = std::collections::BTreeSet::new();

@@ -3,8 +3,7 @@
 //! `make frames` runs it optimised, and prints a line per scenario. The goal is 8 ms at the 99th percentile. A debug build only
 //! checks that the scenarios that are not ignored can be drawn.
 
-use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use egui::{Event, MouseWheelUnit, Pos2, RawInput, Rect, Vec2};
 use klar_app::App;
@@ -15,12 +14,14 @@ use klar_app::features::flow::state::FlowViewState;
 use klar_app::features::records::state::RecordsRequest;
 use klar_app::features::traffic::state::TrafficViewState;
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_model::{FocusedRecordFields, MAX_BROWSE_ROWS, RecordLookup};
+use klar_cluster::Cluster;
+use klar_model::{Command, MAX_BROWSE_ROWS};
 use klar_query::isolation::LogPerspective;
 use klar_source::SnapshotSource;
 use klar_widgets::theme;
 
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
+use crate::pinned_source::PinnedSource;
 use crate::record_browser::shop;
 use crate::remote;
 use crate::share_groups::fake as share_fake;
@@ -45,18 +46,33 @@ fn measure(name: &str, fixture: &Fixture, setup: impl FnOnce(&mut UiState)) {
         fixture.set_now_ms(NOW_MS + frame as i64 * FRAME_MS);
         // Building the snapshot is the source's work, so it is done before the clock starts.
         fixture.latest();
-        let input = input(frame);
-        let started = Instant::now();
-        let output = ctx.run_ui(input, |ui| app.draw(ui));
-        let mut textures = output.textures_delta;
-        textures.clear();
-        let primitives = ctx.tessellate(output.shapes, output.pixels_per_point);
-        let cost = started.elapsed();
-        assert!(!primitives.is_empty());
+        let (cost, _) = draw_frame(&ctx, &mut app, frame);
         if frame >= WARM_UP {
             costs.push(cost);
         }
     }
+    print_costs(name, costs);
+}
+
+/// Returns what a frame costs, and whether it says that a record is still on its way.
+fn draw_frame(ctx: &egui::Context, app: &mut App, frame: usize) -> (Duration, bool) {
+    let input = input(frame, app.state_mut().location.shows_reader);
+    let started = Instant::now();
+    let mut output = ctx.run_ui(input, |ui| app.draw(ui));
+    output.textures_delta.clear();
+    let drawing = started.elapsed();
+
+    let is_loading = output.shapes.iter().any(|clipped| {
+        matches!(&clipped.shape, egui::Shape::Text(shape) if shape.galley.text().ends_with("ding…"))
+    });
+
+    let started = Instant::now();
+    let primitives = ctx.tessellate(output.shapes, output.pixels_per_point);
+    assert!(!primitives.is_empty());
+    (drawing + started.elapsed(), is_loading)
+}
+
+fn print_costs(name: &str, mut costs: Vec<Duration>) {
     costs.sort();
     let at = |share: f64| costs[((costs.len() - 1) as f64 * share) as usize];
     let (p50, p99) = (at(0.5), at(0.99));
@@ -67,9 +83,10 @@ fn measure(name: &str, fixture: &Fixture, setup: impl FnOnce(&mut UiState)) {
     );
 }
 
-/// The pointer is over the central area, and its wheel turns now and then.
-fn input(frame: usize) -> RawInput {
-    let mut events = vec![Event::PointerMoved(Pos2::new(700.0, 400.0))];
+/// The pointer is over the central area or the reader, and its wheel turns now and then.
+fn input(frame: usize, is_reading: bool) -> RawInput {
+    let x = if is_reading { 1100.0 } else { 700.0 };
+    let mut events = vec![Event::PointerMoved(Pos2::new(x, 400.0))];
     if frame.is_multiple_of(3) {
         let back = if (frame / 30).is_multiple_of(2) {
             -1.0
@@ -317,48 +334,63 @@ fn frame_cost_of_10_000_acls() {
 
 #[test]
 #[ignore = "prints figures, which are not tests: make frames runs it optimised"]
-fn frame_cost_of_a_record_of_one_mebibyte_on_one_line() {
-    for (name, form, value) in [
-        ("text", ValueFormat::Text, "x".repeat(1024 * 1024)),
-        ("hex", ValueFormat::Hex, "x".repeat(1024 * 1024)),
-        (
-            "fields",
-            ValueFormat::Fields,
-            format!("[{}1]", "123456789,".repeat(104_857)),
-        ),
-        (
-            "JSON",
-            ValueFormat::Json,
-            format!("[{}1]", "123456789,".repeat(104_857)),
-        ),
-    ] {
-        let fixture = Fixture::shop();
-        // The cluster decodes a record once, however many snapshots contain it.
-        let fields = Arc::new(FocusedRecordFields {
-            topic: "orders".into(),
-            partition: PartitionIndex(1),
-            offset: Offset(900),
-            record: shop::decode_whole(&value),
-        });
-        fixture.edit(move |snapshot| {
-            snapshot.record_fields = Some(Arc::clone(&fields));
-            if let Some(record) = &mut snapshot.record
-                && let RecordLookup::Found(record) = Arc::make_mut(record)
-            {
-                record.value_len = value.len() as u64;
-                record.value = Some(value.clone().into_bytes());
-            }
-        });
-        measure(&format!("1 MiB record as {name}"), &fixture, |state| {
-            at("orders", TopicTab::Log)(state);
-            state.preferences.body = form;
-            state.select(SelectedItem::Record(
-                "orders".into(),
-                PartitionIndex(1),
-                Offset(900),
-            ));
-        });
+fn frame_cost_of_reading_a_large_record() {
+    let item = r#"{"sku":"SKU-7731","quantity":3,"price":10.50,"warehouse":"Oslo"},"#;
+    for megabytes in [1, 10] {
+        let bytes = megabytes * 1_000_000;
+        let json = format!(r#"{{"items":[{}null]}}"#, item.repeat(bytes / item.len()));
+        let line = "x".repeat(bytes);
+
+        for (name, form, value) in [
+            ("JSON", ValueFormat::Fields, &json),
+            ("one line of text", ValueFormat::Fields, &line),
+            ("bytes", ValueFormat::Hex, &json),
+        ] {
+            measure_reader(&format!("reading {megabytes} MB as {name}"), form, value);
+        }
     }
+}
+
+/// Prints the slowest frame from opening a record until it is shown, and then what scrolling costs.
+fn measure_reader(name: &str, form: ValueFormat, value: &str) {
+    let cluster = Cluster::with_brokers(1).unwrap();
+    let topic = Command::CreateTopic {
+        name: "orders".into(),
+        partitions: 1,
+        replication_factor: 1,
+        configs: vec![("max.message.bytes".into(), "16000000".into())],
+    };
+    cluster.run(topic).unwrap();
+    cluster.produce("orders", "o-1", value).unwrap();
+
+    let mut app = PinnedSource::on_cluster(&cluster).app();
+    app.state_mut().open_tab("orders", TopicTab::Records);
+    let ctx = egui::Context::default();
+    theme::install(&ctx);
+    for frame in 0..WARM_UP {
+        draw_frame(&ctx, &mut app, frame);
+    }
+
+    let state = app.state_mut();
+    state.select(SelectedItem::Record(
+        "orders".into(),
+        PartitionIndex(0),
+        Offset(0),
+    ));
+    (state.preferences.body, state.location.shows_reader) = (form, true);
+    let (opened, mut frame, mut slowest) = (Instant::now(), WARM_UP, Duration::ZERO);
+    klar_testing::eventually_ok("the whole record", || {
+        let (cost, is_loading) = draw_frame(&ctx, &mut app, frame);
+        (frame, slowest) = (frame + 1, slowest.max(cost));
+        if is_loading { Err("loading") } else { Ok(()) }
+    });
+    println!(
+        "frame cost, {name}: shown after {:.0?}, slowest opening frame {slowest:.2?}",
+        opened.elapsed()
+    );
+
+    let costs = (frame..frame + FRAMES).map(|frame| draw_frame(&ctx, &mut app, frame).0);
+    print_costs(name, costs.collect());
 }
 
 #[test]

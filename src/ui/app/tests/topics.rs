@@ -144,6 +144,8 @@ fn a_record_in_hex_across_themes_and_sizes() {
         |state| {
             at("orders", TopicTab::Records)(state);
             state.preferences.body = ValueFormat::Hex;
+            state.select(record("orders", 0, 980));
+            state.location.shows_reader = true;
         },
         select(record("orders", 0, 980)),
     );

@@ -1,8 +1,9 @@
 //! Actions of the record browser.
 
+use super::reader;
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
-use crate::context::state::DialogKind;
+use crate::context::state::{DialogKind, ViewKey};
 
 const GROUP: &str = "Topics";
 
@@ -13,6 +14,13 @@ pub const ACTIONS: &[UiAction] = &[
         shortcut: None,
         is_enabled: can_search_all_topics,
         run: |view| view.state.open_all_topics(),
+    },
+    UiAction {
+        name: "Open this record at full size",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| view.state.location.view != ViewKey::Topics && reader::can_open(view),
+        run: reader::open,
     },
     UiAction {
         name: "Choose this topic's key and value formats",

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use egui::containers::menu::menu_style;
 use egui::{Align, Id, Layout, Popup, PopupAnchor, PopupKind, SetOpenCommand, Ui};
-use klar_decode::equality_filter;
+use klar_decode::{HeaderValue, equality_filter};
 use klar_model::{
     AttributeValue, FieldPath, FieldTree, FieldTreeLimit, FieldValue, RecordAttribute, RecordPart,
 };
@@ -18,7 +18,7 @@ use super::state::RecordsRequest;
 use crate::context::ViewContext;
 
 /// The longest value that is put into a filter.
-const MAX_FILTER_VALUE_BYTES: usize = 1_024;
+pub const MAX_FILTER_VALUE_BYTES: usize = 1_024;
 
 /// What the menu's entries act on. An entry is left out if it does not apply.
 #[derive(Debug, Default)]
@@ -80,16 +80,23 @@ impl FieldMenuTarget {
     pub fn header(topic: &str, name: &[u8], value: Option<&[u8]>) -> FieldMenuTarget {
         let quoted = |text: &str| serde_json::Value::from(text).to_string();
         let path = format!("headers[{}]", quoted(&String::from_utf8_lossy(name)));
-        let text = value.filter(|value| value.len() <= MAX_FILTER_VALUE_BYTES);
-        let text = text.and_then(|value| std::str::from_utf8(value).ok());
+        let value = HeaderValue::decode(name, value);
+        let (text, condition) = match value {
+            HeaderValue::Text(text) if text.len() <= MAX_FILTER_VALUE_BYTES => {
+                (Some(text), Some(format!("{path} == {}", quoted(text))))
+            }
+            HeaderValue::Number(number) => (None, Some(format!("int({path}) == {number}"))),
+            _ => (None, None),
+        };
+
         // Of a W3C trace context, only the trace id stays the same from one service to the next.
         let trace_id = text.filter(|_| name == b"traceparent");
         let trace_id = trace_id.and_then(|text| text.split('-').nth(1));
         let search_text = trace_id.or(text).filter(|text| !text.trim().is_empty());
         FieldMenuTarget {
             topic: topic.to_owned(),
-            value: String::from_utf8_lossy(value.unwrap_or_default()).into_owned(),
-            condition: text.map(|text| format!("{path} == {}", quoted(text))),
+            value: value.to_string(),
+            condition,
             search_text: search_text.map(str::to_owned),
             attribute: String::from_utf8(name.to_vec())
                 .ok()

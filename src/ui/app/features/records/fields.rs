@@ -1,36 +1,34 @@
-//! The contents of the inspected record: its value as fields, JSON, text or bytes, its key, and its headers.
-//!
-//! Rows and lines are prepared once for a record, and only the visible ones are laid out. Long values are shown in parts.
+//! The contents of the inspected record: the fields of its key and value, and its headers. Only visible rows are laid out.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use egui::text::{LayoutJob, TextFormat};
-use egui::{CornerRadius, Frame, Id, Label, Margin, RichText, Ui};
-use klar_decode::{RecordDecoder, RecordInput, SchemaNeeded};
+use egui::{Context, CornerRadius, Frame, Id, Key, Label, Margin, Modifiers, RichText, Ui};
+use klar_decode::{HeaderValue, RecordDecoder, RecordInput, SchemaNeeded};
 use klar_model::{
     DecodedPart, FieldTree, FieldTreeLimit, FieldValue, FocusedRecordFields, RecordDetail,
-    RecordFocus, RecordPart,
+    RecordFormat, RecordPart,
 };
 use klar_query::format;
 use klar_query::record_fields::{
-    json_lines, short_text, style_of, subject_text, tree_rows, value_text,
+    is_stored_as_text, short_text, style_of, subject_text, tree_rows, value_text,
 };
 use klar_query::record_text::{
-    PAGE_BYTES, SyntaxStyle, WrappedText, format_text, hex_bytes_per_row, hex_row, hex_row_count,
-    preview,
+    SyntaxStyle, hex_bytes_per_row, hex_preview, hex_row, hex_row_count, preview,
 };
-use klar_widgets::field_row::{FieldRow, field_row, syntax_color};
-use klar_widgets::theme::records::{MONO_CHAR, TEXT_LINE, TREE_ROW};
+use klar_widgets::field_row::{FieldRow, field_row};
+use klar_widgets::theme::records::{TEXT_LINE, TREE_ROW};
 use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 use klar_widgets::{self as widgets, ScrollingRows};
 
 use super::field_menu::{self, FieldMenuTarget};
 use crate::context::ViewContext;
-use crate::context::state::ValueFormat;
 
 /// The most characters of a name or value in a row, which its tooltip shows.
-const MAX_ROW_CHARS: usize = 400;
+pub const MAX_ROW_CHARS: usize = 400;
+/// The most bytes that are shown of a value without fields.
+const MAX_PREVIEW_BYTES: usize = 320;
 /// The most fields whose folding is remembered.
 const MAX_TOGGLED_FIELDS: usize = 1_024;
 
@@ -42,25 +40,21 @@ pub struct InspectedRecord<'a> {
 }
 
 /// Builds a value, or returns the one of the last frame if its key is the same.
-fn cached<K, V>(ui: &Ui, id: Id, key: K, build: impl FnOnce() -> V) -> Arc<V>
+pub fn cached<K, V>(ctx: &Context, id: Id, key: K, build: impl FnOnce() -> V) -> Arc<V>
 where
     K: PartialEq + Clone + Send + Sync + 'static,
     V: Send + Sync + 'static,
 {
-    let kept = ui.data(|data| data.get_temp::<(K, Arc<V>)>(id));
+    let kept = ctx.data(|data| data.get_temp::<(K, Arc<V>)>(id));
     let kept = kept.filter(|(was, _)| *was == key);
     let value = kept.map_or_else(|| Arc::new(build()), |(_, value)| value);
     // An equal key is replaced too, so that the next comparison can stop at its address.
-    ui.data_mut(|data| data.insert_temp(id, (key, Arc::clone(&value))));
+    ctx.data_mut(|data| data.insert_temp(id, (key, Arc::clone(&value))));
     value
 }
 
 /// The record's decoded key and value; `None` until the cluster has them.
-pub fn decoded(
-    ui: &Ui,
-    view: &ViewContext<'_>,
-    record: &RecordDetail,
-) -> Option<Arc<FocusedRecordFields>> {
+pub fn decoded(view: &ViewContext<'_>, record: &RecordDetail) -> Option<Arc<FocusedRecordFields>> {
     let place = (record.partition, record.offset);
     let reported = view.snapshot.record_fields.clone();
     let reported =
@@ -76,7 +70,7 @@ pub fn decoded(
         record.batch.crc,
         formats.clone(),
     );
-    Some(cached(ui, Id::unique("recorded fields"), key, || {
+    Some(cached(view.ctx, Id::unique("recorded fields"), key, || {
         let mut decoder = RecordDecoder::new(&record.topic, formats);
 
         // One key says too little about its format, so the topic's other recorded keys decide.
@@ -132,6 +126,10 @@ fn draw_format_line(ui: &mut Ui, view: &mut ViewContext<'_>, decoded: &DecodedPa
         }
         widgets::muted(ui, &format::bytes(bytes));
     });
+    draw_decoding_error(ui, decoded);
+}
+
+pub fn draw_decoding_error(ui: &mut Ui, decoded: &DecodedPart) {
     if let Err(why) = &decoded.fields {
         let why = short_text(why.trim_end_matches('.'), MAX_ROW_CHARS);
         let text = RichText::new(format!("Cannot decode: {why}."));
@@ -139,91 +137,40 @@ fn draw_format_line(ui: &mut Ui, view: &mut ViewContext<'_>, decoded: &DecodedPa
     }
 }
 
-/// The ways in which a value can be shown, the default first.
-fn value_formats(decoded: &DecodedPart) -> &'static [(ValueFormat, &'static str)] {
-    use ValueFormat::{Fields, Hex, Json, Text};
-    let root = decoded.fields.as_ref().ok();
-    match root.and_then(|tree| Some(&tree.nodes.first()?.value)) {
-        None | Some(FieldValue::Bytes(_)) => &[(Hex, "Bytes"), (Text, "Text")],
-        // Text is the ordinary way to show this value, so choosing it must not affect undecodable ones.
-        Some(FieldValue::Text(_)) => &[(Fields, "Text"), (Hex, "Bytes")],
-        Some(_) => &[(Fields, "Fields"), (Json, "JSON"), (Hex, "Bytes")],
-    }
+/// Whether a key or value is best shown as bytes.
+pub fn is_binary(decoded: &DecodedPart) -> bool {
+    decoded.format == RecordFormat::Bytes || decoded.fields.is_err() && !is_stored_as_text(decoded)
 }
 
+/// Draws the value's fields, or the beginning of its text or bytes.
 pub fn draw_value(ui: &mut Ui, view: &mut ViewContext<'_>, record: InspectedRecord<'_>) {
     let (Some(decoded), Some(bytes)) = (&record.fields.record.value, &record.detail.value) else {
         return;
     };
     draw_format_line(ui, view, decoded, record.detail.value_len);
-    let (offered, preferred) = (value_formats(decoded), view.state.preferences.body);
-    let is_offered = offered.iter().any(|(form, _)| *form == preferred);
-    let mut form = if is_offered { preferred } else { offered[0].0 };
-    if widgets::choices(ui, &mut form, offered) {
-        view.state.preferences.body = form;
-    }
-    let detail = record.detail;
-    let pages_id = Id::unique("pages of the inspected value");
-    let place = RecordFocus {
-        topic: detail.topic.clone(),
-        partition: detail.partition,
-        offset: detail.offset,
-    };
-    let kept = ui.data(|data| data.get_temp::<(RecordFocus, usize)>(pages_id));
-    let kept = kept.filter(|(was, _)| *was == place);
-    let max_bytes = kept.map_or(PAGE_BYTES, |(_, max_bytes)| max_bytes);
-    let tree = decoded.fields.as_ref().ok();
-    let has_more = value_card(ui, |ui| {
-        draw_value_as(ui, view, record, tree, form, max_bytes)
+
+    let is_cut = value_card(ui, |ui| match &decoded.fields {
+        _ if is_binary(decoded) => {
+            let start = &bytes[..bytes.len().min(MAX_PREVIEW_BYTES)];
+            draw_hex(ui, start, size::BODY_MAX, 0.0);
+            start.len() < bytes.len()
+        }
+        Ok(tree) if decoded.format != RecordFormat::Text => {
+            draw_tree(ui, view, record, RecordPart::Value, tree);
+            tree.truncated
+        }
+        _ => {
+            let start = &bytes[..bytes.len().min(MAX_PREVIEW_BYTES)];
+            let text = preview(start, record.detail.value_len, usize::MAX);
+            widgets::bidi::wrapped_label(ui, RichText::new(text).font(theme::mono()));
+            start.len() < bytes.len()
+        }
     });
-    let is_raw = matches!(form, ValueFormat::Hex | ValueFormat::Text);
-    let is_cut = (bytes.len() as u64) < detail.value_len
-        || !is_raw && tree.is_some_and(|tree| tree.truncated);
-    if has_more && widgets::button(ui, "Show more").clicked() {
-        ui.data_mut(|data| data.insert_temp(pages_id, (place, max_bytes + PAGE_BYTES)));
-    } else if !has_more && is_cut {
+    if is_cut {
         widgets::small_wrapped(
             ui,
-            "This is only the beginning. An export has the whole value.",
+            "This is only the beginning. Open the record for the rest.",
         );
-    }
-}
-
-/// Draws about `max_bytes` of the value. Returns true if there is more.
-fn draw_value_as(
-    ui: &mut Ui,
-    view: &mut ViewContext<'_>,
-    record: InspectedRecord<'_>,
-    tree: Option<&FieldTree>,
-    form: ValueFormat,
-    max_bytes: usize,
-) -> bool {
-    let bytes = record.detail.value.as_deref().unwrap_or_default();
-    let shown = &bytes[..bytes.len().min(max_bytes)];
-    let root = tree.and_then(|tree| Some(&tree.nodes.first()?.value));
-    match (form, tree, root) {
-        (ValueFormat::Hex, ..) => {
-            draw_hex(ui, shown);
-            shown.len() < bytes.len()
-        }
-        (ValueFormat::Fields, _, Some(FieldValue::Text(text))) => {
-            let start = &text.as_bytes()[..text.floor_char_boundary(max_bytes)];
-            draw_lines(ui, record, (form, max_bytes), |columns| {
-                (format_text(start, columns), start.len() == text.len())
-            })
-        }
-        (ValueFormat::Fields, Some(tree), _) => {
-            draw_tree(ui, view, record, RecordPart::Value, tree);
-            false
-        }
-        (ValueFormat::Json, Some(tree), _) => {
-            draw_lines(ui, record, (form, max_bytes), |columns| {
-                json_lines(tree, columns, max_bytes)
-            })
-        }
-        _ => draw_lines(ui, record, (form, max_bytes), |columns| {
-            (format_text(shown, columns), shown.len() == bytes.len())
-        }),
     }
 }
 
@@ -250,9 +197,14 @@ pub fn draw_headers(ui: &mut Ui, view: &mut ViewContext<'_>, record: &RecordDeta
     let text = |bytes: &[u8]| preview(bytes, bytes.len() as u64, MAX_ROW_CHARS);
     scrolling_rows(ui, id, TREE_ROW, record.headers.len(), |ui, index| {
         let (name, value) = &record.headers[index];
-        let (shown, style) = match value {
-            Some(value) => (text(value), SyntaxStyle::Plain),
-            None => ("null".to_owned(), SyntaxStyle::Punctuation),
+        let (shown, style) = match HeaderValue::decode(name, value.as_deref()) {
+            HeaderValue::Null => ("null".to_owned(), SyntaxStyle::Punctuation),
+            HeaderValue::Number(number) => (number.to_string(), SyntaxStyle::Number),
+            HeaderValue::Text(text) => (short_text(text, MAX_ROW_CHARS), SyntaxStyle::Plain),
+            HeaderValue::Bytes(bytes) => (
+                hex_preview(bytes, bytes.len() as u64, MAX_ROW_CHARS),
+                SyntaxStyle::Plain,
+            ),
         };
         let row = FieldRow {
             name: &text(name),
@@ -315,7 +267,7 @@ fn draw_tree(
     let toggled = ui.data(|data| data.get_temp::<Arc<BTreeSet<u64>>>(id));
     let mut toggled = toggled.unwrap_or_default();
     let key = (Arc::clone(record.fields), Arc::clone(&toggled));
-    let rows = cached(ui, id, key, || tree_rows(tree, &toggled));
+    let rows = cached(view.ctx, id, key, || tree_rows(tree, &toggled));
     let (mut target, mut clicked) = (None, None);
     scrolling_rows(ui, id, TREE_ROW, rows.len(), |ui, at| {
         let (row, node) = (rows[at], &tree.nodes[rows[at].index]);
@@ -358,44 +310,41 @@ fn draw_tree(
     field_menu::draw(ui, view, id.with("menu"), target);
 }
 
-/// Draws the lines that `build` makes for a number of columns. Returns true if they are only the first part.
-fn draw_lines(
-    ui: &mut Ui,
-    record: InspectedRecord<'_>,
-    form_and_bytes: (ValueFormat, usize),
-    build: impl FnOnce(usize) -> (WrappedText, bool),
-) -> bool {
-    let (id, theme) = (
-        Id::unique("lines of the inspected value"),
-        ColorTheme::of(ui),
-    );
-    let columns = ((ui.available_width() - space::S) / MONO_CHAR) as usize;
-    // Undecodable values have equal fields, and a recreated topic has other bytes at the same offset.
-    let crc = record.detail.batch.crc;
-    let key = (Arc::clone(record.fields), crc, form_and_bytes, columns);
-    let built = cached(ui, id, key, || build(columns));
-    let (lines, is_whole) = &*built;
-    scrolling_rows(ui, id, TEXT_LINE, lines.len(), |ui, index| {
-        let mut job = LayoutJob::default();
-        for (text, style) in lines.line(index) {
-            let format = TextFormat::simple(theme::mono(), syntax_color(theme, style));
-            job.append(text, 0.0, format);
-        }
-        draw_line(ui, job, space::XS);
+/// Draws a hex dump into the rest of the space.
+pub fn draw_scrolling_hex(ui: &mut Ui, bytes: &[u8], takes_keys: bool) {
+    let (page, all) = (ui.available_height(), bytes.len() as f32 * TEXT_LINE);
+    let moves = [
+        (Key::PageUp, page),
+        (Key::PageDown, -page),
+        (Key::Home, all),
+        (Key::End, -all),
+    ];
+    let pressed = moves.into_iter().filter(|(key, _)| {
+        takes_keys && ui.input_mut(|input| input.consume_key(Modifiers::NONE, *key))
     });
-    !is_whole
+    let scroll = pressed.map(|(_, distance)| distance).sum();
+
+    draw_hex(ui, bytes, page, scroll);
 }
 
-fn draw_hex(ui: &mut Ui, bytes: &[u8]) {
-    let (id, theme) = (
-        Id::unique("bytes of the inspected value"),
-        ColorTheme::of(ui),
-    );
+fn draw_hex(ui: &mut Ui, bytes: &[u8], max_height: f32, scroll: f32) {
+    let theme = ColorTheme::of(ui);
     // Without a margin, eight bytes just fit into an inspector of the default width.
     let columns = ui.available_width() / theme::lane::MONO_CHAR;
     let bytes_per_row = hex_bytes_per_row(columns as usize);
     let count = hex_row_count(bytes.len(), bytes_per_row);
-    scrolling_rows(ui, id, TEXT_LINE, count, |ui, index| {
+
+    // A row that is revealed comes to the middle.
+    let id = Id::unique("bytes of the record");
+    let middle = ui.data(|data| data.get_temp(id)).unwrap_or(0.0) + max_height / 2.0 - scroll;
+    let rows = ScrollingRows {
+        id,
+        row_height: TEXT_LINE,
+        count,
+        height: (count as f32 * TEXT_LINE).min(max_height),
+        reveal: (scroll != 0.0).then(|| ((middle / TEXT_LINE) as usize).min(count)),
+    };
+    rows.show(ui, |ui, index| {
         let row = hex_row(bytes, index, bytes_per_row);
         let mut job = LayoutJob::default();
         for (text, color) in [
@@ -407,16 +356,15 @@ fn draw_hex(ui: &mut Ui, bytes: &[u8]) {
         ] {
             job.append(text, 0.0, TextFormat::simple(theme::mono_small(), color));
         }
-        draw_line(ui, job, 0.0);
+        draw_line(ui, job);
     });
 }
 
-fn draw_line(ui: &mut Ui, job: LayoutJob, margin: f32) {
+fn draw_line(ui: &mut Ui, job: LayoutJob) {
     let line = egui::vec2(ui.available_width(), TEXT_LINE);
     let layout = egui::Layout::left_to_right(egui::Align::Center);
     ui.allocate_ui_with_layout(line, layout, |ui| {
         ui.set_height(TEXT_LINE);
-        ui.add_space(margin);
         ui.add(Label::new(job).selectable(true).extend());
     });
 }

@@ -1,25 +1,18 @@
 //! The inspector for a record: its contents, who wrote and read it, its batch and position on disk, and its actions.
 
-use egui::{Id, RichText, Ui};
+use egui::{RichText, Ui};
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_model::{
-    CellKind, DecodedPart, FocusedRecordFields, PartitionBy, ProduceOne, ProducerSettings,
-    RecordDetail, RecordFocus, RecordFormat, RecordLookup, RecordPart, RecordSubjects, SchemaType,
-    SubjectChoice,
-};
+use klar_model::{CellKind, RecordAddress, RecordDetail, RecordFocus};
 use klar_query::format::{self, TimestampMs};
-use klar_query::key_colours::key_of;
-use klar_query::record_fields::{clipboard_text, is_stored_as_text};
 use klar_query::share_groups::ShareGroupRecord;
 use klar_query::source_profile::SourceProfile;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{self as widgets, header};
 
 use super::fields::{self, InspectedRecord};
-use super::follow_key::follow_record;
-use super::written_by;
+use super::loaded_record::{LoadedRecord, find_detail, selected_address};
+use super::{reader, written_by};
 use crate::context::ViewContext;
-use crate::context::state::NavigationTarget;
 
 /// The most groups that are listed under "Read by".
 const MAX_LISTED_GROUPS: usize = 5;
@@ -42,32 +35,22 @@ pub fn draw(
         &format!("{topic}-{partition} @ {}", format::signed(offset.0)),
         "record",
     );
-    match matching_lookup(view, topic, partition, offset) {
-        Some(RecordLookup::Absent { why, .. }) => {
-            widgets::paragraph(ui, why);
-        }
-        Some(RecordLookup::Found(record)) => draw_found(ui, view, record),
-        None if !view.recording.appendix().lanes.is_empty() => {
-            widgets::paragraph(
-                ui,
-                "The recording has only the newest records of each partition.",
-            );
-        }
-        None if view.present.is_some() => {
-            widgets::paragraph(
-                ui,
-                "This record was not on screen at the time, so its contents were not recorded.",
-            );
-        }
-        None => {
-            widgets::muted(ui, "Loading…");
-        }
+
+    let topic = topic.to_owned();
+    let address = RecordAddress {
+        topic,
+        partition,
+        offset,
+    };
+    match find_detail(view, &address) {
+        Ok(record) => draw_found(ui, view, record),
+        Err(why) => _ = widgets::paragraph(ui, why),
     }
 }
 
-fn draw_found(ui: &mut Ui, view: &mut ViewContext<'_>, detail: &RecordDetail) {
-    ui.add_space(-space::XS);
-    let what = match detail.kind {
+/// Explains a record that is not an ordinary one.
+pub fn kind_sentence(kind: CellKind) -> Option<&'static str> {
+    match kind {
         CellKind::Record => None,
         CellKind::Tombstone => {
             Some("∅ Tombstone: a null value, which deletes this key during compaction.")
@@ -75,11 +58,16 @@ fn draw_found(ui: &mut Ui, view: &mut ViewContext<'_>, detail: &RecordDetail) {
         CellKind::Commit => Some("Commit marker: ends a transaction; no consumer receives it."),
         CellKind::Abort => Some("Abort marker: ends a transaction; no consumer receives it."),
         CellKind::OtherControl => Some("Control record: no consumer receives it."),
-    };
+    }
+}
+
+fn draw_found(ui: &mut Ui, view: &mut ViewContext<'_>, detail: &RecordDetail) {
+    ui.add_space(-space::XS);
+    let what = kind_sentence(detail.kind);
     if let Some(what) = what {
         widgets::paragraph(ui, what);
     }
-    let fields = fields::decoded(ui, view, detail);
+    let fields = fields::decoded(view, detail);
     let record = fields
         .as_ref()
         .map(|fields| InspectedRecord { detail, fields });
@@ -110,19 +98,11 @@ fn draw_found(ui: &mut Ui, view: &mut ViewContext<'_>, detail: &RecordDetail) {
         section(ui, |ui| written_by::draw(ui, view, detail));
     }
     draw_consumer_groups(ui, view, detail);
-    let id = Id::unique("batch of the inspected record");
-    let is_unfolded = ui.data(|data| data.get_temp(id)).unwrap_or(false);
+
     // A batch that is damaged must not go unnoticed.
-    let is_unfolded = is_unfolded || !detail.batch.crc_ok;
-    let name = "Batch and place on disk";
-    let text = RichText::new(format!("{} {name}", if is_unfolded { "▾" } else { "▸" }));
-    let toggle = egui::Button::new(text.color(ColorTheme::of(ui).muted)).frame(false);
-    if ui.add(toggle).accessible_name(name).clicked() {
-        ui.data_mut(|data| data.insert_temp(id, !is_unfolded));
-    }
-    if is_unfolded {
-        draw_batch_facts(ui, view, detail);
-    }
+    widgets::fold(ui, "Batch and place on disk", !detail.batch.crc_ok, |ui| {
+        draw_batch_facts(ui, view, detail)
+    });
 }
 
 /// Draws a heading with its content close below it.
@@ -194,184 +174,28 @@ fn committed_position_text(committed: Offset, record: Offset) -> String {
 }
 
 /// The record's buttons, drawn at the foot of the inspector.
-pub fn draw_actions(
-    ui: &mut Ui,
-    view: &mut ViewContext<'_>,
-    topic: &str,
-    partition: PartitionIndex,
-    offset: Offset,
-) {
-    let snapshot = view.snapshot.clone();
-    let found = match snapshot.record.as_deref() {
-        Some(RecordLookup::Found(record))
-            if record.topic == topic
-                && (record.partition, record.offset) == (partition, offset) =>
-        {
-            Some(record)
-        }
-        _ => None,
-    };
+pub fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str) {
+    let record = selected_address(view).and_then(|address| LoadedRecord::find(view, &address).ok());
     ui.horizontal_wrapped(|ui| {
-        if let Some(record) = found {
-            let fields = fields::decoded(ui, view, record);
-            let ordinary = matches!(record.kind, CellKind::Record | CellKind::Tombstone);
-            if view.abilities.produce && ordinary {
-                // The snapshot contains only the beginning of a long key or value.
-                let whole = record.value.as_ref().map_or(0, Vec::len) as u64 == record.value_len
-                    && record.key.as_ref().map_or(0, Vec::len) as u64 == record.key_len;
-                let why_not = "Too large: only its beginning was loaded.";
-                if widgets::button_if(ui, whole, "Edit and send again", why_not).clicked() {
-                    let (record, subjects) = editable_copy(record, fields.as_deref());
-                    view.state
-                        .navigate(NavigationTarget::ResendRecord(Box::new((record, subjects))));
+        if let Some(record) = record {
+            if reader::can_open(view) {
+                let open = widgets::primary_button(ui, "Open").accessible_name("Open at full size");
+                if open
+                    .on_hover_text("Read, search and compare this record at full size (Enter)")
+                    .clicked()
+                {
+                    reader::open(view);
                 }
             }
-            draw_follow_button(ui, view, record);
-            copy_menu(ui, view, record, fields.as_deref());
+            record.draw_edit_button(ui, view, widgets::button);
+            record.draw_copy_menu(ui, view);
+            record.draw_follow_button(ui, view);
         }
+
         let is_open = view.state.location.open_topic.as_deref() == Some(topic)
             && !view.state.location.shows_all_topics;
         if !is_open && widgets::button(ui, "Open log").clicked() {
             view.state.open_log(topic);
-        }
-    });
-}
-
-/// Draws the button that follows this key, or stops following it.
-fn draw_follow_button(ui: &mut Ui, view: &mut ViewContext<'_>, record: &RecordDetail) {
-    let Some(key) = key_of(record) else {
-        return;
-    };
-    let why = "Shows this key's path in Flow, and highlights its records in every view.";
-    if view.state.key_palette.is_followed(&key) {
-        if widgets::button(ui, "Stop following").clicked() {
-            view.state.stop_following();
-        }
-    } else if widgets::button(ui, "Follow this key")
-        .on_hover_text(why)
-        .clicked()
-    {
-        follow_record(view, record);
-    }
-}
-
-fn matching_lookup<'a>(
-    view: &ViewContext<'a>,
-    topic: &str,
-    partition: PartitionIndex,
-    offset: Offset,
-) -> Option<&'a RecordLookup> {
-    let saved = view
-        .recording
-        .record(view.snapshot, topic, partition, offset);
-    let lookup = saved.or(view.snapshot.record.as_deref())?;
-    let about = match lookup {
-        RecordLookup::Found(record) if record.topic != topic => return None,
-        RecordLookup::Found(record) => (record.partition, record.offset),
-        RecordLookup::Absent {
-            partition, offset, ..
-        } => (*partition, *offset),
-    };
-    (about == (partition, offset)).then_some(lookup)
-}
-
-/// The initial values of the produce panel: the same key, value, headers and partition. A key or value with
-/// a schema becomes JSON that is encoded with the same schema again.
-fn editable_copy(
-    record: &RecordDetail,
-    fields: Option<&FocusedRecordFields>,
-) -> (ProduceOne, RecordSubjects) {
-    let mut headers = record.headers.clone();
-    let mut editable = |part: RecordPart, bytes: &Option<Vec<u8>>| {
-        let decoded = fields.and_then(|fields| fields.record.part(part));
-        let Some((json, subject)) = decoded.and_then(json_with_subject) else {
-            return (bytes.clone(), None);
-        };
-        // The schema's id will be in the payload, and consumers would prefer a header that names one.
-        let id_header = klar_decode::schema_id_header(part);
-        headers.retain(|(name, _)| name != id_header.as_bytes());
-        (Some(json.into_bytes()), Some(subject))
-    };
-    let (key, key_subject) = editable(RecordPart::Key, &record.key);
-    let (value, value_subject) = editable(RecordPart::Value, &record.value);
-    let record = ProduceOne {
-        topic: record.topic.clone(),
-        key,
-        value,
-        headers,
-        settings: ProducerSettings {
-            partition: PartitionBy::Fixed(record.partition),
-            ..ProducerSettings::default()
-        },
-        ..ProduceOne::default()
-    };
-    let subjects = RecordSubjects {
-        key: key_subject,
-        value: value_subject,
-    };
-    (record, subjects)
-}
-
-/// `None` unless the key or value has a subject and was decoded completely.
-fn json_with_subject(decoded: &DecodedPart) -> Option<(String, SubjectChoice)> {
-    let (subject, version) = decoded.subject.as_ref()?;
-    let tree = decoded
-        .fields
-        .as_ref()
-        .ok()
-        .filter(|tree| !tree.truncated)?;
-    let root = tree.nodes.first()?;
-    let is_message = decoded.format == RecordFormat::Registry(Some(SchemaType::Protobuf));
-    let subject = SubjectChoice {
-        subject: subject.to_string(),
-        version: Some(*version),
-        message: is_message.then(|| root.type_name.to_string()),
-    };
-    Some((klar_decode::node_json(tree, 0, true), subject))
-}
-
-/// A key or value for the clipboard: as it is stored if that is text, and otherwise decoded.
-fn text_to_copy(
-    record: &RecordDetail,
-    fields: Option<&FocusedRecordFields>,
-    part: RecordPart,
-) -> String {
-    let decoded = fields.and_then(|fields| fields.record.part(part));
-    let decoded = decoded.filter(|decoded| !is_stored_as_text(decoded));
-    let tree = decoded.and_then(|decoded| decoded.fields.as_ref().ok());
-    if let Some(tree) = tree.filter(|tree| !tree.nodes.is_empty()) {
-        return clipboard_text(tree, 0);
-    }
-    let bytes = match part {
-        RecordPart::Key => &record.key,
-        RecordPart::Value => &record.value,
-    };
-    String::from_utf8_lossy(bytes.as_deref().unwrap_or_default()).into_owned()
-}
-
-fn copy_menu(
-    ui: &mut Ui,
-    view: &mut ViewContext<'_>,
-    record: &RecordDetail,
-    fields: Option<&FocusedRecordFields>,
-) {
-    ui.menu_button("Copy", |ui| {
-        for (name, part, bytes) in [
-            ("Value", RecordPart::Value, &record.value),
-            ("Key", RecordPart::Key, &record.key),
-        ] {
-            if bytes.is_some() && widgets::button(ui, name).clicked() {
-                view.copy(
-                    text_to_copy(record, fields, part),
-                    &format!("{name} copied"),
-                );
-                ui.close();
-            }
-        }
-        if widgets::button(ui, "Position").clicked() {
-            let position = format!("{}-{}@{}", record.topic, record.partition, record.offset);
-            view.copy(position, "Position copied");
-            ui.close();
         }
     });
 }

@@ -3,12 +3,17 @@
 pub mod actions;
 pub mod all_topics;
 mod cells;
+mod clipboard;
 mod controls;
 mod field_menu;
 mod fields;
 pub mod follow_key;
 pub mod formats_dialog;
 pub mod inspector;
+mod loaded_record;
+pub mod reader;
+pub mod row_actions;
+mod row_selection;
 pub mod state;
 pub mod tab;
 mod table;

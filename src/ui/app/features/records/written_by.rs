@@ -45,6 +45,14 @@ pub fn can_be_traced(view: &ViewContext<'_>, record: &RecordDetail) -> bool {
     is_produced && view.is_tracing() && view.snapshot.traffic.is_some()
 }
 
+/// The name of the client that wrote the record, if it is known.
+pub fn name(ui: &Ui, view: &mut ViewContext<'_>, record: &RecordDetail) -> Option<String> {
+    match can_be_traced(view, record).then(|| find_writer(ui, view, record).writer)? {
+        WritingClient::Named(name) if !name.is_empty() => Some(name),
+        _ => None,
+    }
+}
+
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, record: &RecordDetail) {
     widgets::heading(ui, "Written by");
     let search = find_writer(ui, view, record);

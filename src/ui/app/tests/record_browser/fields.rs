@@ -1,4 +1,4 @@
-//! The record inspector: its tree, JSON and bytes, and the menu of a field.
+//! The record inspector: its tree, its facts, and the menu of a field.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use klar_app::context::state::PlaybackPosition;
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_model::{FieldTree, RecordLookup};
 use klar_query::format;
-use klar_query::record_fields::{json_lines, tree_rows};
+use klar_query::record_fields::tree_rows;
 
 use super::shop::{TRACE_ID, UNDECODABLE, avro_shop, decode_whole};
 use super::*;
@@ -33,16 +33,12 @@ fn a_tree_folds_and_stays_so_for_the_next_record() {
 }
 
 #[test]
-fn a_value_is_also_shown_as_json_and_bytes() {
+fn a_record_lists_its_groups_and_folds_its_batch() {
     let mut window = open_records_in(&avro_shop(), SIZES[2], true);
     select_order(&mut window, 2);
     window.get_by_label("is 1,204 offsets before it");
     window.get_by_label("has committed past it");
-    click(&mut window, "JSON");
-    window.get_by_label("  \"total\": 249.90,");
-    save_and_check(&mut window, "records-json", true, SIZES[2]);
-    click(&mut window, "Bytes");
-    window.get_by_label_contains("0000 00 00 00 00 07");
+    save_and_check(&mut window, "records-inspector", true, SIZES[2]);
     assert!(!shows(&window, "CRC-32C"));
     window
         .get_by_label("Batch and place on disk")
@@ -137,9 +133,17 @@ fn a_record_leads_to_its_subject_and_is_edited_as_json() {
     let fixture = avro_shop();
     let mut window = open_records(&fixture);
     select_order(&mut window, 2);
-    for label in ["Edit and send again", "Send to orders"] {
+    for label in ["Edit a copy", "Send to orders"] {
         click(&mut window, label);
     }
+    assert!(matches!(
+        fixture.commands().pop(),
+        Some(Command::Produce(_))
+    ));
+
+    let text = window.get_by_label("Record value").value().unwrap();
+    crate::harness::type_over(&mut window, "Record value", &text.replace('\n', ""));
+    click(&mut window, "Send to orders");
     let Some(Command::Encode { subjects, records }) = fixture.commands().pop() else {
         panic!("{:?}", fixture.commands());
     };
@@ -213,31 +217,6 @@ fn a_recorded_record_without_fields_is_decoded_by_the_window() {
     state(&mut window).show_past(moment);
     a_second_later(&mut window);
     window.get_by_label("order, 80126, number");
-}
-
-#[test]
-fn json_is_indented_exact_and_limited() {
-    let tree = tree_of(r#"{"a":[1.50,{}],"b\n":{"c":18446744073709551615},"d":"x\u202ey"}"#);
-    let text = |max_bytes| {
-        let (lines, is_whole) = json_lines(&tree, 60, max_bytes);
-        let line = |index| lines.line(index).map(|(text, _)| text).collect::<String>();
-        (
-            (0..lines.len()).map(line).collect::<Vec<_>>().join("\n"),
-            is_whole,
-        )
-    };
-    let whole = r#"{
-  "a": [
-    1.50,
-    {}
-  ],
-  "b\n": {
-    "c": 18446744073709551615
-  },
-  "d": "x\u202ey"
-}"#;
-    assert_eq!(text(1_000), (whole.to_owned(), true));
-    assert_eq!(text(9), ("{\n  \"a\": [\n    1.…".to_owned(), false));
 }
 
 #[test]

@@ -6,6 +6,9 @@ mod fields;
 mod filter;
 mod live;
 mod location;
+mod reader;
+mod rows;
+mod saved;
 pub mod shop;
 mod table;
 mod writer;
@@ -96,7 +99,13 @@ fn last_filter(fixture: &Fixture) -> String {
 fn field_columns(window: &Window) -> Vec<String> {
     let headings = window.query_all_by_role(Role::ColumnHeader);
     let labels = headings.filter_map(|heading| heading.accesskit_node().label());
-    labels.map(|label| label.replace("Column ", "")).collect()
+    let others = [
+        "topic", "offset", "key", "value", "schema", "headers", "size",
+    ];
+    labels
+        .map(|label| label.replace("Column ", ""))
+        .filter(|name| !name.starts_with("time (") && !others.contains(&name.as_str()))
+        .collect()
 }
 
 fn shows(window: &Window, text: &str) -> bool {

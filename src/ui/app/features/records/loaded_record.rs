@@ -1,0 +1,290 @@
+//! The selected record with its whole key and value, and the buttons that the inspector and the reader share.
+
+use std::sync::Arc;
+
+use egui::{Id, Ui};
+use klar_decode::node_json;
+use klar_model::{
+    BrowseState, CellKind, DecodedPart, DecodedRecord, FieldTree, FocusedRecordFields,
+    RecordAddress, RecordDetail, RecordFormat, RecordLookup, RecordPart, RecordSelection,
+    SearchSlot, WholePart, WholeRecord,
+};
+use klar_query::json_format;
+use klar_query::key_colours::key_of;
+use klar_query::record_fields::is_stored_as_text;
+use klar_query::record_search::unchecked_text;
+use klar_query::record_text::hex_preview;
+use klar_widgets as widgets;
+
+use super::fields::{self, cached};
+use super::follow_key::follow_record;
+use crate::context::ViewContext;
+use crate::context::record_copy::RecordCopy;
+use crate::context::state::{NavigationTarget, SelectedItem};
+
+pub const LOADING: &str = "Loading…";
+pub const ONLY_THE_BEGINNING: &str = "Only the beginning of this record is loaded.";
+
+pub struct LoadedRecord<'a> {
+    pub detail: &'a RecordDetail,
+    pub fields: Arc<FocusedRecordFields>,
+    pub contents: Arc<WholeRecord>,
+    /// The formats of an oversized record. Its beginning alone may have another format, or be undecodable.
+    whole_formats: Option<&'a DecodedRecord>,
+    /// Whether the record is too large for a snapshot, so that it must be read through [`SearchSlot::Shown`].
+    pub is_oversized: bool,
+    /// Why `contents` are only the beginning.
+    pub why_cut: Option<String>,
+}
+
+pub fn selected_address(view: &ViewContext<'_>) -> Option<RecordAddress> {
+    match view.state.location.selection.clone() {
+        SelectedItem::Record(topic, partition, offset) => Some(RecordAddress {
+            topic,
+            partition,
+            offset,
+        }),
+        _ => None,
+    }
+}
+
+pub fn only(address: &RecordAddress) -> RecordSelection {
+    RecordSelection::Listed([address.clone()].into())
+}
+
+/// The focused record, or a sentence that says why it is missing.
+pub fn find_detail<'a>(
+    view: &ViewContext<'a>,
+    address: &RecordAddress,
+) -> Result<&'a RecordDetail, &'a str> {
+    let place = (address.partition, address.offset);
+    let saved = view
+        .recording
+        .record(view.snapshot, &address.topic, place.0, place.1);
+
+    match saved.or(view.snapshot.record.as_deref()) {
+        Some(RecordLookup::Found(record))
+            if record.topic == address.topic && (record.partition, record.offset) == place =>
+        {
+            Ok(record)
+        }
+        Some(RecordLookup::Absent {
+            partition,
+            offset,
+            why,
+        }) if (*partition, *offset) == place => Err(why),
+        _ if !view.recording.appendix().lanes.is_empty() => {
+            Err("The recording has only the newest records of each partition.")
+        }
+        _ if view.present.is_some() => {
+            Err("This record was not on screen at the time, so its contents were not recorded.")
+        }
+        _ => Err(LOADING),
+    }
+}
+
+/// The record that a slot has read, or a sentence that says why it is missing.
+pub fn read_in_slot(
+    view: &ViewContext<'_>,
+    slot: SearchSlot,
+    address: &RecordAddress,
+) -> Result<Arc<WholeRecord>, String> {
+    if view.present.is_some() {
+        return Err("The recording has no more of it.".to_owned());
+    }
+
+    let search = view
+        .snapshot
+        .side_search(slot, &only(address))
+        .ok_or(LOADING)?;
+    let whole = search.rows.first().and_then(|row| row.whole.as_ref());
+    whole.cloned().ok_or_else(|| match &search.state {
+        BrowseState::Failed(failure) => failure.sentence(),
+        _ => search
+            .left_out
+            .clone()
+            .or_else(|| unchecked_text(search))
+            .unwrap_or_else(|| LOADING.to_owned()),
+    })
+}
+
+/// The fields of a key or value that can be read only through them, such as Avro.
+fn binary_fields(decoded: &DecodedPart) -> Option<&FieldTree> {
+    let is_raw = is_stored_as_text(decoded) || decoded.format == RecordFormat::Bytes;
+    decoded.fields.as_ref().ok().filter(|_| !is_raw)
+}
+
+impl<'a> LoadedRecord<'a> {
+    pub fn find(
+        view: &ViewContext<'a>,
+        address: &RecordAddress,
+    ) -> Result<LoadedRecord<'a>, &'a str> {
+        let detail = find_detail(view, address)?;
+        let fields = match (fields::decoded(view, detail), detail.kind) {
+            (Some(fields), _) => fields,
+            (None, CellKind::Record | CellKind::Tombstone) => return Err("Decoding…"),
+            (None, _) => return Err("Control record: no consumer receives it."),
+        };
+
+        let tree = |part| fields.record.part(part).and_then(binary_fields);
+        let loaded_bytes = detail
+            .key
+            .iter()
+            .chain(&detail.value)
+            .map(Vec::len)
+            .sum::<usize>();
+        let is_oversized = (loaded_bytes as u64) < detail.key_len + detail.value_len
+            || [RecordPart::Key, RecordPart::Value]
+                .into_iter()
+                .filter_map(tree)
+                .any(|tree| tree.truncated);
+        let read = is_oversized.then(|| read_in_slot(view, SearchSlot::Shown, address));
+        let why_cut = read.clone().and_then(Result::err);
+        let search = view.snapshot.side_search(SearchSlot::Shown, &only(address));
+        let whole_formats = search.and_then(|search| search.rows.first()?.decoded.as_ref());
+
+        let part = |part, bytes: &Option<Vec<u8>>| {
+            let json = tree(part).map(|tree| node_json(tree, 0, false).into());
+            bytes.as_deref().map(|bytes| WholePart {
+                bytes: bytes.into(),
+                json,
+            })
+        };
+        // Undecodable values have equal fields, and a recreated topic has other bytes at the same offset.
+        let identity = (Arc::clone(&fields), detail.batch.crc);
+        let contents = read.and_then(Result::ok).unwrap_or_else(|| {
+            cached(
+                view.ctx,
+                Id::unique("contents of the record"),
+                identity,
+                || WholeRecord {
+                    key: part(RecordPart::Key, &detail.key),
+                    value: part(RecordPart::Value, &detail.value),
+                    headers: detail.headers.clone(),
+                },
+            )
+        });
+
+        Ok(LoadedRecord {
+            detail,
+            fields,
+            contents,
+            whole_formats,
+            is_oversized,
+            why_cut,
+        })
+    }
+
+    /// Whether a producer wrote the record, unlike a transaction's marker.
+    pub fn is_produced(&self) -> bool {
+        matches!(self.detail.kind, CellKind::Record | CellKind::Tombstone)
+    }
+
+    /// The format and schema of the key or value. Its tree may lack fields.
+    pub fn format(&self, part: RecordPart) -> Option<&DecodedPart> {
+        self.whole_formats.unwrap_or(&self.fields.record).part(part)
+    }
+
+    pub fn editable_copy(&self) -> Box<RecordCopy> {
+        let WholeRecord { key, value, .. } = &*self.contents;
+        let whole = RecordDetail {
+            key: key.as_ref().map(|key| key.bytes.to_vec()),
+            value: value.as_ref().map(|value| value.bytes.to_vec()),
+            ..self.detail.clone()
+        };
+
+        let mut copy = RecordCopy::new(&whole, None);
+        for (part, contents) in [(RecordPart::Key, key), (RecordPart::Value, value)] {
+            let json = contents.as_ref().and_then(|whole| whole.json.as_deref());
+            if let Some((decoded, json)) = self.format(part).zip(json) {
+                copy.set_json(part, decoded, json);
+            }
+        }
+        Box::new(copy)
+    }
+
+    /// Copies text as it is stored, a binary format as JSON, and other bytes as hex digits.
+    pub fn copy(&self, view: &mut ViewContext<'_>, part: RecordPart) {
+        let (whole, confirmation) = match part {
+            RecordPart::Key => (&self.contents.key, "Key copied"),
+            RecordPart::Value => (&self.contents.value, "Value copied"),
+        };
+        let Some(WholePart { bytes, json }) = whole else {
+            return;
+        };
+
+        let text = match (json, str::from_utf8(bytes)) {
+            (Some(json), _) => serde_json::from_str(json)
+                .or_else(|_| json_format::indent(json))
+                .unwrap_or_else(|_| json.to_string()),
+            (None, Ok(text)) => text.to_owned(),
+            (None, Err(_)) => hex_preview(bytes, bytes.len() as u64, usize::MAX),
+        };
+        view.copy(text, confirmation);
+    }
+
+    pub fn draw_edit_button(
+        &self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        button: fn(&mut Ui, &str) -> egui::Response,
+    ) {
+        let read_only = view.read_only_reason();
+        let why_not = self.why_cut.as_ref().map(|_| ONLY_THE_BEGINNING);
+        let why_not = why_not.or(read_only);
+
+        if (view.abilities.produce || read_only.is_some())
+            && self.is_produced()
+            && widgets::button_unless(ui, why_not, button, "Edit a copy")
+                .on_hover_text("E in the reader")
+                .clicked()
+        {
+            view.state
+                .navigate(NavigationTarget::EditRecord(self.editable_copy()));
+        }
+    }
+
+    pub fn draw_copy_menu(&self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let record = self.detail;
+        ui.menu_button("Copy", |ui| {
+            for (name, part, bytes) in [
+                ("Value", RecordPart::Value, &record.value),
+                ("Key", RecordPart::Key, &record.key),
+            ] {
+                if bytes.is_some()
+                    && widgets::button_if(ui, self.why_cut.is_none(), name, ONLY_THE_BEGINNING)
+                        .clicked()
+                {
+                    self.copy(view, part);
+                    ui.close();
+                }
+            }
+
+            if widgets::button(ui, "Position").clicked() {
+                let position = format!("{}-{}@{}", record.topic, record.partition, record.offset);
+                view.copy(position, "Position copied");
+                ui.close();
+            }
+        });
+    }
+
+    /// Draws the button that follows this key, or stops following it.
+    pub fn draw_follow_button(&self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let Some(key) = key_of(self.detail) else {
+            return;
+        };
+
+        let why =
+            "Shows this key's path in Flow, and highlights its records in every view (Shift Y).";
+        if view.state.key_palette.is_followed(&key) {
+            if widgets::button(ui, "Stop following").clicked() {
+                view.state.stop_following();
+            }
+        } else if widgets::button(ui, "Follow this key")
+            .on_hover_text(why)
+            .clicked()
+        {
+            follow_record(view, self.detail);
+        }
+    }
+}

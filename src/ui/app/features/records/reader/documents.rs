@@ -1,0 +1,206 @@
+//! The texts that the reader shows, and where a filter matches them. A large record is prepared on another thread.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use klar_decode::{
+    FilterTokenKind, HeaderValue, InputHeaders, RecordDecoder, RecordFilter, RecordInput,
+    SearchScope, filter_tokens, node_json,
+};
+use klar_model::{FieldTreeLimit, RecordPart, TopicFormats, WholePart, WholeRecord};
+use klar_query::json_format::range_of_path;
+use klar_query::text_document::TextDocument;
+
+use super::ReaderTab;
+
+/// The most bytes of records that are prepared within a frame.
+pub const MAX_INLINE_BYTES: usize = 32 * 1024;
+/// A longer match is selected, but not put into the find box.
+const MAX_FIND_BYTES: usize = 200;
+
+#[derive(Clone, PartialEq)]
+pub struct DocumentInput {
+    pub record: Arc<WholeRecord>,
+    /// The record against which changes are marked.
+    pub base: Option<Arc<WholeRecord>>,
+    pub filter: String,
+}
+
+pub struct RecordDocuments {
+    value: Arc<TextDocument>,
+    key: Arc<TextDocument>,
+    headers: Arc<TextDocument>,
+    pub filter_match: Option<FilterMatch>,
+}
+
+#[derive(Clone)]
+pub struct FilterMatch {
+    pub tab: ReaderTab,
+    pub range: Range<usize>,
+    /// The text for the find box; empty for the field of an expression.
+    pub find_text: String,
+}
+
+impl DocumentInput {
+    pub fn is_large(&self) -> bool {
+        let parts = self.record.key.iter().chain(&self.record.value);
+        let parts = parts.map(|part| part.json.as_deref().map_or(part.bytes.len(), str::len));
+        let headers = self
+            .record
+            .headers
+            .iter()
+            .map(|(name, value)| name.len() + value.as_ref().map_or(0, Vec::len));
+
+        // Even small records can be slow to compare.
+        self.base.is_some() || parts.chain(headers).sum::<usize>() > MAX_INLINE_BYTES
+    }
+}
+
+impl RecordDocuments {
+    pub fn prepare(input: &DocumentInput) -> RecordDocuments {
+        let build = |document: fn(&WholeRecord) -> TextDocument| {
+            Arc::new(match &input.base {
+                Some(base) => TextDocument::compare(&document(base), &document(&input.record)),
+                None => document(&input.record),
+            })
+        };
+        let mut documents = RecordDocuments {
+            value: build(|record| part_document(record.value.as_ref())),
+            key: build(|record| part_document(record.key.as_ref())),
+            headers: build(headers_document),
+            filter_match: None,
+        };
+
+        // A comparison opens at its first change. A filter may quote compact JSON, which is indented here.
+        if input.base.is_none() {
+            let indented = || documents.find_match(&input.filter.replace("\":", "\": "));
+            documents.filter_match = documents.find_match(&input.filter).or_else(indented);
+        }
+        documents
+    }
+
+    pub fn of_tab(&self, tab: ReaderTab) -> &Arc<TextDocument> {
+        match tab {
+            ReaderTab::Key => &self.key,
+            ReaderTab::Headers => &self.headers,
+            ReaderTab::Value | ReaderTab::Versions | ReaderTab::Bytes => &self.value,
+        }
+    }
+
+    fn find_match(&self, filter: &str) -> Option<FilterMatch> {
+        let parsed = RecordFilter::parse(filter, SearchScope::default()).ok()?;
+        let text_match = |tab, range: Range<usize>| {
+            let text = &self.of_tab(tab).text()[range.clone()];
+            let fits = text.len() <= MAX_FIND_BYTES && !text.contains('\n');
+            FilterMatch {
+                tab,
+                range,
+                find_text: if fits { text } else { "" }.to_owned(),
+            }
+        };
+        // An expression over a list or the headers does not say which element matched, but its strings usually do.
+        let literal_match = |tab, from: usize| {
+            let tokens = filter_tokens(filter).into_iter();
+            tokens
+                .filter(|(_, kind)| *kind == FilterTokenKind::Text)
+                .find_map(|(span, _)| {
+                    let literal = filter[span].trim_matches(['"', '\'']);
+                    let start = from + self.of_tab(tab).text()[from..].find(literal)?;
+                    Some(text_match(tab, start..start + literal.len()))
+                })
+        };
+
+        let in_field = parsed.fields().iter().find_map(|path| {
+            let tab = match path.part {
+                RecordPart::Key if path.steps.is_empty() => return None,
+                RecordPart::Key => ReaderTab::Key,
+                RecordPart::Value => ReaderTab::Value,
+            };
+            if path.steps.is_empty() {
+                return literal_match(tab, 0);
+            }
+
+            let text = self.of_tab(tab).text();
+            let range = range_of_path(text, &path.steps)?;
+            let is_container = text[range.start..].starts_with(['[', '{']);
+            let inside = is_container
+                .then(|| literal_match(tab, range.start))
+                .flatten();
+            inside.or(Some(FilterMatch {
+                tab,
+                range,
+                find_text: String::new(),
+            }))
+        });
+        let in_text = |tab| {
+            Some(text_match(
+                tab,
+                parsed.find_in(self.of_tab(tab).text()).into_iter().next()?,
+            ))
+        };
+
+        in_field
+            .or_else(|| {
+                [ReaderTab::Value, ReaderTab::Key, ReaderTab::Headers]
+                    .into_iter()
+                    .find_map(in_text)
+            })
+            .or_else(|| literal_match(ReaderTab::Headers, 0).filter(|_| filter.contains("headers")))
+    }
+}
+
+pub fn part_document(part: Option<&WholePart>) -> TextDocument {
+    let Some(part) = part else {
+        return TextDocument::plain(String::new());
+    };
+
+    match part
+        .json
+        .clone()
+        .or_else(|| with_connect_decimals(&part.bytes))
+    {
+        Some(json) => TextDocument::json(&json),
+        None => TextDocument::from_bytes(&part.bytes),
+    }
+}
+
+/// Kafka Connect's JSON with its decimals as the numbers that filters see. They are stored in base64.
+fn with_connect_decimals(bytes: &[u8]) -> Option<Arc<str>> {
+    str::from_utf8(bytes)
+        .ok()
+        .filter(|text| text.contains("Decimal\""))?;
+
+    let input = RecordInput {
+        partition: Default::default(),
+        offset: Default::default(),
+        timestamp_ms: 0,
+        key: None,
+        value: Some(bytes),
+        headers: InputHeaders::Listed(&[]),
+    };
+    let decoded =
+        RecordDecoder::new("", TopicFormats::default()).decode(&input, FieldTreeLimit::DETAIL);
+    let tree = decoded.ok()?.value?.fields.ok()?;
+    (tree.nodes.len() > 1 && !tree.truncated).then(|| node_json(&tree, 0, false).into())
+}
+
+/// One header after another. A value of several lines is indented below its name.
+fn headers_document(record: &WholeRecord) -> TextDocument {
+    let mut lines = Vec::new();
+    for (name, value) in &record.headers {
+        let value = HeaderValue::decode(name, value.as_deref()).to_string();
+        let name = String::from_utf8_lossy(name).replace('\n', "\\n");
+
+        if value.contains('\n') {
+            lines.push(format!("{name}:"));
+            lines.extend(
+                value
+                    .lines()
+                    .map(|line| format!("  {}", line.replace('\t', "    "))),
+            );
+        } else {
+            lines.push(format!("{name}: {value}"));
+        }
+    }
+    TextDocument::plain(lines.join("\n"))
+}

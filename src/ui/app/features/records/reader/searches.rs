@@ -1,0 +1,87 @@
+//! The reader's searches beside the table's, and the record that it compares with.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use klar_model::{
+    Command, RecordAddress, RecordFocus, RecordSelection, SearchSlot, TopicFormats, WholeRecord,
+};
+
+use crate::context::ViewContext;
+use crate::context::state::{TopicTab, UiState};
+use crate::features::records::loaded_record::{only, read_in_slot};
+use crate::features::records::state::RecordBrowserState;
+
+/// The record against which changes can be marked.
+pub struct ComparisonBase {
+    pub address: RecordAddress,
+    /// `None` if it must be read first.
+    pub contents: Option<Arc<WholeRecord>>,
+}
+
+/// The other one of two selected rows.
+pub fn other_selected(state: &UiState, address: &RecordAddress) -> Option<RecordAddress> {
+    let pair = state.features.get::<RecordBrowserState>().compared.clone();
+    let pair = pair.filter(|_| state.tab() == Some(TopicTab::Records))?;
+    let pair = pair.map(
+        |RecordFocus {
+             topic,
+             partition,
+             offset,
+         }| RecordAddress {
+            topic,
+            partition,
+            offset,
+        },
+    );
+
+    let own = pair.iter().position(|selected| selected == address)?;
+    pair.into_iter().nth(1 - own)
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct ReaderSearches {
+    /// Filled anew in every frame.
+    pub wanted: BTreeMap<SearchSlot, RecordSelection>,
+    sent: BTreeMap<SearchSlot, (RecordSelection, TopicFormats)>,
+}
+
+impl ReaderSearches {
+    pub fn read_base(
+        &mut self,
+        view: &ViewContext<'_>,
+        base: &ComparisonBase,
+    ) -> Result<Arc<WholeRecord>, String> {
+        if let Some(contents) = &base.contents {
+            return Ok(Arc::clone(contents));
+        }
+
+        self.wanted
+            .insert(SearchSlot::Compared, only(&base.address));
+        read_in_slot(view, SearchSlot::Compared, &base.address)
+    }
+
+    /// Starts the searches that this frame wants, and ends the others. Other formats need a new search.
+    pub fn send(&mut self, view: &mut ViewContext<'_>) {
+        for slot in [
+            SearchSlot::Shown,
+            SearchSlot::Compared,
+            SearchSlot::Versions,
+        ] {
+            let topic = view.state.location.selection.topic().unwrap_or_default();
+            let wanted = self.wanted.remove(&slot);
+            let wanted =
+                wanted.map(|selection| (selection, view.state.topic_formats(view.snapshot, topic)));
+            if view.present.is_some() || self.sent.get(&slot) == wanted.as_ref() {
+                continue;
+            }
+
+            let selection = wanted.as_ref().map(|(selection, _)| selection.clone());
+            let id = view.send_quietly(Command::SearchBeside { slot, selection });
+            if id.is_some() {
+                self.sent.remove(&slot);
+                self.sent.extend(wanted.map(|search| (slot, search)));
+            }
+        }
+    }
+}

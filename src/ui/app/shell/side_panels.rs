@@ -1,0 +1,120 @@
+//! The widths of the sidebar and the right panel.
+//!
+//! In a narrow window they shrink to leave room for the view, and their preferred widths are kept. The reader and the
+//! editor take most of the view's room, and the sidebar's too if that is not enough.
+
+use std::ops::RangeInclusive;
+
+use egui::{Frame, Id, InnerResponse, Margin, Panel, Rect, Ui};
+use klar_widgets::theme::records::{BESIDE_READER, READER_MIN, READER_SHARE, READER_WITH_SIDEBAR};
+use klar_widgets::theme::{ColorTheme, size, space};
+
+use super::{draw_side_panel, nav};
+use crate::context::ViewContext;
+use crate::context::main_view::MainView;
+use crate::context::state::{TopicTab, UiState, ViewKey};
+use crate::features::{produce, records};
+
+/// Draws both panels. Returns the topics that the sidebar lists, and the place of the form if one is open.
+pub fn draw<'a>(
+    ui: &mut Ui,
+    views: &[Box<dyn MainView>],
+    view: &mut ViewContext<'a>,
+) -> (Vec<&'a str>, Option<Rect>) {
+    let frame = Frame::new().fill(ColorTheme::of(ui).panel);
+    let is_open = view.state.preferences.inspector_open;
+    let is_full_size =
+        records::reader::is_open(view.state) || is_open && produce::panel::is_full_size(view.state);
+
+    let beside = narrowest_view(view.state);
+    let room = ui.available_width()
+        - match (is_full_size, is_open) {
+            (true, _) => beside + READER_WITH_SIDEBAR,
+            (false, true) => size::CENTRAL_MIN + size::INSPECTOR_RANGE.start(),
+            (false, false) => size::CENTRAL_MIN,
+        };
+    let mut listed = Vec::new();
+    if !is_full_size || room >= *size::NAV_RANGE.start() {
+        let panel = Panel::left("nav").frame(frame.inner_margin(space::S));
+        let mut width = view.state.preferences.nav_width;
+        let range = at_most(size::NAV_RANGE, room);
+        listed = show_within(ui, "nav", panel, &mut width, range, |ui| {
+            nav::draw(ui, views, view)
+        })
+        .inner;
+        view.state.preferences.nav_width = width;
+    } else {
+        // The other panels keep their ids.
+        ui.skip_ahead_auto_ids(1);
+    }
+    if !is_full_size && !is_open {
+        return (listed, None);
+    }
+
+    let available = ui.available_width();
+    let range = if is_full_size {
+        let width = (available * READER_SHARE).max(READER_WITH_SIDEBAR);
+        let width = width.min(available - beside).round();
+        let covers_view = width < READER_MIN && beside > BESIDE_READER;
+        let width = if covers_view {
+            available.ceil()
+        } else {
+            width.max(READER_MIN)
+        };
+        width..=width
+    } else {
+        at_most(size::INSPECTOR_RANGE, available - size::CENTRAL_MIN)
+    };
+    let margin = Margin::symmetric(space::L as i8, space::M as i8);
+    let panel = Panel::right("inspector").frame(frame.inner_margin(margin));
+    let has_form = view.state.form_panel.is_some();
+    let mut width = view.state.preferences.inspector_width;
+    let drawn = show_within(ui, "inspector", panel, &mut width, range, |ui| {
+        draw_side_panel(ui, view)
+    });
+    view.state.preferences.inspector_width = width;
+
+    (listed, has_form.then_some(drawn.response.rect))
+}
+
+/// A table of records needs less room than other views. It is never covered, because it moves the reader's selection.
+fn narrowest_view(state: &UiState) -> f32 {
+    match (state.location.view, state.tab()) {
+        (ViewKey::Topics, Some(TopicTab::Records)) => BESIDE_READER,
+        _ => size::CENTRAL_MIN,
+    }
+}
+
+fn at_most(range: RangeInclusive<f32>, room: f32) -> RangeInclusive<f32> {
+    *range.start()..=room.floor().clamp(*range.start(), *range.end())
+}
+
+/// Shows a panel as close to its `preferred` width as the range allows. Resizing it changes that width.
+fn show_within<R>(
+    ui: &mut Ui,
+    name: &str,
+    panel: Panel,
+    preferred: &mut f32,
+    range: RangeInclusive<f32>,
+    content: impl FnOnce(&mut Ui) -> R,
+) -> InnerResponse<R> {
+    let id = Id::unique(("last panel width", name));
+    let wanted = preferred.clamp(*range.start(), *range.end()).round();
+    let is_resizable = range.start() < range.end();
+
+    // egui would keep the width of the last frame, even if that was forced on the panel.
+    let is_settled = ui.data(|data| data.get_temp(id)) == Some(wanted);
+    let range = if is_settled { range } else { wanted..=wanted };
+    let drawn = panel
+        .default_size(wanted)
+        .size_range(range)
+        .resizable(is_resizable)
+        .show(ui, content);
+
+    let width = drawn.response.rect.width().round();
+    ui.data_mut(|data| data.insert_temp(id, width));
+    if is_resizable && is_settled && width != wanted {
+        *preferred = width;
+    }
+    drawn
+}

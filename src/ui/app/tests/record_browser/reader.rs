@@ -1,0 +1,311 @@
+//! The reader: opening at a match, whole values, versions of a key, comparisons and headers.
+
+use egui::Modifiers;
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_cluster::Cluster;
+use klar_cluster::sources::{RemoteClusterConfig, RemoteSource};
+use klar_connection::ClusterAccess;
+use klar_decode::RecordEncoder;
+use klar_model::{
+    DETAIL_BYTES, ProduceOne, RecordLookup, RegistryCommand, SchemaSource, SchemaType,
+};
+
+use super::shop::{avro_shop, order_json, order_schema};
+use super::*;
+use crate::harness::{settle_on_text, step_until};
+use crate::pinned_source::PinnedSource;
+
+fn press(window: &mut Window, modifiers: Modifiers, key: Key) {
+    window.key_press_modifiers(modifiers, key);
+    a_second_later(window);
+}
+
+#[track_caller]
+fn press_until(window: &mut Window, key: Key, text: &str) {
+    window.key_press(key);
+    settle_on_text(window, text);
+}
+
+fn find(window: &mut Window, text: &str) {
+    press(window, Modifiers::COMMAND, Key::F);
+    window.event(egui::Event::Text(text.into()));
+    a_second_later(window);
+}
+
+fn cluster_with_orders() -> Cluster {
+    let cluster = Cluster::with_brokers(1).unwrap();
+    let topic = Command::CreateTopic {
+        name: "orders".into(),
+        partitions: 1,
+        replication_factor: 1,
+        configs: vec![("max.message.bytes".into(), "8000000".into())],
+    };
+    cluster.run(topic).unwrap();
+    cluster
+}
+
+fn register(cluster: &Cluster, schema: SchemaSource) -> RecordEncoder {
+    cluster.start_registry().unwrap();
+    let subject = "orders-value".into();
+    let registered = cluster.run(Command::Registry(RegistryCommand::Register {
+        subject,
+        schema,
+    }));
+    RecordEncoder::new(&registered.unwrap().schema.unwrap(), None).unwrap()
+}
+
+fn read(source: &PinnedSource, tab: TopicTab, offset: i64) -> Window {
+    let mut window = source.open_window(source.app().with_frozen_clock(), SIZES[0]);
+    step_until(&mut window, "the topic", |_| {
+        source.drawn().topic("orders").is_some()
+    });
+    state(&mut window).open_tab("orders", tab);
+    state(&mut window).select(SelectedItem::Record(
+        "orders".into(),
+        PartitionIndex(0),
+        Offset(offset),
+    ));
+    press_until(&mut window, Key::Enter, "Text of the record");
+    window
+}
+
+#[test]
+fn the_reader_opens_at_the_match_of_each_kind_of_filter() {
+    let mut window = open_records(&avro_shop());
+    for (filter, expected) in [
+        ("oslo", "value.customer.city"),
+        ("/bike-\\d+/", "value.items[0].sku"),
+        ("value.total > 100", "value.total"),
+        (
+            r#"value.items.exists(item, item.sku == "bike-17")"#,
+            "value.items[0].sku",
+        ),
+        (r#""status":"PAID""#, "value.status"),
+    ] {
+        state(&mut window).location.filters.records = Some(("orders".into(), filter.into()));
+        select_order(&mut window, 2);
+        click(&mut window, "Open at full size");
+        assert!(window.query_by_label(expected).is_some(), "{filter}");
+        click(&mut window, "Close the record");
+    }
+}
+
+#[test]
+fn keys_move_on_find_a_field_and_filter_by_it() {
+    let fixture = avro_shop();
+    let mut window = open_records(&fixture);
+    select_order(&mut window, 1);
+    press_until(&mut window, Key::Enter, r#""status": "REFUNDED","#);
+    press_until(&mut window, Key::ArrowDown, r#""total": 249.90,"#);
+
+    find(&mut window, "placed");
+    for _ in ["the find box", "the text"] {
+        press(&mut window, Modifiers::NONE, Key::Escape);
+    }
+    press(&mut window, Modifiers::SHIFT, Key::F);
+    assert_eq!(
+        last_filter(&fixture),
+        r#"value.placed == timestamp("2026-11-21T22:16:57.118Z")"#
+    );
+
+    press_until(&mut window, Key::ArrowRight, "traceparent: 00-");
+    click(&mut window, "Bytes");
+    window.get_by_label_contains("0000 00 00 00 00 07");
+    press_until(&mut window, Key::E, "Send to orders");
+}
+
+#[test]
+fn the_reader_fits_small_windows_and_gives_the_width_back() {
+    for size in [SIZES[2], (SIZES[2] / 1.5).round()] {
+        let mut window = open_records_in(&avro_shop(), size, false);
+        select_order(&mut window, 2);
+        press_until(&mut window, Key::Enter, "Text of the record");
+        find(&mut window, "oslo");
+        save_and_check(&mut window, "reader", false, size);
+
+        click(&mut window, "Close the record");
+        window.set_size(SIZES[0]);
+        a_second_later(&mut window);
+        let (preferences, default) = (
+            &state(&mut window).preferences,
+            UiState::default().preferences,
+        );
+        assert_eq!(preferences.inspector_width, default.inspector_width);
+        assert_eq!(preferences.nav_width, default.nav_width);
+    }
+}
+
+#[test]
+fn the_log_fits_beside_the_reader() {
+    let mut window = open(&Fixture::shop(), SIZES[2], true, |state| {
+        state.open_log("orders");
+        state.select(SelectedItem::Record(
+            "orders".into(),
+            PartitionIndex(0),
+            Offset(980),
+        ));
+    });
+    press_until(&mut window, Key::Enter, "Text of the record");
+    press_until(&mut window, Key::ArrowUp, "partition 0, offset 979");
+    for size in [SIZES[2], (SIZES[2] / 1.5).round()] {
+        window.set_size(size);
+        a_second_later(&mut window);
+        save_and_check(&mut window, "reader-log", true, size);
+    }
+}
+
+#[test]
+fn versions_of_an_avro_key_say_what_changed() {
+    let cluster = cluster_with_orders();
+    let encoder = register(&cluster, order_schema().bundle.root);
+    let paid = order_json(0).replace("NEW", "PAID");
+    for (key, json) in [
+        ("a", Some(order_json(0))),
+        ("b", Some(order_json(1))),
+        ("a", Some(paid.clone())),
+        ("a", None),
+        ("a", Some(paid)),
+    ] {
+        let record = ProduceOne {
+            topic: "orders".into(),
+            key: Some(key.into()),
+            value: json.map(|json| encoder.encode(json.as_bytes()).unwrap()),
+            ..ProduceOne::default()
+        };
+        cluster.run(Command::Produce(record)).unwrap();
+    }
+
+    let source = PinnedSource::on_cluster(&cluster);
+    let mut window = read(&source, TopicTab::Records, 2);
+    settle_on_text(&mut window, "Versions of this key 4");
+    window.get_by_label("Mark changes since offset 0");
+    press_until(&mut window, Key::D, r#"- "status": "NEW","#);
+    window.get_by_label(r#"+ "status": "PAID","#);
+    save_and_check(&mut window, "reader-changes", true, SIZES[0]);
+
+    press_until(&mut window, Key::V, ", created again");
+    for change in [", deleted (tombstone)", ", status", ", oldest in the log"] {
+        assert!(shows(&window, change), "{change}");
+    }
+    for size in [(SIZES[2] / 1.5).round(), SIZES[0]] {
+        window.set_size(size);
+        a_second_later(&mut window);
+        save_and_check(&mut window, "reader-versions", true, size);
+    }
+    press_until(&mut window, Key::ArrowUp, r#"- "status": "PAID","#);
+
+    // The table goes on from the row at which it was left.
+    press(&mut window, Modifiers::NONE, Key::ArrowLeft);
+    settle_on_text(&mut window, "5 records");
+    press_until(&mut window, Key::ArrowDown, "partition 0, offset 1");
+    settle_on_text(&mut window, "No earlier version");
+
+    window.key_press(Key::Escape);
+    step_until(&mut window, "the searches to end", |_| {
+        source.drawn().side_searches.is_empty()
+    });
+}
+
+#[test]
+fn two_records_of_a_remote_cluster_are_compared_with_their_headers() {
+    let cluster = cluster_with_orders();
+    for (key, total) in [("a", 200_i64), ("b", 300)] {
+        let record = ProduceOne {
+            topic: "orders".into(),
+            key: Some(key.into()),
+            value: Some(format!(r#"{{"total":{total}.50}}"#).into()),
+            headers: vec![
+                (
+                    "kafka_dlt-original-offset".into(),
+                    Some(total.to_be_bytes().into()),
+                ),
+                (
+                    "stacktrace".into(),
+                    Some("NoPrice\r\n\tat Billing.run".into()),
+                ),
+            ],
+            ..ProduceOne::default()
+        };
+        cluster.run(Command::Produce(record)).unwrap();
+    }
+    let config = RemoteClusterConfig {
+        name: "staging".into(),
+        marked: false,
+        access: ClusterAccess::open(Some(cluster.bootstrap()), None).unwrap(),
+    };
+
+    let source = PinnedSource::new(RemoteSource::open(config).unwrap());
+    let mut window = read(&source, TopicTab::Records, 0);
+    settle_on_text(&mut window, "2 records · all 2");
+    press(&mut window, Modifiers::SHIFT, Key::ArrowUp);
+    settle_on_text(&mut window, r#"- "total": 200.50"#);
+    press_until(&mut window, Key::ArrowRight, "+ b");
+    press_until(
+        &mut window,
+        Key::ArrowRight,
+        "+ kafka_dlt-original-offset: 300",
+    );
+    window.get_by_label("at Billing.run");
+    save_and_check(&mut window, "reader-headers", true, SIZES[0]);
+
+    let slots: Vec<_> = source.drawn().side_searches.keys().copied().collect();
+    assert_eq!(
+        slots,
+        [klar_model::SearchSlot::Compared],
+        "no scan unless asked"
+    );
+}
+
+#[test]
+fn values_beyond_the_snapshots_limits_are_read_to_their_end() {
+    let cluster = cluster_with_orders();
+    let schema = SchemaSource {
+        schema_type: SchemaType::Protobuf,
+        text: r#"syntax = "proto3"; message Order { repeated int32 counts = 1; string note = 2; }"#
+            .into(),
+        ..SchemaSource::default()
+    };
+    let many_fields = format!(
+        r#"{{"counts":[{}1],"note":"last field"}}"#,
+        "7,".repeat(50_000)
+    );
+    let many_fields = register(&cluster, schema).encode(many_fields.as_bytes());
+    cluster
+        .produce("orders", "a", many_fields.unwrap())
+        .unwrap();
+    let long = format!(
+        r#"{{"text":"{}","note":"last bytes"}}"#,
+        "x".repeat(DETAIL_BYTES)
+    );
+    cluster.produce("orders", "b", &long).unwrap();
+
+    let source = PinnedSource::on_cluster(&cluster);
+    let mut window = read(&source, TopicTab::Log, 0);
+    for end in [r#""note": "last field""#, r#""note": "last bytes""#] {
+        step_until(&mut window, end, |window| {
+            press(window, Modifiers::NONE, Key::End);
+            shows(window, end)
+        });
+        assert!(!shows(&window, "Only the beginning"));
+        window.key_press(Key::ArrowDown);
+    }
+    assert!(shows(&window, "offset 1 · JSON · 4"));
+
+    press_until(&mut window, Key::E, "Send to orders");
+    press(&mut window, Modifiers::COMMAND, Key::Enter);
+    step_until(&mut window, "the copy", |_| {
+        source
+            .drawn()
+            .partition("orders", PartitionIndex(0))
+            .is_some_and(|partition| partition.high_watermark == Offset(3))
+    });
+    state(&mut window).select(SelectedItem::Record(
+        "orders".into(),
+        PartitionIndex(0),
+        Offset(2),
+    ));
+    step_until(&mut window, "a copy of the whole value", |_| {
+        matches!(source.drawn().record.as_deref(), Some(RecordLookup::Found(copy))
+        if (copy.offset, copy.value_len) == (Offset(2), long.len() as u64))
+    });
+}
