@@ -9,6 +9,7 @@ use std::sync::Arc;
 use klar_model::{BrowseRow, DecodedPart, FieldPath, FieldTree, FieldValue, PathStep, RecordPart};
 use serde::{Deserialize, Serialize};
 
+use crate::record_envelope::{RecordEnvelope, inside, path_of};
 use crate::record_fields::{short_text, subject_text, value_text};
 
 /// The number of rows from which columns and their widths are chosen.
@@ -18,13 +19,18 @@ const MAX_KNOWN_FIELDS: usize = 512;
 const MAX_FIELD_DEPTH: usize = 6;
 /// The most columns that a user can choose, and the most fields that are chosen automatically.
 pub const MAX_CHOSEN_COLUMNS: usize = 24;
+/// In fewer rows, a field may be the same by chance.
+const MIN_CONSTANT_ROWS: usize = 4;
+/// The other fields of an inner object come last, so that a large one does not take all columns.
+const LEADING_INNER_FIELDS: usize = 2;
 const MIN_FIELDS_WITHOUT_TIMESTAMPS: usize = 5;
 /// The most characters that a field's column asks for.
 const MAX_FIELD_CHARS: usize = 32;
 const MAX_HEADING_CHARS: usize = 60;
-/// How narrow a text may get to make room: in a column that was asked for, and in any other.
+/// How narrow a text may get to make room: in a column that was asked for, in any other, and in a narrow table.
 const MIN_REQUESTED_CHARS: f32 = 9.0;
 const MIN_AUTOMATIC_CHARS: f32 = 16.0;
+const MIN_NARROW_CHARS: f32 = 12.0;
 /// The width of the coloured mark before a key.
 const KEY_MARK_CHARS: f32 = 2.5;
 /// The average width of a letter in a heading, whose font is smaller.
@@ -38,6 +44,8 @@ pub enum RecordColumn {
     Topic,
     /// The partition and the offset.
     Offset,
+    /// One of a row's `event_headers`.
+    Header(String),
     /// A field, or the whole key or value.
     Field(FieldPath),
     Schema,
@@ -56,6 +64,7 @@ impl RecordColumn {
             RecordColumn::Time => "time".to_owned(),
             RecordColumn::Topic => "topic".to_owned(),
             RecordColumn::Offset => "offset".to_owned(),
+            RecordColumn::Header(name) => name.clone(),
             RecordColumn::Field(path) => {
                 let path = path.to_string();
                 let name = path.strip_prefix("value.").unwrap_or(&path);
@@ -77,6 +86,41 @@ struct FieldSummary {
     /// The number of rows in which the field is not null, and of those in which it repeats the record's key.
     rows: usize,
     rows_with_key: usize,
+    is_varying: bool,
+}
+
+impl FieldSummary {
+    const EMPTY: FieldSummary = FieldSummary {
+        example: FieldValue::Null,
+        chars: 0,
+        rows: 0,
+        rows_with_key: 0,
+        is_varying: false,
+    };
+
+    fn add(&mut self, value: &FieldValue, row: &BrowseRow, is_sampled: bool) {
+        self.chars = self.chars.max(match value {
+            FieldValue::Object { .. } => MAX_FIELD_CHARS,
+            FieldValue::List { len } => format!("[{len}]").len(),
+            value => value_text(value, MAX_FIELD_CHARS).chars().count(),
+        });
+        if self.example == FieldValue::Null {
+            self.example = value.clone();
+        }
+
+        if is_sampled && *value != FieldValue::Null {
+            let is_key = matches!(value, FieldValue::Text(text) | FieldValue::Number(text)
+                if row.key.as_deref() == Some(text.as_bytes()));
+            self.rows += 1;
+            self.rows_with_key += usize::from(is_key);
+            self.is_varying |= *value != self.example;
+        }
+    }
+
+    /// Whether each of so many rows has the same value.
+    fn is_constant_in(&self, rows: usize) -> bool {
+        !self.is_varying && self.rows >= rows.max(MIN_CONSTANT_ROWS)
+    }
 }
 
 /// The fields of a search's rows, in the order in which they first appear.
@@ -85,6 +129,8 @@ pub struct FieldCatalog {
     paths: Vec<FieldPath>,
     summaries: Vec<FieldSummary>,
     positions: BTreeMap<FieldPath, usize>,
+    headers: BTreeMap<String, FieldSummary>,
+    envelope: RecordEnvelope,
     /// The number of sampled rows with a decoded value, and of those in which it is an object.
     decoded_rows: usize,
     object_rows: usize,
@@ -106,6 +152,8 @@ pub struct TableSpace {
     pub chars: f32,
     pub gap_chars: f32,
     pub time_chars: f32,
+    /// Whether the table has room for only a few columns, which are then the key and fields.
+    pub is_narrow: bool,
 }
 
 impl FieldCatalog {
@@ -114,6 +162,13 @@ impl FieldCatalog {
         let mut catalog = FieldCatalog::default();
         for row in rows.iter().take(SAMPLED_ROWS) {
             catalog.visit(row, true);
+            for (name, value) in &row.event_headers {
+                let summary = catalog
+                    .headers
+                    .entry(name.clone())
+                    .or_insert(FieldSummary::EMPTY);
+                summary.add(&FieldValue::Text(value.clone()), row, true);
+            }
             catalog.offset_chars = catalog.offset_chars.max(offset_text(row).len());
             let Some(value) = row.decoded.as_ref().and_then(|one| one.value.as_ref()) else {
                 continue;
@@ -125,7 +180,34 @@ impl FieldCatalog {
                 catalog.object_rows += usize::from(matches!(root.value, FieldValue::Object { .. }));
             }
         }
+
+        catalog.envelope = catalog.envelope_of(RecordPart::Value);
         catalog
+    }
+
+    fn envelope_of(&self, part: RecordPart) -> RecordEnvelope {
+        RecordEnvelope::recognize(part, |path| {
+            self.summary(path).is_some_and(|summary| summary.rows > 0)
+        })
+    }
+
+    /// A column's heading, without the envelope unless that has a field of the same name.
+    pub fn short_heading(&self, column: &RecordColumn) -> String {
+        let RecordColumn::Field(path) = column else {
+            return column.heading();
+        };
+        let steps = match path.part {
+            RecordPart::Key => inside(&path.steps, "payload"),
+            RecordPart::Value => self.envelope.locate(path).map(|(steps, _)| steps),
+        };
+        let short = steps.map(|steps| FieldPath {
+            part: path.part,
+            steps: steps.to_vec(),
+        });
+        match short.filter(|short| !self.positions.contains_key(short)) {
+            Some(short) => RecordColumn::Field(short).heading(),
+            None => column.heading(),
+        }
     }
 
     /// Adds the fields that only a later row has. They change neither the automatic columns nor any width.
@@ -173,45 +255,66 @@ impl FieldCatalog {
             None if self.paths.len() < MAX_KNOWN_FIELDS => {
                 self.positions.insert(path.clone(), self.paths.len());
                 self.paths.push(path.clone());
-                self.summaries.push(FieldSummary {
-                    example: FieldValue::Null,
-                    chars: 0,
-                    rows: 0,
-                    rows_with_key: 0,
-                });
+                self.summaries.push(FieldSummary::EMPTY);
                 self.paths.len() - 1
             }
             _ => return,
         };
-        let summary = &mut self.summaries[position];
-        summary.chars = summary.chars.max(match value {
-            FieldValue::Object { .. } => MAX_FIELD_CHARS,
-            FieldValue::List { len } => format!("[{len}]").len(),
-            value => value_text(value, MAX_FIELD_CHARS).chars().count(),
-        });
-        if summary.example == FieldValue::Null {
-            summary.example = value.clone();
-        }
-        if is_sampled && *value != FieldValue::Null {
-            let is_key = matches!(value, FieldValue::Text(text) | FieldValue::Number(text)
-                if row.key.as_deref() == Some(text.as_bytes()));
-            summary.rows += 1;
-            summary.rows_with_key += usize::from(is_key);
-        }
+        self.summaries[position].add(value, row, is_sampled);
     }
 
-    /// The columns to show unless the user has chosen others, the most useful first.
-    pub fn automatic_columns(&self) -> Vec<RecordColumn> {
+    /// The key, without the schema that Kafka Connect puts before it.
+    fn key_column(&self) -> RecordColumn {
+        if !self.envelope_of(RecordPart::Key).is_wrapped() {
+            return RecordColumn::whole(RecordPart::Key);
+        }
+
+        let payload = path_of(RecordPart::Key, &["payload"]);
+        let is_inside = |path: &&FieldPath| {
+            path.part == RecordPart::Key && path.steps.starts_with(&payload.steps)
+        };
+        let paths: Vec<_> = self.paths.iter().filter(is_inside).collect();
+        RecordColumn::Field(match paths[..] {
+            [_, only_field] => only_field.clone(),
+            _ => payload,
+        })
+    }
+
+    /// The number of sampled rows that have the object around a field.
+    fn parent_rows(&self, path: &FieldPath) -> usize {
+        let mut parent = path.clone();
+        parent.steps.pop();
+        let rows = self.summary(&parent).map_or(0, |summary| summary.rows);
+        rows.min(self.object_rows)
+    }
+
+    /// The fields of the value that are worth a column, the most useful first.
+    fn useful_fields(&self) -> Vec<RecordColumn> {
         let is_useful = |(path, summary): &(&FieldPath, &FieldSummary)| {
-            path.part == RecordPart::Value
-                && !path.steps.is_empty()
+            let rows = match self.envelope.locate(path) {
+                None => return false,
+                // Debezium's `after` is rare among many deletes.
+                Some(([_], _)) => self.parent_rows(path),
+                Some(_) => self.object_rows,
+            };
+            !path.steps.is_empty()
                 && !is_in_list(path)
                 && !matches!(summary.example, FieldValue::Object { .. })
-                && summary.rows * 4 >= self.object_rows
+                && summary.rows * 4 >= rows
                 && summary.rows_with_key < summary.rows
         };
         let fields = self.paths.iter().zip(&self.summaries).filter(is_useful);
         let mut fields: Vec<_> = fields.collect();
+
+        // Debezium's operation always stays: without it, a later delete would look like an insert.
+        let is_kept = |(path, summary): &(&FieldPath, &FieldSummary)| {
+            matches!(self.envelope.locate(path), Some(([PathStep::Field(name)], true)) if name == "op")
+                || !summary.is_constant_in(self.parent_rows(path))
+        };
+        if fields.iter().any(|(_, summary)| summary.is_varying) {
+            fields.retain(is_kept);
+        }
+
         // A timestamp is wide and usually close to the record's own, so it is shown only if there is little else.
         let is_timestamp =
             |summary: &FieldSummary| matches!(summary.example, FieldValue::Timestamp { .. });
@@ -219,20 +322,44 @@ impl FieldCatalog {
         if others.count() >= MIN_FIELDS_WITHOUT_TIMESTAMPS {
             fields.retain(|(_, summary)| !is_timestamp(summary));
         }
-        fields.sort_by_key(|(_, summary)| is_timestamp(summary));
-        let fields = fields.into_iter().take(MAX_CHOSEN_COLUMNS);
-        let mut columns: Vec<_> = fields
-            .map(|(path, _)| RecordColumn::Field(path.clone()))
-            .collect();
+
+        let mut counts = BTreeMap::<_, usize>::new();
+        let mut ranked = Vec::new();
+        for (path, summary) in fields {
+            let (steps, is_attribute) = self.envelope.locate(path).unwrap_or_default();
+            let count = counts.entry(steps.first()).or_default();
+            *count += 1;
+            let is_minor = *count > LEADING_INNER_FIELDS || summary.chars >= MAX_FIELD_CHARS;
+            ranked.push(((!is_attribute, is_timestamp(summary), is_minor), path));
+        }
+        ranked.sort_by_key(|(rank, _)| *rank);
+        let best = ranked.into_iter().take(MAX_CHOSEN_COLUMNS);
+        best.map(|(_, path)| RecordColumn::Field(path.clone()))
+            .collect()
+    }
+
+    /// The columns to show unless the user has chosen others, the most useful first.
+    pub fn automatic_columns(&self) -> Vec<RecordColumn> {
+        let mut columns = self.useful_fields();
         if columns.is_empty() || self.object_rows * 2 < self.decoded_rows {
             let value = RecordColumn::whole(RecordPart::Value);
             columns = vec![value, RecordColumn::Size, RecordColumn::Headers];
         }
+
+        let is_useful = |summary: &FieldSummary| {
+            summary.rows_with_key < summary.rows && !summary.is_constant_in(self.decoded_rows)
+        };
+        for name in ["ce_subject", "ce_type"] {
+            if self.headers.get(name).is_some_and(is_useful) {
+                columns.insert(0, RecordColumn::Header(name.to_owned()));
+            }
+        }
+
         if self.schema_chars > 0 {
             columns.insert(columns.len().min(4), RecordColumn::Schema);
         }
         columns.insert(columns.len().min(2), RecordColumn::Offset);
-        columns.insert(0, RecordColumn::whole(RecordPart::Key));
+        columns.insert(0, self.key_column());
         columns
     }
 
@@ -240,6 +367,7 @@ impl FieldCatalog {
     pub fn choosable_columns(&self, chosen: &[RecordColumn]) -> Vec<RecordColumn> {
         let fields = self.paths.iter().filter(|path| !is_in_list(path));
         let mut columns: Vec<_> = fields.cloned().map(RecordColumn::Field).collect();
+        columns.extend(self.headers.keys().cloned().map(RecordColumn::Header));
         let schema = (self.schema_chars > 0).then_some(RecordColumn::Schema);
         let always = [
             RecordColumn::Offset,
@@ -266,7 +394,19 @@ impl FieldCatalog {
         space: TableSpace,
     ) -> Vec<PlacedColumn> {
         let requested = requested.iter().map(|one| (one, MIN_REQUESTED_CHARS));
-        let automatic = automatic.iter().map(|one| (one, MIN_AUTOMATIC_CHARS));
+        let min_chars = if space.is_narrow {
+            MIN_NARROW_CHARS
+        } else {
+            MIN_AUTOMATIC_CHARS
+        };
+        let is_content = |column: &RecordColumn| {
+            matches!(column, RecordColumn::Field(_) | RecordColumn::Header(_))
+        };
+        let automatic = automatic
+            .iter()
+            .filter(|column| !space.is_narrow || is_content(column));
+        let automatic = automatic.map(|column| (column, min_chars));
+
         let mut placed = vec![PlacedColumn {
             column: RecordColumn::Time,
             chars: space.time_chars,
@@ -324,12 +464,17 @@ impl FieldCatalog {
 
     /// The width that shows a column's heading and sampled values whole, and whether they may be shortened.
     fn wanted_chars(&self, column: &RecordColumn) -> (f32, bool) {
-        let heading = column.heading().chars().count() as f32 * HEADING_LETTER_CHARS + 0.5;
+        let heading =
+            self.short_heading(column).chars().count() as f32 * HEADING_LETTER_CHARS + 0.5;
         let (chars, is_text) = match column {
             RecordColumn::Time | RecordColumn::Headers => (0.0, false),
             RecordColumn::Topic => (MIN_AUTOMATIC_CHARS, true),
             RecordColumn::Offset => (self.offset_chars as f32 + 0.5, false),
             RecordColumn::Schema => (self.schema_chars.min(MAX_FIELD_CHARS) as f32 + 0.5, true),
+            RecordColumn::Header(name) => {
+                let chars = self.headers.get(name).map_or(0, |summary| summary.chars);
+                (chars as f32 + 0.5, true)
+            }
             RecordColumn::Size => ("1023 KiB".len() as f32, false),
             RecordColumn::Field(path) if path.steps.is_empty() => match path.part {
                 RecordPart::Key => {
@@ -358,14 +503,19 @@ impl FieldCatalog {
             RecordColumn::Topic => (1, 0),
             RecordColumn::Offset => (2, 0),
             RecordColumn::Field(path) => {
-                let part = 3 + usize::from(path.part == RecordPart::Value);
+                let part = match (path.part, self.envelope.locate(path)) {
+                    (RecordPart::Key, _) => 3,
+                    (_, Some((_, true))) => 5,
+                    _ => 6,
+                };
                 let position = self.positions.get(path).copied();
                 let unknown = if path.steps.is_empty() { 0 } else { usize::MAX };
                 (part, position.unwrap_or(unknown))
             }
-            RecordColumn::Schema => (5, 0),
-            RecordColumn::Headers => (6, 0),
-            RecordColumn::Size => (7, 0),
+            RecordColumn::Header(_) => (4, 0),
+            RecordColumn::Schema => (7, 0),
+            RecordColumn::Headers => (8, 0),
+            RecordColumn::Size => (9, 0),
         }
     }
 }

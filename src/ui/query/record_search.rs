@@ -3,10 +3,13 @@
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_base::word_lists::join_at_most;
 use klar_decode::{FilterKind, RecordFilter, SearchScope, equality_filter, literal_filter};
-use klar_model::{BrowseFrom, BrowseQuery, BrowseSnapshot, BrowseState, FieldPath, FieldValue};
+use klar_model::{
+    BrowseFrom, BrowseQuery, BrowseSnapshot, BrowseState, FieldPath, FieldValue, RecordSelection,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::record_columns::{FieldCatalog, RecordColumn};
+use crate::record_sort::RecordSort;
 use crate::time::parse_time;
 use crate::{format, typed_number};
 
@@ -31,6 +34,12 @@ pub struct RecordSearchOptions {
     pub in_headers: bool,
     /// The columns that the user has chosen, the most wanted first; `None` chooses them automatically.
     pub columns: Option<Vec<RecordColumn>>,
+    /// Shows only the newest record of each key, whatever `start` is.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub latest_per_key: bool,
+    /// `None` is the order of the search.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sort: Option<RecordSort>,
 }
 
 impl Default for RecordSearchOptions {
@@ -44,6 +53,8 @@ impl Default for RecordSearchOptions {
             in_value: true,
             in_headers: true,
             columns: None,
+            latest_per_key: false,
+            sort: None,
         }
     }
 }
@@ -71,6 +82,7 @@ pub fn query(
     now_ms: i64,
 ) -> Result<BrowseQuery, &'static str> {
     let from = match choices.start {
+        _ if choices.latest_per_key => BrowseFrom::Newest,
         BrowseStart::Newest => BrowseFrom::Newest,
         BrowseStart::Earliest => BrowseFrom::Earliest,
         BrowseStart::LiveTail => BrowseFrom::LiveTail,
@@ -102,6 +114,8 @@ pub fn progress_text(browse: &BrowseSnapshot) -> String {
     let filtered = !browse.query.filter.is_empty();
     let found = if filtered {
         format::counted_as(browse.rows.len() as u64, "match", "matches")
+    } else if browse.selection == RecordSelection::LatestPerKey {
+        format::pluralize(browse.rows.len() as u64, "key")
     } else {
         format::pluralize(browse.rows.len() as u64, "record")
     };
@@ -163,7 +177,7 @@ pub fn unchecked_text(browse: &BrowseSnapshot) -> Option<String> {
         format!("The filter fails on some records: {error}.")
     });
 
-    let sentences: Vec<String> = [missing, undecodable, failed]
+    let sentences: Vec<String> = [browse.left_out.clone(), missing, undecodable, failed]
         .into_iter()
         .flatten()
         .collect();

@@ -1,13 +1,13 @@
 //! The box in which a filter for records is typed: plain text, a `/regex/` or a CEL expression.
 //!
 //! It colours an expression, underlines a syntax error, and completes field names. `↑` and `↓` choose a completion,
-//! `Tab` or `Enter` takes it, and `Esc` closes the list.
+//! `Tab` or `Enter` takes it, and `Esc` closes the list. Without a list, `↓` leaves the box for the rows.
 
 use egui::text::{ByteIndex, CCursor, CCursorRange, LayoutJob, LayoutSection, TextFormat};
 use egui::text_edit::TextEditOutput;
 use egui::{
-    Align2, EventFilter, Id, Key, Margin, Modifiers, Popup, Pos2, Rect, RichText, ScrollArea,
-    Stroke, TextBuffer, TextEdit, Ui, pos2, vec2,
+    Align, Align2, EventFilter, Id, Key, Layout, Margin, Modifiers, Popup, Pos2, Rect, RichText,
+    ScrollArea, Stroke, TextBuffer, TextEdit, Ui, UiBuilder, pos2, vec2,
 };
 use klar_decode::{
     FilterCompletion, FilterError, FilterTokenKind, RecordFilter, SearchScope, complete_filter,
@@ -15,9 +15,9 @@ use klar_decode::{
 };
 use klar_model::FieldPath;
 
-use crate::theme::records::{COMPLETION_HEIGHT, COMPLETION_WIDTH, MONO_CHAR};
+use crate::theme::records::{COMPLETION_HEIGHT, COMPLETION_WIDTH, FILTER_LINK_WIDTH, MONO_CHAR};
 use crate::theme::{self, ColorTheme, size, space};
-use crate::{ListRow, row};
+use crate::{ListRow, row, small_link};
 
 /// The text is parsed and laid out again at every keystroke.
 const MAX_FILTER_CHARS: usize = 4_096;
@@ -40,6 +40,8 @@ pub struct FilterBox {
 pub enum FilterInput {
     Edited,
     Submitted,
+    LeftForRows,
+    SaveClicked,
 }
 
 impl FilterBox {
@@ -72,12 +74,18 @@ impl FilterBox {
         hint: &str,
         known: &[FieldPath],
         takes_focus: bool,
+        offers_save: bool,
     ) -> Option<FilterInput> {
         let id = Id::unique("record filter");
         let highlighted = self.highlighted;
         let chosen = self.handle_keys(ui, id);
         let mut input = chosen.map(|index| self.complete(ui, id, index));
-        let output = self.draw_field(ui, id, hint);
+        let can_leave = !self.is_completing() && ui.memory(|memory| memory.has_focus(id));
+        let leaves =
+            can_leave && ui.input_mut(|input| input.consume_key(Modifiers::NONE, Key::ArrowDown));
+        let offers_save = offers_save && self.error.is_none() && !self.text.trim().is_empty();
+
+        let output = self.draw_field(ui, id, hint, offers_save);
         let field = output.response.response.clone();
         let field = field.accessible_name("Filter records");
         if takes_focus | std::mem::take(&mut self.regains_focus) {
@@ -93,6 +101,14 @@ impl FilterBox {
             self.completions.clear();
             input = Some(FilterInput::Submitted);
         }
+        if leaves {
+            field.surrender_focus();
+            input = Some(FilterInput::LeftForRows);
+        }
+        if draw_save_link(ui, field.rect, offers_save) {
+            input = Some(FilterInput::SaveClicked);
+        }
+
         // A press on the list takes the focus from the box before it becomes a click.
         let pointer = ui.input(|input| input.pointer.interact_pos());
         let is_on_list = self
@@ -118,7 +134,12 @@ impl FilterBox {
         input
     }
 
-    fn draw_field(&mut self, ui: &mut Ui, id: Id, hint: &str) -> TextEditOutput {
+    fn draw_field(&mut self, ui: &mut Ui, id: Id, hint: &str, has_link: bool) -> TextEditOutput {
+        let mut margin = Margin::symmetric(space::S as i8, space::XS as i8);
+        if has_link {
+            margin.right += FILTER_LINK_WIDTH as i8;
+        }
+
         let theme = ColorTheme::of(ui);
         let mut layouter = |ui: &Ui, text: &dyn TextBuffer, _: f32| {
             ui.fonts_mut(|fonts| fonts.layout_job(coloured_filter(text.as_str(), theme)))
@@ -139,7 +160,7 @@ impl FilterBox {
             .desired_width(ui.available_width())
             .min_size(vec2(0.0, size::CONTROL))
             .align(Align2::LEFT_CENTER)
-            .margin(Margin::symmetric(space::S as i8, space::XS as i8))
+            .margin(margin)
             .show(ui)
     }
 
@@ -246,6 +267,16 @@ impl FilterBox {
         let painter = ui.painter_at(output.response.response.rect);
         painter.hline(left..=right, y, stroke);
     }
+}
+
+/// Draws the link inside the end of the box, and returns whether it was clicked.
+fn draw_save_link(ui: &mut Ui, field: Rect, is_offered: bool) -> bool {
+    let place = UiBuilder::new().max_rect(field.shrink2(vec2(space::S, 0.0)));
+    let mut ui = ui.new_child(place.layout(Layout::right_to_left(Align::Center)));
+    is_offered
+        && small_link(&mut ui, "Save")
+            .accessible_name("Save filter")
+            .clicked()
 }
 
 /// A filter in its syntax colours, on one line.

@@ -1,7 +1,8 @@
 //! A search through records, from the typed filter to its results and its status line.
 //!
 //! The search itself runs at the source, which has only one at a time. It goes on while it is not shown, except that a
-//! live tail is paused. A filter is sent only once it is valid and looks complete.
+//! live tail is paused. A topic's search that another has replaced is resumed, not repeated.
+//! A filter is sent only once it is valid and looks complete.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use egui::{Align, Label, Layout, RichText, Ui};
 use klar_base::wall_clock::WallTime;
 use klar_model::{
     BrowseFrom, BrowseQuery, BrowseRow, BrowseSnapshot, BrowseState, Command, FieldPath,
-    TopicFormats, TopicSnapshot,
+    RecordSelection, TopicFormats, TopicSnapshot,
 };
 use klar_query::format;
 use klar_query::record_fields::short_text;
@@ -21,6 +22,7 @@ use klar_widgets::{elided, paragraph, placeholder, small_link};
 
 use crate::context::ViewContext;
 use crate::context::replay::back_to_now;
+use crate::context::state::NavigationTarget;
 
 /// The search that this window started last, and which has replaced any other.
 #[derive(Debug, Clone, Default)]
@@ -46,6 +48,9 @@ pub struct RecordSearch {
     /// The source's results, and the same without the records that have been deleted since.
     pruned: Option<(Arc<BrowseSnapshot>, Arc<BrowseSnapshot>)>,
     is_paused_while_hidden: bool,
+    latest_per_key: bool,
+    /// The user has left the filter box for rows that may not have arrived yet.
+    steps_into_rows: bool,
 }
 
 /// Explains that the past cannot be searched, and returns true, if the past is shown.
@@ -86,6 +91,22 @@ impl RecordSearch {
         self.sent = None;
     }
 
+    pub fn is_restarting(&self) -> bool {
+        self.sent.is_none()
+    }
+
+    pub fn set_latest_per_key(&mut self, is_on: bool) {
+        if std::mem::replace(&mut self.latest_per_key, is_on) != is_on {
+            self.restart();
+        }
+    }
+
+    /// Frees the results. The source keeps them for a later [`RecordSearch::update`], within its own limit.
+    pub fn release_results(&mut self) {
+        (self.results, self.pruned) = (None, None);
+        (self.was_query_seen, self.steps_into_rows) = (false, false);
+    }
+
     fn apply_input(&mut self) {
         self.edited_at = None;
         if self.input.error().is_none() {
@@ -100,10 +121,21 @@ impl RecordSearch {
         view: &mut ViewContext<'_>,
         hint: &str,
         known: &[FieldPath],
+        offers_save: bool,
     ) {
         let takes_focus = std::mem::take(&mut view.state.focus_filter);
-        match self.input.draw(ui, hint, known, takes_focus) {
-            Some(FilterInput::Edited) => self.edited_at = Some(view.wall),
+        match self.input.draw(ui, hint, known, takes_focus, offers_save) {
+            Some(FilterInput::Edited) => {
+                (self.edited_at, self.steps_into_rows) = (Some(view.wall), false)
+            }
+            Some(FilterInput::LeftForRows) => {
+                self.apply_input();
+                self.steps_into_rows = true;
+            }
+            Some(FilterInput::SaveClicked) => {
+                self.apply_input();
+                view.state.navigate(NavigationTarget::SaveFilter);
+            }
             Some(FilterInput::Submitted) if self.input.error().is_none() => {
                 self.apply_input();
                 self.restart();
@@ -129,29 +161,52 @@ impl RecordSearch {
     }
 
     /// Sends the search if it differs from the one that runs, and takes its results from the snapshot. Returns true if
-    /// it was sent. `formats` are only compared: other formats need a new search.
+    /// a new search began. `formats` are only compared: other formats need a new search.
     pub fn update(
         &mut self,
         view: &mut ViewContext<'_>,
         query: BrowseQuery,
         formats: TopicFormats,
     ) -> bool {
-        let was_paused = std::mem::take(&mut self.is_paused_while_hidden);
         let wanted = (query, formats);
         let is_last = view.state.features.get::<LastSearch>().0.as_ref() == Some(&wanted.0);
-        if !is_last || self.sent.as_ref() != Some(&wanted) {
-            let id = view.send_quietly(Command::SearchRecords(wanted.0.clone()));
+        let is_same = self.sent.as_ref() == Some(&wanted);
+        if !is_last || !is_same {
+            let (query, latest_per_key) = (wanted.0.clone(), self.latest_per_key);
+            let resume = is_same && !query.topic.is_empty();
+            let id = view.send_quietly(if resume || latest_per_key {
+                Command::SearchTable {
+                    query,
+                    latest_per_key,
+                    resume,
+                }
+            } else {
+                Command::SearchRecords(query)
+            });
             if id.is_some() {
                 view.state.features.get_mut::<LastSearch>().0 = Some(wanted.0.clone());
                 (self.sent, self.was_query_seen) = (Some(wanted), false);
+                self.is_paused_while_hidden &= resume;
             }
-            return id.is_some();
+            return id.is_some() && !resume;
         }
-        if was_paused {
+
+        if std::mem::take(&mut self.is_paused_while_hidden) {
             view.send_quietly(Command::BrowseMore);
         }
         let browse = view.snapshot.browse.clone();
-        let browse = browse.filter(|browse| browse.query == wanted.0);
+        let browse = browse.filter(|browse| {
+            let is_latest = browse.selection == RecordSelection::LatestPerKey;
+            browse.query == wanted.0 && is_latest == self.latest_per_key
+        });
+        let is_ready = |browse: &Arc<BrowseSnapshot>| {
+            !browse.rows.is_empty() || browse.state != BrowseState::Running
+        };
+        if browse.as_ref().is_some_and(is_ready) && std::mem::take(&mut self.steps_into_rows) {
+            // Selecting a row would close a form that was opened meanwhile.
+            view.state.row_step = i32::from(!view.ctx.text_edit_focused());
+        }
+
         self.was_query_seen |= browse.is_some();
         if self.was_query_seen {
             self.results = browse;
@@ -199,6 +254,7 @@ impl RecordSearch {
 
     /// Pauses a live tail until it is shown again. Call in every frame that does not show the search.
     pub fn on_hidden(&mut self, view: &mut ViewContext<'_>) {
+        self.steps_into_rows = false;
         let is_tail = |browse: &BrowseSnapshot| browse.query.from == BrowseFrom::LiveTail;
         if !self.is_paused_while_hidden && self.running(view).is_some_and(is_tail) {
             self.is_paused_while_hidden = view.send_quietly(Command::PauseBrowse).is_some();

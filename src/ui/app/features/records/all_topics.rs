@@ -6,6 +6,7 @@ use egui::{Align, Layout, Ui};
 use klar_model::{BrowseState, RecordPart, TopicFormats};
 use klar_query::record_columns::RecordColumn;
 use klar_query::record_search::{BrowseStart, RecordSearchOptions, query};
+use klar_query::record_sort::RecordSort;
 use klar_widgets::theme::records::WIDE_TABLE;
 use klar_widgets::{button, placeholder, title};
 
@@ -19,6 +20,7 @@ use crate::context::main_view::CoveringPage;
 pub struct AllTopicsPage {
     search: RecordSearch,
     table: RecordTable,
+    sort: Option<RecordSort>,
     is_open: bool,
 }
 
@@ -52,7 +54,7 @@ impl AllTopicsPage {
         }
         let hint = "An id, any other text, a /regex/ or an expression";
         let known = self.table.fields().paths();
-        self.search.draw_filter(ui, view, hint, known);
+        self.search.draw_filter(ui, view, hint, known, false);
         if self.search.filter().is_empty() {
             let sentence =
                 "Enter an order id or a trace id to see its records in all topics, oldest first.";
@@ -89,7 +91,8 @@ impl AllTopicsPage {
         // In a narrow window the value needs the offset's space.
         let count = columns.len() - usize::from(ui.available_width() < WIDE_TABLE);
         self.table.observe(&results);
-        self.table.draw(ui, view, Some(&columns[..count]));
+        self.table
+            .draw(ui, view, Some(&columns[..count]), &mut self.sort);
     }
 
     /// Ends and forgets the search. Call in every frame in which the page is closed.

@@ -5,6 +5,7 @@ use klar_model::{BrowseRow, FieldPath, FieldValue, RecordAttribute, RecordPart};
 use klar_query::format::{self, TimestampMs};
 use klar_query::key_colours::{KeyPalette, KeyShade, TopicColouring, value_shade};
 use klar_query::record_columns::{PlacedColumn, RecordColumn, offset_text, schema_text};
+use klar_query::record_envelope::{deleted_field, event_header, inside, shown_field};
 use klar_query::record_fields::{cell_text, is_container, short_text};
 use klar_query::record_text::preview;
 use klar_query::value_colours::label_of_row;
@@ -18,6 +19,20 @@ const MAX_CELL_CHARS: usize = 300;
 const MAX_SEARCHED_CHARS: usize = 8 * 1024;
 /// How many bytes stay before a match that would otherwise be cut off.
 const MATCH_CONTEXT_BYTES: usize = 12;
+
+/// Shortens an event type such as `com.acme.order.paid` from its start, which all types of a topic share.
+fn end_of_dotted_name(name: String, width_chars: usize) -> String {
+    if name.len() <= width_chars || name.contains(' ') {
+        return name;
+    }
+
+    let ends = name.match_indices('.').map(|(dot, _)| &name[dot + 1..]);
+    let fitting = ends.clone().find(|end| end.len() < width_chars);
+    match fitting.or(ends.min_by_key(|end| end.len())) {
+        Some(end) => format!("…{end}"),
+        None => name,
+    }
+}
 
 /// What all rows of a frame have in common.
 pub struct RowFormatter<'a> {
@@ -41,6 +56,11 @@ impl RowFormatter<'_> {
                 RecordColumn::Time => muted((self.format_time)(TimestampMs(row.timestamp_ms))),
                 RecordColumn::Topic => TableCell::text(row.topic.as_deref().unwrap_or(self.topic)),
                 RecordColumn::Offset => muted(offset_text(row)),
+                RecordColumn::Header(name) => {
+                    let text =
+                        short_text(event_header(row, name).unwrap_or_default(), MAX_CELL_CHARS);
+                    TableCell::mono(end_of_dotted_name(text, placed.chars as usize))
+                }
                 RecordColumn::Field(path) => {
                     if let Some(cell) = replacement.take_if(|_| path.part == RecordPart::Value) {
                         cells.push(cell.to_end_of_row());
@@ -73,7 +93,7 @@ impl RowFormatter<'_> {
         }
         let has_field = self.columns.iter().any(|placed| match &placed.column {
             RecordColumn::Field(path) => {
-                path.part == RecordPart::Value && record.find(path).is_some()
+                path.part == RecordPart::Value && shown_field(row, path).is_some()
             }
             _ => false,
         });
@@ -95,11 +115,16 @@ impl RowFormatter<'_> {
             RecordPart::Value => (&row.value, row.value_len, self.searches_values),
         };
         let found = row.decoded.as_ref().and_then(|record| record.find(path));
-        let cell = match (found, bytes) {
+        let cell = match (found.or_else(|| deleted_field(row, path)), bytes) {
             (Some((tree, index)), _) => {
                 let value = &tree.nodes[index].value;
-                let is_quiet = *value == FieldValue::Null || index > 0 && is_container(value);
-                let text = cell_text(tree, index, MAX_SEARCHED_CHARS);
+                let is_quiet = found.is_none()
+                    || *value == FieldValue::Null
+                    || index > 0 && is_container(value);
+                let mut text = cell_text(tree, index, MAX_SEARCHED_CHARS);
+                if inside(&path.steps, "type").is_some() {
+                    text = end_of_dotted_name(text, width_chars);
+                }
                 let cell = self.highlighted(text, path, is_searched, width_chars);
                 cell.color(if is_quiet { self.theme.muted } else { ink })
             }

@@ -1,14 +1,14 @@
-//! The controls beside the Records tab's filter: its help, where to start reading, the live tail, and a menu of rarely
-//! used options.
+//! The controls beside the Records tab's filter: its help, which records to show, where to start reading, the live
+//! tail, and a menu of rarely used options.
 
 use egui::{Align, Layout, Popup, PopupCloseBehavior, ScrollArea, Ui};
-use klar_model::{BrowseQuery, TopicSnapshot};
+use klar_model::{BrowseQuery, LatestPerKey, TopicSnapshot};
 use klar_query::record_columns::FieldCatalog;
 use klar_query::record_search::{BrowseStart, RecordSearchOptions, example_filters};
 use klar_widgets::filter_box::coloured_filter;
-use klar_widgets::theme::records::{HELP_WIDTH, MENU_WIDTH};
+use klar_widgets::theme::records::{COLUMNS_MENU_WIDTH, HELP_WIDTH, MENU_WIDTH};
 use klar_widgets::theme::{ColorTheme, size, space};
-use klar_widgets::{self as widgets, button, choice, muted, small_link, text_field};
+use klar_widgets::{self as widgets, button, button_if, choice, muted, small_link, text_field};
 
 use crate::components::transfer_offers::can_export;
 use crate::context::ViewContext;
@@ -20,6 +20,31 @@ const START_CHOICES: [(BrowseStart, &str); 4] = [
     (BrowseStart::Offset, "From offset"),
     (BrowseStart::Time, "From time"),
 ];
+
+const NO_EXPORT_OF_LATEST: &str = "An export has all versions of a key. Choose All records, or use klar ctl consume --latest-per-key.";
+
+/// Draws the choice between all records and the latest of each key.
+pub fn draw_mode(ui: &mut Ui, latest_per_key: &mut bool) {
+    let modes = [(false, "All records"), (true, "Latest per key")];
+    let (_, name) = modes[usize::from(*latest_per_key)];
+    let menu =
+        choice(ui, *latest_per_key, &format!("{name} ▾")).accessible_name(format!("Show: {name}"));
+
+    Popup::menu(&menu).show(|ui| {
+        ui.set_width(COLUMNS_MENU_WIDTH);
+        for (mode, name) in modes {
+            if button(ui, name).clicked() {
+                *latest_per_key = mode;
+                ui.close();
+            }
+        }
+        let limit = LatestPerKey::limit_text();
+        let rule = format!(
+            "A tombstone removes its key, and the filter applies afterwards. The limit is {limit}."
+        );
+        ui.vertical(|ui| widgets::small_wrapped(ui, &rule));
+    });
+}
 
 /// Draws the buttons that choose the start, from right to left.
 pub fn draw_start(ui: &mut Ui, chosen: &mut RecordSearchOptions) {
@@ -47,15 +72,16 @@ pub fn draw_start(ui: &mut Ui, chosen: &mut RecordSearchOptions) {
 
 /// Draws a line with the start's field and the chosen partition, if there is either.
 pub fn draw_range(ui: &mut Ui, chosen: &mut RecordSearchOptions, problem: Option<&str>) {
-    let has_field = matches!(chosen.start, BrowseStart::Offset | BrowseStart::Time);
+    let has_field =
+        !chosen.latest_per_key && matches!(chosen.start, BrowseStart::Offset | BrowseStart::Time);
     if !has_field && chosen.partition.is_none() {
         return;
     }
     ui.horizontal_wrapped(|ui| {
-        if chosen.start == BrowseStart::Offset {
+        if has_field && chosen.start == BrowseStart::Offset {
             muted(ui, "From offset");
             text_field(ui, &mut chosen.offset, "First offset", size::FIELD_NUMBER);
-        } else if chosen.start == BrowseStart::Time {
+        } else if has_field {
             muted(ui, "From");
             text_field(ui, &mut chosen.time, "Time", size::FIELD_TIME);
         }
@@ -94,7 +120,13 @@ pub fn draw_options(
             ui.close();
         }
         if let Some(search) = search.filter(|_| can_export(view))
-            && button(ui, "Export these records…").clicked()
+            && button_if(
+                ui,
+                !chosen.latest_per_key,
+                "Export these records…",
+                NO_EXPORT_OF_LATEST,
+            )
+            .clicked()
         {
             export(view, search);
             ui.close();

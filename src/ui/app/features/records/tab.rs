@@ -1,7 +1,7 @@
 //! The Records tab: a search through a topic's records, newest first by default.
 //!
-//! The tab keeps its search, its filter and its scroll position until it shows another topic. Its other options are
-//! remembered per topic. The inspector shows a record in full.
+//! Each of the last topics keeps its search, its selection and its scroll position. Their rows stay at the source,
+//! which resumes a search when its topic is shown again.
 
 use std::sync::Arc;
 
@@ -9,34 +9,43 @@ use egui::{Align, Layout, Ui};
 use klar_base::ids::TopicId;
 use klar_decode::FilterKind;
 use klar_model::{
-    BrowseFrom, BrowseSnapshot, BrowseState, CommandId, FormatChoice, RecordPart, TopicFormats,
-    TopicSnapshot, one_line,
+    BrowseFrom, BrowseSnapshot, BrowseState, CommandId, FormatChoice, RecordPart, RecordSelection,
+    TopicFormats, TopicSnapshot, one_line,
 };
 use klar_query::empty_state::{EmptyStateRemedy, no_records};
 use klar_query::record_columns::RecordColumn;
 use klar_query::record_fields::subject_text;
 use klar_query::record_search::{BrowseStart, RecordSearchOptions, narrowed_filter, query};
 use klar_query::reported;
-use klar_widgets::theme::records::WIDE_TABLE;
-use klar_widgets::theme::space;
+use klar_widgets::theme::records::{SHARED_FILTER_LINE, WIDE_TABLE};
+use klar_widgets::theme::{size, space};
 use klar_widgets::{empty_state, placeholder, small_link};
 
-use super::controls;
 use super::state::{RecordBrowserState, RecordsRequest};
 use super::table::RecordTable;
+use super::{clipboard, controls};
 use crate::components::record_search::{RecordSearch, draw_replay_notice};
 use crate::components::registry_address::draw_confirmation_request;
 use crate::components::remedies;
 use crate::components::transfer_offers::can_export;
 use crate::context::ViewContext;
 use crate::context::main_view::TopicTabContent;
-use crate::context::state::NavigationTarget;
+use crate::context::state::{NavigationTarget, SelectedItem};
 
 /// A filtered search that took longer than this is not repeated because of a send.
 const MAX_REPEATED_SEARCH_MS: u64 = 5_000;
+/// The most topics that keep their selection and position while another is shown.
+const MAX_EARLIER_TOPICS: usize = 32;
 
 #[derive(Default)]
 pub struct RecordsTab {
+    shown: TopicRecords,
+    /// The one that was shown longest ago is first.
+    earlier: Vec<TopicRecords>,
+}
+
+#[derive(Default)]
+struct TopicRecords {
     topic: Option<(String, TopicId)>,
     search: RecordSearch,
     table: RecordTable,
@@ -45,6 +54,8 @@ pub struct RecordsTab {
     /// The last result of [`finished_send`].
     followed_send: Option<(CommandId, bool)>,
     were_all_rows_deleted: bool,
+    /// The typed start time, and the moment from which one such as `10m` counts back.
+    start_time: Option<(String, i64)>,
 }
 
 /// The Produce panel's last send, if it has finished and may have written to this topic, and whether it is known to be
@@ -77,13 +88,47 @@ fn high_watermarks(topic: &TopicSnapshot, chosen: &RecordSearchOptions) -> Optio
 }
 
 impl RecordsTab {
-    /// Forgets the search of another topic.
-    fn turn_to(&mut self, topic: &TopicSnapshot) {
-        if !self.shows(topic) {
-            *self = RecordsTab {
+    /// Puts the shown topic aside, and returns to this one as it was left.
+    fn turn_to(&mut self, view: &mut ViewContext<'_>, topic: &TopicSnapshot) {
+        let next = match self.earlier.iter().position(|earlier| earlier.shows(topic)) {
+            Some(index) => self.earlier.remove(index),
+            None => TopicRecords {
                 topic: Some((topic.name.clone(), topic.id)),
-                ..RecordsTab::default()
-            };
+                ..TopicRecords::default()
+            },
+        };
+        let mut left = std::mem::replace(&mut self.shown, next);
+        left.search.release_results();
+        left.table.release_rows();
+        self.earlier.push(left);
+        if self.earlier.len() > MAX_EARLIER_TOPICS {
+            self.earlier.remove(0);
+        }
+
+        let last = self.shown.table.last_selection();
+        let selection = &mut view.state.location.selection;
+        if matches!(last, SelectedItem::Record(name, ..) if *name == topic.name)
+            && *selection == SelectedItem::Topic(topic.name.clone())
+        {
+            *selection = last.clone();
+        }
+    }
+}
+
+impl TopicRecords {
+    /// The moment to which the start time refers. It moves only when the user edits that time or searches again.
+    fn reference_time_ms(&mut self, view: &ViewContext<'_>, chosen: &RecordSearchOptions) -> i64 {
+        let is_renewed = chosen.start != BrowseStart::Time || self.search.is_restarting();
+        self.start_time
+            .take_if(|(typed, _)| is_renewed || *typed != chosen.time);
+
+        let now_ms = view.wall_time().as_ms();
+        if chosen.start == BrowseStart::Time {
+            self.start_time
+                .get_or_insert_with(|| (chosen.time.clone(), now_ms))
+                .1
+        } else {
+            now_ms
         }
     }
 
@@ -94,7 +139,7 @@ impl RecordsTab {
 
     /// The formats of the records that were found: `key: string` and `value: Avro, orders-value v3`. A format that the
     /// user chose is mentioned even without records, because it may be why there are none.
-    pub fn format_phrases(&self, topic: &TopicSnapshot, formats: &TopicFormats) -> Vec<String> {
+    fn format_phrases(&self, topic: &TopicSnapshot, formats: &TopicFormats) -> Vec<String> {
         let phrase = |(part, choice): (RecordPart, &FormatChoice)| {
             let is_chosen = *choice != FormatChoice::Auto;
             let Some(decoded) = self.table.typical_part(part) else {
@@ -120,7 +165,7 @@ impl RecordsTab {
     }
 
     /// Draws the tab into the rest of the space.
-    pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) {
+    fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) {
         if draw_replay_notice(ui, view) {
             return;
         }
@@ -129,13 +174,10 @@ impl RecordsTab {
         let mut chosen = before.clone();
         self.handle_request(view, topic, &mut chosen);
         self.draw_filter_line(ui, view, topic, &mut chosen);
-        // The current time only supplies the date for a time of day, so the query changes only at midnight.
-        let query = query(
-            &topic.name,
-            &chosen,
-            self.search.filter(),
-            view.wall_time().as_ms(),
-        );
+
+        self.search.set_latest_per_key(chosen.latest_per_key);
+        let now_ms = self.reference_time_ms(view, &chosen);
+        let query = query(&topic.name, &chosen, self.search.filter(), now_ms);
         let problem = query.as_ref().err().copied();
         let formats = view.state.topic_formats(view.snapshot, &topic.name);
         if query.is_ok_and(|query| self.search.update(view, query, formats)) {
@@ -155,7 +197,8 @@ impl RecordsTab {
             }
             Some(_) => {
                 ui.add_space(-space::XS);
-                self.table.draw(ui, view, chosen.columns.as_deref());
+                self.table
+                    .draw(ui, view, chosen.columns.as_deref(), &mut chosen.sort);
             }
             None => {}
         }
@@ -215,10 +258,13 @@ impl RecordsTab {
         };
         match request {
             RecordsRequest::Restart => {
+                (chosen.latest_per_key, chosen.sort) = (false, None);
                 self.search.set_filter(String::new());
                 self.search.restart();
             }
             RecordsRequest::Narrow(condition) => {
+                view.state.topic_filters.mark_as_quoting(&topic.name);
+                view.state.visited.is_jumping = true;
                 let filter = narrowed_filter(self.search.filter(), &condition);
                 self.search.set_filter(filter);
             }
@@ -241,26 +287,34 @@ impl RecordsTab {
         let right_to_left = Layout::right_to_left(Align::Center);
         let mut draw_buttons = |ui: &mut Ui, view: &mut ViewContext<'_>| {
             controls::draw_options(ui, view, topic, chosen, search);
-            controls::draw_start(ui, chosen);
+            controls::draw_mode(ui, &mut chosen.latest_per_key);
+            if !chosen.latest_per_key {
+                controls::draw_start(ui, chosen);
+            }
         };
         // In a narrow window the filter needs the whole line, or an ordinary expression would not fit.
-        let shares_line = ui.available_width() >= WIDE_TABLE;
+        let shares_line = ui.available_width() >= SHARED_FILTER_LINE;
         ui.horizontal(|ui| {
             ui.with_layout(right_to_left, |ui| {
                 if shares_line {
                     draw_buttons(ui, view);
                 }
                 if let Some(example) = controls::draw_filter_help(ui, fields) {
+                    view.state.topic_filters.mark_as_quoting(&topic.name);
                     self.search.set_filter(example);
                 }
                 ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
                     let hint = "Filter by text, /regex/ or expression";
-                    self.search.draw_filter(ui, view, hint, fields.paths());
+                    self.search
+                        .draw_filter(ui, view, hint, fields.paths(), true);
                 });
             });
         });
         if !shares_line {
-            ui.horizontal(|ui| ui.with_layout(right_to_left, |ui| draw_buttons(ui, view)));
+            let line = egui::vec2(ui.available_width(), size::CONTROL);
+            ui.allocate_ui_with_layout(line, right_to_left.with_main_wrap(true), |ui| {
+                draw_buttons(ui, view)
+            });
         }
         self.search.apply_when_idle(view, fields.paths());
     }
@@ -274,7 +328,8 @@ impl RecordsTab {
     ) {
         let end = high_watermarks(topic, chosen);
         self.searched_up_to = self.searched_up_to.or(end);
-        let has_newer_records = chosen.start == BrowseStart::Newest && end > self.searched_up_to;
+        let is_newest_first = chosen.latest_per_key || chosen.start == BrowseStart::Newest;
+        let has_newer_records = is_newest_first && end > self.searched_up_to;
         let is_wide = ui.available_width() >= WIDE_TABLE;
         let results = self.search.results().filter(|one| !one.rows.is_empty());
         let links = |ui: &mut Ui, view: &mut ViewContext<'_>| {
@@ -283,7 +338,8 @@ impl RecordsTab {
             };
             self.table.draw_columns_menu(ui, &mut chosen.columns);
             let has_matches = !search.filter.is_empty() && search.from != BrowseFrom::LiveTail;
-            if is_wide && has_matches && can_export(view) && small_link(ui, "Export").clicked() {
+            let is_exportable = has_matches && !chosen.latest_per_key && can_export(view);
+            if is_wide && is_exportable && small_link(ui, "Export").clicked() {
                 controls::export(view, search);
             }
         };
@@ -312,6 +368,15 @@ impl RecordsTab {
             }
             // The status line above shows the progress and has the link to continue.
             _ => return,
+        }
+        if browse.selection == RecordSelection::LatestPerKey && browse.scanned > 0 {
+            let sentence = if browse.query.filter.is_empty() {
+                "No key has a value."
+            } else {
+                "No key's latest record matches the filter."
+            };
+            chosen.latest_per_key &= !placeholder(ui, sentence, Some("Show all records"));
+            return;
         }
         if !topic.partitions.iter().all(reported::has_offsets) {
             placeholder(ui, "No records found.", None);
@@ -352,20 +417,26 @@ impl TopicTabContent for RecordsTab {
 
         let stored = view.state.location.filters.records.take();
         let stored = stored.filter(|(name, _)| *name == topic.name);
-        self.turn_to(topic);
-        self.search
-            .adopt_filter(stored.map(|(_, filter)| filter).unwrap_or_default());
+        let own = || view.state.topic_filters.get(&topic.name).to_owned();
+        let filter = stored.map_or_else(own, |(_, filter)| filter);
+        if !self.shown.shows(topic) {
+            self.turn_to(view, topic);
+        }
+        self.shown.search.adopt_filter(filter);
 
-        self.draw(ui, view, topic);
+        clipboard::finish_when_read(view);
+        self.shown.draw(ui, view, topic);
         view.state.location.filters.records =
-            Some((topic.name.clone(), self.search.filter().to_owned()));
+            Some((topic.name.clone(), self.shown.search.filter().to_owned()));
     }
 
     fn header_phrases(&self, view: &ViewContext<'_>, topic: &TopicSnapshot) -> Vec<String> {
-        self.format_phrases(topic, &view.state.topic_formats(view.snapshot, &topic.name))
+        self.shown
+            .format_phrases(topic, &view.state.topic_formats(view.snapshot, &topic.name))
     }
 
     fn on_hidden(&mut self, view: &mut ViewContext<'_>) {
-        self.search.on_hidden(view);
+        clipboard::finish_when_read(view);
+        self.shown.search.on_hidden(view);
     }
 }

@@ -1,30 +1,38 @@
 //! The table of a search's records, with their fields as columns.
 //!
-//! Columns are chosen from the first rows of a search and then stay. A frame builds only the visible rows; the others
-//! are looked at only when the results or the selection change.
+//! Columns are chosen from the first rows of a search and stay while it runs. A frame builds only the visible rows; the
+//! others are looked at only when the results or the selection change.
 
 use std::sync::Arc;
 
-use egui::{Align, Id, Popup, PopupCloseBehavior, Role, ScrollArea, Sense, Ui, WidgetInfo};
+use egui::{
+    Align, Align2, Id, Popup, PopupCloseBehavior, Role, ScrollArea, Sense, Ui, WidgetInfo, vec2,
+};
 use klar_decode::{FilterKind, RecordFilter, SearchScope};
 use klar_model::{
-    BrowseQuery, BrowseRow, BrowseSnapshot, DecodedPart, FieldPath, FieldTreeLimit, PathStep,
-    RecordPart,
+    BrowseRow, BrowseSnapshot, BrowseState, DecodedPart, FieldPath, FieldTreeLimit,
+    MAX_BROWSE_ROWS, PathStep, RecordPart,
 };
 use klar_query::format::{self, TimestampMs};
+use klar_query::glossary;
 use klar_query::record_columns::{
     FieldCatalog, MAX_CHOSEN_COLUMNS, PlacedColumn, RecordColumn, TableSpace,
 };
-use klar_widgets::theme::records::{COLUMNS_MENU_WIDTH, MONO_CHAR, WIDE_TABLE};
+use klar_query::record_envelope::shown_field;
+use klar_query::record_sort::{RecordSort, coverage_text};
+use klar_widgets::theme::records::{COLUMNS_MENU_WIDTH, MONO_CHAR, NARROW_TABLE, WIDE_TABLE};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{
-    DataTable, TableColumn, TableRows, button_if, focus_ring, glossary_label, paint_cell_text,
-    small_link, step_index,
+    DataTable, TableClick, TableColumn, button_if, focus_ring, glossary_label, paint_cell_text,
+    small, small_link,
 };
 
 use super::cells::RowFormatter;
 use super::controls::outline_checkboxes;
 use super::field_menu::{self, FieldMenuTarget};
+use super::reader;
+use super::row_selection::{RowSelection, id_of};
+use super::state::RecordBrowserState;
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 
@@ -39,20 +47,16 @@ pub struct RecordTable {
     has_sampled: bool,
     /// The columns of the last frame.
     placed: Vec<PlacedColumn>,
-    /// The selection of the last frame, and its row.
-    selection: SelectedItem,
-    selected_row: Option<usize>,
+    /// Whether the reader or the editor leaves room for only a few columns.
+    is_narrow: bool,
+    selection: RowSelection,
+    /// The order of the selection's rows.
+    sort: Option<RecordSort>,
+    /// Whether the search has dropped its first pages to make room for more.
+    has_dropped_rows: bool,
     /// How many rows were inserted above the first since the last frame.
     inserted_above: usize,
-    is_new_search: bool,
-}
-
-fn topic_of<'a>(query: &'a BrowseQuery, row: &'a BrowseRow) -> &'a str {
-    row.topic.as_deref().unwrap_or(&query.topic)
-}
-
-fn is_same_record(a: &BrowseRow, b: &BrowseRow) -> bool {
-    (a.offset, a.partition, &a.topic) == (b.offset, b.partition, &b.topic)
+    scrolls_to_top: bool,
 }
 
 impl RecordTable {
@@ -74,7 +78,27 @@ impl RecordTable {
 
     /// Makes the table return to its first row.
     pub fn on_new_search(&mut self) {
-        self.is_new_search = true;
+        (self.scrolls_to_top, self.has_dropped_rows) = (true, false);
+        self.selection.clear_marks();
+    }
+
+    /// Frees the rows, and keeps the selection for when they return.
+    pub fn release_rows(&mut self) {
+        self.results = None;
+        self.selection.set_rows("", Vec::new());
+    }
+
+    /// What was selected when the table was last drawn.
+    pub fn last_selection(&self) -> &SelectedItem {
+        self.selection.current()
+    }
+
+    fn sort_rows(&mut self, results: &BrowseSnapshot) {
+        let rows = match &self.sort {
+            Some(sort) => sort.sorted(&results.rows),
+            None => results.rows.clone(),
+        };
+        self.selection.set_rows(&results.query.topic, rows);
     }
 
     /// Takes the results to show. Call once per frame, before drawing.
@@ -83,19 +107,33 @@ impl RecordTable {
         if before.as_ref().is_some_and(|one| Arc::ptr_eq(one, results)) {
             return;
         }
-        let before = before.filter(|before| before.query == results.query);
+        let before = before.filter(|before| {
+            before.query == results.query && before.selection == results.selection
+        });
+        self.has_dropped_rows |= before.as_ref().is_some_and(|before| {
+            before.rows.len() == MAX_BROWSE_ROWS
+                && results.rows.len() < MAX_BROWSE_ROWS
+                && results.scanned >= before.scanned
+        });
         if before.is_none() {
             self.filter = RecordFilter::parse(&results.query.filter, SearchScope::default()).ok();
         }
         let old_first = before.as_ref().and_then(|before| before.rows.first());
         let now_at = old_first.and_then(|first| {
             let mut rows = results.rows.iter();
-            rows.position(|row| is_same_record(row, first))
+            rows.position(|row| id_of(row) == id_of(first))
         });
-        self.inserted_above = now_at.unwrap_or(0);
+        self.inserted_above = now_at.filter(|_| self.sort.is_none()).unwrap_or(0);
         // The same record is decoded differently after its format was changed or its schema has appeared.
         let is_decoded_anew = |(first, at): (&Arc<BrowseRow>, usize)| *first != results.rows[at];
-        if old_first.is_none() || old_first.zip(now_at).is_some_and(is_decoded_anew) {
+        // The first matches of a slow search are too few to tell which fields are constant.
+        let has_ended = matches!(
+            results.state,
+            BrowseState::Complete | BrowseState::LimitReached
+        ) && before
+            .as_ref()
+            .is_some_and(|before| before.state == BrowseState::Running);
+        if has_ended || old_first.is_none() || old_first.zip(now_at).is_some_and(is_decoded_anew) {
             self.has_sampled = false;
         }
         if !self.has_sampled && !results.rows.is_empty() {
@@ -106,19 +144,7 @@ impl RecordTable {
         for row in results.rows.first().into_iter().chain(results.rows.last()) {
             self.fields.add_new_fields(row);
         }
-        self.selected_row = self.find_row(&self.selection);
-    }
-
-    fn find_row(&self, selection: &SelectedItem) -> Option<usize> {
-        let (SelectedItem::Record(topic, partition, offset), Some(results)) =
-            (selection, &self.results)
-        else {
-            return None;
-        };
-        results.rows.iter().position(|row| {
-            (row.offset, row.partition) == (*offset, *partition)
-                && topic_of(&results.query, row) == topic
-        })
+        self.sort_rows(results);
     }
 
     fn is_placed(&self, column: &RecordColumn) -> bool {
@@ -205,11 +231,19 @@ impl RecordTable {
         ui: &mut Ui,
         view: &mut ViewContext<'_>,
         chosen: Option<&[RecordColumn]>,
+        sort: &mut Option<RecordSort>,
     ) {
         let Some(results) = self.results.clone().filter(|one| !one.rows.is_empty()) else {
             return;
         };
-        let (format_time, time_chars) = time_format(ui, view, &results);
+        if *sort != self.sort {
+            (self.sort, self.scrolls_to_top) = (sort.clone(), true);
+            self.sort_rows(&results);
+        }
+
+        let is_beside_record = reader::is_open(view.state) || view.state.shows_form_panel();
+        self.is_narrow = is_beside_record && ui.available_width() < NARROW_TABLE;
+        let (format_time, time_chars) = time_format(ui, view, &results, self.is_narrow);
         self.place_columns(ui, chosen, time_chars);
         let to_column = |one: &PlacedColumn| {
             let width = (one.chars * MONO_CHAR).floor();
@@ -221,9 +255,21 @@ impl RecordTable {
         };
         let columns: Vec<TableColumn> = self.placed.iter().map(to_column).collect();
         let table = DataTable::ruled(&columns);
-        self.draw_header(ui, view, table);
-        let rows = self.follow_selection(view, &results);
-        let is_new_search = std::mem::take(&mut self.is_new_search);
+        self.draw_header(ui, table, sort);
+
+        let mut rows = self.selection.follow(view, ui.available_height());
+        rows.inserted_above = std::mem::take(&mut self.inserted_above);
+        let to_top = std::mem::take(&mut self.scrolls_to_top);
+        let has_footer = self.selection.has_footer(view);
+        let line = |is_shown: bool, height: f32| {
+            f32::from(is_shown) * (height + ui.spacing().item_spacing.y)
+        };
+        let below = line(has_footer, size::CONTROL) + line(self.sort.is_some(), size::LINK_ROW);
+        let room = vec2(
+            ui.available_width(),
+            (ui.available_height() - below).max(0.0),
+        );
+
         let formatter = RowFormatter {
             topic: &results.query.topic,
             columns: &self.placed,
@@ -235,23 +281,48 @@ impl RecordTable {
             format_time,
         };
         let salt = ("records", &results.query.topic);
-        let click = table.scrolling_cells(ui, salt, &rows, is_new_search, |index| {
-            formatter.cells(&results.rows[index])
+        let is_marked = |index| self.selection.is_marked(index);
+        let cells = |index: usize| formatter.cells(&self.selection.rows()[index]);
+        let click = ui.allocate_ui(room, |ui| {
+            table.scrolling_cells(ui, salt, &rows, to_top, is_marked, cells)
         });
-        let mut target = None;
-        if let Some(click) = click {
-            let row = &results.rows[click.row];
-            select(view, &results.query, row);
-            let column = click.menu_column.map(|index| &self.placed[index].column);
-            if let Some(RecordColumn::Field(path)) = column {
-                let found = row.decoded.as_ref().and_then(|record| record.find(path));
-                target = found.map(|(tree, index)| {
-                    let topic = topic_of(&results.query, row);
-                    FieldMenuTarget::field(topic, path.part, tree, index, FieldTreeLimit::ROW)
-                });
-            }
+
+        if self.sort.is_some() {
+            small(ui, &coverage_text(&results, self.has_dropped_rows));
         }
+        if has_footer {
+            ui.horizontal(|ui| self.selection.draw_footer(ui, view));
+        }
+        let target = click.inner.and_then(|click| self.handle_click(view, click));
         field_menu::draw(ui, view, Id::unique("menu of a table cell"), target);
+
+        let browser = view.state.features.get_mut::<RecordBrowserState>();
+        browser.compared = self.selection.pair();
+    }
+
+    /// Selects or opens the row, and returns the field whose menu opens.
+    fn handle_click(
+        &mut self,
+        view: &mut ViewContext<'_>,
+        click: TableClick,
+    ) -> Option<FieldMenuTarget> {
+        let modifiers = view.ctx.input(|input| input.modifiers);
+        self.selection.select(view, click.row, modifiers);
+        view.state.location.shows_reader |= click.is_double && modifiers.is_none();
+
+        let RecordColumn::Field(path) = &self.placed[click.menu_column?].column else {
+            return None;
+        };
+        let row = &self.selection.rows()[click.row];
+        let (tree, index) = shown_field(row, path)?;
+        let topic = self.selection.topic_of(row);
+        Some(FieldMenuTarget::field(
+            topic,
+            path.part,
+            tree,
+            index,
+            FieldTreeLimit::ROW,
+        ))
     }
 
     fn place_columns(&mut self, ui: &Ui, chosen: Option<&[RecordColumn]>, time_chars: usize) {
@@ -269,69 +340,79 @@ impl RecordTable {
         } else {
             &self.automatic[..]
         };
-        let heading_chars = time_heading().chars().count() * 7 / 8;
+        let is_narrow = self.is_narrow;
+        let heading_chars = time_heading(is_narrow).chars().count() * 7 / 8;
         let space = TableSpace {
             chars: (ui.available_width() - 2.0 * space::S - size::LINE) / MONO_CHAR,
             gap_chars: space::M / MONO_CHAR,
             time_chars: time_chars.max(heading_chars) as f32 + 0.5,
+            is_narrow,
         };
         self.placed = self.fields.place(&requested, automatic, space);
+
+        if let Some(sort) = self
+            .sort
+            .as_ref()
+            .filter(|sort| !self.is_placed(&sort.column))
+        {
+            requested.insert(0, sort.column.clone());
+            self.placed = self.fields.place(&requested, automatic, space);
+        }
     }
 
-    fn draw_header(&self, ui: &mut Ui, view: &mut ViewContext<'_>, table: DataTable<'_>) {
-        let muted = ColorTheme::of(ui).muted;
-        table.header_with(ui, |ui, id, index, column, place| {
-            let name = match &self.placed[index].column {
-                RecordColumn::Time => return draw_time_heading(ui, view, id, place),
-                column => column.heading(),
+    /// Draws the headings. A click on one changes `sort`.
+    fn draw_header(&self, ui: &mut Ui, table: DataTable<'_>, sort: &mut Option<RecordSort>) {
+        let (colors, is_narrow) = (ColorTheme::of(ui), self.is_narrow);
+        table.header_with(ui, |ui, id, index, layout, place| {
+            let column = &self.placed[index].column;
+            let (name, full_name) = match column {
+                RecordColumn::Time => (time_heading(is_narrow), time_heading(false)),
+                _ => (self.fields.short_heading(column), column.heading()),
+            };
+            let sorted = self.sort.as_ref().filter(|sort| sort.column == *column);
+
+            let heading = ui.interact(place, id.with(index), Sense::click());
+            heading.widget_info(|| {
+                WidgetInfo::selected(
+                    Role::ColumnHeader,
+                    true,
+                    sorted.is_some(),
+                    format!("Column {full_name}"),
+                )
+            });
+            focus_ring(ui, &heading, place);
+            if heading.clicked() {
+                *sort = RecordSort::after_click(sorted, column);
+                ui.request_repaint();
+            }
+
+            let color = if sorted.is_some() || heading.hovered() {
+                colors.text
+            } else {
+                colors.muted
             };
             let (text, is_cut) =
-                paint_cell_text(ui, place, column.align, &name, theme::small(), muted);
-            match &self.placed[index].column {
-                // A field may be named like one of Kafka's terms without being one.
-                RecordColumn::Field(path) if !path.steps.is_empty() => {
-                    let heading = ui.interact(place, id.with(index), Sense::hover());
-                    let label = format!("Column {name}");
-                    heading.widget_info(|| WidgetInfo::labeled(Role::ColumnHeader, true, &label));
-                    if is_cut {
-                        heading.on_hover_text(name);
-                    }
-                }
-                _ => glossary_label::column_term(ui, text, id.with(index), &name),
+                paint_cell_text(ui, place, layout.align, &name, theme::small(), color);
+            if let Some(sort) = sorted {
+                // The arrow may use the gap between the columns, so that it never cuts the name.
+                let (at, anchor) = match layout.align {
+                    Align::Max => (text.left_center(), Align2::RIGHT_CENTER),
+                    _ => (text.right_center(), Align2::LEFT_CENTER),
+                };
+                let arrow = if sort.is_descending { "↓" } else { "↑" };
+                ui.painter()
+                    .text(at, anchor, arrow, theme::small(), colors.accent);
+            }
+
+            // A field may be named like one of Kafka's terms without being one.
+            let is_field = matches!(column, RecordColumn::Field(path) if !path.steps.is_empty());
+            if let Some(term) = glossary::by_label(&name).filter(|_| !is_field) {
+                glossary_label::explain_hovered(&heading, term);
+            } else if is_cut || name != full_name {
+                heading.on_hover_text(full_name);
             }
         });
     }
-
-    /// Moves the selection with the arrow keys, and finds its row if it has changed.
-    fn follow_selection(
-        &mut self,
-        view: &mut ViewContext<'_>,
-        results: &BrowseSnapshot,
-    ) -> TableRows {
-        let step = std::mem::take(&mut view.state.row_step);
-        if step != 0 {
-            let from = self.find_row(&view.state.location.selection);
-            let row = &results.rows[step_index(from, step, results.rows.len())];
-            select(view, &results.query, row);
-        }
-        let has_changed = self.selection != view.state.location.selection;
-        if has_changed {
-            self.selection = view.state.location.selection.clone();
-            self.selected_row = self.find_row(&self.selection);
-        }
-        TableRows {
-            count: results.rows.len(),
-            selected: self.selected_row,
-            scroll_to_selected: has_changed || step != 0,
-            inserted_above: std::mem::take(&mut self.inserted_above),
-        }
-    }
-}
-
-fn select(view: &mut ViewContext<'_>, query: &BrowseQuery, row: &BrowseRow) {
-    let topic = topic_of(query, row).to_owned();
-    let record = SelectedItem::Record(topic, row.partition, row.offset);
-    view.state.select(record);
 }
 
 /// How to write the rows' times, and how long they are. They have dates only if some row is not from today.
@@ -339,11 +420,19 @@ fn time_format(
     ui: &Ui,
     view: &ViewContext<'_>,
     results: &BrowseSnapshot,
+    is_narrow: bool,
 ) -> (fn(TimestampMs) -> String, usize) {
     let today = format::date(view.wall_time());
     let mut ends = results.rows.first().into_iter().chain(results.rows.last());
     let is_today = ends.all(|row| format::date(TimestampMs(row.timestamp_ms)) == today);
-    let format_time: fn(TimestampMs) -> String = if is_today {
+    let format_time: fn(TimestampMs) -> String = if is_today && is_narrow {
+        |time| {
+            format::time_of_day(time)
+                .chars()
+                .take_while(|letter| *letter != '.')
+                .collect()
+        }
+    } else if is_today {
         format::time_of_day
     } else if ui.available_width() >= WIDE_TABLE {
         format::date_time
@@ -353,27 +442,10 @@ fn time_format(
     (format_time, format_time(view.wall_time().into()).len())
 }
 
-fn time_heading() -> String {
-    format!("time ({})", format::zone_place())
-}
-
-/// Draws the heading that names the time zone and switches between local time and UTC.
-fn draw_time_heading(ui: &Ui, view: &mut ViewContext<'_>, id: Id, place: egui::Rect) {
-    let (theme, name) = (ColorTheme::of(ui), time_heading());
-    let heading = ui.interact(place, id.with("time zone"), Sense::click());
-    heading.widget_info(|| WidgetInfo::labeled(Role::Button, true, &name));
-    let color = if heading.hovered() {
-        theme.accent
+fn time_heading(is_narrow: bool) -> String {
+    if is_narrow {
+        "time".to_owned()
     } else {
-        theme.muted
-    };
-    paint_cell_text(ui, place, Align::Min, &name, theme::small(), color);
-    focus_ring(ui, &heading, place);
-    let in_utc = &mut view.state.preferences.times_in_utc;
-    let other = if *in_utc {
-        "Show local times"
-    } else {
-        "Show times in UTC"
-    };
-    *in_utc ^= heading.on_hover_text(other).clicked();
+        format!("time ({})", format::zone_place())
+    }
 }

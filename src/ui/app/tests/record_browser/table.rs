@@ -50,7 +50,7 @@ fn columns_stay_while_rows_stream_in() {
     let fixture = Fixture::shop();
     let rows = rows_with(60, |nth| match nth {
         0..55 => format!(r#"{{"kind":"refund","reason":"broken {nth}"}}"#),
-        _ => format!(r#"{{"amount":{nth},"paid":true}}"#),
+        _ => format!(r#"{{"amount":{nth},"paid":{}}}"#, nth % 2 == 0),
     });
     set_rows(&fixture, rows[55..].to_vec());
     let mut window = open_records(&fixture);
@@ -89,7 +89,7 @@ fn chosen_columns_are_remembered_until_they_are_reset() {
 }
 
 #[test]
-fn the_heading_switches_all_times_to_utc() {
+fn the_menu_switches_all_times_to_utc() {
     let mut window = open_records(&avro_shop());
     select_order(&mut window, 2);
     for time in [
@@ -99,7 +99,8 @@ fn the_heading_switches_all_times_to_utc() {
     ] {
         window.get_by_label_contains(time);
     }
-    click(&mut window, "time (Berlin)");
+    click(&mut window, "Search options");
+    click(&mut window, "Times in UTC");
     for time in [
         "22:17:01.291, 2:",
         "placed, 2026-11-21 22:16:57.118",
@@ -107,8 +108,9 @@ fn the_heading_switches_all_times_to_utc() {
     ] {
         window.get_by_label_contains(time);
     }
-    click(&mut window, "time (UTC)");
-    window.get_by_label("time (Berlin)");
+    window.get_by_label("Column time (UTC)");
+    click(&mut window, "Times in UTC");
+    window.get_by_label("Column time (Berlin)");
 }
 
 #[test]
@@ -219,7 +221,7 @@ fn a_chosen_format_is_sent_before_the_search_and_remembered_per_cluster() {
             fixture.edit(move |snapshot| snapshot.cluster_id = id.into());
         }
         let mut window = open(&fixture, SIZES[0], true, |state| {
-            state.preferences = preferences.clone();
+            state.preferences.topic_formats = preferences.topic_formats.clone();
             state.open_log("orders");
         });
         a_second_later(&mut window);
@@ -282,7 +284,7 @@ fn an_id_is_followed_through_all_topics() {
 }
 
 #[test]
-fn the_palette_searches_all_topics_and_the_topic_searches_again_afterwards() {
+fn the_palette_searches_all_topics_and_the_topic_resumes_afterwards() {
     let fixture = avro_shop();
     let mut window = open_records(&fixture);
     search_for(&mut window, OSLO);
@@ -296,6 +298,13 @@ fn the_palette_searches_all_topics_and_the_topic_searches_again_afterwards() {
     assert_eq!((&*search.topic, &*search.filter), ("", "o-89790"));
     window.key_press(Key::Escape);
     a_second_later(&mut window);
-    let search = searches(&fixture).pop().unwrap();
+    let Some(Command::SearchTable {
+        query: search,
+        resume: true,
+        ..
+    }) = fixture.commands().pop()
+    else {
+        panic!("the search was not resumed");
+    };
     assert_eq!((&*search.topic, &*search.filter), ("orders", OSLO));
 }

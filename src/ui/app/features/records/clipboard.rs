@@ -1,0 +1,101 @@
+//! Copies records to the clipboard as JSON Lines.
+//!
+//! A table's rows are cut short, so the records are read again. Either all of them are copied whole, or none is.
+
+use std::sync::Arc;
+
+use klar_decode::{InputHeaders, RecordDecoder, RecordInput};
+use klar_files::{DecodedPayload, FileRecord, RecordWriter};
+use klar_model::{
+    BrowseRow, BrowseState, Command, EventSeverity, FileFormat, RecordAddress, RecordPart,
+    RecordSelection, SearchSlot, TopicFormats, WholePart,
+};
+use klar_query::format;
+
+use super::row_actions::RowRequests;
+use crate::context::ViewContext;
+use crate::context::state::notices::CornerNotice;
+
+/// Starts reading the records to copy; `None` cancels that.
+pub fn request(view: &mut ViewContext<'_>, records: Option<Arc<[RecordAddress]>>) {
+    let (slot, selection) = (
+        SearchSlot::Copied,
+        records.clone().map(RecordSelection::Listed),
+    );
+    let is_sent = view
+        .send(Command::SearchBeside { slot, selection })
+        .is_some();
+    view.state.features.get_mut::<RowRequests>().copied = records.filter(|_| is_sent);
+}
+
+/// Copies the requested records once they have arrived. Call in every frame.
+pub fn finish_when_read(view: &mut ViewContext<'_>) {
+    let Some(records) = view.state.features.get::<RowRequests>().copied.clone() else {
+        return;
+    };
+    let count = records.len();
+    let search = view
+        .snapshot
+        .side_search(SearchSlot::Copied, &RecordSelection::Listed(records));
+    let Some(search) = search.filter(|search| search.state != BrowseState::Running) else {
+        return;
+    };
+
+    if let BrowseState::Failed(failure) = &search.state {
+        view.notices.show_failure(view.wall, failure);
+    } else if let Some(lines) = json_lines(&search.rows).filter(|_| search.rows.len() == count) {
+        view.copy(
+            lines,
+            &format!("Copied {}", format::pluralize(count as u64, "record")),
+        );
+    } else {
+        let why = search
+            .left_out
+            .as_deref()
+            .unwrap_or("Not all records could be read.");
+        view.notices.show(CornerNotice {
+            severity: EventSeverity::Bad,
+            title: "Nothing was copied".to_owned(),
+            text: format!("{why} Select fewer records, or export them."),
+            since: view.wall,
+        });
+    }
+    request(view, None);
+}
+
+/// `None` if a row lacks its whole record.
+fn json_lines(rows: &[Arc<BrowseRow>]) -> Option<String> {
+    let mut writer = RecordWriter::decoded(FileFormat::JsonLines, ',');
+    let mut decoder = RecordDecoder::new("", TopicFormats::default());
+    let readable = |part: &WholePart| part.text().map_or(&*part.bytes, str::as_bytes).to_vec();
+    let mut lines = Vec::new();
+
+    for row in rows {
+        let whole = row.whole.as_ref()?;
+        let record = FileRecord {
+            key: whole.key.as_ref().map(readable),
+            value: whole.value.as_ref().map(readable),
+            headers: whole.headers.clone(),
+            partition: Some(row.partition),
+            timestamp_ms: Some(row.timestamp_ms),
+            ..FileRecord::default()
+        };
+
+        // Schemas have been applied already. This decoder only tells JSON from text and bytes.
+        let input = RecordInput {
+            partition: row.partition,
+            offset: row.offset,
+            timestamp_ms: row.timestamp_ms,
+            key: record.key.as_deref(),
+            value: record.value.as_deref(),
+            headers: InputHeaders::Listed(&[]),
+        };
+        let parts = [RecordPart::Key, RecordPart::Value].map(|part| {
+            DecodedPayload::new(&mut decoder, &input, part).unwrap_or(DecodedPayload::Bytes)
+        });
+        writer.write_decoded(record, row.offset, parts, &mut lines);
+    }
+
+    writer.finish(&mut lines);
+    String::from_utf8(lines).ok()
+}
