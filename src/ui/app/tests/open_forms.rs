@@ -40,7 +40,7 @@ pub fn dialogs() -> impl IntoIterator<Item = DialogKind> {
         SaveStartFile, Inject, PowerLoss, RemoveBroker(BrokerId(3)), DeleteGroup("billing".into()), ConfirmDestructive(String::new()), Unlock,
         DeleteOffset("billing".into(), orders(), FIRST), AbortTransaction("shop".into()), AbortHanging(ProducerId(1)),
         DeleteSchema("orders-value".into(), None), AddAcl, AddUser, AddQuota, DeleteUser("alice".into()),
-        DeleteShareOffsets("billing".into(), orders()), ReplicateTopics,
+        DeleteShareOffsets("billing".into(), orders()), ReplicateTopics, SaveByName, RemoveSaved(orders()),
     )
 }
 
