@@ -231,6 +231,29 @@ fn members_are_started_from_the_keyboard() {
 }
 
 #[test]
+fn a_folded_field_shows_once_it_is_changed() {
+    let mut window = open(&Fixture::shop(), SIZES[0], true, |state| {
+        state.consume_from("orders")
+    });
+    assert!(window.query_by_label("Records per poll").is_none());
+
+    // The last one is the default, which typing may pass through.
+    for text in ["500", "many", "10"] {
+        let features = &mut window.state_mut().state_mut().features;
+        features
+            .get_mut::<ConsumePanelState>()
+            .form
+            .max_poll_records = text.into();
+        window.run();
+        assert_eq!(
+            window.get_by_label("Records per poll").value().unwrap(),
+            text
+        );
+        assert!(window.query_by_label("Isolation level").is_none());
+    }
+}
+
+#[test]
 fn a_standalone_consumer_is_started_from_the_form() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {

@@ -92,7 +92,7 @@ fn add_membership_facts(facts: &mut widgets::PropertyList<'_>, consumer: &Consum
     facts.text("Group", &plan.group);
     facts.text("Member", member.state);
     if !member.id.is_empty() {
-        facts.mono("Member id", &member.id);
+        facts.internal_id("Member id", &member.id);
     }
     if member.leads {
         facts.text("Group leader", "yes, it assigns the partitions");

@@ -5,5 +5,6 @@ pub mod form;
 pub mod inspector;
 pub mod panel;
 pub mod running;
+mod settings;
 pub mod share_consumers;
 pub mod state;

@@ -14,7 +14,7 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::form::{CommitChoice, ConsumeForm, ConsumeFrom, ConsumePanelPage, ConsumerKind};
 use super::state::ConsumePanelState;
-use super::{running, share_consumers};
+use super::{running, settings, share_consumers};
 use crate::context::ViewContext;
 use crate::context::sent_command::SentCommand;
 
@@ -72,11 +72,12 @@ fn draw_header(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
     let all = AnyConsumer::all(view.snapshot);
     let alive = all.filter(|consumer| consumer.state().is_alive()).count();
     let running = format!("Running ({})", format::count(alive as u64));
+    let has_consumers = AnyConsumer::all(view.snapshot).next().is_some();
     let pages = [
-        (ConsumePanelPage::New, "New".to_owned()),
-        (ConsumePanelPage::Running, running),
+        (ConsumePanelPage::New, "New".to_owned(), true),
+        (ConsumePanelPage::Running, running, has_consumers),
     ];
-    widgets::tabs(ui, &mut form.page, &pages);
+    widgets::tabs_with_content(ui, &mut form.page, &pages);
     ui.add_space(space::S);
 }
 
@@ -100,7 +101,7 @@ fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm) {
             topic_names_field(ui, view, form);
             widgets::divider(ui);
             labeled_row(ui, "Members", |ui| members_field(ui, form));
-            share_consumers::draw_fields(ui, form);
+
             share_consumers::draw_start_note(ui, view, form);
         }
         ConsumerKind::Group => {
@@ -108,25 +109,16 @@ fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm) {
             topics_field(ui, view, form);
             widgets::divider(ui);
             labeled_row(ui, "Members", |ui| members_field(ui, form));
-            labeled_row(ui, "Rate", |ui| rate_field(ui, form));
-            labeled_row(ui, "Start", |ui| offset_reset_field(ui, form));
-            hint(ui, "Applies where the group has no committed offset.");
-            isolation_field(ui, form);
-            commit_fields(ui, form);
-            max_poll_field(ui, form);
-            protocol_fields(ui, form);
-            labeled_row(ui, "Static name", |ui| instance_id_field(ui, form));
         }
         ConsumerKind::Standalone => {
             topic_field(ui, view, form);
             widgets::divider(ui);
             labeled_row(ui, "Partition", |ui| partition_field(ui, form));
             start_position_fields(ui, form);
-            labeled_row(ui, "Rate", |ui| rate_field(ui, form));
             hint(ui, "Reads without a group and commits no offsets.");
-            isolation_field(ui, form);
         }
     }
+    settings::draw(ui, view, form);
 }
 
 /// Draws a label and its control on one line.
@@ -254,7 +246,7 @@ fn topic_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
     }
 }
 
-fn protocol_fields(ui: &mut Ui, form: &mut ConsumeForm) {
+pub(super) fn protocol_fields(ui: &mut Ui, form: &mut ConsumeForm) {
     labeled_row(ui, "Protocol", |ui| {
         let all = [(false, "classic"), (true, "consumer (KIP-848)")];
         combo(ui, "Protocol", &mut form.uses_consumer_protocol, &all);
@@ -299,20 +291,23 @@ pub fn number_field(ui: &mut Ui, text: &mut String, label: &str, unit: &str) -> 
     field
 }
 
-fn offset_reset_field(ui: &mut Ui, form: &mut ConsumeForm) {
-    let all = [
-        (AutoOffsetReset::Earliest, "earliest"),
-        (AutoOffsetReset::Latest, "latest"),
-    ];
-    combo(
-        ui,
-        "Start position without a committed offset",
-        &mut form.reset,
-        &all,
-    );
+pub(super) fn offset_reset_field(ui: &mut Ui, form: &mut ConsumeForm) {
+    labeled_row(ui, "Start", |ui| {
+        let all = [
+            (AutoOffsetReset::Earliest, "earliest"),
+            (AutoOffsetReset::Latest, "latest"),
+        ];
+        combo(
+            ui,
+            "Start position without a committed offset",
+            &mut form.reset,
+            &all,
+        );
+    });
+    hint(ui, "Applies where the group has no committed offset.");
 }
 
-fn isolation_field(ui: &mut Ui, form: &mut ConsumeForm) {
+pub(super) fn isolation_field(ui: &mut Ui, form: &mut ConsumeForm) {
     let all = [Isolation::ReadUncommitted, Isolation::ReadCommitted].map(|one| (one, one.name()));
     labeled_row(ui, "Isolation", |ui| {
         combo(ui, "Isolation level", &mut form.isolation, &all);
@@ -320,7 +315,7 @@ fn isolation_field(ui: &mut Ui, form: &mut ConsumeForm) {
     hint(ui, isolation_description(form.isolation));
 }
 
-fn commit_fields(ui: &mut Ui, form: &mut ConsumeForm) {
+pub(super) fn commit_fields(ui: &mut Ui, form: &mut ConsumeForm) {
     let all = [
         (CommitChoice::After, "after processing"),
         (CommitChoice::Before, "before processing"),
@@ -352,7 +347,7 @@ fn commit_fields(ui: &mut Ui, form: &mut ConsumeForm) {
     );
 }
 
-fn max_poll_field(ui: &mut Ui, form: &mut ConsumeForm) {
+pub(super) fn max_poll_field(ui: &mut Ui, form: &mut ConsumeForm) {
     labeled_row(ui, "Poll", |ui| {
         number_field(
             ui,
@@ -368,26 +363,30 @@ fn max_poll_field(ui: &mut Ui, form: &mut ConsumeForm) {
     );
 }
 
-fn rate_field(ui: &mut Ui, form: &mut ConsumeForm) {
-    widgets::number_input(ui, &mut form.rate, "Records processed per second")
-        .on_hover_text("0 means no limit");
-    let unit = match form.records_per_s() {
-        Ok(0.0) => "no limit",
-        _ => "records/s",
-    };
-    widgets::muted(ui, unit);
+pub(super) fn rate_field(ui: &mut Ui, form: &mut ConsumeForm) {
+    labeled_row(ui, "Rate", |ui| {
+        widgets::number_input(ui, &mut form.rate, "Records processed per second")
+            .on_hover_text("0 means no limit");
+        let unit = match form.records_per_s() {
+            Ok(0.0) => "no limit",
+            _ => "records/s",
+        };
+        widgets::muted(ui, unit);
+    });
 }
 
 fn members_field(ui: &mut Ui, form: &mut ConsumeForm) {
     widgets::number_input(ui, &mut form.members, "Members to start");
 }
 
-fn instance_id_field(ui: &mut Ui, form: &mut ConsumeForm) {
-    let width = ui.available_width() - space::S;
-    widgets::text_field(ui, &mut form.instance_id, "Static name", width).on_hover_text(
+pub(super) fn instance_id_field(ui: &mut Ui, form: &mut ConsumeForm) {
+    labeled_row(ui, "Static name", |ui| {
+        let width = ui.available_width() - space::S;
+        widgets::text_field(ui, &mut form.instance_id, "Static name", width).on_hover_text(
         "group.instance.id: a static member can rejoin within the session timeout without a rebalance. Leave empty \
          for a dynamic member.",
     );
+    });
 }
 
 fn partition_field(ui: &mut Ui, form: &mut ConsumeForm) {

@@ -1,6 +1,6 @@
 //! The state of the consume panel, and the ways to open it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use klar_model::ClusterSnapshot;
 use klar_model::ShareBehaviour;
@@ -18,6 +18,8 @@ pub struct ConsumePanelState {
     pub sent: Option<SentCommand>,
     /// What klar's own consumers did before they were made to hang, by their id.
     pub behaviour_before_hang: BTreeMap<u64, ShareBehaviour>,
+    /// The fields that show while their fold is closed. They stay when typing passes through their default.
+    pub unfolded_fields: BTreeSet<&'static str>,
 }
 
 impl UiState {
@@ -70,7 +72,9 @@ impl UiState {
 
     fn show_consume_panel(&mut self) {
         self.show_form(FormPanel::Consume);
-        self.features.get_mut::<ConsumePanelState>().sent = None;
+        let panel = self.features.get_mut::<ConsumePanelState>();
+        panel.sent = None;
+        panel.unfolded_fields.clear();
     }
 }
 

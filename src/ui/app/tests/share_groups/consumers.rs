@@ -36,6 +36,7 @@ fn a_member_is_added_from_the_page() {
     let mut window = open(&fixture, on_tab(ShareGroupTab::Records));
     click(&mut window, "Add a member");
     assert!(window.query_by_label("Start at the first record").is_none());
+    click(&mut window, "Consumer settings");
     let field = "Processing time in milliseconds";
     type_over(&mut window, field, "soon");
     let start = window.get_by_label("Start a member");

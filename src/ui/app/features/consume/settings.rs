@@ -1,0 +1,83 @@
+//! The folded fields of the consume panel. One that is invalid or not at its default shows while the fold is closed.
+
+use egui::Ui;
+use klar_widgets as widgets;
+
+use super::form::{ConsumeForm, ConsumerKind};
+use super::state::ConsumePanelState;
+use super::{panel, share_consumers};
+use crate::context::ViewContext;
+
+/// The word that a field's errors begin with, whether it differs from its default, and the function that draws it.
+type FoldedField = (&'static str, bool, fn(&mut Ui, &mut ConsumeForm));
+
+fn folded_fields(form: &ConsumeForm) -> Vec<FoldedField> {
+    let usual = ConsumeForm::default();
+    let rate: FoldedField = ("Rate", form.rate != usual.rate, panel::rate_field);
+    let isolation: FoldedField = (
+        "Isolation",
+        form.isolation != usual.isolation,
+        panel::isolation_field,
+    );
+    let has_poll = form.max_poll_records != usual.max_poll_records;
+    let has_name = form.instance_id != usual.instance_id;
+    let has_protocol = form.uses_consumer_protocol
+        || form.assignor != usual.assignor
+        || form.session_timeout != usual.session_timeout;
+    let has_behaviour = form.behaviour != usual.behaviour
+        || form.processing_time != usual.processing_time
+        || form.share_poll_records != usual.share_poll_records;
+
+    match form.kind {
+        ConsumerKind::Standalone => vec![rate, isolation],
+        ConsumerKind::Share => vec![("After", has_behaviour, share_consumers::draw_fields)],
+        ConsumerKind::Group => vec![
+            rate,
+            (
+                "Start",
+                form.reset != usual.reset,
+                panel::offset_reset_field,
+            ),
+            isolation,
+            (
+                "Interval",
+                form.commit != usual.commit,
+                panel::commit_fields,
+            ),
+            ("Poll", has_poll, panel::max_poll_field),
+            ("Session", has_protocol, panel::protocol_fields),
+            ("Static name", has_name, panel::instance_id_field),
+        ],
+    }
+}
+
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm) {
+    let error = form
+        .command(view.wall_time(), view.snapshot)
+        .err()
+        .unwrap_or_default();
+    let shown = &mut view
+        .state
+        .features
+        .get_mut::<ConsumePanelState>()
+        .unfolded_fields;
+    let mut is_open = false;
+    widgets::fold(ui, "Consumer settings", false, |_| {
+        is_open = true;
+        shown.clear();
+    });
+
+    for (name, is_changed, draw_field) in folded_fields(form) {
+        if is_changed || error.starts_with(name) {
+            shown.insert(name);
+        }
+        if is_open || shown.contains(name) {
+            draw_field(ui, form);
+        }
+    }
+
+    // A consumer that is slow on purpose must not look like a fault.
+    if !is_open && form.kind != ConsumerKind::Share && !shown.contains("Rate") {
+        panel::hint(ui, &format!("Processes {} records per second.", form.rate));
+    }
+}
