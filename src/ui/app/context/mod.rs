@@ -6,6 +6,7 @@ mod confirmation_gate;
 mod flow;
 pub mod main_view;
 mod problems;
+pub mod record_copy;
 mod registry;
 mod remote;
 pub mod replay;
@@ -135,6 +136,14 @@ impl ViewContext<'_> {
             None => self.notify_not_sent(),
         }
         id
+    }
+
+    /// Queues a command whose only confirmation is the offer to undo it.
+    pub fn send_with_undo(&mut self, command: Command, undo: klar_query::undo::UndoOffer) {
+        if let Some(id) = self.send(command) {
+            self.notices.await_announced(id);
+            self.state.undo = Some(undo);
+        }
     }
 
     /// Shows why a command was not accepted.

@@ -209,7 +209,7 @@ fn send_record_clicked_three_times_sends_three() {
             .get_mut::<ProducePanelState>()
             .form
             .value
-            .text = "hello".into();
+            .set_text("hello");
     });
     let at = window.get_by_label("Send to orders").rect().center();
     for _ in 0..3 {

@@ -70,7 +70,12 @@ fn at_a_rate(state: &mut UiState) {
     state.features.get_mut::<ProducePanelState>().form.mode = ProduceMode::AtRate;
     state.features.get_mut::<ProducePanelState>().form.key =
         BytesField::from_text("bike-{int 1 20}");
-    state.features.get_mut::<ProducePanelState>().form.value = BytesField::from_text("{n}");
+    state
+        .features
+        .get_mut::<ProducePanelState>()
+        .form
+        .value
+        .set_text("{n}");
 }
 
 fn scroll_to(window: &mut Window, label: &str) {
@@ -192,6 +197,8 @@ fn consumers_are_started_with_read_committed() {
         state.consume_from("orders");
         state.features.get_mut::<ConsumePanelState>().form.kind = ConsumerKind::Standalone;
     });
+    window.get_by_label("Consumer settings").click();
+    window.run();
     window.get_by_label_contains("Receives every record");
     window.get_by_label("Isolation level").click();
     window.run();

@@ -14,6 +14,7 @@ use klar_app::context::state::{
 };
 use klar_app::features::schemas::draft::SchemaDraft;
 use klar_base::ids::{Offset, PartitionIndex};
+use klar_base::typed_time::INVALID_TIME;
 use klar_connection::{ClusterAccess, parse_addresses};
 use klar_model::{Command, CommandId, CommandOutcome, CommandSuccess};
 
@@ -36,9 +37,12 @@ pub enum Step<'a> {
 #[rustfmt::skip]
 const FREE_TEXT: &[&str] = &[
     "Search topics, groups, brokers and actions", "Filter topics", "Header 1 key", "Header 1 value", "Producer name", "Transactional id",
-    "Static name", "Only client", "Only topic", "Only group", "Only transactional id", "Host of the ACL",
+    "Static name", "Find in text", "Only client", "Only topic", "Only group", "Only transactional id", "Host of the ACL",
     "Client id of the quota", "Key message", "Replacement 1", "Cluster name", "Password", "CA file", "Key file",
 ];
+
+/// Fields that take a point in time. `groups.rs` tries the reset panel's, which needs a response for each time.
+const TIME_FIELDS: &[&str] = &["Start time", "From time", "Until time", "Record timestamp"];
 
 #[rustfmt::skip]
 fn invalid_texts(field: &str) -> &'static [&'static str] {
@@ -52,7 +56,8 @@ fn invalid_texts(field: &str) -> &'static [&'static str] {
         | "Number of the request" | "Duration in seconds" | "Limit of the quota" | "Reference 1 version" => &["-1", "1,2"],
         _ if field.ends_with(" in milliseconds") => &["-1", "9000x"],
         "By" | "retention.ms" => &["", "5x"],
-        "To" | "Start time" | "From time" | "Until time" => &["10 min ago", "14"],
+        "Record timestamp" => &["-1", "9000x"],
+        _ if field == "To" || TIME_FIELDS.contains(&field) => &["10 min ag", "14"],
         "Time zone" => &["Europe/Nowhere"],
         "Record key" | "Record value" => &["not hex"],
         "Topic name" | "Topic to write to" => &["", "two words"],
@@ -62,7 +67,7 @@ fn invalid_texts(field: &str) -> &'static [&'static str] {
         "Topic" | "Topics" | "Topic name pattern" | "Group id" | "Local topic" | "Subject name" | "Reference 1 name"
         | "Reference 1 subject" | "Principal of the ACL" | "Resource name" | "User name" | "User's password"
         | "User of the quota" | "Broker address" | "File to import" | "File to write" | "Start file to open"
-        | "Start file to write" => &[""],
+        | "Start file to write" | "Name to save under" => &[""],
         _ if field.ends_with(" file") => &[""],
         _ => panic!("list the invalid texts of the field {field:?}"),
     }
@@ -91,6 +96,7 @@ fn dialog_steps<'a>(dialog: &DialogKind, csv_file: &'a str) -> Vec<Step<'a>> {
         DialogKind::Copy(CopyDialogMode::Slice(_)) => vec![
             Click("Add a rule"), Type("Field 1", "key"), Click("Rule 1: Replace"), Spoil("Show the plan"),
         ],
+        DialogKind::SaveByName => vec![Type("Name to save under", "Large orders"), Spoil("Save")],
         DialogKind::ExportEvents => vec![Spoil("Export")],
         DialogKind::OpenStartFile => vec![Spoil("Open")],
         DialogKind::SaveCapture | DialogKind::SaveRecording | DialogKind::SaveImage(_)
@@ -119,12 +125,12 @@ fn panel_steps(panel: FormPanel) -> &'static [Step<'static>] {
     match panel {
         FormPanel::Produce => &[
             Type("Topic", "orders"), Click("Key as Hex"), Click("Value as Hex"), Click("Add header"), Spoil("Send"),
-            Click("fixed"), Spoil("Send"),
+            Click("fixed"), Click("Producer settings"), Spoil("Send"),
             Click("Key as Text"), Click("Value as Text"), Click("Continuous"), Click("all or nothing"),
             Spoil("Start sending"),
         ],
         FormPanel::Consume => &[
-            Type("Group id", "new"), Choose("Commit", "at an interval"), Spoil("Start a member"),
+            Type("Group id", "new"), Click("Consumer settings"), Choose("Commit", "at an interval"), Spoil("Start a member"),
             Click("By pattern"), Type("Topic name pattern", "o.*"), Spoil("Start a member"),
             Click("Standalone"), Choose("Start", "an offset"), Spoil("Start consuming"),
             Choose("Start", "a time"), Spoil("Start consuming"),
@@ -215,6 +221,17 @@ fn wait_until_enabled<State>(window: &mut Harness<'_, State>, button: &str) {
 }
 
 fn spoil<State>(window: &mut Harness<'_, State>, button: &str, field: &str, valid: &str) {
+    if TIME_FIELDS.contains(&field) {
+        for text in ["now", "10m", "10 min ago", "soon", valid] {
+            replace_text(window, field, text);
+            let is_refused = window
+                .query_all_by_label_contains(INVALID_TIME)
+                .next()
+                .is_some();
+            assert_eq!(is_refused, text == "soon", "{text:?} as {field}");
+        }
+    }
+
     for text in invalid_texts(field) {
         wait_until_enabled(window, button);
         replace_text(window, field, text);

@@ -21,6 +21,7 @@ mod consumers;
 mod copying;
 mod course;
 mod doctor;
+mod editor;
 mod empty_states;
 mod enter_key;
 mod exactly_once;

@@ -10,7 +10,7 @@ use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
-use crate::harness::{SIZES, Window, check_themes_and_sizes, click_at, open};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, click_at, open, settle_on_text};
 use crate::legibility::is_fully_visible;
 
 fn outcome(id: u64, result: Result<&str, Failure>) -> CommandOutcome {
@@ -44,7 +44,7 @@ fn produce_panel_across_themes_and_sizes() {
             .get_mut::<ProducePanelState>()
             .form
             .value
-            .text = "{\n  \"order\": 80118,\n  \"sku\": \"bike-17\"\n}".into();
+            .set_text("{\n  \"order\": 80118,\n  \"sku\": \"bike-17\"\n}");
     });
 }
 
@@ -134,6 +134,7 @@ fn a_long_value_across_themes_and_sizes() {
             value: Some(format!("{{\"body\":\"{}\"}}", "long ".repeat(180_000)).into_bytes()),
             ..ProduceOne::default()
         });
+        settle_on_text(window, "sent unchanged");
     });
 }
 
@@ -240,8 +241,12 @@ fn one_record_has_its_placeholders_filled_in() {
         state.open_topic("orders");
         state.open_produce_panel();
         state.features.get_mut::<ProducePanelState>().form.key = BytesField::from_text("bike-{n}");
-        state.features.get_mut::<ProducePanelState>().form.value =
-            BytesField::from_text(r#"{"at": {now_ms}, "tags": {}}"#);
+        state
+            .features
+            .get_mut::<ProducePanelState>()
+            .form
+            .value
+            .set_text(r#"{"at": {now_ms}, "tags": {}}"#);
         state.features.get_mut::<ProducePanelState>().form.headers = vec![HeaderInput {
             key: BytesField::from_text("try"),
             value: BytesField::from_text("no. {n}"),
@@ -346,7 +351,12 @@ fn the_produce_button_keeps_what_is_typed_and_takes_the_topic() {
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
         state.features.get_mut::<ProducePanelState>().form.topic = "payments".into();
-        state.features.get_mut::<ProducePanelState>().form.value = BytesField::from_text("typed");
+        state
+            .features
+            .get_mut::<ProducePanelState>()
+            .form
+            .value
+            .set_text("typed");
     });
     window
         .get_by_role_and_label(Role::Button, "Produce")
@@ -365,7 +375,7 @@ fn the_produce_button_keeps_what_is_typed_and_takes_the_topic() {
 }
 
 #[test]
-fn a_long_value_is_sent_unchanged_and_is_not_laid_out() {
+fn a_long_value_is_editable_and_is_not_laid_out() {
     let fixture = Fixture::shop();
     let long = "x".repeat(860 * 1024);
     let value = long.clone().into_bytes();
@@ -376,7 +386,7 @@ fn a_long_value_is_sent_unchanged_and_is_not_laid_out() {
             ..ProduceOne::default()
         });
     });
-    window.get_by_label("860 KiB, sent unchanged");
+    settle_on_text(&mut window, "860 KiB, sent unchanged");
     // Laying out the value would make every frame slow.
     let painted_bytes = window
         .output()
@@ -391,17 +401,12 @@ fn a_long_value_is_sent_unchanged_and_is_not_laid_out() {
         (1..long.len() / 10).contains(&painted_bytes),
         "{painted_bytes} bytes"
     );
-    window.get_by_label("Replace the record value").click();
-    window.run();
-    window.get_by_label("Record value").focus();
-    window.run();
     window.event(egui::Event::Paste(long.clone()));
-    window.run();
-    window.get_by_label("860 KiB, sent unchanged");
+    settle_on_text(&mut window, "MiB, sent as shown");
     window.get_by_label("Send to orders").click();
     window.run();
     match &fixture.commands()[..] {
-        [Command::Produce(record)] => assert_eq!(record.value, Some(long.into_bytes())),
+        [Command::Produce(record)] => assert!(record.value == Some(long.repeat(2).into_bytes())),
         sent => panic!("{} commands", sent.len()),
     }
 }
@@ -411,7 +416,12 @@ fn selecting_something_shows_it_in_place_of_the_produce_panel() {
     let mut window = open(&Fixture::shop(), SIZES[0], true, |state| {
         crate::topics::lanes_of("orders")(state);
         state.open_produce_panel();
-        state.features.get_mut::<ProducePanelState>().form.value = BytesField::from_text("typed");
+        state
+            .features
+            .get_mut::<ProducePanelState>()
+            .form
+            .value
+            .set_text("typed");
     });
     window.get_by_label("Send to orders");
     let canvas = window.get_by_label_contains("Log lanes of orders").rect();
@@ -420,7 +430,13 @@ fn selecting_something_shows_it_in_place_of_the_produce_panel() {
     assert!(matches!(state.location.selection, SelectedItem::Record(..)));
     assert_eq!(state.form_panel, None);
     assert_eq!(
-        state.features.get::<ProducePanelState>().form.value.text,
+        state
+            .features
+            .get::<ProducePanelState>()
+            .form
+            .value
+            .text
+            .as_str(),
         "typed"
     );
     assert!(window.query_by_label("Send to orders").is_none());
@@ -556,7 +572,7 @@ fn a_truncated_record_cannot_be_produced_again() {
     for _ in 0..4 {
         window.step();
     }
-    window.get_by_label("Edit and send again").click();
+    window.get_by_label("Edit a copy").click();
     window.run();
     assert_eq!(window.state_mut().state_mut().form_panel, None);
 }

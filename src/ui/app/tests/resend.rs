@@ -1,4 +1,4 @@
-//! *Edit and send again* writes the record that the form shows, to the topic and partition that it shows.
+//! *Edit a copy* writes the record that the form shows, to the topic and partition that it shows.
 
 use egui_kittest::kittest::Queryable as _;
 use klar_app::context::state::SelectedItem;
@@ -21,7 +21,7 @@ fn edit_record_of(window: &mut Window, topic: &str) {
     let state = window.state_mut().state_mut();
     state.open_topic(topic);
     state.select(SelectedItem::Record(topic.into(), PARTITION, Offset(200)));
-    click(window, "Edit and send again");
+    click(window, "Edit a copy");
 }
 
 fn send_to(window: &mut Window, fixture: &Fixture, topic: &str) -> ProduceOne {

@@ -1,12 +1,23 @@
-//! Actions on the transaction of one of klar's built-in producers.
+//! Actions of the record editor, and on the transaction of one of klar's built-in producers.
 
 use klar_model::{Command, EndTransaction};
 
+use super::state::{EditorRequest, ProducePanelState};
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
-use crate::context::state::SelectedItem;
+use crate::context::shortcut::{KeyShortcut, SAVE_KEYS, SEND_KEYS};
+use crate::context::state::{FormPanel, SelectedItem};
 
 pub const ACTIONS: &[UiAction] = &[
+    editor_action("Send the edited record", Some(SEND_KEYS), |view| {
+        request(view, EditorRequest::Send);
+    }),
+    editor_action("Save the edited record", Some(SAVE_KEYS), |view| {
+        request(view, EditorRequest::Save);
+    }),
+    editor_action("Format the edited value", None, |view| {
+        request(view, EditorRequest::Format);
+    }),
     producer_action("Commit this producer's transaction", |view| {
         end_selected(view, EndTransaction::Commit);
     }),
@@ -67,4 +78,25 @@ fn end_selected(view: &mut ViewContext<'_>, how: EndTransaction) {
     if let Some(id) = selected(view) {
         end_transaction(view, id, how);
     }
+}
+
+const fn editor_action(
+    name: &'static str,
+    shortcut: Option<KeyShortcut>,
+    run: fn(&mut ViewContext<'_>),
+) -> UiAction {
+    UiAction {
+        name,
+        group: "Clients",
+        shortcut,
+        is_enabled: |view| {
+            view.state.form_panel == Some(FormPanel::Produce) && view.state.shows_form_panel()
+        },
+        run,
+    }
+}
+
+fn request(view: &mut ViewContext<'_>, request: EditorRequest) {
+    view.state.features.get_mut::<ProducePanelState>().request = Some(request);
+    view.ctx.request_repaint();
 }

@@ -1,88 +1,92 @@
-//! A key or a value of the produce panel: a text field, or a stand-in for content that is too long for one.
+//! Parts of the produce form: its columns, the key, and the choice of how a text becomes bytes.
 
-use egui::{Event, Label, RichText, ScrollArea, TextEdit, Ui};
+use egui::{Event, RichText, TextEdit, Ui};
 use klar_query::format;
-use klar_query::record_text::preview;
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, space};
 
-use super::form::{BytesField, FieldEncoding, MAX_EDITABLE_BYTES};
+use super::form::{BytesField, FieldEncoding, HEX_CHARS_PER_BYTE, MAX_EDITABLE_BYTES, ProduceForm};
 
-/// How many characters are shown of content that is too long for the field.
-const PREVIEW_CHARS: usize = 240;
-/// The bytes needed for that preview, at up to four per character.
-const PREVIEW_BYTES: usize = 4 * PREVIEW_CHARS;
-/// Two hex digits and a space.
-const HEX_CHARS_PER_BYTE: usize = 3;
+/// The room beside the key for its size, or for what an empty key means.
+const KEY_NOTE_WIDTH: f32 = 104.0;
 
-fn field_id(ui: &Ui, name: &str) -> egui::Id {
-    ui.make_persistent_id(("record field", name))
-}
+/// From this width on, the form has two columns.
+const TWO_COLUMNS_WIDTH: f32 = 520.0;
 
-/// Gives keyboard focus to the first of these fields that accepts text. Call before they are drawn into `ui`.
-pub fn focus_first(ui: &Ui, fields: [(&str, &BytesField); 2]) {
-    let takes_text =
-        |field: &BytesField| field.encoding != FieldEncoding::Null && field.oversized().is_none();
-    if let Some((name, _)) = fields.into_iter().find(|(_, field)| takes_text(field)) {
-        ui.memory_mut(|memory| memory.request_focus(field_id(ui, name)));
+/// Draws two parts of the form side by side, or one below the other in a narrow panel.
+pub fn pair(
+    ui: &mut Ui,
+    form: &mut ProduceForm,
+    left: impl FnOnce(&mut Ui, &mut ProduceForm),
+    right: impl FnOnce(&mut Ui, &mut ProduceForm),
+) {
+    if ui.available_width() < TWO_COLUMNS_WIDTH {
+        left(ui, form);
+        return right(ui, form);
     }
+
+    ui.columns(2, |columns| {
+        columns[0].vertical(|ui| {
+            ui.set_max_width(ui.available_width() - space::L);
+            left(ui, form);
+        });
+        columns[1].vertical(|ui| right(ui, form));
+    });
 }
 
-/// Draws a field that is `lines` high, with the choice of how its text is encoded.
-pub fn draw(ui: &mut Ui, name: &str, field: &mut BytesField, lines: usize, null_name: &str) {
-    draw_encoding_choice(ui, name, field, null_name);
+pub fn draw_key(ui: &mut Ui, field: &mut BytesField, takes_focus: bool) {
+    draw_encoding_choice(ui, "Key", &mut field.encoding, "Null key");
     if field.encoding == FieldEncoding::Null {
         return;
     }
-    if field.oversized().is_some() {
-        draw_long_content(ui, name, field);
+    if let Some(length) = field.oversized().map(<[u8]>::len) {
+        ui.horizontal(|ui| {
+            ui.label(format!(
+                "{}, too long to edit",
+                format::bytes(length as u64)
+            ));
+            if widgets::link(ui, "Replace").clicked() {
+                *field = BytesField::default();
+            }
+        });
         return;
     }
-    let id = field_id(ui, name);
+
+    let id = egui::Id::unique("record key");
+    if takes_focus {
+        ui.memory_mut(|memory| memory.request_focus(id));
+    }
     take_long_paste(ui, id, field);
     let limit = match field.encoding {
         FieldEncoding::Hex => HEX_CHARS_PER_BYTE * MAX_EDITABLE_BYTES,
         _ => MAX_EDITABLE_BYTES,
     };
-    let edit = if lines == 1 {
-        TextEdit::singleline(&mut field.text)
-    } else {
-        TextEdit::multiline(&mut field.text).desired_rows(lines)
-    };
-    let edit = edit
-        .id(id)
-        .font(theme::mono())
-        .char_limit(limit)
-        .desired_width(f32::INFINITY);
-    let label = format!("Record {}", name.to_lowercase());
-    if lines == 1 {
-        ui.add(edit).accessible_name(label);
-        // Both notes are one line high, so that nothing below moves when the first letter is typed.
+    ui.horizontal(|ui| {
+        let edit = TextEdit::singleline(&mut field.text)
+            .id(id)
+            .font(theme::mono())
+            .char_limit(limit)
+            .desired_width(ui.available_width() - KEY_NOTE_WIDTH);
+        ui.add(edit).accessible_name("Record key");
+
         if field.is_blank() {
-            draw_null_or_empty_choice(ui, name, &mut field.blank_is_empty_string)
+            draw_null_or_empty_choice(ui, &mut field.blank_is_empty_string)
         } else {
-            draw_byte_count(ui, name, field)
+            draw_byte_count(ui, field)
         }
-    } else {
-        let height = lines as f32 * (theme::font::MONO + space::XS) + space::S;
-        ScrollArea::vertical()
-            .id_salt(("record field scroll", name))
-            .max_height(height)
-            .min_scrolled_height(height)
-            .show(ui, |ui| ui.add(edit).accessible_name(label));
-    }
+    });
     if field.text.len() >= limit {
         let most = format::bytes(MAX_EDITABLE_BYTES as u64);
         widgets::small(
             ui,
-            &format!("You can type up to {most} here. Paste a longer value in one piece."),
+            &format!("You can type up to {most} here. Paste a longer key in one piece."),
         );
     }
 }
 
-fn draw_byte_count(ui: &mut Ui, name: &str, field: &BytesField) {
+fn draw_byte_count(ui: &mut Ui, field: &BytesField) {
     let bytes = field
-        .bytes(name)
+        .bytes("Key")
         .ok()
         .flatten()
         .map_or(0, |bytes| bytes.len());
@@ -90,14 +94,13 @@ fn draw_byte_count(ui: &mut Ui, name: &str, field: &BytesField) {
 }
 
 /// For a blank field, lets the user choose between null and an empty string.
-fn draw_null_or_empty_choice(ui: &mut Ui, name: &str, empty_text: &mut bool) {
+fn draw_null_or_empty_choice(ui: &mut Ui, empty_text: &mut bool) {
     ui.horizontal(|ui| {
-        let name = name.to_lowercase();
-        widgets::small(ui, &format!("Empty {name}:"));
+        widgets::small(ui, "Empty:");
         for (value, text) in [(false, "null"), (true, "\"\"")] {
             let chosen = *empty_text == value;
             let response = small_choice(ui, chosen, text);
-            let label = format!("Empty {name} is {text}");
+            let label = format!("Empty key is {text}");
             response.widget_info(|| {
                 egui::WidgetInfo::selected(egui::Role::RadioButton, true, chosen, &label)
             });
@@ -121,7 +124,7 @@ fn take_long_paste(ui: &Ui, id: egui::Id, field: &mut BytesField) {
     });
 }
 
-fn draw_encoding_choice(ui: &mut Ui, name: &str, field: &mut BytesField, null_name: &str) {
+pub fn draw_encoding_choice(ui: &mut Ui, name: &str, current: &mut FieldEncoding, null_name: &str) {
     ui.horizontal(|ui| {
         widgets::heading(ui, name);
         ui.with_layout(egui::Layout::right_to_left(egui::Align::Center), |ui| {
@@ -130,14 +133,14 @@ fn draw_encoding_choice(ui: &mut Ui, name: &str, field: &mut BytesField, null_na
                 (FieldEncoding::Hex, "Hex"),
                 (FieldEncoding::Text, "Text"),
             ] {
-                let chosen = field.encoding == encoding;
+                let chosen = *current == encoding;
                 let response = small_choice(ui, chosen, text);
                 let label = format!("{name} as {text}");
                 response.widget_info(|| {
                     egui::WidgetInfo::selected(egui::Role::RadioButton, true, chosen, &label)
                 });
                 if response.clicked() {
-                    field.encoding = encoding;
+                    *current = encoding;
                 }
             }
         });
@@ -148,35 +151,4 @@ fn small_choice(ui: &mut Ui, chosen: bool, text: &str) -> egui::Response {
     let theme = ColorTheme::of(ui);
     let ink = if chosen { theme.accent } else { theme.muted };
     ui.add(egui::Button::new(RichText::new(text).font(theme::small()).color(ink)).frame(false))
-}
-
-/// Draws content that is too long for a text field: its size, its beginning, and a link to type something else instead.
-fn draw_long_content(ui: &mut Ui, name: &str, field: &mut BytesField) {
-    let Some(bytes) = field.oversized() else {
-        return;
-    };
-    let size = bytes.len() as u64;
-    let beginning = preview(
-        &bytes[..bytes.len().min(PREVIEW_BYTES)],
-        size,
-        PREVIEW_CHARS,
-    );
-    widgets::card(ui, |ui| {
-        ui.set_width(ui.available_width());
-        ui.horizontal(|ui| {
-            let text = format!("{}, sent unchanged", format::bytes(size));
-            ui.label(text);
-            let replace = widgets::link(ui, "Replace");
-            let label = format!("Replace the record {}", name.to_lowercase());
-            replace.widget_info(|| egui::WidgetInfo::labeled(egui::Role::Button, true, &label));
-            if replace.clicked() {
-                *field = BytesField::default();
-            }
-        });
-        let color = ColorTheme::of(ui).muted;
-        let text = RichText::new(beginning)
-            .font(theme::mono_small())
-            .color(color);
-        ui.add(Label::new(text).wrap());
-    });
 }

@@ -1,62 +1,161 @@
 //! The footer of the produce panel: its buttons, their outcomes, and the running producers.
 
-use egui::{Color32, Label, RichText, Ui};
+use egui::{Label, RichText, Ui};
 use klar_files::with_encoding;
-use klar_model::{Command, CommandSuccess, Failure, ProducerSnapshot, one_line};
+use klar_model::{Command, CommandSuccess, Failure, ProduceOne, ProducerSnapshot, one_line};
 use klar_query::format;
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme};
 
-use super::form::{ProduceForm, ProduceMode, apply_expanded_templates};
+use super::form::{FieldEncoding, ProduceForm, ProduceMode};
+use super::state::{EditStatus, EditorRequest, ProducePanelState};
+use super::value_check::describe_error;
 use super::{open_transaction, schema_fields};
 use crate::context::ViewContext;
+use crate::context::record_copy::RecordCopy;
 use crate::context::sent_command::SentCommand;
-use crate::context::state::SelectedItem;
+use crate::context::shortcut::SEND_KEYS;
+use crate::context::state::{NavigationTarget, SelectedItem};
 
 /// The height, in points, beyond which the list of running producers scrolls.
 const RUNNING_LIST_HEIGHT: f32 = 104.0;
 
 /// Draws the result of the last send, and the buttons below it. They are at the bottom of the panel, so nothing moves
 /// them.
-pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ProduceForm) {
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut ProducePanelState) {
     draw_running_producers(ui, view);
     draw_last_result(ui, view);
-    draw_buttons(ui, view, form);
+    draw_buttons(ui, view, panel);
 }
 
-fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ProduceForm) {
-    let filled = expand_placeholders(view, form);
+/// The syntax error of a value that no schema judges.
+fn syntax_warning(panel: &ProducePanelState) -> Option<String> {
+    let verdict = panel.editor.verdict.as_ref()?;
+    verdict
+        .error
+        .as_ref()
+        .filter(|_| verdict.refusal.is_none())
+        .map(describe_error)
+}
+
+/// Why the form cannot be sent.
+fn blocker(view: &ViewContext<'_>, panel: &ProducePanelState) -> Option<String> {
+    let form = &panel.form;
     let partitions = view
         .topic(&form.topic)
         .map_or(0, |topic| topic.partitions.len() as i32);
-    let blocker = view
-        .read_only_reason()
+    let needs_json = form.value.was_json() && !form.allows_invalid_json;
+
+    view.read_only_reason()
         .map(str::to_owned)
         .or(form.check().err())
         .or(form.partition(partitions).err())
-        .or(filled.clone().err())
-        .or_else(|| schema_fields::check(view, form).err());
-    if let Some(blocker) = &blocker {
-        let color: Color32 = ColorTheme::of(ui).warning;
-        ui.add(Label::new(RichText::new(one_line(blocker)).color(color)).wrap());
+        .or_else(|| expand_placeholders(view, form).err())
+        .or_else(|| schema_fields::check(view, form).err())
+        .or_else(|| panel.editor.verdict.as_ref()?.refusal.clone())
+        .or_else(|| syntax_warning(panel).filter(|_| needs_json))
+}
+
+fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut ProducePanelState) {
+    let (blocker, warning) = (blocker(view, panel), syntax_warning(panel));
+    if let Some(problem) = blocker.as_ref().or(warning.as_ref()) {
+        let color = ColorTheme::of(ui).warning;
+        ui.add(Label::new(RichText::new(one_line(problem)).color(color)).wrap());
     }
+
+    let form = &mut panel.form;
+    if form.value.encoding != FieldEncoding::Null {
+        ui.horizontal(|ui| panel.editor.draw_summary(ui, form));
+    }
+    if warning.is_some() && form.value.was_json() {
+        ui.checkbox(&mut form.allows_invalid_json, "Allow invalid JSON");
+    }
+    if form.has_placeholders() && (form.mode == ProduceMode::Once || form.literal_placeholders) {
+        ui.checkbox(
+            &mut form.literal_placeholders,
+            "Send {placeholders} as typed",
+        );
+    }
+
     ui.horizontal_wrapped(|ui| {
-        if widgets::primary_name_button_if(ui, blocker.is_none(), &send_label(form)).clicked()
-            && let Ok(mut command) = form.command()
+        let send = widgets::primary_name_button_if(ui, blocker.is_none(), &send_label(form));
+        if send
+            .on_hover_text(SEND_KEYS.label(ui.ctx().os().is_mac()))
+            .clicked()
         {
-            if let Command::Produce(record) = &mut command {
-                apply_expanded_templates(record, filled.unwrap_or_default());
-            }
-            let command = with_encoding(form.record_subjects(), command);
-            if form.mode == ProduceMode::Once {
-                form.sent_count += 1;
-            }
-            send(view, command);
+            panel.request = Some(EditorRequest::Send);
+        }
+        if form.mode == ProduceMode::Once
+            && widgets::button(ui, "Save")
+                .accessible_name("Save the draft")
+                .clicked()
+        {
+            panel.request = Some(EditorRequest::Save);
         }
         if widgets::button(ui, "Close").clicked() {
             view.state.form_panel = None;
         }
     });
+}
+
+/// Carries out what a button or shortcut has asked for, once the value is checked.
+pub fn run_request(view: &mut ViewContext<'_>, panel: &mut ProducePanelState) {
+    let Some(request) = panel.request.take_if(|_| panel.editor.verdict.is_some()) else {
+        return;
+    };
+    view.ctx.request_repaint();
+
+    match request {
+        EditorRequest::Format => panel.editor.format(view, &mut panel.form.value),
+        EditorRequest::Save => match draft_copy(&panel.form) {
+            Ok(copy) => view
+                .state
+                .navigate(NavigationTarget::SaveRecord(Box::new(copy))),
+            Err(why) => view
+                .notices
+                .confirm(view.wall_time(), format!("Not saved. {why}")),
+        },
+        EditorRequest::Send
+            if blocker(view, panel).is_none()
+                && let Ok(command) = encoded_command(view, &panel.form) =>
+        {
+            panel.form.sent_count += u64::from(panel.form.mode == ProduceMode::Once);
+            if panel.status == EditStatus::Unsent {
+                panel.status = EditStatus::Sending;
+            }
+            send(view, command);
+        }
+        EditorRequest::Send => panel.editor.text_view.reveal_error(),
+    }
+}
+
+fn encoded_command(view: &ViewContext<'_>, form: &ProduceForm) -> Result<Command, String> {
+    if form.mode == ProduceMode::AtRate {
+        return Ok(with_encoding(form.record_subjects(), form.command()?));
+    }
+
+    let mut record = form.filled_record(&expand_placeholders(view, form)?)?;
+    let subjects = form.restore_untouched(&mut record);
+    Ok(with_encoding(subjects, Command::Produce(record)))
+}
+
+fn draft_copy(form: &ProduceForm) -> Result<RecordCopy, String> {
+    let record = form.record()?;
+    let stored = ProduceOne {
+        key: form.stored_key().map(Vec::from),
+        value: form.stored_value().map(Vec::from),
+        headers: record.headers.clone(),
+        ..ProduceOne::default()
+    };
+
+    let mut copy = RecordCopy {
+        record,
+        subjects: form.record_subjects(),
+        stored: Some(stored),
+        expands_placeholders: !form.literal_placeholders && form.has_placeholders(),
+    };
+    copy.remove_schema_id_headers();
+    Ok(copy)
 }
 
 fn send_label(form: &ProduceForm) -> String {
@@ -81,27 +180,14 @@ fn expand_placeholders(
     texts
         .map(|(text, seed)| {
             klar_source::expand_template(
-                text.unwrap_or_default(),
+                text.filter(|_| !form.literal_placeholders)
+                    .unwrap_or_default(),
                 form.sent_count,
                 view.wall_time().as_time(),
                 seed,
             )
         })
         .collect()
-}
-
-/// If the record has placeholders, offers to send them unexpanded.
-pub fn draw_placeholder_option(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) {
-    let before = std::mem::take(&mut form.literal_placeholders);
-    let some =
-        expand_placeholders(view, form).is_ok_and(|filled| filled.iter().any(Option::is_some));
-    form.literal_placeholders = before;
-    if form.mode == ProduceMode::Once && (some || form.literal_placeholders) {
-        ui.checkbox(
-            &mut form.literal_placeholders,
-            "Send {placeholders} as typed",
-        );
-    }
 }
 
 fn send(view: &mut ViewContext<'_>, command: Command) {

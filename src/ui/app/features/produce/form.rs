@@ -3,23 +3,30 @@
 use std::sync::Arc;
 
 use klar_base::ids::PartitionIndex;
+use klar_base::typed_time::INVALID_TIME;
 use klar_model::{
-    Acks, Command, DETAIL_BYTES, MAX_PRODUCER_RATE, PartitionBy, ProduceOne, ProducerPlan,
+    Acks, Command, MAX_LISTED_BYTES, MAX_PRODUCER_RATE, PartitionBy, ProduceOne, ProducerPlan,
     ProducerSettings, RecordSubjects,
 };
+use klar_query::time::parse_time;
 use klar_query::typed_number::parse_within;
 
 use super::resend::{OriginalRecord, has_placeholders};
 use super::transaction_form::TransactionsForm;
+use super::value::ValueField;
 use crate::components::forms::create_topic::topic_name_error;
+use crate::components::forms::hex::{from_hex, to_hex};
 use crate::components::forms::subjects::{SubjectInput, SubjectInputs};
+use crate::context::record_copy::RecordCopy;
 
-/// The longest key or value that is editable. Longer ones are stored outside the text field and sent unchanged, because
-/// a text field lays out all of its text again on every keystroke.
+/// The longest template, and the longest key or header that is editable. Longer ones are stored outside their text field
+/// and sent unchanged, because it lays out all of its text again on every keystroke.
 pub const MAX_EDITABLE_BYTES: usize = 16 * 1024;
 /// The longest key or value that the panel sends: as much as a snapshot carries of a record.
-pub const MAX_FIELD_BYTES: usize = DETAIL_BYTES;
+pub const MAX_FIELD_BYTES: usize = MAX_LISTED_BYTES;
 pub const MAX_HEADER_ROWS: usize = 64;
+/// Two hex digits and a space.
+pub const HEX_CHARS_PER_BYTE: usize = 3;
 
 /// How a field's text becomes bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -32,7 +39,7 @@ pub enum FieldEncoding {
     Null,
 }
 
-/// A key or a value as typed.
+/// A key, or a part of a header, as typed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct BytesField {
     pub text: String,
@@ -66,12 +73,16 @@ pub struct ProduceForm {
     pub is_topic_edited: bool,
     pub mode: ProduceMode,
     pub key: BytesField,
-    pub value: BytesField,
+    pub value: ValueField,
+    /// Whether a copy of JSON may be sent although it is no longer JSON.
+    pub allows_invalid_json: bool,
     pub subjects: SubjectInputs,
     /// In the order they are sent; a key may occur twice.
     pub headers: Vec<HeaderInput>,
-    /// Milliseconds since the Unix epoch; empty is the moment of sending.
+    /// Empty is the moment of sending.
     pub timestamp: String,
+    /// The wall clock, from which a timestamp such as `10m` counts.
+    pub now_ms: i64,
     pub settings: ProducerSettings,
     pub fixed_partition: String,
     /// Records per second.
@@ -95,10 +106,12 @@ impl Default for ProduceForm {
             is_topic_edited: false,
             mode: ProduceMode::Once,
             key: BytesField::default(),
-            value: BytesField::default(),
+            value: ValueField::default(),
+            allows_invalid_json: false,
             subjects: SubjectInputs::default(),
             headers: Vec::new(),
             timestamp: String::new(),
+            now_ms: 0,
             settings: ProducerSettings {
                 idempotence: true,
                 ..ProducerSettings::default()
@@ -123,18 +136,24 @@ impl BytesField {
                 encoding: FieldEncoding::Null,
                 ..BytesField::default()
             },
-            Some((bytes, _)) if bytes.len() >= MAX_EDITABLE_BYTES => BytesField {
-                oversized: Some(Arc::new(bytes.to_vec())),
-                ..BytesField::default()
-            },
-            Some((_, Ok(text))) if !text.chars().any(is_unprintable) => BytesField {
-                text: text.to_owned(),
-                blank_is_empty_string: true,
-                ..BytesField::default()
-            },
+            Some((_, Ok(text)))
+                if text.len() < MAX_EDITABLE_BYTES && !text.contains(is_unprintable) =>
+            {
+                BytesField {
+                    text: text.to_owned(),
+                    blank_is_empty_string: true,
+                    ..BytesField::default()
+                }
+            }
+            Some((bytes, _)) if bytes.len() < MAX_EDITABLE_BYTES / HEX_CHARS_PER_BYTE => {
+                BytesField {
+                    text: to_hex(bytes).replace('\n', " "),
+                    encoding: FieldEncoding::Hex,
+                    ..BytesField::default()
+                }
+            }
             Some((bytes, _)) => BytesField {
-                text: to_hex(bytes),
-                encoding: FieldEncoding::Hex,
+                oversized: Some(Arc::new(bytes.to_vec())),
                 ..BytesField::default()
             },
         }
@@ -215,12 +234,7 @@ impl BytesField {
     /// Validates the field without copying oversized content.
     fn check(&self, what: &str) -> Result<(), String> {
         if let Some(held) = self.oversized() {
-            return match held.len() {
-                0..=MAX_FIELD_BYTES => Ok(()),
-                length => Err(format!(
-                    "{what}: {length} bytes exceeds this panel's limit of {MAX_FIELD_BYTES}"
-                )),
-            };
+            return check_length(what, held.len());
         }
         if self.encoding == FieldEncoding::Hex {
             from_hex(&self.text).map_err(|why| format!("{what}: {why}"))?;
@@ -244,63 +258,39 @@ impl BytesField {
     }
 }
 
-/// Replaces the record's fields with their expanded templates, given in the order of [`ProduceForm::templates`].
-pub fn apply_expanded_templates(record: &mut ProduceOne, filled: Vec<Option<String>>) {
-    let mut filled = filled.into_iter().map(|text| text.map(String::into_bytes));
-    let mut next = || filled.next().flatten();
-    record.key = next().or(record.key.take());
-    record.value = next().or(record.value.take());
-    for (key, value) in &mut record.headers {
-        *key = next().unwrap_or(std::mem::take(key));
-        *value = next().or(value.take());
+pub(super) fn check_length(what: &str, length: usize) -> Result<(), String> {
+    if length > MAX_FIELD_BYTES {
+        return Err(format!(
+            "{what}: {length} bytes exceeds this panel's limit of {MAX_FIELD_BYTES}"
+        ));
     }
+    Ok(())
 }
 
-fn is_unprintable(c: char) -> bool {
+pub(super) fn is_unprintable(c: char) -> bool {
     c.is_control() && !matches!(c, '\n' | '\t')
-}
-
-fn to_hex(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len() * 3);
-    for (index, byte) in bytes.iter().enumerate() {
-        if index > 0 {
-            text.push(if index % 16 == 0 { '\n' } else { ' ' });
-        }
-        text.push_str(&format!("{byte:02x}"));
-    }
-    text
-}
-
-fn from_hex(text: &str) -> Result<Vec<u8>, String> {
-    let digits: Vec<u8> = text
-        .chars()
-        .filter(|c| !c.is_whitespace())
-        .map(|c| {
-            let digit = c.to_digit(16).ok_or(format!("{c:?} is not a hex digit"))?;
-            Ok(digit as u8)
-        })
-        .collect::<Result<_, String>>()?;
-    if !digits.len().is_multiple_of(2) {
-        return Err(format!("{} hex digits: each byte needs two", digits.len()));
-    }
-    Ok(digits
-        .chunks(2)
-        .map(|pair| pair[0] << 4 | pair[1])
-        .collect())
 }
 
 impl ProduceForm {
     /// Loads a record into the form, to be edited or sent again. Its fixed partition is the one it was read from.
-    pub fn load_record(&mut self, record: ProduceOne) {
+    pub fn load_record(&mut self, copy: RecordCopy) {
+        let record = copy.record;
+        // Stored bytes may need a header with their schema's id. Encoding removes it.
+        let stored = copy.stored.unwrap_or(ProduceOne {
+            headers: record.headers,
+            ..ProduceOne::default()
+        });
+
         self.set_topic(&record.topic);
         self.mode = ProduceMode::Once;
         self.settings.partition = PartitionBy::Automatic;
 
-        // Its bytes must not be encoded a second time.
-        self.subjects = SubjectInputs::chosen(RecordSubjects::default());
+        // A part without a subject must not be encoded with the topic's.
+        self.subjects = SubjectInputs::chosen(copy.subjects.clone());
         self.key = BytesField::from_bytes(record.key.as_deref());
-        self.value = BytesField::from_bytes(record.value.as_deref());
-        self.headers = record
+        self.value = ValueField::from_bytes(record.value);
+        self.allows_invalid_json = false;
+        self.headers = stored
             .headers
             .iter()
             .map(|(key, value)| HeaderInput {
@@ -311,10 +301,7 @@ impl ProduceForm {
         self.timestamp = record
             .timestamp_ms
             .map_or_else(String::new, |ms| ms.to_string());
-
-        // Braces in a stored record are data.
-        self.literal_placeholders = false;
-        self.literal_placeholders = self.templates().into_iter().flatten().any(has_placeholders);
+        self.literal_placeholders = !copy.expands_placeholders;
 
         self.original = Some(OriginalRecord {
             topic: record.topic,
@@ -323,16 +310,11 @@ impl ProduceForm {
                 PartitionBy::Automatic => None,
             },
             key: self.key.clone(),
-            subjects: RecordSubjects::default(),
+            header_count: self.headers.len(),
+            stored_key: copy.subjects.key.as_ref().and(stored.key).map(Arc::new),
+            stored_value: copy.subjects.value.as_ref().and(stored.value).map(Arc::new),
+            subjects: copy.subjects,
         });
-    }
-
-    /// Sets the subjects that the loaded record was encoded with.
-    pub fn load_subjects(&mut self, subjects: RecordSubjects) {
-        if let Some(original) = &mut self.original {
-            original.subjects = subjects.clone();
-        }
-        self.subjects = SubjectInputs::chosen(subjects);
     }
 
     /// Opens the form on a topic. Of another topic's form, only a typed value and the way of sending remain.
@@ -361,7 +343,8 @@ impl ProduceForm {
         }
     }
 
-    /// Redirects the record in the form to another topic, with that topic's subjects and partitions.
+    /// Redirects the record in the form to another topic, with that topic's partitions. A copy keeps its own
+    /// subjects, because an Avro record would otherwise arrive as JSON text.
     pub fn edit_topic(&mut self, topic: &str) {
         if self.topic == topic {
             return;
@@ -371,7 +354,9 @@ impl ProduceForm {
         self.is_topic_edited = true;
         self.settings.partition = PartitionBy::Automatic;
         self.subjects = match &self.original {
-            Some(original) if original.topic == topic => {
+            Some(original)
+                if original.topic == topic || original.subjects != RecordSubjects::default() =>
+            {
                 SubjectInputs::chosen(original.subjects.clone())
             }
             _ => SubjectInputs::default(),
@@ -397,12 +382,10 @@ impl ProduceForm {
 
     /// The subjects that apply to what is typed: none for a null or for hex.
     pub fn record_subjects(&self) -> RecordSubjects {
-        let of = |input: &SubjectInput, field: &BytesField| {
-            input.choice().filter(|_| field.can_be_encoded()).cloned()
-        };
+        let of = |input: &SubjectInput, is_text: bool| input.choice().filter(|_| is_text).cloned();
         RecordSubjects {
-            key: of(&self.subjects.key, &self.key.as_key()),
-            value: of(&self.subjects.value, &self.value),
+            key: of(&self.subjects.key, self.key.as_key().can_be_encoded()),
+            value: of(&self.subjects.value, self.value.is_text()),
         }
     }
 
@@ -424,20 +407,31 @@ impl ProduceForm {
 
     /// The one record as typed.
     pub fn record(&self) -> Result<ProduceOne, String> {
+        self.filled_record(&[])
+    }
+
+    /// The one record with its expanded templates, which are in the order of [`ProduceForm::templates`].
+    pub fn filled_record(&self, filled: &[Option<String>]) -> Result<ProduceOne, String> {
         self.check_record()?;
+        let filled = |index: usize| filled.get(index).and_then(Option::as_deref);
+        let bytes = |index, field: &BytesField, what| match filled(index) {
+            Some(text) => Ok(Some(Vec::from(text))),
+            None => field.bytes(what),
+        };
+
         let headers = self
             .headers
             .iter()
-            .map(|row| {
-                let key = row.key.bytes("Header key")?.unwrap_or_default();
-                Ok((key, row.value.bytes("Header value")?))
-            })
-            .collect::<Result<_, String>>()?;
+            .zip((2..).step_by(2))
+            .map(|(row, index)| {
+                let key = bytes(index, &row.key, "Header key")?.unwrap_or_default();
+                Ok((key, bytes(index + 1, &row.value, "Header value")?))
+            });
         Ok(ProduceOne {
             topic: self.topic.clone(),
-            key: self.key.as_key().bytes("Key")?,
-            value: self.value.bytes("Value")?,
-            headers,
+            key: bytes(0, &self.key.as_key(), "Key")?,
+            value: self.value.bytes(filled(1))?,
+            headers: headers.collect::<Result<_, String>>()?,
             timestamp_ms: self.timestamp_ms()?,
             settings: self.settings()?,
         })
@@ -450,22 +444,25 @@ impl ProduceForm {
         topic_name_error(&self.topic).map_or(Ok(()), Err)
     }
 
-    fn timestamp_ms(&self) -> Result<Option<i64>, String> {
+    pub fn timestamp_ms(&self) -> Result<Option<i64>, String> {
         let text = self.timestamp.trim();
         if text.is_empty() {
             return Ok(None);
         }
-        match text.parse::<i64>() {
+        // A copied record may have any small number.
+        match text.parse().or_else(|_| parse_time(text, self.now_ms)) {
             Ok(ms) if ms >= 0 => Ok(Some(ms)),
-            _ => Err(format!(
-                "Timestamp: {text:?} is not a number of milliseconds since 1970-01-01 UTC"
-            )),
+            _ => Err(format!("Timestamp: {INVALID_TIME}")),
         }
     }
 
     /// The stream of records as typed.
     pub fn plan(&self) -> Result<ProducerPlan, String> {
         self.check_topic()?;
+        if self.literal_placeholders && self.has_placeholders() {
+            return Err("Placeholders: a stream always fills them in; untick “as typed”, or send one record".to_owned());
+        }
+
         let rate = parse_within("Rate", &self.rate, 0.1..=MAX_PRODUCER_RATE)?;
         let count = match self.count.trim() {
             "" => None,
@@ -484,7 +481,7 @@ impl ProduceForm {
             },
             topic: self.topic.clone(),
             key: self.key.as_key().template("Key")?,
-            value: self.value.template("Value")?,
+            value: self.value.template()?,
             headers: self.header_templates()?,
             settings: self.settings()?,
             rate,
@@ -517,7 +514,7 @@ impl ProduceForm {
         }
     }
 
-    /// Validates the form. Called every frame, so it is cheap however large the record is.
+    /// Validates the form, except for a single record's value. Called every frame, so it is cheap.
     pub fn check(&self) -> Result<(), String> {
         if self.mode == ProduceMode::AtRate {
             return self.command().map(drop);
@@ -525,21 +522,24 @@ impl ProduceForm {
         self.check_record()
     }
 
-    /// The texts of a single record whose placeholders are expanded: key, value, then each header's key and value, in
+    /// The texts of a record that may have placeholders: key, value, then each header's key and value, in
     /// the order that a producer uses. `None` where there is nothing to expand.
     pub fn templates(&self) -> Vec<Option<&str>> {
         let headers = self.headers.iter().flat_map(|row| [&row.key, &row.value]);
-        let texts = [&self.key, &self.value].into_iter().chain(headers);
-        let fills_in = self.mode == ProduceMode::Once && !self.literal_placeholders;
+        let texts = [self.key.template_text(), self.value.template_text()];
         texts
-            .map(|field| field.template_text().filter(|_| fills_in))
+            .into_iter()
+            .chain(headers.map(BytesField::template_text))
             .collect()
+    }
+
+    pub fn has_placeholders(&self) -> bool {
+        self.templates().into_iter().flatten().any(has_placeholders)
     }
 
     fn check_record(&self) -> Result<(), String> {
         self.check_topic()?;
         self.key.check("Key")?;
-        self.value.check("Value")?;
         for row in &self.headers {
             row.key.check("Header key")?;
             row.value.check("Header value")?;
@@ -565,6 +565,13 @@ mod tests {
         }
     }
 
+    fn copy(record: ProduceOne) -> RecordCopy {
+        RecordCopy {
+            record,
+            ..RecordCopy::default()
+        }
+    }
+
     #[test]
     fn a_record_sent_again_is_the_same_record() {
         let record = ProduceOne {
@@ -579,7 +586,7 @@ mod tests {
             settings: form("").settings,
         };
         let mut again = form("");
-        again.load_record(record.clone());
+        again.load_record(copy(record.clone()));
         assert_eq!(again.record().unwrap(), record);
     }
 
@@ -592,10 +599,10 @@ mod tests {
         assert_eq!(form.record().unwrap().key, Some(Vec::new()));
         assert_eq!(form.plan().unwrap().key.as_deref(), Some(""));
         // A record with an empty key is sent again with one.
-        form.load_record(ProduceOne {
+        form.load_record(copy(ProduceOne {
             key: Some(Vec::new()),
             ..form.record().unwrap()
-        });
+        }));
         assert_eq!(form.record().unwrap().key, Some(Vec::new()));
     }
 
@@ -622,7 +629,7 @@ mod tests {
         };
         assert!(refusal(&|form| form.topic.clear()).starts_with("Topic:"));
         assert!(refusal(&|form| form.key = hex("abc")).starts_with("Key: 3 hex digits"));
-        assert!(refusal(&|form| form.value = hex("zz")).starts_with("Value: 'z'"));
+        assert!(refusal(&|form| form.key = hex("zz")).starts_with("Key: 'z'"));
         assert!(refusal(&|form| form.timestamp = "noon".into()).starts_with("Timestamp:"));
         assert!(
             refusal(&|form| {
@@ -683,15 +690,16 @@ mod tests {
         let long: Vec<u8> = "x".repeat(860 * 1024).into_bytes();
         let record = ProduceOne {
             topic: "orders".into(),
-            value: Some(long.clone()),
+            key: Some(long.clone()),
+            value: Some(long),
+            headers: vec![(b"binary".to_vec(), Some(vec![0xff; 6_000]))],
             settings: form("").settings,
             ..ProduceOne::default()
         };
         let mut form = form("");
-        form.load_record(record.clone());
-        assert!(form.value.text.is_empty());
-        assert_eq!(form.value.oversized(), Some(&long[..]));
+        form.load_record(copy(record.clone()));
         assert_eq!(form.record().unwrap(), record);
+        (form.key, form.headers) = Default::default();
         form.mode = ProduceMode::AtRate;
         assert!(form.check().unwrap_err().starts_with("Value: too long"));
         form.value.encoding = FieldEncoding::Null;

@@ -37,7 +37,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: u64) {
         if producer.failed > 0 {
             facts.coloured("Failed", &format::count(producer.failed), theme.bad);
         }
-        facts.mono("Producer id", &producer.producer_id.to_string());
+        facts.internal_id("Producer id", &producer.producer_id.to_string());
         if let Some(transactional) = &producer.transactional {
             facts.mono("Transactional id", &transactional.id);
             if producer.running {

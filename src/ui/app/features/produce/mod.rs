@@ -1,6 +1,7 @@
 //! klar's own producers: the produce panel and its form.
 
 pub mod actions;
+mod editor;
 mod field;
 mod footer;
 pub mod form;
@@ -13,3 +14,5 @@ pub mod state;
 mod templates;
 mod transaction_fields;
 pub mod transaction_form;
+pub mod value;
+mod value_check;

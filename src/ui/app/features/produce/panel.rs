@@ -2,7 +2,7 @@
 
 use egui::{ComboBox, Frame, Label, Panel, RichText, ScrollArea, Ui};
 use klar_base::ids::{PartitionIndex, partition_by_librdkafka, partition_for_key};
-use klar_model::{Acks, PartitionBy, RecordPart, TopicSnapshot};
+use klar_model::{Acks, PartitionBy, RecordPart, TopicSnapshot, one_line};
 use klar_query::format::{self, TimestampMs};
 use klar_widgets as widgets;
 use klar_widgets::input::click_guard;
@@ -11,86 +11,220 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 use super::form::{
     BytesField, FieldEncoding, HeaderInput, MAX_HEADER_ROWS, ProduceForm, ProduceMode,
 };
-use super::state::ProducePanelState;
+use super::state::{EditStatus, MAX_UNSENT_EDITS, ProducePanelState};
 use super::templates::{PLACEHOLDERS, TEMPLATES};
 use super::{field, footer, schema_fields, transaction_fields};
 use crate::components::forms::compression::COMPRESSIONS;
 use crate::context::ViewContext;
-use crate::context::sent_command::SentCommand;
+use crate::context::shortcut_scope::ShortcutScope;
+use crate::context::state::{FormPanel, TopicTab, UiState, ViewKey};
 
-/// Lines the value field shows before it scrolls.
-const VALUE_LINES: usize = 7;
+/// More headers than this are folded.
+const MAX_UNFOLDED_HEADERS: usize = 2;
+
+/// Whether the panel is as large as the reader. Beside a view that shows the records arriving, it stays narrow.
+pub fn is_full_size(state: &UiState) -> bool {
+    state.form_panel == Some(FormPanel::Produce) && is_expanded(state, state.features.get())
+}
+
+fn is_expanded(state: &UiState, panel: &ProducePanelState) -> bool {
+    let shows_records =
+        state.location.view == ViewKey::Topics && state.tab() == Some(TopicTab::Records);
+    let edits_copy = panel.form.original.is_some() && panel.form.mode == ProduceMode::Once;
+    panel.is_expanded.unwrap_or(shows_records || edits_copy)
+}
 
 /// Draws the panel in the inspector's place.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    // The form is taken out while it is drawn, so that the rest of the context can still be borrowed.
-    let mut form = std::mem::take(&mut view.state.features.get_mut::<ProducePanelState>().form);
-    let registry = view.registry().map(AsRef::as_ref);
-    form.subjects.update(registry, &form.topic);
+    // The state is taken out while it is drawn, so that the rest of the context can still be borrowed.
+    let mut panel = std::mem::take(view.state.features.get_mut::<ProducePanelState>());
+    panel.observe(view.state.produce_sent.as_ref());
+    draw_title(ui, view, &mut panel);
+    ui.scope(|ui| draw_unsent_edit(ui, view, &mut panel));
+    update(view, &mut panel);
+    let before = panel.form.clone();
+
     // The buttons and the last result stay visible while the fields scroll.
     let footer = Panel::bottom("produce buttons")
         .frame(Frame::new())
         .show_separator_line(false)
         .show(ui, |ui| {
             widgets::divider(ui);
-            footer::draw(ui, view, &mut form);
+            footer::draw(ui, view, &mut panel);
         });
     click_guard::relayout_if_footer_resized(ui.ctx(), "produce", footer.response.rect.height());
+
+    let free_height = (ui.available_height() - panel.fields_height - space::XS).floor();
     ScrollArea::vertical()
         .auto_shrink([false, false])
         .show(ui, |ui| {
-            let width = ui.available_width() - space::M;
-            ui.set_width(width);
-            let before = form.clone();
-            draw_form(ui, view, &mut form);
-            let ended = |sent: &SentCommand| !sent.is_pending();
-            if form != before {
-                // The form has changed since it was sent, so the result no longer applies.
-                view.state.produce_sent.take_if(|sent| ended(sent));
-                // The footer was drawn before this change.
-                ui.ctx().request_repaint();
-            }
+            ui.set_width(ui.available_width() - space::M);
+            draw_form(ui, view, &mut panel, free_height);
+            panel.fields_height = (ui.min_rect().height() - panel.editor.height).round();
         });
-    view.state.features.get_mut::<ProducePanelState>().form = form;
+    click_guard::relayout_if_footer_resized(ui.ctx(), "produce fields", panel.fields_height);
+
+    let form = &panel.form;
+    if *form != before {
+        if (&form.key, &form.value, &form.headers) != (&before.key, &before.value, &before.headers)
+        {
+            panel.status = EditStatus::Unsent;
+        }
+        // Neither the last result nor a request that waits for the check applies to the changed form.
+        view.state.produce_sent.take_if(|sent| !sent.is_pending());
+        panel.request.take_if(|_| panel.is_request_waiting);
+        update(view, &mut panel);
+        // The footer was drawn before this change.
+        ui.ctx().request_repaint();
+    }
+
+    footer::run_request(view, &mut panel);
+    panel.is_request_waiting = panel.request.is_some();
+    *view.state.features.get_mut() = panel;
 }
 
-fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ProduceForm) {
-    widgets::header(ui, "Produce", "klar's own producer");
-    topic_field(ui, view, form);
-    widgets::choices(
+fn update(view: &ViewContext<'_>, panel: &mut ProducePanelState) {
+    let registry = view.registry().map(AsRef::as_ref);
+    panel.form.now_ms = view.wall_time().as_ms();
+    panel.form.subjects.update(registry, &panel.form.topic);
+    panel.editor.update(view, &panel.form);
+}
+
+fn draw_title(ui: &mut Ui, view: &ViewContext<'_>, panel: &mut ProducePanelState) {
+    ui.horizontal(|ui| {
+        widgets::heading(ui, "Produce");
+        // These layouts have a side panel of one size.
+        if view.state.presenter.is_on || view.state.shows_stage() {
+            return;
+        }
+        ui.with_layout(egui::Layout::right_to_left(egui::Align::Center), |ui| {
+            let is_expanded = is_expanded(view.state, panel);
+            if widgets::link(ui, if is_expanded { "Shrink" } else { "Expand" }).clicked() {
+                panel.is_expanded = Some(!is_expanded);
+            }
+        });
+    });
+}
+
+/// Offers the newest edit that another record has replaced before it was sent.
+fn draw_unsent_edit(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut ProducePanelState) {
+    let Some(newest) = panel.unsent_edits.last() else {
+        return;
+    };
+    let topic = one_line(&newest.topic);
+    let text = match panel.unsent_edits.len() {
+        1 => format!("An edit for {topic} was not sent."),
+        MAX_UNSENT_EDITS => {
+            format!("{MAX_UNSENT_EDITS} edits were not sent. One more replaces the oldest.")
+        }
+        count => format!("{count} edits were not sent, the last for {topic}."),
+    };
+
+    ui.horizontal_wrapped(|ui| {
+        widgets::colored_paragraph(ui, &text, ColorTheme::of(ui).warning);
+        if widgets::link(ui, "Restore").clicked()
+            && let Some(form) = panel.unsent_edits.pop()
+        {
+            panel.set_aside(None);
+            view.state.produce_sent.take_if(|sent| !sent.is_pending());
+            (panel.form, panel.status) = (form, EditStatus::Unsent);
+            (panel.wants_focus, panel.request) = (true, None);
+        }
+        if widgets::link(ui, "Discard").clicked() {
+            panel.unsent_edits.pop();
+        }
+    });
+}
+
+/// Directs the keyboard to the value or its find box. Returns true if the key gets the focus instead.
+fn direct_focus(state: &mut UiState, panel: &mut ProducePanelState) -> bool {
+    let (form, text_view) = (&panel.form, &mut panel.editor.text_view);
+    let wants_focus = std::mem::take(&mut panel.wants_focus);
+    if form.value.encoding == FieldEncoding::Null {
+        return wants_focus;
+    }
+
+    let is_copy = form.original.is_some();
+    let is_active =
+        text_view.has_focus() || (is_copy && state.shortcut_scope == ShortcutScope::Form);
+    let has_key_field = form.key.encoding != FieldEncoding::Null && form.key.oversized().is_none();
+    if is_active && std::mem::take(&mut state.focus_filter) {
+        text_view.focus_find();
+    } else if wants_focus && (is_copy || !has_key_field) {
+        text_view.focus();
+    }
+    wants_focus && !is_copy
+}
+
+fn draw_form(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    panel: &mut ProducePanelState,
+    free_height: f32,
+) {
+    let focuses_key = direct_focus(view.state, panel);
+    let form = &mut panel.form;
+    let modes = [
+        (ProduceMode::Once, "One record"),
+        (ProduceMode::AtRate, "Continuous"),
+    ];
+    field::pair(
         ui,
-        &mut form.mode,
-        &[
-            (ProduceMode::Once, "One record"),
-            (ProduceMode::AtRate, "Continuous"),
-        ],
+        form,
+        |ui, form| topic_field(ui, view, form),
+        |ui, form| _ = widgets::choices(ui, &mut form.mode, &modes),
     );
     if form.mode == ProduceMode::AtRate {
         draw_templates(ui, form);
     }
-    if std::mem::take(
-        &mut view
-            .state
-            .features
-            .get_mut::<ProducePanelState>()
-            .wants_focus,
-    ) {
-        field::focus_first(ui, [("Key", &form.key), ("Value", &form.value)]);
+
+    field::pair(
+        ui,
+        form,
+        |ui, form| field::draw_key(ui, &mut form.key, focuses_key),
+        |ui, form| schema_fields::draw(ui, view, form, RecordPart::Key),
+    );
+    panel.editor.draw(ui, view, form, free_height);
+    if form.mode == ProduceMode::AtRate {
+        field::pair(ui, form, rate_fields, |ui, form| {
+            transaction_fields::draw(ui, &mut form.transactions)
+        });
     }
-    field::draw(ui, "Key", &mut form.key, 1, "Null key");
-    schema_fields::draw(ui, view, form, RecordPart::Key);
-    field::draw(ui, "Value", &mut form.value, VALUE_LINES, "Tombstone");
-    schema_fields::draw(ui, view, form, RecordPart::Value);
-    footer::draw_placeholder_option(ui, view, form);
-    header_fields(ui, form);
-    settings_fields(ui, view, form);
-    match form.mode {
-        ProduceMode::Once => timestamp_field(ui, form),
-        ProduceMode::AtRate => {
-            rate_fields(ui, form);
-            transaction_fields::draw(ui, &mut form.transactions);
+
+    if form
+        .original
+        .as_ref()
+        .is_some_and(|original| original.header_count > MAX_UNFOLDED_HEADERS)
+    {
+        let is_invalid = form.check().is_err_and(|why| why.starts_with("Header"));
+        widgets::fold(ui, "Copied headers", is_invalid, |ui| {
+            header_fields(ui, form)
+        });
+    } else {
+        header_fields(ui, form);
+    }
+    let partition = |ui: &mut Ui, form: &mut ProduceForm| {
+        widgets::property_list(ui, |facts| {
+            facts.field("Partition", |ui| partition_field(ui, view, form));
+        });
+    };
+    field::pair(ui, form, partition, |ui, form| {
+        folded_settings(ui, view, form)
+    });
+}
+
+/// Draws the rarely changed fields. They cannot be folded while one of them is set.
+fn folded_settings(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) {
+    let is_set = !form.settings.idempotence
+        || form.settings.compression != ProduceForm::default().settings.compression
+        || !form.timestamp.is_empty();
+
+    widgets::fold(ui, "Producer settings", is_set, |ui| {
+        settings_fields(ui, view, form);
+        if form.mode == ProduceMode::Once {
+            timestamp_field(ui, form);
         }
-    }
+    });
 }
 
 fn topic_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) {
@@ -101,9 +235,9 @@ fn topic_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) {
             .next()
             .map_or_else(String::new, |topic| topic.name.clone());
     }
-    widgets::heading(ui, "Topic");
     let mut name = form.topic.clone();
     ui.horizontal(|ui| {
+        widgets::heading(ui, "Topic");
         let width = ui.available_width() - 2.0 * size::CONTROL;
         widgets::text_field(ui, &mut name, "Topic", width);
         ComboBox::from_id_salt("produce topic")
@@ -142,7 +276,8 @@ fn draw_templates(ui: &mut Ui, form: &mut ProduceForm) {
             let link = widgets::link(ui, template.name);
             if link.on_hover_text("Use this template").clicked() {
                 form.key = BytesField::from_text(template.key);
-                form.value = BytesField::from_text(template.value);
+                form.value.set_text(template.value);
+                (form.value.encoding, form.literal_placeholders) = (FieldEncoding::Text, false);
             }
         }
     });
@@ -158,12 +293,6 @@ fn draw_templates(ui: &mut Ui, form: &mut ProduceForm) {
 }
 
 fn header_fields(ui: &mut Ui, form: &mut ProduceForm) {
-    ui.horizontal(|ui| {
-        widgets::heading(ui, "Headers");
-        if form.headers.len() < MAX_HEADER_ROWS && widgets::link(ui, "Add header").clicked() {
-            form.headers.push(HeaderInput::default());
-        }
-    });
     let mut removed = None;
     for (index, row) in form.headers.iter_mut().enumerate() {
         ui.horizontal(|ui| {
@@ -179,6 +308,10 @@ fn header_fields(ui: &mut Ui, form: &mut ProduceForm) {
                     );
                 }
                 None => {
+                    let mut width = width;
+                    if row.value.encoding == FieldEncoding::Hex {
+                        width -= widgets::small(ui, "hex").rect.width() + space::S;
+                    }
                     widgets::text_field(ui, &mut row.value.text, &name, width);
                 }
             }
@@ -195,6 +328,10 @@ fn header_fields(ui: &mut Ui, form: &mut ProduceForm) {
     if let Some(index) = removed {
         form.headers.remove(index);
     }
+
+    if form.headers.len() < MAX_HEADER_ROWS && widgets::link(ui, "Add header").clicked() {
+        form.headers.push(HeaderInput::default());
+    }
 }
 
 /// The text shown in place of a header value that cannot be edited as text.
@@ -207,9 +344,7 @@ fn header_value_placeholder(value: &BytesField) -> Option<String> {
 }
 
 fn settings_fields(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) {
-    widgets::divider(ui);
     widgets::property_list(ui, |facts| {
-        facts.field("Partition", |ui| partition_field(ui, view, form));
         facts.field("Compression", |ui| {
             let current = form.settings.compression;
             let text = COMPRESSIONS
@@ -327,13 +462,13 @@ fn describe_partition_for_key(key: &[u8], partitions: i32) -> String {
 
 fn timestamp_field(ui: &mut Ui, form: &mut ProduceForm) {
     widgets::property_list(ui, |facts| {
-        facts.field("Timestamp, ms", |ui| {
+        facts.field("Timestamp", |ui| {
             let width = ui.available_width();
-            widgets::text_field(ui, &mut form.timestamp, "Timestamp in milliseconds", width)
-                .on_hover_text("Milliseconds since 1970-01-01 UTC; empty for the current time");
+            widgets::text_field(ui, &mut form.timestamp, "Record timestamp", width)
+                .on_hover_text("10m, 14:05 or milliseconds since 1970; empty for the current time");
         });
     });
-    if let Ok(ms) = form.timestamp.trim().parse::<i64>() {
+    if let Ok(Some(ms)) = form.timestamp_ms() {
         widgets::small(ui, &format::date_time_with_zone(TimestampMs(ms)));
     }
 }

@@ -3,8 +3,10 @@
 //! Clients hash keys differently, and a topic may have grown since. Partitioning the key anew could therefore put it
 //! into a second partition, where neither ordering nor compaction relates it to its earlier records.
 
+use std::sync::Arc;
+
 use klar_base::ids::{PartitionIndex, Time};
-use klar_model::RecordSubjects;
+use klar_model::{ProduceOne, RecordSubjects};
 
 use super::form::{BytesField, FieldEncoding, ProduceForm, ProduceMode};
 
@@ -14,7 +16,48 @@ pub struct OriginalRecord {
     pub topic: String,
     pub partition: Option<PartitionIndex>,
     pub key: BytesField,
+    pub header_count: usize,
     pub subjects: RecordSubjects,
+    /// The encoded bytes of a key or value that is shown as JSON.
+    pub stored_key: Option<Arc<Vec<u8>>>,
+    pub stored_value: Option<Arc<Vec<u8>>>,
+}
+
+impl ProduceForm {
+    /// The key's stored bytes, while neither its JSON nor its subject has changed.
+    pub(super) fn stored_key(&self) -> Option<&[u8]> {
+        let original = self.original_unless_expanded(self.key.template_text())?;
+        let is_same =
+            self.key == original.key && self.record_subjects().key == original.subjects.key;
+        is_same.then_some(original.stored_key.as_deref()?)
+    }
+
+    /// The value's stored bytes, while neither its JSON nor its subject has changed.
+    pub(super) fn stored_value(&self) -> Option<&[u8]> {
+        let original = self.original_unless_expanded(self.value.template_text())?;
+        let is_same = self.value.untouched().is_some()
+            && self.record_subjects().value == original.subjects.value;
+        is_same.then_some(original.stored_value.as_deref()?)
+    }
+
+    fn original_unless_expanded(&self, template: Option<&str>) -> Option<&OriginalRecord> {
+        let expands = !self.literal_placeholders && template.is_some_and(has_placeholders);
+        self.original
+            .as_ref()
+            .filter(|_| self.mode == ProduceMode::Once && !expands)
+    }
+
+    /// Puts the stored bytes of untouched parts into the record. Returns the subjects of the parts that are still JSON.
+    pub(super) fn restore_untouched(&self, record: &mut ProduceOne) -> RecordSubjects {
+        let mut subjects = self.record_subjects();
+        if let Some(key) = self.stored_key() {
+            (record.key, subjects.key) = (Some(key.to_vec()), None);
+        }
+        if let Some(value) = self.stored_value() {
+            (record.value, subjects.value) = (Some(value.to_vec()), None);
+        }
+        subjects
+    }
 }
 
 impl OriginalRecord {

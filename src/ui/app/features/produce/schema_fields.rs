@@ -2,21 +2,20 @@
 
 use egui::Ui;
 use klar_model::{RecordPart, RegistryStatus};
-use klar_query::format;
 use klar_widgets as widgets;
 
-use super::form::{BytesField, ProduceForm, ProduceMode};
+use super::form::{BytesField, ProduceForm};
 use crate::components::subject_choice;
 use crate::context::ViewContext;
 use crate::context::state::ViewKey;
 
 /// Draws the choice of subject below a field that holds text.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ProduceForm, part: RecordPart) {
-    let (field, input) = match part {
-        RecordPart::Key => (&mut form.key, &mut form.subjects.key),
-        RecordPart::Value => (&mut form.value, &mut form.subjects.value),
+    let (is_text, input) = match part {
+        RecordPart::Key => (form.key.can_be_encoded(), &mut form.subjects.key),
+        RecordPart::Value => (form.value.is_text(), &mut form.subjects.value),
     };
-    if !field.can_be_encoded() {
+    if !is_text {
         return;
     }
     if !subject_choice::is_offered(view, input) {
@@ -32,59 +31,56 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ProduceForm, par
         return;
     }
     subject_choice::draw(ui, view, part, input);
-    let Some(subject) = input.encoder() else {
+    let offers_example = form.original.is_none() || form.value.text.is_empty();
+    let Some(subject) = input.encoder().filter(|_| offers_example) else {
         return;
     };
     let insert = widgets::link(ui, "Insert example")
         .on_hover_text("Replaces the text with JSON that fits the schema");
     let name = format!("Insert example {}", part.name());
     if insert.accessible_name(name).clicked() {
-        let mut example = subject.encoder.example();
-        if part == RecordPart::Key {
-            // The key's field has a single line.
-            example = example.lines().map(str::trim).collect();
+        let example = subject.encoder.example();
+        match part {
+            RecordPart::Key => {
+                // The key's field has a single line.
+                let line: String = example.lines().map(str::trim).collect();
+                form.key = BytesField::from_bytes(Some(line.as_bytes()));
+                form.key.blank_is_empty_string = false;
+            }
+            RecordPart::Value => form.value.set_text(&example),
         }
-        *field = BytesField::from_bytes(Some(example.as_bytes()));
-        field.blank_is_empty_string = false;
     }
 }
 
-/// Checks that the key and the value fit their schemas. The error names the field that does not.
+/// Checks that the schemas to encode with are there, and that the key fits its own.
 ///
-/// Placeholders get the same values in every frame, so that the result does not flicker. Content that is too long to
+/// Placeholders get the same values in every frame, so that the result does not flicker. A key that is too long to
 /// edit is checked only when it is sent.
 pub fn check(view: &ViewContext<'_>, form: &ProduceForm) -> Result<(), String> {
     let subjects = form.record_subjects();
-    let parts = [
-        (RecordPart::Key, subjects.key, &form.key, &form.subjects.key),
-        (
-            RecordPart::Value,
-            subjects.value,
-            &form.value,
-            &form.subjects.value,
-        ),
-    ];
-    let expands = form.mode == ProduceMode::AtRate || !form.literal_placeholders;
-    for (part, _, field, input) in parts
-        .into_iter()
-        .filter(|(_, subject, ..)| subject.is_some())
-    {
-        let named = |why: String| format!("{}: {why}", format::capitalized(part.name()));
-        if let Some(problem) = input.problem() {
-            return Err(named(problem.clone()));
-        }
-        let Some((encoder, text)) = input.encoder().zip(field.template_text()) else {
-            continue;
-        };
-        if text.trim().is_empty() {
-            return Err(named("enter JSON, or insert the example".to_owned()));
-        }
-        let template = if expands { text } else { "" };
-        let filled =
-            klar_source::expand_template(template, form.sent_count, view.wall_time().as_time(), 0)?;
-        let json = filled.as_deref().unwrap_or(text);
-        let encoded = encoder.encode(json.as_bytes());
-        encoded.map_err(|mismatch| named(mismatch.to_string()))?;
+    if subjects.key.is_some() && form.stored_key().is_none() {
+        check_key(view, form).map_err(|why| format!("Key: {why}"))?;
     }
-    Ok(())
+
+    let encodes_value = subjects.value.is_some() && form.stored_value().is_none();
+    let problem = form.subjects.value.problem().filter(|_| encodes_value);
+    problem.map_or(Ok(()), |why| Err(format!("Value: {why}")))
+}
+
+fn check_key(view: &ViewContext<'_>, form: &ProduceForm) -> Result<(), String> {
+    if let Some(problem) = form.subjects.key.problem() {
+        return Err(problem.clone());
+    }
+    let Some((encoder, text)) = form.subjects.key.encoder().zip(form.key.template_text()) else {
+        return Ok(());
+    };
+    if text.trim().is_empty() {
+        return Err("enter JSON, or insert the example".to_owned());
+    }
+
+    let template = if form.literal_placeholders { "" } else { text };
+    let filled =
+        klar_source::expand_template(template, form.sent_count, view.wall_time().as_time(), 0)?;
+    let encoded = encoder.encode(filled.as_deref().unwrap_or(text).as_bytes());
+    encoded.map(drop).map_err(|mismatch| mismatch.message)
 }

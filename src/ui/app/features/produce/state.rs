@@ -1,10 +1,32 @@
 //! The state of the produce panel, and the ways to open it.
 
 use klar_model::ProduceOne;
-use klar_model::RecordSubjects;
 
+use super::editor::ValueEditor;
 use super::form::{ProduceForm, ProduceMode};
+use crate::context::record_copy::RecordCopy;
+use crate::context::sent_command::SentCommand;
 use crate::context::state::{FormPanel, UiState};
+
+/// The most unsent edits that are kept after other records have replaced them in the panel.
+pub const MAX_UNSENT_EDITS: usize = 8;
+
+/// What a button or shortcut asks for. It is carried out after the frame's typing has reached the form.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum EditorRequest {
+    Send,
+    Save,
+    Format,
+}
+
+/// Whether the cluster has what the user typed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum EditStatus {
+    #[default]
+    Clean,
+    Unsent,
+    Sending,
+}
 
 #[derive(Debug, Clone, Default)]
 pub struct ProducePanelState {
@@ -12,6 +34,39 @@ pub struct ProducePanelState {
     pub form: ProduceForm,
     /// The produce panel was just opened; its first field gets the keyboard focus when it is drawn.
     pub wants_focus: bool,
+    pub(super) editor: ValueEditor,
+    pub(super) request: Option<EditorRequest>,
+    /// Whether the request is from an earlier frame, and waits for the check of a large value.
+    pub(super) is_request_waiting: bool,
+    pub(super) status: EditStatus,
+    /// Oldest first.
+    pub(super) unsent_edits: Vec<ProduceForm>,
+    /// Whether the user has expanded or shrunk the panel since it was opened.
+    pub(super) is_expanded: Option<bool>,
+    /// The height of the form without the value's text, when it was last drawn.
+    pub(super) fields_height: f32,
+}
+
+impl ProducePanelState {
+    pub(super) fn observe(&mut self, sent: Option<&SentCommand>) {
+        let is_written = sent.is_some_and(|sent| matches!(sent.result, Some(Ok(_))));
+        if self.status == EditStatus::Sending && is_written {
+            self.status = EditStatus::Clean;
+        }
+    }
+
+    /// Prepares for another record in the form, and keeps the present one if it has an unsent edit.
+    pub(super) fn set_aside(&mut self, sent: Option<&SentCommand>) {
+        self.observe(sent);
+        self.editor = ValueEditor::default();
+
+        if std::mem::take(&mut self.status) != EditStatus::Clean {
+            if self.unsent_edits.len() == MAX_UNSENT_EDITS {
+                self.unsent_edits.remove(0);
+            }
+            self.unsent_edits.push(self.form.clone());
+        }
+    }
 }
 
 impl UiState {
@@ -31,6 +86,9 @@ impl UiState {
     /// Opens the produce panel on this topic, with what is typed in it.
     pub fn produce_into(&mut self, topic: &str) {
         if self.produce_form().topic != topic {
+            self.features
+                .get_mut::<ProducePanelState>()
+                .set_aside(self.produce_sent.as_ref());
             // The outcome is that of another topic. One that is still awaited may be a failure.
             self.produce_sent.take_if(|sent| !sent.is_pending());
         }
@@ -55,19 +113,23 @@ impl UiState {
 
     fn show_produce_panel(&mut self) {
         self.show_form(FormPanel::Produce);
-        self.features.get_mut::<ProducePanelState>().wants_focus = true;
+        let panel = self.features.get_mut::<ProducePanelState>();
+        (panel.wants_focus, panel.request, panel.is_expanded) = (true, None, None);
     }
 
     /// Opens the produce panel filled with this record.
     pub fn open_produce(&mut self, record: ProduceOne) {
-        self.produce_form().load_record(record);
-        self.produce_sent = None;
-        self.show_produce_panel();
+        self.open_produce_copy(RecordCopy {
+            record,
+            ..RecordCopy::default()
+        });
     }
 
-    /// Opens the produce panel filled with a record whose key or value is JSON, to be encoded with these subjects.
-    pub fn open_produce_encoded(&mut self, record: ProduceOne, subjects: RecordSubjects) {
-        self.open_produce(record);
-        self.produce_form().load_subjects(subjects);
+    /// Opens the produce panel on a copy of a record, or on a saved one.
+    pub fn open_produce_copy(&mut self, copy: RecordCopy) {
+        let panel = self.features.get_mut::<ProducePanelState>();
+        panel.set_aside(self.produce_sent.take().as_ref());
+        panel.form.load_record(copy);
+        self.show_produce_panel();
     }
 }

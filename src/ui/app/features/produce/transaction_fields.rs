@@ -6,7 +6,6 @@ use klar_widgets::theme::{size, space};
 
 use super::transaction_form::{ABORT_RATIOS, TransactionEndMode, TransactionsForm};
 
-/// Draws the fields. They are the last in the panel, so that nothing moves when they appear.
 pub fn draw(ui: &mut Ui, form: &mut TransactionsForm) {
     widgets::property_list(ui, |facts| {
         facts.field("Transactions", |ui| {

@@ -205,7 +205,7 @@ pub const ACTIONS: &[UiAction] = &[
         name: "Export events",
         group: "Timeline",
         shortcut: Some(KeyShortcut::command(Key::S)),
-        is_enabled: |view| !view.snapshot.events.is_empty(),
+        is_enabled: |view| !view.snapshot.events.is_empty() && !view.state.shows_form_panel(),
         run: |view| view.state.dialog = Some(DialogKind::ExportEvents),
     },
     timeline_span_action("Timeline: the last minute", |view| {
@@ -302,7 +302,7 @@ fn set_timeline_span(view: &mut ViewContext<'_>, seconds: u32) {
     view.state.preferences.timeline_open = true;
 }
 
-fn switch_theme(view: &mut ViewContext<'_>) {
+pub fn switch_theme(view: &mut ViewContext<'_>) {
     view.state.preferences.theme = if view.is_dark {
         ThemeChoice::Light
     } else {

@@ -246,6 +246,7 @@ mod tests {
                 vec!["Next snapshot", "Deliver the next message between brokers"],
             ),
             ("Ctrl L", vec!["Unlock this cluster", "Lock this cluster"]),
+            ("Ctrl S", vec!["Save the edited record", "Export events"]),
             ("Esc", vec!["Back to live", "Up one level"]),
             ("Shift F", vec!["Freeze replication", "Resume replication"]),
             (

@@ -1,6 +1,7 @@
 //! Producing, importing and exporting records with schemas.
 
 use klar_app::components::forms::subjects::latest_of;
+use klar_app::context::record_copy::RecordCopy;
 use klar_app::features::produce::form::{FieldEncoding, ProduceMode};
 use klar_app::features::produce::state::ProducePanelState;
 
@@ -31,7 +32,7 @@ fn the_topics_subject_is_preselected_and_a_mismatch_is_named() {
     });
     assert!(shows(&window, "Value: enter JSON"));
     type_over(&mut window, "Record value", r#"{"id": 7}"#);
-    assert!(shows(&window, "Value: field id: "));
+    assert!(shows(&window, "Value, line 1: field id: "));
     assert!(is_disabled(&window, "Send to orders"));
     click(&mut window, "Insert example value");
     click(&mut window, "Send to orders");
@@ -105,7 +106,11 @@ fn a_loaded_record_is_encoded_only_if_it_is_json_for_a_subject() {
         version: Some(1),
         ..latest_of("orders-value".into())
     });
-    state(&mut window).open_produce_encoded(record, subjects.clone());
+    state(&mut window).open_produce_copy(RecordCopy {
+        record,
+        subjects: subjects.clone(),
+        ..RecordCopy::default()
+    });
     window.run();
     click(&mut window, "Send to orders");
     assert_eq!(last_encoded(&fixture).0, subjects);
@@ -122,6 +127,55 @@ fn a_loaded_record_is_encoded_only_if_it_is_json_for_a_subject() {
         &sent[..],
         [Command::Produce(_), _, Command::Produce(_)]
     ));
+}
+
+#[test]
+fn only_the_edited_part_of_a_copy_is_encoded_and_keeps_its_version() {
+    let record = |key: &[u8], value: &[u8]| ProduceOne {
+        topic: "orders".into(),
+        key: Some(key.to_vec()),
+        value: Some(value.to_vec()),
+        ..ProduceOne::default()
+    };
+    let first = SubjectChoice {
+        version: Some(1),
+        ..latest_of("orders-value".into())
+    };
+    let stored = record(b"\0key", b"\0value");
+    let copy = RecordCopy {
+        record: record(br#""o-1""#, br#"{"id":"o-1","total":2.5}"#),
+        subjects: RecordSubjects {
+            key: Some(latest_of("orders-key".into())),
+            value: Some(first.clone()),
+        },
+        stored: Some(stored.clone()),
+        expands_placeholders: false,
+    };
+    let fixture = shop();
+    let mut window = open(&fixture, SIZES[0], true, |state| {
+        state.open_produce_copy(copy);
+        state
+            .features
+            .get_mut::<ProducePanelState>()
+            .form
+            .edit_topic("payments");
+    });
+
+    click(&mut window, "Send to payments");
+    let sent = fixture.commands().pop();
+    assert!(
+        matches!(sent, Some(Command::Produce(sent)) if sent.key == stored.key && sent.value == stored.value)
+    );
+
+    type_over(&mut window, "Record value", r#"{"id":"o-1","total":true}"#);
+    click(&mut window, "Format");
+    assert!(shows(&window, "Value, line 3: field total: "));
+
+    type_over(&mut window, "Record value", r#"{"id":"o-1","total":3}"#);
+    click(&mut window, "Send to payments");
+    let (subjects, sent) = last_encoded(&fixture);
+    assert_eq!(subjects, value_subject(first));
+    assert!(matches!(sent, Command::Produce(sent) if sent.key == stored.key));
 }
 
 fn import(window: &mut Window, dir: &tempfile::TempDir, lines: &str) {

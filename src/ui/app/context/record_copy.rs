@@ -1,0 +1,81 @@
+//! A record on its way into the editor or into the saved records.
+
+use klar_model::{
+    DecodedPart, DecodedRecord, PartitionBy, ProduceOne, RecordDetail, RecordFormat, RecordPart,
+    RecordSubjects, SchemaType, SubjectChoice,
+};
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct RecordCopy {
+    /// A key or value that has a subject is JSON.
+    pub record: ProduceOne,
+    pub subjects: RecordSubjects,
+    /// The record before it was decoded. Encoding the JSON again need not give the same bytes.
+    pub stored: Option<ProduceOne>,
+    /// False for a record of a topic, whose braces are data.
+    pub expands_placeholders: bool,
+}
+
+impl RecordCopy {
+    /// A copy with the same key, value, headers, partition and schema versions.
+    pub fn new(record: &RecordDetail, decoded: Option<&DecodedRecord>) -> RecordCopy {
+        let mut stored = ProduceOne {
+            topic: record.topic.clone(),
+            key: record.key.clone(),
+            value: record.value.clone(),
+            headers: record.headers.clone(),
+            ..ProduceOne::default()
+        };
+        stored.settings.partition = PartitionBy::Fixed(record.partition);
+
+        let mut copy = RecordCopy {
+            record: stored.clone(),
+            stored: Some(stored),
+            ..RecordCopy::default()
+        };
+        for part in [RecordPart::Key, RecordPart::Value] {
+            if let Some(decoded) = decoded.and_then(|decoded| decoded.part(part))
+                && let (Some(_), Ok(tree)) = (&decoded.subject, &decoded.fields)
+                && !tree.truncated
+                && !tree.nodes.is_empty()
+            {
+                copy.set_json(part, decoded, &klar_decode::node_json(tree, 0, false));
+            }
+        }
+        copy
+    }
+
+    /// Replaces a key or value by its complete JSON, if it has a subject that can encode it again.
+    pub fn set_json(&mut self, part: RecordPart, decoded: &DecodedPart, json: &str) {
+        let (Some((subject, version)), Ok(tree)) = (&decoded.subject, &decoded.fields) else {
+            return;
+        };
+        let is_message = decoded.format == RecordFormat::Registry(Some(SchemaType::Protobuf));
+        let message = tree.nodes.first().filter(|_| is_message);
+
+        let (bytes, choice) = match part {
+            RecordPart::Key => (&mut self.record.key, &mut self.subjects.key),
+            RecordPart::Value => (&mut self.record.value, &mut self.subjects.value),
+        };
+        *bytes = Some(json.into());
+        *choice = Some(SubjectChoice {
+            subject: subject.to_string(),
+            version: Some(*version),
+            message: message.map(|root| root.type_name.to_string()),
+        });
+        self.remove_schema_id_headers();
+    }
+
+    /// Encoding puts a schema's id into the payload, and consumers would prefer a header that names another.
+    pub fn remove_schema_id_headers(&mut self) {
+        for (part, subject) in [
+            (RecordPart::Key, &self.subjects.key),
+            (RecordPart::Value, &self.subjects.value),
+        ] {
+            let header = klar_decode::schema_id_header(part).as_bytes();
+            self.record
+                .headers
+                .retain(|(name, _)| subject.is_none() || name != header);
+        }
+    }
+}

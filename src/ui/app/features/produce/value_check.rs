@@ -1,0 +1,185 @@
+//! Checks the value's syntax and schema once per edit, and says what will be sent. A large value is checked on a thread.
+
+use std::sync::{Arc, OnceLock};
+
+use klar_base::ids::Time;
+use klar_files::SubjectEncoder;
+use klar_query::format;
+use klar_query::json_format::{self, TextError};
+
+use super::form::{ProduceForm, ProduceMode};
+use super::value::{ValueField, looks_like_json};
+use crate::desktop::background_task::BackgroundTask;
+
+/// The longest text that is checked within a frame.
+const MAX_INLINE_CHECK_BYTES: usize = 128 * 1024;
+
+#[derive(Debug, Clone, Default)]
+pub struct ValueVerdict {
+    /// What will be sent, such as `18 KiB, sent minified`.
+    pub summary: String,
+    /// Why the value cannot be sent.
+    pub refusal: Option<String>,
+    /// Without a refusal, this is a syntax error in a value that need not be JSON.
+    pub error: Option<TextError>,
+}
+
+/// Everything that a verdict depends on.
+#[derive(Debug, Clone)]
+struct CheckInput {
+    value: ValueField,
+    mode: ProduceMode,
+    expands: bool,
+    stored_bytes: Option<usize>,
+    encoder: Option<Arc<SubjectEncoder>>,
+}
+
+impl PartialEq for CheckInput {
+    fn eq(&self, other: &CheckInput) -> bool {
+        let settings = |input: &CheckInput| {
+            let encoder = input.encoder.as_ref().map(Arc::as_ptr);
+            (input.mode, input.expands, input.stored_bytes, encoder)
+        };
+        settings(self) == settings(other) && self.value == other.value
+    }
+}
+
+/// The newest check. Only one runs at a time.
+#[derive(Debug, Clone, Default)]
+pub struct ValueChecker(Option<(CheckInput, Arc<OnceLock<ValueVerdict>>)>);
+
+impl ValueChecker {
+    /// The verdict on the form's current value, or `None` while that is being checked.
+    pub fn verdict(
+        &mut self,
+        ctx: &egui::Context,
+        form: &ProduceForm,
+        now: Time,
+    ) -> Option<ValueVerdict> {
+        let encoder = form.subjects.value.encoder();
+        let input = CheckInput {
+            value: form.value.clone(),
+            mode: form.mode,
+            expands: !form.literal_placeholders,
+            stored_bytes: form.stored_value().map(<[u8]>::len),
+            encoder: encoder.filter(|_| form.value.is_text()).cloned(),
+        };
+        if let Some((checked, verdict)) = &self.0 {
+            let verdict = verdict.get()?;
+            if *checked == input {
+                return Some(verdict.clone());
+            }
+        }
+
+        let is_small = input.value.text.len() <= MAX_INLINE_CHECK_BYTES;
+        let (_, verdict) = self.0.insert((input.clone(), Arc::default()));
+        let result = Arc::clone(verdict);
+        let check = move || {
+            result.get_or_init(|| input.check(now).unwrap_or_else(refused));
+        };
+        if is_small || BackgroundTask::spawn(ctx, check.clone()).is_err() {
+            check();
+        }
+        verdict.get().cloned()
+    }
+}
+
+impl CheckInput {
+    fn check(&self, now: Time) -> Result<ValueVerdict, String> {
+        if let Some(length) = self.stored_bytes {
+            return Ok(accepted(length, "sent unchanged"));
+        }
+
+        let value = &self.value;
+        let template = value.template_text().filter(|_| self.expands);
+        let filled = klar_source::expand_template(template.unwrap_or_default(), 0, now, 0)?;
+        let Some(bytes) = value.bytes(filled.as_deref())? else {
+            return Ok(ValueVerdict::default());
+        };
+        let text = filled.as_deref().unwrap_or(&value.text);
+        let is_json = value.is_text() && (value.was_json() || looks_like_json(text));
+        let error = is_json.then(|| json_format::check(text).err()).flatten();
+
+        let mut verdict = match &self.encoder {
+            Some(encoder) => check_schema(encoder, text, error),
+            None if filled.is_none() && value.untouched().is_some() => {
+                accepted(bytes.len(), "sent unchanged")
+            }
+            None => {
+                // A stream's template is minified before its placeholders are filled in.
+                let minified = if self.mode == ProduceMode::Once {
+                    text
+                } else {
+                    &value.text
+                };
+                let is_minified =
+                    value.is_text() && value.minifies && json_format::check(minified).is_ok();
+                let how = if is_minified {
+                    "sent minified"
+                } else {
+                    "sent as shown"
+                };
+                ValueVerdict {
+                    error,
+                    ..accepted(bytes.len(), how)
+                }
+            }
+        };
+        if filled.is_some() && verdict.refusal.is_none() {
+            verdict.summary = format!("About {}, with placeholders filled in", verdict.summary);
+        }
+        Ok(verdict)
+    }
+}
+
+fn check_schema(encoder: &SubjectEncoder, text: &str, syntax: Option<TextError>) -> ValueVerdict {
+    if text.trim().is_empty() {
+        return refused("Value: enter JSON, or insert the example".to_owned());
+    }
+    let mismatch = match encoder.encode(text.as_bytes()) {
+        Ok(encoded) => return accepted(encoded.len(), "sent encoded with its schema"),
+        Err(mismatch) => mismatch,
+    };
+
+    let error = syntax.unwrap_or_else(|| {
+        // A missing field is reported at the object that lacks it.
+        let mut depths = (0..=mismatch.path.len()).rev();
+        let field =
+            depths.find_map(|depth| json_format::range_of_path(text, &mismatch.path[..depth]));
+        let before = &text[..field.map_or(0, |range| range.start)];
+        TextError {
+            line: before.matches('\n').count() + 1,
+            column: before
+                .rsplit('\n')
+                .next()
+                .unwrap_or_default()
+                .chars()
+                .count()
+                + 1,
+            message: mismatch.message,
+        }
+    });
+    ValueVerdict {
+        refusal: Some(describe_error(&error)),
+        error: Some(error),
+        ..ValueVerdict::default()
+    }
+}
+
+pub fn describe_error(error: &TextError) -> String {
+    format!("Value, line {}: {}", error.line, error.message)
+}
+
+fn accepted(length: usize, how: &str) -> ValueVerdict {
+    ValueVerdict {
+        summary: format!("{}, {how}", format::bytes(length as u64)),
+        ..ValueVerdict::default()
+    }
+}
+
+fn refused(why: String) -> ValueVerdict {
+    ValueVerdict {
+        refusal: Some(why),
+        ..ValueVerdict::default()
+    }
+}
