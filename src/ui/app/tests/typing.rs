@@ -46,6 +46,7 @@ fn changes(fixture: &Fixture) -> Vec<Command> {
         !matches!(
             command,
             Command::SearchRecords(_)
+                | Command::SearchTable { .. }
                 | Command::BrowseMore
                 | Command::PauseBrowse
                 | Command::StopBrowse
@@ -283,7 +284,7 @@ fn the_diagram_has_an_outline_exactly_while_its_keys_work() {
     let (fixture, mut window) = open_shop();
     state(&mut window).open_broker(BROKER);
     window.run();
-    window.get_by_label_contains("Connections ").click();
+    window.get_by_label("Config").click();
     window.run();
     send(&mut window, press(Modifiers::NONE, Key::Escape));
     type_slowly(&mut window, "k ");
@@ -297,7 +298,7 @@ fn the_diagram_has_an_outline_exactly_while_its_keys_work() {
     window.run();
     assert!(has_outline(&window));
     save_screenshot(&mut window, "diagram-focus", true, SIZES[1]);
-    type_slowly(&mut window, " 21A");
+    type_slowly(&mut window, " 32A");
     assert!(!has_outline(&window));
     assert_eq!(changes(&fixture), [Command::ResumeTime]);
 }
@@ -312,7 +313,7 @@ fn presenter_mode_has_the_keys_in_every_view() {
 
 #[test]
 fn the_sheet_lists_the_cluster_keys_only_over_the_diagram() {
-    for (keys, is_listed) in [("1?", true), ("2?", false)] {
+    for (keys, is_listed) in [("2?", true), ("3?", false)] {
         let (_, mut window) = open_shop();
         type_slowly(&mut window, keys);
         window.run();
