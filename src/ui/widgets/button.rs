@@ -161,17 +161,54 @@ pub fn chip(ui: &mut Ui, chosen: bool, text: &str, number: &str) -> Response {
     response
 }
 
-/// Tabs with a line under the current one; true when another one was chosen.
+/// Like [`tabs`], with a flag that says whether a tab has content. An empty tab is shown only while it is the current one.
+pub fn tabs_with_content<T: PartialEq + Copy>(
+    ui: &mut Ui,
+    current: &mut T,
+    all: &[(T, String, bool)],
+) -> bool {
+    let shown = all
+        .iter()
+        .filter(|(tab, _, has_content)| *has_content || tab == current);
+    let shown = Vec::from_iter(shown.map(|(tab, name, _)| (*tab, name.clone())));
+    tabs(ui, current, &shown)
+}
+
+fn tabs_as_drop_down<T: PartialEq + Copy>(
+    ui: &mut Ui,
+    current: &mut T,
+    all: &[(T, String)],
+) -> bool {
+    let before = *current;
+    let shown = all.iter().find(|(tab, _)| *tab == before);
+    let width = ui.available_width().min(size::NAV);
+    crate::drop_down(ui, "Tab", shown.map_or("", |(_, name)| name), width, |ui| {
+        for (tab, name) in all {
+            ui.selectable_value(current, *tab, name);
+        }
+    });
+    *current != before
+}
+
+/// Tabs with a line under the current one, or a drop-down where they do not fit; true when another one was chosen.
 pub fn tabs<T: PartialEq + Copy>(ui: &mut Ui, current: &mut T, all: &[(T, String)]) -> bool {
+    let lay_out = |name: &String| {
+        ui.painter()
+            .layout_no_wrap(name.clone(), theme::body(), Color32::PLACEHOLDER)
+    };
+    let galleys = Vec::from_iter(all.iter().map(|(_, name)| lay_out(name)));
+    let text_width: f32 = galleys.iter().map(|galley| galley.size().x).sum();
+    let gap = (ui.available_width() - text_width) / (all.len().max(2) - 1) as f32;
+    if gap < space::S {
+        return tabs_as_drop_down(ui, current, all);
+    }
+
     let theme = ColorTheme::of(ui);
     let mut changed = false;
     ui.horizontal(|ui| {
-        ui.spacing_mut().item_spacing.x = space::L;
-        for (value, text) in all {
+        ui.spacing_mut().item_spacing.x = gap.floor().min(space::L);
+        for ((value, text), galley) in all.iter().zip(galleys) {
             let chosen = *current == *value;
-            let galley =
-                ui.painter()
-                    .layout_no_wrap(text.clone(), theme::body(), Color32::PLACEHOLDER);
             let (rect, response) =
                 ui.allocate_exact_size(vec2(galley.size().x, size::CONTROL), Sense::click());
             let text_color = if chosen || response.hovered() || response.has_focus() {

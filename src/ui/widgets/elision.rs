@@ -11,6 +11,7 @@ use egui::{Color32, Context, FontId, Galley, Id, Label, Response, Ui};
 use klar_model::one_line;
 use klar_query::short_names::{ShortNames, SnapshotNames, shorten_names_in};
 
+use crate::bidi::in_display_order;
 use crate::theme;
 
 /// The lines of the last frame with their names shortened, by a hash of all that they depend on.
@@ -56,7 +57,7 @@ pub fn elided_among(
     };
     let uncut = ui.painter().layout_no_wrap(line, font.clone(), color);
     let mut short = if uncut.size().x <= width {
-        Galley::clone(&uncut)
+        Arc::unwrap_or_clone(in_display_order(uncut))
     } else {
         Galley::clone(&cut_at_end(ui, uncut.text(), font, color, width))
     };
@@ -75,7 +76,7 @@ pub fn elided_to_two_lines(
     let wrap = |text: String| {
         let mut job = LayoutJob::simple(text, font.clone(), color, width.max(0.0));
         job.wrap.max_rows = 2;
-        ui.painter().layout_job(job)
+        in_display_order(ui.painter().layout_job(job))
     };
     let whole = wrap(one_line(text).into_owned());
     if !whole.elided {
@@ -149,7 +150,7 @@ pub(super) fn cut_at_end(
     let format = egui::TextFormat::simple(font, color);
     let mut job = LayoutJob::single_section(one_line(text).into_owned(), format);
     job.wrap = TextWrapping::truncate_at_width(width.max(0.0));
-    ui.painter().layout_job(job)
+    in_display_order(ui.painter().layout_job(job))
 }
 
 /// A label of one line that takes at most the available width. Its tooltip has the whole text if it is shortened.

@@ -9,13 +9,19 @@ use crate::theme::{self, ColorTheme, size, space};
 /// Adds rows to a property list.
 pub struct PropertyList<'a> {
     ui: &'a mut Ui,
+    internal_ids: Vec<(&'static str, String)>,
 }
 
 /// Draws a property list.
 pub fn property_list(ui: &mut Ui, rows: impl FnOnce(&mut PropertyList<'_>)) {
     ui.scope(|ui| {
         ui.spacing_mut().item_spacing.y = space::XS;
-        rows(&mut PropertyList { ui });
+        let mut list = PropertyList {
+            ui,
+            internal_ids: Vec::new(),
+        };
+        rows(&mut list);
+        list.draw_internal_ids();
     });
 }
 
@@ -24,6 +30,24 @@ impl PropertyList<'_> {
     pub fn mono(&mut self, label: &str, value: &str) {
         let color = ColorTheme::of(self.ui).text;
         self.row(label, value, theme::mono(), color);
+    }
+
+    /// A generated id that is rarely needed. It is folded away at the end of the list.
+    pub fn internal_id(&mut self, label: &'static str, value: &str) {
+        self.internal_ids.push((label, value.to_owned()));
+    }
+
+    fn draw_internal_ids(self) {
+        if self.internal_ids.is_empty() {
+            return;
+        }
+        crate::fold(self.ui, crate::INTERNAL_IDS, false, |ui| {
+            property_list(ui, |facts| {
+                for (label, value) in &self.internal_ids {
+                    facts.mono(label, value);
+                }
+            });
+        });
     }
 
     /// A value in words.
@@ -72,11 +96,7 @@ impl PropertyList<'_> {
 
     fn row(&mut self, label: &str, value: &str, font: FontId, color: Color32) {
         self.custom(label, |ui| {
-            ui.add(
-                Label::new(RichText::new(value).font(font).color(color))
-                    .wrap()
-                    .selectable(true),
-            );
+            crate::bidi::wrapped_label(ui, RichText::new(value).font(font).color(color));
         });
     }
 }

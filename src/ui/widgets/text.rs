@@ -61,11 +61,7 @@ pub fn paragraph(ui: &mut Ui, text: &str) -> Response {
 
 /// A [`paragraph`] in another colour.
 pub fn colored_paragraph(ui: &mut Ui, text: &str, color: Color32) -> Response {
-    ui.add(
-        Label::new(inline_code_job(text, &theme::body(), color))
-            .wrap()
-            .selectable(true),
-    )
+    crate::bidi::wrapped_label(ui, inline_code_job(text, &theme::body(), color))
 }
 
 /// A thin line across, with space around it.

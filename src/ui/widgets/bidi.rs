@@ -1,0 +1,217 @@
+//! Puts right-to-left text, such as Arabic and Hebrew, in reading order for display (Unicode Standard Annex #9).
+//!
+//! epaint shapes each run of one font in the direction of its script, but places the runs from left to right. Spaces and
+//! punctuation come from klar's own fonts, so each right-to-left word is such a run. Only glyphs are moved here: the
+//! galley's text, which is copied and read aloud, stays in logical order.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use egui::emath::GuiRounding;
+use egui::epaint::text::{Glyph, Row};
+use egui::{Galley, Label, Response, TextStyle, TextWrapMode, Ui, WidgetText};
+use unicode_bidi::ParagraphBidiInfo;
+
+const VERTICES_PER_GLYPH: usize = 4;
+const MIRRORED: [[char; 2]; 4] = [['(', ')'], ['[', ']'], ['{', '}'], ['«', '»']];
+
+/// Whether the character's script is written from right to left. That includes Arabic's digits, which are not.
+fn is_right_to_left_script(character: char) -> bool {
+    matches!(character, '\u{590}'..='\u{8ff}' | '\u{fb1d}'..='\u{fdff}' | '\u{fe70}'..='\u{fefc}')
+}
+
+pub fn has_right_to_left(text: &str) -> bool {
+    !text.is_ascii() && text.chars().any(is_right_to_left_script)
+}
+
+/// The byte ranges of a line from left to right, and whether each is read from the right.
+///
+/// Nothing moves across a double quote, so JSON keeps its structure. Hebrew also has that sign inside of words.
+pub fn visual_runs(line: &str) -> Vec<(Range<usize>, bool)> {
+    let is_in_word = |at: usize| {
+        line[..at].ends_with(is_right_to_left_script)
+            && line[at + 1..].starts_with(is_right_to_left_script)
+    };
+    let quotes = line.match_indices('"').filter(|(at, _)| !is_in_word(*at));
+    let ends = quotes.flat_map(|(at, _)| [at, at + 1]).chain([line.len()]);
+
+    let (mut runs, mut start) = (Vec::new(), 0);
+    for end in ends {
+        let part = &line[start..end];
+        if has_right_to_left(part) {
+            let (levels, ranges) = ParagraphBidiInfo::new(part, None).visual_runs(0..part.len());
+            for run in ranges {
+                runs.push((
+                    start + run.start..start + run.end,
+                    levels[run.start].is_rtl(),
+                ));
+            }
+        } else if !part.is_empty() {
+            runs.push((start..end, false));
+        }
+        start = end;
+    }
+    runs
+}
+
+/// Reorders each row of a galley that egui has just laid out. Backgrounds and underlines stay where they are.
+pub fn in_display_order(mut galley: Arc<Galley>) -> Arc<Galley> {
+    if has_right_to_left(galley.text()) {
+        let galley = Arc::make_mut(&mut galley);
+        for placed in &mut galley.rows {
+            reorder_row(Arc::make_mut(&mut placed.row), galley.pixels_per_point);
+        }
+    }
+    galley
+}
+
+/// A selectable label that wraps, for text in any script.
+pub fn wrapped_label(ui: &mut Ui, text: impl Into<WidgetText>) -> Response {
+    let mut text = text.into();
+    if has_right_to_left(text.text()) {
+        let galley = text.into_galley(
+            ui,
+            Some(TextWrapMode::Wrap),
+            ui.available_width(),
+            TextStyle::Body,
+        );
+        text = in_display_order(galley).into();
+    }
+    ui.add(Label::new(text).wrap().selectable(true))
+}
+
+/// A glyph, and the sum of the advances before it in epaint's order.
+type ShapedGlyph = (Glyph, f32);
+
+fn reorder_row(row: &mut Row, pixels_per_point: f32) {
+    let mut pen = 0.0;
+    let mut shaped = Vec::new();
+    for glyph in row.glyphs.drain(..) {
+        shaped.push((glyph, pen));
+        pen += glyph.advance_width;
+    }
+
+    // The vertices follow the glyphs' order, which egui relies on when it colours a selection.
+    let vertices = row.visuals.mesh.vertices.clone();
+    let (mut pen, mut next_vertex) = (0.0, row.visuals.glyph_vertex_range.start);
+    for (mut glyph, old_pen) in visual_order(shaped) {
+        let shift = f32::round_to_pixels(pen - old_pen, pixels_per_point);
+        let first = std::mem::replace(&mut glyph.first_vertex, next_vertex as u32) as usize;
+        if !glyph.uv_rect.is_nothing() {
+            for mut vertex in vertices[first..first + VERTICES_PER_GLYPH].iter().copied() {
+                vertex.pos.x += shift;
+                row.visuals.mesh.vertices[next_vertex] = vertex;
+                next_vertex += 1;
+            }
+        }
+        glyph.pos.x += shift;
+        pen += glyph.advance_width;
+        row.glyphs.push(glyph);
+    }
+    row.visuals.mesh_bounds = row.visuals.mesh.calc_bounds();
+}
+
+fn visual_order(mut glyphs: Vec<ShapedGlyph>) -> Vec<ShapedGlyph> {
+    // Undoing what the shaper did gives the logical order. Persian has a non-joiner inside of words.
+    let was_reversed =
+        |(glyph, _): &ShapedGlyph| is_right_to_left_script(glyph.chr) || glyph.chr == '\u{200c}';
+    for word in glyphs.chunk_by_mut(|left, right| was_reversed(left) && was_reversed(right)) {
+        word.reverse();
+    }
+
+    let line: String = glyphs.iter().map(|(glyph, _)| glyph.chr).collect();
+    let starts: Vec<usize> = line.char_indices().map(|(at, _)| at).collect();
+    let index = |byte: usize| starts.partition_point(|start| *start < byte);
+
+    let mut visual = Vec::with_capacity(glyphs.len());
+    let mut open_brackets: Vec<usize> = Vec::new();
+    for (bytes, is_right_to_left) in visual_runs(&line) {
+        let run = &glyphs[index(bytes.start)..index(bytes.end)];
+        if !is_right_to_left {
+            visual.extend_from_slice(run);
+            continue;
+        }
+
+        // The brackets of a pair are mirrored by exchanging them.
+        for (glyph, pen) in run.iter().rev() {
+            let at = visual.len();
+            visual.push((*glyph, *pen));
+            let is_pair = |other: &mut usize| MIRRORED.contains(&[glyph.chr, visual[*other].0.chr]);
+            if let Some(other) = open_brackets.pop_if(is_pair) {
+                visual.swap(other, at);
+            } else if MIRRORED.iter().any(|pair| pair[1] == glyph.chr) {
+                open_brackets.push(at);
+            }
+        }
+    }
+    visual
+}
+
+#[cfg(test)]
+mod tests {
+    use egui::epaint::text::{Fonts, LayoutJob, TextOptions};
+    use egui::{Color32, TextFormat};
+
+    use super::*;
+    use crate::theme;
+
+    /// A section for each script is shaped like a fallback font, which the machine may lack.
+    fn lay_out(text: &str) -> Arc<Galley> {
+        let mut job = LayoutJob::default();
+        for character in text.chars() {
+            let color = Color32::from_gray(u8::from(is_right_to_left_script(character)));
+            job.append(
+                &character.to_string(),
+                0.0,
+                TextFormat::simple(theme::mono(), color),
+            );
+        }
+        let mut fonts = Fonts::new(TextOptions::default(), theme::fonts());
+        fonts.with_pixels_per_point(1.0).layout_job(job)
+    }
+
+    fn left_to_right(galley: &Galley) -> String {
+        let row = &galley.rows[0];
+        let mut glyphs = row.glyphs.clone();
+        glyphs.retain(|glyph| glyph.advance_width > 0.0);
+        glyphs.sort_by(|left, right| left.pos.x.total_cmp(&right.pos.x));
+        for glyph in glyphs.iter().filter(|glyph| !glyph.uv_rect.is_nothing()) {
+            let painted = row.visuals.mesh.vertices[glyph.first_vertex as usize].pos.x;
+            assert!((painted - glyph.pos.x - glyph.uv_rect.offset.x).abs() < 1.0);
+        }
+        glyphs.iter().map(|glyph| glyph.chr).collect()
+    }
+
+    #[test]
+    fn words_are_painted_from_the_right_and_the_text_stays_logical() {
+        // Capitals stand for Hebrew or Arabic letters, and 7 to 9 for Arabic digits.
+        for first_letter in [0x5d0, 0x62a] {
+            let spell = |text: &str| -> String {
+                let codes = text.bytes().map(|byte| match byte {
+                    b'A'..=b'Z' => first_letter + u32::from(byte - b'A'),
+                    b'7'..=b'9' => 0x660 + u32::from(byte - b'0'),
+                    _ => u32::from(byte),
+                });
+                codes.filter_map(char::from_u32).collect()
+            };
+            assert_eq!(
+                left_to_right(&lay_out(&spell("AB CD"))),
+                spell("BA DC"),
+                "epaint alone"
+            );
+
+            for (logical, visual) in [
+                ("AB CD", "DC BA"),
+                ("to AB CD now", "to DC BA now"),
+                ("AB 12 kg CD!", "!DC kg 12 BA"),
+                ("AB 789", "789 BA"),
+                ("AB (CD) E\"F", "F\"E (DC) BA"),
+                (r#"{"AB":["CD EF","GH"]}"#, r#"{"BA":["FE DC","HG"]}"#),
+            ] {
+                let galley = in_display_order(lay_out(&spell(logical)));
+                assert_eq!(left_to_right(&galley), spell(visual), "{logical}");
+                assert_eq!(galley.text(), spell(logical));
+            }
+        }
+    }
+}
