@@ -60,7 +60,7 @@ fn the_manual_has_every_key() {
     let views = views::all();
     for (view, key) in views.iter().zip(VIEW_KEYS) {
         let does = match view.name() {
-            "Show me" => "Show me".to_owned(),
+            "Learn Kafka" => "Learn Kafka".to_owned(),
             name => format!("Show {name}"),
         };
         lines.push(row(&[&code(key.symbol_or_name()), &does, "every view"]));

@@ -90,6 +90,13 @@ pub fn has_transactions(snapshot: &ClusterSnapshot, topic: &TopicSnapshot) -> bo
     is_open || lanes.any(|lane| lane.topic == topic.name && !lane.transactions.is_empty())
 }
 
+/// Whether the cluster has transactional ids. A remote cluster lists them only on request, so its topic stands in.
+pub fn uses_transactions(snapshot: &ClusterSnapshot) -> bool {
+    !snapshot.transactions.is_empty()
+        || crate::source_profile::SourceProfile::of(snapshot).is_polled
+            && snapshot.topic("__transaction_state").is_some()
+}
+
 /// Why a transaction will not end as it should.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TransactionProblem {

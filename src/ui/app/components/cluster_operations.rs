@@ -18,9 +18,10 @@ pub fn perform(view: &mut ViewContext<'_>, offer: &ClusterOperation) {
         view.state.dialog = Some(DialogKind::RemoveBroker(broker));
         return;
     }
-    let undo = UndoOffer::for_election(view.snapshot, &offer.command, view.wall);
-    if view.send(offer.command.clone()).is_some() {
-        view.state.undo = undo;
+    if let Some(undo) = UndoOffer::for_election(view.snapshot, &offer.command, view.wall) {
+        view.send_with_undo(offer.command.clone(), undo);
+    } else if view.send(offer.command.clone()).is_some() {
+        view.state.undo = None;
     }
 }
 

@@ -17,15 +17,16 @@ pub fn perform(view: &mut ViewContext<'_>, consumer: AnyConsumer<'_>, act: Consu
         ConsumerAction::Remove => (Command::StopConsumer { id }, Some("stopped")),
         ConsumerAction::StartAgain => (again.clone(), None),
     };
-    if view.send(command).is_some()
-        && let Some(ends) = ends
-    {
-        view.state.undo = Some(UndoOffer {
+    if let Some(ends) = ends {
+        let undo = UndoOffer {
             description: format!("Consumer {id} {ends}. Undo replaces it"),
             command: again,
             expires_at: view.wall.plus_ms(undo::CONSUMER_MS),
             reset_rows: Vec::new(),
-        });
+        };
+        view.send_with_undo(command, undo);
+    } else {
+        view.send(command);
     }
 }
 

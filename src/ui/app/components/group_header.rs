@@ -4,6 +4,9 @@ use egui::{Align, Layout, Ui};
 use klar_widgets::theme::{self, ColorTheme, space};
 use klar_widgets::{self as widgets, elided, fewer_phrases, first_that_fits};
 
+/// The width that the name leaves for the buttons, in points.
+const ACTIONS_WIDTH: f32 = 290.0;
+
 /// Draws a group's name and subtitle. `draw_actions` adds buttons from the right.
 pub fn draw_header(
     ui: &mut Ui,
@@ -14,7 +17,9 @@ pub fn draw_header(
 ) {
     ui.horizontal(|ui| {
         let theme = ColorTheme::of(ui);
-        let available = (ui.available_width() * 0.4).max(theme::size::COLUMN_MIN);
+        let available = (ui.available_width() * 0.4)
+            .min(ui.available_width() - ACTIONS_WIDTH)
+            .max(theme::size::COLUMN_MIN);
         let name = elided(ui, group, theme::title(), theme.text, available);
         widgets::copy_name_menu(&ui.label(name), group);
         ui.add_space(space::XS);

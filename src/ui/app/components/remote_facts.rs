@@ -110,7 +110,7 @@ pub fn add_topic_facts(
     facts.mono("Written", &or_dash(view.write_rate_text(topic)));
     // Brokers before Kafka 2.8 have no topic ids.
     if topic.id != TopicId::default() {
-        facts.mono("Topic id", &topic.id.to_string());
+        facts.internal_id("Topic id", &topic.id.to_string());
     }
     for config in topic.configs.iter().filter(|config| config.set) {
         facts.mono(config.name, &one_line(&config.value));

@@ -41,6 +41,11 @@ pub trait CoveringPage {
 pub trait TopicTabContent {
     fn draw_tab(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &Arc<TopicSnapshot>);
 
+    /// An empty tab is hidden, but the palette still opens it.
+    fn has_content(&self, _view: &ViewContext<'_>, _topic: &TopicSnapshot) -> bool {
+        true
+    }
+
     /// Facts for the page's header.
     fn header_phrases(&self, _view: &ViewContext<'_>, _topic: &TopicSnapshot) -> Vec<String> {
         Vec::new()

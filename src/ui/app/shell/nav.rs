@@ -1,9 +1,9 @@
-//! The sidebar: the views with their counts, and below them the topics by namespace, with their write rates.
+//! The sidebar: the views with their counts, the topics by namespace with their write rates, and what the user saved.
 //! A dot marks those that need attention.
 
 use std::sync::Arc;
 
-use egui::{Label, Rect, Response, ScrollArea, Sense, Ui, pos2, vec2};
+use egui::{Frame, Label, Panel, Rect, Response, ScrollArea, Sense, Ui, pos2, vec2};
 use klar_diagnosis::health::{HealthState, TopicProgress, worst};
 use klar_diagnosis::problems::ProblemSubject;
 use klar_model::TopicSnapshot;
@@ -14,36 +14,16 @@ use klar_widgets::health::health_colour;
 use klar_widgets::input::file_drop::register_drop_target;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
+use super::actions::global::switch_theme;
 use super::followed_key;
 use crate::components::problem_cards::severity_color;
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
 use crate::context::state::{ClusterListRequest, SelectedItem, ViewKey};
+use crate::features::saved;
 
-/// The views under their headings. The number keys follow `views::all` instead.
-const SECTIONS: [(&str, &[ViewKey]); 3] = [
-    ("", &[ViewKey::Start]),
-    (
-        "YOUR SYSTEM",
-        &[
-            ViewKey::Flow,
-            ViewKey::Topics,
-            ViewKey::Groups,
-            ViewKey::Schemas,
-            ViewKey::Clients,
-            ViewKey::Traffic,
-        ],
-    ),
-    (
-        "INSIDE KAFKA",
-        &[
-            ViewKey::Cluster,
-            ViewKey::Storage,
-            ViewKey::Security,
-            ViewKey::Timeline,
-        ],
-    ),
-];
+/// The largest share of the height below the views that saved items take from the topics.
+const MAX_SAVED_SHARE: f32 = 0.4;
 
 /// The distance of a text from the edge of its row, as in [`widgets::row`].
 const INDENT: f32 = 10.0;
@@ -61,26 +41,118 @@ pub fn draw<'a>(
     views: &[Box<dyn MainView>],
     context: &mut ViewContext<'a>,
 ) -> Vec<&'a str> {
+    let [start, views @ ..] = views else {
+        return Vec::new();
+    };
+    Panel::bottom("start view")
+        .exact_size(size::NAV_TOPIC_ROW + space::S)
+        .resizable(false)
+        .frame(Frame::new())
+        .show(ui, |ui| {
+            ui.add_space(space::XS);
+            draw_view_row(ui, start.as_ref(), context);
+        });
     followed_key::draw(ui, context);
+
     ui.spacing_mut().item_spacing.y = 0.0;
-    for (heading, keys) in SECTIONS {
-        if !heading.is_empty() {
-            section_heading(ui, heading);
+    scroll_area("views").show(ui, |ui| draw_views(ui, views, context));
+
+    let saved_rows = match saved::sidebar::row_count(context.state) {
+        0 => 0,
+        items => items + 1,
+    };
+    let saved_height =
+        (saved_rows as f32 * size::NAV_TOPIC_ROW).min(ui.available_height() * MAX_SAVED_SHARE);
+    let mut in_view = Vec::new();
+    if !reported::has_never_connected(context.snapshot) {
+        draw_topics(
+            ui,
+            context,
+            ui.available_height() - saved_height,
+            &mut in_view,
+        );
+    }
+
+    scroll_area("saved").show_rows(ui, size::NAV_TOPIC_ROW, saved_rows, |ui, visible| {
+        for row in visible {
+            match row.checked_sub(1) {
+                None => section_heading(ui, "SAVED"),
+                Some(index) => saved::sidebar::draw_row(ui, context, index),
+            }
         }
-        let view_of = |key: &ViewKey| views.iter().find(|view| view.key() == *key);
-        for view in keys.iter().filter_map(view_of) {
+    });
+    in_view
+}
+
+/// A part of the sidebar, which shrinks however little space is left.
+fn scroll_area(name: &str) -> ScrollArea {
+    ScrollArea::vertical()
+        .id_salt(name)
+        .auto_shrink([false, true])
+        .min_scrolled_height(0.0)
+}
+
+/// Whether a view stands above *More*: five always do, and two when the cluster uses what they show.
+fn is_prominent(key: ViewKey, context: &ViewContext<'_>) -> bool {
+    let security = &context.snapshot.security;
+    match key {
+        ViewKey::Flow | ViewKey::Cluster | ViewKey::Topics | ViewKey::Groups | ViewKey::Traffic => {
+            true
+        }
+        ViewKey::Schemas => context
+            .ready_registry()
+            .is_some_and(|registry| !registry.subjects.is_empty()),
+        ViewKey::Security => {
+            security.acls.len()
+                + security.users.len()
+                + security.quotas.len()
+                + security.denials.len()
+                > 0
+        }
+        ViewKey::Start | ViewKey::Clients | ViewKey::Storage | ViewKey::Timeline => false,
+    }
+}
+
+fn draw_views(ui: &mut Ui, views: &[Box<dyn MainView>], context: &mut ViewContext<'_>) {
+    let (prominent, others): (Vec<_>, Vec<_>) = views
+        .iter()
+        .partition(|view| is_prominent(view.key(), context));
+    for view in prominent {
+        draw_view_row(ui, view.as_ref(), context);
+    }
+
+    let is_expanded = context.state.preferences.nav_expanded;
+    if command_row(ui, if is_expanded { "More ▾" } else { "More ▸" })
+        .accessible_name("More views")
+        .clicked()
+    {
+        context.state.preferences.nav_expanded = !is_expanded;
+    }
+    for view in others {
+        if is_expanded || view.key() == context.state.location.view {
             draw_view_row(ui, view.as_ref(), context);
         }
     }
+    if !is_expanded {
+        return;
+    }
+
     // With several clusters open, the tab bar has this link.
-    if context.state.clusters.len() == 1 {
-        open_cluster_link(ui, context);
+    if context.state.clusters.len() == 1 && command_row(ui, "Open a cluster…").clicked() {
+        context.state.cluster_request = Some(ClusterListRequest::List);
     }
-    let mut in_view = Vec::new();
-    if !reported::has_never_connected(context.snapshot) {
-        draw_topics(ui, context, &mut in_view);
+    if command_row(
+        ui,
+        if context.is_dark {
+            "Light theme"
+        } else {
+            "Dark theme"
+        },
+    )
+    .clicked()
+    {
+        switch_theme(context);
     }
-    in_view
 }
 
 fn draw_view_row(ui: &mut Ui, view: &dyn MainView, context: &mut ViewContext<'_>) {
@@ -161,13 +233,15 @@ fn draw_row(
     response.on_hover_text(reason)
 }
 
-fn open_cluster_link(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    ui.horizontal(|ui| {
-        ui.add_space(INDENT);
-        if widgets::link(ui, "Open a cluster…").clicked() {
-            view.state.cluster_request = Some(ClusterListRequest::List);
-        }
-    });
+fn command_row(ui: &mut Ui, name: &str) -> Response {
+    let row = widgets::ListRow {
+        name,
+        number: "",
+        selected: false,
+        height: size::NAV_TOPIC_ROW,
+        dimmed: true,
+    };
+    widgets::row(ui, &row)
 }
 
 /// Draws a heading as high as a row, close to the rows below it.
@@ -200,7 +274,12 @@ fn go_to(view: &mut ViewContext<'_>, key: ViewKey) {
     view.state.switch_view(key);
 }
 
-fn draw_topics<'a>(ui: &mut Ui, view: &mut ViewContext<'a>, in_view: &mut Vec<&'a str>) {
+fn draw_topics<'a>(
+    ui: &mut Ui,
+    view: &mut ViewContext<'a>,
+    max_height: f32,
+    in_view: &mut Vec<&'a str>,
+) {
     let census = view.partition_stats();
     let shown: Vec<_> = if view.state.preferences.internal_topics {
         census.topics_with(|_| true).collect()
@@ -224,11 +303,11 @@ fn draw_topics<'a>(ui: &mut Ui, view: &mut ViewContext<'a>, in_view: &mut Vec<&'
     }
     let names = view.topic_names();
     let rows = topic_rows(&shown, &names);
-    ScrollArea::vertical()
-        .auto_shrink([false, false])
-        // Shrink however little space is left, because the followed key's chip is below.
-        .min_scrolled_height(0.0)
-        .show_rows(ui, size::NAV_TOPIC_ROW, rows.len(), |ui, visible| {
+    scroll_area("topics").max_height(max_height).show_rows(
+        ui,
+        size::NAV_TOPIC_ROW,
+        rows.len(),
+        |ui, visible| {
             for row in &rows[visible] {
                 match *row {
                     TopicListRow::Heading(name) => section_heading(ui, name),
@@ -238,7 +317,8 @@ fn draw_topics<'a>(ui: &mut Ui, view: &mut ViewContext<'a>, in_view: &mut Vec<&'
                     }
                 }
             }
-        });
+        },
+    );
 }
 
 /// Lists the topics without a namespace, and then each namespace. `topics` are sorted by name.

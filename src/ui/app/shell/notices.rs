@@ -16,11 +16,25 @@ use crate::features::lessons;
 
 /// A notice's width in points, if the central area is wide enough.
 const WIDTH: f32 = 380.0;
+const MIN_WIDTH: f32 = 240.0;
 /// The height of the row of controls at the bottom of a view.
 const FOOTER_HEIGHT: f32 = size::CONTROL + 2.0 * space::S;
 
+fn right_edge_id() -> Id {
+    Id::unique("right edge of the notices")
+}
+
+/// Records where the central area ends, which depends on the panel beside it.
+pub fn set_right_edge(ctx: &egui::Context, x: f32) {
+    ctx.data_mut(|data| data.insert_temp(right_edge_id(), x));
+}
+
 /// Draws the notices above the timeline and the fault's card.
 pub fn draw_notices(ctx: &egui::Context, view: &mut ViewContext<'_>) {
+    if view.notices.take_announced_failure(view.snapshot) {
+        view.state.undo = None;
+    }
+
     // Undo acts on the present, so it is not offered while the past is shown.
     let now = view.present.is_none();
     let undo = now && (view.state.undo.is_some() || !view.snapshot.deleting.is_empty());
@@ -46,16 +60,15 @@ pub fn draw_notices(ctx: &egui::Context, view: &mut ViewContext<'_>) {
     } else {
         FOOTER_HEIGHT
     };
-    let right = match remembered.inspector_open {
-        _ if view.state.shows_stage() => {
-            lessons::stage_measures::text_width(ctx.content_rect().width())
-        }
-        true if is_presenting && view.state.shows_lesson() => size::INSPECTOR,
-        true if !is_presenting => remembered.inspector_width,
-        _ => 0.0,
+    let window_width = ctx.content_rect().width();
+    let right = if view.state.shows_stage() {
+        lessons::stage_measures::text_width(window_width)
+    } else {
+        let edge = ctx.data(|data| data.get_temp::<f32>(right_edge_id()));
+        edge.map_or(0.0, |x| window_width - x)
     };
-    let middle = ctx.content_rect().width() - right - remembered.nav_width;
-    let width = (middle - 2.0 * space::M).min(WIDTH);
+    let middle = window_width - right - remembered.nav_width;
+    let width = (middle - 2.0 * space::M).clamp(MIN_WIDTH, WIDTH);
     let corner = vec2(-right - space::M, -timeline - footer - space::M);
     Area::new(Id::unique("notices"))
         .order(Order::Foreground)
@@ -66,6 +79,9 @@ pub fn draw_notices(ctx: &egui::Context, view: &mut ViewContext<'_>) {
                 undo_chips(ui, view, width);
             }
             draw_notice_cards(ui, view, width);
+            if ui.ui_contains_pointer() {
+                view.notices.prolong(view.wall);
+            }
         });
 }
 

@@ -10,6 +10,7 @@ use klar_widgets::share_diagram;
 
 use crate::context::state::ViewKey;
 use crate::features::lessons::state::LessonController;
+use crate::features::transfers::state::has_expiring_line;
 use crate::{App, WindowClock};
 
 /// Repaint interval while rates decay or a notice is shown.
@@ -84,6 +85,7 @@ impl App {
         let settles = self.is_live && self.history.is_settling(wall, &snapshot);
         if settles
             || self.notices.has_expiring_notice()
+            || has_expiring_line(&self.state)
             || self.state.undo.is_some()
             || self.settings.has_pending_write()
             || counts && time_advances

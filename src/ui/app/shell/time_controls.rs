@@ -1,6 +1,9 @@
-//! The top bar's time controls: pause or resume, single step, and speed.
+//! The top bar's time controls: pause or resume, single step, and speed. Outside of Cluster they are a small menu.
 
-use egui::{Align, Layout, Rect, Response, RichText, Role, Sense, Slider, Ui, WidgetInfo, vec2};
+use egui::{
+    Align, Button, Layout, Popup, Rect, Response, RichText, Role, Sense, Slider, Ui, WidgetInfo,
+    vec2,
+};
 use klar_model::Command;
 use klar_query::time_control::{self, SLOWDOWNS};
 use klar_widgets as widgets;
@@ -10,34 +13,91 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 use super::actions::time_control::toggle_pause;
 use super::topbar::chip;
 use crate::context::ViewContext;
+use crate::context::state::ViewKey;
 
-/// The width of the controls without the slider, in points.
-pub const NARROW_WIDTH: f32 = 124.0;
-/// The width with the slider.
-pub const FULL_WIDTH: f32 = NARROW_WIDTH + SLIDER_WIDTH + 16.0;
+/// The width of the menu's button with its longest text, in points.
+pub const MENU_WIDTH: f32 = 88.0;
+/// The width of the buttons, the slider and the speed.
+pub const FULL_WIDTH: f32 = SLIDER_WIDTH + 140.0;
 
+const STEP: &str = "Deliver the next message between brokers";
 const SLIDER_WIDTH: f32 = 96.0;
 const ICON_SIZE: [f32; 2] = [22.0, 24.0];
 
-/// Draws as many of the controls as fit into `room`.
+/// The width to leave for the controls, in points.
+pub fn width(view: &ViewContext<'_>) -> f32 {
+    match view.state.location.view {
+        ViewKey::Cluster => FULL_WIDTH,
+        _ => MENU_WIDTH,
+    }
+}
+
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, room: f32) {
-    if !view.abilities.turn_time || room < NARROW_WIDTH {
+    if !view.abilities.turn_time || room < MENU_WIDTH {
         return;
     }
+    if room.min(width(view)) < FULL_WIDTH {
+        return draw_menu(ui, view);
+    }
+
     chip(ui, |ui| {
         // The top bar is laid out from the right, but these controls go from left to right.
-        let width = if room >= FULL_WIDTH {
-            FULL_WIDTH
-        } else {
-            NARROW_WIDTH
-        } - 2.0 * space::S;
         let left_to_right = Layout::left_to_right(Align::Center);
-        let size = vec2(width, size::CONTROL - 2.0);
-        ui.allocate_ui_with_layout(size, left_to_right, |ui| draw_controls(ui, view, room));
+        let size = vec2(FULL_WIDTH - 2.0 * space::S, size::CONTROL - 2.0);
+        ui.allocate_ui_with_layout(size, left_to_right, |ui| draw_controls(ui, view));
     });
 }
 
-fn draw_controls(ui: &mut Ui, view: &mut ViewContext<'_>, room: f32) {
+fn draw_menu(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let (theme, pace) = (ColorTheme::of(ui), &view.snapshot.pace);
+    let holds_messages = pace.paused || pace.replication_frozen;
+    let state = match (pace.paused, pace.replication_frozen) {
+        (true, _) => "Paused".to_owned(),
+        (false, true) => "Frozen".to_owned(),
+        (false, false) => time_control::speed_label(pace.slowdown),
+    };
+
+    let text = RichText::new(format!("{state} ▾"));
+    let button = if holds_messages || pace.slowdown > 1 {
+        Button::new(text.color(theme.window)).fill(theme.warning)
+    } else {
+        Button::new(text)
+    };
+    let button = ui
+        .add(button.min_size(vec2(0.0, size::CONTROL)))
+        .accessible_name(format!("Time: {state}"))
+        .on_hover_text(speed_tooltip(pace.behind_ms));
+
+    Popup::menu(&button).show(|ui| {
+        ui.spacing_mut().item_spacing.y = 0.0;
+        if ui
+            .button(if pace.paused {
+                "Resume time"
+            } else {
+                "Pause time"
+            })
+            .clicked()
+        {
+            toggle_pause(view);
+        }
+        if pace.replication_frozen && ui.button("Resume replication").clicked() {
+            view.send(Command::ThawReplication);
+        }
+        if holds_messages && ui.button(STEP).clicked() {
+            view.send(Command::Step);
+        }
+        for times in SLOWDOWNS {
+            if ui
+                .selectable_label(times == pace.slowdown, time_control::speed_label(times))
+                .clicked()
+            {
+                view.send(Command::SlowTime { times });
+            }
+        }
+    });
+}
+
+fn draw_controls(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let pace = view.snapshot.pace.clone();
     ui.spacing_mut().item_spacing.x = space::XS;
     let (icon, name) = if pace.paused {
@@ -49,19 +109,11 @@ fn draw_controls(ui: &mut Ui, view: &mut ViewContext<'_>, room: f32) {
         toggle_pause(view);
     }
     let steps = pace.paused || pace.replication_frozen;
-    let step = icon_button(
-        ui,
-        PlaybackIcon::Step,
-        steps,
-        "Deliver the next message between brokers",
-        ".",
-    );
+    let step = icon_button(ui, PlaybackIcon::Step, steps, STEP, ".");
     if step.clicked() && steps {
         view.send(Command::Step);
     }
-    if room >= FULL_WIDTH {
-        speed_slider(ui, view, pace.slowdown);
-    }
+    speed_slider(ui, view, pace.slowdown);
     let color = match pace.slowdown {
         1 => ColorTheme::of(ui).text,
         _ => ColorTheme::of(ui).warning,

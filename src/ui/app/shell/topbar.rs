@@ -1,4 +1,4 @@
-//! The top bar: name, bootstrap string, health in words, the count of problems, search, theme.
+//! The top bar: name, Back and Forward, bootstrap string, health in words, the count of problems, time, search.
 
 use egui::{
     Align, Button, Color32, Frame, Layout, Margin, RichText, Role, Sense, Ui, WidgetInfo, vec2,
@@ -10,19 +10,21 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 
 use super::actions::global;
-use super::time_controls;
+use super::{history, time_controls};
 use crate::context::ViewContext;
 use crate::context::shortcut::KeyShortcut;
-use crate::context::state::{self, DialogKind, ThemeChoice};
+use crate::context::state::{self, DialogKind};
 use crate::features::{problems, remote};
 
 /// The width of the buttons at the right, in points.
-const BUTTONS_WIDTH: f32 = 330.0;
+const BUTTONS_WIDTH: f32 = 270.0;
 const HEALTH_MIN_WIDTH: f32 = 90.0;
 /// The width that the bootstrap chip leaves for the health chip, in points.
 const HEALTH_WIDTH: f32 = 150.0;
 /// The width of the bootstrap chip without its addresses, in points.
-const BOOTSTRAP_CHROME_WIDTH: f32 = 132.0;
+const BOOTSTRAP_CHROME_WIDTH: f32 = 60.0;
+/// With less room than this, in points, the addresses are left to the Connect dialog.
+const BOOTSTRAP_MIN_ROOM: f32 = 700.0;
 /// The most damaged partitions that the health tooltip names.
 const MAX_NAMED_PARTITIONS: usize = 10;
 const CANNOT_WRITE: &str = "cannot write to disk";
@@ -39,19 +41,19 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
                 .color(theme.text),
         ));
         ui.add_space(space::XS);
+        history::draw_buttons(ui, view);
         let is_recording = view.is_recording();
-        if view.has_snippets() {
+        if view.has_snippets() && ui.available_width() >= BOOTSTRAP_MIN_ROOM {
             bootstrap_chip(ui, view);
         }
         health_chip(ui, view);
-        let room = ui.available_width() - BUTTONS_WIDTH - time_controls::FULL_WIDTH;
+        let room = ui.available_width() - BUTTONS_WIDTH - time_controls::width(view);
         problems::count::draw(ui, view, room);
         remote::status::draw_throttling(ui, view);
         if view.snapshot.listens_beyond_loopback && !is_recording {
             exposure_warning_chip(ui, view);
         }
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
-            theme_button(ui, view);
             search_button(ui, view);
             remote::status::draw_lock(ui, view);
             if view.has_snippets()
@@ -101,9 +103,8 @@ fn bootstrap_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
     };
     let shown = RichText::new(shown).font(theme::mono());
     chip(ui, |ui| {
-        widgets::muted_term(ui, "Bootstrap", theme::body());
         ui.add(egui::Label::new(shown.color(ColorTheme::of(ui).text)).selectable(true))
-            .on_hover_text(&view.snapshot.bootstrap);
+            .on_hover_text(format!("Bootstrap servers: {whole}"));
         let copy = text_button(ui, "copy").on_hover_text("Copy the bootstrap servers (B)");
         copy.widget_info(|| WidgetInfo::labeled(Role::Button, true, "Copy the bootstrap servers"));
         if copy.clicked() {
@@ -219,14 +220,12 @@ fn health_reasons(view: &ViewContext<'_>) -> String {
 
 fn health_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let (color, summary, reasons) = health(view, ColorTheme::of(ui));
-    // The summary is shortened to make space for the speed slider; the tooltip has all of it.
+    // The summary is shortened to make space for the time controls; the tooltip has all of it.
     let free = ui.available_width() - BUTTONS_WIDTH;
     let room = if view.profile().guards_writes {
         free - remote::status::LOCK_WIDTH / 2.0
-    } else if free - time_controls::FULL_WIDTH >= HEALTH_MIN_WIDTH {
-        free - time_controls::FULL_WIDTH
     } else {
-        free - time_controls::NARROW_WIDTH
+        free - time_controls::width(view)
     };
     let drawn = chip(ui, |ui| {
         let (rect, _) =
@@ -281,7 +280,7 @@ fn exposure_warning_chip(ui: &mut Ui, view: &ViewContext<'_>) {
     let short = "Open to the network";
     // The open listeners are named in the chip if they fit, and otherwise in its tooltip.
     let whole = open.as_ref().map(|open| format!("{short}: {open}"));
-    let room = ui.available_width() - BUTTONS_WIDTH - time_controls::NARROW_WIDTH;
+    let room = ui.available_width() - BUTTONS_WIDTH - time_controls::MENU_WIDTH;
     let fits = |text: &String| {
         let (text, font) = (text.clone(), theme::body());
         ui.painter().layout_no_wrap(text, font, color).size().x + 2.0 * space::S <= room
@@ -319,19 +318,5 @@ fn search_button(ui: &mut Ui, view: &mut ViewContext<'_>) {
     response.widget_info(|| WidgetInfo::labeled(Role::Button, true, "Search"));
     if response.clicked() {
         view.state.dialog = Some(DialogKind::Palette);
-    }
-}
-
-fn theme_button(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let (name, other) = if view.is_dark {
-        ("Dark", ThemeChoice::Light)
-    } else {
-        ("Light", ThemeChoice::Dark)
-    };
-    if widgets::button(ui, name)
-        .on_hover_text("Switch between dark and light (T)")
-        .clicked()
-    {
-        view.state.preferences.theme = other;
     }
 }

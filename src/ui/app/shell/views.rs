@@ -10,7 +10,7 @@ use crate::features::{
     start, storage, timeline, topics, traffic, transactions,
 };
 
-/// All views, in the order of the number keys, starting at `0`. `shell::nav` arranges them in the sidebar.
+/// All views, in the order of the number keys, starting at `0`. The sidebar has the first one at its bottom.
 pub fn all() -> Vec<Box<dyn MainView>> {
     let start = start::view::StartView {
         course_progress: lessons::course::progress_text,
@@ -30,6 +30,7 @@ pub fn all() -> Vec<Box<dyn MainView>> {
 
     vec![
         covered(start, remote::connection_page::ConnectionPage),
+        Box::new(flow::view::FlowView::default()),
         Box::new(cluster::view::ClusterOverview::default()),
         covered(
             Box::new(topics),
@@ -39,13 +40,12 @@ pub fn all() -> Vec<Box<dyn MainView>> {
             Box::new(groups::view::GroupsView::default()),
             share_groups::page::ShareGroupPage::default(),
         ),
+        Box::new(traffic::view::TrafficView::default()),
+        Box::new(schemas::view::SchemasView::default()),
         Box::new(clients),
         Box::new(storage::view::StorageView::default()),
-        Box::new(timeline::view::TimelineView::default()),
-        Box::new(schemas::view::SchemasView::default()),
-        Box::new(traffic::view::TrafficView::default()),
         Box::new(security::view::SecurityView::default()),
-        Box::new(flow::view::FlowView::default()),
+        Box::new(timeline::view::TimelineView::default()),
     ]
 }
 

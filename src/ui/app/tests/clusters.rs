@@ -58,7 +58,8 @@ impl WindowDriver {
 
     fn with_size(home: &Path, keyring: DesktopKeyring, size: Vec2) -> WindowDriver {
         let settings = Some(home.join("window.json"));
-        let own = App::new(Box::new(Fixture::shop()), settings).with_frozen_clock();
+        let mut own = App::new(Box::new(Fixture::shop()), settings).with_frozen_clock();
+        own.state_mut().preferences.nav_expanded = true;
         let draw = |ui: &mut egui::Ui, clusters: &mut MainWindow| {
             let whole = ui.ctx().content_rect();
             let mut all = ui.new_child(UiBuilder::new().max_rect(whole));
@@ -253,7 +254,7 @@ fn each_cluster_keeps_its_view_and_the_theme_follows_the_user() {
     assert_eq!(user.state().location.open_topic.as_deref(), Some("orders"));
     // Shortcuts are disabled while the list is open.
     user.click("Open a cluster…");
-    user.press(Modifiers::NONE, Key::Num3);
+    user.press(Modifiers::NONE, Key::Num4);
     assert_eq!(user.state().location.view, ViewKey::Topics);
     user.click("Show: b");
     user.0.state_mut().close();

@@ -86,6 +86,10 @@ impl CopyTestSetup {
     #[track_caller]
     fn click(&mut self, label: &str) {
         self.wait_for_text(label);
+        // "More" is also a part of the sidebar's "More views".
+        crate::harness::step_until(&mut self.window, label, |window| {
+            window.query_by_label(label).is_some()
+        });
         self.window.get_by_label(label).click_accesskit();
         self.window.run_steps(2);
     }

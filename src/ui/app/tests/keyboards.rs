@@ -131,7 +131,7 @@ fn symbols_and_digits_reach_the_window_on_every_layout() {
         assert!(is_expected, "{layout}: {sent:?}");
         assert_eq!(
             window.state_mut().state_mut().location.view,
-            ViewKey::Clients
+            ViewKey::Groups
         );
     }
 }

@@ -92,18 +92,17 @@ fn a_record_keeps_its_partition_and_offset_in_the_narrowest_inspector() {
 }
 
 #[test]
-fn the_sidebar_groups_all_views_and_names_a_namespace_once() {
+fn the_sidebar_has_five_views_in_key_order_and_names_a_namespace_once() {
     let mut window = open(&shop::shop(), SIZES[0], true, |_| {});
     let texts = sidebar(&mut window);
     let place = |text: &str| texts.iter().position(|one| one == text).expect(text);
     let order = [
-        "Show me",
-        "YOUR SYSTEM",
-        "Topics",
-        "Traffic",
-        "INSIDE KAFKA",
+        "Flow",
         "Cluster",
-        "Timeline",
+        "Topics",
+        "Groups",
+        "Traffic",
+        "More ▸",
         "TOPICS",
         "clicks",
         "com.acme.shop.",
@@ -111,9 +110,18 @@ fn the_sidebar_groups_all_views_and_names_a_namespace_once() {
         "shipments.v1",
     ];
     assert!(order.map(place).is_sorted(), "{texts:?}");
-    for view in klar_app::shell::views::all() {
-        place(view.name());
+    assert!(!texts.contains(&"Storage".to_owned()));
+
+    let views = klar_app::shell::views::all();
+    let names = Vec::from_iter(views.iter().map(|view| view.name()));
+    assert_eq!(names[1..=5], order[..5]);
+    window.get_by_label("More views").click();
+    window.run();
+    let texts = sidebar(&mut window);
+    for name in names {
+        assert!(texts.contains(&name.to_owned()), "{name}");
     }
+
     window.get_by_label(shop::DEAD_LETTERS).click_secondary();
     window.run();
     window.get_by_label("Copy name").click();
@@ -152,12 +160,12 @@ fn another_view_keeps_only_a_selection_that_it_shows() {
     });
     let partition = SelectedItem::Partition(ORDERS.into(), PartitionIndex(2));
     for (key, expected) in [
-        (Key::Num2, record()),
-        (Key::Num1, partition.clone()),
-        (Key::Num5, partition),
-        (Key::Num4, SelectedItem::Nothing),
+        (Key::Num3, record()),
+        (Key::Num2, partition.clone()),
+        (Key::Num8, partition),
+        (Key::Num7, SelectedItem::Nothing),
         // The topic's page is still open.
-        (Key::Num2, SelectedItem::Topic(ORDERS.into())),
+        (Key::Num3, SelectedItem::Topic(ORDERS.into())),
     ] {
         window.key_press(key);
         window.run();
@@ -202,4 +210,31 @@ fn a_narrow_timeline_shows_the_end_of_each_sentence() {
     let texts = texts_within(&window, Rect::EVERYTHING);
     let ends = texts.iter().filter(|text| text.ends_with("52100)."));
     assert_eq!(ends.count(), shop::TOPICS.len(), "{texts:?}");
+}
+
+#[test]
+fn every_page_holds_at_150_percent_zoom_with_the_widest_inspector() {
+    let size = SIZES[0] / 1.5;
+    let mut window = open(&shop::shop(), size, false, |state| {
+        state.preferences.inspector_width = *size::INSPECTOR_RANGE.end();
+    });
+    let mut faults = Vec::new();
+    let mut check = |window: &mut Window, page: &str| {
+        a_second_later(window);
+        crate::harness::save_screenshot(window, &format!("shell-zoom-{page}"), false, size);
+        let mut problems = crate::legibility::problems(window);
+        // The assignment scrolls sideways.
+        problems.retain(|problem| page != "assignment" || !problem.contains("is cut off"));
+        faults.extend(problems.iter().map(|problem| format!("{page}: {problem}")));
+    };
+
+    for view in klar_app::shell::views::all() {
+        state(&mut window).go_to(view.key());
+        check(&mut window, view.name());
+    }
+    for (page, setup) in PAGES {
+        setup(state(&mut window));
+        check(&mut window, page);
+    }
+    assert!(faults.is_empty(), "{faults:#?}");
 }

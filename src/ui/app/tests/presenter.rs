@@ -69,7 +69,7 @@ fn everything_is_legible_from_the_last_row() {
 fn f5_and_escape_end_it_and_everything_is_as_before() {
     let mut window = present(&three_brokers::shop(), PROJECTORS[0], true);
     assert!(window.ctx.zoom_factor() > 1.5);
-    for gone in ["Search", "Add a broker", "Bootstrap"] {
+    for gone in ["Search", "Add a broker", "Copy the bootstrap servers"] {
         assert!(window.query_by_label(gone).is_none(), "{gone}");
     }
     for end in [Key::Escape, Key::F5] {

@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use egui::{Color32, Key, Modifiers, Rect, Shape, pos2};
 use egui_kittest::kittest::Queryable;
-use klar_app::context::state::{SelectedItem, ViewKey};
+use klar_app::context::state::notices::NoticeQueue;
+use klar_app::context::state::{SelectedItem, TopicTab, ViewKey};
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, Time};
+use klar_base::wall_clock::WallTime;
 use klar_model::{ClusterEvent, Command, CommandId, CommandOutcome, CommandSuccess, EventKind};
 use klar_source::SnapshotSource as _;
 use klar_widgets::theme::{DARK, size};
@@ -179,5 +181,65 @@ fn a_full_disk_is_in_the_top_bar() {
         let chip = window.get_by_label("Cluster status: 1 broker up · cannot write to disk");
         let shown = texts_within(&window, chip.rect()).concat();
         assert!(shown.contains("cannot write"), "{size}: {shown}");
+    }
+}
+
+#[test]
+fn empty_tabs_and_internal_ids_are_hidden_until_they_are_asked_for() {
+    let mut window = open(&Fixture::shop(), SIZES[0], true, |state| {
+        state.open_topic("orders")
+    });
+    crate::harness::save_and_check(&mut window, "shell-topic", true, SIZES[0]);
+    for hidden in ["Transactions", "Schema", "Topic id"] {
+        assert!(window.query_by_label(hidden).is_none(), "{hidden}");
+    }
+
+    window.get_by_label("Internal ids").click();
+    window
+        .state_mut()
+        .state_mut()
+        .open_tab("orders", TopicTab::Transactions);
+    window.run();
+    window.get_by_label("Topic id");
+    window.get_by_label("Transactions");
+}
+
+#[test]
+fn notices_do_not_pile_up_and_go_away() {
+    let failure = klar_model::Failure::new("Busy", "The queue is full.", "Try again.");
+    let mut notices = NoticeQueue::default();
+    for title in ["Created a", "Created b"] {
+        notices.confirm(WallTime(0), title);
+        notices.show_failure(WallTime(0), &failure);
+    }
+
+    for (ms, expected) in [
+        (0, &["Created b", "Busy"][..]),
+        (5_000, &["Busy"]),
+        (20_000, &[]),
+    ] {
+        notices.observe(
+            WallTime::from_ms(ms),
+            &klar_model::ClusterSnapshot::default(),
+        );
+        let titles = Vec::from_iter(notices.shown().iter().map(|notice| notice.title.as_str()));
+        assert_eq!(titles, expected);
+    }
+}
+
+#[test]
+fn an_undo_chip_is_the_only_notice_of_a_success_and_gives_way_to_a_failure() {
+    let failure = klar_model::Failure::new("Busy", "The queue is full.", "Try again.");
+    for result in [Ok(CommandSuccess::default()), Err(failure)] {
+        let (id, has_failed) = (CommandId(1), result.is_err());
+        let snapshot = klar_model::ClusterSnapshot {
+            outcomes: vec![CommandOutcome { id, result }],
+            ..Default::default()
+        };
+        let mut notices = NoticeQueue::default();
+        notices.await_announced(id);
+        notices.observe(WallTime(0), &snapshot);
+        assert_eq!(notices.shown().len(), usize::from(has_failed));
+        assert_eq!(notices.take_announced_failure(&snapshot), has_failed);
     }
 }

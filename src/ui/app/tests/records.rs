@@ -6,7 +6,9 @@ use std::sync::Arc;
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::notices::NoticePolicy;
 use klar_app::context::state::{DialogKind, TopicTab, TopicViewOptions, ViewKey};
+use klar_app::features::transfers::state::{DismissedTransfers, observe};
 use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_model::*;
 
 use crate::fixture::{Fixture, NOW_MS};
@@ -101,6 +103,23 @@ fn imported_records_are_a_click_away() {
     assert!(matches!(&sent[..], [Command::SearchRecords(query)] if query.topic == "orders"));
     a_second_later(&mut window);
     assert!(!shows(&window, "Imported orders.csv"));
+}
+
+#[test]
+fn a_completed_transfer_goes_away_and_a_failed_one_stays() {
+    let import = |id, state| transfer(id, TransferDirection::Import, state);
+    let snapshot = ClusterSnapshot {
+        transfers: vec![
+            import(1, TransferState::Complete),
+            import(2, TransferState::Failed(wrong_line())),
+        ],
+        ..ClusterSnapshot::default()
+    };
+    let mut state = klar_app::context::state::UiState::default();
+    for (ms, expected) in [(0, [].into()), (60_000, [1].into())] {
+        observe(&mut state, WallTime::from_ms(ms), &snapshot);
+        assert_eq!(state.features.get::<DismissedTransfers>().ids, expected);
+    }
 }
 
 #[test]

@@ -163,7 +163,7 @@ fn the_timeline_is_dragged_to_a_moment_and_escape_leads_back() {
     assert!(window.query_by_label_contains("Kill broker 1").is_none());
 
     // Every view shows that moment.
-    for (key, view) in [(Key::Num2, ViewKey::Topics), (Key::Num6, ViewKey::Timeline)] {
+    for (key, view) in [(Key::Num3, ViewKey::Topics), (Key::Q, ViewKey::Timeline)] {
         a_second_later(&mut window);
         window.key_press(key);
         window.run();

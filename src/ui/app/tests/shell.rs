@@ -160,7 +160,7 @@ fn no_shortcut_fires_while_typing() {
     });
     window.key_press(Key::Slash);
     window.run();
-    for key in [Key::T, Key::I, Key::Num1, Key::B, Key::Questionmark] {
+    for key in [Key::T, Key::I, Key::Num2, Key::B, Key::Questionmark] {
         window.key_press(key);
         window.run();
     }
@@ -178,7 +178,7 @@ fn keys_switch_views_theme_and_panels() {
         window.key_press_modifiers(modifiers, key);
         window.run();
     };
-    press(&mut window, Modifiers::NONE, Key::Num5);
+    press(&mut window, Modifiers::NONE, Key::Num8);
     assert_eq!(
         window.state_mut().state_mut().location.view,
         ViewKey::Storage
@@ -235,9 +235,10 @@ fn the_bootstrap_string_is_copied_by_its_key_and_its_button() {
     window.key_press(Key::B);
     window.run();
     assert_eq!(confirmations(&mut window), ["Bootstrap servers copied"]);
+    window.state_mut().notices_mut().close(0);
     window.get_by_label("Copy the bootstrap servers").click();
     window.run();
-    assert_eq!(confirmations(&mut window).len(), 2);
+    assert_eq!(confirmations(&mut window), ["Bootstrap servers copied"]);
 }
 
 fn confirmations(window: &mut Window) -> Vec<String> {

@@ -88,7 +88,7 @@ fn a_window_opens_with_start_only_while_the_cluster_is_empty() {
         window.run();
         assert_eq!(view(&mut window), expected);
         // Once the window is open, it does not switch views by itself.
-        window.key_press(Key::Num3);
+        window.key_press(Key::Num4);
         window.run();
         assert_eq!(view(&mut window), ViewKey::Groups);
     }

@@ -1,6 +1,7 @@
 //! Tests of slowed and paused time: the top bar's controls, their keys, and the banner that shows it.
 
 use egui_kittest::kittest::Queryable;
+use klar_app::context::state::ViewKey;
 use klar_base::ids::BrokerId;
 use klar_model::{ClusterSnapshot, Command, HeldMessage, PaceSnapshot};
 use klar_query::time_control;
@@ -47,7 +48,7 @@ fn screenshots_of_paused_time() {
 }
 
 #[test]
-fn the_speed_slider_is_there_in_every_size_whatever_the_clusters_health() {
+fn the_speed_slider_is_in_cluster_in_every_size_whatever_the_clusters_health() {
     let slow = PaceSnapshot {
         slowdown: 20,
         ..PaceSnapshot::default()
@@ -55,7 +56,7 @@ fn the_speed_slider_is_there_in_every_size_whatever_the_clusters_health() {
     for fixture in [at_pace(slow), crate::three_brokers::shop()] {
         let speed = time_control::speed_label(fixture.latest().pace.slowdown);
         for size in SIZES {
-            let window = open(&fixture, size, true, |_| {});
+            let window = open(&fixture, size, true, |state| state.go_to(ViewKey::Cluster));
             window.get_by_role_and_label(egui::accesskit::Role::Slider, &format!("Speed {speed}"));
         }
     }
@@ -74,6 +75,8 @@ fn the_health_chip_drops_whole_phrases_where_it_lacks_room() {
 fn a_tap_within_one_frame_moves_the_speed_slider() {
     let fixture = at_pace(PaceSnapshot::default());
     let mut window = open(&fixture, SIZES[1], true, |_| {});
+    show(&mut window);
+    window.run();
     let slider = window.get_by_label_contains("Speed ").rect();
     let pos = slider.left_center() + egui::vec2(1.0, 0.0);
     window.hover_at(pos);
@@ -149,10 +152,13 @@ fn every_view_shows_what_is_held_and_offers_to_release_it() {
     let fixture = at_pace(pace);
     let mut window = open(&fixture, SIZES[1], true, |_| {});
     window.get_by_label_contains("2 messages waiting, next: Fetch v18 from broker 2");
+    window.get_by_label("Time: Paused").click();
+    window.run();
     window
         .get_by_label("Deliver the next message between brokers")
         .click();
     window.run();
+    a_second_later(&mut window);
     for way in [
         "Undo: Resume",
         "Undo: Full speed",
@@ -170,4 +176,18 @@ fn every_view_shows_what_is_held_and_offers_to_release_it() {
         Command::ResumeTime,
     ];
     assert_eq!(fixture.commands(), expected);
+}
+
+#[test]
+fn other_views_have_a_menu_instead_of_the_slider() {
+    let fixture = at_pace(PaceSnapshot::default());
+    let mut window = open(&fixture, SIZES[1], true, |_| {});
+    assert!(window.query_by_label("Speed 1×").is_none());
+
+    window.get_by_label("Time: 1×").click();
+    window.run();
+    crate::harness::save_and_check(&mut window, "shell-time-menu", true, SIZES[1]);
+    window.get_by_label(&time_control::speed_label(20)).click();
+    window.run();
+    assert_eq!(fixture.commands(), [Command::SlowTime { times: 20 }]);
 }

@@ -212,14 +212,14 @@ fn no_character_changes_the_cluster_outside_the_focused_diagram() {
 fn no_word_changes_the_cluster_with_a_digit_before_it_or_enter_after_it() {
     for word in [
         "FAILED",
-        "1 FAKE.[e]",
+        "2 FAKE.[e]",
         "invoice",
         "new",
         "P",
         "paid",
         "card",
         "M",
-        "3r",
+        "4r",
         "9/kill",
     ] {
         let (fixture, mut window) = open_shop();

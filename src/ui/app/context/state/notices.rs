@@ -1,8 +1,8 @@
 //! Notices in the corner of the window, mostly the outcomes of commands.
 //!
 //! Every command sent through `ViewContext` results in one notice. So does the first failure of each built-in producer
-//! and consumer, and a start on other ports than requested. A success disappears by itself, a failure stays until it is
-//! closed.
+//! and consumer, and a start on other ports than requested. A notice replaces one that says the same, and disappears
+//! by itself. Only what no action of the user caused may stay until it is closed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,9 @@ use klar_model::{
 use klar_query::consumers::AnyConsumer;
 
 /// How long a success notice stays.
-const SUCCESS_DURATION_MS: i64 = 5_000;
+const SUCCESS_DURATION_MS: u64 = 5_000;
+/// How long a warning or a failure stays.
+const FAILURE_DURATION_MS: u64 = 20_000;
 /// The maximum number of notices; the oldest is dropped first.
 const MAX_NOTICES: usize = 5;
 
@@ -31,6 +33,10 @@ pub struct CornerNotice {
 #[derive(Debug, Default)]
 pub struct NoticeQueue {
     shown: Vec<CornerNotice>,
+    /// The titles of the shown notices that do not expire.
+    kept_titles: BTreeSet<String>,
+    /// The command whose success an undo chip has announced in advance.
+    announced: Option<CommandId>,
     /// Commands whose outcome is awaited, and which outcomes to show.
     awaited: BTreeMap<CommandId, NoticePolicy>,
     /// Producers whose failure was already shown.
@@ -56,6 +62,21 @@ impl NoticeQueue {
     /// Shows this command's outcome once a snapshot reports it.
     pub fn await_outcome(&mut self, id: CommandId, policy: NoticePolicy) {
         self.awaited.insert(id, policy);
+    }
+
+    /// Leaves the confirmation of this command to its undo chip.
+    pub fn await_announced(&mut self, id: CommandId) {
+        self.await_outcome(id, NoticePolicy::FailuresOnly);
+        self.announced = Some(id);
+    }
+
+    /// Returns true, once, when the command of the undo chip has failed.
+    pub fn take_announced_failure(&mut self, snapshot: &ClusterSnapshot) -> bool {
+        let mut outcomes = snapshot.outcomes.iter();
+        let has_failed = |id: &mut CommandId| {
+            outcomes.any(|outcome| outcome.id == *id && outcome.result.is_err())
+        };
+        self.announced.take_if(has_failed).is_some()
     }
 
     /// Suppresses notices about producers and consumers that fail on these topics and groups.
@@ -95,13 +116,26 @@ impl NoticeQueue {
             )
         };
         let failure = Failure::new("Viewing the past", what, what_to_do);
-        // Show it only once, however often the user tries.
-        if !self.shown.iter().any(|one| one.title == failure.name) {
-            self.show_failure(now, &failure);
+        self.show_failure(now, &failure);
+    }
+
+    /// Keeps the newest notice until it is closed, because the user may not be looking.
+    pub fn keep_newest(&mut self) {
+        self.kept_titles
+            .extend(self.shown.last().map(|notice| notice.title.clone()));
+    }
+
+    /// Restarts the time of every notice, while the user is reading them.
+    pub fn prolong(&mut self, now: WallTime) {
+        for notice in &mut self.shown {
+            notice.since = now;
         }
     }
 
+    /// Replaces a notice with the same text. Confirmations have none, so only the newest is shown.
     pub fn show(&mut self, notice: CornerNotice) {
+        self.shown
+            .retain(|old| old.severity != notice.severity || old.text != notice.text);
         self.shown.push(notice);
         if self.shown.len() > MAX_NOTICES {
             self.shown.remove(0);
@@ -155,9 +189,15 @@ impl NoticeQueue {
             );
         }
         self.shown.retain(|notice| {
-            notice.severity == EventSeverity::Bad
-                || now.since_us(notice.since) < SUCCESS_DURATION_MS as u64 * 1_000
+            let duration_ms = match notice.severity {
+                EventSeverity::Bad | EventSeverity::Warning => FAILURE_DURATION_MS,
+                _ => SUCCESS_DURATION_MS,
+            };
+            self.kept_titles.contains(&notice.title)
+                || now.since_us(notice.since) < duration_ms * 1_000
         });
+        self.kept_titles
+            .retain(|title| self.shown.iter().any(|notice| notice.title == *title));
     }
 
     /// A window that was not drawn for a while may find only outcomes newer than one it awaits.
@@ -239,6 +279,7 @@ impl NoticeQueue {
             text: event.kind.sentence(),
             since: now,
         });
+        self.keep_newest();
     }
 
     /// The notices on screen, oldest first.
@@ -256,7 +297,7 @@ impl NoticeQueue {
     pub fn has_expiring_notice(&self) -> bool {
         self.shown
             .iter()
-            .any(|notice| notice.severity != EventSeverity::Bad)
+            .any(|notice| !self.kept_titles.contains(&notice.title))
     }
 }
 

@@ -9,6 +9,7 @@ use klar_diagnosis::flow::FlowApplication;
 use klar_model::{ConnectionSnapshot, ConsumerSnapshot, ConsumerState, ProducerSnapshot};
 use klar_query::empty_state::no_filter_match;
 use klar_query::replicas::is_inter_broker;
+use klar_query::transactions::uses_transactions;
 use klar_query::{consumers, format};
 use klar_widgets::theme::{ColorTheme, space};
 use klar_widgets::{self as widgets, DataTable, TableCell, TableColumn};
@@ -167,11 +168,13 @@ fn draw_tabs(ui: &mut Ui, view: &mut ViewContext<'_>, hanging_count: usize) {
         0 => "Transactions".to_owned(),
         hanging => format!("Transactions {hanging}"),
     };
+    let has_transactions = uses_transactions(view.snapshot) || !view.open_transactions().is_empty();
+    let verdicts = view.state.problems.client_verdicts(view.snapshot, view.now);
     let all = [
-        (ClientsTab::Applications, "Applications".to_owned()),
-        (ClientsTab::Connections, "Connections".to_owned()),
-        (ClientsTab::Transactions, transactions),
-        (ClientsTab::Doctor, doctor),
+        (ClientsTab::Applications, "Applications".to_owned(), true),
+        (ClientsTab::Connections, "Connections".to_owned(), true),
+        (ClientsTab::Transactions, transactions, has_transactions),
+        (ClientsTab::Doctor, doctor, !verdicts.is_empty()),
     ];
     // Applications and the connection doctor need data that only klar's own brokers record.
     let all = if view.profile().knows_requests {
@@ -181,11 +184,11 @@ fn draw_tabs(ui: &mut Ui, view: &mut ViewContext<'_>, hanging_count: usize) {
     };
     if !all
         .iter()
-        .any(|(tab, _)| *tab == view.state.location.clients_tab)
+        .any(|(tab, ..)| *tab == view.state.location.clients_tab)
     {
         view.state.location.clients_tab = ClientsTab::Connections;
     }
-    widgets::tabs(ui, &mut view.state.location.clients_tab, all);
+    widgets::tabs_with_content(ui, &mut view.state.location.clients_tab, all);
 }
 
 /// Draws the empty state of the table. Returns true if the filter should be cleared.

@@ -52,6 +52,15 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: BrokerId) {
             }
         });
     });
+    if view.profile().knows_broker_state {
+        widgets::property_list(ui, |facts| {
+            if let Some(registration) = broker.registration {
+                facts.internal_id("Broker epoch", &format::signed(registration.epoch.0));
+            }
+            facts.internal_id("Cluster id", &snapshot.cluster_id);
+        });
+    }
+
     let is_open =
         view.state.location.view == ViewKey::Cluster && view.state.location.open_broker == Some(id);
     if !is_open {
@@ -96,7 +105,6 @@ fn draw_local_facts(ui: &mut Ui, view: &ViewContext<'_>, broker: &BrokerSnapshot
         facts.text("Last start", &broker.recovery);
         facts.mono("Connections", &format::count(u64::from(broker.connections)));
         facts.mono("Log size", &format::bytes(broker.log_bytes));
-        facts.mono("Cluster id", &snapshot.cluster_id);
         let dir = snapshot.log_dir(broker.id);
         let dir = dir.unwrap_or_else(|| no_log_dir_text(snapshot.durability).to_owned());
         facts.text("Log directory", &dir);
@@ -118,9 +126,6 @@ pub fn add_cluster_facts(
         }
         Some(_) => facts.text("Fenced", "no"),
         None => facts.coloured("Fenced", "not registered", theme.warning),
-    }
-    if let Some(one) = broker.registration {
-        facts.mono("Broker epoch", &format::signed(one.epoch.0));
     }
     let (leads, holds) =
         leader_and_replica_counts(internal_topics::partitions(snapshot, false), broker.id);

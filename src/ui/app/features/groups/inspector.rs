@@ -106,7 +106,7 @@ pub fn draw_member(ui: &mut Ui, view: &mut ViewContext<'_>, group: &str, id: &st
     let member = &group.members[at];
     header(ui, &member_names(&group)[at], "member");
     widgets::property_list(ui, |facts| {
-        facts.mono("Member id", &member.id);
+        facts.internal_id("Member id", &member.id);
         facts.text("Client id", &member.client_id);
         if let Some(software) = groups::client_software(view.snapshot, &member.client_id) {
             facts.text("Software", software);

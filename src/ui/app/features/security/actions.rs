@@ -175,12 +175,11 @@ fn send_with_undo(
     undo: SecurityCommand,
     description: String,
 ) {
-    if view.send(Command::Security(Box::new(command))).is_some() {
-        view.state.undo = Some(UndoOffer {
-            description,
-            command: Command::Security(Box::new(undo)),
-            expires_at: view.wall.plus_ms(SECURITY_MS),
-            reset_rows: Vec::new(),
-        });
-    }
+    let undo = UndoOffer {
+        description,
+        command: Command::Security(Box::new(undo)),
+        expires_at: view.wall.plus_ms(SECURITY_MS),
+        reset_rows: Vec::new(),
+    };
+    view.send_with_undo(Command::Security(Box::new(command)), undo);
 }

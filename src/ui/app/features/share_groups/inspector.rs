@@ -71,7 +71,7 @@ pub fn draw_member(ui: &mut Ui, view: &ViewContext<'_>, group: &str, id: &str) {
     };
     header(ui, &row.name, "member");
     widgets::property_list(ui, |facts| {
-        facts.mono("Member id", id);
+        facts.internal_id("Member id", id);
         facts.text("Client id", &member.client_id);
         if let Some(software) = groups::client_software(view.snapshot, &member.client_id) {
             facts.text("Software", software);

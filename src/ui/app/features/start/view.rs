@@ -36,7 +36,7 @@ impl MainView for StartView {
     }
 
     fn name(&self) -> &'static str {
-        "Show me"
+        "Learn Kafka"
     }
 
     fn name_for_cluster(&self, view: &ViewContext<'_>) -> &'static str {

@@ -56,7 +56,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
                 format::byte_rate(bytes_per_s)
             ),
         );
-        facts.mono("Topic id", &topic.id.to_string());
+        facts.internal_id("Topic id", &topic.id.to_string());
         for config in topic.configs.iter().filter(|config| config.set) {
             facts.mono(config.name, &config.value);
         }

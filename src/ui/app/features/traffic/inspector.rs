@@ -163,7 +163,7 @@ fn draw_summary(ui: &mut Ui, view: &mut ViewContext<'_>, request: &TracedRequest
         facts.custom("Client", |ui| draw_client_link(ui, view, request));
         facts.mono("From", &request.address);
         facts.mono("Broker", &request.broker.to_string());
-        facts.mono("Correlation id", &request.correlation_id.to_string());
+        facts.internal_id("Correlation id", &request.correlation_id.to_string());
         if let Some(group) = &request.group {
             facts.custom("Group", |ui| {
                 if link_if(ui, AnyGroup::find(view.snapshot, group).is_some(), group) {

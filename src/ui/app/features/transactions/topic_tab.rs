@@ -7,7 +7,7 @@ use klar_base::ids::Offset;
 use klar_model::{FactKind, LaneFocus, TopicSnapshot};
 use klar_query::empty_state::no_transactions;
 use klar_query::reported;
-use klar_query::transactions::completed_transactions;
+use klar_query::transactions::{completed_transactions, has_transactions, uses_transactions};
 use klar_widgets::{empty_state, placeholder};
 
 use super::table::{TransactionTableRow, draw_table};
@@ -18,6 +18,16 @@ use crate::context::main_view::TopicTabContent;
 pub struct TopicTransactionsTab;
 
 impl TopicTabContent for TopicTransactionsTab {
+    fn has_content(&self, view: &ViewContext<'_>, topic: &TopicSnapshot) -> bool {
+        // Only the open tab reads the log, so ended transactions are assumed wherever there can be some.
+        let has_producers = view.profile().is_polled
+            || topic
+                .partitions
+                .iter()
+                .any(|partition| partition.producers > 0);
+        has_transactions(view.snapshot, topic) || has_producers && uses_transactions(view.snapshot)
+    }
+
     fn draw_tab(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &Arc<TopicSnapshot>) {
         draw(ui, view, topic);
     }

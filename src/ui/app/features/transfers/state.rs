@@ -1,22 +1,43 @@
-//! Which status lines the user has dismissed.
+//! Which status lines were dismissed or have expired.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use klar_model::ClusterSnapshot;
+use klar_base::wall_clock::WallTime;
+use klar_model::{ClusterSnapshot, TransferState};
 
 use crate::context::state::UiState;
+
+/// How long the line of a completed transfer offers its topic or its file.
+const COMPLETED_DURATION_MS: i64 = 60_000;
 
 #[derive(Debug, Clone, Default)]
 pub struct DismissedTransfers {
     pub ids: BTreeSet<u64>,
+    expires_at: BTreeMap<u64, WallTime>,
 }
 
-/// Forgets the transfers that the cluster has forgotten.
-pub fn observe(state: &mut UiState, snapshot: &ClusterSnapshot) {
+/// Dismisses completed transfers after a while, and forgets those that the cluster has forgotten.
+pub fn observe(state: &mut UiState, now: WallTime, snapshot: &ClusterSnapshot) {
+    let dismissed = state.features.get_mut::<DismissedTransfers>();
+    let deadline = now.plus_ms(COMPLETED_DURATION_MS);
+    for transfer in &snapshot.transfers {
+        if transfer.state == TransferState::Complete
+            && *dismissed.expires_at.entry(transfer.id).or_insert(deadline) <= now
+        {
+            dismissed.ids.insert(transfer.id);
+        }
+    }
+
     let has_transfer = |id: &u64| snapshot.transfers.iter().any(|transfer| transfer.id == *id);
-    state
-        .features
-        .get_mut::<DismissedTransfers>()
-        .ids
-        .retain(has_transfer);
+    dismissed.ids.retain(has_transfer);
+    dismissed.expires_at.retain(|id, _| has_transfer(id));
+}
+
+/// Whether a line is due to go, so that the window must keep repainting.
+pub fn has_expiring_line(state: &UiState) -> bool {
+    let dismissed = state.features.get::<DismissedTransfers>();
+    dismissed
+        .expires_at
+        .keys()
+        .any(|id| !dismissed.ids.contains(id))
 }

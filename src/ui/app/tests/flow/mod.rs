@@ -154,7 +154,7 @@ fn flow_keeps_its_nodes_in_place_when_time_passes_and_a_service_joins() {
 #[test]
 fn flow_is_used_with_the_keyboard_and_explains_the_selection() {
     let mut window = open(&fake::shop(), SIZES[0], true, |_| {});
-    for key in [Key::Q, Key::ArrowDown, Key::ArrowDown] {
+    for key in [Key::Num1, Key::ArrowDown, Key::ArrowDown] {
         press(&mut window, key);
     }
     assert_eq!(

@@ -46,6 +46,7 @@ use crate::pinned_source::PinnedSource;
 
 /// Makes the window show a screen.
 fn show(state: &mut UiState, screen: TestScreen) {
+    state.preferences.nav_expanded = true;
     state.location.open_broker = None;
     state.location.open_topic = None;
     let partition = |index| SelectedItem::Partition(TOPIC.into(), PartitionIndex(index));
@@ -99,6 +100,7 @@ const SCREENS: [TestScreen; 12] = [
 
 fn draw_screen(window: &mut Window, screen: TestScreen) -> FrameContent {
     show(window.state_mut().state_mut(), screen);
+    klar_widgets::set_fold_open(&window.ctx, klar_widgets::INTERNAL_IDS, true);
     // A view knows its available space only from its second frame on.
     window.step();
     window.step();

@@ -21,7 +21,8 @@ pub fn page(report: &mut ComparisonReport, frame: &FrameContent, json: &PrintedS
     ];
     for tab in tabs {
         let said = frame.painted.iter().any(|said| said.text == tab);
-        report.expect_eq("tab", said.then_some(&tab), Some(&tab));
+        let is_shown = tab != "Connections 0";
+        report.expect_eq("tab", (&tab, said), (&tab, is_shown));
     }
     let columns = [
         "partition",

@@ -38,7 +38,7 @@ fn a_user_reads_unlocks_and_deletes_a_topic() {
         click(&mut window, label);
     }
     settle_on_text(&mut window, " Lock");
-    click(&mut window, "More");
+    window.get_by_label("More").click_accesskit();
     click(&mut window, "Delete topic");
     settle_on_text(&mut window, "Records: before ≈ 3, after none");
     assert!(cluster.snapshot().unwrap().topic("orders").is_some());

@@ -137,7 +137,7 @@ fn assert_shows(window: &Window, text: &str) {
 /// Finds a placeholder that leaked from an unknown field, or a control of klar's own cluster.
 pub fn leaks() -> regex::Regex {
     regex::Regex::new(
-        r"(?m)(^|[\s(-])[-−]1\b|1970|(^|\s)0 (B|segments)\b|Kill|Power cut|Show me|Experiment|Faults|temporary",
+        r"(?m)(^|[\s(-])[-−]1\b|1970|(^|\s)0 (B|segments)\b|Kill|Power cut|Learn Kafka|Experiment|Faults|temporary",
     )
     .unwrap()
 }

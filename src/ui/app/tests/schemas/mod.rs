@@ -142,7 +142,7 @@ fn write_incompatible_version(window: &mut Window) {
 fn the_switch_is_remembered_for_the_next_window() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |_| {});
-    window.key_press(Key::Num7);
+    window.key_press(Key::Num6);
     window.run();
     window.state_mut().resume_registry();
     click(&mut window, "Turn on the registry");

@@ -92,7 +92,7 @@ fn the_cluster_is_watched_only_while_requests_are_drawn() {
     let fixture = shop();
     let mut window = open(&fixture, SIZES[0], true, |_| {});
     assert_eq!(fixture.traffic_queries(), []);
-    window.key_press(Key::Num8);
+    window.key_press(Key::Num5);
     settle(&mut window);
     assert_eq!(fixture.traffic_queries(), [Some(TrafficQuery::default())]);
     window.state_mut().on_hidden();
@@ -106,7 +106,7 @@ fn the_cluster_is_watched_only_while_requests_are_drawn() {
     settle(&mut window);
     assert_eq!(state(&mut window).location.selection, SelectedItem::Nothing);
     assert_eq!(fixture.watched_traffic(), None);
-    window.key_press(Key::Num8);
+    window.key_press(Key::Num5);
     settle(&mut window);
     assert_eq!(fixture.watched_traffic(), Some(TrafficQuery::default()));
 }

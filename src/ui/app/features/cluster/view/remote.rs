@@ -87,14 +87,24 @@ fn draw_tabs(ui: &mut Ui, view: &ViewContext<'_>, tab: &mut ClusterTab) -> bool 
         0 => "Reassignments".to_owned(),
         some => format!("Reassignments {}", format::count(some as u64)),
     };
+    let stats = view.partition_stats();
+    let is_unhealthy = stats
+        .topics_with(|tally| tally.problems.offline + tally.problems.under_replicated > 0)
+        .next()
+        .is_some();
     let all = [
-        (ClusterTab::Map, "Map".to_owned()),
-        (ClusterTab::Brokers, "Brokers".to_owned()),
-        (ClusterTab::Unhealthy, "Unhealthy partitions".to_owned()),
-        (ClusterTab::Quorum, "Quorum".to_owned()),
-        (ClusterTab::Moves, moves),
+        (ClusterTab::Map, "Map".to_owned(), true),
+        (ClusterTab::Brokers, "Brokers".to_owned(), true),
+        (
+            ClusterTab::Unhealthy,
+            "Unhealthy partitions".to_owned(),
+            is_unhealthy,
+        ),
+        (ClusterTab::Quorum, "Quorum".to_owned(), true),
+        // Until reassignments are requested, a partition that is being moved looks under-replicated.
+        (ClusterTab::Moves, moves, stats.moving > 0 || is_unhealthy),
     ];
-    widgets::tabs(ui, tab, &all)
+    widgets::tabs_with_content(ui, tab, &all)
 }
 
 /// Why the map cannot show the topics that match.

@@ -8,7 +8,8 @@ use klar_query::groups::{can_join, rebalance_delay, subtitle};
 use klar_query::reported;
 use klar_widgets::theme::{ColorTheme, space};
 use klar_widgets::{
-    button, button_unless, danger_button, placeholder, primary_button, small, small_wrapped, tabs,
+    button, button_unless, danger_button, placeholder, primary_button, small, small_wrapped,
+    tabs_with_content,
 };
 
 use super::{assignment, offsets, rebalances};
@@ -34,13 +35,16 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
         0 => "Rebalances".to_owned(),
         some => format!("Rebalances {some}"),
     };
+    let has_history =
+        rebalance_count > 0 || view.history.groups().owners(&group.group).next().is_some();
+    let has_offsets = !group.offsets.is_empty() || !group.lags(view.snapshot).is_empty();
     let all = [
-        (GroupTab::Assignment, "Assignment".to_owned()),
-        (GroupTab::Offsets, "Offsets".to_owned()),
-        (GroupTab::Rebalances, rebalances),
+        (GroupTab::Assignment, "Assignment".to_owned(), true),
+        (GroupTab::Offsets, "Offsets".to_owned(), has_offsets),
+        (GroupTab::Rebalances, rebalances, has_history),
     ];
     let line = ui.horizontal(|ui| {
-        tabs(ui, &mut view.state.location.group_tab, &all);
+        tabs_with_content(ui, &mut view.state.location.group_tab, &all);
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
             draw_delay_note(ui, view, group);
         });

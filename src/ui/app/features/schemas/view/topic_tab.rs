@@ -76,6 +76,14 @@ fn draw_no_subject(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str) {
 }
 
 impl TopicTabContent for SchemaTab {
+    fn has_content(&self, view: &ViewContext<'_>, topic: &TopicSnapshot) -> bool {
+        !view
+            .state
+            .subjects
+            .subjects_of(view.snapshot, &topic.name)
+            .is_empty()
+    }
+
     fn draw_tab(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &Arc<TopicSnapshot>) {
         self.draw(ui, view, &topic.name);
     }

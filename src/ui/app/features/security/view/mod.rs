@@ -124,7 +124,7 @@ impl SecurityView {
         });
     }
 
-    /// A remote cluster reports no denials.
+    /// A remote cluster reports no denials. The other tabs stay while empty, because they create their first item.
     fn tabs(&self, view: &ViewContext<'_>) -> Vec<(SecurityTab, String)> {
         let security = &view.snapshot.security;
         let acls = if actions::has_authorizer(view) {
@@ -139,9 +139,10 @@ impl SecurityView {
             (SecurityTab::Quotas, "Quotas", security.quotas.len()),
             (SecurityTab::Listeners, "Listeners", 0),
         ];
-        let shown = all
-            .into_iter()
-            .skip(usize::from(!view.profile().knows_requests));
+        let is_current = view.state.location.security_tab == Some(SecurityTab::Denials);
+        let shows_denials =
+            view.profile().knows_requests && (is_current || !security.denials.is_empty());
+        let shown = all.into_iter().skip(usize::from(!shows_denials));
         let labelled = shown.map(|(tab, name, count)| match count {
             0 => (tab, name.to_owned()),
             count => (tab, format!("{name} {}", format::count(count as u64))),

@@ -77,12 +77,21 @@ fn draw_tabs(ui: &mut Ui, view: &mut ViewContext<'_>, group: &ShareGroupSnapshot
         (ShareGroupTab::Config, "Config", group.settings.is_some()),
     ];
     let shown = all.iter().filter(|(.., is_shown)| *is_shown);
-    let shown = Vec::from_iter(shown.map(|(tab, name, _)| (*tab, (*name).to_owned())));
+    let has_content = |tab| match tab {
+        ShareGroupTab::Members => !group.members.is_empty(),
+        ShareGroupTab::Archived => group
+            .partitions
+            .iter()
+            .any(|state| !state.archived.is_empty()),
+        _ => true,
+    };
+    let shown =
+        Vec::from_iter(shown.map(|(tab, name, _)| (*tab, (*name).to_owned(), has_content(*tab))));
     let current = &mut view.state.location.share_group_tab;
-    if !shown.iter().any(|(tab, _)| tab == current) {
+    if !shown.iter().any(|(tab, ..)| tab == current) {
         *current = ShareGroupTab::Partitions;
     }
-    let line = ui.horizontal(|ui| widgets::tabs(ui, current, &shown));
+    let line = ui.horizontal(|ui| widgets::tabs_with_content(ui, current, &shown));
     let (across, bottom) = (ui.max_rect().x_range(), line.response.rect.bottom());
     ui.painter()
         .hline(across, bottom, ColorTheme::of(ui).hairline());

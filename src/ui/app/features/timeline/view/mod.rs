@@ -121,7 +121,7 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, shown: usize) {
         widgets::title(ui, "Timeline");
         ui.add_space(space::S);
         let text = &mut view.state.location.filters.timeline.text;
-        let width = (ui.available_width() * 0.35).min(200.0);
+        let width = (ui.available_width() * 0.28).min(200.0);
         let field = widgets::search_field(ui, text, "Filter events", width);
         if std::mem::take(&mut view.state.focus_filter) {
             field.request_focus();

@@ -64,6 +64,8 @@ fn columns(ui: &Ui, view: &ViewContext<'_>) -> &'static [TableColumn] {
 
 /// *Import records* is shown only if this much width, in points, remains beside the other buttons.
 const IMPORT_BUTTON_MIN_WIDTH: f32 = 400.0;
+/// With less room beside the title, the count gives way to the filter.
+const COUNT_MIN_WIDTH: f32 = 380.0;
 
 /// The index of the name column, for sorting.
 const BY_NAME: usize = 0;
@@ -294,7 +296,9 @@ impl TopicList {
                     format::pluralize(all, "topic")
                 )
             };
-            muted(ui, &count);
+            if ui.available_width() >= COUNT_MIN_WIDTH {
+                muted(ui, &count);
+            }
             ui.with_layout(egui::Layout::right_to_left(egui::Align::Center), |ui| {
                 if view.shows_write_controls()
                     && button_unless(ui, view.read_only_reason(), primary_button, "Create topic")

@@ -12,7 +12,7 @@ use klar_widgets::input::file_drop::register_drop_target;
 use klar_widgets::theme::{self, ColorTheme, space};
 use klar_widgets::{
     self as widgets, button, button_unless, danger_button, elided, fewer_phrases, first_that_fits,
-    primary_button, tabs,
+    primary_button, tabs_with_content,
 };
 
 use super::isolation_selector;
@@ -28,6 +28,8 @@ use crate::context::state::{CopyDialogMode, DialogKind, NavigationTarget, Select
 
 /// The share of the line beside the tabs that the key legend may take.
 const LEGEND_SHARE: f32 = 0.6;
+/// The width of *Produce*, *Consume* and *More*, in points.
+const CLIENT_BUTTONS_WIDTH: f32 = 228.0;
 
 /// The tabs that other features add to the page.
 pub struct AddedTopicTabs {
@@ -72,17 +74,20 @@ impl TopicPage {
         } else {
             "Partitions"
         };
+        let has_transactions = self.added.transactions.has_content(view, topic);
+        let has_schema = self.added.schema.has_content(view, topic);
         let all = [
-            (TopicTab::Records, "Records".to_owned()),
-            (TopicTab::Log, "Log".to_owned()),
-            (TopicTab::Transactions, "Transactions".to_owned()),
-            (TopicTab::Segments, files.to_owned()),
-            (TopicTab::Schema, "Schema".to_owned()),
-            (TopicTab::Config, "Config".to_owned()),
-        ];
+            (TopicTab::Records, "Records", true),
+            (TopicTab::Log, "Log", true),
+            (TopicTab::Transactions, "Transactions", has_transactions),
+            (TopicTab::Segments, files, true),
+            (TopicTab::Schema, "Schema", has_schema),
+            (TopicTab::Config, "Config", true),
+        ]
+        .map(|(tab, name, has_content)| (tab, name.to_owned(), has_content));
         let line = ui
             .horizontal(|ui| {
-                if tabs(ui, &mut choices.tab, &all) {
+                if tabs_with_content(ui, &mut choices.tab, &all) {
                     view.state.set_topic_options(&topic.name, choices.clone());
                 }
                 if choices.tab == TopicTab::Log {
@@ -233,7 +238,9 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot, f
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
             draw_actions(ui, view, topic);
             ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
-                draw_summary(ui, view, topic, formats);
+                if ui.available_width() >= theme::size::CONTROL {
+                    draw_summary(ui, view, topic, formats);
+                }
             });
         });
     });
@@ -317,28 +324,36 @@ fn draw_copy_entries(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str) {
     }
 }
 
-/// Draws the page's buttons, from right to left. If space is short, some move into the menu.
-fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) {
-    let has_room = ui.available_width() >= theme::size::TOPIC_ACTIONS;
-    if view.shows_write_controls()
-        && button_unless(ui, view.read_only_reason(), primary_button, "Produce").clicked()
-    {
+fn draw_client_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) {
+    if button_unless(ui, view.read_only_reason(), primary_button, "Produce").clicked() {
         view.state
             .navigate(NavigationTarget::ProduceInto(topic.name.clone()));
     }
-    if view.shows_write_controls()
-        && button_unless(ui, view.read_only_reason(), button, "Consume").clicked()
-    {
+    if button_unless(ui, view.read_only_reason(), button, "Consume").clicked() {
         view.state
             .navigate(NavigationTarget::ConsumeFrom(topic.name.clone()));
     }
+}
+
+/// Draws the page's buttons, from right to left. If space is short, some move into the menu.
+fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) {
     if !view.shows_write_controls() {
         return;
+    }
+
+    let has_room = ui.available_width() >= theme::size::TOPIC_ACTIONS;
+    let is_narrow = ui.available_width() < CLIENT_BUTTONS_WIDTH;
+    if !is_narrow {
+        draw_client_buttons(ui, view, topic);
     }
     if has_room {
         draw_add_partitions(ui, view, topic);
     }
+
     ui.menu_button("More", |ui| {
+        if is_narrow {
+            draw_client_buttons(ui, view, topic);
+        }
         if !has_room && draw_add_partitions(ui, view, topic) {
             ui.close();
         }

@@ -184,7 +184,8 @@ impl SegmentsTab {
                 Some(_) => "not recorded",
                 None => "reading…",
             };
-            muted(ui, files.as_deref().unwrap_or(missing));
+            let files = files.as_deref().unwrap_or(missing);
+            klar_widgets::elided_label(ui, files, theme::body(), ColorTheme::of(ui).muted);
         });
         let Some(detail) = detail else { return };
         self.draw_listing_selector(ui, &detail, segment, partition, from);

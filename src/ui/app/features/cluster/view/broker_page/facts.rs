@@ -73,6 +73,9 @@ fn draw_cluster_facts(ui: &mut Ui, view: &ViewContext<'_>, broker: &BrokerSnapsh
         }
         if view.snapshot.brokers.len() > 1 {
             add_cluster_facts(facts, view.snapshot, broker, theme);
+            if let Some(registration) = broker.registration {
+                facts.mono("Broker epoch", &format::signed(registration.epoch.0));
+            }
         }
     });
 }

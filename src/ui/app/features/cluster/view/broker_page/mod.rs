@@ -62,10 +62,14 @@ impl BrokerPage {
         let connections = view.snapshot.connections.iter();
         let connections = connections.filter(|c| c.broker == broker.id).count();
         let all = [
-            (BrokerTab::Replicas, name("Replicas", holds)),
-            (BrokerTab::Config, "Config".to_owned()),
-            (BrokerTab::Connections, name("Connections", connections)),
-            (BrokerTab::Files, files_tab_label(view, broker)),
+            (BrokerTab::Replicas, name("Replicas", holds), true),
+            (BrokerTab::Config, "Config".to_owned(), true),
+            (
+                BrokerTab::Connections,
+                name("Connections", connections),
+                connections > 0,
+            ),
+            (BrokerTab::Files, files_tab_label(view, broker), true),
         ];
         self.draw_tab_bar(ui, view, &all);
     }
@@ -74,10 +78,10 @@ impl BrokerPage {
         &mut self,
         ui: &mut Ui,
         view: &mut ViewContext<'_>,
-        all: &[(BrokerTab, String)],
+        all: &[(BrokerTab, String, bool)],
     ) {
         ui.horizontal(|ui| {
-            if widgets::tabs(ui, &mut view.state.location.broker_tab, all) {
+            if widgets::tabs_with_content(ui, &mut view.state.location.broker_tab, all) {
                 view.state.location.filters.broker.clear();
             }
             let hint = match view.state.location.broker_tab {

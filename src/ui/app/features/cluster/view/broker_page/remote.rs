@@ -40,9 +40,9 @@ impl BrokerPage {
         }
         let held = format::signed(view.partition_stats().replicas_on(broker.id).replicas);
         let all = [
-            (BrokerTab::Replicas, format!("Replicas {held}")),
-            (BrokerTab::Config, "Config".to_owned()),
-            (BrokerTab::Files, "Log directories".to_owned()),
+            (BrokerTab::Replicas, format!("Replicas {held}"), true),
+            (BrokerTab::Config, "Config".to_owned(), true),
+            (BrokerTab::Files, "Log directories".to_owned(), true),
         ];
         self.draw_tab_bar(ui, view, &all);
         let wanted = view.state.location.filters.broker.trim().to_lowercase();
