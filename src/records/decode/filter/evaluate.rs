@@ -105,7 +105,10 @@ impl<'a> ExpressionEvaluator<'a> {
         self.spend(1)?;
         let value = match node {
             ExpressionNode::Constant(value) => Ok(value.borrowed()),
-            ExpressionNode::Variable(_) | ExpressionNode::Local(_) | ExpressionNode::Path(..) => {
+            ExpressionNode::Variable(_)
+            | ExpressionNode::Local(_)
+            | ExpressionNode::Path(..)
+            | ExpressionNode::Conditional(_) => {
                 return self.locate(node).map(|found| found.value);
             }
             ExpressionNode::Has(field) => match self.locate(field) {
@@ -115,10 +118,6 @@ impl<'a> ExpressionEvaluator<'a> {
             ExpressionNode::Not(operand) => self.test(operand).map(|is| FilterValue::Bool(!is)),
             ExpressionNode::Logical(deciding, operands) => {
                 self.decide(*deciding, operands.iter(), Self::test)
-            }
-            ExpressionNode::Conditional(nodes) => {
-                let chosen = if self.test(&nodes[0])? { 1 } else { 2 };
-                self.value(&nodes[chosen])
             }
             ExpressionNode::Binary(operator, operands) => self.binary(*operator, operands),
             ExpressionNode::Matches(text, regex) => self.string(text).and_then(|text| {
@@ -142,10 +141,10 @@ impl<'a> ExpressionEvaluator<'a> {
         Ok(value)
     }
 
-    /// Like [`Self::value`], where a number would be an error.
+    /// Like [`Self::value`], but a header's binary number stays undecoded.
     fn string(&mut self, node: &'a ExpressionNode) -> ValueResult<'a> {
         let found = self.locate(node)?;
-        Ok(found.number_bytes().unwrap_or(found.value))
+        Ok(found.undecoded_number().unwrap_or(found.value))
     }
 
     /// Like [`Self::value`], but keeps the place of a field.
@@ -154,6 +153,14 @@ impl<'a> ExpressionEvaluator<'a> {
             ExpressionNode::Variable(variable) => self.variable(*variable)?,
             ExpressionNode::Local(position) => self.locals[*position].clone(),
             ExpressionNode::Path(root, steps) => self.path(root, steps)?,
+            ExpressionNode::Conditional(nodes) => {
+                let chosen = if self.test(&nodes[0])? { 1 } else { 2 };
+                self.locate(&nodes[chosen])?.into_result()
+            }
+            ExpressionNode::Binary(BinaryOperator::Index, operands) => {
+                let (parent, key) = (self.value(&operands[0])?, self.value(&operands[1])?);
+                self.member(&parent, &key)?.into_result()
+            }
             _ => return self.value(node).map(LocatedValue::computed),
         };
         self.spend(1)?;

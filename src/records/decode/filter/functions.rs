@@ -132,7 +132,7 @@ impl ScalarFunction {
     pub fn takes_strings(self) -> bool {
         match self {
             Self::Size | Self::Contains | Self::StartsWith | Self::EndsWith => true,
-            Self::Library { name, .. } => name == "bytes",
+            Self::Library { name, is_method } => is_method || matches!(name, "bytes" | "string"),
             Self::Negate => false,
         }
     }

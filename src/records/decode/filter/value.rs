@@ -67,19 +67,30 @@ impl<'a> LocatedValue<'a> {
             && self.node.and_then(ArenaNode::note) != Some(ValueNote::Unset)
     }
 
-    /// The bytes of a header that holds a binary number. They stand in for it wherever a string is needed.
-    pub fn number_bytes(&self) -> Option<FilterValue<'a>> {
+    /// A header that holds a binary number, as any other header would be: text if it is UTF-8, and otherwise bytes.
+    pub fn undecoded_number(&self) -> Option<FilterValue<'a>> {
         match (&self.value, self.node?.scalar()) {
             (FilterValue::Number(_), Ok(FieldScalar::Bytes(bytes))) => {
-                Some(FilterValue::Bytes(bytes.into()))
+                Some(match str::from_utf8(bytes) {
+                    Ok(text) => FilterValue::Text(text.into()),
+                    Err(_) => FilterValue::Bytes(bytes.into()),
+                })
             }
             _ => None,
         }
     }
 
+    /// The value as the result of an operator. Only a header's binary number keeps its place, which has its bytes.
+    pub fn into_result(self) -> LocatedValue<'a> {
+        match self.undecoded_number() {
+            Some(_) => self,
+            None => LocatedValue::computed(self.value),
+        }
+    }
+
     /// The value as an operand beside `other`.
     pub fn beside(&self, other: &FilterValue<'_>) -> Cow<'_, FilterValue<'a>> {
-        let bytes = other.as_bytes().and_then(|_| self.number_bytes());
+        let bytes = other.as_bytes().and_then(|_| self.undecoded_number());
         bytes.map_or(Cow::Borrowed(&self.value), Cow::Owned)
     }
 

@@ -418,14 +418,21 @@ fn a_header_is_a_number_only_with_a_known_name_and_its_encoding() {
 
 #[test]
 fn a_binary_header_matches_as_its_number_and_as_its_bytes() {
-    let headers = [("kafka_deliveryAttempt".into(), Some(vec![0, 0, 1, 65]))];
+    let headers = [
+        ("kafka_deliveryAttempt".into(), Some(vec![0, 0, 1, 65])),
+        ("kafka_replyPartition".into(), Some(vec![0, 0, 0, 200])),
+    ];
     let mut record = record(b"x");
     record.headers = InputHeaders::Listed(&headers);
 
     for filter in [
-        "H == 321 && int(H) > 320 && H + 1 in [322] && string(H) == '321' && H != 65",
+        "H == 321 && int(H) > 320 && H + 1 in [322] && string(int(H)) == '321' && H != 65",
         r"H == '\u0000\u0000\u0001A' && H == b'\x00\x00\x01A' && H > b'\x00' && H != 'A'",
-        "H == 'AAABQQ==' && H in ['0x00000141'] && H in [321]",
+        r"string(H) == '\u0000\u0000\u0001A' && H.trim().substring(3) == 'A' && H in [321]",
+        "H.substring(3) == 'A' && H.lowerAscii().endsWith('a') && (H + 'B').endsWith('AB')",
+        "headers.all(name, size(headers[name]) == 4 && headers[name] >= 200)",
+        "(offset < 0 ? '' : H).endsWith('A')",
+        "headers.kafka_replyPartition == 'AAAAyA==' && headers.kafka_replyPartition in ['0x000000c8']",
         "size(H) == 4 && H.endsWith('A') && H.matches('A$') && size(bytes(H)) == 4",
         "321",
         "/^321$/",
