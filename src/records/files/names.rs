@@ -10,7 +10,7 @@ pub const BASE64_SUFFIX: &str = "_base64";
 /// The columns in which a decoded export says why a key or value is given as bytes.
 pub const DECODING_ERRORS: [&str; 2] = ["key_error", "value_error"];
 
-/// The column in which a decoded export repeats binary headers in readable form.
+/// The member in which decoded JSON repeats binary headers in readable form. Tables lack it: scripts count their columns.
 pub const DECODED_HEADERS: &str = "headers_decoded";
 
 /// Whether a column of a decoded export only explains another, so that an import loses nothing without it.

@@ -221,7 +221,6 @@ impl RecordWriter {
         columns.extend(["headers", "key_base64", "value_base64", "headers_base64"]);
         columns.extend(self.fields.iter().flat_map(|_| names::DECODING_ERRORS));
         columns.extend(self.fields.iter().flat_map(|_| names::STORED_AS));
-        columns.extend(self.is_decoded.then_some(names::DECODED_HEADERS));
         let header = self.joined(columns.into_iter().map(str::to_owned).collect());
         to.extend_from_slice(format!("{BYTE_ORDER_MARK}{header}\n").as_bytes());
     }
@@ -251,7 +250,6 @@ impl RecordWriter {
                 _ => String::new(),
             }));
             cells.extend([key_stored_as, value_stored_as]);
-            cells.push(decoded_headers(record).unwrap_or_default());
         }
         self.joined(cells)
     }

@@ -406,8 +406,12 @@ fn binary_headers_get_a_readable_field_that_an_import_ignores() {
             let mut decoder = RecordDecoder::new("t", TopicFormats::default());
             let (file, _) = export(name, &mut decoder, &records);
 
-            assert!(file.replace("\"\"", "\"").contains(&readable), "{file}");
-            assert_eq!(file.matches("headers_decoded").count(), 1);
+            let is_json = name != "a.csv";
+            assert_eq!(file.contains(&readable), is_json, "{file}");
+            assert_eq!(
+                file.matches("headers_decoded").count(),
+                usize::from(is_json)
+            );
             assert_eq!(import(name, &file, &[]).unwrap(), records, "{name}");
         }
     }
