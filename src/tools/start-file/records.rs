@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use klar_base::ids::{PartitionIndex, partition_for_key};
-use klar_files::import::{ChunkReader, ReadEnd, RecordSelection, SampledFile, skipped_note};
+use klar_files::import::{ChunkReader, ImportSelection, ReadEnd, SampledFile, skipped_note};
 use klar_files::{
     ColumnOptions, FileReadOptions, FileRecord, PreparedReader, RecordReader, exact_record,
     reader_by_name,
@@ -197,11 +197,11 @@ impl<'a> RecordsLoader<'a> {
                 "It looks like a table, but each line is one value. To read its columns, write records = {{ file = {name:?} }}."
             ));
         }
-        let selection = RecordSelection {
+        let selection = ImportSelection {
             skip: options.skip,
             skip_wrong: options.skip_wrong,
             partition: options.partition.map(PartitionIndex),
-            ..RecordSelection::default()
+            ..ImportSelection::default()
         };
         let chunks = ChunkReader::new(file.file, prepared.reader, selection);
         let records = self.collect(&name, chunks, file.bytes, &mut notes);

@@ -5,7 +5,7 @@ use klar_model::amounts::{count, pluralize};
 use klar_model::{Failure, ImportPlan};
 use klar_os::open_regular;
 
-use super::chunks::{ChunkReader, ReadEnd, RecordChunk, RecordSelection};
+use super::chunks::{ChunkReader, ImportSelection, ReadEnd, RecordChunk};
 use super::failures::{check_failure, unreadable_failure};
 use super::limits::TopicLimits;
 use crate::{FileEncoder, RecordFormatError, RecordReader};
@@ -30,7 +30,7 @@ pub fn open_chunks(
     encoder: &FileEncoder,
 ) -> Result<ChunkReader, Failure> {
     let file = open_regular(&plan.file).map_err(|error| unreadable_failure(plan, &error))?;
-    let selection = RecordSelection::for_import(plan, limits.clone(), encoder.clone());
+    let selection = ImportSelection::for_import(plan, limits.clone(), encoder.clone());
     Ok(ChunkReader::new(
         file,
         RecordReader::new(&plan.reading),

@@ -73,7 +73,7 @@ pub enum ReadEnd {
 
 /// Selects which records of a file are imported, and into which partition.
 #[derive(Clone, Default)]
-pub struct RecordSelection {
+pub struct ImportSelection {
     /// Records to leave out at the beginning.
     pub skip: u64,
     /// Skips invalid records, as long as reading can continue after them.
@@ -86,13 +86,13 @@ pub struct RecordSelection {
     pub encoder: Option<FileEncoder>,
 }
 
-impl RecordSelection {
+impl ImportSelection {
     /// The selection for an import whose `reading` has been detected.
     pub fn for_import(
         plan: &ImportPlan,
         mut limits: TopicLimits,
         encoder: FileEncoder,
-    ) -> RecordSelection {
+    ) -> ImportSelection {
         limits.compression = plan.settings.compression;
         let columns = plan.reading.columns.as_deref().unwrap_or_default();
         limits.name_columns(columns, |kind, names| {
@@ -101,7 +101,7 @@ impl RecordSelection {
                 .map(|name| format!("--{kind}-column {}", shell_word(name)));
             options.collect::<Vec<_>>().join(" ")
         });
-        RecordSelection {
+        ImportSelection {
             skip: plan.skip,
             skip_wrong: plan.skip_wrong,
             partition: match plan.settings.partition {
@@ -139,7 +139,7 @@ impl RecordSelection {
 pub struct ChunkReader {
     file: File,
     reader: RecordReader,
-    selection: RecordSelection,
+    selection: ImportSelection,
     buffer: Vec<u8>,
     bytes_read: u64,
     /// The reader has records left that did not fit into the last chunk.
@@ -148,7 +148,7 @@ pub struct ChunkReader {
 }
 
 impl ChunkReader {
-    pub fn new(file: File, reader: RecordReader, selection: RecordSelection) -> ChunkReader {
+    pub fn new(file: File, reader: RecordReader, selection: ImportSelection) -> ChunkReader {
         ChunkReader {
             file,
             reader,

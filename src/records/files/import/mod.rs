@@ -10,7 +10,7 @@ mod limits;
 use std::path::Path;
 
 pub use check::{FileCheck, open_chunks, skipped_note};
-pub use chunks::{ChunkReader, ReadEnd, RecordChunk, RecordSelection, SampledFile};
+pub use chunks::{ChunkReader, ImportSelection, ReadEnd, RecordChunk, SampledFile};
 pub use limits::{MAX_SENT_RECORD_BYTES, RejectedRecord, TopicLimits};
 
 /// Returns a file's name without its directory, for messages.
