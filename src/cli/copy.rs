@@ -10,8 +10,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::{ArgGroup, Args, value_parser};
-use klar_base::ids::Time;
 use klar_base::typed_time::parse_age_ms;
+use klar_base::wall_clock::WallTime;
 use klar_connection::{ClientConfigError, ClusterAccess, RegistryAccess};
 use klar_copy::{CopyEndpoint, CopyHandle, CopyRequest, plan_copy};
 use klar_model::amounts::pluralize;
@@ -146,8 +146,8 @@ fn fixed_times(arguments: &CopyArguments) -> String {
         ("until", arguments.until_time),
     ];
     let options = bounds.into_iter().filter_map(|(name, time)| {
-        let time = Time::from_ms(time.filter(|time| time.is_relative)?.ms);
-        Some(format!(" with --{name}-time {}", time.iso()))
+        let time = WallTime::from_ms(time.filter(|time| time.is_relative)?.ms);
+        Some(format!(" with --{name}-time {}", time.to_iso()))
     });
     Vec::from_iter(options).join(" and")
 }
