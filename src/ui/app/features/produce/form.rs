@@ -573,6 +573,36 @@ mod tests {
     }
 
     #[test]
+    fn a_schema_id_header_is_sent_only_with_the_stored_bytes() {
+        let mut avro = copy(ProduceOne {
+            topic: "orders".into(),
+            value: Some(b"1".to_vec()),
+            ..ProduceOne::default()
+        });
+        let header = klar_decode::schema_id_header(klar_model::RecordPart::Value);
+        avro.subjects.value = Some(crate::components::forms::subjects::latest_of(
+            "orders-value".into(),
+        ));
+        avro.stored = Some(ProduceOne {
+            value: Some(vec![2]),
+            headers: vec![(header.into(), Some(vec![0, 0, 0, 0, 1]))],
+            ..ProduceOne::default()
+        });
+        let sent = |form: &ProduceForm| {
+            let mut record = form.record().unwrap();
+            form.restore_untouched(&mut record);
+            (record.value.unwrap(), record.headers.len())
+        };
+
+        let mut form = form("");
+        form.load_record(avro);
+        assert_eq!(sent(&form), (vec![2], 1));
+
+        form.subjects = SubjectInputs::chosen(RecordSubjects::default());
+        assert_eq!(sent(&form), (b"1".to_vec(), 0));
+    }
+
+    #[test]
     fn a_record_sent_again_is_the_same_record() {
         let record = ProduceOne {
             topic: "orders".into(),

@@ -6,7 +6,8 @@
 use std::sync::Arc;
 
 use klar_base::ids::{PartitionIndex, Time};
-use klar_model::{ProduceOne, RecordSubjects};
+use klar_decode::schema_id_header;
+use klar_model::{ProduceOne, RecordPart, RecordSubjects};
 
 use super::form::{BytesField, FieldEncoding, ProduceForm, ProduceMode};
 
@@ -49,6 +50,24 @@ impl ProduceForm {
 
     /// Puts the stored bytes of untouched parts into the record. Returns the subjects of the parts that are still JSON.
     pub(super) fn restore_untouched(&self, record: &mut ProduceOne) -> RecordSubjects {
+        // A header with a schema's id describes only the stored bytes.
+        if let Some(original) = &self.original {
+            for (part, subject, stored) in [
+                (RecordPart::Key, &original.subjects.key, self.stored_key()),
+                (
+                    RecordPart::Value,
+                    &original.subjects.value,
+                    self.stored_value(),
+                ),
+            ] {
+                if subject.is_some() && stored.is_none() {
+                    record
+                        .headers
+                        .retain(|(name, _)| name != schema_id_header(part).as_bytes());
+                }
+            }
+        }
+
         let mut subjects = self.record_subjects();
         if let Some(key) = self.stored_key() {
             (record.key, subjects.key) = (Some(key.to_vec()), None);

@@ -3,7 +3,9 @@
 //! Nothing here names a schema by id or version, because both differ between registries.
 
 use klar_base::ids::PartitionIndex;
-use klar_decode::{RecordEncoder, schema_fingerprint, schema_id_header};
+use klar_decode::{
+    InputHeaders, RecordEncoder, RecordInput, schema_fingerprint, schema_id_header, schema_marker,
+};
 use klar_model::{ClusterSnapshot, PartitionBy, ProduceOne, RecordPart, SubjectChoice};
 use klar_protocol::records::murmur2;
 use klar_query::json_format;
@@ -196,6 +198,18 @@ fn hash_text(hash: u32) -> Option<String> {
     Some(format!("{hash:08x}"))
 }
 
+fn has_id_in_header(record: &ProduceOne, part: RecordPart) -> bool {
+    let input = RecordInput {
+        partition: Default::default(),
+        offset: Default::default(),
+        timestamp_ms: 0,
+        key: record.key.as_deref(),
+        value: record.value.as_deref(),
+        headers: InputHeaders::Listed(&record.headers),
+    };
+    schema_marker(&input, part).is_some_and(|marker| marker.header.is_some())
+}
+
 fn partition_count(snapshot: &ClusterSnapshot, topic: &str) -> Option<usize> {
     Some(snapshot.topic(topic)?.partitions.len())
 }
@@ -319,8 +333,7 @@ impl SavedSchema {
         let encoder = RecordEncoder::new(&schema, choice.message.as_deref())?;
         let prefix = encoder.prefix();
 
-        let mut headers = copy.record.headers.iter();
-        let payload = if headers.any(|(name, _)| name == schema_id_header(part).as_bytes()) {
+        let payload = if stored.is_some_and(|record| has_id_in_header(record, part)) {
             bytes
         } else {
             bytes.and_then(|bytes| bytes.strip_prefix(&*prefix))

@@ -9,6 +9,7 @@ use klar_app::components::forms::subjects::latest_of;
 use klar_app::context::record_copy::RecordCopy;
 use klar_app::context::state::NavigationTarget;
 use klar_app::features::saved::file::{ChangeError, SavedChange, read};
+use klar_app::features::saved::items::SavedRecord;
 use klar_app::features::saved::state::SavedList;
 use klar_model::ProduceOne;
 use klar_source::SnapshotSource as _;
@@ -141,6 +142,18 @@ fn the_sample_gives_the_same_bytes_with_another_schema_id_and_version() {
         record.to_copy("orders", &Default::default()).1,
         ["orders-value"]
     );
+}
+
+#[test]
+fn a_record_is_saved_alike_with_its_schema_id_in_a_header() {
+    let snapshot = crate::schemas::shop().latest();
+    let [_, (_, mut copy)] = records(4);
+    let with_prefix = SavedRecord::new(&copy, &snapshot).unwrap();
+
+    let stored = copy.stored.as_mut().unwrap();
+    let id = stored.value.as_mut().unwrap().drain(..5).collect();
+    stored.headers.push(("__value_schema_id".into(), Some(id)));
+    assert_eq!(SavedRecord::new(&copy, &snapshot), Ok(with_prefix));
 }
 
 #[test]
