@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use egui::Ui;
-use klar_model::RecordPart;
+use klar_model::{Failure, RecordPart};
 use klar_query::json_format;
 use klar_widgets as widgets;
 use klar_widgets::text_view::TextView;
@@ -138,8 +138,10 @@ impl ValueEditor {
         match json_format::indent(&value.text) {
             Ok(indented) => value.set_text(&indented),
             Err(error) => {
-                view.notices
-                    .confirm(view.wall_time(), format!("Not formatted. {error}"));
+                view.notices.show_failure(
+                    view.wall,
+                    &Failure::new("Not formatted", error.to_string(), ""),
+                );
                 self.text_view.set_error(Some(error));
                 self.text_view.reveal_error();
             }

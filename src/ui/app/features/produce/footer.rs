@@ -113,7 +113,7 @@ pub fn run_request(view: &mut ViewContext<'_>, panel: &mut ProducePanelState) {
                 .navigate(NavigationTarget::SaveRecord(Box::new(copy))),
             Err(why) => view
                 .notices
-                .confirm(view.wall_time(), format!("Not saved. {why}")),
+                .show_failure(view.wall, &Failure::new("Not saved", why, "")),
         },
         EditorRequest::Send
             if blocker(view, panel).is_none()

@@ -165,8 +165,8 @@ impl KeyVersions {
             None => self.selection = None,
         }
 
-        for sentence in search.left_out.iter().chain(&unchecked_text(search)) {
-            super::warn(ui, sentence);
+        if let Some(sentence) = unchecked_text(search) {
+            super::warn(ui, &sentence);
         }
     }
 
