@@ -341,23 +341,28 @@ impl App {
         shell::routing::open_requested(&mut context);
         // While the past is shown, focus and visible rows are not sent, so that what is being recorded does not change.
         if past.is_none() {
-            let send = |command| self.source.send(command);
-            self.state.send_label_requests(&focus, send);
-        }
-        if past.is_none() && focus != self.sent_focus {
-            self.source.set_focus(focus.clone());
-            self.sent_focus = focus;
-        }
-        if past.is_none() && visible_rows != self.sent_visible_rows {
-            self.source.set_sight(visible_rows.clone());
-            self.history.set_visible_rows(&visible_rows);
-            self.sent_visible_rows = visible_rows;
+            self.send_focus(focus, visible_rows);
         }
         self.send_traffic_query();
         self.location_keeper.observe(&mut self.state, &snapshot);
         self.settings.update(&self.state.preferences);
         self.schedule_repaint(&ctx, wall);
         self.schedule_lock_repaint(&ctx, &snapshot);
+    }
+
+    fn send_focus(&mut self, focus: SnapshotFocus, visible_rows: VisibleRows) {
+        let send = |command| self.source.send(command);
+        self.state.send_label_requests(&focus, send);
+
+        if focus != self.sent_focus {
+            self.source.set_focus(focus.clone());
+            self.sent_focus = focus;
+        }
+        if visible_rows != self.sent_visible_rows {
+            self.source.set_sight(visible_rows.clone());
+            self.history.set_visible_rows(&visible_rows);
+            self.sent_visible_rows = visible_rows;
+        }
     }
 
     /// Ends the tracing of requests for this window. Call when it is hidden or shows another cluster.

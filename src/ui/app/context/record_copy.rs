@@ -1,8 +1,8 @@
 //! A record on its way into the editor or into the saved records.
 
 use klar_model::{
-    DecodedPart, DecodedRecord, PartitionBy, ProduceOne, RecordDetail, RecordFormat, RecordPart,
-    RecordSubjects, SchemaType, SubjectChoice,
+    DecodedPart, PartitionBy, ProduceOne, RecordDetail, RecordFormat, RecordPart, RecordSubjects,
+    SchemaType, SubjectChoice, WholeRecord,
 };
 
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -17,32 +17,22 @@ pub struct RecordCopy {
 }
 
 impl RecordCopy {
-    /// A copy with the same key, value, headers, partition and schema versions.
-    pub fn new(record: &RecordDetail, decoded: Option<&DecodedRecord>) -> RecordCopy {
+    /// A copy with the same key, value, headers and partition.
+    pub fn new(record: &RecordDetail, contents: &WholeRecord) -> RecordCopy {
         let mut stored = ProduceOne {
             topic: record.topic.clone(),
-            key: record.key.clone(),
-            value: record.value.clone(),
-            headers: record.headers.clone(),
+            key: contents.key.as_ref().map(|key| key.bytes.to_vec()),
+            value: contents.value.as_ref().map(|value| value.bytes.to_vec()),
+            headers: contents.headers.clone(),
             ..ProduceOne::default()
         };
         stored.settings.partition = PartitionBy::Fixed(record.partition);
 
-        let mut copy = RecordCopy {
+        RecordCopy {
             record: stored.clone(),
             stored: Some(stored),
             ..RecordCopy::default()
-        };
-        for part in [RecordPart::Key, RecordPart::Value] {
-            if let Some(decoded) = decoded.and_then(|decoded| decoded.part(part))
-                && let (Some(_), Ok(tree)) = (&decoded.subject, &decoded.fields)
-                && !tree.truncated
-                && !tree.nodes.is_empty()
-            {
-                copy.set_json(part, decoded, &klar_decode::node_json(tree, 0, false));
-            }
         }
-        copy
     }
 
     /// Replaces a key or value by its complete JSON, if it has a subject that can encode it again.

@@ -1,6 +1,6 @@
 //! Checks the value's syntax and schema once per edit, and says what will be sent. A large value is checked on a thread.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use klar_base::ids::Time;
 use klar_files::SubjectEncoder;
@@ -9,7 +9,7 @@ use klar_query::json_format::{self, TextError};
 
 use super::form::{ProduceForm, ProduceMode};
 use super::value::{ValueField, looks_like_json};
-use crate::desktop::background_task::BackgroundTask;
+use crate::desktop::background_task::BackgroundMemo;
 
 /// The longest text that is checked within a frame.
 const MAX_INLINE_CHECK_BYTES: usize = 128 * 1024;
@@ -46,7 +46,7 @@ impl PartialEq for CheckInput {
 
 /// The newest check. Only one runs at a time.
 #[derive(Debug, Clone, Default)]
-pub struct ValueChecker(Option<(CheckInput, Arc<OnceLock<ValueVerdict>>)>);
+pub struct ValueChecker(BackgroundMemo<CheckInput, ValueVerdict>);
 
 impl ValueChecker {
     /// The verdict on the form's current value, or `None` while that is being checked.
@@ -64,23 +64,11 @@ impl ValueChecker {
             stored_bytes: form.stored_value().map(<[u8]>::len),
             encoder: encoder.filter(|_| form.value.is_text()).cloned(),
         };
-        if let Some((checked, verdict)) = &self.0 {
-            let verdict = verdict.get()?;
-            if *checked == input {
-                return Some(verdict.clone());
-            }
-        }
 
-        let is_small = input.value.text.len() <= MAX_INLINE_CHECK_BYTES;
-        let (_, verdict) = self.0.insert((input.clone(), Arc::default()));
-        let result = Arc::clone(verdict);
-        let check = move || {
-            result.get_or_init(|| input.check(now).unwrap_or_else(refused));
-        };
-        if is_small || BackgroundTask::spawn(ctx, check.clone()).is_err() {
-            check();
-        }
-        verdict.get().cloned()
+        let is_large = |input: &CheckInput| input.value.text.len() > MAX_INLINE_CHECK_BYTES;
+        let check = move |input: &CheckInput| input.check(now).unwrap_or_else(refused);
+        let (checked, verdict) = self.0.latest(ctx, &input, is_large, check)?;
+        (*checked == input).then(|| verdict.clone())
     }
 }
 
@@ -146,18 +134,11 @@ fn check_schema(encoder: &SubjectEncoder, text: &str, syntax: Option<TextError>)
         let mut depths = (0..=mismatch.path.len()).rev();
         let field =
             depths.find_map(|depth| json_format::range_of_path(text, &mismatch.path[..depth]));
-        let before = &text[..field.map_or(0, |range| range.start)];
-        TextError {
-            line: before.matches('\n').count() + 1,
-            column: before
-                .rsplit('\n')
-                .next()
-                .unwrap_or_default()
-                .chars()
-                .count()
-                + 1,
-            message: mismatch.message,
-        }
+        TextError::at(
+            text,
+            field.map_or(0, |range| range.start),
+            &mismatch.message,
+        )
     });
     ValueVerdict {
         refusal: Some(describe_error(&error)),

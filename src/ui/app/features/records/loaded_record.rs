@@ -100,11 +100,7 @@ pub fn read_in_slot(
     let whole = search.rows.first().and_then(|row| row.whole.as_ref());
     whole.cloned().ok_or_else(|| match &search.state {
         BrowseState::Failed(failure) => failure.sentence(),
-        _ => search
-            .left_out
-            .clone()
-            .or_else(|| unchecked_text(search))
-            .unwrap_or_else(|| LOADING.to_owned()),
+        _ => unchecked_text(search).unwrap_or_else(|| LOADING.to_owned()),
     })
 }
 
@@ -187,13 +183,8 @@ impl<'a> LoadedRecord<'a> {
 
     pub fn editable_copy(&self) -> Box<RecordCopy> {
         let WholeRecord { key, value, .. } = &*self.contents;
-        let whole = RecordDetail {
-            key: key.as_ref().map(|key| key.bytes.to_vec()),
-            value: value.as_ref().map(|value| value.bytes.to_vec()),
-            ..self.detail.clone()
-        };
+        let mut copy = RecordCopy::new(self.detail, &self.contents);
 
-        let mut copy = RecordCopy::new(&whole, None);
         for (part, contents) in [(RecordPart::Key, key), (RecordPart::Value, value)] {
             let json = contents.as_ref().and_then(|whole| whole.json.as_deref());
             if let Some((decoded, json)) = self.format(part).zip(json) {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use egui::{FocusDirection, Modifiers, Ui};
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_model::{BrowseRow, RecordAddress, RecordFocus};
+use klar_model::{BrowseRow, RecordAddress};
 use klar_query::format;
 use klar_widgets::theme::size;
 use klar_widgets::{TableRows, button, muted, step_index};
@@ -195,14 +195,14 @@ impl RowSelection {
     }
 
     /// The selected records, if there are exactly two.
-    pub fn pair(&self) -> Option<[RecordFocus; 2]> {
+    pub fn pair(&self) -> Option<[RecordAddress; 2]> {
         let ids = [self.marked.first()?, self.marked.last()?];
-        let focus = |(offset, partition, topic): &RowId| RecordFocus {
+        let address = |(offset, partition, topic): &RowId| RecordAddress {
             topic: topic.as_deref().unwrap_or(&self.topic).to_owned(),
             partition: *partition,
             offset: *offset,
         };
-        (self.marked.len() == 2).then(|| ids.map(focus))
+        (self.marked.len() == 2).then(|| ids.map(address))
     }
 
     pub fn has_footer(&self, view: &ViewContext<'_>) -> bool {

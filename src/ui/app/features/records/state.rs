@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use klar_decode::literal_filter;
-use klar_model::{ClusterSnapshot, Command, CommandId, FieldPath, RecordFocus, TopicFormats};
+use klar_model::{ClusterSnapshot, Command, CommandId, FieldPath, RecordAddress, TopicFormats};
 
 use crate::context::state::{
     MAX_SAVED_TOPICS, SavedTopicFormats, TopicTab, UiState, ViewKey, cluster_key,
@@ -16,7 +16,7 @@ pub struct RecordBrowserState {
     /// What this topic's Records tab does when it is next drawn.
     pub request: Option<(String, RecordsRequest)>,
     /// The table's selected rows, if there are exactly two.
-    pub compared: Option<[RecordFocus; 2]>,
+    pub compared: Option<[RecordAddress; 2]>,
     /// The formats that were sent to the cluster, by topic, until a snapshot has them.
     sent_formats: BTreeMap<String, TopicFormats>,
 }

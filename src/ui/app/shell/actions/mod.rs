@@ -1,10 +1,9 @@
 //! One table of everything that can be done with the keyboard or the command palette.
 //!
 //! The palette, the shortcut sheet, the manual and the keyboard handler all read [`ACTION_TABLE`], so they cannot
-//! disagree. Only `Ctrl K`, `Ctrl F`, `Ctrl S`, `Ctrl Enter`, Back and Forward fire in a text field, and only `Ctrl K` in a dialog.
-//! Letter keys do nothing if
-//! the last interaction was with a form ([`ShortcutScope`]). A plain or shifted key changes the cluster only while the
-//! Cluster diagram has the focus, and in presenter mode ([`KeyEffect`]).
+//! disagree. Only `Ctrl K`, `Ctrl F`, `Ctrl S`, `Ctrl Enter`, Back and Forward fire in a text field, and only `Ctrl K`
+//! in a dialog. Letter keys do nothing if the last interaction was with a form ([`ShortcutScope`]). A plain or shifted
+//! key changes the cluster only while the Cluster diagram has the focus, and in presenter mode ([`KeyEffect`]).
 
 mod clusters;
 pub mod global;

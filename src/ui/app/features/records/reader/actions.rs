@@ -5,7 +5,7 @@ use klar_decode::{equality_filter, node_json};
 use klar_model::{FieldPath, RecordPart};
 use klar_widgets::text_view::TextView;
 
-use super::{ReaderTab, RecordReader, can_open, is_open, open};
+use super::{ReaderPanel, ReaderTab, can_open, is_open, open};
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, next_row, previous_row, with_shortcut, without_shortcut};
 use crate::context::shortcut::KeyShortcut;
@@ -125,7 +125,7 @@ fn is_reading(view: &ViewContext<'_>) -> bool {
     is_open(view.state)
 }
 
-fn reader<'a>(view: &'a mut ViewContext<'_>) -> &'a mut RecordReader {
+fn reader<'a>(view: &'a mut ViewContext<'_>) -> &'a mut ReaderPanel {
     view.state.features.get_mut()
 }
 

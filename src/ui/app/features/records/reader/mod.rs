@@ -43,7 +43,7 @@ enum ReaderTab {
 }
 
 #[derive(Debug, Clone, Default)]
-struct RecordReader {
+struct ReaderPanel {
     /// The open record, and when it was opened, in egui's seconds.
     opened: Option<(RecordAddress, f64)>,
     /// The tabs of the last loaded record, which stay while the next one loads.
@@ -95,11 +95,11 @@ pub fn on_hidden(view: &mut ViewContext<'_>) {
     let location = &mut view.state.location;
     location.shows_reader &= matches!(location.selection, SelectedItem::Record(..));
 
-    let mut reader: RecordReader = take(view.state.features.get_mut());
+    let mut reader: ReaderPanel = take(view.state.features.get_mut());
     if !view.state.location.shows_reader {
-        reader = RecordReader {
+        reader = ReaderPanel {
             searches: reader.searches,
-            ..RecordReader::default()
+            ..ReaderPanel::default()
         };
     }
     reader.searches.send(view);
@@ -107,7 +107,7 @@ pub fn on_hidden(view: &mut ViewContext<'_>) {
 }
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let mut reader: RecordReader = take(view.state.features.get_mut());
+    let mut reader: ReaderPanel = take(view.state.features.get_mut());
     if let Some(address) = selected_address(view) {
         reader.draw(ui, view, &address);
         reader.step_to_next_record(view, &address);
@@ -140,7 +140,7 @@ fn shown_filter<'a>(state: &'a UiState, topic: &str) -> &'a str {
     }
 }
 
-impl RecordReader {
+impl ReaderPanel {
     fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, address: &RecordAddress) {
         let loaded = self.load(view, address);
         let record = loaded.as_ref().ok();

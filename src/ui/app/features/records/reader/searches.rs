@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klar_model::{
-    Command, RecordAddress, RecordFocus, RecordSelection, SearchSlot, TopicFormats, WholeRecord,
-};
+use klar_model::{Command, RecordAddress, RecordSelection, SearchSlot, TopicFormats, WholeRecord};
 
 use crate::context::ViewContext;
 use crate::context::state::{TopicTab, UiState};
@@ -23,17 +21,6 @@ pub struct ComparisonBase {
 pub fn other_selected(state: &UiState, address: &RecordAddress) -> Option<RecordAddress> {
     let pair = state.features.get::<RecordBrowserState>().compared.clone();
     let pair = pair.filter(|_| state.tab() == Some(TopicTab::Records))?;
-    let pair = pair.map(
-        |RecordFocus {
-             topic,
-             partition,
-             offset,
-         }| RecordAddress {
-            topic,
-            partition,
-            offset,
-        },
-    );
 
     let own = pair.iter().position(|selected| selected == address)?;
     pair.into_iter().nth(1 - own)
