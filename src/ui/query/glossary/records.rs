@@ -66,7 +66,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         labels: &[
             "Create time",
             "Append time",
-            "Timestamp, ms",
+            "Timestamp",
             "timestamp",
             "time",
         ],
