@@ -6,7 +6,7 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_base::wall_clock::WallTime;
 use klar_diagnosis::health::{HealthReport, steps_of_problem};
 use klar_diagnosis::problems::{
-    DiagnosedProblem, DiagnosisScope, ProblemLink, ProblemSeverity, find_problems_and_past_findings,
+    DiagnosedProblem, DiagnosisScope, ProblemLink, ProblemSeverity, with_past_findings,
 };
 use klar_model::{ClusterSnapshot, RememberedStep, TrafficFinding, one_line};
 use serde::Serialize;
@@ -139,7 +139,7 @@ pub fn print(dir: &Path, json: bool, ended: bool) -> Result<(), CtlError> {
     let problems = if ended {
         health.ended.clone()
     } else {
-        find_problems_and_past_findings(&snapshot, snapshot.time)
+        with_past_findings(health.problems.clone(), &snapshot, snapshot.time)
     };
     let mut findings = problems.iter().map(|problem| {
         PrintedFinding::new(problem, step_of(&snapshot, &health, &problem.id), ended)

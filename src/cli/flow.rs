@@ -27,16 +27,15 @@ pub struct FlowArguments {
 
 /// The graph, and the problems of each of its applications and topics.
 struct FlowReport {
-    graph: FlowGraph,
+    graph: Arc<FlowGraph>,
     progress: FlowProgress,
     application_problems: Vec<Vec<DiagnosedProblem>>,
     topic_problems: Vec<Vec<DiagnosedProblem>>,
 }
 
 pub fn print(snapshot: &ClusterSnapshot, arguments: &FlowArguments) -> Result<(), CtlError> {
-    let graph = FlowGraph::of(snapshot, snapshot.time);
     let health = HealthReport::of(snapshot, snapshot.time, DiagnosisScope::External);
-    let report = FlowReport::new(graph, health);
+    let report = FlowReport::new(health);
     let lines = match (arguments.json, arguments.mermaid) {
         (true, _) => return print_as_json(&report.json()),
         (_, true) => report.mermaid(),
@@ -58,7 +57,8 @@ pub fn print(snapshot: &ClusterSnapshot, arguments: &FlowArguments) -> Result<()
 }
 
 impl FlowReport {
-    fn new(graph: FlowGraph, mut health: HealthReport) -> FlowReport {
+    fn new(mut health: HealthReport) -> FlowReport {
+        let graph = Arc::clone(&health.graph);
         let problems = std::mem::take(&mut health.problems);
         let mut application_problems = vec![Vec::new(); graph.applications.len()];
         let mut topic_problems = vec![Vec::new(); graph.topics.len()];
@@ -108,9 +108,10 @@ impl FlowReport {
             let edges = graph.edges.iter().enumerate();
             for (at, edge) in edges.filter(|(_, edge)| edge.application == index) {
                 let topic = &graph.topics[edge.topic];
-                let verb = match edge.direction {
-                    FlowDirection::Read => "reads",
-                    FlowDirection::Write => "writes",
+                let verb = match self.progress.health.direction_of(graph, edge) {
+                    Some(FlowDirection::Read) => "reads",
+                    Some(FlowDirection::Write) => "writes",
+                    None => "looks up",
                 };
                 let mut columns = vec![format!("  {verb}"), one_line(&topic.name).into_owned()];
                 columns.extend((!topic.exists).then(|| topic_summary(topic)));
@@ -142,8 +143,9 @@ impl FlowReport {
     fn edge_facts(&self, edge: &FlowEdge) -> Vec<String> {
         let name = &self.graph.applications[edge.application].name;
         let group = edge.group.as_ref().filter(|group| *group != name);
+        let rate = self.progress.health.rate_of(&self.graph, edge);
         let facts = [
-            edge.rate.map(|rate| match rate {
+            rate.map(|rate| match rate {
                 0.05..9.95 => format!("{rate:.1}/s"),
                 _ => format!("{}/s", count(rate.round() as u64)),
             }),
@@ -211,6 +213,8 @@ impl FlowReport {
             };
             let arrow = if graph.topics[edge.topic].exists {
                 "-->"
+            } else if self.progress.health.direction_of(graph, edge).is_none() {
+                "-.-"
             } else {
                 "-.->"
             };
@@ -255,6 +259,7 @@ impl FlowReport {
         }));
         let edges = graph.edges.iter().enumerate().map(|(at, one)| json!({
             "application": id(one.application), "topic": graph.topics[one.topic].name, "direction": one.direction,
+            "direction_known": self.progress.health.direction_of(graph, one).is_some(),
             "group": one.group, "share_group": one.is_share_group, "records": one.records, "rate": one.rate,
             "lag": one.lag, "state": state_of(self.progress.of_edge(at)), "symptom": symptom_of(self.progress.of_edge(at)),
         }));
@@ -331,7 +336,9 @@ mod tests {
                 })
                 .into(),
         };
-        let report = FlowReport::new(graph, HealthReport::default());
+        let mut health = HealthReport::default();
+        health.graph = Arc::new(graph);
+        let report = FlowReport::new(health);
         let expected = [
             "flowchart TD",
             "  a0([\"a#34;#93;#41;#60;b#62;<br>1 instance\"])",

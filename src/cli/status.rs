@@ -3,7 +3,6 @@
 mod faults;
 
 use klar_base::ids::BrokerId;
-use klar_diagnosis::flow::FlowGraph;
 use klar_diagnosis::health::{HealthReport, StepOutcome, worst};
 use klar_diagnosis::problems::{DiagnosedProblem, DiagnosisScope, ProblemSubject};
 use klar_model::amounts::pluralize;
@@ -84,7 +83,7 @@ pub fn print(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
     let counts = counts.map(|(count, noun)| pluralize(count as u64, noun));
     print_line(&format!("{}\n", counts.join(", ")))?;
     print_brokers(snapshot, brokers)?;
-    print_applications(snapshot, &health)?;
+    print_applications(&health)?;
     print_problems(&outages(snapshot, offline), &problems)
 }
 
@@ -110,8 +109,8 @@ fn print_brokers(
 }
 
 /// Prints each application with the topic on which it does worst, the worst application first.
-fn print_applications(snapshot: &ClusterSnapshot, health: &HealthReport) -> Result<(), CtlError> {
-    let graph = FlowGraph::of(snapshot, snapshot.time);
+fn print_applications(health: &HealthReport) -> Result<(), CtlError> {
+    let graph = &health.graph;
     let mut listed = Vec::from_iter(graph.applications.iter().filter_map(|application| {
         let progress = worst(health.of_application(&application.id))?;
         let is_listed = !application.is_stopped || progress.state.needs_attention();

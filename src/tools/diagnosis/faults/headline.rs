@@ -8,11 +8,20 @@ use super::report::join_sentences;
 
 impl TrackedFault {
     pub(super) fn headline(&self) -> String {
+        self.headline_with(self.recovery_summary())
+    }
+
+    /// The headline above a row of steps, which already shows the recovery.
+    pub(super) fn short_headline(&self) -> String {
+        self.headline_with(String::new())
+    }
+
+    fn headline_with(&self, recovery: String) -> String {
         let mut sentences = vec![
             self.worst_consequence(),
             self.summary(),
             self.outcome(),
-            self.recovery_summary(),
+            recovery,
         ];
         if !self.lost.is_empty() {
             sentences.insert(0, self.loss_summary());

@@ -89,7 +89,7 @@ impl TrackedFault {
 
         let sentence = self.waiting_sentence(snapshot, session, now);
         FailoverProgress {
-            sentence: sentence.unwrap_or_else(|| self.headline()),
+            sentence: sentence.unwrap_or_else(|| self.short_headline()),
             severity: self.severity(),
             steps,
         }

@@ -12,6 +12,10 @@ use crate::problems::{
     DENIED, DiagnosedProblem, OFFLINE_PARTITIONS, REJECTED, UNDER_MIN_ISR, UNREACHABLE_BROKERS,
 };
 
+pub(crate) const OR_IDLE_PRODUCER: &str =
+    " It may also be a producer that has nothing to send yet.";
+pub(super) const MAYBE_UNREACHABLE: &str = "may be cut off";
+
 pub(super) struct ClientAccess<'a> {
     /// In the graph's order, followed by the refused clients that the graph does not show.
     pub applications: Vec<ApplicationAccess<'a>>,
@@ -231,6 +235,9 @@ impl ApplicationAccess<'_> {
     ) -> Option<(StepReport, String)> {
         problems.iter().find_map(|problem| {
             let (title, label) = match &*problem.kind {
+                UNREACHABLE_BROKERS if has_only_connected(&self.connections) => {
+                    ("May not reach the brokers", MAYBE_UNREACHABLE)
+                }
                 UNREACHABLE_BROKERS => ("Does not reach the brokers", "can't reach brokers"),
                 REJECTED => ("Is rejected by the brokers", "rejected"),
                 _ => return None,
@@ -294,11 +301,20 @@ impl ApplicationAccess<'_> {
                 return false;
             }
 
-            // One cause, such as a fenced producer, fails requests to several APIs.
-            let cause = (series.error.clone(), series.topic.clone(), refusal.step());
             let library = ClientLibrary::of_any(self.connections.iter().copied());
             let problem = refusal.to_problem(search, (&self.id, &self.name), library);
-            refusal.problem = Some(added.entry(cause).or_insert(problem).id.clone());
+
+            // One cause, such as a fenced producer, fails requests to several APIs and brokers.
+            let refused = problem.subject.clone();
+            let (error, topic) = refusal.cause();
+            let cause = (error.to_owned(), topic.map(str::to_owned), refusal.step());
+            let DiagnosedProblem { id, subject, .. } = added.entry(cause).or_insert(problem);
+            refusal.problem = Some(id.clone());
+            subject.topic = subject.topic.take().or(refused.topic);
+            subject
+                .connections
+                .retain(|key| !refused.connections.contains(key));
+            subject.connections.extend(refused.connections);
             true
         });
         added.into_values().collect()
@@ -313,9 +329,17 @@ pub(crate) fn may_be_idle_producer(connections: &[&ConnectionSnapshot]) -> bool 
         .filter(|connection| connection.contact.ended.is_none());
     open.any(|connection| {
         connection.contact.process.is_none() && connection.was_given_dialed_address()
-    }) && !connections
+    }) && has_only_connected(connections)
+}
+
+/// Whether a client is connected and has shown no sign of work, so that brokers cannot tell it from an idle producer.
+pub(crate) fn has_only_connected(connections: &[&ConnectionSnapshot]) -> bool {
+    connections
         .iter()
-        .any(|connection| connection.did_real_work() || is_consumer(connection))
+        .any(|connection| connection.contact.ended.is_none())
+        && !connections
+            .iter()
+            .any(|connection| connection.did_real_work() || is_consumer(connection))
 }
 
 pub(super) fn is_about(problem: &DiagnosedProblem, connection: &ConnectionSnapshot) -> bool {

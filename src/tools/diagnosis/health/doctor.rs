@@ -7,7 +7,9 @@ use klar_base::ids::Time;
 use klar_model::{ClientDiagnosis, ClientFinding, ClusterSnapshot, ConnectionSnapshot};
 use serde::Serialize;
 
-use super::access::{is_about, may_be_idle_producer};
+use super::access::{
+    MAYBE_UNREACHABLE, OR_IDLE_PRODUCER, has_only_connected, is_about, may_be_idle_producer,
+};
 use super::producers::RECENT_RECORD_MS;
 use super::refusals::REFUSED_REQUEST;
 use super::{HealthReport, HealthState, TopicProgress, worst};
@@ -87,6 +89,9 @@ impl HealthReport {
             diagnosis.finding = ClientFinding::Looking;
             diagnosis.means = IDLE_OR_UNREACHABLE.to_owned();
             return (HealthState::Unknown, "may be idle");
+        } else if finding == ClientFinding::NeverArrived && has_only_connected(connections) {
+            diagnosis.means += OR_IDLE_PRODUCER;
+            return (HealthState::Blocked, MAYBE_UNREACHABLE);
         } else if finding.is_trouble() {
             return (HealthState::Blocked, finding.label());
         }

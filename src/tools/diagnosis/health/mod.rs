@@ -18,14 +18,15 @@ mod refusals;
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use klar_base::ids::{PartitionIndex, Time};
 use klar_model::ClusterSnapshot;
 
-use crate::flow::{FlowDirection, FlowGraph};
+use crate::flow::{FlowDirection, FlowEdge, FlowGraph};
 use crate::problems::search::ProblemSearch;
-use crate::problems::{DiagnosedProblem, DiagnosisScope, detect, finish_list};
-pub(crate) use access::may_be_idle_producer;
+use crate::problems::{DiagnosedProblem, DiagnosisScope, ProblemSeverity, detect, finish_list};
+pub(crate) use access::{OR_IDLE_PRODUCER, has_only_connected, may_be_idle_producer};
 use consumers::ConsumerSurvey;
 pub use doctor::ClientVerdict;
 use explanations::ProblemIndex;
@@ -37,6 +38,8 @@ pub use progress::*;
 
 #[derive(Debug, Clone, Default)]
 pub struct HealthReport {
+    /// The applications and topics that the report is about.
+    pub graph: Arc<FlowGraph>,
     /// By application, direction, topic and group. It covers klar's own clients too, whatever the scope.
     pub progress: Vec<TopicProgress>,
     /// The most severe first, and otherwise by id, so that they keep their places.
@@ -108,10 +111,11 @@ impl HealthReport {
             .iter()
             .chain([&search])
             .filter_map(ProblemSearch::next_check);
-        HealthReport::indexed(progress, problems, next_checks.min())
+        HealthReport::indexed(graph, progress, problems, next_checks.min())
     }
 
     fn indexed(
+        graph: FlowGraph,
         mut progress: Vec<TopicProgress>,
         problems: Vec<DiagnosedProblem>,
         next_check: Option<Time>,
@@ -128,6 +132,7 @@ impl HealthReport {
         by_group.sort_by_key(|index| &progress[*index].group);
 
         HealthReport {
+            graph: Arc::new(graph),
             progress,
             problems,
             ended: Vec::new(),
@@ -170,6 +175,48 @@ impl HealthReport {
     ) -> Option<&TopicProgress> {
         let wanted = (application, direction, Some(topic));
         worst(equal_range(&self.progress, |entry| edge_key(entry).cmp(&wanted)).iter())
+    }
+
+    /// `graph` may be of a later snapshot than the report.
+    fn entry_of(&self, graph: &FlowGraph, edge: &FlowEdge) -> Option<&TopicProgress> {
+        let topic = Some(&*graph.topics[edge.topic].name);
+        let wanted = (
+            &*graph.applications[edge.application].id,
+            edge.direction,
+            topic,
+        );
+        let mut entries = equal_range(&self.progress, |entry| edge_key(entry).cmp(&wanted)).iter();
+        entries.find(|entry| edge.group.is_none() || entry.group == edge.group)
+    }
+
+    /// `None` if the client has only looked the topic up, which producers and consumers do alike.
+    pub fn direction_of(&self, graph: &FlowGraph, edge: &FlowEdge) -> Option<FlowDirection> {
+        let entry = self.entry_of(graph, edge);
+        entry.map_or(Some(edge.direction), |entry| entry.known_direction)
+    }
+
+    /// `None` for a blocked consumer, whose fetches repeat records or only fill its buffer.
+    pub fn rate_of(&self, graph: &FlowGraph, edge: &FlowEdge) -> Option<f64> {
+        let state = self.entry_of(graph, edge).map(|entry| entry.state);
+        let is_blocked =
+            edge.direction == FlowDirection::Read && state == Some(HealthState::Blocked);
+        edge.rate.filter(|_| !is_blocked)
+    }
+
+    /// The problems as the window ranks and colours them: one that blocks a step is an error, whatever its kind.
+    pub fn problems_by_effect(&self) -> Vec<DiagnosedProblem> {
+        let steps = self.progress.iter().flat_map(|entry| &entry.steps);
+        let blocked = steps.filter(|step| step.outcome == StepOutcome::Blocked);
+        let blocking: BTreeSet<_> = blocked.filter_map(|step| step.problem.as_ref()).collect();
+
+        let mut problems = self.problems.clone();
+        for problem in &mut problems {
+            if blocking.contains(&problem.id) {
+                problem.severity = ProblemSeverity::Error;
+            }
+        }
+        problems.sort_by_key(|problem| problem.severity);
+        problems
     }
 
     pub fn of_partition(

@@ -21,6 +21,8 @@ const LONGEST_FAILOVER_MS: i64 = 20_000;
 /// After a success, a series is over once this many of its longest pauses have passed without a refusal.
 const QUIET_PAUSES: u64 = 3;
 const AFTER_DISCONNECT_MS: i64 = 60_000;
+/// A fenced producer gets either, depending on the API and its version.
+const FENCING_ERRORS: &[&str] = &["PRODUCER_FENCED", "INVALID_PRODUCER_EPOCH"];
 
 /// The errors, the advice, and the client's setting that it refers to.
 #[rustfmt::skip]
@@ -31,7 +33,7 @@ const REMEDIES: &[(&[&str], &str, Option<ClientSetting>)] = &[
     (&["INVALID_TIMESTAMP"], "Give timestamps in milliseconds, or raise the topic's message.timestamp.after.max.ms or message.timestamp.before.max.ms", None),
     (&["INVALID_TOPIC_EXCEPTION"], "Name a topic that is not internal, with at most 249 ASCII letters, digits, '.', '_' and '-'", None),
     (&["INVALID_REPLICATION_FACTOR"], "Ask for no more replicas than there are running brokers, or for -1, the default", None),
-    (&["PRODUCER_FENCED", "INVALID_PRODUCER_EPOCH"], "End each transaction before its timeout, and give each running producer its own id", Some(ClientSetting::TransactionalId)),
+    (FENCING_ERRORS, "End each transaction before its timeout, and give each running producer its own id", Some(ClientSetting::TransactionalId)),
     (&["INVALID_TRANSACTION_TIMEOUT"], "Keep the timeout within the broker's transaction.max.timeout.ms", Some(ClientSetting::TransactionTimeout)),
     (&["INVALID_SESSION_TIMEOUT"], "Keep the timeout between the broker's group.min.session.timeout.ms and group.max.session.timeout.ms", Some(ClientSetting::SessionTimeout)),
     (&["INCONSISTENT_GROUP_PROTOCOL"], "Give all members of the group an assignor in common", Some(ClientSetting::Assignor)),
@@ -217,6 +219,15 @@ impl<'a> LastingRefusal<'a> {
         (report, format!("{} refused", self.noun()))
     }
 
+    /// The error and the topic that identify its problem. A producer is fenced for all its topics.
+    pub fn cause(&self) -> (&str, Option<&str>) {
+        let series = &self.series;
+        if series.injected_by.is_none() && FENCING_ERRORS.contains(&&*series.error) {
+            return (FENCING_ERRORS[0], None);
+        }
+        (&series.error, series.topic.as_deref())
+    }
+
     pub fn to_problem(
         &self,
         search: &ProblemSearch<'_>,
@@ -262,6 +273,8 @@ impl<'a> LastingRefusal<'a> {
             .then(|| ProblemLink::Requests(Box::new(requests)));
         let topic = topic.filter(|topic| search.snapshot.topic(topic).is_some());
 
+        let (cause, scope) = self.cause();
+        let key = [id, self.resource.or(scope).unwrap_or_default(), cause];
         DiagnosedProblem {
             severity: ProblemSeverity::Error,
             title: format!("{name} has its {} refused", self.noun()),
@@ -273,11 +286,7 @@ impl<'a> LastingRefusal<'a> {
                 .into_iter()
                 .chain(topic.map(|topic| ProblemLink::Topic(topic.to_owned())))
                 .collect(),
-            ..search.problem(
-                REFUSED_REQUEST,
-                &[id, target.unwrap_or_default(), error],
-                self.series.first,
-            )
+            ..search.problem(REFUSED_REQUEST, &key, self.series.first)
         }
     }
 }

@@ -88,13 +88,12 @@ pub fn find_problems(snapshot: &ClusterSnapshot, now: Time) -> Vec<DiagnosedProb
 
 /// The problems, and the `missing-topic` findings that none of them covers any more. Scripts read those long after the
 /// client has exited.
-pub fn find_problems_and_past_findings(
+pub fn with_past_findings(
+    mut problems: Vec<DiagnosedProblem>,
     snapshot: &ClusterSnapshot,
     now: Time,
 ) -> Vec<DiagnosedProblem> {
     let search = ProblemSearch::new(snapshot, now, DiagnosisScope::External);
-    let mut problems = find_problems(snapshot, now);
-
     reported::add_past_missing_topics(&search, &mut problems);
     problems.sort_by_key(|problem| problem.severity);
     problems

@@ -13,7 +13,7 @@ use klar_model::{
 use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubject};
 use super::search::{ProblemSearch, client_name, client_subject};
 use super::{DENIED, MISSING_TOPIC, REJECTED, UNREACHABLE_BROKERS};
-use crate::health::may_be_idle_producer;
+use crate::health::{OR_IDLE_PRODUCER, has_only_connected, may_be_idle_producer};
 
 /// The findings about programs that work correctly, only at a higher cost.
 const ADVICE: &[&str] = &[
@@ -185,6 +185,11 @@ fn diagnosed(
         ClientFinding::Refused => is_rejected(diagnosis, &connections, known),
         _ => true,
     };
+
+    let mut text = diagnosis.means.clone();
+    if kind == UNREACHABLE_BROKERS && has_only_connected(&connections) {
+        text += OR_IDLE_PRODUCER;
+    }
     let key = [
         &*diagnosis.client_id,
         &*diagnosis.host,
@@ -194,7 +199,7 @@ fn diagnosed(
         severity,
         title: format!("{} {predicate}", client_name(&diagnosis.client_id)),
         label: predicate.to_owned(),
-        text: diagnosis.means.clone(),
+        text,
         fix: diagnosis.remedy.clone(),
         subject: client_subject(&connections, None),
         links: vec![ProblemLink::Doctor(diagnosis.client_id.clone())],

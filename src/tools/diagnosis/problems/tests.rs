@@ -222,6 +222,18 @@ fn a_consumer_that_keeps_seeking_back_is_stuck_until_it_commits_further() {
 }
 
 #[test]
+fn the_fetches_of_a_blocked_consumer_are_no_rate() {
+    for (deliveries, has_rate) in [(2, true), (40, false)] {
+        let mut snapshot = retrying(deliveries, ago(20), NOW);
+        snapshot.connections[0].contact.activity.fetched = activity("payments");
+
+        let health = HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
+        let rate = health.rate_of(&health.graph, &health.graph.edges[0]);
+        assert_eq!(rate.is_some(), has_rate);
+    }
+}
+
+#[test]
 fn a_slow_consumer_and_retries_that_end_are_not_stuck() {
     let mut slow = system("payments");
     commit(&mut slow, 7);
@@ -321,7 +333,10 @@ fn a_missing_topic_is_listed_once_with_the_near_name() {
     );
     assert_eq!(problem.subject.group.as_deref(), Some("billing"));
     assert!(problem.links.contains(&ProblemLink::Request(TraceId(3))));
-    assert_eq!(find_problems_and_past_findings(&snapshot, NOW), [problem]);
+    assert_eq!(
+        with_past_findings(vec![problem.clone()], &snapshot, NOW),
+        [problem]
+    );
 }
 
 #[test]
@@ -329,10 +344,10 @@ fn the_finding_of_a_missing_topic_outlasts_its_client_until_the_topic_exists() {
     let mut snapshot = ClusterSnapshot::default();
     with_findings(&mut snapshot, vec![finding("missing-topic", "payment")]);
     assert_healthy(&snapshot);
-    let listed = find_problems_and_past_findings(&snapshot, ago(-3_600));
+    let listed = with_past_findings(Vec::new(), &snapshot, ago(-3_600));
     assert_eq!((listed.len(), &*listed[0].kind), (1, "missing-topic"));
     snapshot.topics = vec![topic("payment", 0)];
-    assert_eq!(find_problems_and_past_findings(&snapshot, NOW), []);
+    assert_eq!(with_past_findings(Vec::new(), &snapshot, NOW), []);
 }
 
 #[test]

@@ -25,15 +25,17 @@ pub fn draw_connections(
     let (edges, headings): (Vec<&FlowEdge>, _) = match node {
         GraphIndex::Application(at) => {
             let headings = [
-                ("Reads", FlowDirection::Read),
-                ("Writes", FlowDirection::Write),
+                ("Reads", Some(FlowDirection::Read)),
+                ("Writes", Some(FlowDirection::Write)),
+                ("Looks up", None),
             ];
             (graph.edges_of_application(at).collect(), headings)
         }
         GraphIndex::Topic(at) => {
             let headings = [
-                ("Written by", FlowDirection::Write),
-                ("Read by", FlowDirection::Read),
+                ("Written by", Some(FlowDirection::Write)),
+                ("Read by", Some(FlowDirection::Read)),
+                ("Looked up by", None),
             ];
             (graph.edges_of_topic(at).collect(), headings)
         }
@@ -47,8 +49,12 @@ pub fn draw_connections(
                 .any(|topic| topic == node.name(graph))
         });
     }
+
+    let health = view.state.problems.health();
     for (heading, direction) in headings {
-        let edges = edges.iter().filter(|edge| edge.direction == direction);
+        let edges = edges
+            .iter()
+            .filter(|edge| health.direction_of(graph, edge) == direction);
         draw_neighbours(
             ui,
             view,
@@ -91,7 +97,12 @@ fn draw_neighbours(
                 GraphIndex::Application(_) => GraphIndex::Topic(edge.topic),
                 GraphIndex::Topic(_) => GraphIndex::Application(edge.application),
             };
-            let rate = edge.rate.filter(|rate| *rate > 0.0 && edge.lag.is_some());
+            let rate = view.state.problems.health().rate_of(graph, edge);
+            let edge = &FlowEdge {
+                rate,
+                ..FlowEdge::clone(edge)
+            };
+            let rate = rate.filter(|rate| *rate > 0.0 && edge.lag.is_some());
             let rate = rate.map_or(String::new(), |rate| format!("{} · ", format::rate(rate)));
             let row = ListRow {
                 name: other.name(graph),

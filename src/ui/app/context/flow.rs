@@ -37,17 +37,23 @@ impl ViewContext<'_> {
 
     fn cached_flow(&self, is_usable: impl Fn(&CachedFlowGraph) -> bool) -> Arc<FlowGraph> {
         let id = Id::unique("flow graph");
-        let is_fresh =
-            |cached: &CachedFlowGraph| cached.now.0.abs_diff(self.now.0) < MAX_GRAPH_AGE_US;
+        let is_fresh = |time: Time| time.0.abs_diff(self.now.0) < MAX_GRAPH_AGE_US;
         let cached = self.ctx.data(|data| data.get_temp::<CachedFlowGraph>(id));
-        if let Some(cached) = cached.filter(is_fresh).filter(is_usable) {
+        if let Some(cached) = cached
+            .filter(|cached| is_fresh(cached.now))
+            .filter(is_usable)
+        {
             return cached.graph;
         }
-        let graph = Arc::new(FlowGraph::of(self.snapshot, self.now));
+
+        let shared = self.state.problems.graph_of(self.snapshot);
+        let (graph, now) = shared
+            .filter(|(_, time)| is_fresh(*time))
+            .unwrap_or_else(|| (Arc::new(FlowGraph::of(self.snapshot, self.now)), self.now));
         let cached = CachedFlowGraph {
             snapshot: Arc::downgrade(self.snapshot),
             sizes: self.flow_sizes(),
-            now: self.now,
+            now,
             graph: Arc::clone(&graph),
         };
         self.ctx.data_mut(|data| {

@@ -90,7 +90,19 @@ fn the_card_is_green_only_while_nothing_is_broken() {
     window.run_steps(2);
     window
         .get_by_label_contains("are blocked. Replication is frozen. Earlier: Broker 2 was killed.");
-    assert_eq!(first_step_color(&window), Some(DARK.muted));
+    window.get_by_label("Thawed: waiting");
+    window.get_by_label("All in sync: not yet");
+}
+
+#[test]
+fn a_full_disk_has_its_own_steps() {
+    let mut window = open_cluster(&orders_with(|snapshot| {
+        snapshot.brokers[0].disk_problem = Some("the disk is full".into());
+    }));
+    save_screenshot(&mut window, "cluster-health-disk", true, SIZES[0]);
+    window.get_by_label("Disk usable: waiting");
+    window.get_by_label("Writable: blocked");
+    assert!(window.query_by_label("Killed: not yet").is_none());
 }
 
 #[test]

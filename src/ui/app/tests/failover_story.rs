@@ -234,6 +234,11 @@ fn is_over(failover: &Failover) -> bool {
     acked.is_some_and(|step| step.time.is_some())
 }
 
+fn shows_recovery(window: &mut Window) -> bool {
+    let mut labels = (0..10).map(|digit| format!("All in sync: {digit}"));
+    labels.any(|label| window.query_by_label_contains(&label).is_some())
+}
+
 #[test]
 fn killing_brokers_shows_failover_refused_writes_and_recovery() {
     // With the default session, a busy machine could fence a broker that the story has not killed.
@@ -305,7 +310,7 @@ fn killing_brokers_shows_failover_refused_writes_and_recovery() {
     stage.wait_until("writes again", |p| p.producers[0].acked > acked);
     let restart = stage.window.query_by_label_contains("Restart broker");
     assert!(restart.is_none(), "nothing is broken any more");
-    stage.wait_for_text("All replicas were in sync after ");
+    stage.wait_for_window("the last step has a time", shows_recovery);
     stage.save_screenshots("5-healed", &orders);
 
     stage.close();

@@ -94,6 +94,12 @@ fn no_kind_of_fault_is_over_before_its_broker_is_in_sync() {
         cluster.set_isr(5_200, &[1, 2, 3]);
         assert_eq!(cluster.card(), "Recovered: 0 5000 5200 5200");
 
+        // The card has no room to repeat its last step.
+        let fault = cluster.faults.reportable().next().expect("a fault");
+        let progress = fault.progress(&cluster.snapshot, cluster.snapshot.time);
+        assert!(!progress.sentence.contains("in sync"));
+        assert!(fault.report().headline.contains("in sync after 5.2 s."));
+
         // It is fenced again at once.
         cluster.fence(6_000, None);
         assert!(cluster.card().starts_with("Degraded"));

@@ -183,20 +183,71 @@ fn a_consumer_that_exits_after_a_refused_join_is_blocked() {
 }
 
 #[test]
+fn a_fenced_producer_has_one_problem_whichever_requests_fail() {
+    let mut snapshot = producer(RefusalKind::Final, &[2], &[]);
+    snapshot.connections[0].contact.activity.refusals[0].error = "INVALID_PRODUCER_EPOCH".into();
+    let before = only(&snapshot);
+
+    let activity = &mut snapshot.connections[0].contact.activity;
+    activity.on_refused(RequestRefusal {
+        api: "EndTxn".into(),
+        error: "PRODUCER_FENCED".into(),
+        ..RequestRefusal::at(ago(1))
+    });
+    let after = only(&snapshot);
+    assert_eq!((after.id, after.subject), (before.id, before.subject));
+}
+
+fn silent_client(advertised: &str) -> ClusterSnapshot {
+    let mut snapshot = producer(RefusalKind::Final, &[], &[]);
+    let history = &mut snapshot.connections[0].contact;
+    history.asked[0].api = "Metadata".into();
+    (history.dialed, history.isolation) = ("127.0.0.1:9092".into(), None);
+    history.told = Some(Arc::new(AdvertisedBrokers {
+        at: ago(60),
+        addresses: vec![(BrokerId(1), advertised.into())],
+    }));
+    snapshot
+}
+
+#[test]
+fn unreachable_brokers_are_a_guess_unless_the_client_wants_to_consume() {
+    for (group, label) in [
+        (None, "may be cut off"),
+        (Some("billing"), "can't reach brokers"),
+    ] {
+        let mut snapshot = silent_client("kafka:9092");
+        let activity = &mut snapshot.connections[0].contact.activity;
+        activity.looked_up_groups.extend(group.map(str::to_owned));
+
+        let health = HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
+        assert_eq!(health.progress[0].label, label);
+        assert_eq!(health.client_verdicts(&snapshot, NOW)[0].label, label);
+        let text = only(&snapshot).text;
+        assert_eq!(text.contains("nothing to send"), group.is_none());
+    }
+}
+
+#[test]
+fn only_a_warning_that_blocks_a_step_is_shown_as_an_error() {
+    use ProblemSeverity::{Error, Warning};
+    let mut snapshot = silent_client("kafka:9092");
+    with_findings(&mut snapshot, vec![finding("throttled", "payments")]);
+
+    let health = HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
+    let shown = health.problems_by_effect();
+    assert_eq!(shown[0].kind, UNREACHABLE_BROKERS);
+    assert_eq!([shown[0].severity, shown[1].severity], [Error, Warning]);
+    assert_eq!(health.problem(&shown[0].id).unwrap().severity, Warning);
+}
+
+#[test]
 fn a_silent_client_that_was_given_the_address_it_dialed_may_be_idle() {
     for (advertised, state) in [
         ("127.0.0.1:9092", HealthState::Unknown),
         ("kafka:9092", HealthState::Blocked),
     ] {
-        let mut snapshot = producer(RefusalKind::Final, &[], &[]);
-        let history = &mut snapshot.connections[0].contact;
-        history.asked[0].api = "Metadata".into();
-        (history.dialed, history.isolation) = ("127.0.0.1:9092".into(), None);
-        history.told = Some(Arc::new(AdvertisedBrokers {
-            at: ago(60),
-            addresses: vec![(BrokerId(1), advertised.into())],
-        }));
-
+        let snapshot = silent_client(advertised);
         let health = HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
         assert_eq!(health.client_verdicts(&snapshot, NOW)[0].state, state);
         assert_eq!(health.problems.is_empty(), state == HealthState::Unknown);
@@ -216,7 +267,7 @@ fn metadata_alone_shows_no_direction() {
 
         let health = HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
         assert_eq!(
-            health.of_topic("orders").next().unwrap().known_direction,
+            health.direction_of(&health.graph, &health.graph.edges[0]),
             direction
         );
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock, Weak};
 
 use klar_base::ids::Time;
+use klar_diagnosis::flow::FlowGraph;
 use klar_diagnosis::health::{ClientVerdict, HealthReport};
 use klar_diagnosis::problems::{DiagnosedProblem, DiagnosisScope};
 use klar_model::ClusterSnapshot;
@@ -25,6 +26,7 @@ pub struct ProblemListState {
     searched_at: Option<f64>,
     scope: DiagnosisScope,
     report: Arc<HealthReport>,
+    report_time: Time,
     /// With the time at which they expire.
     verdicts: OnceLock<(Time, Arc<[ClientVerdict]>)>,
     /// An id is forgotten when its problem ends, so that the problem is shown if it comes back.
@@ -61,7 +63,7 @@ impl ProblemListState {
                 return Some(SEARCH_INTERVAL_S);
             }
             (self.searched, self.searched_at) = (Arc::downgrade(snapshot), Some(frame_s));
-            self.scope = scope;
+            (self.scope, self.report_time) = (scope, now);
             self.verdicts.take();
             self.report = Arc::new(HealthReport::of(snapshot, now, scope));
             if is_present {
@@ -81,6 +83,12 @@ impl ProblemListState {
     /// The health model of the shown snapshot. Its symptoms may be drawn even while problems are hidden.
     pub fn health(&self) -> Arc<HealthReport> {
         Arc::clone(&self.report)
+    }
+
+    /// The health model's graph and its time, if the model is of this snapshot.
+    pub fn graph_of(&self, snapshot: &Arc<ClusterSnapshot>) -> Option<(Arc<FlowGraph>, Time)> {
+        (self.searched.as_ptr() == Arc::as_ptr(snapshot))
+            .then(|| (Arc::clone(&self.report.graph), self.report_time))
     }
 
     /// The connection doctor's verdicts, computed when they are first needed.
@@ -107,10 +115,9 @@ impl ProblemListState {
     }
 
     fn update_listed(&mut self) {
-        let problems = self.report.problems.iter();
+        let problems = self.report.problems_by_effect().into_iter();
         self.listed = problems
             .filter(|problem| !self.dismissed.contains(&problem.id))
-            .cloned()
             .collect();
     }
 }

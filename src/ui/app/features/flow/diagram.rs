@@ -122,6 +122,12 @@ impl FlowDiagram {
         }
     }
 
+    /// Whether it is known which way records would pass the link.
+    pub fn is_directed(&self, link: &DiagramLink) -> bool {
+        let (health, edge) = (&self.progress.health, &self.graph.edges[link.edges.start]);
+        self.graph.topics[edge.topic].exists || health.direction_of(&self.graph, edge).is_some()
+    }
+
     pub fn position(&self, id: &FlowNodeId) -> Option<usize> {
         self.nodes.binary_search_by(|node| node.id.cmp(id)).ok()
     }

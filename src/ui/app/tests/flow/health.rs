@@ -38,7 +38,7 @@ fn flow_shows_symptoms_although_no_problem_is_listed() {
     );
     assert_eq!(
         node_texts(&window, "Application reports")[1],
-        "can't reach brokers"
+        "may be cut off"
     );
 
     state(&mut window).go_to(ViewKey::Clients);
@@ -58,4 +58,23 @@ fn flow_folds_retry_topics_except_a_blocked_one_and_unfolds_them_with_their_name
         node_texts(&window, "Topic mails-retry-2000")[0],
         "mails-retry-2000"
     );
+}
+
+#[test]
+fn flow_gives_a_mere_lookup_no_direction() {
+    let fixture = fake::shop_with(|snapshot| {
+        fake::add_service(snapshot, "probe", &[], &[]);
+        let probe = &mut snapshot.connections.last_mut().unwrap().contact;
+        probe.asked.retain(|usage| usage.api == "Metadata");
+        probe.isolation = None;
+        probe.activity.on_missing_topic("refunds");
+    });
+    let mut window = open_flow(&fixture, SIZES[0]);
+    window
+        .get_by_label_contains("Application probe. Looks up refunds.")
+        .click();
+    window.run();
+
+    save_screenshot(&mut window, "flow-health-lookup", true, SIZES[0]);
+    window.get_by_label("Looks up");
 }

@@ -218,13 +218,14 @@ fn processing_rate(view: &ViewContext<'_>, application: &FlowApplication) -> Opt
 /// The topics that an application reads or writes, as text and as a cell.
 fn topics_cell(
     theme: &ColorTheme,
+    health: &HealthReport,
     graph: &FlowGraph,
     index: usize,
     direction: FlowDirection,
 ) -> (String, TableCell) {
     let mut topics: Vec<_> = graph
         .edges_of_application(index)
-        .filter(|edge| edge.direction == direction)
+        .filter(|edge| health.direction_of(graph, edge) == Some(direction))
         .map(|edge| &graph.topics[edge.topic])
         .collect();
     topics.retain(|topic| topic.internal_to != Some(index));
@@ -253,12 +254,13 @@ fn draw_application(
     let application = &graph.applications[index];
     let edges: Vec<&FlowEdge> = graph.edges_of_application(index).collect();
     let towards = |direction| edges.iter().filter(move |edge| edge.direction == direction);
-    let topics = |direction| topics_cell(theme, graph, index, direction);
+    let health = view.state.problems.health();
+    let topics = |direction| topics_cell(theme, &health, graph, index, direction);
     let ((reads, reads_cell), (writes, writes_cell)) =
         (topics(FlowDirection::Read), topics(FlowDirection::Write));
     let rate = |direction| {
         towards(direction)
-            .filter_map(|edge| edge.rate)
+            .filter_map(|edge| health.rate_of(graph, edge))
             .reduce(|a, b| a + b)
     };
     let rate = processing_rate(view, application)
@@ -271,9 +273,7 @@ fn draw_application(
         .filter_map(|edge| edge.lag)
         .reduce(i64::saturating_add);
 
-    let state = state_of(worst(
-        view.state.problems.health().of_application(&application.id),
-    ));
+    let state = state_of(worst(health.of_application(&application.id)));
     let name = TableCell::text(&application.name);
     let cells = [
         if application.is_inferred() {

@@ -34,6 +34,16 @@ impl StepAppearance {
         }
     }
 
+    fn current(label: &'static str, detail: String, filled: f32, color: Color32) -> StepAppearance {
+        StepAppearance {
+            label,
+            detail,
+            filled,
+            color: Some(color),
+            is_current: true,
+        }
+    }
+
     /// `waiting` is the number of records that klar's own producers have sent without a response.
     fn new(
         step: &ProgressStep,
@@ -46,13 +56,8 @@ impl StepAppearance {
             detail: detail.to_owned(),
             ..StepAppearance::pending(step.label)
         };
-        let current = |detail: String, filled, color| StepAppearance {
-            label: step.label,
-            detail,
-            filled,
-            color: Some(color),
-            is_current: true,
-        };
+        let current =
+            |detail, filled, color| StepAppearance::current(step.label, detail, filled, color);
         match step.state {
             ProgressState::Done { after_us } => StepAppearance {
                 detail: match after_us {
@@ -142,7 +147,33 @@ impl StepAppearance {
     }
 }
 
-/// Draws the steps of a failover into `rect`. Without one, it draws the steps that a kill would start.
+/// What has to happen after a fault that takes no broker down: a disk that takes no records, or frozen replication.
+fn repair_steps(view: &ViewContext<'_>, theme: &ColorTheme) -> Option<Vec<StepAppearance>> {
+    let (snapshot, fault) = (view.snapshot, view.state.fault_cards.fault());
+    if view.state.lesson.hides_diagnosis || fault.is_some_and(|fault| fault.is_ongoing()) {
+        return None;
+    }
+
+    let mut brokers = snapshot.brokers.iter();
+    let has_disk_problem = brokers.any(|broker| broker.disk_problem.is_some());
+    let repairs = [
+        has_disk_problem.then_some("Disk usable"),
+        snapshot.pace.replication_frozen.then_some("Thawed"),
+    ];
+    let waiting = |label| StepAppearance::current(label, "waiting".to_owned(), 0.0, theme.warning);
+    let mut steps = Vec::from_iter(repairs.into_iter().flatten().map(waiting));
+    if steps.is_empty() {
+        return None;
+    }
+
+    let counts = view.partition_stats().problems.users;
+    let blocked = StepAppearance::current("Writable", "blocked".to_owned(), 1.0, theme.bad);
+    steps.extend((counts.offline + counts.write_blocked > 0).then_some(blocked));
+    steps.extend((snapshot.brokers.len() > 1).then(|| StepAppearance::pending("All in sync")));
+    Some(steps)
+}
+
+/// Draws the steps of a repair or a failover into `rect`. Without either, it draws the steps that a kill would start.
 pub fn draw(
     ui: &Ui,
     view: &ViewContext<'_>,
@@ -153,8 +184,9 @@ pub fn draw(
     let theme = ColorTheme::of(ui);
     let producers = view.snapshot.producers.iter().filter(|one| one.running);
     let waiting = producers.map(waiting_records).sum();
-    let longest = steps.and_then(longest_step);
-    let steps: Vec<StepAppearance> = match steps {
+    let repairs = repair_steps(view, theme);
+    let longest = steps.filter(|_| repairs.is_none()).and_then(longest_step);
+    let steps = repairs.unwrap_or_else(|| match steps {
         Some(steps) => steps
             .iter()
             .map(|step| StepAppearance::new(step, waiting, severity, theme))
@@ -163,7 +195,7 @@ pub fn draw(
             .map(StepAppearance::pending)
             .into(),
         None => KILL_STEP_LABELS.map(StepAppearance::pending).into(),
-    };
+    });
     let is_large = rect.width() >= measure::MIN_WIDTH_FOR_FAULT_DETAILS;
     let gap = if is_large { space::S } else { space::XS };
     let pitch = (rect.width() + gap) / steps.len().max(1) as f32;

@@ -64,7 +64,7 @@ impl LinkPainter<'_, '_> {
                 _ => Stroke::new(measures::EMPHASIZED_LINK_WIDTH, color),
             };
             let is_dashed = is_missing || *emphasis == LinkEmphasis::Waiting;
-            paint_arrow(ui, route, stroke, is_dashed);
+            paint_arrow(ui, route, stroke, is_dashed, self.diagram.is_directed(link));
         }
         if self.geometry.row_gap() < measures::LABEL_HEIGHT + space::S {
             return;
@@ -174,7 +174,7 @@ impl LinkPainter<'_, '_> {
     }
 }
 
-fn paint_arrow(ui: &Ui, route: &LinkRoute, stroke: Stroke, is_dashed: bool) {
+fn paint_arrow(ui: &Ui, route: &LinkRoute, stroke: Stroke, is_dashed: bool, has_head: bool) {
     let painter = ui.painter();
     if is_dashed {
         painter.extend(Shape::dashed_line(
@@ -187,6 +187,11 @@ fn paint_arrow(ui: &Ui, route: &LinkRoute, stroke: Stroke, is_dashed: bool) {
         painter.line(route.points.clone(), stroke);
     }
     let base = route.points[route.points.len() - 1];
+    if !has_head {
+        painter.line_segment([base, route.tip], stroke);
+        return;
+    }
+
     let [length, half_width] = measures::ARROW;
     let wing = vec2((route.tip.y - base.y) / length * half_width, 0.0);
     let corners = vec![route.tip, base - wing, base + wing];

@@ -333,23 +333,33 @@ impl<'a, 'b> NodePainter<'a, 'b> {
     fn description(&self, nth: usize) -> String {
         let (diagram, node) = (self.diagram, &self.diagram.nodes[nth]);
         let name = |node: usize| diagram.nodes[node].index.name(&diagram.graph);
-        let (kind, inputs, outputs, note) = match node.index {
+        let (kind, inputs, outputs, lookups, note) = match node.index {
             GraphIndex::Application(at) => {
                 let application = &diagram.graph.applications[at];
                 let note = (application.is_inferred()).then(|| application.joined_by.explanation());
-                ("Application", "Reads", "Writes", note)
+                ("Application", "Reads", "Writes", "Looks up", note)
             }
             GraphIndex::Topic(at) => {
                 let note = (!diagram.graph.topics[at].exists).then_some("It does not exist.");
-                ("Topic", "Written by", "Read by", note)
+                ("Topic", "Written by", "Read by", "Looked up by", note)
             }
         };
         let mut sentences = vec![format!("{kind} {}.", name(nth))];
-        let sources = diagram.links.iter().filter(|link| link.to == nth);
-        let targets = diagram.links.iter().filter(|link| link.from == nth);
-        let sources: Vec<&str> = sources.map(|link| name(link.from)).collect();
-        let targets: Vec<&str> = targets.map(|link| name(link.to)).collect();
-        for (verb, names) in [(inputs, sources), (outputs, targets)] {
+        let (mut sources, mut targets, mut others) = (Vec::new(), Vec::new(), Vec::new());
+        for link in &diagram.links {
+            let (names, other) = match (link.from == nth, link.to == nth) {
+                (true, _) => (&mut targets, link.to),
+                (_, true) => (&mut sources, link.from),
+                _ => continue,
+            };
+            if diagram.is_directed(link) {
+                names.push(name(other));
+            } else {
+                others.push(name(other));
+            }
+        }
+
+        for (verb, names) in [(inputs, sources), (outputs, targets), (lookups, others)] {
             let listed = names[..names.len().min(MAX_NAMED_NEIGHBOURS)].join(", ");
             match names.len().saturating_sub(MAX_NAMED_NEIGHBOURS) {
                 _ if names.is_empty() => {}
