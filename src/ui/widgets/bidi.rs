@@ -9,11 +9,16 @@ use std::sync::Arc;
 
 use egui::emath::GuiRounding;
 use egui::epaint::text::{Glyph, Row};
-use egui::{Galley, Label, Response, TextStyle, TextWrapMode, Ui, WidgetText};
+use egui::{
+    Context, FullOutput, Galley, Label, Plugin, Rect, Response, Shape, TextStyle, TextWrapMode, Ui,
+    WidgetText,
+};
 use unicode_bidi::ParagraphBidiInfo;
 
 const VERTICES_PER_GLYPH: usize = 4;
 const MIRRORED: [[char; 2]; 4] = [['(', ')'], ['[', ']'], ['{', '}'], ['«', '»']];
+/// Marks a reordered galley, in place of its job's overflow character, which only the layout reads.
+const REORDERED_MARK: Option<char> = Some('\u{200f}');
 
 /// Whether the character's script is written from right to left. That includes Arabic's digits, which are not.
 fn is_right_to_left_script(character: char) -> bool {
@@ -56,13 +61,60 @@ pub fn visual_runs(line: &str) -> Vec<(Range<usize>, bool)> {
 
 /// Reorders each row of a galley that egui has just laid out. Backgrounds and underlines stay where they are.
 pub fn in_display_order(mut galley: Arc<Galley>) -> Arc<Galley> {
-    if has_right_to_left(galley.text()) {
-        let galley = Arc::make_mut(&mut galley);
-        for placed in &mut galley.rows {
+    reorder_galley(&mut galley);
+    galley
+}
+
+fn reorder_galley(galley: &mut Arc<Galley>) {
+    if galley.job.wrap.overflow_character == REORDERED_MARK || !has_right_to_left(galley.text()) {
+        return;
+    }
+
+    let galley = Arc::make_mut(galley);
+    Arc::make_mut(&mut galley.job).wrap.overflow_character = REORDERED_MARK;
+    for placed in &mut galley.rows {
+        if placed
+            .glyphs
+            .iter()
+            .any(|glyph| is_right_to_left_script(glyph.chr))
+        {
             reorder_row(Arc::make_mut(&mut placed.row), galley.pixels_per_point);
         }
     }
-    galley
+}
+
+/// Reorders the text that egui lays out itself, as in tooltips, menus and fields. It skips the field that is being
+/// edited, because egui places the caret by the original order.
+pub(crate) struct DisplayOrder;
+
+impl Plugin for DisplayOrder {
+    fn debug_name(&self) -> &'static str {
+        "display order"
+    }
+
+    fn output_hook(&mut self, _ctx: &Context, output: &mut FullOutput) {
+        let edited = output.platform_output.ime.map(|ime| ime.rect);
+        for clipped in &mut output.shapes {
+            reorder_shape(
+                &mut clipped.shape,
+                edited.filter(|field| field.intersects(clipped.clip_rect)),
+            );
+        }
+    }
+}
+
+fn reorder_shape(shape: &mut Shape, edited: Option<Rect>) {
+    match shape {
+        Shape::Vec(shapes) => shapes
+            .iter_mut()
+            .for_each(|shape| reorder_shape(shape, edited)),
+        Shape::Text(text)
+            if !edited.is_some_and(|field| field.intersects(text.visual_bounding_rect())) =>
+        {
+            reorder_galley(&mut text.galley);
+        }
+        _ => {}
+    }
 }
 
 /// A selectable label that wraps, for text in any script.
@@ -180,6 +232,27 @@ mod tests {
             assert!((painted - glyph.pos.x - glyph.uv_rect.offset.x).abs() < 1.0);
         }
         glyphs.iter().map(|glyph| glyph.chr).collect()
+    }
+
+    #[test]
+    fn painted_text_is_reordered_once_unless_it_is_being_edited() {
+        let plain = lay_out("אב גד");
+        let ordered = in_display_order(plain.clone());
+        let elsewhere = plain.rect.translate(egui::vec2(0.0, 100.0));
+        assert_ne!(left_to_right(&plain), left_to_right(&ordered));
+
+        for (galley, edited, expected) in [
+            (&plain, None, &ordered),
+            (&ordered, None, &ordered),
+            (&plain, Some(elsewhere), &ordered),
+            (&plain, Some(plain.rect), &plain),
+        ] {
+            let mut shape = Shape::galley(egui::Pos2::ZERO, galley.clone(), Color32::PLACEHOLDER);
+            reorder_shape(&mut shape, edited);
+            assert!(
+                matches!(shape, Shape::Text(text) if left_to_right(&text.galley) == left_to_right(expected))
+            );
+        }
     }
 
     #[test]

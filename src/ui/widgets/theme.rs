@@ -545,7 +545,7 @@ impl ColorTheme {
     }
 }
 
-/// Installs klar's fonts, both themes and the click guard. Call once, before the first frame.
+/// Installs klar's fonts, both themes and its plugins. Call once, before the first frame.
 pub fn install(ctx: &egui::Context) {
     ctx.set_fonts(fonts());
     ctx.set_style_of(egui::Theme::Dark, style(&DARK));
@@ -553,6 +553,7 @@ pub fn install(ctx: &egui::Context) {
     // In this order, the guard sees a delayed click only once.
     ctx.add_plugin(edit_order::EditOrder::default());
     ctx.add_plugin(click_guard::ClickGuard::default());
+    ctx.add_plugin(crate::bidi::DisplayOrder);
 }
 
 pub(crate) fn fonts() -> FontDefinitions {
