@@ -35,6 +35,8 @@ const MIN_NARROW_CHARS: f32 = 12.0;
 const KEY_MARK_CHARS: f32 = 2.5;
 /// The average width of a letter in a heading, whose font is smaller.
 const HEADING_LETTER_CHARS: f32 = 0.88;
+/// How much wider than that an `m` or a `w` is.
+const WIDE_LETTER_EXTRA_CHARS: f32 = 0.4;
 
 /// A column of the table, in the order of display. The names are stored in the settings file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -134,6 +136,8 @@ pub struct FieldCatalog {
     /// The number of sampled rows with a decoded value, and of those in which it is an object.
     decoded_rows: usize,
     object_rows: usize,
+    /// An upper bound for the width of the sampled keys. It is close for JSON objects.
+    key_chars: usize,
     offset_chars: usize,
     schema_chars: usize,
 }
@@ -169,6 +173,11 @@ impl FieldCatalog {
                     .or_insert(FieldSummary::EMPTY);
                 summary.add(&FieldValue::Text(value.clone()), row, true);
             }
+            catalog.key_chars = catalog.key_chars.max(match row.key.as_deref() {
+                Some(json @ [b'{', b'"', .., b'}']) => json.len(),
+                Some(_) => usize::MAX,
+                None => 0,
+            });
             catalog.offset_chars = catalog.offset_chars.max(offset_text(row).len());
             let Some(value) = row.decoded.as_ref().and_then(|one| one.value.as_ref()) else {
                 continue;
@@ -431,6 +440,15 @@ impl FieldCatalog {
                 is_number: self.is_number(column),
             });
         }
+
+        // Every text becomes readable before a long one, such as a UUID, is shown whole.
+        for (one, missing) in placed.iter_mut().zip(&mut missing) {
+            let extra = left.min(*missing).min(min_chars - one.chars).max(0.0);
+            one.chars += extra;
+            *missing -= extra;
+            left -= extra;
+        }
+
         let whole_value = RecordColumn::whole(RecordPart::Value);
         for (one, missing) in placed.iter_mut().zip(missing) {
             let extra = left.min(missing).max(0.0);
@@ -464,8 +482,10 @@ impl FieldCatalog {
 
     /// The width that shows a column's heading and sampled values whole, and whether they may be shortened.
     fn wanted_chars(&self, column: &RecordColumn) -> (f32, bool) {
-        let heading =
-            self.short_heading(column).chars().count() as f32 * HEADING_LETTER_CHARS + 0.5;
+        let heading = self.short_heading(column);
+        let extra = heading.matches(['m', 'w']).count() as f32 * WIDE_LETTER_EXTRA_CHARS;
+        let heading = heading.chars().count() as f32 * HEADING_LETTER_CHARS + extra + 0.5;
+
         let (chars, is_text) = match column {
             RecordColumn::Time | RecordColumn::Headers => (0.0, false),
             RecordColumn::Topic => (MIN_AUTOMATIC_CHARS, true),
@@ -479,7 +499,10 @@ impl FieldCatalog {
             RecordColumn::Field(path) if path.steps.is_empty() => match path.part {
                 RecordPart::Key => {
                     let chars = self.summary(path).map_or(0, |summary| summary.chars);
-                    (chars.max("null".len()) as f32 + KEY_MARK_CHARS + 0.5, true)
+                    (
+                        chars.min(self.key_chars).max("null".len()) as f32 + KEY_MARK_CHARS + 0.5,
+                        true,
+                    )
                 }
                 RecordPart::Value => (MAX_FIELD_CHARS as f32, true),
             },
@@ -568,5 +591,36 @@ pub fn schema_text(value: &DecodedPart, topic: &str) -> String {
         (Some((subject, version)), _) if is_own(subject) => format!("v{version}"),
         (None, Some(id)) => format!("id {id}"),
         _ => subject_text(value).unwrap_or_default(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_leaves_room_for_the_value() {
+        let uuid = "7c5dc547-cb7e-4b41-9f24-1f665b41aa00";
+        for (key, root, expected) in [
+            (r#"{"id":7}"#, FieldValue::Object { len: 1 }, [11.0, 29.0]),
+            (uuid, FieldValue::Text(uuid.into()), [24.0, 16.0]),
+        ] {
+            let row = Arc::new(BrowseRow {
+                key: Some(key.as_bytes().into()),
+                ..BrowseRow::default()
+            });
+            let mut catalog = FieldCatalog::of("orders", std::slice::from_ref(&row));
+            catalog.note(&path_of(RecordPart::Key, &[]), &root, &row, true);
+
+            let columns = [RecordPart::Value, RecordPart::Key].map(RecordColumn::whole);
+            let space = TableSpace {
+                chars: 50.0,
+                gap_chars: 0.0,
+                time_chars: 10.0,
+                is_narrow: false,
+            };
+            let placed = catalog.place(&columns, &[], space);
+            assert_eq!([placed[1].chars, placed[2].chars], expected, "{key}");
+        }
     }
 }

@@ -142,6 +142,8 @@ pub fn progress_text(browse: &BrowseSnapshot) -> String {
     match browse.state {
         BrowseState::Running => format!("{scanned} …"),
         BrowseState::Paused => format!("{scanned} · stopped"),
+        // The scan reads ahead, so it can reach the end before all matches are listed.
+        BrowseState::LimitReached if browse.scanned >= browse.of => format!("first {scanned}"),
         BrowseState::LimitReached => scanned,
         BrowseState::Complete => {
             let time = match browse.elapsed_ms {
@@ -324,5 +326,12 @@ mod tests {
         ] {
             assert_eq!(progress_text(&browse(state, filter, from)), expected);
         }
+
+        let mut limited = browse(BrowseState::LimitReached, "bike", BrowseFrom::Newest);
+        (limited.of, limited.rows) = (limited.scanned, vec![Default::default(); 2]);
+        assert_eq!(
+            progress_text(&limited),
+            "first 2 matches · scanned 1,204 of 1,204"
+        );
     }
 }
