@@ -261,6 +261,7 @@ fn a_standalone_consumer_is_started_from_the_form() {
     });
     window.get_by_label("Consume").click();
     window.run();
+    assert!(window.query_by_label("New").is_none(), "a lone tab");
     window.get_by_label("Standalone").click();
     window.run();
     window.get_by_label("Partition number").focus();

@@ -77,8 +77,13 @@ fn draw_header(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
         (ConsumePanelPage::New, "New".to_owned(), true),
         (ConsumePanelPage::Running, running, has_consumers),
     ];
-    widgets::tabs_with_content(ui, &mut form.page, &pages);
-    ui.add_space(space::S);
+    // The scope keeps the ids of the fields below when the tabs appear.
+    ui.scope(|ui| {
+        if has_consumers || form.page == ConsumePanelPage::Running {
+            widgets::tabs_with_content(ui, &mut form.page, &pages);
+            ui.add_space(space::S);
+        }
+    });
 }
 
 fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm) {
