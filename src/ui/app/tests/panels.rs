@@ -488,7 +488,7 @@ fn a_producer_that_fails_says_so_once() {
     window.get_by_label("MESSAGE_TOO_LARGE (10)");
 }
 
-fn failing_producer() -> ProducerSnapshot {
+pub fn failing_producer() -> ProducerSnapshot {
     ProducerSnapshot {
         subjects: None,
         transactional: None,

@@ -53,6 +53,39 @@ fn with_loaded_record(fixture: &Fixture) -> (Window, ProduceOne) {
 }
 
 #[test]
+fn a_low_window_shows_a_copys_text_and_destination() {
+    let fixture = Fixture::shop();
+    let (_, mut record) = with_loaded_record(&fixture);
+    record.headers = vec![(b"trace".to_vec(), None); 3];
+    fixture.edit(|snapshot| snapshot.producers = vec![crate::panels::failing_producer()]);
+    let mut window = open(&fixture, egui::vec2(1000.0, 467.0), true, |_| {});
+    window.state_mut().state_mut().open_produce(record);
+    window.run();
+    assert!(window.query_by_label("Running").is_none());
+
+    let footer = window.get_by_label_contains("sent unchanged").rect().top();
+    assert!(window.get_by_label("Record value").rect().center().y < footer);
+    assert!(window.get_by_label("fixed").rect().bottom() > footer);
+
+    click(&mut window, "to partition 1 · 3 headers");
+    for label in ["Header 3 key", "fixed"] {
+        assert!(
+            window.get_by_label(label).rect().bottom() < footer,
+            "{label}"
+        );
+    }
+
+    type_over(&mut window, "Record key", "abc");
+    let partitions = klar_source::SnapshotSource::latest(&fixture)
+        .topic("orders")
+        .unwrap()
+        .partitions
+        .len();
+    let partition = klar_base::ids::partition_for_key(b"abc", partitions as i32);
+    window.get_by_label(&format!("to partition {partition} · 3 headers"));
+}
+
+#[test]
 fn the_only_send_button_writes_to_the_records_topic_and_partition() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |_| {});

@@ -16,7 +16,7 @@ use super::{field, schema_fields};
 use crate::context::ViewContext;
 
 /// Below this height, the form scrolls instead.
-const MIN_TEXT_HEIGHT: f32 = 140.0;
+pub const MIN_TEXT_HEIGHT: f32 = 140.0;
 /// Up to this height, a copy's text leaves only one row of the fields below it in sight.
 const COPY_TEXT_HEIGHT: f32 = 340.0;
 const FORMAT_BUTTON_WIDTH: f32 = 3.0 * size::CONTROL;

@@ -23,7 +23,10 @@ const RUNNING_LIST_HEIGHT: f32 = 104.0;
 /// Draws the result of the last send, and the buttons below it. They are at the bottom of the panel, so nothing moves
 /// them.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut ProducePanelState) {
-    draw_running_producers(ui, view);
+    // A copy needs the room for its text.
+    if !panel.form.edits_copy() {
+        draw_running_producers(ui, view);
+    }
     draw_last_result(ui, view);
     draw_buttons(ui, view, panel);
 }

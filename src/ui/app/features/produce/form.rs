@@ -389,6 +389,10 @@ impl ProduceForm {
         }
     }
 
+    pub fn edits_copy(&self) -> bool {
+        self.original.is_some() && self.mode == ProduceMode::Once
+    }
+
     pub fn is_transactional(&self) -> bool {
         self.mode == ProduceMode::AtRate && self.transactions.enabled
     }

@@ -1,5 +1,6 @@
 //! The produce panel: one record or a stream of them, sent by klar's own producer.
 
+use egui::style::ScrollAnimation;
 use egui::{ComboBox, Frame, Label, Panel, RichText, ScrollArea, Ui};
 use klar_base::ids::{PartitionIndex, partition_by_librdkafka, partition_for_key};
 use klar_model::{Acks, PartitionBy, RecordPart, TopicSnapshot, one_line};
@@ -8,12 +9,13 @@ use klar_widgets as widgets;
 use klar_widgets::input::click_guard;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
+use super::editor::MIN_TEXT_HEIGHT;
 use super::form::{
     BytesField, FieldEncoding, HeaderInput, MAX_HEADER_ROWS, ProduceForm, ProduceMode,
 };
 use super::state::{EditStatus, MAX_UNSENT_EDITS, ProducePanelState};
 use super::templates::{PLACEHOLDERS, TEMPLATES};
-use super::{field, footer, schema_fields, transaction_fields};
+use super::{destination, field, footer, schema_fields, transaction_fields};
 use crate::components::forms::compression::COMPRESSIONS;
 use crate::context::ViewContext;
 use crate::context::shortcut_scope::ShortcutScope;
@@ -21,6 +23,7 @@ use crate::context::state::{FormPanel, TopicTab, UiState, ViewKey};
 
 /// More headers than this are folded.
 const MAX_UNFOLDED_HEADERS: usize = 2;
+const HEADERS_FOLD: &str = "Copied headers";
 
 /// Whether the panel is as large as the reader. Beside a view that shows the records arriving, it stays narrow.
 pub fn is_full_size(state: &UiState) -> bool {
@@ -30,8 +33,9 @@ pub fn is_full_size(state: &UiState) -> bool {
 fn is_expanded(state: &UiState, panel: &ProducePanelState) -> bool {
     let shows_records =
         state.location.view == ViewKey::Topics && state.tab() == Some(TopicTab::Records);
-    let edits_copy = panel.form.original.is_some() && panel.form.mode == ProduceMode::Once;
-    panel.is_expanded.unwrap_or(shows_records || edits_copy)
+    panel
+        .is_expanded
+        .unwrap_or(shows_records || panel.form.edits_copy())
 }
 
 /// Draws the panel in the inspector's place.
@@ -39,7 +43,10 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     // The state is taken out while it is drawn, so that the rest of the context can still be borrowed.
     let mut panel = std::mem::take(view.state.features.get_mut::<ProducePanelState>());
     panel.observe(view.state.produce_sent.as_ref());
-    draw_title(ui, view, &mut panel);
+    let reveals_destination = draw_title(ui, view, &mut panel);
+    if reveals_destination {
+        widgets::set_fold_open(ui.ctx(), HEADERS_FOLD, true);
+    }
     ui.scope(|ui| draw_unsent_edit(ui, view, &mut panel));
     update(view, &mut panel);
     let before = panel.form.clone();
@@ -61,6 +68,9 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
             ui.set_width(ui.available_width() - space::M);
             draw_form(ui, view, &mut panel, free_height);
             panel.fields_height = (ui.min_rect().height() - panel.editor.height).round();
+            if reveals_destination {
+                ui.scroll_to_cursor_animation(None, ScrollAnimation::none());
+            }
         });
     click_guard::relayout_if_footer_resized(ui.ctx(), "produce fields", panel.fields_height);
 
@@ -90,20 +100,24 @@ fn update(view: &ViewContext<'_>, panel: &mut ProducePanelState) {
     panel.editor.update(view, &panel.form);
 }
 
-fn draw_title(ui: &mut Ui, view: &ViewContext<'_>, panel: &mut ProducePanelState) {
+/// Returns true if the user asks for the headers and the partition.
+fn draw_title(ui: &mut Ui, view: &ViewContext<'_>, panel: &mut ProducePanelState) -> bool {
     ui.horizontal(|ui| {
         widgets::heading(ui, "Produce");
         // These layouts have a side panel of one size.
         if view.state.presenter.is_on || view.state.shows_stage() {
-            return;
+            return destination::draw(ui, view, &panel.form);
         }
         ui.with_layout(egui::Layout::right_to_left(egui::Align::Center), |ui| {
             let is_expanded = is_expanded(view.state, panel);
             if widgets::link(ui, if is_expanded { "Shrink" } else { "Expand" }).clicked() {
                 panel.is_expanded = Some(!is_expanded);
             }
-        });
-    });
+            destination::draw(ui, view, &panel.form)
+        })
+        .inner
+    })
+    .inner
 }
 
 /// Offers the newest edit that another record has replaced before it was sent.
@@ -162,6 +176,7 @@ fn draw_form(
     panel: &mut ProducePanelState,
     free_height: f32,
 ) {
+    let reveals_text = panel.wants_focus && panel.form.original.is_some();
     let focuses_key = direct_focus(view.state, panel);
     let form = &mut panel.form;
     let modes = [
@@ -185,6 +200,14 @@ fn draw_form(
         |ui, form| schema_fields::draw(ui, view, form, RecordPart::Key),
     );
     panel.editor.draw(ui, view, form, free_height);
+    if reveals_text {
+        let top = ui.min_rect().bottom() - panel.editor.height;
+        let first_lines = ui
+            .min_rect()
+            .with_min_y(top)
+            .with_max_y(top + MIN_TEXT_HEIGHT);
+        ui.scroll_to_rect_animation(first_lines, None, ScrollAnimation::none());
+    }
     if form.mode == ProduceMode::AtRate {
         field::pair(ui, form, rate_fields, |ui, form| {
             transaction_fields::draw(ui, &mut form.transactions)
@@ -197,9 +220,7 @@ fn draw_form(
         .is_some_and(|original| original.header_count > MAX_UNFOLDED_HEADERS)
     {
         let is_invalid = form.check().is_err_and(|why| why.starts_with("Header"));
-        widgets::fold(ui, "Copied headers", is_invalid, |ui| {
-            header_fields(ui, form)
-        });
+        widgets::fold(ui, HEADERS_FOLD, is_invalid, |ui| header_fields(ui, form));
     } else {
         header_fields(ui, form);
     }
