@@ -256,7 +256,15 @@ struct EframeApp<'a> {
 impl eframe::App for EframeApp<'_> {
     /// eframe calls this even while it draws no frames.
     fn logic(&mut self, ctx: &egui::Context, _frame: &mut eframe::Frame) {
-        self.is_close_requested |= ctx.input(|input| input.viewport().close_requested());
+        if ctx.input(|input| input.viewport().close_requested()) {
+            self.is_close_requested = self.window.request_close();
+            if !self.is_close_requested {
+                ctx.send_viewport_cmd(egui::ViewportCommand::CancelClose);
+                ctx.send_viewport_cmd(egui::ViewportCommand::Minimized(false));
+                ctx.send_viewport_cmd(egui::ViewportCommand::Focus);
+            }
+        }
+
         if ctx.input(|input| input.viewport().visible()) == Some(false) {
             self.window.shown_mut().on_hidden();
         }

@@ -162,6 +162,30 @@ fn assert_no_secret_in(home: &Path) {
 }
 
 #[test]
+fn closing_the_window_asks_before_it_discards_an_edit() {
+    let home = tempfile::tempdir().unwrap();
+    let mut user = WindowDriver::at(home.path(), ABSENT);
+    user.state().produce_into("orders");
+    user.0.run_steps(3);
+    assert!(user.0.state_mut().request_close());
+
+    user.fill("Record key", "edited");
+    // The second topic sets the edit aside.
+    for topic in ["orders", "payments"] {
+        user.state().produce_into(topic);
+        assert!(!user.0.state_mut().request_close());
+        user.0.run_steps(3);
+        assert!(user.sees("An edit for orders was not sent. Closing discards"));
+        user.click("Cancel");
+    }
+
+    assert!(!user.0.state_mut().request_close());
+    user.0.run_steps(3);
+    user.click("Close window");
+    assert!(user.0.state_mut().request_close());
+}
+
+#[test]
 fn a_cluster_is_opened_saved_opened_again_and_forgotten() {
     let home = tempfile::tempdir().unwrap();
     let mut user = WindowDriver::at(home.path(), IN_MEMORY);
@@ -379,11 +403,14 @@ fn a_registry_from_a_file_is_confirmed_once_for_exactly_its_address() {
     user.click("Use this registry");
     user.wait_until(|user| user.sees("subject orders-value"));
     assert!(user.state().clusters[1].access.registry.is_some());
-    user.state().open_subject("orders-value", None);
-    user.wait_until(|user| user.sees("Avro · id 1"));
+
     reopen_schemas(home.path(), "subject orders-value");
     fs::write(&file, format!("schema.registry.url={url}/other\n")).unwrap();
     reopen_schemas(home.path(), "Use this schema registry?");
+
+    // This comes last, because a new window would reopen on the subject's page.
+    user.state().open_subject("orders-value", None);
+    user.wait_until(|user| user.sees("Avro · id 1"));
     live.close();
 }
 

@@ -49,10 +49,23 @@ pub struct ProducePanelState {
 
 impl ProducePanelState {
     pub(super) fn observe(&mut self, sent: Option<&SentCommand>) {
-        let is_written = sent.is_some_and(|sent| matches!(sent.result, Some(Ok(_))));
-        if self.status == EditStatus::Sending && is_written {
+        if self.is_written(sent) {
             self.status = EditStatus::Clean;
         }
+    }
+
+    fn is_written(&self, sent: Option<&SentCommand>) -> bool {
+        self.status == EditStatus::Sending
+            && sent.is_some_and(|sent| matches!(sent.result, Some(Ok(_))))
+    }
+
+    /// The topic of the newest edit that the cluster does not have.
+    pub(crate) fn unsent_topic(&self, sent: Option<&SentCommand>) -> Option<&str> {
+        let is_unsent = self.status != EditStatus::Clean && !self.is_written(sent);
+        let form = is_unsent
+            .then_some(&self.form)
+            .or(self.unsent_edits.last())?;
+        Some(&form.topic)
     }
 
     /// Prepares for another record in the form, and keeps the present one if it has an unsent edit.

@@ -1,9 +1,9 @@
 //! The dialogs that list, open, close and forget clusters, and their effects. They belong to the window, not to the
 //! cluster it shows.
 
-use egui::{Context, Ui};
+use egui::{Context, Ui, ViewportCommand};
 use klar_connection::ClusterAccess;
-use klar_model::Failure;
+use klar_model::{Failure, one_line};
 use klar_widgets::input::file_drop;
 use klar_widgets::theme::size;
 
@@ -23,6 +23,8 @@ pub enum ClusterDialog {
     Form(Box<ConnectionForm>),
     Forget(String),
     Close(String),
+    /// Closing the window would lose an edit for this topic.
+    Quit(String),
 }
 
 impl MainWindow {
@@ -121,16 +123,28 @@ impl MainWindow {
             }
             ClusterDialog::Forget(name) => {
                 let consequence = "Removes it from the list and deletes its passwords from the keyring. The cluster and your files are not affected.";
-                if let Some(yes) = list::confirm(ui, "Forget", name, consequence) {
+                if let Some(yes) = list::confirm(ui, "Forget", "cluster", name, consequence) {
                     if yes && let Err(failure) = self.forget(name) {
                         self.show_error(&failure);
                     }
                     return Some(ClusterDialog::List);
                 }
             }
+            ClusterDialog::Quit(topic) => {
+                let consequence = format!(
+                    "An edit for {} was not sent. Closing discards all edits that are neither sent nor saved.",
+                    one_line(topic)
+                );
+                match list::confirm(ui, "Close", "window", "the window", &consequence) {
+                    // The dialog stays open, so that `request_close` accepts this request.
+                    Some(true) => ui.ctx().send_viewport_cmd(ViewportCommand::Close),
+                    Some(false) => return None,
+                    None => {}
+                }
+            }
             ClusterDialog::Close(name) => {
-                let consequence = "Closing stops klar's producers, consumers, imports, exports and copies on this cluster.";
-                if let Some(yes) = list::confirm(ui, "Close", name, consequence) {
+                let consequence = "Closing stops klar's producers, consumers, imports, exports and copies on this cluster. Unsent edits are lost.";
+                if let Some(yes) = list::confirm(ui, "Close", "cluster", name, consequence) {
                     if yes {
                         self.close_tab(name);
                     }

@@ -122,13 +122,19 @@ fn draw_row_text(ui: &mut Ui, row: &ClusterListRow) {
 }
 
 /// Asks for confirmation of an action on a cluster. Returns `None` until the user answers.
-pub fn confirm(ui: &mut Ui, action: &str, name: &str, consequence: &str) -> Option<bool> {
+pub fn confirm(
+    ui: &mut Ui,
+    action: &str,
+    kind: &str,
+    name: &str,
+    consequence: &str,
+) -> Option<bool> {
     widgets::title(ui, &format!("{action} {}?", one_line(name)));
     widgets::paragraph(ui, consequence);
     ui.add_space(space::S);
     let answer = ui.horizontal(|ui| {
         let yes =
-            enter_key::focus_on_enter(widgets::danger_button(ui, &format!("{action} cluster")))
+            enter_key::focus_on_enter(widgets::danger_button(ui, &format!("{action} {kind}")))
                 .clicked();
         let no = widgets::button(ui, "Cancel").clicked();
         (yes || no).then_some(yes)

@@ -31,6 +31,7 @@ use crate::context::shortcut_scope::ShortcutScope;
 use crate::context::state::notices::CornerNotice;
 use crate::context::state::{ClusterListRequest, DialogKind, OpenCluster};
 use crate::features::copying::state::CopyList;
+use crate::features::produce::state::ProducePanelState;
 use crate::features::saved::state::SavedList;
 
 /// The index of the tab of klar's own cluster.
@@ -67,6 +68,14 @@ impl ClusterTabState {
         (self.cluster.confirmed_registry.as_deref() == Some(url)).then_some(url)
     }
 
+    fn unsent_topic(&self) -> Option<&str> {
+        let state = &self.app.state;
+        state
+            .features
+            .get::<ProducePanelState>()
+            .unsent_topic(state.produce_sent.as_ref())
+    }
+
     fn is_busy(&self) -> bool {
         let snapshot = self.app.source.latest();
         let mut transfers = snapshot.transfers.iter();
@@ -74,6 +83,7 @@ impl ClusterTabState {
             || !snapshot.producers.is_empty()
             || !snapshot.consumers.is_empty()
             || !snapshot.share_consumers.is_empty()
+            || self.unsent_topic().is_some()
     }
 }
 
@@ -180,6 +190,19 @@ impl MainWindow {
             self.show_error(&failure);
             ctx.request_repaint();
         }
+    }
+
+    /// Returns whether the window may close. If that would lose an edit it asks, and accepts a second request meanwhile.
+    pub fn request_close(&mut self) -> bool {
+        if matches!(self.dialog, Some(ClusterDialog::Quit(_))) || !self.tabs[OWN_TAB].app.is_live {
+            return true;
+        }
+        let Some(topic) = self.tabs.iter().find_map(ClusterTabState::unsent_topic) else {
+            return true;
+        };
+
+        self.set_dialog(Some(ClusterDialog::Quit(topic.to_owned())));
+        false
     }
 
     /// Call when the window closes.

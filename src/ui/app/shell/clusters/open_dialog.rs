@@ -184,7 +184,7 @@ impl ConnectionForm {
         widgets::paragraph(
             ui,
             if self.status.is_busy {
-                "Reconnecting stops klar's producers, consumers and transfers on this cluster."
+                "Reconnecting stops klar's producers, consumers and transfers on this cluster. Unsent edits are lost."
             } else {
                 "Apache Kafka or any Kafka-compatible service. It opens read-only."
             },
