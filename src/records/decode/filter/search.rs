@@ -143,6 +143,23 @@ impl TextPattern {
         Ok(if_not_found)
     }
 
+    /// Whether a match could include a character that this JSON writes as an escape.
+    fn may_match_an_escape(&self, json: &[u8]) -> bool {
+        let mut backslashes = memchr::memchr_iter(b'\\', json);
+        let needle = match self {
+            TextPattern::Ascii(needle) if needle.is_ascii() => needle,
+            _ => return backslashes.next().is_some(),
+        };
+
+        backslashes.any(|at| match json[at + 1..] {
+            [b'u', b'0', b'0', b'0'..=b'7', ..] => true,
+            [b'u', ..] => false,
+            [b'b' | b'f' | b'n' | b'r' | b't', ..] => needle.iter().any(u8::is_ascii_control),
+            [sign @ (b'"' | b'\\' | b'/'), ..] => needle.contains(&sign),
+            _ => true,
+        })
+    }
+
     /// Fails if the part cannot be decoded and its bytes do not match.
     fn is_in_part(&self, part: &RecognizedPart<'_>, kind: FilterKind) -> FieldResult<bool> {
         let mut search = ValueSearch {
@@ -159,10 +176,11 @@ impl TextPattern {
                 ..
             } => is_in_values()
                 .or_else(|error| self.is_in(part.payload).then_some(true).ok_or(error)),
-            // JSON without escapes contains its values as they are, unless it is UTF-16, which has zero bytes.
+            // Apart from escapes, JSON contains its values as they are, unless it is UTF-16, which has zero bytes.
             ReadMethod::ProbablyJson
                 if kind == FilterKind::Text
-                    && memchr::memchr2(b'\\', 0, part.payload).is_none()
+                    && memchr::memchr(0, part.payload).is_none()
+                    && !self.may_match_an_escape(part.payload)
                     && !is_envelope_with_decimals(part.payload) =>
             {
                 Ok(self.is_in(part.payload))

@@ -442,3 +442,21 @@ fn a_binary_header_matches_as_its_number_and_as_its_bytes() {
         assert_eq!(verdict, FilterVerdict::Match, "{filter}");
     }
 }
+
+#[test]
+fn text_is_found_beside_and_across_every_kind_of_escape() {
+    for (stored, text) in [
+        (r"Troms\u00f8 17", "17"),
+        (r"Troms\u00f8", "tromsø"),
+        (r"\u00f8 \u004fslo", "oslo"),
+        (r"a\/b", "a/b"),
+        (r"a\\north", r"a\north"),
+        (r"a\tb", "a\tb"),
+        (r#"a\"b"#, "a\"b"),
+    ] {
+        let json = format!(r#"{{"note":"{stored}"}}"#);
+        let verdict = |text| TestDecoder::automatic().verdict(text, &record(json.as_bytes()));
+        assert_eq!(verdict(text), FilterVerdict::Match, "{stored}");
+        assert_eq!(verdict("bergen"), FilterVerdict::NoMatch, "{stored}");
+    }
+}
