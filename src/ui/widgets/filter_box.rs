@@ -45,6 +45,14 @@ pub enum FilterInput {
 }
 
 impl FilterBox {
+    fn id() -> Id {
+        Id::unique("record filter")
+    }
+
+    pub fn has_focus(ctx: &egui::Context) -> bool {
+        ctx.memory(|memory| memory.has_focus(Self::id()))
+    }
+
     pub fn text(&self) -> &str {
         &self.text
     }
@@ -76,7 +84,7 @@ impl FilterBox {
         takes_focus: bool,
         offers_save: bool,
     ) -> Option<FilterInput> {
-        let id = Id::unique("record filter");
+        let id = Self::id();
         let highlighted = self.highlighted;
         let chosen = self.handle_keys(ui, id);
         let mut input = chosen.map(|index| self.complete(ui, id, index));

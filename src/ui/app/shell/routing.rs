@@ -7,6 +7,7 @@ use crate::context::ViewContext;
 use crate::context::state::{NavigationTarget, TrafficTab, UiState};
 use crate::features::copying::state::CopyList;
 use crate::features::flow::state::FlowViewState;
+use crate::features::produce::actions::edit_copy_at;
 use crate::features::records::state::RecordsRequest;
 use crate::features::{cluster, consume, groups, saved, schemas, start, transfers};
 
@@ -41,7 +42,7 @@ fn open(state: &mut UiState, snapshot: &ClusterSnapshot, target: NavigationTarge
         NavigationTarget::ProduceInTransactions(topic) => {
             state.write_in_transactions(topic.as_deref())
         }
-        NavigationTarget::EditRecord(copy) => state.open_produce_copy(*copy),
+        NavigationTarget::EditRecord(copy, field) => edit_copy_at(state, *copy, &field),
         NavigationTarget::SaveFilter => saved::state::ask_for_name(state, None),
         NavigationTarget::SaveRecord(record) => saved::state::ask_for_name(state, Some(*record)),
         NavigationTarget::Consume => state.open_consume_panel(snapshot),

@@ -293,11 +293,9 @@ fn an_unhandled_key_is_dropped_after_its_frame() {
     let mut window = open(&Fixture::shop(), SIZES[0], true, |state| {
         state.open_topic("orders");
     });
-    // The log lanes have neither rows nor a filter.
-    for key in [Key::ArrowDown, Key::Slash] {
-        window.key_press(key);
-        window.run();
-    }
+    // The log lanes have no rows.
+    window.key_press(Key::ArrowDown);
+    window.run();
     window.key_press(Key::Escape);
     window.run();
     window.key_press(Key::Escape);

@@ -60,12 +60,12 @@ impl TextDocument {
         }
     }
 
-    /// Indented JSON, or the text as it is if it cannot be indented.
+    /// Indented JSON for reading, or the text as it is if it cannot be indented.
     pub fn json(text: &str) -> TextDocument {
         let Ok(indented) = json_format::indent(text) else {
             return TextDocument::plain(text.to_owned());
         };
-        let mut document = TextDocument::plain(indented);
+        let mut document = TextDocument::plain(unescape_visible_characters(&indented));
         document.is_json = true;
         document.index_fields();
         document
@@ -179,4 +179,33 @@ impl TextDocument {
         let value = &field[colon.map_or(0, |(at, _)| at + 1)..];
         json_format::indent(value.trim_end_matches(',')).ok()
     }
+}
+
+/// Turns `\u00f8` into `ø`, since Python and PHP escape everything beyond ASCII. Invisible characters stay escaped.
+fn unescape_visible_characters(json: &str) -> String {
+    const ESCAPE_BYTES: usize = r"\u0000".len();
+    let is_visible = |character: &char| {
+        !character.is_ascii() && (character.is_alphabetic() || character.escape_debug().len() == 1)
+    };
+
+    let (mut text, mut rest) = (String::with_capacity(json.len()), json);
+    while let Some(at) = rest.find('\\') {
+        let units = [at, at + ESCAPE_BYTES].into_iter().map_while(|start| {
+            let digits = rest.get(start..start + ESCAPE_BYTES)?.strip_prefix(r"\u")?;
+            u16::from_str_radix(digits, 16).ok()
+        });
+        let character = char::decode_utf16(units)
+            .next()
+            .and_then(Result::ok)
+            .filter(is_visible);
+
+        // In valid JSON, an ASCII character follows each backslash.
+        let (kept, next) = character.map_or((at + 2, at + 2), |character| {
+            (at, at + character.len_utf16() * ESCAPE_BYTES)
+        });
+        text.push_str(&rest[..kept]);
+        text.extend(character);
+        rest = &rest[next..];
+    }
+    text + rest
 }

@@ -135,3 +135,19 @@ fn the_history_forgets_its_oldest_steps() {
     while history.step(&mut document, false).is_some() {}
     assert_eq!(document.text(), "..");
 }
+
+#[test]
+fn only_visible_characters_of_json_are_unescaped() {
+    let escaped = r#""Troms\u00f8 \u041c\u0438\u0440 \u20AC\ud83d\ude00""#;
+    assert_eq!(
+        TextDocument::json(escaped).text(),
+        "\"Tromsø Мир €\u{1f600}\""
+    );
+
+    for kept in [
+        r#""\\u00f8 \u0022\n\u00a0\u202e\ud83d é\\""#,
+        r"no JSON \u00f8\",
+    ] {
+        assert_eq!(TextDocument::json(kept).text(), kept);
+    }
+}

@@ -27,6 +27,7 @@ pub struct TextView {
     /// The selection lies between these two byte offsets.
     anchor: usize,
     caret: usize,
+    initial_caret: Option<usize>,
     /// The horizontal position that the caret keeps while it moves up and down.
     goal_x: Option<f32>,
     /// What an input method has composed but not committed.
@@ -73,6 +74,14 @@ impl TextView {
     pub fn edit(&mut self, text: String) {
         let document = Arc::new(TextDocument::editable(text));
         self.load(document, Some(EditHistory::default()));
+        if let Some(offset) = self.initial_caret.take() {
+            self.reveal_range(offset..offset);
+        }
+    }
+
+    /// Chooses where the next [`TextView::edit`] puts the caret.
+    pub fn start_next_edit_at(&mut self, offset: usize) {
+        self.initial_caret = Some(offset);
     }
 
     fn load(&mut self, document: Arc<TextDocument>, history: Option<EditHistory>) {

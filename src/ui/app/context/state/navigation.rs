@@ -23,7 +23,8 @@ pub enum NavigationTarget {
     /// The produce panel, set to a stream of records in transactions.
     ProduceInTransactions(Option<String>),
     /// The produce panel, filled with a record and the subjects that encode it.
-    EditRecord(Box<RecordCopy>),
+    /// The editor's caret starts at this field of the value.
+    EditRecord(Box<RecordCopy>, Vec<klar_model::PathStep>),
     /// The dialog that saves the open topic's filter.
     SaveFilter,
     SaveRecord(Box<RecordCopy>),

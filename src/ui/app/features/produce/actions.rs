@@ -1,12 +1,14 @@
 //! Actions of the record editor, and on the transaction of one of klar's built-in producers.
 
-use klar_model::{Command, EndTransaction};
+use klar_model::{Command, EndTransaction, PathStep};
+use klar_query::json_format::range_of_path;
 
 use super::state::{EditorRequest, ProducePanelState};
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
+use crate::context::record_copy::RecordCopy;
 use crate::context::shortcut::{KeyShortcut, SAVE_KEYS, SEND_KEYS};
-use crate::context::state::{FormPanel, SelectedItem};
+use crate::context::state::{FormPanel, SelectedItem, UiState};
 
 pub const ACTIONS: &[UiAction] = &[
     editor_action("Send the edited record", Some(SEND_KEYS), |view| {
@@ -99,4 +101,15 @@ const fn editor_action(
 fn request(view: &mut ViewContext<'_>, request: EditorRequest) {
     view.state.features.get_mut::<ProducePanelState>().request = Some(request);
     view.ctx.request_repaint();
+}
+
+/// Opens the editor with its caret at a field of the value.
+pub fn edit_copy_at(state: &mut UiState, copy: RecordCopy, field: &[PathStep]) {
+    state.open_produce_copy(copy);
+
+    let panel = state.features.get_mut::<ProducePanelState>();
+    if let Some(value) = range_of_path(&panel.form.value.text, field).filter(|_| !field.is_empty())
+    {
+        panel.editor.text_view.start_next_edit_at(value.start);
+    }
 }

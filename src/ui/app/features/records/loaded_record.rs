@@ -5,7 +5,7 @@ use std::sync::Arc;
 use egui::{Id, Ui};
 use klar_decode::node_json;
 use klar_model::{
-    BrowseState, CellKind, DecodedPart, DecodedRecord, FieldTree, FocusedRecordFields,
+    BrowseState, CellKind, DecodedPart, DecodedRecord, FieldPath, FieldTree, FocusedRecordFields,
     RecordAddress, RecordDetail, RecordFormat, RecordLookup, RecordPart, RecordSelection,
     SearchSlot, WholePart, WholeRecord,
 };
@@ -58,6 +58,7 @@ pub fn find_detail<'a>(
     address: &RecordAddress,
 ) -> Result<&'a RecordDetail, &'a str> {
     let place = (address.partition, address.offset);
+    let partition = view.snapshot.partition(&address.topic, address.partition);
     let saved = view
         .recording
         .record(view.snapshot, &address.topic, place.0, place.1);
@@ -78,6 +79,9 @@ pub fn find_detail<'a>(
         }
         _ if view.present.is_some() => {
             Err("This record was not on screen at the time, so its contents were not recorded.")
+        }
+        _ if partition.is_some_and(|partition| !partition.has_live_leader()) => {
+            Err("This partition has no running leader. The record appears when it has one again.")
         }
         _ => Err(LOADING),
     }
@@ -214,10 +218,19 @@ impl<'a> LoadedRecord<'a> {
         view.copy(text, confirmation);
     }
 
+    /// Opens a copy in the editor, at this field if it belongs to the value.
+    pub fn edit(&self, view: &mut ViewContext<'_>, path: Option<&FieldPath>) {
+        let path = path.filter(|path| path.part == RecordPart::Value);
+        let field = path.map(|path| path.steps.clone()).unwrap_or_default();
+        view.state
+            .navigate(NavigationTarget::EditRecord(self.editable_copy(), field));
+    }
+
     pub fn draw_edit_button(
         &self,
         ui: &mut Ui,
         view: &mut ViewContext<'_>,
+        path: Option<&FieldPath>,
         button: fn(&mut Ui, &str) -> egui::Response,
     ) {
         let read_only = view.read_only_reason();
@@ -230,8 +243,7 @@ impl<'a> LoadedRecord<'a> {
                 .on_hover_text("E in the reader")
                 .clicked()
         {
-            view.state
-                .navigate(NavigationTarget::EditRecord(self.editable_copy()));
+            self.edit(view, path);
         }
     }
 

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use klar_model::{Failure, one_line};
+use klar_widgets::filter_box::FilterBox;
 
 use super::items::SavedItem;
 use crate::context::ViewContext;
@@ -19,8 +20,8 @@ pub const ACTIONS: &[UiAction] = &[with_shortcut(
     |view| {
         let location = &view.state.location;
         location.records_topic().is_some()
-            && !location.shows_reader
-            && !view.state.shows_form_panel()
+            && (FilterBox::has_focus(view.ctx)
+                || !location.shows_reader && !view.state.shows_form_panel())
     },
     |view| ask_for_name(view.state, None),
 )];
@@ -102,7 +103,7 @@ pub(super) fn open_awaited_record(view: &mut ViewContext<'_>) -> Option<()> {
         warn(view, "This cluster lacks the record's schema", what);
     }
     view.state
-        .navigate(NavigationTarget::EditRecord(Box::new(copy)));
+        .navigate(NavigationTarget::EditRecord(Box::new(copy), Vec::new()));
     Some(())
 }
 

@@ -46,8 +46,11 @@ pub const ACTIONS: &[UiAction] = &[
         name: "Filter this list",
         group: "Window",
         shortcut: Some(KeyShortcut::plain(Key::Slash)),
-        is_enabled: shows_filter,
-        run: |view| view.state.focus_filter = true,
+        is_enabled: |view| {
+            shows_filter(view)
+                || view.state.location.view == ViewKey::Topics && view.present.is_none()
+        },
+        run: focus_filter,
     },
     UiAction {
         name: "Up one level",
@@ -285,6 +288,16 @@ fn shows_filter(view: &ViewContext<'_>) -> bool {
         ),
         _ => true,
     }
+}
+
+/// A topic's tab without a filter leads to the filter of its records.
+fn focus_filter(view: &mut ViewContext<'_>) {
+    if !shows_filter(view)
+        && let Some(topic) = view.state.location.open_topic.clone()
+    {
+        view.state.open_tab(&topic, TopicTab::Records);
+    }
+    view.state.focus_filter = true;
 }
 
 const fn timeline_span_action(name: &'static str, run: fn(&mut ViewContext<'_>)) -> UiAction {

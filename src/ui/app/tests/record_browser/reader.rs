@@ -1,6 +1,7 @@
 //! The reader: opening at a match, whole values, versions of a key, comparisons and headers.
 
 use egui::Modifiers;
+use klar_app::features::produce::state::ProducePanelState;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_cluster::Cluster;
 use klar_cluster::sources::{RemoteClusterConfig, RemoteSource};
@@ -32,8 +33,8 @@ fn find(window: &mut Window, text: &str) {
     a_second_later(window);
 }
 
-fn cluster_with_orders() -> Cluster {
-    let cluster = Cluster::with_brokers(1).unwrap();
+fn cluster_with_orders(brokers: u32) -> Cluster {
+    let cluster = Cluster::with_brokers(brokers).unwrap();
     let topic = Command::CreateTopic {
         name: "orders".into(),
         partitions: 1,
@@ -115,6 +116,47 @@ fn keys_move_on_find_a_field_and_filter_by_it() {
 }
 
 #[test]
+fn the_editor_opens_at_the_field_that_was_read() {
+    let mut window = open_records(&avro_shop());
+    select_order(&mut window, 2);
+    press_until(&mut window, Key::Enter, "Text of the record");
+    find(&mut window, "total");
+
+    click(&mut window, "Edit a copy");
+    a_second_later(&mut window);
+    window.event(egui::Event::Text("1".into()));
+    a_second_later(&mut window);
+    let text = &state(&mut window)
+        .features
+        .get::<ProducePanelState>()
+        .form
+        .value
+        .text
+        .clone();
+    assert!(text.contains(r#""total": 1249.90,"#), "{text}");
+}
+
+#[test]
+fn the_filter_is_reached_from_the_log_and_saved_beside_the_reader() {
+    let fixture = avro_shop();
+    let mut window = open(&fixture, SIZES[0], true, |state| state.open_log("orders"));
+    press(&mut window, Modifiers::NONE, Key::Slash);
+    window.event(egui::Event::Text("oslo".into()));
+    press(&mut window, Modifiers::NONE, Key::Enter);
+    assert_eq!(last_filter(&fixture), "oslo");
+
+    select_order(&mut window, 2);
+    click(&mut window, "Open at full size");
+    press(&mut window, Modifiers::NONE, Key::Slash);
+    press(&mut window, Modifiers::COMMAND, Key::S);
+    assert_eq!(
+        state(&mut window).dialog,
+        Some(klar_app::context::state::DialogKind::SaveByName)
+    );
+    assert!(!shows(&window, "sees the record's key"));
+}
+
+#[test]
 fn the_reader_fits_small_windows_and_gives_the_width_back() {
     for size in [SIZES[2], (SIZES[2] / 1.5).round()] {
         let mut window = open_records_in(&avro_shop(), size, false);
@@ -156,7 +198,7 @@ fn the_log_fits_beside_the_reader() {
 
 #[test]
 fn versions_of_an_avro_key_say_what_changed() {
-    let cluster = cluster_with_orders();
+    let cluster = cluster_with_orders(1);
     let encoder = register(&cluster, order_schema().bundle.root);
     let paid = order_json(0).replace("NEW", "PAID");
     for (key, json) in [
@@ -208,7 +250,7 @@ fn versions_of_an_avro_key_say_what_changed() {
 
 #[test]
 fn two_records_of_a_remote_cluster_are_compared_with_their_headers() {
-    let cluster = cluster_with_orders();
+    let cluster = cluster_with_orders(1);
     for (key, total) in [("a", 200_i64), ("b", 300)] {
         let record = ProduceOne {
             topic: "orders".into(),
@@ -258,7 +300,7 @@ fn two_records_of_a_remote_cluster_are_compared_with_their_headers() {
 
 #[test]
 fn values_beyond_the_snapshots_limits_are_read_to_their_end() {
-    let cluster = cluster_with_orders();
+    let cluster = cluster_with_orders(1);
     let schema = SchemaSource {
         schema_type: SchemaType::Protobuf,
         text: r#"syntax = "proto3"; message Order { repeated int32 counts = 1; string note = 2; }"#
@@ -307,5 +349,24 @@ fn values_beyond_the_snapshots_limits_are_read_to_their_end() {
     step_until(&mut window, "a copy of the whole value", |_| {
         matches!(source.drawn().record.as_deref(), Some(RecordLookup::Found(copy))
         if (copy.offset, copy.value_len) == (Offset(2), long.len() as u64))
+    });
+}
+
+#[test]
+fn the_reader_says_that_it_waits_for_a_leader() {
+    let cluster = cluster_with_orders(3);
+    cluster.produce("orders", "a", "first").unwrap();
+    let source = PinnedSource::on_cluster(&cluster);
+    let mut window = read(&source, TopicTab::Records, 0);
+
+    let broker = source
+        .drawn()
+        .partition("orders", PartitionIndex(0))
+        .unwrap()
+        .leader
+        .unwrap();
+    cluster.run(Command::KillBroker { broker }).unwrap();
+    step_until(&mut window, "the reason", |window| {
+        shows(window, "This partition has no running leader.")
     });
 }

@@ -3,6 +3,7 @@
 use egui::Key;
 use klar_decode::{equality_filter, node_json};
 use klar_model::{FieldPath, RecordPart};
+use klar_widgets::filter_box::FilterBox;
 use klar_widgets::text_view::TextView;
 
 use super::{ReaderPanel, ReaderTab, can_open, is_open, open};
@@ -93,9 +94,13 @@ pub const ACTIONS: &[UiAction] = &[
         |view| is_reading(view) && view.abilities.produce,
         |view| RecordAction::Edit.request(view),
     ),
-    on_key("Save this record", KeyShortcut::command(Key::S), |view| {
-        RecordAction::Save.request(view)
-    }),
+    with_shortcut(
+        GROUP,
+        "Save this record",
+        KeyShortcut::command(Key::S),
+        |view| is_reading(view) && !FilterBox::has_focus(view.ctx),
+        |view| RecordAction::Save.request(view),
+    ),
     on_key("Copy the value", KeyShortcut::command(Key::C), |view| {
         RecordAction::CopyValue.request(view)
     }),
@@ -153,9 +158,7 @@ impl RecordAction {
         let topic = &record.detail.topic;
         match (self, path) {
             (Self::Edit | Self::Save, _) if !record.is_produced() => {}
-            (Self::Edit, _) => view
-                .state
-                .navigate(NavigationTarget::EditRecord(record.editable_copy())),
+            (Self::Edit, path) => record.edit(view, path.as_ref()),
             (Self::Save, _) => view
                 .state
                 .navigate(NavigationTarget::SaveRecord(record.editable_copy())),

@@ -123,7 +123,7 @@ pub fn draw_footer(
             let Some(record) = record else {
                 return;
             };
-            record.draw_edit_button(ui, view, widgets::primary_button);
+            record.draw_edit_button(ui, view, path, widgets::primary_button);
             if record.is_produced() {
                 let save =
                     widgets::button_if(ui, record.why_cut.is_none(), "Save", ONLY_THE_BEGINNING);

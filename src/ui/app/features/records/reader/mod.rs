@@ -178,7 +178,9 @@ impl ReaderPanel {
         if !matches!(self.tab, ReaderTab::Bytes | ReaderTab::Versions) {
             self.draw_find_line(ui, view, address, record, base.as_ref());
         }
-        self.draw_versions(ui, view, address, marks_changes && base.is_none());
+        if record.is_some() || self.versions.search(view, address).is_some() {
+            self.draw_versions(ui, view, address, marks_changes && base.is_none());
+        }
         let Some(record) = record.filter(|_| documents.is_some()) else {
             widgets::paragraph(ui, loaded.as_ref().err().unwrap_or(&LOADING));
             return;
