@@ -13,6 +13,8 @@ use super::UiState;
 
 /// A snapshot with more connections, groups and topics than this is searched only at intervals.
 const MAX_ITEMS_SEARCHED_AT_ONCE: usize = 200;
+/// So is one with more committed offsets than this, since each is judged by itself.
+const MAX_OFFSETS_SEARCHED_AT_ONCE: usize = 500;
 const SEARCH_INTERVAL_S: f64 = 0.5;
 /// A verdict can change with time alone.
 const VERDICT_LIFETIME_MS: i64 = 500;
@@ -55,11 +57,10 @@ impl ProblemListState {
 
         let is_due = self.report.next_check.is_some_and(|next| now >= next);
         if is_due || scope != self.scope || self.searched.as_ptr() != Arc::as_ptr(snapshot) {
-            let items = snapshot.connections.len() + snapshot.groups.len() + snapshot.topics.len();
             let is_recent = self
                 .searched_at
                 .is_some_and(|at| frame_s - at < SEARCH_INTERVAL_S);
-            if items > MAX_ITEMS_SEARCHED_AT_ONCE && is_recent {
+            if is_recent && is_large(snapshot) {
                 return Some(SEARCH_INTERVAL_S);
             }
             (self.searched, self.searched_at) = (Arc::downgrade(snapshot), Some(frame_s));
@@ -120,6 +121,12 @@ impl ProblemListState {
             .filter(|problem| !self.dismissed.contains(&problem.id))
             .collect();
     }
+}
+
+fn is_large(snapshot: &ClusterSnapshot) -> bool {
+    let items = snapshot.connections.len() + snapshot.groups.len() + snapshot.topics.len();
+    let offsets = snapshot.groups.iter().map(|group| group.offsets.len());
+    items > MAX_ITEMS_SEARCHED_AT_ONCE || offsets.sum::<usize>() > MAX_OFFSETS_SEARCHED_AT_ONCE
 }
 
 impl UiState {
