@@ -82,7 +82,7 @@ fn start_page() {
 }
 
 #[test]
-#[ignore = "overwrites screenshots/records.png: make screenshots runs it"]
+#[ignore = "overwrites screenshots/records.png and reader.png: make screenshots runs it"]
 fn filtered_records() {
     let mut live = open_cluster();
     let schema = format!("[[schema]]\nsubject = 'orders-value'\ntext = '''{ORDER_SCHEMA}'''");
@@ -102,6 +102,10 @@ fn filtered_records() {
     row.unwrap().click_accesskit();
     live.wait_for_text("decimal(9,2)");
     take_screenshot(&mut live, "records", ThemeChoice::Dark);
+
+    state_of(&mut live).location.shows_reader = true;
+    live.wait_for_text(r#""city": "Oslo""#);
+    take_screenshot(&mut live, "reader", ThemeChoice::Dark);
     live.close();
 }
 

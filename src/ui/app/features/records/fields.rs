@@ -7,8 +7,8 @@ use egui::text::{LayoutJob, TextFormat};
 use egui::{Context, CornerRadius, Frame, Id, Key, Label, Margin, Modifiers, RichText, Ui};
 use klar_decode::{HeaderValue, RecordDecoder, RecordInput, SchemaNeeded};
 use klar_model::{
-    DecodedPart, FieldTree, FieldTreeLimit, FieldValue, FocusedRecordFields, RecordDetail,
-    RecordFormat, RecordPart,
+    DETAIL_BYTES, DecodedPart, FieldTree, FieldTreeLimit, FieldValue, FocusedRecordFields,
+    RecordDetail, RecordFormat, RecordPart,
 };
 use klar_query::format;
 use klar_query::record_fields::{
@@ -107,7 +107,11 @@ fn draw_format_line(ui: &mut Ui, view: &mut ViewContext<'_>, decoded: &DecodedPa
     ui.horizontal_wrapped(|ui| {
         ui.spacing_mut().item_spacing = egui::vec2(space::XS, 0.0);
         ui.spacing_mut().interact_size.y = size::LINK_ROW;
-        widgets::muted(ui, &format!("{} ·", decoded.format.label()));
+
+        // Only the beginning of a long value was decoded, so JSON would be taken for a string.
+        if bytes <= DETAIL_BYTES as u64 || decoded.schema_id.is_some() {
+            widgets::muted(ui, &format!("{} ·", decoded.format.label()));
+        }
         if let Some((text, (subject, version))) =
             subject_text(decoded).zip(decoded.subject.as_ref())
         {

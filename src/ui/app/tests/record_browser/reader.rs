@@ -289,6 +289,7 @@ fn two_records_of_a_remote_cluster_are_compared_with_their_headers() {
     );
     window.get_by_label("at Billing.run");
     save_and_check(&mut window, "reader-headers", true, SIZES[0]);
+    press_until(&mut window, Key::E, "A copy cannot be sent");
 
     let slots: Vec<_> = source.drawn().side_searches.keys().copied().collect();
     assert_eq!(
@@ -350,6 +351,12 @@ fn values_beyond_the_snapshots_limits_are_read_to_their_end() {
         matches!(source.drawn().record.as_deref(), Some(RecordLookup::Found(copy))
         if (copy.offset, copy.value_len) == (Offset(2), long.len() as u64))
     });
+
+    // The inspector has only the beginning, and must not call that a string.
+    state(&mut window).form_panel = None;
+    state(&mut window).location.shows_reader = false;
+    settle_on_text(&mut window, "This is only the beginning");
+    assert!(window.query_by_label("string ·").is_none());
 }
 
 #[test]

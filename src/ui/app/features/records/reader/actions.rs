@@ -2,7 +2,7 @@
 
 use egui::Key;
 use klar_decode::{equality_filter, node_json};
-use klar_model::{FieldPath, RecordPart};
+use klar_model::{Failure, FieldPath, RecordPart};
 use klar_widgets::filter_box::FilterBox;
 use klar_widgets::text_view::TextView;
 
@@ -91,8 +91,8 @@ pub const ACTIONS: &[UiAction] = &[
         GROUP,
         "Edit a copy",
         KeyShortcut::plain(Key::E),
-        |view| is_reading(view) && view.abilities.produce,
-        |view| RecordAction::Edit.request(view),
+        |view| is_reading(view) && (view.abilities.produce || view.read_only_reason().is_some()),
+        request_edit,
     ),
     with_shortcut(
         GROUP,
@@ -137,6 +137,16 @@ fn reader<'a>(view: &'a mut ViewContext<'_>) -> &'a mut ReaderPanel {
 /// Sends this frame's `Ctrl F` to the reader, if that is open, and not to the filter beside it.
 pub fn claim_find(view: &mut ViewContext<'_>) {
     reader(view).takes_find = is_reading(view);
+}
+
+fn request_edit(view: &mut ViewContext<'_>) {
+    match view.read_only_reason() {
+        Some(reason) => {
+            let failure = Failure::new("A copy cannot be sent", reason, "");
+            view.notices.show_failure(view.wall, &failure);
+        }
+        None => RecordAction::Edit.request(view),
+    }
 }
 
 impl RecordAction {
