@@ -266,22 +266,7 @@ fn a_remote_registry_is_called_after_its_confirmation_and_changed_only_when_unlo
     );
     confirm(&url).unwrap();
     second_value_is(SECOND);
-
-    let around = klar_model::RecordAddress {
-        topic: "orders".into(),
-        partition: PartitionIndex(0),
-        offset: Offset(1),
-    };
-    let (slot, key) = (klar_model::SearchSlot::Versions, "o-2".into());
-    let selection = Some(klar_model::RecordSelection::Versions { around, key });
-    remote
-        .run(Command::SearchBeside { slot, selection })
-        .unwrap();
-    let version = eventually("a whole version", || {
-        let search = remote.0.latest().side_searches.get(&slot).cloned()?;
-        search.rows.first()?.whole.clone()
-    });
-    assert_eq!(version.value.as_ref().unwrap().text(), Some(SECOND));
+    assert_version_is_decoded(&remote);
 
     let load = RegistryCommand::LoadSubject {
         subject: "orders-value".into(),
@@ -311,4 +296,22 @@ fn a_remote_registry_is_called_after_its_confirmation_and_changed_only_when_unlo
     };
     remote.run(Command::Registry(delete)).unwrap();
     assert_eq!(subjects(&remote.0.latest()).len(), 2);
+}
+
+fn assert_version_is_decoded(remote: &Watcher) {
+    let around = klar_model::RecordAddress {
+        topic: "orders".into(),
+        partition: PartitionIndex(0),
+        offset: Offset(1),
+    };
+    let (slot, key) = (klar_model::SearchSlot::Versions, "o-2".into());
+    let selection = Some(klar_model::RecordSelection::Versions { around, key });
+    remote
+        .run(Command::SearchBeside { slot, selection })
+        .unwrap();
+    let version = eventually("a whole version", || {
+        let search = remote.0.latest().side_searches.get(&slot).cloned()?;
+        search.rows.first()?.whole.clone()
+    });
+    assert_eq!(version.value.as_ref().unwrap().text(), Some(SECOND));
 }
