@@ -6,8 +6,7 @@ use std::process::Stdio;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{
     BrowseQuery, Command, CommandSuccess, Failure, LaneFocus, ProduceOne, RecordAddress,
-    RecordFocus, RecordSelection, RequestSelection, SearchSlot, SnapshotFocus, TrafficCommand,
-    TrafficQuery,
+    RecordSelection, RequestSelection, SearchSlot, SnapshotFocus, TrafficCommand, TrafficQuery,
 };
 use klar_source::attached::{AttachedSource, DetachReason};
 use klar_source::{SnapshotSource as _, SourceCapabilities};
@@ -61,7 +60,7 @@ fn show_new_topic(source: &AttachedSource, topic: &str) {
             topic: topic.clone(),
             ranges,
         }],
-        record: Some(RecordFocus {
+        record: Some(RecordAddress {
             topic,
             partition,
             offset,

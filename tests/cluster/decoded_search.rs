@@ -299,7 +299,7 @@ fn a_remote_registry_is_called_after_its_confirmation_and_changed_only_when_unlo
 }
 
 fn assert_version_is_decoded(remote: &Watcher) {
-    let around = klar_model::RecordAddress {
+    let around = RecordFocus {
         topic: "orders".into(),
         partition: PartitionIndex(0),
         offset: Offset(1),

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_client::{ClientError, aborted};
 use klar_model::{
-    DetailLevel, Isolation, LANE_CELLS, MAX_SNAPSHOT_CELLS, PartitionSnapshot, RecordFocus,
+    DetailLevel, Isolation, LANE_CELLS, MAX_SNAPSHOT_CELLS, PartitionSnapshot, RecordAddress,
     RecordLane, RecordLookup, TransactionOutcome, TransactionSpan,
 };
 use klar_protocol::messages::fetch::{
@@ -38,10 +38,10 @@ const DECOMPRESSION_BUDGET: usize = 32 * 1024 * 1024;
 #[derive(Default)]
 pub struct FetchedRecordCache {
     lanes: BTreeMap<TopicPartitionKey, LaneFetchState>,
-    record: Option<(RecordFocus, Arc<RecordLookup>)>,
+    record: Option<(RecordAddress, Arc<RecordLookup>)>,
     /// Set while the selected offset is outside the log, with the reason.
     out_of_range: Option<Arc<RecordLookup>>,
-    requested_record: Option<RecordFocus>,
+    requested_record: Option<RecordAddress>,
     /// Counts fetches, to let lanes take turns.
     fetches: u64,
 }

@@ -13,7 +13,7 @@ use crate::BrowseQuery;
 pub struct SnapshotFocus {
     /// One entry per topic. Together they get at most [`MAX_SNAPSHOT_CELLS`] cells, and earlier entries have priority.
     pub lanes: Vec<LaneFocus>,
-    pub record: Option<RecordFocus>,
+    pub record: Option<RecordAddress>,
     pub segment: Option<SegmentFocus>,
     /// Whether the window shows counters that grow on an idle cluster. If so, a snapshot is produced once a second just
     /// for them.
@@ -34,14 +34,14 @@ pub const LANE_CELLS: u32 = 2_048;
 /// The most cells that one snapshot may contain over all lanes.
 pub const MAX_SNAPSHOT_CELLS: u32 = 16_384;
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RecordFocus {
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct RecordAddress {
     pub topic: String,
     pub partition: PartitionIndex,
     pub offset: Offset,
 }
 
-impl RecordFocus {
+impl RecordAddress {
     #[doc(hidden)]
     pub fn absent(&self, why: impl Into<String>) -> RecordLookup {
         RecordLookup::Absent {

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use klar_base::ids::{Offset, PartitionIndex};
+use klar_base::ids::Offset;
 use serde::{Deserialize, Serialize};
 
-use crate::{BrowseRow, BrowseSnapshot, ClusterSnapshot};
+use crate::{BrowseRow, BrowseSnapshot, ClusterSnapshot, RecordAddress};
 
 /// The most versions of a key that are listed before a record, and the most after it.
 pub const MAX_KEY_VERSIONS: usize = 50;
@@ -49,13 +49,6 @@ impl RecordSelection {
     pub fn is_all(&self) -> bool {
         *self == RecordSelection::All
     }
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct RecordAddress {
-    pub topic: String,
-    pub partition: PartitionIndex,
-    pub offset: Offset,
 }
 
 /// A record with nothing cut off. A part is `None` if it is null.

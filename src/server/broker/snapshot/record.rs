@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, Time, TopicId};
-use klar_model::{BatchDetail, RecordFocus, RecordLookup};
+use klar_model::{BatchDetail, RecordAddress, RecordLookup};
 use klar_protocol::records::BatchView;
 use klar_state::contents::record_detail;
 use klar_storage::{Disk, Log};
@@ -23,7 +23,7 @@ pub(super) struct RecordSnapshotCache {
 
 #[derive(Debug)]
 struct CachedRecord {
-    focus: RecordFocus,
+    focus: RecordAddress,
     topic: TopicId,
     generation: LogGeneration,
     log_start: Offset,
@@ -50,7 +50,7 @@ impl SnapshotCache {
         node: &mut BrokerNode,
         replicas: &mut ReplicaManager,
         now: Time,
-        focus: Option<&RecordFocus>,
+        focus: Option<&RecordAddress>,
     ) -> Option<Arc<RecordLookup>> {
         let Some(focus) = focus else {
             self.record.cached = None;
@@ -95,7 +95,7 @@ fn read_focused_record(
     now: Time,
     log: &mut Log,
     disk: &mut dyn Disk,
-    focus: &RecordFocus,
+    focus: &RecordAddress,
     partitions: i32,
 ) -> (RecordLookup, RereadPolicy) {
     if let Some(absent) = focus.out_of_range(log.log_start()..log.log_end()) {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId};
 use klar_model::{
-    CleaningSnapshot, Durability, EventKind, RecordFocus, RecordLookup, SnapshotFocus,
+    CleaningSnapshot, Durability, EventKind, RecordAddress, RecordLookup, SnapshotFocus,
 };
 use klar_protocol::messages::fetch::FetchResponse;
 use klar_protocol::messages::offset_commit::OffsetCommitResponse;
@@ -117,7 +117,7 @@ fn a_lane_and_a_record_that_are_watched_follow_the_cleaner() {
     rig.create("t", 1, COMPACTED);
     write(&mut rig, "t", 100);
     let mut focus = super::state_snapshots::lanes("t", &[(0, 0, 100)]);
-    focus.record = Some(RecordFocus {
+    focus.record = Some(RecordAddress {
         topic: "t".into(),
         partition: PartitionIndex(0),
         offset: Offset(0),
@@ -162,7 +162,7 @@ fn a_large_record_stays_in_its_batch_and_is_shown_in_the_window() {
     rig.execute_effects();
     rig.pass_ms(1_000);
     let mut focus = super::state_snapshots::lanes("t", &[(0, 0, 100)]);
-    focus.record = Some(RecordFocus {
+    focus.record = Some(RecordAddress {
         topic: "t".into(),
         partition: PartitionIndex(0),
         offset: Offset(2),

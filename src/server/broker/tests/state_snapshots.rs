@@ -6,7 +6,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{
-    CellKind, KEY_BYTES, LANE_KEYS, LaneFocus, RecordFocus, RecordLookup, SegmentFocus,
+    CellKind, KEY_BYTES, LANE_KEYS, LaneFocus, RecordAddress, RecordLookup, SegmentFocus,
     SnapshotFocus,
 };
 use klar_protocol::messages::produce::ProduceResponse;
@@ -146,7 +146,7 @@ fn a_record_is_shown_with_its_batch_and_an_absent_one_says_why() {
     rig.produce("t", 2, &["c"]);
     let mut look = |offset| {
         let focus = SnapshotFocus {
-            record: Some(RecordFocus {
+            record: Some(RecordAddress {
                 topic: "t".to_owned(),
                 partition: PartitionIndex(2),
                 offset: Offset(offset),
@@ -282,7 +282,7 @@ fn a_lane_passes_over_a_very_large_record_that_the_record_view_shows() {
     assert_eq!(rig.produce_bytes(connection, "t", 0, bomb).0, 0);
     rig.produce("t", 0, &["small"]);
     let mut focus = lanes("t", &[(0, 0, 100)]);
-    focus.record = Some(RecordFocus {
+    focus.record = Some(RecordAddress {
         topic: "t".to_owned(),
         partition: PartitionIndex(0),
         offset: Offset(0),
@@ -351,7 +351,7 @@ fn a_record_that_cannot_be_decompressed_is_tried_once_however_the_log_grows() {
     assert_eq!(codes.map(|p| p.error_code).collect::<Vec<_>>(), [0, 0]);
     let look = |rig: &mut TestBroker, offset| {
         let focus = SnapshotFocus {
-            record: Some(RecordFocus {
+            record: Some(RecordAddress {
                 topic: "t".to_owned(),
                 partition: PartitionIndex(0),
                 offset: Offset(offset),

@@ -12,7 +12,7 @@ use klar_base::wall_clock::WallTime;
 use klar_client::{Consumer, ConsumerConfig};
 use klar_model::{
     BrokerState, ClusterSnapshot, Command, CommandSuccess, Failure, MAX_TRAFFIC_ROWS,
-    PREVIEWED_CELLS, RecordFocus, RecordLookup, RequestSelection, TrafficCommand, TrafficFilter,
+    PREVIEWED_CELLS, RecordAddress, RecordLookup, RequestSelection, TrafficCommand, TrafficFilter,
     TrafficQuery, TransactionOutcome,
 };
 use klar_protocol::records::batches;
@@ -275,7 +275,7 @@ impl PartitionTail {
         let Some(fetched) = &chunk.records else {
             return self.lane.skip_to(chunk.offsets.end);
         };
-        let mut focus = RecordFocus {
+        let mut focus = RecordAddress {
             topic: fetched.topic.clone(),
             partition: fetched.partition,
             offset: self.lane.to(),

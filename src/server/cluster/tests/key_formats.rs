@@ -15,7 +15,7 @@ fn a_number_that_looks_like_text_is_a_number_in_the_inspector_and_in_lanes() {
 
     let (partition, offset) = (PartitionIndex(0), Offset(0));
     cluster.link.set_focus(SnapshotFocus {
-        record: Some(RecordFocus {
+        record: Some(RecordAddress {
             topic: "t".into(),
             partition,
             offset,

@@ -1,7 +1,7 @@
 //! One record with its batch, in full.
 
 use klar_base::ids::PartitionIndex;
-use klar_model::{BatchDetail, DETAIL_BYTES, RecordDetail, RecordFocus, RecordLookup};
+use klar_model::{BatchDetail, DETAIL_BYTES, RecordAddress, RecordDetail, RecordLookup};
 use klar_protocol::records::{
     BatchError, BatchView, MAX_DECOMPRESSED_BYTES, RecordView, partition_for_key,
 };
@@ -12,7 +12,11 @@ use super::lane::cell_kind;
 const MAX_HEADERS_SHOWN: usize = 1_000;
 
 /// The focused record from the batch that covers its offset, in a topic with so many partitions.
-pub fn record_detail(batch: &BatchView<'_>, focus: &RecordFocus, partitions: i32) -> RecordLookup {
+pub fn record_detail(
+    batch: &BatchView<'_>,
+    focus: &RecordAddress,
+    partitions: i32,
+) -> RecordLookup {
     match find(batch, focus, partitions) {
         Ok(Some(detail)) => RecordLookup::Found(Box::new(detail)),
         Ok(None) => focus.absent("This record was removed by compaction; its batch remains."),
@@ -22,7 +26,7 @@ pub fn record_detail(batch: &BatchView<'_>, focus: &RecordFocus, partitions: i32
 
 fn find(
     batch: &BatchView<'_>,
-    focus: &RecordFocus,
+    focus: &RecordAddress,
     partitions: i32,
 ) -> Result<Option<RecordDetail>, BatchError> {
     let whole = batch.body().len();
@@ -45,7 +49,7 @@ fn find(
 
 fn detail(
     record: &RecordView<'_>,
-    focus: &RecordFocus,
+    focus: &RecordAddress,
     batch: &BatchView<'_>,
     partitions: i32,
 ) -> RecordDetail {

@@ -776,7 +776,7 @@ fn value_at(offset: Offset, key: Option<&str>) -> Vec<u8> {
     .into_bytes()
 }
 
-fn record(topic: &TopicSnapshot, wanted: &RecordFocus) -> RecordLookup {
+fn record(topic: &TopicSnapshot, wanted: &RecordAddress) -> RecordLookup {
     let absent = |why: &str| RecordLookup::Absent {
         partition: wanted.partition,
         offset: wanted.offset,

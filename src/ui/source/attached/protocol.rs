@@ -5,7 +5,7 @@
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_model::{
-    Command, CommandId, Failure, LaneFocus, RecordFocus, SegmentFocus, SnapshotFocus,
+    Command, CommandId, Failure, LaneFocus, RecordAddress, SegmentFocus, SnapshotFocus,
 };
 use serde::{Deserialize, Serialize};
 
@@ -82,7 +82,7 @@ impl From<SnapshotFocus> for StreamedFocus {
 impl From<StreamedFocus> for SnapshotFocus {
     fn from(focus: StreamedFocus) -> SnapshotFocus {
         let lane = |(topic, ranges)| LaneFocus { topic, ranges };
-        let record = |(topic, partition, offset)| RecordFocus {
+        let record = |(topic, partition, offset)| RecordAddress {
             topic,
             partition,
             offset,

@@ -2,7 +2,7 @@
 
 use egui::{RichText, Ui};
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_model::{CellKind, RecordAddress, RecordDetail, RecordFocus};
+use klar_model::{CellKind, RecordAddress, RecordDetail};
 use klar_query::format::{self, TimestampMs};
 use klar_query::share_groups::ShareGroupRecord;
 use klar_query::source_profile::SourceProfile;
@@ -25,11 +25,6 @@ pub fn draw(
     partition: PartitionIndex,
     offset: Offset,
 ) {
-    view.focus.record = Some(RecordFocus {
-        topic: topic.to_owned(),
-        partition,
-        offset,
-    });
     header(
         ui,
         &format!("{topic}-{partition} @ {}", format::signed(offset.0)),
@@ -42,6 +37,7 @@ pub fn draw(
         partition,
         offset,
     };
+    view.focus.record = Some(address.clone());
     match find_detail(view, &address) {
         Ok(record) => draw_found(ui, view, record),
         Err(why) => _ = widgets::paragraph(ui, why),

@@ -7,7 +7,7 @@ use std::ops::Range;
 use egui::{Align2, Color32, Pos2, Rect, Stroke, Ui, pos2, vec2};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{
-    InjectedFault, RecordFocus, RequestEnding, TracedError, TracedRequest, TrafficFilter,
+    InjectedFault, RecordAddress, RequestEnding, TracedError, TracedRequest, TrafficFilter,
 };
 use klar_protocol::ErrorCode;
 use klar_query::format;
@@ -129,10 +129,10 @@ pub fn attempts<'a>(canvas: &StageCanvas<'a>) -> Vec<ProduceAttempt<'a>> {
 }
 
 /// The record that must be read next, because only its batch has the sequence number that an arrow shows.
-pub fn record_to_read(canvas: &StageCanvas<'_>) -> Option<RecordFocus> {
+pub fn record_to_read(canvas: &StageCanvas<'_>) -> Option<RecordAddress> {
     let mut shown = attempts(canvas).into_iter().rev().take(MAX_ROWS);
     let unread = shown.find(|one| one.record.is_some_and(|seen| seen.base_sequence.is_none()))?;
-    Some(RecordFocus {
+    Some(RecordAddress {
         topic: canvas.topic.name.clone(),
         partition: PartitionIndex(0),
         offset: unread.offsets?.start,

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use egui::text_selection::LabelSelectionState;
 use egui::{Event, Id, Ui};
 use klar_base::ids::Offset;
-use klar_model::{FieldPath, FieldTreeLimit, RecordAddress, RecordFocus, RecordPart, SearchSlot};
+use klar_model::{FieldPath, FieldTreeLimit, RecordAddress, RecordPart, SearchSlot};
 use klar_query::text_document::TextDocument;
 use klar_widgets as widgets;
 use klar_widgets::text_view::TextView;
@@ -219,16 +219,7 @@ impl ReaderPanel {
         }
         let open_s = now - self.opened.get_or_insert_with(|| (address.clone(), now)).1;
 
-        let RecordAddress {
-            topic,
-            partition,
-            offset,
-        } = address.clone();
-        view.focus.record = Some(RecordFocus {
-            topic,
-            partition,
-            offset,
-        });
+        view.focus.record = Some(address.clone());
         let record = LoadedRecord::find(view, address)?;
         if record.is_oversized {
             self.searches
