@@ -82,8 +82,8 @@ fn start_page() {
 }
 
 #[test]
-#[ignore = "overwrites screenshots/records.png and reader.png: make screenshots runs it"]
-fn filtered_records() {
+#[ignore = "overwrites screenshots/reader.png: make screenshots runs it"]
+fn record_in_the_reader() {
     let mut live = open_cluster();
     let schema = format!("[[schema]]\nsubject = 'orders-value'\ntext = '''{ORDER_SCHEMA}'''");
     apply(&live, &(schema + AVRO_ORDERS));
@@ -101,7 +101,6 @@ fn filtered_records() {
     let row = window.get_all_by_label_contains(", o-10").nth(2);
     row.unwrap().click_accesskit();
     live.wait_for_text("decimal(9,2)");
-    take_screenshot(&mut live, "records", ThemeChoice::Dark);
 
     state_of(&mut live).location.shows_reader = true;
     live.wait_for_text(r#""city": "Oslo""#);
