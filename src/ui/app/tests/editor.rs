@@ -5,17 +5,20 @@ use egui_kittest::kittest::Queryable as _;
 use klar_model::{Command, CommandId, CommandOutcome, CommandSuccess, ProduceOne};
 
 use crate::fixture::Fixture;
-use crate::harness::{SIZES, Window, open, settle_on_text, type_over};
+use crate::harness::{SIZES, Window, open, open_produce, settle_on_text, type_over};
 
 const ORDER: &str =
     r#"{"id":18345678901234567901,"total":737.50,"note":"\u00e9 {name}","status":"NEW"}"#;
 
 fn edit_copy(window: &mut Window, value: &[u8]) {
-    window.state_mut().state_mut().open_produce(ProduceOne {
-        topic: "orders".into(),
-        value: Some(value.to_vec()),
-        ..ProduceOne::default()
-    });
+    open_produce(
+        window.state_mut().state_mut(),
+        ProduceOne {
+            topic: "orders".into(),
+            value: Some(value.to_vec()),
+            ..ProduceOne::default()
+        },
+    );
     settle_on_text(window, "sent unchanged");
     window.run();
 }

@@ -6,6 +6,7 @@ use egui::{Theme, Ui, UiBuilder, Vec2};
 use egui_kittest::Harness;
 use egui_kittest::kittest::Queryable as _;
 use klar_app::App;
+use klar_app::context::record_copy::RecordCopy;
 use klar_app::context::state::{ThemeChoice, UiState, ViewKey};
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
@@ -248,4 +249,12 @@ pub fn screenshot_path(view: &str, dark: bool, size: Vec2) -> PathBuf {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("pictures");
     std::fs::create_dir_all(&dir).unwrap();
     dir.join(name)
+}
+
+/// Opens the produce panel filled with this record.
+pub fn open_produce(state: &mut UiState, record: klar_model::ProduceOne) {
+    state.open_produce_copy(RecordCopy {
+        record,
+        ..RecordCopy::default()
+    });
 }

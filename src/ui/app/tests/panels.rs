@@ -10,7 +10,9 @@ use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
-use crate::harness::{SIZES, Window, check_themes_and_sizes, click_at, open, settle_on_text};
+use crate::harness::{
+    SIZES, Window, check_themes_and_sizes, click_at, open, open_produce, settle_on_text,
+};
 use crate::legibility::is_fully_visible;
 
 fn outcome(id: u64, result: Result<&str, Failure>) -> CommandOutcome {
@@ -128,12 +130,15 @@ fn a_long_value_across_themes_and_sizes() {
     check_themes_and_sizes("produce-long", &Fixture::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_topic("orders");
-        state.open_produce(ProduceOne {
-            topic: "orders".into(),
-            key: Some(b"bike-17".to_vec()),
-            value: Some(format!("{{\"body\":\"{}\"}}", "long ".repeat(180_000)).into_bytes()),
-            ..ProduceOne::default()
-        });
+        open_produce(
+            state,
+            ProduceOne {
+                topic: "orders".into(),
+                key: Some(b"bike-17".to_vec()),
+                value: Some(format!("{{\"body\":\"{}\"}}", "long ".repeat(180_000)).into_bytes()),
+                ..ProduceOne::default()
+            },
+        );
         settle_on_text(window, "sent unchanged");
     });
 }
@@ -380,11 +385,14 @@ fn a_long_value_is_editable_and_is_not_laid_out() {
     let long = "x".repeat(860 * 1024);
     let value = long.clone().into_bytes();
     let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.open_produce(ProduceOne {
-            topic: "orders".into(),
-            value: Some(value),
-            ..ProduceOne::default()
-        });
+        open_produce(
+            state,
+            ProduceOne {
+                topic: "orders".into(),
+                value: Some(value),
+                ..ProduceOne::default()
+            },
+        );
     });
     settle_on_text(&mut window, "860 KiB, sent unchanged");
     // Laying out the value would make every frame slow.

@@ -7,7 +7,7 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{Command, PartitionBy, ProduceOne};
 
 use crate::fixture::Fixture;
-use crate::harness::{SIZES, Window, open, settle_on_text, type_over};
+use crate::harness::{SIZES, Window, open, open_produce, settle_on_text, type_over};
 
 const PARTITION: PartitionIndex = PartitionIndex(1);
 
@@ -47,7 +47,7 @@ fn with_loaded_record(fixture: &Fixture) -> (Window, ProduceOne) {
     record.settings.idempotence = true;
 
     let window = open(fixture, SIZES[0], true, |state| {
-        state.open_produce(record.clone())
+        open_produce(state, record.clone())
     });
     (window, record)
 }
@@ -59,7 +59,7 @@ fn a_low_window_shows_a_copys_text_and_destination() {
     record.headers = vec![(b"trace".to_vec(), None); 3];
     fixture.edit(|snapshot| snapshot.producers = vec![crate::panels::failing_producer()]);
     let mut window = open(&fixture, egui::vec2(1000.0, 467.0), true, |_| {});
-    window.state_mut().state_mut().open_produce(record);
+    open_produce(window.state_mut().state_mut(), record);
     window.run();
     assert!(window.query_by_label("Running").is_none());
 

@@ -1,7 +1,5 @@
 //! The state of the produce panel, and the ways to open it.
 
-use klar_model::ProduceOne;
-
 use super::editor::ValueEditor;
 use super::form::{ProduceForm, ProduceMode};
 use crate::context::record_copy::RecordCopy;
@@ -128,14 +126,6 @@ impl UiState {
         self.show_form(FormPanel::Produce);
         let panel = self.features.get_mut::<ProducePanelState>();
         (panel.wants_focus, panel.request, panel.is_expanded) = (true, None, None);
-    }
-
-    /// Opens the produce panel filled with this record.
-    pub fn open_produce(&mut self, record: ProduceOne) {
-        self.open_produce_copy(RecordCopy {
-            record,
-            ..RecordCopy::default()
-        });
     }
 
     /// Opens the produce panel on a copy of a record, or on a saved one.

@@ -6,6 +6,7 @@ use klar_app::features::produce::form::{FieldEncoding, ProduceMode};
 use klar_app::features::produce::state::ProducePanelState;
 
 use super::*;
+use crate::harness::open_produce;
 use crate::harness::step_until;
 
 fn value_subject(choice: SubjectChoice) -> RecordSubjects {
@@ -99,7 +100,7 @@ fn a_loaded_record_is_encoded_only_if_it_is_json_for_a_subject() {
     };
     let fixture = shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.open_produce(record.clone())
+        open_produce(state, record.clone())
     });
     click(&mut window, "Send to orders");
     let subjects = value_subject(SubjectChoice {
