@@ -1,5 +1,6 @@
 //! Checks the value's syntax and schema once per edit, and says what will be sent. A large value is checked on a thread.
 
+use std::cell::LazyCell;
 use std::sync::Arc;
 
 use klar_base::ids::Time;
@@ -86,7 +87,8 @@ impl CheckInput {
         };
         let text = filled.as_deref().unwrap_or(&value.text);
         let is_json = value.is_text() && (value.was_json() || looks_like_json(text));
-        let error = is_json.then(|| json_format::check(text).err()).flatten();
+        let syntax_error = LazyCell::new(|| json_format::check(text).err());
+        let error = is_json.then(|| syntax_error.clone()).flatten();
 
         let mut verdict = match &self.encoder {
             Some(encoder) => check_schema(encoder, text, error),
@@ -95,13 +97,14 @@ impl CheckInput {
             }
             None => {
                 // A stream's template is minified before its placeholders are filled in.
-                let minified = if self.mode == ProduceMode::Once {
-                    text
-                } else {
-                    &value.text
+                let is_valid = || {
+                    if filled.is_some() && self.mode != ProduceMode::Once {
+                        json_format::check(&value.text).is_ok()
+                    } else {
+                        syntax_error.is_none()
+                    }
                 };
-                let is_minified =
-                    value.is_text() && value.minifies && json_format::check(minified).is_ok();
+                let is_minified = value.is_text() && value.minifies && is_valid();
                 let how = if is_minified {
                     "sent minified"
                 } else {
