@@ -47,6 +47,11 @@ impl<'a> ViewContext<'a> {
         self.abilities.change_topics || self.read_only_reason().is_some()
     }
 
+    /// Whether controls that write records are drawn, enabled or not.
+    pub fn shows_produce_controls(&self) -> bool {
+        self.abilities.produce || self.read_only_reason().is_some()
+    }
+
     /// Whether replicas and leaders can be moved.
     pub fn can_reassign(&self) -> bool {
         self.abilities.break_things

@@ -233,11 +233,10 @@ impl<'a> LoadedRecord<'a> {
         path: Option<&FieldPath>,
         button: fn(&mut Ui, &str) -> egui::Response,
     ) {
-        let read_only = view.read_only_reason();
         let why_not = self.why_cut.as_ref().map(|_| ONLY_THE_BEGINNING);
-        let why_not = why_not.or(read_only);
+        let why_not = why_not.or(view.read_only_reason());
 
-        if (view.abilities.produce || read_only.is_some())
+        if view.shows_produce_controls()
             && self.is_produced()
             && widgets::button_unless(ui, why_not, button, "Edit a copy")
                 .on_hover_text("E in the reader")

@@ -91,7 +91,7 @@ pub const ACTIONS: &[UiAction] = &[
         GROUP,
         "Edit a copy",
         KeyShortcut::plain(Key::E),
-        |view| is_reading(view) && (view.abilities.produce || view.read_only_reason().is_some()),
+        |view| is_reading(view) && view.shows_produce_controls(),
         request_edit,
     ),
     with_shortcut(
