@@ -50,15 +50,16 @@ impl ReaderSearches {
 
     /// Starts the searches that this frame wants, and ends the others. Other formats need a new search.
     pub fn send(&mut self, view: &mut ViewContext<'_>) {
+        let topic = view.state.location.selection.topic().unwrap_or_default();
+        let formats = view.state.topic_formats(view.snapshot, topic);
+
         for slot in [
             SearchSlot::Shown,
             SearchSlot::Compared,
             SearchSlot::Versions,
         ] {
-            let topic = view.state.location.selection.topic().unwrap_or_default();
             let wanted = self.wanted.remove(&slot);
-            let wanted =
-                wanted.map(|selection| (selection, view.state.topic_formats(view.snapshot, topic)));
+            let wanted = wanted.map(|selection| (selection, formats.clone()));
             if view.present.is_some() || self.sent.get(&slot) == wanted.as_ref() {
                 continue;
             }
