@@ -61,6 +61,7 @@ impl LocationKeeper {
             return;
         };
         state.topic_filters.entries = stored.topic_filters;
+        state.topic_filters.latest_per_key = stored.latest_per_key;
         if self.is_overridden || has_moved || state.location.view == ViewKey::Start {
             return;
         }
@@ -132,6 +133,7 @@ fn to_store(state: &UiState, snapshot: &ClusterSnapshot, hides_records: bool) ->
         cluster: cluster_key(snapshot).to_owned(),
         location,
         topic_filters,
+        latest_per_key: state.topic_filters.latest_per_key.clone(),
     }
 }
 

@@ -142,12 +142,22 @@ pub struct TopicFilters {
     pub entries: Vec<(String, String)>,
     /// The topics into whose filter klar has copied a part of a record.
     pub quoting_records: BTreeSet<String>,
+    /// The topics that show only the latest record of each key, the oldest choice first.
+    pub latest_per_key: Vec<String>,
 }
 
 impl TopicFilters {
     pub fn get(&self, topic: &str) -> &str {
         let entry = self.entries.iter().find(|(name, _)| name == topic);
         entry.map_or("", |(_, filter)| filter)
+    }
+
+    pub fn set_latest_per_key(&mut self, topic: &str, is_on: bool) {
+        self.latest_per_key.retain(|name| name != topic);
+        self.latest_per_key.extend(is_on.then(|| topic.to_owned()));
+        if self.latest_per_key.len() > MAX_TOPIC_FILTERS {
+            self.latest_per_key.remove(0);
+        }
     }
 
     pub fn mark_as_quoting(&mut self, topic: &str) {

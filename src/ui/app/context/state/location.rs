@@ -97,6 +97,9 @@ pub struct StoredLocation {
     pub cluster: String,
     pub location: WindowLocation,
     pub topic_filters: Vec<(String, String)>,
+    /// The topics that show only the latest record of each key.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub latest_per_key: Vec<String>,
 }
 
 impl StoredLocation {

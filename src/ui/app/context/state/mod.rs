@@ -226,10 +226,15 @@ impl UiState {
     /// The saved view options of `topic`, or the defaults.
     pub fn topic_options(&self, topic: &str) -> TopicViewOptions {
         let saved = self.preferences.topics.get(topic).cloned();
-        TopicViewOptions {
-            tab: self.location.topic_tab,
-            ..saved.unwrap_or_default()
-        }
+        let mut options = saved.unwrap_or_default();
+        options.tab = self.location.topic_tab;
+        // Earlier releases saved this mode with the other options.
+        options.records.latest_per_key |= self
+            .topic_filters
+            .latest_per_key
+            .iter()
+            .any(|name| name == topic);
+        options
     }
 
     /// The tab of the open topic; `None` while no topic is open. A search of all topics counts as a Records tab.
@@ -246,6 +251,10 @@ impl UiState {
     /// Saves the view options of `topic`, evicting another topic's if there are too many.
     pub fn set_topic_options(&mut self, topic: &str, mut choices: TopicViewOptions) {
         self.set_topic_tab(std::mem::take(&mut choices.tab));
+        // All clusters share the preferences, but a mode that hides records belongs to one, like a filter.
+        let is_latest = std::mem::take(&mut choices.records.latest_per_key);
+        self.topic_filters.set_latest_per_key(topic, is_latest);
+
         let kept = &mut self.preferences.topics;
         if choices == TopicViewOptions::default() {
             kept.remove(topic);

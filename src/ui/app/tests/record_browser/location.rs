@@ -135,6 +135,25 @@ fn a_window_reopens_with_its_page_filters_and_the_users_zoom() {
 }
 
 #[test]
+fn latest_per_key_is_kept_for_one_cluster_only() {
+    let home = tempfile::tempdir().unwrap();
+    let mut first = start(&Fixture::shop(), home.path(), |_| {});
+    let mut options = state(&mut first).topic_options("orders");
+    options.records.latest_per_key = true;
+    state(&mut first).set_topic_options("orders", options);
+    visit(&mut first, "orders", "bike");
+    first.state_mut().close();
+
+    let other = Fixture::shop();
+    other.edit(|snapshot| snapshot.cluster_id = "other".into());
+    for (cluster, expected) in [(other, false), (Fixture::shop(), true)] {
+        let mut window = start(&cluster, home.path(), |_| {});
+        let options = state(&mut window).topic_options("orders");
+        assert_eq!(options.records.latest_per_key, expected);
+    }
+}
+
+#[test]
 fn an_unreadable_location_loses_no_other_setting() {
     let home = tempfile::tempdir().unwrap();
     let settings = r#"{"locations": [{"location": {"view": "future"}}], "times_in_utc": true}"#;
