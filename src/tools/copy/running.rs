@@ -1,15 +1,14 @@
 //! The steps of a confirmed copy, in order. Each is safe to repeat after a crash.
 
-use klar_base::ids::{ProducerEpoch, ProducerId};
-use klar_client::{AdminRequest, ClientError, RawRequest};
+use klar_base::ids::ProducerId;
+use klar_client::{AdminRequest, ClientError};
 use klar_cluster::clients::span_length;
 use klar_model::amounts::pluralize;
 use klar_model::{CopyReport, CopyState, Failure, FieldRule, FieldRuleReport};
-use klar_protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use klar_protocol::{ApiKey, ErrorCode};
+use klar_protocol::ErrorCode;
 
 use super::journal::{CopyJournal, JournalFile, JournalTopic};
-use super::session::{CopySession, check_error_code};
+use super::session::CopySession;
 use super::{CopyJob, checking, failure, groups, schemas, settings, writing};
 
 pub async fn run(
@@ -21,10 +20,8 @@ pub async fn run(
     file.lock()?;
     (job.report_state)(CopyState::Copying(journal.progress()));
     if journal.producer.0 == ProducerId::NONE {
-        journal.producer = job
-            .target
-            .with_retries("a producer id", init_producer_id)
-            .await?;
+        let init = async |target: &mut CopySession| target.connection.init_producer_id().await;
+        journal.producer = job.target.with_retries("a producer id", init).await?;
     }
     for topic in &mut journal.topics {
         // Record content stays out of the journal.
@@ -69,25 +66,6 @@ fn report_rules(topic: &JournalTopic, rules: &[FieldRule], report: &mut CopyRepo
         report.warnings.push(format!("An earlier klar copied {records} of {name} without counting matches or following renamed fields."));
     }
     report.rules.extend(rules);
-}
-
-async fn init_producer_id(
-    target: &mut CopySession,
-) -> Result<(ProducerId, ProducerEpoch), ClientError> {
-    let request = InitProducerIdRequest {
-        transactional_id: None,
-        ..InitProducerIdRequest::default()
-    };
-    let call = RawRequest::new(ApiKey::InitProducerId, move |w, v| request.encode(w, v));
-    let response = target
-        .connection
-        .call(call, InitProducerIdResponse::decode)
-        .await?;
-    check_error_code(response.error_code)?;
-    Ok((
-        ProducerId(response.producer_id),
-        ProducerEpoch(response.producer_epoch),
-    ))
 }
 
 /// Creates the topic if the plan requires it, and records its log end offsets.

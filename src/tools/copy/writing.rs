@@ -10,17 +10,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
-use klar_client::{
-    ClientError, CompressionCodec, Producer, ProducerConfig, ProducerRecord, SequenceStamp,
-    record_bytes,
+use klar_client::{ClientError, ProducerRecord, record_bytes};
+use klar_cluster::clients::{
+    BatchLimit, PartitionSpans, StampedBatchWriter, TopicDecoder, span_length,
 };
-use klar_cluster::clients::{ClientDriver, PartitionSpans, TopicDecoder, span_length};
 use klar_files::FileRecord;
-use klar_model::{
-    Acks, Compression, CopyProgress, CopyState, Failure, Isolation, ProducerSettings,
-};
+use klar_model::{CopyProgress, CopyState, Failure, Isolation};
 use klar_protocol::ErrorCode;
-use klar_protocol::records::{BatchBuilder, BatchHeader};
 use tokio::time::{Instant, sleep_until};
 
 use super::journal::{CopyJournal, CopyPosition, JournalFile, JournalPartition, JournalTopic};
@@ -31,10 +27,6 @@ use super::settings::{MAX_MESSAGE_BYTES, numeric_setting};
 use super::trial::rule_failure;
 use super::{CopyJob, failure};
 
-/// The maximum uncompressed size of a round. A larger record forms a round by itself.
-const ROUND_BYTES: usize = 8 * 1024 * 1024;
-/// The maximum uncompressed size of a batch. It is also assumed for a target that hides its `max.message.bytes`.
-const BATCH_BYTES: usize = 1_000_000;
 const THROTTLED_ROUNDS_PER_S: u32 = 4;
 
 pub async fn write_topic(
@@ -52,14 +44,8 @@ pub async fn write_topic(
     let limit = limit.and_then(|bytes| usize::try_from(bytes).ok());
     let pending = topic.spans(|entry| Some((entry.done.next, entry.pending.as_ref()?.next)));
     let driver = job.target.driver();
-    let settings = ProducerSettings {
-        compression: job.request.compression.unwrap_or(Compression::Lz4),
-        acks: Acks::All,
-        idempotence: true,
-        ..ProducerSettings::default()
-    };
-    let config = ProducerConfig::new(driver.client_config(CLIENT_ID), &settings);
-    let config = config.expect("acks=all allows idempotence");
+    let writer =
+        StampedBatchWriter::new(driver, CLIENT_ID, journal.producer, job.request.compression);
     let mut writer = TopicCopyWriter {
         job,
         decoder: job.source.decoder(topic.source_name()),
@@ -68,10 +54,8 @@ pub async fn write_topic(
         journal,
         file,
         index,
-        driver,
-        codec: config.codec,
-        producer: Producer::new(config),
-        max_message_bytes: limit.unwrap_or(BATCH_BYTES),
+        writer,
+        limit: BatchLimit(limit),
         records_per_s: None,
         not_before: Instant::now(),
         round: WriteRound::default(),
@@ -144,10 +128,8 @@ struct TopicCopyWriter<'a> {
     decoder: TopicDecoder,
     masker: RecordMasker,
     ids: IdTranslation,
-    driver: ClientDriver,
-    producer: Producer,
-    codec: CompressionCodec,
-    max_message_bytes: usize,
+    writer: StampedBatchWriter,
+    limit: BatchLimit,
     records_per_s: Option<u32>,
     /// When the rate limit allows the next round.
     not_before: Instant,
@@ -324,10 +306,7 @@ impl TopicCopyWriter<'_> {
             .records_per_s
             .unwrap_or(u32::MAX)
             .div_ceil(THROTTLED_ROUNDS_PER_S);
-        let is_full = (filled > 0 && filled + bytes > self.batch_bytes())
-            || round.bytes + bytes > ROUND_BYTES
-            || round.records >= max_records;
-        if is_full {
+        if self.limit.is_full(bytes, filled, round.bytes) || round.records >= max_records {
             self.send_round().await?;
         }
 
@@ -341,40 +320,6 @@ impl TopicCopyWriter<'_> {
         batch.records.push(record);
         batch.offsets.push(offset);
         Ok(())
-    }
-
-    /// Leaves room for the header, and for what a codec adds to bytes that it cannot compress. It is the same for every
-    /// codec, because a resumed copy must cut its pending batches as before.
-    fn batch_bytes(&self) -> usize {
-        (self.max_message_bytes.min(BATCH_BYTES) / 100 * 99).saturating_sub(2 * BatchHeader::BYTES)
-    }
-
-    /// Chooses a batch's codec. A record above the limit fit on the source only because it was compressed. It gets the
-    /// strongest codec, unless the user has chosen one that is sufficient.
-    fn codec(&self, batch: &CopyBatch) -> CompressionCodec {
-        match batch.bytes {
-            bytes if bytes <= self.batch_bytes() => self.codec,
-            bytes if bytes + BatchHeader::BYTES <= self.max_message_bytes => CompressionCodec::None,
-            _ if self.job.request.compression.is_some() && self.fits(batch) => self.codec,
-            _ => CompressionCodec::Zstd,
-        }
-    }
-
-    /// Whether a batch fits the limit after a trial compression. Only single-record batches come here, so the timestamp
-    /// delta takes no space.
-    fn fits(&self, batch: &CopyBatch) -> bool {
-        let mut builder = BatchBuilder::new().codec(self.codec);
-        for record in &batch.records {
-            let (key, value) = (record.key.as_deref(), record.value.as_deref());
-            let headers: Vec<_> = record
-                .headers
-                .iter()
-                .map(|(name, value)| (name.as_slice(), value.as_deref()))
-                .collect();
-            builder.push(0, key, value, &headers);
-        }
-        let built = builder.build();
-        built.is_ok_and(|bytes| bytes.len() <= self.max_message_bytes)
     }
 
     async fn send_round(&mut self) -> Result<(), Failure> {
@@ -408,24 +353,15 @@ impl TopicCopyWriter<'_> {
     }
 
     async fn deliver(&mut self, round: &WriteRound) -> Result<(), Failure> {
-        let (name, (id, epoch)) = (self.topic().target_name().to_owned(), self.journal.producer);
+        let name = self.topic().target_name().to_owned();
         for (partition, batch) in &round.batches {
-            // Sequences wrap at 2³¹.
-            let sequence = self.journal_partition(*partition).done.records as i32 & i32::MAX;
-            let stamp = SequenceStamp {
-                id,
-                epoch,
-                sequence,
-            };
-            let (now, codec) = (self.driver.now(), self.codec(batch));
-            self.producer
-                .send_stamped(now, (&name, *partition), stamp, codec, &batch.records);
+            let written = self.journal_partition(*partition).done.records;
+            self.writer
+                .send((&name, *partition), self.limit, written, &batch.records);
         }
+
         for _ in 0..round.batches.len() {
-            let delivery = self
-                .driver
-                .drive_until(&mut self.producer, Producer::poll_delivery)
-                .await;
+            let delivery = self.writer.next_delivery().await;
             let partition = delivery.partition.unwrap_or_default();
             let error = match delivery.outcome {
                 Ok(base) if base >= Offset::ZERO => {

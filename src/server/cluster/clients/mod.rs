@@ -7,6 +7,7 @@
 
 pub(crate) mod admin;
 pub(crate) mod as_user;
+mod batch_writer;
 pub(crate) mod browse;
 pub(crate) mod commands;
 pub(crate) mod connections;
@@ -22,8 +23,9 @@ pub(crate) mod range_reader;
 pub(crate) mod registry_client;
 pub(crate) mod topic_reader;
 
-pub use self::admin::connection::{AdminConnection, CallTimeout};
+pub use self::admin::connection::{AdminConnection, CallTimeout, check_error_code};
 pub use self::admin::groups::group_failure;
+pub use self::batch_writer::{BatchLimit, StampedBatchWriter};
 pub use self::decoding::{RangeFilter, SchemaFinder, TopicDecoder, filter_failure, record_input};
 pub use self::driver::ClientDriver;
 pub use self::newest_records::{NewestRecordSearch, split_off_ends};

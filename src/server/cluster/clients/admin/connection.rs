@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
-use klar_base::ids::{BrokerId, Time};
+use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
 use klar_client::{
     AdminClient, AdminRequest, AdminResponse, ClientError, GroupChange, RawClient, RawRequest,
     admin_requests,
 };
 use klar_connection::ClusterAccess;
+use klar_protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use klar_protocol::messages::metadata::MetadataResponse;
+use klar_protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchResponse};
 use klar_protocol::messages::share_group_heartbeat::{
     ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
 };
@@ -19,6 +21,8 @@ use crate::clients::driver::ClientDriver;
 
 /// The member epoch with which a member leaves its share group.
 const LEAVE_EPOCH: i32 = -1;
+/// The last version of OffsetFetch that asks for one group.
+const MAX_SINGLE_GROUP_VERSION: i16 = 7;
 
 /// The clients connect when they are first used, and run one request at a time. Use them inside a local runtime.
 pub struct AdminConnection {
@@ -86,6 +90,51 @@ impl AdminConnection {
         self.call(call, MetadataResponse::decode).await
     }
 
+    /// Gets the id for an idempotent producer.
+    pub async fn init_producer_id(&mut self) -> Result<(ProducerId, ProducerEpoch), ClientError> {
+        let request = InitProducerIdRequest {
+            transactional_id: None,
+            ..InitProducerIdRequest::default()
+        };
+        let call = RawRequest::new(ApiKey::InitProducerId, move |w, v| request.encode(w, v));
+        let response = self.call(call, InitProducerIdResponse::decode).await?;
+
+        match response.error_code {
+            0 => Ok((
+                ProducerId(response.producer_id),
+                ProducerEpoch(response.producer_epoch),
+            )),
+            code => Err(ClientError::broker(code, None)),
+        }
+    }
+
+    pub async fn committed_offsets(
+        &mut self,
+        coordinator: BrokerId,
+        group: &str,
+    ) -> Result<Vec<(String, PartitionIndex, Offset)>, ClientError> {
+        let request = OffsetFetchRequest {
+            group_id: group.to_owned(),
+            topics: None,
+            ..OffsetFetchRequest::default()
+        };
+        let call = RawRequest::new(ApiKey::OffsetFetch, move |w, v| request.encode(w, v));
+        let call = call.to(coordinator).up_to_version(MAX_SINGLE_GROUP_VERSION);
+        let response = self.call(call, OffsetFetchResponse::decode).await?;
+        check_error_code(response.error_code)?;
+
+        let mut offsets = Vec::new();
+        for topic in response.topics {
+            for one in topic.partitions {
+                check_error_code(one.error_code)?;
+                let partition = PartitionIndex(one.partition_index);
+                offsets.push((topic.name.clone(), partition, Offset(one.committed_offset)));
+            }
+        }
+        offsets.retain(|(.., offset)| *offset >= Offset::ZERO);
+        Ok(offsets)
+    }
+
     /// Leaves a share group on behalf of a dead member, and returns the error code. Kafka has no admin request for this.
     pub(crate) async fn leave_share_group(
         &mut self,
@@ -124,5 +173,12 @@ impl AdminConnection {
             .await
             .1
             .map(drop)
+    }
+}
+
+pub fn check_error_code(code: i16) -> Result<(), ClientError> {
+    match code {
+        0 => Ok(()),
+        _ => Err(ClientError::broker(code, None)),
     }
 }
