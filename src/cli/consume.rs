@@ -25,12 +25,12 @@ use super::transfer;
 /// Spreadsheets expect this at the start of a file; it is removed from printed output.
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
+// The records that `consume` and `resend` read. Each defines the group `decoding`.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("from").args(["from_offset", "from_time"])))]
 #[command(group(ArgGroup::new("until").args(["until_offset", "until_time"])))]
 #[command(group(ArgGroup::new("search").args(["find", "filter"]).multiple(true)))]
-#[command(group(ArgGroup::new("decoding").args(["decode", "filter"]).multiple(true)))]
-pub struct ConsumeArguments {
+pub struct RecordRangeArguments {
     /// The topic to read
     topic: String,
     /// Only this partition
@@ -48,18 +48,12 @@ pub struct ConsumeArguments {
     /// End before the first record of this time or later
     #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
     until_time: Option<i64>,
-    /// Keep printing new records as they arrive; to end after N records, use --limit rather than a pipe to head
-    #[arg(long, short, conflicts_with_all = ["until", "file"])]
-    follow: bool,
-    /// End after printing this many records
-    #[arg(long, value_name = "N", conflicts_with = "file")]
-    limit: Option<u64>,
-    /// Only the newest N matching records, of all partitions together; `--last 0 --follow` prints only new ones
+    /// Only the newest N matching records, of all partitions together
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(..=MAX_LAST_RECORDS))]
-    last: Option<u64>,
+    pub last: Option<u64>,
     /// Only the latest record of each key, by default read_committed; a tombstone removes its key, and filters apply afterwards
     #[arg(long)]
-    latest_per_key: bool,
+    pub latest_per_key: bool,
     /// Only records that contain this text, ignoring case
     #[arg(
         long,
@@ -71,9 +65,6 @@ pub struct ConsumeArguments {
     /// Only records that match when they are decoded: an expression such as 'value.total > 100', a /regex/ or text
     #[arg(long = "where", value_name = "EXPR", value_parser = parse_filter, allow_hyphen_values = true)]
     filter: Option<String>,
-    /// Write keys and values decoded: as nested JSON, or in a table with a column for each field
-    #[arg(long)]
-    decode: bool,
     /// How keys are decoded: auto, registry, json, text, short, integer, long, float, double, uuid, protobuf, bytes or FILE.proto[:MESSAGE] [default: auto]
     #[arg(long, value_name = "FORMAT", value_parser = parse_record_format, requires = "decoding")]
     key_format: Option<FormatChoice>,
@@ -83,6 +74,22 @@ pub struct ConsumeArguments {
     /// Search only in this part of a record; may be repeated
     #[arg(long = "in", value_name = "PART", value_enum, requires = "search")]
     parts: Vec<RecordPart>,
+}
+
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("decoding").args(["decode", "filter"]).multiple(true)))]
+pub struct ConsumeArguments {
+    #[command(flatten)]
+    range: RecordRangeArguments,
+    /// Keep printing new records as they arrive, or only those with --last 0; to end after N records, use --limit rather than a pipe to head
+    #[arg(long, short, conflicts_with_all = ["until", "file"])]
+    follow: bool,
+    /// End after printing this many records
+    #[arg(long, value_name = "N", conflicts_with = "file")]
+    limit: Option<u64>,
+    /// Write keys and values decoded: as nested JSON, or in a table with a column for each field
+    #[arg(long)]
+    decode: bool,
     /// read_committed leaves out aborted records and ends before the first open transaction
     #[arg(long, value_name = "LEVEL", default_value = "read_uncommitted", value_parser = parse_isolation)]
     #[arg(default_value_if("latest_per_key", "true", "read_committed"))]
@@ -105,7 +112,49 @@ enum RecordPart {
     Headers,
 }
 
-pub fn run(dir: &Path, mut arguments: ConsumeArguments) -> Result<(), CtlError> {
+impl RecordRangeArguments {
+    pub fn plan(&self) -> ExportPlan {
+        let end = |offset: Option<i64>, time: Option<i64>| match (offset, time) {
+            (Some(offset), _) => ExportEnd::Offset(Offset(offset)),
+            (None, Some(ms)) => ExportEnd::TimeMs(ms),
+            (None, None) => ExportEnd::Log,
+        };
+        let looks_in = |part: RecordPart| self.parts.contains(&part);
+        ExportPlan {
+            partition: self.partition,
+            from: end(self.from_offset, self.from_time),
+            until: end(self.until_offset, self.until_time),
+            in_key: looks_in(RecordPart::Key),
+            in_value: looks_in(RecordPart::Value),
+            in_headers: looks_in(RecordPart::Headers),
+            topic: self.topic.clone(),
+            filter: self.find.clone(),
+            ..ExportPlan::default()
+        }
+    }
+
+    pub fn decoding(&self, decode: bool) -> ExportDecoding {
+        ExportDecoding {
+            decode,
+            filter: self.filter.clone().unwrap_or_default(),
+            formats: TopicFormats {
+                key: self.key_format.clone().unwrap_or_default(),
+                value: self.value_format.clone().unwrap_or_default(),
+            },
+        }
+    }
+
+    pub fn warn_if_reversed(&self) {
+        // `--from-time 10m --until-time 1h` is an easy mistake, but scripts may rely on an empty range succeeding.
+        if let (Some(from), Some(until)) = (self.from_time, self.until_time)
+            && from > until
+        {
+            eprintln!("klar: --from-time is after --until-time, so the range is empty");
+        }
+    }
+}
+
+pub fn run(dir: &Path, arguments: ConsumeArguments) -> Result<(), CtlError> {
     check_selection(&arguments)?;
     check_format(&arguments)?;
     let file = arguments.file.as_deref().map(absolute).transpose()?;
@@ -113,16 +162,9 @@ pub fn run(dir: &Path, mut arguments: ConsumeArguments) -> Result<(), CtlError> 
     let is_json = arguments
         .format
         .is_none_or(|form| !matches!(form.format, FileFormat::Table | FileFormat::Lines));
-    let decoding = ExportDecoding {
-        decode: arguments.decode,
-        filter: arguments.filter.take().unwrap_or_default(),
-        formats: TopicFormats {
-            key: arguments.key_format.take().unwrap_or_default(),
-            value: arguments.value_format.take().unwrap_or_default(),
-        },
-    };
+    let decoding = arguments.range.decoding(arguments.decode);
     let (limit, follow) = (arguments.limit, arguments.follow);
-    let (last, latest_per_key) = (arguments.last, arguments.latest_per_key);
+    let (last, latest_per_key) = (arguments.range.last, arguments.range.latest_per_key);
     if follow || limit.is_some() || last.is_some() || latest_per_key {
         let export = ExportRequest {
             plan: plan(arguments, file.unwrap_or_default()),
@@ -187,17 +229,12 @@ fn run_export(dir: &Path, export: ExportRequest, is_json: bool) -> Result<(), Ct
 }
 
 fn check_selection(arguments: &ConsumeArguments) -> Result<(), CtlError> {
-    if arguments.latest_per_key && arguments.follow {
+    if arguments.range.latest_per_key && arguments.follow {
         let why = "--follow cannot take back a record that --latest-per-key has printed; use --last 0 --follow for the changes";
         return Err(CtlError::Usage(why.into()));
     }
 
-    // `--from-time 10m --until-time 1h` is an easy mistake, but scripts may rely on an empty range succeeding.
-    if let (Some(from), Some(until)) = (arguments.from_time, arguments.until_time)
-        && from > until
-    {
-        eprintln!("klar: --from-time is after --until-time, so the range is empty");
-    }
+    arguments.range.warn_if_reversed();
     Ok(())
 }
 
@@ -250,25 +287,12 @@ pub fn count_records(
 }
 
 fn plan(arguments: ConsumeArguments, file: PathBuf) -> ExportPlan {
-    let end = |offset: Option<i64>, time: Option<i64>| match (offset, time) {
-        (Some(offset), _) => ExportEnd::Offset(Offset(offset)),
-        (None, Some(ms)) => ExportEnd::TimeMs(ms),
-        (None, None) => ExportEnd::Log,
-    };
-    let looks_in = |part: RecordPart| arguments.parts.contains(&part);
     ExportPlan {
-        partition: arguments.partition,
-        from: end(arguments.from_offset, arguments.from_time),
-        until: end(arguments.until_offset, arguments.until_time),
-        in_key: looks_in(RecordPart::Key),
-        in_value: looks_in(RecordPart::Value),
-        in_headers: looks_in(RecordPart::Headers),
-        topic: arguments.topic,
-        filter: arguments.find,
         file,
         format: arguments.format.map(|form| form.format),
         separator: arguments.format.and_then(|form| form.separator),
         replace: arguments.replace,
+        ..arguments.range.plan()
     }
 }
 
@@ -322,7 +346,7 @@ pub fn parse_partition_index(text: &str) -> Result<PartitionIndex, String> {
 }
 
 /// An `isolation.level`.
-fn parse_isolation(text: &str) -> Result<Isolation, String> {
+pub fn parse_isolation(text: &str) -> Result<Isolation, String> {
     parse_enum(text).map_err(|_| "write read_uncommitted or read_committed".to_owned())
 }
 
@@ -374,6 +398,8 @@ mod tests {
                 "copy --from-time",
                 "copy --until-time",
                 "produce --timestamp",
+                "resend --from-time",
+                "resend --until-time",
                 "reset --to-time-ms",
                 "reset --to-time-ms"
             ]

@@ -130,6 +130,7 @@ fn dispatch(dir: &Path, ctl: CtlCommand) -> Result<(), CtlError> {
         CtlCommand::Produce(arguments) => produce::run(dir, *arguments),
         CtlCommand::Recording(command) => super::recording::run(dir, command),
         CtlCommand::Consume(arguments) => consume::run(dir, arguments),
+        CtlCommand::Resend(arguments) => super::resend::run(dir, *arguments),
         CtlCommand::SpreadReplicas { dry_run } => moves::spread_replicas(dir, dry_run),
         CtlCommand::Moves => moves::list(dir),
         CtlCommand::Stop { broker: None } => print_success(&client::stop(dir)?),
@@ -172,6 +173,7 @@ fn to_command(ctl: CtlCommand) -> Result<Command, CtlError> {
         | CtlCommand::Reset(_)
         | CtlCommand::Produce(_)
         | CtlCommand::Consume(_)
+        | CtlCommand::Resend(_)
         | CtlCommand::Recording(_)
         | CtlCommand::SpreadReplicas { .. }
         | CtlCommand::Stop { broker: None } => unreachable!("handled before a command is built"),

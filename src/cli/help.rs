@@ -13,7 +13,7 @@ struct CommandGroup {
 const GROUPS: &[CommandGroup] = &[
     CommandGroup {
         heading: "Topics, records and groups",
-        commands: "topics produce consume groups share-groups transactions registry",
+        commands: "topics produce consume resend groups share-groups transactions registry",
         examples: &[
             "topics create orders --partitions 3",
             "produce orders --key bike-17 --value shipped",

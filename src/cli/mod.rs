@@ -31,6 +31,7 @@ mod initial_topics;
 mod injections;
 mod interrupt;
 mod listener_notices;
+mod live_reset;
 mod moves;
 mod options;
 #[cfg(feature = "plants")]
@@ -39,6 +40,7 @@ mod print;
 mod produce;
 mod recording;
 mod registry;
+mod resend;
 mod security;
 mod serve;
 mod share_groups;

@@ -1,4 +1,4 @@
-//! Runs an import or export in the running klar, and shows its progress on a terminal. Ctrl-C cancels it.
+//! Runs an import, export or resend in the running klar, and shows its progress on a terminal. Ctrl-C cancels it.
 
 use std::io::{IsTerminal as _, Write as _};
 use std::path::Path;
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use klar_cluster::control::{ControlRequest, SocketRequest};
 use klar_model::amounts::pluralize;
-use klar_model::{Command, TransferSnapshot, TransferState};
+use klar_model::{Command, CommandSuccess, TransferSnapshot, TransferState};
 
 use super::control::{CtlError, execute, fetch_snapshot, next_line, parse_outcome, send_request};
 use super::interrupt;
@@ -28,6 +28,14 @@ pub fn run(dir: &Path, command: Command) -> Result<(), CtlError> {
 
 /// Like [`run`], for a request that transfers the same topic and file as `command`.
 pub fn run_request(dir: &Path, request: SocketRequest, command: &Command) -> Result<(), CtlError> {
+    print_success(&await_outcome(dir, request, command)?)
+}
+
+pub fn await_outcome(
+    dir: &Path,
+    request: SocketRequest,
+    command: &Command,
+) -> Result<CommandSuccess, CtlError> {
     let interrupted = interrupt::listen().map_err(CtlError::NoResponse)?;
     let earlier = fetch_snapshot(dir)?.transfers;
     let before = earlier.iter().map(|one| one.id).max().unwrap_or(0);
@@ -70,7 +78,7 @@ pub fn run_request(dir: &Path, request: SocketRequest, command: &Command) -> Res
         }
     };
     clear_progress();
-    print_success(&outcome?)
+    outcome
 }
 
 /// The running transfer that this command started: the first matching one with an id above `before`.
@@ -79,6 +87,7 @@ fn find(
     command: &Command,
     before: u64,
 ) -> Option<TransferSnapshot> {
+    let mut token = None;
     let (topic, file) = match command {
         Command::ImportRecords(plan) => (&plan.topic, &plan.file),
         Command::ImportTransaction { plan, .. } => (&plan.topic, &plan.file),
@@ -86,13 +95,18 @@ fn find(
         Command::ExportIsolated { plan, .. } | Command::ExportDecoded { plan, .. } => {
             (&plan.topic, &plan.file)
         }
+        Command::Resend(request) => {
+            token = Some(request.token);
+            (&request.source.topic, &request.source.file)
+        }
         Command::Encode { records, .. } => return find(transfers, records, before),
         _ => return None,
     };
     let file = file.display().to_string();
     let is_ours = |one: &&TransferSnapshot| {
         let is_running = one.state == TransferState::Running;
-        is_running && one.id > before && one.topic == *topic && one.file == file
+        let has_token = one.resend.as_ref().map(|status| status.token) == token;
+        is_running && has_token && one.id > before && one.topic == *topic && one.file == file
     };
     transfers.iter().find(is_ours).cloned()
 }

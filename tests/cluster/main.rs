@@ -37,6 +37,7 @@ mod recording;
 mod registry;
 mod released;
 mod remote;
+mod resend;
 mod sasl;
 mod scripting;
 mod secure;

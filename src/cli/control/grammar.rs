@@ -15,6 +15,7 @@ use crate::cli::groups::GroupsCommand;
 use crate::cli::injections::{InjectArguments, InjectionsArguments};
 use crate::cli::produce::ProduceArguments;
 use crate::cli::registry::RegistrySwitchCommand;
+use crate::cli::resend::ResendArguments;
 use crate::cli::security::AccessCommand;
 use crate::cli::share_groups::ShareGroupsCommand;
 use crate::cli::start_files::{ExportArguments, ResetClusterArguments};
@@ -75,6 +76,8 @@ pub enum CtlCommand {
     Produce(Box<ProduceArguments>),
     /// Print records of a topic, or write them to a file
     Consume(ConsumeArguments),
+    /// Send dead letters back, or any records to another topic
+    Resend(Box<ResendArguments>),
     /// Save a recording that opens in the window
     #[command(subcommand)]
     Recording(crate::cli::recording::RecordingCommand),

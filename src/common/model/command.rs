@@ -195,6 +195,19 @@ pub enum Command {
         group: String,
         offsets: Vec<(String, PartitionIndex, Offset)>,
     },
+    /// Sets the committed offsets of a group that may have members; [`Offset::NONE`] deletes one. It completes once they
+    /// are written or the wait has begun. `ClusterSnapshot::group_reset` reports the rest.
+    #[doc(hidden)]
+    ResetGroup {
+        group: String,
+        offsets: Vec<(String, PartitionIndex, Offset)>,
+        mode: super::GroupResetMode,
+    },
+    /// Cancels a reset that waits for its group to stop, or forgets one that was applied.
+    #[doc(hidden)]
+    DismissGroupReset {
+        group: String,
+    },
     /// Deletes a group's committed offsets for these partitions. Rejected for topics that its members subscribe to.
     DeleteOffsets {
         group: String,
@@ -333,6 +346,9 @@ pub enum Command {
         isolation: Isolation,
         decoding: ExportDecoding,
     },
+    /// Writes records of a topic to the origins in their dead-letter headers, or to one topic. It runs as a transfer.
+    #[doc(hidden)]
+    Resend(Box<super::ResendRequest>),
     /// Runs a command that produces or imports records, and encodes their JSON keys or values with registered schemas.
     #[doc(hidden)]
     Encode {
@@ -528,6 +544,10 @@ pub struct CommandSuccess {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub injection: Option<u64>,
+    /// The result of [`Command::Resend`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub resend: Option<Arc<super::ResendPreview>>,
     /// The result of [`TrafficCommand::Read`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]

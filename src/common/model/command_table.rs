@@ -62,6 +62,9 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
         ReassignPartitions { .. } => (LocalOnly, &[Destructive]),
 
         CommitOffsets { .. } | DeleteOffsets { .. } => (Writes, &[Destructive, LessonScoped]),
+        ResetGroup { mode: super::GroupResetMode::Live, .. } => (LocalOnly, &[Destructive]),
+        ResetGroup { mode: super::GroupResetMode::WhenStopped, .. } => (Writes, &[Destructive]),
+        DismissGroupReset { .. } => (Reads, &[Quiet]),
         DeleteGroup { .. } | AbortTransaction { .. } | AbortHanging { .. } => (Writes, &[Destructive]),
 
         Produce(_) => (Writes, &[LessonScoped, Repeatable]),
@@ -84,6 +87,7 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
         SearchRecords(_) | BrowseMore | PauseBrowse | FindOffsets { .. } | ListMoves => (Reads, &[Repeatable]),
 
         ImportRecords(_) => (Writes, &[Quiet]),
+        Resend(request) => (if request.dry_run { Reads } else { Writes }, &[Quiet]),
         ImportTransaction { .. } => (Writes, &[Destructive, Quiet]),
         ExportRecords(_) | ExportIsolated { .. } | ExportDecoded { .. } | CancelTransfer { .. } => (Reads, &[Quiet]),
 
@@ -130,7 +134,7 @@ mod tests {
     use super::CommandEffect::*;
     use super::CommandProperty::*;
     use super::*;
-    use crate::{ProduceOne, RecordSubjects};
+    use crate::{ProduceOne, RecordSubjects, ResendRequest};
 
     #[test]
     #[rustfmt::skip]
@@ -141,6 +145,7 @@ mod tests {
         let security = |command| json!(Command::Security(Box::new(command)));
         let produce = || Box::new(Command::Produce(ProduceOne::default()));
         let encode = |records| json!(Command::Encode { subjects: RecordSubjects::default(), records });
+        let resend = |dry_run| json!(Command::Resend(Box::new(ResendRequest { dry_run, ..ResendRequest::preview(1, Default::default(), None) })));
         let cases: &[(_, _, &[CommandProperty])] = &[
             (json!({"command": "list_moves"}), Reads, &[Repeatable]),
             (json!({"command": "unlock", "minutes": 5}), Reads, &[]),
@@ -152,6 +157,8 @@ mod tests {
             (json!({"command": "pull_plug"}), LocalOnly, &[Destructive, Disruptive]),
             (json!({"command": "stop_broker", "broker": 1}), LocalOnly, &[Disruptive, Quiet]),
             (json!({"command": "resume_time"}), LocalOnly, &[Quiet]),
+            (resend(true), Reads, &[Quiet]),
+            (resend(false), Writes, &[Quiet]),
             (elect(false), Writes, &[LessonScoped]),
             (elect(true), Writes, &[Destructive, LessonScoped]),
             (acknowledge(AcknowledgeType::Accept), Writes, &[LessonScoped, Quiet, Repeatable]),

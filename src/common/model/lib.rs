@@ -37,6 +37,7 @@ pub use check::*;
 #[doc(hidden)]
 pub use clients::activity::*;
 pub use clients::consumers::*;
+pub use clients::group_resets::*;
 pub use clients::groups::*;
 pub use clients::health_memory::*;
 #[doc(hidden)]
@@ -63,10 +64,13 @@ pub use failure_kind::FailureKind;
 pub use injection::*;
 pub use records::contents::*;
 pub use records::copying::*;
+pub use records::dead_letter::*;
 pub use records::decoding::*;
 pub use records::fields::*;
+pub use records::known_headers::binary_header_number;
 pub use records::labels::*;
 pub use records::latest_per_key::*;
+pub use records::resend::*;
 pub use records::schemas::*;
 pub use records::selection::*;
 pub use records::transfers::*;

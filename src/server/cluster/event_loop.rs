@@ -42,9 +42,10 @@ use super::command_result::{
 };
 use super::injections::InjectionList;
 use super::jobs::encoder_queue::EncoderQueue;
+use super::jobs::group_resets::GroupResets;
 use super::jobs::recording::ClusterRecorder;
 use super::jobs::start_files::StartFileRunner;
-use super::jobs::transfers::RunningTransfers;
+use super::jobs::transfers::{RunningTransfers, TransferCommand};
 use super::link::{ClusterRequest, CommandReply, stopping_failure};
 use super::registry_host::RegistryHost;
 use super::routing::{LocalCommand, RoutedCommand, route};
@@ -90,6 +91,7 @@ pub struct ClusterLoop {
     schemas: SchemaService,
     start_files: StartFileRunner,
     transfers: RunningTransfers,
+    group_resets: GroupResets,
     encoder_queue: EncoderQueue,
     traffic: TrafficService,
     injections: InjectionList,
@@ -144,6 +146,7 @@ impl ClusterLoop {
             shutdown: ClusterShutdown::default(),
             removing: BTreeMap::new(),
             schemas: SchemaService::for_own_cluster(job_requests.clone()),
+            group_resets: GroupResets::new(job_requests.clone()),
             encoder_queue: EncoderQueue::new(job_requests.clone()),
             start_files: StartFileRunner::new(job_requests.clone()),
             transfers: RunningTransfers::new(job_requests),
@@ -302,6 +305,8 @@ impl ClusterLoop {
             ClusterRequest::OnUpdate(wake) => self.publisher.on_update(wake),
             // The caller may have hung up.
             ClusterRequest::ConnectInfo(reply) => drop(reply.send(self.brokers.connect_info())),
+            ClusterRequest::BrokerQueues(reply) => drop(reply.send(self.brokers.queues())),
+            ClusterRequest::GroupReset(id, update) => self.on_group_reset(id, update),
             ClusterRequest::StartFileJobFinished(id, ended) => self.on_start_file_job(id, *ended),
             ClusterRequest::Read(plan, text, reply) => {
                 let id = self.waiters.register(reply, true);
@@ -327,11 +332,8 @@ impl ClusterLoop {
             ClusterRequest::OddRecords(found) => self.health.on_odd_records(found),
             ClusterRequest::Check(request) => self.on_check_request(request),
             ClusterRequest::Registry(message) => {
-                let results = self.registry.on_message(
-                    self.iteration_time,
-                    message,
-                    &self.brokers.listeners(),
-                );
+                let (now, listeners) = (self.iteration_time, self.brokers.listeners());
+                let results = self.registry.on_message(now, message, &listeners);
                 self.on_registry_changed(results);
             }
             ClusterRequest::StartRecording(_ack) => self.start_recording(),
@@ -350,14 +352,6 @@ impl ClusterLoop {
         }
     }
 
-    fn on_registry_changed(&mut self, results: Vec<CommandResult>) {
-        self.schemas.follow_own_registry(self.registry.snapshot());
-        self.publisher.mark_changed();
-        for result in results {
-            self.complete_command(result);
-        }
-    }
-
     fn run_command(&mut self, id: CommandId, command: Command) {
         let result = match route(command) {
             RoutedCommand::Client(command) => return self.run_on_clients(id, command),
@@ -369,8 +363,15 @@ impl ClusterLoop {
                 return self.run_on_clients(id, ClientCommand::Browse(slot, start));
             }
             RoutedCommand::Schemas(command) => self.schemas.run(id, command),
+            // Cancelling needs no broker.
+            RoutedCommand::Transfer(cancel @ TransferCommand::Cancel(_)) => {
+                self.transfers.run(self.iteration_time, id, cancel)
+            }
             RoutedCommand::Transfer(command) => {
                 return self.run_transfer(id, |transfers, now| transfers.run(now, id, command));
+            }
+            RoutedCommand::GroupReset(command) => {
+                self.group_resets.run(self.iteration_time, id, command)
             }
             RoutedCommand::Encode(command) => self.encoder_queue.push(id, command),
             RoutedCommand::Invalid(failure) => Some(CommandResult::failed(id, failure)),

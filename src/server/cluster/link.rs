@@ -16,13 +16,14 @@ use klar_files::RecordEncoders;
 use klar_model::{
     AclBinding, AuthorizerSettings, BrokerFiles, CheckStatus, ClientProcess, ClusterSnapshot,
     Command, CommandId, CommandSuccess, CompatibilityLevel, CreatedResources, EventKind,
-    ExportDecoding, ExportPlan, Failure, FailureKind, Isolation, OddRecord, QuotaEntity,
-    RegistrySnapshot, ResolvedSchema, SnapshotFocus, StartFrom, SubjectSnapshot, TrafficSnapshot,
-    VisibleRows,
+    ExportDecoding, ExportPlan, Failure, FailureKind, GroupReset, Isolation, OddRecord,
+    QuotaEntity, RegistrySnapshot, ResolvedSchema, SnapshotFocus, StartFrom, SubjectSnapshot,
+    TrafficSnapshot, VisibleRows,
 };
 use klar_registry::{RegistryClient, RegistryClientError};
 use klar_runtime::{
-    ClusterClock, HeldRequest, NewClientConnection, RequestHolder, TimeScale, hold_channel,
+    BrokerThreadCommand, ClusterClock, HeldRequest, NewClientConnection, RequestHolder, TimeScale,
+    hold_channel,
 };
 use klar_source::recording::SnapshotRecording;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -123,9 +124,18 @@ impl ExportRequest {
     }
 }
 
+/// A report from the job of a group's reset.
+pub enum GroupResetUpdate {
+    /// The new state, and the sentence for the event log.
+    Changed(Box<GroupReset>, String),
+    Ended(Result<(), Failure>),
+}
+
 /// A report from a record transfer.
 pub enum TransferUpdate {
     Progress(TransferProgress),
+    /// The offsets that an interrupted resend has left.
+    Unsent(klar_model::ResendSpans),
     Finished(TransferResult),
 }
 
@@ -253,6 +263,9 @@ pub enum ClusterRequest {
     Files(BrokerId, FilesReply),
     /// Returns what a client on another thread needs to connect.
     ConnectInfo(oneshot::Sender<ConnectInfo>),
+    /// Returns the command queues of the running brokers.
+    BrokerQueues(oneshot::Sender<Vec<(BrokerId, mpsc::Sender<BrokerThreadCommand>)>>),
+    GroupReset(CommandId, GroupResetUpdate),
     /// A start-file job has finished.
     StartFileJobFinished(CommandId, Box<StartFileJobResult>),
     /// Streams records as text, chunk by chunk, and then replies with the result.

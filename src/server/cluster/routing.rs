@@ -22,6 +22,7 @@ use super::clients::commands::{BrowseCommand, ClientCommand, ConsumerCommand, Pr
 use super::clients::producers::{RecordSource, RecordsToSend};
 use super::clients::registry_client::SchemaCommand;
 use super::injections::InjectionCommand;
+use super::jobs::group_resets::GroupResetCommand;
 use super::jobs::start_files::StartFileCommand;
 use super::jobs::transfers::{ImportRequest, ImportTransactionConfig, TransferCommand};
 use super::link::ExportRequest;
@@ -34,6 +35,7 @@ pub enum RoutedCommand {
     Search(SearchSlot, Box<SearchRequest>),
     Schemas(SchemaCommand),
     Transfer(TransferCommand),
+    GroupReset(GroupResetCommand),
     /// Records to send once the schemas of these subjects are known.
     Encode(Box<(RecordSubjects, RecordsToSend)>),
     /// The command contradicts itself.
@@ -107,6 +109,8 @@ pub fn route(command: Command) -> RoutedCommand {
         C::ListMoves => placement(PlacementStep::ListReassignments),
 
         C::CommitOffsets { group, offsets } => groups(GroupCommand::GroupChange(group, GroupChange::CommitOffsets(offsets))),
+        C::ResetGroup { group, offsets, mode } => RoutedCommand::GroupReset(GroupResetCommand::Start(group, offsets, mode)),
+        C::DismissGroupReset { group } => RoutedCommand::GroupReset(GroupResetCommand::Dismiss(group)),
         C::DeleteOffsets { group, partitions } => groups(GroupCommand::GroupChange(group, GroupChange::DeleteOffsets(partitions))),
         C::DeleteGroup { group } => groups(GroupCommand::GroupChange(group, GroupChange::DeleteGroup)),
         C::FindOffsets { time_ms, partitions } => groups(GroupCommand::FindOffsets { time_ms, partitions }),
@@ -148,6 +152,7 @@ pub fn route(command: Command) -> RoutedCommand {
         C::ExportRecords(plan) => export(plan, Isolation::default(), ExportDecoding::default()),
         C::ExportIsolated { plan, isolation } => export(*plan, isolation, ExportDecoding::default()),
         C::ExportDecoded { plan, isolation, decoding } => export(*plan, isolation, decoding),
+        C::Resend(request) => Transfer(TransferCommand::Resend(request)),
         C::CancelTransfer { id } => Transfer(TransferCommand::Cancel(id)),
 
         C::KillBroker { broker } => brokers(BrokerCommand::Kill(broker)),

@@ -2,10 +2,13 @@
 
 pub(crate) mod contents;
 pub(crate) mod copying;
+pub(crate) mod dead_letter;
 pub(crate) mod decoding;
 pub(crate) mod fields;
+pub(crate) mod known_headers;
 pub(crate) mod labels;
 pub(crate) mod latest_per_key;
+pub(crate) mod resend;
 pub(crate) mod schemas;
 pub(crate) mod selection;
 pub(crate) mod transfers;

@@ -173,4 +173,8 @@ pub struct TransferSnapshot {
     /// How it ended, in sentences; empty while it runs.
     #[serde(default)]
     pub outcome: String,
+    /// A resend counts as an import without a file, and `topic` is its source.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub resend: Option<crate::ResendStatus>,
 }

@@ -21,6 +21,7 @@ fn transfer(id: u64, way: TransferDirection, state: TransferState) -> TransferSn
     TransferSnapshot {
         id,
         way,
+        resend: None,
         topic: "orders".into(),
         file: "/home/ada/2026/orders.csv".into(),
         since: Time::from_ms(NOW_MS - 20_000),

@@ -156,14 +156,7 @@ impl RunningExport {
         reporter: &mut ProgressReporter<'_>,
     ) -> Result<RunningExport, Failure> {
         let (plan, isolation, decoding) = (&request.plan, request.isolation, &request.decoding);
-        let scope = SearchScope {
-            key: plan.in_key,
-            value: plan.in_value,
-            headers: plan.in_headers,
-        };
-        let filter = RecordFilter::parse(&decoding.filter, scope);
-        let filter = filter.map_err(|error| filter_failure(&decoding.filter, &error))?;
-        let [for_filter, for_output] = open_decoders(context, request, filter.kind()).await?;
+        let (filter, filter_kind, for_output) = open_filter(context, request).await?;
 
         let mut driver = context.driver().await?.in_cluster_time();
         let mut spans = find_spans(&mut driver, CLIENT_ID, plan, isolation).await?;
@@ -182,9 +175,7 @@ impl RunningExport {
             source = source.only_latest(latest);
         }
 
-        let filter_kind = filter.kind();
-        let filters = [RecordFilter::in_raw_bytes(&plan.filter, scope), filter];
-        source = source.matching(RangeFilter::new(for_filter, &filters));
+        source = source.matching(filter);
         if let Some(count) = request.last {
             keep_newest(&mut source, &mut spans, count, reporter).await?;
         }
@@ -299,6 +290,26 @@ impl RunningExport {
             ..CommandSuccess::default()
         }
     }
+}
+
+/// The request's filters, the kind of its `--where`, and a decoder for the output.
+pub async fn open_filter(
+    context: &JobContext,
+    request: &ExportRequest,
+) -> Result<(RangeFilter, FilterKind, TopicDecoder), Failure> {
+    let ExportRequest { plan, decoding, .. } = request;
+    let scope = SearchScope {
+        key: plan.in_key,
+        value: plan.in_value,
+        headers: plan.in_headers,
+    };
+    let filter = RecordFilter::parse(&decoding.filter, scope);
+    let filter = filter.map_err(|error| filter_failure(&decoding.filter, &error))?;
+    let [for_filter, for_output] = open_decoders(context, request, filter.kind()).await?;
+
+    let kind = filter.kind();
+    let filters = [RecordFilter::in_raw_bytes(&plan.filter, scope), filter];
+    Ok((RangeFilter::new(for_filter, &filters), kind, for_output))
 }
 
 /// A decoder for the filter and one for the output, which agree on the keys' format.

@@ -1,4 +1,4 @@
-//! Transfers: importing a file's records into a topic, and exporting a topic's records to a file.
+//! Transfers: importing a file's records into a topic, exporting a topic's records to a file, and resending them.
 //!
 //! Each runs on its own thread (`spawn_job`) with its own client, and its memory use does not grow with the file. It reports
 //! progress a few times a second, can be cancelled at any time, and has one result.
@@ -7,16 +7,18 @@ mod export;
 mod follow;
 mod import;
 mod narrowing;
+mod resend;
 mod tally;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::path::PathBuf;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use klar_base::ids::Time;
 use klar_model::{
-    CommandId, Failure, FailureKind, ImportPlan, RecordSubjects, TransferDirection,
-    TransferSnapshot, TransferState,
+    CommandId, Failure, FailureKind, ImportPlan, RecordSubjects, ResendRequest, ResendStatus,
+    TransferDirection, TransferSnapshot, TransferState,
 };
 use tokio::sync::{mpsc, oneshot};
 
@@ -41,6 +43,7 @@ type CancelSignal = oneshot::Receiver<()>;
 pub enum TransferCommand {
     Import(Box<ImportRequest>),
     Export(Box<ExportRequest>),
+    Resend(Box<ResendRequest>),
     Cancel(u64),
 }
 
@@ -73,6 +76,7 @@ struct RunningTransfer {
 enum TransferRequest {
     Import(Box<ImportRequest>),
     Export(Box<ExportRequest>, ExportSink),
+    Resend(Box<ResendRequest>),
 }
 
 impl TransferRequest {
@@ -88,7 +92,21 @@ impl TransferRequest {
                 &export.plan.topic,
                 &export.plan.file,
             ),
+            TransferRequest::Resend(resend) => (
+                TransferDirection::Import,
+                &resend.source.topic,
+                &PathBuf::new(),
+            ),
         };
+        let resend = match self {
+            TransferRequest::Resend(resend) => Some(ResendStatus {
+                token: resend.token,
+                dry_run: resend.dry_run,
+                rest: None,
+            }),
+            TransferRequest::Import(_) | TransferRequest::Export(..) => None,
+        };
+
         TransferSnapshot {
             id,
             way,
@@ -100,6 +118,7 @@ impl TransferRequest {
             of: 0,
             state: TransferState::Running,
             outcome: String::new(),
+            resend,
         }
     }
 }
@@ -127,6 +146,7 @@ impl RunningTransfers {
             TransferCommand::Export(export) => {
                 self.spawn(now, id, TransferRequest::Export(export, ExportSink::File))
             }
+            TransferCommand::Resend(resend) => self.spawn(now, id, TransferRequest::Resend(resend)),
             TransferCommand::Cancel(transfer) => Some(match self.cancel(transfer) {
                 Ok(sentence) => CommandResult::done(id, sentence),
                 Err(failure) => CommandResult::failed(id, failure),
@@ -159,7 +179,7 @@ impl RunningTransfers {
         if self.running.len() == MAX_RUNNING {
             let failure = Failure {
                 name: "BUSY".into(),
-                what: format!("{MAX_RUNNING} imports or exports are already running"),
+                what: format!("{MAX_RUNNING} imports, exports or resends are already running"),
                 what_to_do: "Wait for one to finish, or cancel one".into(),
             };
             return Some(CommandResult::failed(command, failure));
@@ -223,6 +243,11 @@ impl RunningTransfers {
                     (progress.records, progress.done, progress.total);
                 return None;
             }
+            TransferUpdate::Unsent(rest) => {
+                let status = self.running.get_mut(&id)?.snapshot.resend.as_mut()?;
+                status.rest = (!rest.is_empty()).then_some(rest);
+                return None;
+            }
             TransferUpdate::Finished(end) => end,
         };
         let RunningTransfer {
@@ -243,7 +268,7 @@ impl RunningTransfers {
             Ok(done) => done.sentence.clone(),
             Err(failure) => failure.sentence(),
         };
-        if has_file {
+        if has_file && !snapshot.is_dry_run() {
             self.finished.push_back(snapshot);
         }
         if self.finished.len() > MAX_FINISHED_SHOWN {
@@ -278,9 +303,10 @@ impl RunningTransfers {
     /// Cancels those that write to the cluster.
     pub fn cancel_imports(&mut self) {
         for running in self.running.values_mut() {
-            running
-                .cancel
-                .take_if(|_| running.snapshot.way == TransferDirection::Import);
+            let snapshot = &running.snapshot;
+            if snapshot.way == TransferDirection::Import && !snapshot.is_dry_run() {
+                running.cancel = None;
+            }
         }
     }
 
@@ -322,8 +348,13 @@ async fn run_transfer(
         TransferRequest::Export(request, sink) => {
             export::export(way, &request, sink, &mut reporter, cancelled).await
         }
+        TransferRequest::Resend(request) => {
+            resend::resend(way, &request, &mut reporter, cancelled).await
+        }
     };
-    reporter.report_last().await;
+    reporter
+        .report(TransferUpdate::Progress(reporter.progress))
+        .await;
     end
 }
 
@@ -361,8 +392,7 @@ impl ProgressReporter<'_> {
         }
     }
 
-    async fn report_last(&self) {
-        let update = TransferUpdate::Progress(self.progress);
+    async fn report(&self, update: TransferUpdate) {
         // This fails only if the cluster has stopped.
         let _ = self
             .context

@@ -1,4 +1,4 @@
-//! The passes that precede an export with `--latest-per-key` or `--last`.
+//! The passes that precede an export or resend with `--latest-per-key` or `--last`.
 //!
 //! They keep keys and offsets but no values, so the export reads the chosen records again.
 
@@ -64,7 +64,7 @@ pub async fn keep_newest(
     Ok(())
 }
 
-async fn next_record(
+pub async fn next_record(
     source: &mut TopicRangeReader,
     reporter: &mut ProgressReporter<'_>,
 ) -> Result<Option<(Offset, FileRecord)>, Failure> {

@@ -83,7 +83,9 @@ fn is_running(transfer: &TransferSnapshot) -> bool {
 }
 
 fn is_imported(transfer: &TransferSnapshot) -> bool {
-    transfer.way == TransferDirection::Import && transfer.state == TransferState::Complete
+    transfer.way == TransferDirection::Import
+        && transfer.resend.is_none()
+        && transfer.state == TransferState::Complete
 }
 
 /// The newest listed transfer that satisfies the predicate. `None` while the past is shown, where it cannot be acted

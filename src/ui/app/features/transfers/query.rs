@@ -33,6 +33,7 @@ pub fn visible_transfers<'a>(
     let newest = newest.map(|one| one.id).max();
     let wanted = transfers
         .iter()
+        .filter(|one| !one.is_dry_run())
         .filter(|one| !closed.contains(&one.id) && (!ended_well(one) || Some(one.id) == newest));
     let mut lines: Vec<_> = wanted.collect();
     // Running transfers have priority, because they can be cancelled.
@@ -53,6 +54,15 @@ pub fn file_name(transfer: &TransferSnapshot) -> &str {
 /// `Importing orders.csv`.
 pub fn title(transfer: &TransferSnapshot) -> String {
     let (file, topic) = (file_name(transfer), &transfer.topic);
+    if transfer.resend.is_some() {
+        return match transfer.state {
+            TransferState::Running => format!("Resending {topic}"),
+            TransferState::Complete => format!("Resent {topic}"),
+            TransferState::Cancelled => format!("Resend of {topic} cancelled"),
+            TransferState::Failed(_) => format!("Resend of {topic} failed"),
+        };
+    }
+
     match (transfer.way, &transfer.state) {
         (TransferDirection::Import, TransferState::Running) => format!("Importing {file}"),
         (TransferDirection::Import, TransferState::Complete) => format!("Imported {file}"),
@@ -120,6 +130,7 @@ mod tests {
         TransferSnapshot {
             id,
             way: TransferDirection::Import,
+            resend: None,
             topic: "orders".into(),
             file: "/home/ada/orders.csv".into(),
             since: Time(0),

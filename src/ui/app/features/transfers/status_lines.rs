@@ -101,6 +101,7 @@ fn draw_buttons(ui: &mut Ui, transfer: &TransferSnapshot, is_past: bool) -> Opti
         }
         let button = widgets::button(ui, "Cancel");
         let name = match transfer.way {
+            _ if transfer.resend.is_some() => format!("Cancel the resend of {}", transfer.topic),
             TransferDirection::Import => format!("Cancel the import of {}", file_name(transfer)),
             TransferDirection::Export => format!("Cancel the export of {}", transfer.topic),
         };
@@ -111,7 +112,7 @@ fn draw_buttons(ui: &mut Ui, transfer: &TransferSnapshot, is_past: bool) -> Opti
     let closed = close_button(ui, &title(transfer)).clicked();
     let is_complete = transfer.state == TransferState::Complete;
     let other = match transfer.way {
-        _ if is_past => None,
+        _ if is_past || transfer.resend.is_some() => None,
         TransferDirection::Import if transfer.records > 0 => widgets::button(ui, "Open the topic")
             .clicked()
             .then_some(TransferAction::OpenTopic),

@@ -1,0 +1,139 @@
+//! Resending a topic's records within their cluster: the request, its preview and its progress.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klar_base::ids::{Offset, PartitionIndex};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    ClusterSnapshot, CopyPartitioner, ExportDecoding, ExportPlan, Isolation, RecordSelection,
+    TopicPartitions, TransferSnapshot,
+};
+
+/// The first offset and the exclusive end in each partition.
+pub type ResendSpans = Vec<(PartitionIndex, (Offset, Offset))>;
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ResendRequest {
+    /// Any number by which the caller finds the transfer: see [`ClusterSnapshot::resend_transfer`].
+    pub token: u64,
+    /// Only checks the records and their targets.
+    pub dry_run: bool,
+    /// `None` sends each record to the partition that its dead-letter headers name.
+    pub to: Option<String>,
+    /// How keys are placed in `to`; the default is Java's. Records without a key stay together by source partition.
+    pub partition_by: Option<CopyPartitioner>,
+    /// The topic, its range and the text to find. The file's fields are ignored.
+    pub source: ExportPlan,
+    /// Replaces the range of `source`.
+    pub spans: Option<ResendSpans>,
+    pub decoding: ExportDecoding,
+    pub isolation: Isolation,
+    pub selection: RecordSelection,
+    pub last: Option<u64>,
+    pub limit: Option<u64>,
+    /// Nothing is sent unless the records and their targets have this [`ResendPreview::digest`].
+    pub digest: Option<String>,
+}
+
+impl ResendRequest {
+    /// A dry run for all committed records of a range.
+    pub fn preview(token: u64, source: ExportPlan, to: Option<String>) -> ResendRequest {
+        ResendRequest {
+            token,
+            dry_run: true,
+            to,
+            partition_by: None,
+            source,
+            spans: None,
+            decoding: ExportDecoding::default(),
+            isolation: Isolation::ReadCommitted,
+            selection: RecordSelection::All,
+            last: None,
+            limit: None,
+            digest: None,
+        }
+    }
+
+    /// The request that sends exactly what this dry run found.
+    pub fn confirmed(&self, preview: &ResendPreview) -> ResendRequest {
+        ResendRequest {
+            dry_run: false,
+            spans: Some(preview.spans.clone()),
+            digest: Some(preview.digest.clone()),
+            ..self.clone()
+        }
+    }
+}
+
+/// What a resend would write, or has written.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct ResendPreview {
+    pub records: u64,
+    /// By topic name.
+    pub targets: BTreeMap<String, ResendTarget>,
+    /// Whole sentences.
+    pub warnings: Vec<String>,
+    pub spans: ResendSpans,
+    pub digest: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct ResendTarget {
+    pub records: u64,
+    pub partitions: BTreeSet<PartitionIndex>,
+    /// The groups in which the records failed, as far as their headers name them.
+    pub failed_groups: BTreeSet<String>,
+}
+
+/// What a [`TransferSnapshot`] has in addition if it is a resend.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct ResendStatus {
+    pub token: u64,
+    pub dry_run: bool,
+    /// The [`ResendRequest::spans`] that continue a resend which was interrupted while it was writing.
+    pub rest: Option<ResendSpans>,
+}
+
+impl TransferSnapshot {
+    #[doc(hidden)]
+    pub fn is_dry_run(&self) -> bool {
+        self.resend.as_ref().is_some_and(|status| status.dry_run)
+    }
+}
+
+impl ClusterSnapshot {
+    /// The consumer and share groups that subscribe to a topic or have offsets in it.
+    #[doc(hidden)]
+    pub fn groups_reading(&self, topic: &str) -> BTreeSet<&str> {
+        let includes = |subscribed: &[String], assigned: &[TopicPartitions]| {
+            subscribed.iter().any(|name| name == topic)
+                || assigned.iter().any(|owned| owned.topic == topic)
+        };
+
+        let groups = self.groups.iter().filter(|group| {
+            let mut members = group.members.iter();
+            members.any(|member| includes(&member.subscribed, &member.assigned))
+                || group.offsets.iter().any(|offset| offset.topic == topic)
+        });
+        let share_groups = self.share_groups.iter().filter(|group| {
+            let mut members = group.members.iter();
+            members.any(|member| includes(&member.subscribed, &member.assigned))
+                || group.partitions.iter().any(|state| state.topic == topic)
+        });
+
+        let names = groups.map(|group| group.group.as_str());
+        names
+            .chain(share_groups.map(|group| group.group.as_str()))
+            .collect()
+    }
+
+    /// The newest resend with this token. A dry run is listed only while it runs.
+    #[doc(hidden)]
+    pub fn resend_transfer(&self, token: u64) -> Option<&TransferSnapshot> {
+        self.transfers.iter().rfind(|transfer| {
+            let status = transfer.resend.as_ref();
+            status.is_some_and(|status| status.token == token)
+        })
+    }
+}

@@ -1,0 +1,254 @@
+//! The first pass of a resend. It writes nothing, and keeps 16 bytes for each record.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_client::ProducerRecord;
+use klar_model::amounts::pluralize;
+use klar_model::{ExportEnd, Failure, RecordSelection, ResendPreview, ResendRequest};
+
+use super::targets::ResendRouter;
+use super::{CLIENT_ID, refusal};
+use crate::clients::{PartitionSpans, TopicRangeReader, find_spans};
+use crate::jobs::JobContext;
+use crate::jobs::transfers::ProgressReporter;
+use crate::jobs::transfers::export::open_filter;
+use crate::jobs::transfers::narrowing::{find_latest, keep_newest, next_record};
+use crate::link::ExportRequest;
+
+const MAX_RESENT_RECORDS: u64 = 5_000_000;
+/// The most groups that the preview lists for one target, and the longest name among them.
+const MAX_FAILED_GROUPS: usize = 32;
+const MAX_GROUP_BYTES: usize = 255;
+
+type ListedOffsets = BTreeSet<(PartitionIndex, Offset)>;
+
+pub struct CheckedRecord {
+    pub offset: Offset,
+    pub fingerprint: u32,
+    pub state: ResendState,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum ResendState {
+    Unsent,
+    Unacknowledged,
+    Sent,
+}
+
+pub struct CheckedResend<'a> {
+    pub router: ResendRouter<'a>,
+    /// By source partition, in the order of their offsets.
+    pub records: BTreeMap<PartitionIndex, Vec<CheckedRecord>>,
+    pub preview: ResendPreview,
+}
+
+impl<'a> CheckedResend<'a> {
+    pub async fn read(
+        context: &JobContext,
+        request: &'a ResendRequest,
+        reporter: &mut ProgressReporter<'_>,
+    ) -> Result<CheckedResend<'a>, Failure> {
+        let listed = listed_offsets(request)?;
+        let mut checked = CheckedResend {
+            router: ResendRouter::new(context, request).await?,
+            records: BTreeMap::new(),
+            preview: ResendPreview::default(),
+        };
+        let (mut source, spans) = checked.open(context, listed.as_ref(), reporter).await?;
+        // The search for the last records has counted these, and this pass would count some again.
+        let undecided = request.last.map(|_| source.undecided());
+
+        while request.limit != Some(checked.preview.records)
+            && let Some((offset, record)) = next_record(&mut source, reporter).await?
+        {
+            let place = (record.partition.unwrap_or_default(), offset);
+            if listed.as_ref().is_none_or(|listed| listed.contains(&place)) {
+                let (record, group) = checked.router.route(offset, record).await?;
+                checked.add(place, &record, group)?;
+            }
+        }
+
+        checked.fix_offsets(&spans);
+        if request
+            .digest
+            .as_ref()
+            .is_some_and(|digest| *digest != checked.preview.digest)
+        {
+            let what = "the records or their targets have changed since the preview";
+            return Err(Failure::new("RECORDS_CHANGED", what, "Preview them again"));
+        }
+
+        let undecided = undecided.unwrap_or_else(|| source.undecided());
+        checked.preview.warnings.extend(undecided.sentences());
+        checked.add_warnings(listed.map_or(0, |listed| listed.len() as u64));
+        Ok(checked)
+    }
+
+    async fn open(
+        &mut self,
+        context: &JobContext,
+        listed: Option<&ListedOffsets>,
+        reporter: &mut ProgressReporter<'_>,
+    ) -> Result<(TopicRangeReader, PartitionSpans), Failure> {
+        let request = self.router.request;
+        let (topic, isolation) = (request.source.topic.as_str(), request.isolation);
+        let mut export =
+            ExportRequest::new(request.source.clone(), isolation, request.decoding.clone());
+        if request.spans.is_some() {
+            (export.plan.from, export.plan.until) = (ExportEnd::Log, ExportEnd::Log);
+        }
+        let (filter, ..) = open_filter(context, &export).await?;
+
+        let mut driver = context.driver().await?.in_cluster_time();
+        let found = find_spans(&mut driver, CLIENT_ID, &export.plan, isolation).await?;
+        let mut spans = narrow_spans(request, found, listed)?;
+
+        let nothing_yet = (topic, PartitionSpans::new());
+        let mut source = TopicRangeReader::new(driver, CLIENT_ID, nothing_yet, isolation);
+        if request.selection == RecordSelection::LatestPerKey {
+            let (latest, keyless) = find_latest(&mut source, &spans, reporter).await?;
+            source = source.only_latest(latest);
+            let warning = format!("Left out: {} without a key.", pluralize(keyless, "record"));
+            self.preview
+                .warnings
+                .extend((keyless > 0).then_some(warning));
+        }
+        source = source.matching(filter);
+        if let Some(count) = request.last {
+            keep_newest(&mut source, &mut spans, count, reporter).await?;
+        }
+
+        source.add_spans(spans.clone());
+        Ok((source, spans))
+    }
+
+    fn add(
+        &mut self,
+        (source, offset): (PartitionIndex, Offset),
+        record: &ProducerRecord,
+        group: Option<String>,
+    ) -> Result<(), Failure> {
+        if self.preview.records == MAX_RESENT_RECORDS {
+            let limit = pluralize(MAX_RESENT_RECORDS, "record");
+            let what = format!("one resend takes at most {limit}");
+            return Err(refusal(what, "Choose one partition, or a shorter range"));
+        }
+        self.records.entry(source).or_default().push(CheckedRecord {
+            offset,
+            fingerprint: fingerprint(record),
+            state: ResendState::Unsent,
+        });
+
+        let preview = &mut self.preview;
+        let target = preview.targets.entry(record.topic.clone()).or_default();
+        preview.records += 1;
+        target.records += 1;
+        target.partitions.extend(record.partition);
+        if target.failed_groups.len() < MAX_FAILED_GROUPS {
+            let group = group.filter(|name| name.len() <= MAX_GROUP_BYTES);
+            target.failed_groups.extend(group);
+        }
+        Ok(())
+    }
+
+    /// Sets the spans with which the same request finds the same records again, and their digest.
+    fn fix_offsets(&mut self, read: &PartitionSpans) {
+        let mut hasher = DefaultHasher::new();
+        for (partition, records) in &self.records {
+            let end = match self.router.request.selection {
+                // Later records decide which are the latest, even if they are not sent.
+                RecordSelection::LatestPerKey => read[partition].1,
+                _ => records[records.len() - 1].offset + 1,
+            };
+            let span = (records[0].offset, end);
+            self.preview.spans.push((*partition, span));
+
+            for record in records {
+                (partition.0, record.offset.0, record.fingerprint).hash(&mut hasher);
+            }
+        }
+        self.preview.digest = format!("{:016x}", hasher.finish());
+    }
+
+    fn add_warnings(&mut self, listed: u64) {
+        let (request, preview) = (self.router.request, &mut self.preview);
+        if request.spans.is_none() && listed > preview.records {
+            let missing = pluralize(listed - preview.records, "selected record");
+            let warning = format!("Left out as deleted or not committed: {missing}.");
+            preview.warnings.push(warning);
+        }
+
+        for name in preview.targets.keys() {
+            let target = self.router.topics[name];
+            let mut warn = |text| preview.warnings.push(format!("{name} {text}."));
+            if *name == request.source.topic {
+                warn("is also the source, so it gets these records a second time");
+            }
+            if target.is_compacted {
+                warn("is compacted, so these records replace the newer values of their keys");
+            }
+            if target.limit.0.is_none() {
+                warn("hides its configuration, so sizes and keys are not checked in advance");
+            }
+        }
+    }
+}
+
+/// Covers a record's bytes and its target. It is compared only within one process.
+pub fn fingerprint(record: &ProducerRecord) -> u32 {
+    let mut hasher = DefaultHasher::new();
+    (&record.topic, record.partition).hash(&mut hasher);
+    (&record.key, &record.value, &record.headers).hash(&mut hasher);
+    hasher.finish() as u32
+}
+
+fn listed_offsets(request: &ResendRequest) -> Result<Option<ListedOffsets>, Failure> {
+    let topic = &request.source.topic;
+    match &request.selection {
+        RecordSelection::All | RecordSelection::LatestPerKey => Ok(None),
+        RecordSelection::Listed(listed) if listed.iter().all(|record| record.topic == *topic) => {
+            let places = listed
+                .iter()
+                .map(|record| (record.partition, record.offset));
+            Ok(Some(places.collect()))
+        }
+        RecordSelection::Listed(_) | RecordSelection::Versions { .. } => {
+            let what = format!("the selection is not a list of records of {topic}");
+            Err(refusal(what, "Select the records of one topic"))
+        }
+    }
+}
+
+/// Cuts the readable offsets down to the requested spans and the listed records.
+fn narrow_spans(
+    request: &ResendRequest,
+    mut spans: PartitionSpans,
+    listed: Option<&ListedOffsets>,
+) -> Result<PartitionSpans, Failure> {
+    if let Some(wanted) = &request.spans {
+        let mut readable = std::mem::take(&mut spans);
+        for (partition, (from, until)) in wanted {
+            let Some((start, end)) = readable.remove(partition) else {
+                let topic = &request.source.topic;
+                let what = format!(
+                    "{topic}-{partition} is named twice, or is not among the partitions to read"
+                );
+                return Err(refusal(what, "Correct the offsets"));
+            };
+            spans.insert(*partition, (start.max(*from), end.min(*until)));
+        }
+    }
+
+    spans.retain(|_, (start, end)| start < end);
+    if let Some(listed) = listed {
+        spans.retain(|partition, span| {
+            let within = listed.range((*partition, span.0)..(*partition, span.1));
+            let ends = within.clone().min().zip(within.max());
+            ends.inspect(|(first, last)| *span = (first.1, last.1 + 1))
+                .is_some()
+        });
+    }
+    Ok(spans)
+}

@@ -1,0 +1,85 @@
+//! Writes records of a topic to the origins in their dead-letter headers, or to one topic.
+//!
+//! `checking` reads the range once, has `targets` vet each record, and lists the offsets. `sending` reads them again and
+//! writes them. So a bad record stops the job before the first write, and records that arrive meanwhile are never sent.
+
+mod checking;
+mod sending;
+mod targets;
+
+use std::sync::Arc;
+
+use klar_base::word_lists::join_at_most;
+use klar_model::amounts::pluralize;
+use klar_model::{CommandSuccess, Failure, ResendPreview, ResendRequest};
+
+use self::checking::CheckedResend;
+use self::sending::RecordResender;
+use super::{CancelSignal, ProgressReporter};
+use crate::jobs::JobContext;
+use crate::link::{TransferResult, TransferUpdate};
+
+const CLIENT_ID: &str = "klar-resend";
+/// The most topics that the outcome's sentence names.
+const MAX_NAMED_TARGETS: usize = 5;
+
+pub async fn resend(
+    context: &JobContext,
+    request: &ResendRequest,
+    reporter: &mut ProgressReporter<'_>,
+    mut cancelled: CancelSignal,
+) -> TransferResult {
+    let mut resender = None;
+    let work = async {
+        let checked = CheckedResend::read(context, request, reporter).await?;
+        if request.dry_run || checked.preview.records == 0 {
+            return Ok(checked.preview);
+        }
+        let resender = resender.insert(RecordResender::new(context, checked).await?);
+        resender.run(context, reporter).await
+    };
+    let (mut failure, end): (_, fn(Failure) -> TransferResult) = tokio::select! {
+        biased;
+        _ = &mut cancelled => {
+            let what = format!("the resend of {} was cancelled", request.source.topic);
+            (Failure::new("CANCELLED", what, ""), TransferResult::Cancelled)
+        }
+        result = work => match result {
+            Ok(preview) => return TransferResult::Complete(success(request, preview)),
+            Err(failure) => (failure, TransferResult::Failed),
+        }
+    };
+
+    let account = match &mut resender {
+        Some(resender) => resender.stop(reporter).await,
+        None => None,
+    };
+    failure.what = failure.sentence();
+    failure.what_to_do = "Nothing was sent".into();
+    if let Some((sentences, rest)) = account {
+        failure.what_to_do = sentences;
+        reporter.report(TransferUpdate::Unsent(rest)).await;
+    }
+    end(failure)
+}
+
+fn success(request: &ResendRequest, preview: ResendPreview) -> CommandSuccess {
+    let (topic, records) = (&request.source.topic, pluralize(preview.records, "record"));
+    let targets = join_at_most(&Vec::from_iter(preview.targets.keys()), MAX_NAMED_TARGETS);
+    let mut sentences = vec![match preview.records {
+        0 => format!("No records of {topic} to send."),
+        _ if request.dry_run => format!("{records} of {topic} would be sent to {targets}."),
+        _ => format!("{records} of {topic} sent to {targets}."),
+    }];
+    sentences.extend_from_slice(&preview.warnings);
+
+    CommandSuccess {
+        sentence: sentences.join(" "),
+        resend: Some(Arc::new(preview)),
+        ..CommandSuccess::default()
+    }
+}
+
+fn refusal(what: String, what_to_do: &str) -> Failure {
+    Failure::new("NOT_RESENT", what, what_to_do)
+}

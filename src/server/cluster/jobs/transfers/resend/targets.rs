@@ -1,0 +1,198 @@
+//! Decides where a resent record goes, and refuses one that its target would reject. Headers are untrusted input.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_client::{AdminRequest, AdminResponse, ClientError, ProducerRecord, record_bytes};
+use klar_files::FileRecord;
+use klar_model::amounts::{bytes, pluralize};
+use klar_model::{CopyPartitioner, DeadLetter, Failure, ResendRequest, SCHEMAS_TOPIC};
+use klar_protocol::ErrorCode;
+
+use super::{CLIENT_ID, refusal};
+use crate::clients::{AdminConnection, BatchLimit, CallTimeout};
+use crate::jobs::JobContext;
+
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// Brokers flag only their coordinators' topics as internal.
+const INTERNAL_PREFIXES: [&str; 2] = ["__", "_confluent"];
+const SEND_ELSEWHERE: &str = "Leave the record out, or choose a topic for it";
+
+#[derive(Clone, Copy)]
+pub struct TargetTopic {
+    partitions: i32,
+    pub limit: BatchLimit,
+    pub is_compacted: bool,
+}
+
+pub struct ResendRouter<'a> {
+    pub request: &'a ResendRequest,
+    pub admin: AdminConnection,
+    /// Each is looked up once, so both passes place a record alike.
+    pub topics: BTreeMap<String, TargetTopic>,
+}
+
+impl<'a> ResendRouter<'a> {
+    pub async fn new(context: &JobContext, request: &'a ResendRequest) -> Result<Self, Failure> {
+        let timeout = CallTimeout {
+            duration: REQUEST_TIMEOUT,
+            shared_since: None,
+            hint: "the broker could not be reached",
+        };
+        let mut router = ResendRouter {
+            request,
+            admin: context.admin_connection(CLIENT_ID, timeout).await?,
+            topics: BTreeMap::new(),
+        };
+
+        if let Some(name) = &request.to {
+            router.topic(name).await?;
+        }
+        Ok(router)
+    }
+
+    /// The record as it is sent, without a timestamp yet, and the group in which it failed.
+    pub async fn route(
+        &mut self,
+        offset: Offset,
+        record: FileRecord,
+    ) -> Result<(ProducerRecord, Option<String>), Failure> {
+        let (topic, partition) = (
+            &self.request.source.topic,
+            record.partition.unwrap_or_default(),
+        );
+        self.place(record).await.map_err(|failure| Failure {
+            what: format!("{topic}-{partition}, offset {offset}: {}", failure.what),
+            ..failure
+        })
+    }
+
+    async fn place(
+        &mut self,
+        record: FileRecord,
+    ) -> Result<(ProducerRecord, Option<String>), Failure> {
+        let letter = DeadLetter::from_headers(&record.headers);
+        let is_empty = record.key.is_none() && record.value.is_none();
+        if is_empty && letter.is_some_and(|letter| letter.is_from_share_group()) {
+            let what = "the share group did not copy the key and value into this dead letter";
+            let what_to_do = "Send the original record, and set errors.deadletterqueue.copy.record.enable for later ones";
+            return Err(refusal(what.into(), what_to_do));
+        }
+
+        let (name, partition) = match &self.request.to {
+            Some(name) => (name.as_str(), self.partition_in(name, &record)),
+            None => origin(letter)?,
+        };
+        let target = self.topic(name).await?;
+        let group = letter.and_then(|letter| letter.group).map(str::to_owned);
+
+        let mut record = ProducerRecord {
+            topic: name.to_owned(),
+            partition: Some(partition),
+            key: record.key,
+            value: record.value,
+            headers: record.headers,
+            timestamp_ms: None,
+        };
+        record
+            .headers
+            .retain(|(name, _)| !DeadLetter::is_failure_header(name));
+        target.check(&record)?;
+        Ok((record, group))
+    }
+
+    fn partition_in(&self, topic: &str, record: &FileRecord) -> PartitionIndex {
+        let count = self.topics[topic].partitions;
+        let partitioner = self
+            .request
+            .partition_by
+            .unwrap_or(CopyPartitioner::Murmur2);
+        let key = record.key.as_ref();
+        let hashed = key.and_then(|key| partitioner.partition(key, count));
+
+        // Clients choose at random here, which would lose the records' order.
+        hashed.unwrap_or(PartitionIndex(
+            record.partition.unwrap_or_default().0 % count,
+        ))
+    }
+
+    async fn topic(&mut self, name: &str) -> Result<TargetTopic, Failure> {
+        if let Some(known) = self.topics.get(name) {
+            return Ok(*known);
+        }
+
+        let failed = |error: ClientError| Failure {
+            what: format!("the target {name}: {error}"),
+            ..error.to_failure()
+        };
+        let mut metadata = self.admin.metadata(Some(&[name])).await.map_err(failed)?;
+        let found = metadata.topics.pop().unwrap_or_default();
+        let is_reserved = INTERNAL_PREFIXES
+            .iter()
+            .any(|prefix| name.starts_with(prefix));
+        if found.is_internal || is_reserved || name == SCHEMAS_TOPIC {
+            let what = format!("the target {name} is an internal topic");
+            return Err(refusal(what, "Choose other records, or another topic"));
+        }
+        if ![0, ErrorCode::UnknownTopicOrPartition.code()].contains(&found.error_code) {
+            return Err(failed(ClientError::broker(found.error_code, None)));
+        }
+        if found.partitions.is_empty() {
+            let what = format!("the target {name} does not exist");
+            return Err(refusal(what, "Create it, or choose another topic"));
+        }
+
+        let describe = AdminRequest::DescribeConfigs { topic: name.into() };
+        let configs = match self.admin.request(describe).await {
+            Ok(AdminResponse::Configs(configs)) => configs,
+            Ok(_) | Err(ClientError::Unsupported { .. }) => Vec::new(),
+            // Many users may only produce.
+            Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => Vec::new(),
+            Err(error) => return Err(failed(error)),
+        };
+        let config = |name| {
+            configs
+                .iter()
+                .find(|config| config.name == name)?
+                .value
+                .as_deref()
+        };
+
+        let target = TargetTopic {
+            partitions: found.partitions.len() as i32,
+            limit: BatchLimit(config("max.message.bytes").and_then(|bytes| bytes.parse().ok())),
+            is_compacted: config("cleanup.policy").is_some_and(|policy| policy.contains("compact")),
+        };
+        self.topics.insert(name.to_owned(), target);
+        Ok(target)
+    }
+}
+
+impl TargetTopic {
+    fn check(&self, record: &ProducerRecord) -> Result<(), Failure> {
+        let (name, partition) = (&record.topic, record.partition.unwrap_or_default());
+        let what = if !(0..self.partitions).contains(&partition.0) {
+            let partitions = pluralize(self.partitions as u64, "partition");
+            format!("the target {name}-{partition} does not exist; {name} has {partitions}")
+        } else if self.is_compacted && record.key.is_none() {
+            format!("the record has no key, and {name} is compacted")
+        } else if self.limit.excludes(record) {
+            let size = bytes(record_bytes(record) as u64);
+            format!("the record has {size}, more than max.message.bytes of {name} allows")
+        } else {
+            return Ok(());
+        };
+        Err(refusal(what, "Leave the record out, or change the target"))
+    }
+}
+
+fn origin(letter: Option<DeadLetter<'_>>) -> Result<(&str, PartitionIndex), Failure> {
+    let what = match letter.map(|letter| (letter.framework, letter.topic, letter.partition)) {
+        Some((_, Some(topic), Some(partition))) => return Ok((topic, PartitionIndex(partition))),
+        Some((framework, None, _)) => format!("its {framework} headers name no valid topic"),
+        Some((framework, _, None)) => format!("its {framework} headers name no valid partition"),
+        None => "the record has no dead-letter headers".to_owned(),
+    };
+    Err(refusal(what, SEND_ELSEWHERE))
+}

@@ -1,0 +1,230 @@
+//! Tests `klar ctl resend`, and the job behind it as the window uses it.
+
+use std::process::{Output, Stdio};
+
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_connection::ClusterAccess;
+use klar_model::*;
+use serde_json::{Value, json};
+
+use crate::program::{Klar, command, eventually};
+use crate::remote::watcher::Watcher;
+
+fn ctl(klar: &Klar, line: &str) -> String {
+    klar.ctl_ok(&Vec::from_iter(line.split(' ')))
+}
+
+fn run(klar: &Klar, command: Command) {
+    klar.ctl_ok(&["run", &json!(command).to_string()]);
+}
+
+fn assert_fails(output: Output, expected: &str) {
+    let error = String::from_utf8(output.stderr).unwrap();
+    assert!(error.contains(expected), "{error}");
+    assert_eq!(output.status.code(), Some(1));
+}
+
+fn start() -> Klar {
+    let klar = Klar::with(&["--ephemeral", "--port", "0"]);
+    ctl(&klar, "topics create dlt --partitions 1");
+    ctl(&klar, "topics create orders --partitions 2");
+    klar
+}
+
+fn record(value: &str, headers: &[(&str, &str)]) -> ProduceOne {
+    let header = |&(name, value): &(&str, &str)| (name.into(), Some(value.into()));
+    ProduceOne {
+        topic: "dlt".into(),
+        value: Some(value.into()),
+        headers: headers.iter().map(header).collect(),
+        ..ProduceOne::default()
+    }
+}
+
+fn letter(value: &str, topic: &str, partition: &str) -> ProduceOne {
+    let headers = [
+        ("__dlq.errors.topic", topic),
+        ("__dlq.errors.partition", partition),
+        ("__dlq.errors.group", "billing"),
+    ];
+    record(value, &headers)
+}
+
+/// Writes the values 0 to 3, which come from the two partitions of `orders` in turn.
+fn write_letters(klar: &Klar) {
+    for (value, partition) in [("0", "0"), ("1", "1"), ("2", "0"), ("3", "1")] {
+        run(klar, Command::Produce(letter(value, "orders", partition)));
+    }
+}
+
+fn values(klar: &Klar, topic: &str) -> [String; 2] {
+    let read = |partition| format!("consume {topic} --format lines --partition {partition}");
+    [0, 1].map(|partition| ctl(klar, &read(partition)).replace('\n', ""))
+}
+
+#[test]
+fn a_dead_letter_returns_with_its_bytes_and_without_failure_headers() {
+    let klar = start();
+    let mut original = record("", &[("trace", "a"), ("trace", "")]);
+    original.headers.push((b"null".into(), None));
+    (original.key, original.value) = (Some(vec![0, 255]), None);
+    original.timestamp_ms = Some(jiff::Timestamp::now().as_millisecond() - 3_600_000);
+    let mut failed = original.clone();
+    failed
+        .headers
+        .splice(1..1, letter("", "orders", "1").headers);
+    original.topic = "orders".into();
+    original.settings.partition = PartitionBy::Fixed(PartitionIndex(1));
+    run(&klar, Command::Produce(original));
+    run(&klar, Command::Produce(failed));
+
+    let aborted = OneTransaction {
+        transactional_id: "aborted".into(),
+        timeout_ms: 60_000,
+        records: vec![letter("aborted", "orders", "1")],
+        end: Some(EndTransaction::Abort),
+    };
+    run(&klar, Command::ProduceTransaction(Box::new(aborted)));
+    let offsets = vec![("orders".into(), PartitionIndex(0), Offset(0))];
+    let group = "audit".into();
+    run(&klar, Command::CommitOffsets { group, offsets });
+
+    assert_eq!(
+        ctl(&klar, "resend dlt --to-origin --dry-run"),
+        "1 record of dlt would be sent to orders.\norders\t1 record\tpartitions 1\tfailed in billing\tread by audit\n"
+    );
+    ctl(&klar, "resend dlt --to-origin");
+
+    let printed = ctl(&klar, "consume orders");
+    let records = printed.lines().map(|line| line.parse::<Value>().unwrap());
+    let [mut first, mut again] = Vec::from_iter(records).try_into().unwrap();
+    for field in ["offset", "timestamp"] {
+        assert_ne!(first[field].take(), again[field].take());
+    }
+    assert_eq!(first, again);
+}
+
+#[test]
+#[rustfmt::skip]
+fn one_bad_record_or_target_stops_a_resend_before_it_writes() {
+    let klar = start();
+    ctl(&klar, "topics create _schemas");
+    ctl(&klar, "topics create table --config cleanup.policy=compact");
+    ctl(&klar, "topics create small --config max.message.bytes=100");
+    let large = String::from_iter('!'..='~');
+
+    for (bad, expected) in [
+        (record("v", &[]), "dlt-0, offset 1: the record has no dead-letter headers"),
+        (record("v", &[("__connect.errors.exception.class.name", "E")]), "Connect headers name no valid topic"),
+        (letter("v", "../orders", "0"), "no valid topic"),
+        (letter("v", "orders", "-1"), "no valid partition"),
+        (letter("v", "orders", "2"), "orders-2 does not exist"),
+        (letter("v", "missing", "0"), "missing does not exist"),
+        (letter("v", "_schemas", "0"), "is an internal topic"),
+        (letter("v", "__consumer_offsets", "0"), "is an internal topic"),
+        (letter("v", "table", "0"), "no key, and table is compacted"),
+        (letter(&large, "small", "0"), "max.message.bytes of small"),
+        (ProduceOne { value: None, ..letter("", "orders", "0") }, "did not copy the key and value"),
+    ] {
+        run(&klar, Command::Produce(letter("good", "orders", "0")));
+        run(&klar, Command::Produce(bad));
+        assert_fails(klar.ctl(&["resend", "dlt", "--to-origin", "--last", "2"]), expected);
+    }
+
+    assert_fails(klar.ctl(&["resend", "dlt", "--to", "missing"]), "Nothing was sent");
+    assert_eq!(values(&klar, "orders"), ["", ""]);
+    assert!(!ctl(&klar, "topics list").contains("missing"));
+}
+
+#[test]
+fn ranges_filters_and_keys_decide_what_goes_where() {
+    let klar = start();
+    write_letters(&klar);
+    // Java puts this key in the second of two partitions, and librdkafka in the first.
+    ctl(&klar, "produce dlt --key abc --value 4");
+    ctl(&klar, "produce dlt --key abc --value 5");
+
+    for (options, expected) in [
+        ("--to-origin --until-offset 4", ["02", "13"]),
+        ("--to-origin --where offset!=1 --limit 3", ["02", "3"]),
+        ("--to orders --from-offset 2", ["23", "45"]),
+        ("--to orders --find 4 --partition-by crc32", ["4", ""]),
+        ("--to orders --latest-per-key", ["", "5"]),
+    ] {
+        ctl(&klar, &format!("resend dlt {options}"));
+        assert_eq!(values(&klar, "orders"), expected, "{options}");
+        ctl(&klar, "topics empty orders");
+    }
+
+    assert!(ctl(&klar, "resend dlt --to dlt").contains("dlt is also the source"));
+    assert_eq!(ctl(&klar, "consume dlt").lines().count(), 12);
+}
+
+#[test]
+fn an_interrupted_resend_says_what_was_sent_and_can_be_continued() {
+    let klar = start();
+    write_letters(&klar);
+    let inject = "inject --api Produce --topic orders --partition 1 --error";
+
+    // Each batch holds one record, so the third is never sent.
+    ctl(&klar, "topics alter orders --config max.message.bytes=150");
+    ctl(&klar, &format!("{inject} TOPIC_AUTHORIZATION_FAILED"));
+    assert_fails(
+        klar.ctl(&["resend", "dlt", "--to-origin"]),
+        "Sent 1 of 4 records. Repeat the resend with --offsets 0:1-4 to send the rest.",
+    );
+    ctl(&klar, "heal");
+    ctl(&klar, "resend dlt --to-origin --offsets 0:1-4");
+    assert_eq!(values(&klar, "orders"), ["02", "13"]);
+
+    ctl(&klar, "topics alter orders --config max.message.bytes=9000");
+    ctl(&klar, &format!("{inject} REQUEST_TIMED_OUT"));
+    let mut resend = command();
+    resend.args(["ctl", "--data-dir", &klar.ready.data_dir]);
+    resend.args(["resend", "dlt", "--to-origin"]);
+    let resend = resend.stderr(Stdio::piped()).spawn().unwrap();
+    let id = eventually("the first partition is written", || {
+        let transfer = &klar.snapshot()["transfers"][2];
+        transfer["id"].as_u64().filter(|_| transfer["records"] == 2)
+    });
+
+    ctl(&klar, "kill 1");
+    run(&klar, Command::CancelTransfer { id });
+    assert_fails(
+        resend.wait_with_output().unwrap(),
+        "Sent 2 of 4 records; 2 more may have been written. Repeat the resend with --offsets 0:1-4 to send the rest, \
+         which writes up to 3 records a second time.",
+    );
+    let status = &klar.snapshot()["transfers"][2]["resend"];
+    assert_eq!(status["rest"], json!([[0, [1, 4]]]));
+}
+
+#[test]
+fn an_unlocked_remote_cluster_gets_exactly_what_was_previewed() {
+    let klar = start();
+    write_letters(&klar);
+    let remote = Watcher::open(ClusterAccess::open(Some(&klar.ready.bootstrap), None).unwrap());
+    remote.until("it connects", |snapshot| snapshot.topic("dlt").is_some());
+    let resend = |request: &ResendRequest| remote.run(Command::Resend(Box::new(request.clone())));
+
+    let mut request = ResendRequest::preview(1, ExportPlan::default(), None);
+    request.source.topic = "dlt".into();
+    let listed = [3, 1, 4].map(|offset| RecordAddress {
+        topic: "dlt".into(),
+        partition: PartitionIndex(0),
+        offset: Offset(offset),
+    });
+    request.selection = RecordSelection::Listed(listed.into());
+    let preview = resend(&request).unwrap().resend.unwrap();
+    assert!(preview.warnings[0].ends_with("1 selected record."));
+
+    let confirmed = request.confirmed(&preview);
+    write_letters(&klar);
+    assert_eq!(resend(&confirmed).unwrap_err().name, "LOCKED");
+    remote.run(Command::Unlock { minutes: 60 }).unwrap();
+    resend(&confirmed).unwrap();
+
+    ctl(&klar, "topics empty dlt");
+    assert_eq!(resend(&confirmed).unwrap_err().name, "RECORDS_CHANGED");
+    assert_eq!(values(&klar, "orders"), ["", "13"]);
+}
