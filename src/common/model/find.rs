@@ -11,6 +11,15 @@ use super::{
 };
 
 impl ClusterSnapshot {
+    /// The directory of a broker's logs; `None` for an ephemeral cluster.
+    pub fn log_dir(&self, broker: BrokerId) -> Option<String> {
+        let dir = self.data_dir.as_ref()?;
+        // The snapshot may come from another operating system.
+        let is_unix = dir.starts_with('/') || !dir.contains('\\');
+        let slash = if is_unix { '/' } else { '\\' };
+        Some(format!("{dir}{slash}broker-{broker}"))
+    }
+
     /// The broker with this id, whatever state it is in.
     pub fn broker(&self, id: BrokerId) -> Option<&BrokerSnapshot> {
         self.brokers.iter().find(|broker| broker.id == id)

@@ -144,21 +144,13 @@ pub struct ClusterSnapshot {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
     pub share_consumers: Vec<super::ShareConsumerSnapshot>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub group_resets: Vec<Arc<super::GroupReset>>,
     /// What earlier snapshots have shown about the progress and the problems of applications.
     #[serde(default, skip_serializing_if = "super::HealthMemory::is_empty")]
     #[doc(hidden)]
     pub health_memory: Arc<super::HealthMemory>,
-}
-
-impl ClusterSnapshot {
-    /// The directory of a broker's logs; `None` for an ephemeral cluster.
-    pub fn log_dir(&self, broker: BrokerId) -> Option<String> {
-        let dir = self.data_dir.as_ref()?;
-        // The snapshot may come from another operating system.
-        let is_unix = dir.starts_with('/') || !dir.contains('\\');
-        let slash = if is_unix { '/' } else { '\\' };
-        Some(format!("{dir}{slash}broker-{broker}"))
-    }
 }
 
 /// The most events that a snapshot carries.
@@ -527,6 +519,10 @@ pub struct PartitionSnapshot {
     pub cleaning: Option<CleaningSnapshot>,
     /// Set while a range of the log is known to be damaged, or its disk refuses writes.
     pub trouble: Option<String>,
+    /// Set if the newest batch begins with a dead letter. A remote cluster does not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub dead_letters: Option<Arc<super::DeadLetterSample>>,
     /// How much of all this is known.
     #[serde(default, skip_serializing_if = "super::DetailLevel::is_everything")]
     pub reported: super::DetailLevel,

@@ -134,6 +134,13 @@ impl Broker {
             .extend(replicas.topics.keys());
     }
 
+    /// Looks for dead letters in the topics that have changed. Call it before a snapshot that should show them.
+    /// Returns whether work is left for another snapshot.
+    pub fn sample_dead_letters(&mut self, now: Time) -> bool {
+        let sampler = &mut self.snapshot_cache.dead_letters;
+        sampler.sample(now, &mut self.replicas, &mut *self.node.disk)
+    }
+
     /// Builds the broker's current snapshot, with log contents for what `focus` names.
     pub fn build_snapshot(&mut self, now: Time, focus: &SnapshotFocus) -> BrokerStateSnapshot {
         for lanes in &focus.lanes {

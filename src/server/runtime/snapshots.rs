@@ -113,8 +113,9 @@ pub async fn publish(driver: &BrokerDriver) {
             if rebuild {
                 broker.invalidate_topic_snapshots();
             }
+            let has_work_left = broker.sample_dead_letters(now);
             let snapshot = broker.build_snapshot(now, &focus);
-            (snapshot, broker.change_count())
+            (snapshot, (!has_work_left).then_some(broker.change_count()))
         });
         let Ok((snapshot, changed)) = built else {
             return;
@@ -126,7 +127,7 @@ pub async fn publish(driver: &BrokerDriver) {
             request_id,
         }) {
             snapshots.wanted.set(false);
-            snapshots.published_changes.set(Some(changed));
+            snapshots.published_changes.set(changed);
         } else {
             snapshots.due.notify_one();
         }

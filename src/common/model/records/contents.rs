@@ -345,6 +345,9 @@ pub struct BrowseRow {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
     pub event_headers: Vec<(String, String)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub dead_letter: Option<Box<crate::DeadLetterSummary>>,
 }
 
 /// The headers that describe a CloudEvent in binary mode, each cut at [`ROW_BYTES`].

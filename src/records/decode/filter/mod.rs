@@ -18,7 +18,6 @@ use std::sync::Arc;
 use klar_model::{FieldPath, RecordPart};
 
 use crate::arena::FieldArena;
-use crate::header::binary_number;
 use crate::recognize::FormatRecognizer;
 use crate::sink::{ContainerKind, FieldScalar, FieldSink, ValueNote};
 use crate::{RecordInput, SchemaNeeded};
@@ -253,7 +252,9 @@ impl FilterBuffers {
                 }
                 let scalar = match value {
                     None => FieldScalar::Null,
-                    Some(bytes) if let Some(number) = binary_number(name, bytes) => {
+                    Some(bytes)
+                        if let Some(number) = klar_model::binary_header_number(name, bytes) =>
+                    {
                         sink.note(ValueNote::Decimal(&number.to_string()));
                         FieldScalar::Bytes(bytes)
                     }

@@ -9,7 +9,6 @@ use super::value::is_shown_as;
 use super::{FilterKind, FilterVerdict, SearchScope};
 use crate::codec::PayloadCodec;
 use crate::connect::is_envelope_with_decimals;
-use crate::header::binary_number;
 use crate::recognize::{FormatRecognizer, ReadMethod, RecognizedPart};
 use crate::sink::{ContainerKind, FieldResult, FieldScalar, FieldSink, ValueNote};
 use crate::{RecordInput, SchemaNeeded, time};
@@ -130,7 +129,7 @@ impl TextPattern {
         let is_in_number = |name, value: Option<&[u8]>| {
             let number = recognizer
                 .and(value)
-                .and_then(|bytes| binary_number(name, bytes));
+                .and_then(|bytes| klar_model::binary_header_number(name, bytes));
             number.is_some_and(|number| self.is_in(number.to_string().as_bytes()))
         };
         let mut headers = record.headers.iter();

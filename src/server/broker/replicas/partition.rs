@@ -91,12 +91,21 @@ pub(crate) struct HostedPartition {
     /// Bytes appended above the high watermark: they wait for a sync.
     pub held_back_bytes: usize,
     pub counters: PartitionCounters,
+    pub dead_letters: DeadLetterProbe,
     pub cleaning_stats: PartitionCleaningStats,
     pub open_error: Option<String>,
     /// The delayed fetches that wait for records here.
     pub watchers: BTreeSet<ConnectionId>,
     /// The delayed produce and DeleteRecords requests that wait for this partition's replicas.
     pub ack_waiters: BTreeSet<ConnectionId>,
+}
+
+/// The result of the last search for dead letters, and the partition's state at that time.
+#[derive(Debug, Default)]
+pub(crate) struct DeadLetterProbe {
+    pub log_end: Offset,
+    pub records_in: u64,
+    pub sample: Option<Arc<klar_model::DeadLetterSample>>,
 }
 
 /// A partition's traffic since the broker started.
@@ -131,6 +140,7 @@ impl HostedPartition {
             leader_epoch,
             held_back_bytes: 0,
             counters: PartitionCounters::default(),
+            dead_letters: DeadLetterProbe::default(),
             cleaning_stats: PartitionCleaningStats::default(),
             open_error: None,
             watchers: BTreeSet::new(),
@@ -153,6 +163,7 @@ impl HostedPartition {
             notified_last_stable: Offset::ZERO,
             held_back_bytes: 0,
             counters: PartitionCounters::default(),
+            dead_letters: DeadLetterProbe::default(),
             cleaning_stats: PartitionCleaningStats::default(),
             open_error: Some(open_error),
             watchers: BTreeSet::new(),

@@ -2,8 +2,9 @@
 //!
 //! The cost of a snapshot depends on what changed since the last one, not on the size of the state: untouched topics
 //! keep their allocation, and the list of all topics is updated in place. Only the focused lanes, record and segment
-//! read the logs, within budgets.
+//! and the samples of dead letters read the logs, within budgets.
 
+mod dead_letters;
 mod groups;
 mod lanes;
 pub(crate) mod quorum;
@@ -103,6 +104,7 @@ pub(super) struct SnapshotCache {
     pub transactions: Option<Arc<Vec<CoordinatedTransaction>>>,
     transaction_cache: TxnSnapshotCache,
     pub share_coordinators: share_coordinators::ShareCoordinatorSnapshotCache,
+    pub dead_letters: dead_letters::DeadLetterSampler,
     lanes: LaneSnapshotCache,
     record: RecordSnapshotCache,
     segment: SegmentSnapshotCache,

@@ -60,6 +60,7 @@ pub(super) fn snapshot_partition(
             .unwrap_or_default(),
         cleaning: partition.snapshot_cleaning(wall_time),
         trouble: partition.open_error.clone().or(trouble),
+        dead_letters: partition.dead_letters.sample.clone(),
         reported: DetailLevel::Everything,
     }
 }

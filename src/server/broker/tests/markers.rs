@@ -368,6 +368,43 @@ fn producers_and_their_transactions_are_described() {
 }
 
 #[test]
+fn a_dead_letter_is_sampled_behind_its_marker_and_is_not_new_after_a_restart() {
+    let arrival = |rig: &mut TestBroker| {
+        assert!(!rig.broker.sample_dead_letters(rig.now));
+        let snapshot = rig
+            .broker
+            .build_snapshot(rig.now, &SnapshotFocus::default());
+        let sample = snapshot.topics[0].partitions[0].dead_letters.as_ref();
+        sample.map(|sample| sample.arrived_at)
+    };
+    let commit_letter = |rig: &mut TestBroker, producer: i64, origin: &[u8]| {
+        let batch = BatchBuilder::new().transactional();
+        let mut batch = batch.producer(ProducerId(producer), ProducerEpoch(0), 0);
+        batch.push(
+            rig.now.as_ms(),
+            None,
+            None,
+            &[(b"__streams.errors.topic", Some(origin))],
+        );
+        assert_eq!(send(rig, batch.build().unwrap().into()).0, 0);
+        mark(rig, marker(producer, 0, true));
+    };
+
+    let mut rig = rig();
+    rig.produce("t", 0, &["ordinary"]);
+    assert_eq!(arrival(&mut rig), None);
+    commit_letter(&mut rig, 7, b"orders");
+    assert_eq!(arrival(&mut rig), None, "one read a second");
+    rig.pass_ms(1_000);
+    assert_eq!(arrival(&mut rig), Some(Some(rig.now)));
+
+    let mut rig = rig.restart(true);
+    assert_eq!(arrival(&mut rig), Some(None));
+    commit_letter(&mut rig, 8, b"t");
+    assert_eq!(arrival(&mut rig), None, "sent back with its headers");
+}
+
+#[test]
 fn a_snapshot_shows_transactions_and_what_they_hold_up() {
     use klar_model::{LaneFocus, TransactionOutcome};
 

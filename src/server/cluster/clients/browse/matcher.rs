@@ -179,6 +179,8 @@ impl RecordMatcher {
             headers: u32::try_from(record.headers.iter().count()).unwrap_or(u32::MAX),
             key_hash: record.key.map(murmur2),
             event_headers: klar_model::event_headers(record.headers.iter()),
+            dead_letter: klar_model::DeadLetter::parse(record.headers.iter())
+                .map(|letter| Box::new(letter.summary())),
         };
         self.row_bytes += row_bytes(&row);
         Ok(Arc::new(row))

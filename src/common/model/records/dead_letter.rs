@@ -1,0 +1,288 @@
+//! Reads from a dead letter's headers where the record came from and why it failed.
+//!
+//! Any producer can write these headers. The texts may have any size, and the original need not exist.
+
+use klar_base::ids::Time;
+use serde::{Deserialize, Serialize};
+
+use super::known_headers::{
+    FAMILIES, HeaderRole, Occurrence, SHARE_GROUP, binary_header_number, failure_role,
+};
+
+const MAX_TOPIC_NAME_BYTES: usize = 249;
+const MAX_SUMMARY_BYTES: usize = 200;
+/// Spring wraps what a listener throws in these exceptions.
+const WRAPPERS: [&str; 2] = [".ListenerExecutionFailedException", ".TimestampedException"];
+
+/// A field is `None` if its header is missing or invalid.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DeadLetter<'a> {
+    pub framework: &'static str,
+    pub topic: Option<&'a str>,
+    pub partition: Option<i32>,
+    pub offset: Option<i64>,
+    pub group: Option<&'a str>,
+    pub exception: Option<&'a str>,
+    pub message: Option<&'a str>,
+    pub stack_trace: Option<&'a str>,
+    /// The number of failed attempts.
+    pub attempts: Option<i64>,
+}
+
+/// What a snapshot keeps of a dead letter.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeadLetterSummary {
+    /// The original's topic.
+    pub origin: Option<String>,
+    /// The exception without its package, or else the start of the message. It may be empty.
+    pub failed_with: String,
+}
+
+/// The dead letter that begins a partition's newest batch.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeadLetterSample {
+    pub letter: DeadLetterSummary,
+    /// When the leader noticed it; `None` if it was written before this broker led the partition.
+    pub arrived_at: Option<Time>,
+}
+
+impl<'a> DeadLetter<'a> {
+    /// Returns `None` unless a header names an original topic or an exception. Of several frameworks, the one whose
+    /// headers come last counts.
+    pub fn parse(
+        headers: impl IntoIterator<Item = (&'a [u8], Option<&'a [u8]>)>,
+    ) -> Option<DeadLetter<'a>> {
+        use HeaderRole as Role;
+
+        let known = headers.into_iter().filter_map(|(name, value)| {
+            failure_role(name).map(|(family, role)| (family, role, name, value))
+        });
+        let known: Vec<_> = known.collect();
+        let (index, ..) = known
+            .iter()
+            .rfind(|(_, role, ..)| matches!(role, Role::Topic | Role::Exception))?;
+        let family = &FAMILIES[*index];
+
+        let header = |wanted: Role, occurrence: Occurrence| {
+            let mut repeated = known
+                .iter()
+                .filter(|(family, role, ..)| family == index && *role == wanted);
+            let (.., name, value) = match occurrence {
+                Occurrence::First => repeated.next(),
+                Occurrence::Last => repeated.next_back(),
+            }?;
+            Some((*name, (*value)?))
+        };
+        let text = |role, occurrence| readable_start(header(role, occurrence)?.1);
+        let number = |role, occurrence| {
+            let (name, bytes) = header(role, occurrence)?;
+            let digits = || str::from_utf8(bytes).ok()?.parse().ok();
+            binary_header_number(name, bytes)
+                .or_else(digits)
+                .filter(|number| *number >= 0)
+        };
+
+        let (origin, latest) = (family.origin, family.latest_failure);
+        let mut letter = DeadLetter {
+            framework: family.framework,
+            topic: header(Role::Topic, origin).and_then(|(_, bytes)| legal_topic_name(bytes)),
+            partition: number(Role::Partition, origin).and_then(|index| index.try_into().ok()),
+            offset: number(Role::Offset, origin),
+            group: text(Role::Group, origin),
+            exception: text(Role::Exception, latest),
+            message: text(Role::Message, latest),
+            stack_trace: text(Role::StackTrace, latest),
+            attempts: number(Role::Attempts, Occurrence::Last)
+                .and_then(|count| count.checked_add(family.attempts_correction))
+                .filter(|count| *count > 0),
+        };
+        letter.unwrap_cause(text(Role::Cause, latest));
+        Some(letter)
+    }
+
+    pub fn from_headers(headers: &'a [(Vec<u8>, Option<Vec<u8>>)]) -> Option<DeadLetter<'a>> {
+        DeadLetter::parse(
+            headers
+                .iter()
+                .map(|(name, value)| (&name[..], value.as_deref())),
+        )
+    }
+
+    /// Whether a framework adds this header when a record fails.
+    pub fn is_failure_header(name: &[u8]) -> bool {
+        failure_role(name).is_some()
+    }
+
+    /// Such a dead letter has a key and value only with `errors.deadletterqueue.copy.record.enable`.
+    pub fn is_from_share_group(&self) -> bool {
+        self.framework == SHARE_GROUP
+    }
+
+    /// The exception without its package and outer classes.
+    pub fn exception_name(&self) -> Option<&'a str> {
+        self.exception?
+            .rsplit(['.', '$'])
+            .find(|part| part.starts_with(char::is_alphabetic))
+    }
+
+    pub fn summary(&self) -> DeadLetterSummary {
+        let failure = self.exception_name().or(self.message).unwrap_or_default();
+        DeadLetterSummary {
+            origin: self.topic.map(str::to_owned),
+            failed_with: failure[..failure.floor_char_boundary(MAX_SUMMARY_BYTES)].to_owned(),
+        }
+    }
+
+    /// Replaces Spring's wrapper by what the application threw. Without a header for that, the stack trace has it.
+    fn unwrap_cause(&mut self, cause: Option<&'a str>) {
+        let is_wrapper = |class: &str| WRAPPERS.iter().any(|wrapper| class.ends_with(wrapper));
+        if !self.exception.is_none_or(is_wrapper) {
+            return;
+        }
+
+        if cause.is_some_and(|class| !is_wrapper(class)) {
+            // The header joins the wrapper's message and the cause's.
+            let joined = self.message.and_then(|text| text.split_once("; "));
+            let message = joined.map(|(_, inner)| inner).or(self.message);
+            (self.exception, self.message) = (cause, message.filter(|text| !text.is_empty()));
+            return;
+        }
+
+        let lines = self.stack_trace.unwrap_or_default().lines();
+        let traced = lines
+            .filter_map(|line| line.strip_prefix("Caused by: "))
+            .map(|line| line.split_once(": ").unwrap_or((line, "")))
+            .find(|(class, _)| !is_wrapper(class));
+        if let Some((class, message)) = traced {
+            self.exception = Some(class);
+            self.message = Some(message).filter(|text| !text.is_empty());
+        }
+    }
+}
+
+/// The text up to the first byte that is not UTF-8, unless that is empty.
+fn readable_start(bytes: &[u8]) -> Option<&str> {
+    let text = str::from_utf8(bytes).or_else(|error| str::from_utf8(&bytes[..error.valid_up_to()]));
+    text.ok().filter(|text| !text.is_empty())
+}
+
+fn legal_topic_name(bytes: &[u8]) -> Option<&str> {
+    let is_legal = |byte: &u8| byte.is_ascii_alphanumeric() || b"._-".contains(byte);
+    readable_start(bytes)
+        .filter(|_| bytes.len() <= MAX_TOPIC_NAME_BYTES && bytes.iter().all(is_legal))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Parses `name=value|…`, where `~` stands for the prefix, and lists what was found.
+    fn parsed(prefix: &str, headers: &str) -> String {
+        let headers = headers.replace('~', prefix);
+        let headers = headers.split('|').map(|header| {
+            let (name, value) = header.split_once('=').unwrap();
+            assert!(DeadLetter::is_failure_header(name.as_bytes()), "{name}");
+            (name.as_bytes(), Some(value.as_bytes()))
+        });
+        let letter = DeadLetter::parse(headers).unwrap();
+
+        let numbers = [
+            letter.partition.map(i64::from),
+            letter.offset,
+            letter.attempts,
+        ];
+        let numbers = numbers.map(|number| number.map_or("-".into(), |number| number.to_string()));
+        let texts = [
+            letter.topic,
+            letter.group,
+            letter.exception_name(),
+            letter.message,
+        ];
+        format!(
+            "{} {}",
+            texts.map(|text| text.unwrap_or("-")).join(" "),
+            numbers.join(" ")
+        )
+    }
+
+    #[test]
+    fn spring_names_the_main_topic_and_the_latest_cause() {
+        let twice = "~original-topic=orders|~original-partition=\0\0\0\x02|~original-offset=\0\0\0\0\0\0\x03\x2b|\
+            kafka_dlt-original-consumer-group=billing|retry_topic-attempts=\x02|~exception-cause-fqcn=a.Old|\
+            ~exception-fqcn=o.ListenerExecutionFailedException|~exception-cause-fqcn=a.App$BadSku|\
+            ~exception-message=Listener failed; no; price|retry_topic-attempts=\0\0\0\x05|\
+            ~original-topic=retry|~original-partition=\0\0\0\0|~original-offset=\0\0\0\0\0\0\0\0";
+        for prefix in ["kafka_dlt-", "kafka_"] {
+            assert_eq!(
+                parsed(prefix, twice),
+                "orders billing BadSku no; price 2 811 4"
+            );
+        }
+
+        let traced = "~fqcn=o.ListenerExecutionFailedException|\
+            ~stacktrace=x\nCaused by: o.TimestampedException: t\nCaused by: a.Bad: why\nCaused by: a.Deep";
+        assert_eq!(parsed("x-exception-", traced), "- - Bad why - - -");
+        assert_eq!(
+            parsed("kafka_dlt-key-exception-", "~fqcn=a.Bad|~message=a; b"),
+            "- - Bad a; b - - -"
+        );
+    }
+
+    #[test]
+    fn other_frameworks_write_numbers_as_text_and_differ_in_order() {
+        let twice = "~topic=a|~partition=1|~offset=10|~topic=b|~partition=2|~offset=20";
+        for (prefix, failure, expected) in [
+            (
+                "__connect.errors.",
+                "~exception.class.name=a.Bad|~exception.message=why",
+                "b - Bad why 2 20 -",
+            ),
+            (
+                "__streams.errors.",
+                "~exception=a.Old|~exception=a.Bad|~message=why",
+                "b - Bad why 2 20 -",
+            ),
+            (
+                "dead-letter-",
+                "~exception-class-name=a.Bad|~reason=why|~reason=old",
+                "a - Bad why 1 10 -",
+            ),
+            (
+                "delayed-retry-",
+                "~reason=why|~reason=old|~count=2",
+                "b - - why 2 20 3",
+            ),
+            (
+                "__dlq.errors.",
+                "~group=g|~message=why|~delivery.count=5",
+                "b g - why 2 20 5",
+            ),
+        ] {
+            assert_eq!(parsed(prefix, &format!("{twice}|{failure}")), expected);
+        }
+    }
+
+    #[test]
+    fn invalid_headers_give_no_origin_and_a_bounded_summary() {
+        let invalid =
+            "~topic=a b|~partition=4294967296|~offset=-1|~count=9223372036854775807|~reason=";
+        assert_eq!(parsed("delayed-retry-", invalid), "- - - - - - -");
+        assert_eq!(
+            parsed("", "dead-letter-partition=1|__dlq.errors.topic=t"),
+            "t - - - - - -"
+        );
+
+        let headers = [
+            ("x-original-url".into(), None),
+            ("dead-letter-reason".into(), Some("€".repeat(9_999).into())),
+            ("dead-letter-topic".into(), Some(b"orders\xff".into())),
+        ];
+        let summary = DeadLetter::from_headers(&headers).unwrap().summary();
+        assert_eq!(
+            (summary.origin, summary.failed_with),
+            (None, "€".repeat(66))
+        );
+        assert_eq!(DeadLetter::from_headers(&headers[..2]), None);
+        assert!(!DeadLetter::is_failure_header(&headers[0].0));
+    }
+}

@@ -1,0 +1,249 @@
+//! The headers that frameworks write: which describe a failure, and which hold a binary number.
+//!
+//! Each entry names the class and the version that it was compared with.
+
+use std::ops::{Range, RangeInclusive};
+
+use HeaderEncoding::{BigInteger, Int, Long, Text};
+use HeaderRole::{
+    Attempts, Cause, Exception, Group, Message, Offset, Other, Partition, StackTrace, Topic,
+};
+use Occurrence::{First, Last};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum HeaderRole {
+    Topic,
+    Partition,
+    Offset,
+    Group,
+    Exception,
+    /// The class of the exception inside a framework's wrapper.
+    Cause,
+    Message,
+    StackTrace,
+    Attempts,
+    Other,
+}
+
+/// Binary numbers are signed and big-endian.
+#[derive(Clone, Copy)]
+enum HeaderEncoding {
+    Text,
+    Int,
+    Long,
+    /// As few bytes as the number needs.
+    BigInteger,
+}
+
+/// Which value of a repeated header counts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Occurrence {
+    First,
+    Last,
+}
+
+pub(crate) struct HeaderFamily {
+    pub framework: &'static str,
+    /// Where a record has passed through retry topics, this selects the topic before them.
+    pub origin: Occurrence,
+    pub latest_failure: Occurrence,
+    /// What to add to the counter to get the number of failed attempts.
+    pub attempts_correction: i64,
+    headers: &'static [(&'static str, HeaderRole, HeaderEncoding)],
+}
+
+pub(crate) const SHARE_GROUP: &str = "a share group";
+
+const USUAL: HeaderFamily = HeaderFamily {
+    framework: "",
+    origin: Last,
+    latest_failure: Last,
+    attempts_correction: 0,
+    headers: &[],
+};
+
+pub(crate) const FAMILIES: &[HeaderFamily] = &[
+    // KafkaHeaders, RetryTopicHeaders and DeadLetterPublishingRecoverer 3.3.4. Retry topics leave out `dlt-`.
+    HeaderFamily {
+        framework: "Spring Kafka",
+        origin: First,
+        // The header has the number of the next attempt.
+        attempts_correction: -1,
+        headers: &[
+            ("kafka_dlt-original-topic", Topic, Text),
+            ("kafka_dlt-original-partition", Partition, Int),
+            ("kafka_dlt-original-offset", Offset, Long),
+            ("kafka_dlt-original-timestamp", Other, Long),
+            ("kafka_dlt-original-timestamp-type", Other, Text),
+            ("kafka_dlt-exception-fqcn", Exception, Text),
+            ("kafka_dlt-exception-message", Message, Text),
+            ("kafka_dlt-exception-stacktrace", StackTrace, Text),
+            ("kafka_dlt-exception-cause-fqcn", Cause, Text),
+            ("kafka_dlt-key-exception-fqcn", Exception, Text),
+            ("kafka_dlt-key-exception-message", Message, Text),
+            ("kafka_dlt-key-exception-stacktrace", StackTrace, Text),
+            ("kafka_dlt-original-consumer-group", Group, Text),
+            ("kafka_original-topic", Topic, Text),
+            ("kafka_original-partition", Partition, Int),
+            ("kafka_original-offset", Offset, Long),
+            ("kafka_original-timestamp", Other, Long),
+            ("kafka_original-timestamp-type", Other, Text),
+            ("kafka_exception-fqcn", Exception, Text),
+            ("kafka_exception-message", Message, Text),
+            ("kafka_exception-stacktrace", StackTrace, Text),
+            ("kafka_exception-cause-fqcn", Cause, Text),
+            ("kafka_key-exception-fqcn", Exception, Text),
+            ("kafka_key-exception-message", Message, Text),
+            ("kafka_key-exception-stacktrace", StackTrace, Text),
+            ("retry_topic-attempts", Attempts, BigInteger),
+            ("retry_topic-backoff-timestamp", Other, BigInteger),
+            ("retry_topic-original-timestamp", Other, BigInteger),
+            ("springDeserializerExceptionKey", Other, Text),
+            ("springDeserializerExceptionValue", Other, Text),
+        ],
+        ..USUAL
+    },
+    // KafkaMessageChannelBinder 4.2.0.
+    HeaderFamily {
+        framework: "Spring Cloud Stream",
+        headers: &[
+            ("x-original-topic", Topic, Text),
+            ("x-original-partition", Partition, Int),
+            ("x-original-offset", Offset, Long),
+            ("x-original-timestamp", Other, Long),
+            ("x-original-timestamp-type", Other, Text),
+            ("x-exception-fqcn", Exception, Text),
+            ("x-exception-message", Message, Text),
+            ("x-exception-stacktrace", StackTrace, Text),
+        ],
+        ..USUAL
+    },
+    // DeadLetterQueueReporter 4.2.0.
+    HeaderFamily {
+        framework: "Kafka Connect",
+        headers: &[
+            ("__connect.errors.topic", Topic, Text),
+            ("__connect.errors.partition", Partition, Text),
+            ("__connect.errors.offset", Offset, Text),
+            ("__connect.errors.exception.class.name", Exception, Text),
+            ("__connect.errors.exception.message", Message, Text),
+            ("__connect.errors.exception.stacktrace", StackTrace, Text),
+            ("__connect.errors.connector.name", Other, Text),
+            ("__connect.errors.task.id", Other, Text),
+            ("__connect.errors.stage", Other, Text),
+            ("__connect.errors.class.name", Other, Text),
+        ],
+        ..USUAL
+    },
+    // ExceptionHandlerUtils 4.2.0.
+    HeaderFamily {
+        framework: "Kafka Streams",
+        headers: &[
+            ("__streams.errors.topic", Topic, Text),
+            ("__streams.errors.partition", Partition, Text),
+            ("__streams.errors.offset", Offset, Text),
+            ("__streams.errors.exception", Exception, Text),
+            ("__streams.errors.message", Message, Text),
+            ("__streams.errors.stacktrace", StackTrace, Text),
+        ],
+        ..USUAL
+    },
+    // KafkaDeadLetterQueue 4.28.0. SmallRye puts its new headers before the record's.
+    HeaderFamily {
+        framework: "SmallRye",
+        origin: First,
+        latest_failure: First,
+        headers: &[
+            ("dead-letter-topic", Topic, Text),
+            ("dead-letter-partition", Partition, Text),
+            ("dead-letter-offset", Offset, Text),
+            ("dead-letter-exception-class-name", Exception, Text),
+            ("dead-letter-reason", Message, Text),
+            ("dead-letter-cause-class-name", Other, Text),
+            ("dead-letter-cause", Other, Text),
+            ("deserialization-failure-reason", Other, Text),
+            ("deserialization-failure-cause", Other, Text),
+            ("deserialization-failure-key", Other, Text),
+            ("deserialization-failure-topic", Other, Text),
+            ("deserialization-failure-data", Other, Text),
+            ("deserialization-failure-key-data", Other, Text),
+            ("deserialization-failure-value-data", Other, Text),
+            ("deserialization-failure-deserializer", Other, Text),
+            ("deserialization-failure-dlq", Other, Text),
+        ],
+        ..USUAL
+    },
+    // KafkaDelayedRetryTopic 4.28.0, which counts retries.
+    HeaderFamily {
+        framework: "SmallRye",
+        latest_failure: First,
+        attempts_correction: 1,
+        headers: &[
+            ("delayed-retry-topic", Topic, Text),
+            ("delayed-retry-partition", Partition, Text),
+            ("delayed-retry-offset", Offset, Text),
+            ("delayed-retry-exception-class-name", Exception, Text),
+            ("delayed-retry-reason", Message, Text),
+            ("delayed-retry-cause-class-name", Other, Text),
+            ("delayed-retry-cause", Other, Text),
+            ("delayed-retry-count", Attempts, Text),
+            ("delayed-retry-original-timestamp", Other, Text),
+            ("delayed-retry-first-processing-timestamp", Other, Text),
+        ],
+        ..USUAL
+    },
+    // The broker of Apache Kafka 4.4.0 (KIP-1191).
+    HeaderFamily {
+        framework: SHARE_GROUP,
+        headers: &[
+            ("__dlq.errors.topic", Topic, Text),
+            ("__dlq.errors.partition", Partition, Text),
+            ("__dlq.errors.offset", Offset, Text),
+            ("__dlq.errors.group", Group, Text),
+            ("__dlq.errors.message", Message, Text),
+            ("__dlq.errors.delivery.count", Attempts, Text),
+        ],
+        ..USUAL
+    },
+];
+
+/// Spring Kafka's binary numbers that ordinary records have too.
+const OTHER_INT_HEADERS: [&[u8]; 2] = [b"kafka_deliveryAttempt", b"kafka_replyPartition"];
+
+/// Offsets, counts and timestamps are in this range. Anything else has another encoding, such as little-endian.
+const PLAUSIBLE_NUMBERS: Range<i64> = -1..1 << 48;
+
+fn find_header(name: &[u8]) -> Option<(usize, HeaderRole, HeaderEncoding)> {
+    FAMILIES.iter().enumerate().find_map(|(index, family)| {
+        let mut headers = family.headers.iter();
+        let (_, role, encoding) = headers.find(|(known, ..)| known.as_bytes() == name)?;
+        Some((index, *role, *encoding))
+    })
+}
+
+/// The position of a failure header's family in [`FAMILIES`], and what the header holds.
+pub(crate) fn failure_role(name: &[u8]) -> Option<(usize, HeaderRole)> {
+    find_header(name).map(|(family, role, _)| (family, role))
+}
+
+fn number_lengths(name: &[u8]) -> Option<RangeInclusive<usize>> {
+    match find_header(name) {
+        Some((.., Text)) => None,
+        Some((.., Int)) => Some(4..=4),
+        Some((.., Long)) => Some(8..=8),
+        Some((.., BigInteger)) => Some(1..=8),
+        None => OTHER_INT_HEADERS.contains(&name).then_some(4..=4),
+    }
+}
+
+/// The number in a header that is known to hold a binary one.
+pub fn binary_header_number(name: &[u8], bytes: &[u8]) -> Option<i64> {
+    // Other producers use the same names for digits.
+    if bytes.iter().all(u8::is_ascii_graphic) || !number_lengths(name)?.contains(&bytes.len()) {
+        return None;
+    }
+
+    let mut extended = [if bytes[0] < 0x80 { 0 } else { 0xff }; 8];
+    extended[8 - bytes.len()..].copy_from_slice(bytes);
+    Some(i64::from_be_bytes(extended)).filter(|number| PLAUSIBLE_NUMBERS.contains(number))
+}
