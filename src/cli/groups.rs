@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use klar_base::ids::{Offset, PartitionIndex};
@@ -11,6 +12,7 @@ use klar_model::{
     ClusterSnapshot, Command, GroupLag, GroupOffset, GroupSnapshot, GroupType, NamedPartition,
     ShareGroupSnapshot, TopicSnapshot,
 };
+use klar_start_file::parse_duration_ms;
 use serde_json::{Value, json};
 
 use super::consume::parse_timestamp;
@@ -21,6 +23,8 @@ use super::control::{
 use super::print::{
     counted, is_json, labelled, print_as_json, print_line, print_section, print_table,
 };
+
+pub const DRY_RUN: &str = "Nothing was changed: this was a dry run.";
 
 #[derive(Debug, Subcommand)]
 pub enum GroupsCommand {
@@ -35,6 +39,12 @@ pub enum GroupsCommand {
         /// Print what would change without changing it
         #[arg(long)]
         dry_run: bool,
+        /// Move a running group: its members are removed and rejoin. Succeeds once they fetch from the new offsets
+        #[arg(long)]
+        live: bool,
+        /// How long --live waits for that fetch
+        #[arg(long, requires = "live", value_name = "DURATION", default_value = "30s", value_parser = parse_duration_ms)]
+        timeout: u64,
     },
     /// Delete a group with its offsets; refused while it has members
     #[command(visible_alias = "remove")]
@@ -103,7 +113,24 @@ pub fn run(dir: &Path, groups: GroupsCommand) -> Result<(), CtlError> {
             let snapshot = fetch_snapshot(dir)?;
             describe(&snapshot, find_group(&snapshot, &group)?)
         }
-        GroupsCommand::Reset { arguments, dry_run } => reset(dir, &arguments, dry_run),
+        GroupsCommand::Reset {
+            arguments,
+            dry_run,
+            live,
+            timeout,
+        } => {
+            let (snapshot, group) = (fetch_snapshot(dir)?, &arguments.group);
+            refuse_share_group(&snapshot, group)?;
+            let rows = plan_reset(dir, &snapshot, &arguments)?;
+            if live {
+                let timeout = Duration::from_millis(timeout);
+                return super::live_reset::run(dir, &snapshot, group, rows, dry_run, timeout);
+            }
+
+            // A reset that is refused prints no table, which would read as if it had happened.
+            let outcome = commit(dir, group, &rows, dry_run)?;
+            print_reset(&snapshot, group, &rows, &outcome)
+        }
         GroupsCommand::Delete { group, yes } => {
             let what = format!("this would delete group {group} and its committed offsets");
             require_confirmation(&what, yes)?;
@@ -287,15 +314,6 @@ fn to_receive_text(lag: &GroupLag<'_>) -> String {
     }
 }
 
-fn reset(dir: &Path, arguments: &ResetOffsetsArguments, dry_run: bool) -> Result<(), CtlError> {
-    let snapshot = fetch_snapshot(dir)?;
-    refuse_share_group(&snapshot, &arguments.group)?;
-    let rows = plan_reset(dir, &snapshot, arguments)?;
-    // A reset that is refused prints no table, which would read as if it had happened.
-    let outcome = commit(dir, &arguments.group, &rows, dry_run)?;
-    print_reset(&snapshot, &arguments.group, &rows, &outcome)
-}
-
 /// Computes the new offsets of a consumer group or a share group.
 pub fn plan_reset(
     dir: &Path,
@@ -307,6 +325,16 @@ pub fn plan_reset(
     Ok(rows.into_iter().map(|row| row.to(&to)).collect())
 }
 
+pub fn reset_json(snapshot: &ClusterSnapshot, group: &str, rows: &[ResetRow]) -> Value {
+    Value::from_iter(rows.iter().map(|row| {
+        let (skipped, reread) = reset_effect(snapshot, group, row);
+        json!({
+            "topic": row.topic, "partition": row.partition, "before": row.now, "after": row.becomes,
+            "skipped": skipped, "reread": reread,
+        })
+    }))
+}
+
 pub fn print_reset(
     snapshot: &ClusterSnapshot,
     group: &str,
@@ -314,13 +342,7 @@ pub fn print_reset(
     outcome: &str,
 ) -> Result<(), CtlError> {
     if is_json() {
-        let partitions = Vec::from_iter(rows.iter().map(|row| {
-            let (skipped, reread) = reset_effect(snapshot, group, row);
-            json!({
-                "topic": row.topic, "partition": row.partition, "before": row.now, "after": row.becomes,
-                "skipped": skipped, "reread": reread,
-            })
-        }));
+        let partitions = reset_json(snapshot, group, rows);
         return print_as_json(&json!({"sentence": outcome, "partitions": partitions}));
     }
     let rows = rows.iter().map(|row| {
@@ -351,10 +373,16 @@ fn commit(dir: &Path, group: &str, rows: &[ResetRow], dry_run: bool) -> Result<S
         return Ok("Nothing changes.".to_owned());
     }
     if dry_run {
-        return Ok("Nothing was changed: this was a dry run.".to_owned());
+        return Ok(DRY_RUN.to_owned());
     }
     let group = group.to_owned();
-    Ok(execute(dir, Command::CommitOffsets { group, offsets })?.sentence)
+    match execute(dir, Command::CommitOffsets { group, offsets }) {
+        Err(CtlError::Failed(mut failure)) if failure.name.starts_with("UNKNOWN_MEMBER_ID") => {
+            failure.what_to_do += " Or move the running group with --live.";
+            Err(CtlError::Failed(failure))
+        }
+        result => Ok(result?.sentence),
+    }
 }
 
 pub fn or_dash(number: Option<impl ToString>) -> String {

@@ -355,6 +355,12 @@ pub enum EventKind {
         dead_letter_topic: String,
         cause: String,
     },
+    /// klar has moved a group's offsets, or has seen how the application reacted. `change` is a sentence.
+    #[doc(hidden)]
+    GroupReset {
+        group: String,
+        change: String,
+    },
     /// Another producer took over a transactional id, so the previous one can no longer write.
     ProducerFenced {
         transactional_id: String,

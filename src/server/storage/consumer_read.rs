@@ -33,6 +33,8 @@ pub struct ConsumerRead {
 pub struct ConsumerBatches {
     pub pieces: Vec<Bytes>,
     pub record_count: u64,
+    /// The offset behind the last stored batch that was read.
+    pub end: Option<Offset>,
     /// False only if the last batch has ordinary records.
     pub may_end_with_marker: bool,
 }
@@ -47,16 +49,17 @@ impl Log {
     ) -> Result<ConsumerBatches, ReadError> {
         let (below, max_bytes, at_least_one) = (read.below, read.max_bytes, read.at_least_one);
         let stored = self.read(disk, read.from, below, max_bytes, at_least_one)?;
-        let (found, end) = non_empty_batches(stored, read);
-        let Some(end) = end.filter(|_| found.pieces.is_empty()) else {
+        let found = non_empty_batches(stored, read);
+        let Some(end) = found.end.filter(|_| found.pieces.is_empty()) else {
             return Ok(found);
         };
         let mut end = self.skip_empty_batches(disk, end, below)?;
         if end < below {
             let stored = self.read(disk, end, below, max_bytes, at_least_one)?;
-            match non_empty_batches(stored, read) {
-                (found, Some(further)) if found.pieces.is_empty() => end = further,
-                (found, _) => return Ok(found),
+            let found = non_empty_batches(stored, read);
+            match found.end {
+                Some(further) if found.pieces.is_empty() => end = further,
+                _ => return Ok(found),
             }
         }
         let marker = read
@@ -66,6 +69,7 @@ impl Log {
         Ok(ConsumerBatches {
             pieces: Vec::from_iter(fits.then(|| marker.into())),
             record_count: 0,
+            end: None,
             may_end_with_marker: true,
         })
     }
@@ -93,8 +97,8 @@ impl Log {
     }
 }
 
-/// The stored batches that have records, and where the last stored batch ends.
-fn non_empty_batches(stored: Vec<Bytes>, read: ConsumerRead) -> (ConsumerBatches, Option<Offset>) {
+/// The stored batches that have records.
+fn non_empty_batches(stored: Vec<Bytes>, read: ConsumerRead) -> ConsumerBatches {
     let (mut record_count, mut end, mut may_end_with_marker) = (0, None, false);
     for batch in stored.iter().flat_map(|piece| batches(piece)).flatten() {
         let header = batch.header();
@@ -105,12 +109,12 @@ fn non_empty_batches(stored: Vec<Bytes>, read: ConsumerRead) -> (ConsumerBatches
         end = Some(header.next_offset());
         may_end_with_marker = header.is_control();
     }
-    let found = ConsumerBatches {
+    ConsumerBatches {
         pieces: stored,
         record_count,
+        end,
         may_end_with_marker,
-    };
-    (found, end)
+    }
 }
 
 fn has_removed_records(header: &BatchHeader) -> bool {
@@ -118,10 +122,7 @@ fn has_removed_records(header: &BatchHeader) -> bool {
 }
 
 /// As [`non_empty_batches`], for batches that compaction has changed. Neighbours stay in one piece.
-fn without_empty_batches(
-    stored: &[Bytes],
-    read: ConsumerRead,
-) -> (ConsumerBatches, Option<Offset>) {
+fn without_empty_batches(stored: &[Bytes], read: ConsumerRead) -> ConsumerBatches {
     let (mut found, mut end) = (ConsumerBatches::default(), None);
     found.may_end_with_marker = true;
     for piece in stored {
@@ -153,7 +154,7 @@ fn without_empty_batches(
             .pieces
             .extend((start < at).then(|| piece.slice(start..at)));
     }
-    (found, end)
+    ConsumerBatches { end, ..found }
 }
 
 /// If the last readable batch has lost its last record, it is served without those offsets, and they become a gap.

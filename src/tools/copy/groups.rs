@@ -11,14 +11,10 @@ use klar_model::amounts::pluralize;
 use klar_model::{CopyGroups, CopyReport, Failure, GroupForecast};
 use klar_protocol::ApiKey;
 use klar_protocol::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
-use klar_protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchResponse};
 
 use super::journal::CopyJournal;
 use super::session::{CopySession, check_error_code};
 use super::{CopyJob, with_location};
-
-/// The last version of OffsetFetch that asks for one group.
-const MAX_SINGLE_GROUP_VERSION: i16 = 7;
 
 type GroupOffsetList = Vec<(String, PartitionIndex, Offset)>;
 
@@ -67,30 +63,10 @@ async fn fetch_offsets(
     listed: &ListedGroupInfo,
 ) -> Result<GroupOffsetList, Failure> {
     let send = async |session: &mut CopySession| {
-        let request = OffsetFetchRequest {
-            group_id: group.to_owned(),
-            topics: None,
-            ..OffsetFetchRequest::default()
-        };
-        let call = RawRequest::new(ApiKey::OffsetFetch, move |w, v| request.encode(w, v));
-        let call = call
-            .to(listed.coordinator)
-            .up_to_version(MAX_SINGLE_GROUP_VERSION);
-        let response = session
-            .connection
-            .call(call, OffsetFetchResponse::decode)
-            .await?;
-        check_error_code(response.error_code)?;
-        let mut offsets = GroupOffsetList::new();
-        for topic in response.topics {
-            for one in topic.partitions {
-                check_error_code(one.error_code)?;
-                let partition = PartitionIndex(one.partition_index);
-                offsets.push((topic.name.clone(), partition, Offset(one.committed_offset)));
-            }
-        }
-        offsets.retain(|(.., offset)| *offset >= Offset::ZERO);
-        Ok(offsets)
+        let connection = &mut session.connection;
+        connection
+            .committed_offsets(listed.coordinator, group)
+            .await
     };
     session.with_retries(&format!("group {group}"), send).await
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use klar_base::ids::BrokerId;
 use klar_client::{AdminRequest, AdminResponse, ClientError, ConfigEntry};
+pub use klar_cluster::clients::check_error_code;
 use klar_cluster::clients::{
     AdminConnection, CallTimeout, ClientDriver, PartitionSpans, SchemaFinder, TopicDecoder,
     TopicRangeReader, find_spans,
@@ -209,13 +210,6 @@ impl CopySession {
     ) -> Result<bool, Failure> {
         let has_more = records.wait(on_progress).await;
         has_more.map_err(|failure| with_location(&self.endpoint.name, failure))
-    }
-}
-
-pub fn check_error_code(code: i16) -> Result<(), ClientError> {
-    match code {
-        0 => Ok(()),
-        _ => Err(ClientError::broker(code, None)),
     }
 }
 

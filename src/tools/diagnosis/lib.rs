@@ -10,6 +10,7 @@
 //! | `health` | How far has each application got with each topic? |
 //! | `problems` | Why does a client get nothing, or work badly? |
 //! | `reset` | Where would a reset put a group's offsets? |
+//! | `live_reset` | What would moving a running group repeat and skip? |
 //! | `replica_spread` | Which moves would give every broker the same number of replicas? |
 //! | `replication_plan` | Where would the partitions that have one replica get more? |
 //! | `dead_letter_topic` | Would a topic take a share group's dead letters? |
@@ -29,6 +30,7 @@ pub mod faults;
 pub mod flow;
 #[doc(hidden)]
 pub mod health;
+mod live_reset;
 pub mod problems;
 mod replica_spread;
 mod replication_plan;
@@ -37,6 +39,7 @@ mod reset;
 pub use availability::{AvailabilityCheck, PartitionAvailability};
 pub use dead_letter_topic::*;
 pub use event_filter::*;
+pub use live_reset::*;
 pub use replica_spread::{MAX_SPREAD_MOVES, ReplicaMove, ReplicaSpreadPlan};
 pub use replication_plan::ReplicationPlan;
 pub use reset::*;

@@ -2,6 +2,7 @@
 
 mod budget;
 mod failures;
+mod group_resets;
 mod harness;
 pub mod mock;
 mod outside;

@@ -1,11 +1,13 @@
 //! What a client has done on one connection: the topics that it wrote and read, and the names that tie it to its other
 //! connections. `klar-diagnosis` joins connections into applications from these.
 
+use std::ops::Range;
 use std::sync::Arc;
 
-use klar_base::ids::{ProducerId, Time};
+use klar_base::ids::{Offset, PartitionIndex, ProducerId, Time};
 use serde::{Deserialize, Serialize};
 
+use super::reads::MAX_REPORTED_READS;
 use super::refusals::{MAX_CONNECTION_REFUSALS, RequestRefusal};
 
 /// The most topics that a connection lists as produced, and as fetched. Later ones are not listed.
@@ -62,6 +64,23 @@ impl ClientActivity {
 
     pub fn on_fetched(&mut self, now: Time, topic: &Arc<str>, records: u64) {
         count_records(&mut self.fetched, now, topic, records);
+    }
+
+    /// Call after [`ClientActivity::on_fetched`], with the offsets that were sent, even if there were none.
+    pub fn on_sent(&mut self, topic: &str, partition: PartitionIndex, offsets: Range<Offset>) {
+        let Ok(index) = self
+            .fetched
+            .binary_search_by(|known| (*known.topic).cmp(topic))
+        else {
+            return;
+        };
+
+        let sent = &mut self.fetched[index].sent;
+        match sent.binary_search_by_key(&partition, |(known, _)| *known) {
+            Ok(index) => sent[index].1 = sent[index].1.start.min(offsets.start)..offsets.end,
+            Err(_) if sent.len() == MAX_REPORTED_READS => {}
+            Err(index) => sent.insert(index, (partition, offsets)),
+        }
     }
 
     pub fn on_missing_topic(&mut self, topic: &str) {
@@ -151,6 +170,9 @@ pub struct TopicActivity {
     window_start: Time,
     in_window: u64,
     in_previous_window: u64,
+    /// From the lowest fetch offset to the end of the latest response, for at most [`MAX_REPORTED_READS`] partitions.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    sent: Vec<(PartitionIndex, Range<Offset>)>,
 }
 
 impl TopicActivity {
@@ -162,7 +184,13 @@ impl TopicActivity {
             window_start: Time(0),
             in_window: 0,
             in_previous_window: 0,
+            sent: Vec::new(),
         }
+    }
+
+    pub fn sent_offsets(&self, partition: PartitionIndex) -> Option<Range<Offset>> {
+        let found = self.sent.iter().find(|(known, _)| *known == partition);
+        found.map(|(_, offsets)| offsets.clone())
     }
 
     pub fn add(&mut self, now: Time, records: u64) {

@@ -129,6 +129,7 @@ impl EventKind {
             | SnapshotFetched { .. }
             | SnapshotDamaged { .. } => EventCategory::Logs,
             GroupChanged { .. }
+            | GroupReset { .. }
             | ShareLocksExpired { .. }
             | ShareRecordsArchived { .. }
             | DeadLetterFailed { .. } => EventCategory::Groups,
@@ -153,6 +154,7 @@ impl EventKind {
     pub fn group_id(&self) -> Option<&str> {
         match self {
             EventKind::GroupChanged { group, .. }
+            | EventKind::GroupReset { group, .. }
             | EventKind::ShareLocksExpired { group, .. }
             | EventKind::ShareRecordsArchived { group, .. }
             | EventKind::DeadLetterFailed { group, .. } => Some(group),

@@ -457,7 +457,7 @@ impl EventKind {
             } => format!(
                 "Share group {group} cannot write to its dead-letter topic {dead_letter_topic}: {cause}."
             ),
-            SecurityChanged { change } => change.clone(),
+            SecurityChanged { change } | GroupReset { change, .. } => change.clone(),
             LimitReached { what, limit } => format!("Reached the limit of {limit} {what}."),
         }
     }

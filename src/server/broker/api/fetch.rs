@@ -72,6 +72,7 @@ pub(super) struct PartitionFetchResult {
     pub records: RecordRanges,
     /// How many records a consumer gets. Those for followers are not counted.
     pub record_count: u64,
+    pub records_end: Option<Offset>,
     pub trailing_markers: Option<(Offset, Offset)>,
     /// The current leader, if it is another broker.
     pub current_leader: Option<(BrokerId, LeaderEpoch)>,
@@ -117,6 +118,18 @@ pub(super) fn handle(
     if limits.is_rack_aware && replica.is_none() {
         redirect_to_rack(node, replicas, &request.rack_id, &partitions, &mut results);
     }
+    if broker.fetch_watches.has_watches()
+        && replica.is_none()
+        && let Some(client) = broker.connections.get(context.connection)
+    {
+        let (watches, client) = (&mut broker.fetch_watches, (context.connection, client));
+        for (requested, result) in partitions.iter().zip(&results) {
+            if let Some(key) = result.read_from {
+                watches.on_fetch_arrived(context.now, client, key, Offset(requested.fetch_offset));
+            }
+        }
+    }
+
     let immediate = (partitions.is_empty() && fetch_context.next_sweep.is_none())
         || request.max_wait_ms <= 0
         || results
@@ -467,6 +480,7 @@ fn read_fetch_partition(
         trailing_markers: trailing_markers(&batches, &aborted, read.from),
         records: RecordRanges::from(batches.pieces),
         record_count: batches.record_count,
+        records_end: batches.end,
         aborted,
         ..result
     }

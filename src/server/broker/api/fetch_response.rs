@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_base::ids::{BrokerId, Offset, TopicId};
+use klar_base::ids::{BrokerId, Offset, PartitionIndex, TopicId};
 use klar_protocol::ErrorCode;
 use klar_protocol::messages::fetch::{
     AbortedTransaction, EpochEndOffset, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch,
@@ -121,6 +121,9 @@ fn track_reads(
             connection
                 .activity
                 .on_fetched(context.now, &topic.name, result.record_count);
+            let (partition, from) = (PartitionIndex(key.1), Offset(requested.fetch_offset));
+            let sent = from..result.records_end.unwrap_or(from);
+            connection.activity.on_sent(&topic.name, partition, sent);
             let fetched = FetchedPartition {
                 key,
                 fetch_offset: Offset(requested.fetch_offset),

@@ -2,7 +2,7 @@
 
 use klar_base::ids::BrokerId;
 use klar_runtime::BrokerThreadCommand;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_local;
 
 use super::{BackgroundResult, BrokerSupervisor};
@@ -15,6 +15,12 @@ pub(super) struct BroadcastResponses<T> {
 }
 
 impl BrokerSupervisor {
+    /// The command queues of the running brokers.
+    pub fn queues(&self) -> Vec<(BrokerId, mpsc::Sender<BrokerThreadCommand>)> {
+        let queue = |id| Some((id, self.members.get(&id)?.thread.as_ref()?.commands.clone()));
+        self.running().filter_map(queue).collect()
+    }
+
     /// Sends an order to every running broker, and reports `to_result` once all have responded or stopped.
     pub(super) fn broadcast<T: 'static>(
         &self,

@@ -108,6 +108,7 @@ impl ClusterLoop {
             },
         );
         merged.share_groups = self.merged_share_groups.merge(&views, &merged.topics);
+        merged.group_resets = self.group_resets.snapshots();
         merged.registry_refusals = self.registry.refusals.clone();
         merged.health_memory = Arc::clone(self.health.monitor.memory());
         let lost = &self.lost_connections;

@@ -1,4 +1,4 @@
-//! Applies what other threads report to the event loop: start-file jobs, process lookups, `klar check` and the tracer.
+//! Applies what other threads report to the event loop: jobs, the registry, process lookups, `klar check` and the tracer.
 
 use std::sync::Arc;
 
@@ -6,7 +6,10 @@ use klar_model::{ClientProcess, CommandId};
 use klar_runtime::NewClientConnection;
 
 use super::ClusterLoop;
-use crate::link::{CheckRequest, StartFileJobResult, TracerUpdate, stopping_failure};
+use crate::command_result::CommandResult;
+use crate::link::{
+    CheckRequest, GroupResetUpdate, StartFileJobResult, TracerUpdate, stopping_failure,
+};
 
 impl ClusterLoop {
     pub(super) fn on_start_file_job(&mut self, id: CommandId, mut ended: StartFileJobResult) {
@@ -14,6 +17,7 @@ impl ClusterLoop {
             self.lost_connections.on_reset(self.iteration_time);
             self.registry.refusals.clear();
             self.health.on_reset();
+            self.group_resets.forget_all();
             self.transfers.forget_finished();
             self.restart_recording();
         }
@@ -22,6 +26,24 @@ impl ClusterLoop {
             ended.result = Err(stopping_failure());
         }
         for result in self.start_files.on_job_finished(id, ended) {
+            self.complete_command(result);
+        }
+    }
+
+    pub(super) fn on_registry_changed(&mut self, results: Vec<CommandResult>) {
+        self.schemas.follow_own_registry(self.registry.snapshot());
+        self.publisher.mark_changed();
+        for result in results {
+            self.complete_command(result);
+        }
+    }
+
+    pub(super) fn on_group_reset(&mut self, id: CommandId, update: GroupResetUpdate) {
+        let (event, result) = self.group_resets.on_update(self.iteration_time, id, update);
+        if let Some(event) = event {
+            self.record_event(None, self.iteration_time, event);
+        }
+        if let Some(result) = result {
             self.complete_command(result);
         }
     }

@@ -2,6 +2,7 @@
 //! own thread, and reaches the cluster through commands, snapshots, and clients that it drives itself.
 
 pub mod encoder_queue;
+pub mod group_resets;
 pub mod odd_records;
 pub mod recording;
 pub mod start_files;

@@ -27,6 +27,7 @@ use crate::clients::connections::{
 use crate::clients::registry_client::SchemaService;
 use crate::command_result::CommandResult;
 use crate::jobs::encoder_queue::EncoderQueue;
+use crate::jobs::group_resets::GroupResets;
 use crate::jobs::transfers::RunningTransfers;
 use crate::link::{ClusterRequest, ConnectInfo, FreshSnapshot, stopping_failure};
 use crate::routing::{RoutedCommand, route};
@@ -52,6 +53,7 @@ pub struct RemoteLoop {
     commands: CommandRunner,
     schemas: SchemaService,
     transfers: RunningTransfers,
+    group_resets: GroupResets,
     encoder_queue: EncoderQueue,
     waiters: CommandWaiters,
     event_log: EventLog,
@@ -92,6 +94,7 @@ impl RemoteLoop {
             clock,
             survey,
             health: HealthMonitor::default(),
+            group_resets: GroupResets::new(requests.clone()),
             encoder_queue: EncoderQueue::new(requests.clone()),
             transfers: RunningTransfers::new(requests),
             waiters,
@@ -144,6 +147,9 @@ impl RemoteLoop {
         let has_relocked = self.lock.relock_if_expired(now);
         if has_relocked {
             self.commands.stop_clients(now);
+            for event in self.group_resets.on_locked(now) {
+                self.event_log.push_event(None, now, event);
+            }
             self.transfers.cancel_imports();
             self.publisher.mark_changed();
         }
@@ -273,12 +279,23 @@ impl RemoteLoop {
                 }
                 self.publisher.mark_changed();
             }
+            ClusterRequest::GroupReset(id, update) => {
+                let (event, result) = self.group_resets.on_update(now, id, update);
+                if let Some(event) = event {
+                    self.event_log.push_event(None, now, event);
+                }
+                if let Some(result) = result {
+                    self.complete_command(now, result);
+                }
+                self.publisher.mark_changed();
+            }
             ClusterRequest::EncodersFound(found) => self.on_encoders_found(now, found),
             ClusterRequest::Stop { .. } => self.close(now),
             // These come from start files, `klar ctl` and signals, which belong to klar's own cluster.
             ClusterRequest::Files(_, reply) => drop(reply.send(Err(local_only_failure()))),
             ClusterRequest::Read(.., reply) => drop(reply.send(Err(local_only_failure()))),
             ClusterRequest::StartFileJobFinished(..)
+            | ClusterRequest::BrokerQueues(_)
             | ClusterRequest::Registry(_)
             | ClusterRequest::Traffic(_)
             | ClusterRequest::ClientProcesses(_)
@@ -320,6 +337,7 @@ impl RemoteLoop {
             }
             RoutedCommand::Schemas(command) => self.schemas.run(id, command),
             RoutedCommand::Transfer(command) => self.transfers.run(now, id, command),
+            RoutedCommand::GroupReset(command) => self.group_resets.run(now, id, command),
             RoutedCommand::Encode(command) => self.encoder_queue.push(id, command),
             RoutedCommand::Invalid(failure) => Some(CommandResult::failed(id, failure)),
             RoutedCommand::Unlock { minutes } => Some(match self.lock.unlock_for(now, minutes) {
@@ -387,6 +405,7 @@ impl RemoteLoop {
             consumers: extras.consumers,
             share_consumers: extras.share_consumers,
             transfers: self.transfers.snapshots(),
+            group_resets: self.group_resets.snapshots(),
             ..super::snapshot(
                 &self.remote,
                 &mut self.survey,

@@ -4,6 +4,7 @@
 
 mod broker_failures;
 mod consumer_steps;
+mod live_reset;
 mod monitor;
 mod refusals;
 
@@ -222,6 +223,64 @@ fn a_consumer_that_keeps_seeking_back_is_stuck_until_it_commits_further() {
 }
 
 #[test]
+fn a_partition_that_only_waits_behind_the_failing_record_is_named_second() {
+    for (other_began, label) in [
+        (ago(21).plus_ms(500), "stuck at partition 0, offset 7"),
+        (ago(30), "stuck at partition 1, offset 0"),
+    ] {
+        let mut snapshot = retrying(40, ago(20), NOW);
+        let partitions = &mut Arc::make_mut(&mut snapshot.topics[0]).partitions;
+        partitions.push(partitions[0].clone());
+        partitions[1].index = PartitionIndex(1);
+
+        let reads = &mut snapshot.connections[0].contact.reads.partitions;
+        reads.push(reads[0].clone());
+        reads[1].partition = PartitionIndex(1);
+        let repeated = reads[1].repeated.as_mut().unwrap();
+        (repeated.offset, repeated.first) = (Offset(0), other_began);
+
+        let problem = only(&snapshot);
+        assert_eq!((problem.label.as_str(), problem.links.len()), (label, 2));
+        assert!(problem.text.ends_with("the failing record may be there."));
+    }
+}
+
+/// The offsets that are offered for skipping, if the record at `odd` has another format than its neighbours.
+fn suspects(snapshot: &ClusterSnapshot, odd: Option<i64>) -> Vec<i64> {
+    let (problem, mut snapshot) = (only(snapshot), snapshot.clone());
+    let partition = PartitionMemory {
+        topic: "payments".into(),
+        odd_record: odd.map(|offset| OddRecord {
+            offset: Offset(offset),
+            ..OddRecord::default()
+        }),
+        ..PartitionMemory::default()
+    };
+    Arc::make_mut(&mut snapshot.health_memory).groups = vec![Arc::new(GroupMemory {
+        group: "billing".into(),
+        members_since: None,
+        partitions: vec![partition],
+    })];
+
+    let found = super::suspect_records(&snapshot, &problem);
+    found
+        .iter()
+        .map(|suspect| suspect.address.offset.0)
+        .collect()
+}
+
+#[test]
+fn the_retried_record_is_the_suspect_wherever_the_commit_is() {
+    let mut snapshot = retrying(40, ago(20), NOW);
+    for committed in [3, 7, 8] {
+        commit(&mut snapshot, committed);
+        assert_eq!(suspects(&snapshot, None), [7]);
+    }
+    assert_eq!(suspects(&snapshot, Some(7)), [7]);
+    assert_eq!(suspects(&snapshot, Some(9)), [7, 9]);
+}
+
+#[test]
 fn the_fetches_of_a_blocked_consumer_are_no_rate() {
     for (deliveries, has_rate) in [(2, true), (40, false)] {
         let mut snapshot = retrying(deliveries, ago(20), NOW);
@@ -256,6 +315,8 @@ fn a_program_that_keeps_restarting_at_its_committed_offset_is_stuck() {
     }
     assert_eq!(only(&snapshot).label, "restarts at partition 0, offset 7");
     assert_eq!(find_problems(&snapshot, ago(-60)), []);
+    assert_eq!(suspects(&snapshot, None), [7]);
+    assert_eq!(suspects(&snapshot, Some(9)), [9]);
 
     // It stays when the broker has forgotten the earlier runs.
     crate::health::HealthMonitor::default().observe(&mut snapshot);
@@ -264,6 +325,29 @@ fn a_program_that_keeps_restarting_at_its_committed_offset_is_stuck() {
     assert_eq!(only(&snapshot).label, "restarts at partition 0, offset 7");
     commit(&mut snapshot, 8);
     assert_healthy(&snapshot);
+}
+
+#[test]
+fn a_crash_loop_first_suspects_the_partition_of_the_last_commit() {
+    let (mut snapshot, partition) = (system("payments"), PartitionIndex(1));
+    let logs = &mut Arc::make_mut(&mut snapshot.topics[0]).partitions;
+    logs.push(logs[0].clone());
+    logs[1].index = partition;
+    commit(&mut snapshot, 7);
+    group(&mut snapshot).offsets[0].partition = partition;
+
+    for run in 1..=3 {
+        let (mut closed, at) = (connection(10 + run), ago(80 - 20 * run as i64));
+        let failing = PartitionRead {
+            partition,
+            ..read(7, at, true)
+        };
+        closed.contact.reads.partitions = vec![read(0, at, true), failing];
+        end(&mut closed, at, "");
+        snapshot.gone.push(closed);
+    }
+
+    assert_eq!(suspects(&snapshot, None), [7, 0]);
 }
 
 #[test]

@@ -65,6 +65,7 @@ pub fn of_own(snapshot: &ClusterSnapshot) -> usize {
         (
             &snapshot.made,
             &snapshot.transfers,
+            &snapshot.group_resets,
             &snapshot.remote,
             &snapshot.injections,
             &snapshot.check,

@@ -18,6 +18,9 @@ use klar_protocol::ErrorCode;
 use crate::clients::connections::OwnClientId;
 use crate::command_result::CommandResult;
 
+/// What a failure says if only an empty group accepts the change. Brokers have several error codes for this.
+pub const HAS_MEMBERS: &str = "the group still has members";
+
 pub enum GroupCommand {
     GroupChange(String, GroupChange),
     /// Looks up the first offset at or after a time in each partition.
@@ -282,7 +285,7 @@ pub fn group_failure(error: &ClientError) -> Failure {
             | ErrorCode::StaleMemberEpoch
             | ErrorCode::NonEmptyGroup,
         ) => {
-            failure.what = "the group still has members".to_owned();
+            failure.what = HAS_MEMBERS.to_owned();
             "Stop its members, or wait for their sessions to time out, and try again."
         }
         Some(ErrorCode::GroupSubscribedToTopic) => {

@@ -36,6 +36,7 @@ pub enum ConsumerInput {
 pub enum ConsumerNotice {
     /// The consumer's state has changed.
     Changed,
+    Assigned,
     RecoverableError(Failure),
     /// The consumer has closed as requested.
     Closed,
@@ -262,6 +263,7 @@ fn group_config(plan: &MemberPlan, links: ClientConfig) -> GroupConsumerConfig {
 fn to_notice(event: GroupEvent) -> ConsumerNotice {
     match event {
         GroupEvent::Failed { error } => ConsumerNotice::Failed(member_failure(&error)),
+        GroupEvent::Assigned { .. } => ConsumerNotice::Assigned,
         GroupEvent::Closed => ConsumerNotice::Closed,
         GroupEvent::CommitFailed { error, .. } => ConsumerNotice::RecoverableError(error.to_failure()),
         GroupEvent::PartitionFailed {

@@ -225,12 +225,20 @@ impl ConsumerWorker {
         let mut any = false;
         while let Some(notice) = self.input.poll_notice(now) {
             any = true;
+            if matches!(notice, ConsumerNotice::Assigned) {
+                // A member that was removed, as by a live reset, has recovered.
+                self.last_error
+                    .take_if(|failure| failure.name.starts_with("UNKNOWN_MEMBER_ID"));
+            }
+
             match notice {
                 // Partitions that are assigned during a pause must be paused too.
-                ConsumerNotice::Changed if self.state == ConsumerState::Paused => {
+                ConsumerNotice::Changed | ConsumerNotice::Assigned
+                    if self.state == ConsumerState::Paused =>
+                {
                     self.input.set_paused(now, true);
                 }
-                ConsumerNotice::Changed => {}
+                ConsumerNotice::Changed | ConsumerNotice::Assigned => {}
                 ConsumerNotice::RecoverableError(failure) => self.last_error = Some(failure),
                 ConsumerNotice::Closed => {
                     self.set_state(now, self.final_state);
