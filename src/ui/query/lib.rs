@@ -8,6 +8,7 @@ pub mod any_group;
 pub mod compaction;
 pub mod config_value;
 pub mod consumers;
+pub mod dead_letters;
 pub mod destructive;
 pub mod empty_state;
 pub mod faults;

@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klar_model::{BrowseRow, DecodedPart, FieldPath, FieldTree, FieldValue, PathStep, RecordPart};
+use klar_model::{BrowseRow, FieldPath, FieldTree, FieldValue, PathStep, RecordPart};
 use serde::{Deserialize, Serialize};
 
+use crate::dead_letters::failure_text;
 use crate::record_envelope::{RecordEnvelope, inside, path_of};
-use crate::record_fields::{short_text, subject_text, value_text};
+use crate::record_fields::{offset_text, schema_text, short_text, value_text};
 
 /// The number of rows from which columns and their widths are chosen.
 const SAMPLED_ROWS: usize = 50;
@@ -46,6 +47,8 @@ pub enum RecordColumn {
     Topic,
     /// The partition and the offset.
     Offset,
+    /// A dead letter's exception.
+    FailedWith,
     /// One of a row's `event_headers`.
     Header(String),
     /// A field, or the whole key or value.
@@ -66,6 +69,7 @@ impl RecordColumn {
             RecordColumn::Time => "time".to_owned(),
             RecordColumn::Topic => "topic".to_owned(),
             RecordColumn::Offset => "offset".to_owned(),
+            RecordColumn::FailedWith => "failed with".to_owned(),
             RecordColumn::Header(name) => name.clone(),
             RecordColumn::Field(path) => {
                 let path = path.to_string();
@@ -140,6 +144,7 @@ pub struct FieldCatalog {
     key_chars: usize,
     offset_chars: usize,
     schema_chars: usize,
+    failure_chars: usize,
 }
 
 /// A column and the width that it gets.
@@ -179,6 +184,8 @@ impl FieldCatalog {
                 None => 0,
             });
             catalog.offset_chars = catalog.offset_chars.max(offset_text(row).len());
+            let failure = failure_text(row).unwrap_or_default();
+            catalog.failure_chars = catalog.failure_chars.max(failure.chars().count());
             let Some(value) = row.decoded.as_ref().and_then(|one| one.value.as_ref()) else {
                 continue;
             };
@@ -368,6 +375,9 @@ impl FieldCatalog {
             columns.insert(columns.len().min(4), RecordColumn::Schema);
         }
         columns.insert(columns.len().min(2), RecordColumn::Offset);
+        if self.failure_chars > 0 {
+            columns.insert(0, RecordColumn::FailedWith);
+        }
         columns.insert(0, self.key_column());
         columns
     }
@@ -377,6 +387,7 @@ impl FieldCatalog {
         let fields = self.paths.iter().filter(|path| !is_in_list(path));
         let mut columns: Vec<_> = fields.cloned().map(RecordColumn::Field).collect();
         columns.extend(self.headers.keys().cloned().map(RecordColumn::Header));
+        columns.extend((self.failure_chars > 0).then_some(RecordColumn::FailedWith));
         let schema = (self.schema_chars > 0).then_some(RecordColumn::Schema);
         let always = [
             RecordColumn::Offset,
@@ -409,7 +420,10 @@ impl FieldCatalog {
             MIN_AUTOMATIC_CHARS
         };
         let is_content = |column: &RecordColumn| {
-            matches!(column, RecordColumn::Field(_) | RecordColumn::Header(_))
+            matches!(
+                column,
+                RecordColumn::Field(_) | RecordColumn::Header(_) | RecordColumn::FailedWith
+            )
         };
         let automatic = automatic
             .iter()
@@ -424,10 +438,11 @@ impl FieldCatalog {
         let (mut left, mut missing) = (space.chars - space.time_chars, vec![0.0]);
         for (column, min_text_chars) in requested.chain(automatic) {
             let (wanted, is_text) = self.wanted_chars(column);
-            let chars = if is_text {
-                wanted.min(min_text_chars)
-            } else {
-                wanted
+            let chars = match column {
+                // The exception takes priority over the fields after it.
+                RecordColumn::FailedWith => wanted.min(min_text_chars.max(left * 0.75)),
+                _ if is_text => wanted.min(min_text_chars),
+                _ => wanted,
             };
             if chars + space.gap_chars > left || placed.iter().any(|one| one.column == *column) {
                 continue;
@@ -495,6 +510,9 @@ impl FieldCatalog {
                 let chars = self.headers.get(name).map_or(0, |summary| summary.chars);
                 (chars as f32 + 0.5, true)
             }
+            RecordColumn::FailedWith => {
+                (self.failure_chars.min(MAX_FIELD_CHARS) as f32 + 0.5, true)
+            }
             RecordColumn::Size => ("1023 KiB".len() as f32, false),
             RecordColumn::Field(path) if path.steps.is_empty() => match path.part {
                 RecordPart::Key => {
@@ -535,7 +553,7 @@ impl FieldCatalog {
                 let unknown = if path.steps.is_empty() { 0 } else { usize::MAX };
                 (part, position.unwrap_or(unknown))
             }
-            RecordColumn::Header(_) => (4, 0),
+            RecordColumn::FailedWith | RecordColumn::Header(_) => (4, 0),
             RecordColumn::Schema => (7, 0),
             RecordColumn::Headers => (8, 0),
             RecordColumn::Size => (9, 0),
@@ -576,21 +594,6 @@ fn for_each_field(
         visit(&path, &node.value);
         parents.push(index);
         index += 1;
-    }
-}
-
-/// A record's partition and offset: `2:33477`.
-pub fn offset_text(row: &BrowseRow) -> String {
-    format!("{}:{}", row.partition, row.offset)
-}
-
-/// A value's schema: `v3` if it is a version of the topic's own subject, and empty if there is no schema.
-pub fn schema_text(value: &DecodedPart, topic: &str) -> String {
-    let is_own = |subject: &str| subject == RecordPart::Value.subject_of(topic);
-    match (&value.subject, value.schema_id) {
-        (Some((subject, version)), _) if is_own(subject) => format!("v{version}"),
-        (None, Some(id)) => format!("id {id}"),
-        _ => subject_text(value).unwrap_or_default(),
     }
 }
 

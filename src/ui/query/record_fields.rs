@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use klar_decode::node_json;
-use klar_model::{DecodedPart, FieldTree, FieldValue, RecordFormat};
+use klar_model::{BrowseRow, DecodedPart, FieldTree, FieldValue, RecordFormat, RecordPart};
 
 use crate::format;
 use crate::record_text::{SyntaxStyle, hex_preview, preview};
@@ -49,6 +49,21 @@ pub fn value_text(value: &FieldValue, max_chars: usize) -> String {
         FieldValue::Timestamp { seconds, nanos } => format::instant(*seconds, *nanos),
         FieldValue::Object { len } => format::pluralize(u64::from(*len), "field"),
         FieldValue::List { len } => format::pluralize(u64::from(*len), "item"),
+    }
+}
+
+/// A record's partition and offset: `2:33477`.
+pub fn offset_text(row: &BrowseRow) -> String {
+    format!("{}:{}", row.partition, row.offset)
+}
+
+/// A value's schema: `v3` if it is a version of the topic's own subject, and empty if there is no schema.
+pub fn schema_text(value: &DecodedPart, topic: &str) -> String {
+    let is_own = |subject: &str| subject == RecordPart::Value.subject_of(topic);
+    match (&value.subject, value.schema_id) {
+        (Some((subject, version)), _) if is_own(subject) => format!("v{version}"),
+        (None, Some(id)) => format!("id {id}"),
+        _ => subject_text(value).unwrap_or_default(),
     }
 }
 

@@ -10,6 +10,7 @@ use klar_decode::compare_numbers;
 use klar_model::{BrowseRow, BrowseSnapshot, BrowseState, FieldTree, FieldValue, RecordPart};
 use serde::{Deserialize, Serialize};
 
+use crate::dead_letters::failure_text;
 use crate::format;
 use crate::record_columns::RecordColumn;
 use crate::record_envelope::{event_header, shown_field};
@@ -106,6 +107,7 @@ fn sort_key<'a>(row: &'a BrowseRow, column: &RecordColumn) -> Option<SortKey<'a>
         RecordColumn::Time => SortKey::Pair(row.timestamp_ms, row.offset.0),
         RecordColumn::Topic => text_key(row.topic.as_deref()?),
         RecordColumn::Offset => SortKey::Pair(row.partition.0.into(), row.offset.0),
+        RecordColumn::FailedWith => text_key(failure_text(row)?),
         RecordColumn::Header(name) => text_key(event_header(row, name)?),
         RecordColumn::Field(path) => match (shown_field(row, path), path.part) {
             (Some((tree, index)), _) => field_key(tree, index)?,

@@ -4,6 +4,7 @@ pub mod action;
 mod colours;
 mod confirmation_gate;
 mod flow;
+pub mod group_move;
 pub mod main_view;
 mod problems;
 pub mod record_copy;
@@ -34,8 +35,8 @@ use klar_source::recording::SnapshotRecording;
 
 pub use self::confirmation_gate::ConfirmationGate;
 use self::sent_command::SentCommand;
-use self::state::UiState;
 use self::state::notices::{NoticePolicy, NoticeQueue};
+use self::state::{TopicTab, UiState};
 
 /// The context that views draw one frame with. Its data is read directly; commands and focus go through its methods.
 pub struct ViewContext<'a> {
@@ -211,6 +212,24 @@ impl ViewContext<'_> {
 
     pub fn topic(&self, name: &str) -> Option<Arc<TopicSnapshot>> {
         self.snapshot.topic(name).cloned()
+    }
+
+    /// Opens the page of a topic that the user has picked. Dead letters open on the tab that can send them back.
+    pub fn visit_topic(&mut self, name: &str) {
+        self.state.open_topic(name);
+
+        let topic = self.snapshot.topic(name).filter(|_| self.present.is_none());
+        let mut partitions = topic.iter().flat_map(|topic| &topic.partitions);
+        if partitions.any(|partition| partition.dead_letters.is_some()) {
+            self.state.open_tab(name, TopicTab::Records);
+        }
+    }
+
+    /// Why a topic is marked as filling with dead letters. The mark ends without a new snapshot, so this asks for a frame.
+    pub fn filling_text(&self, topic: &TopicSnapshot) -> Option<String> {
+        const RECHECK_S: f32 = 5.0;
+        klar_query::dead_letters::filling_text(topic, self.now)
+            .inspect(|_| self.ctx.request_repaint_after_secs(RECHECK_S))
     }
 
     /// The names of the user's topics, with their namespaces.

@@ -7,6 +7,8 @@ use egui::{Frame, Label, Panel, Rect, Response, ScrollArea, Sense, Ui, pos2, vec
 use klar_diagnosis::health::{HealthState, TopicProgress, worst};
 use klar_diagnosis::problems::ProblemSubject;
 use klar_model::TopicSnapshot;
+use klar_query::dead_letters::has_dead_letters;
+use klar_query::record_count::record_count_text;
 use klar_query::reported;
 use klar_query::short_names::ShortNames;
 use klar_widgets as widgets;
@@ -361,11 +363,14 @@ fn draw_topic_row(
         room >= size::NAV_SHORTENED_NAME
             || !widgets::elided(ui, label, theme::body(), ColorTheme::of(ui).text, room).elided
     };
-    let rate = view.write_rate_text(topic);
-    let rate = rate.filter(|rate| is_written && leaves_room(rate));
+    let number = if has_dead_letters(topic) {
+        Some(record_count_text(view.snapshot, topic))
+    } else {
+        view.write_rate_text(topic).filter(|_| is_written)
+    };
     let row = widgets::ListRow {
         name: &topic.name,
-        number: &rate.unwrap_or_default(),
+        number: &number.filter(leaves_room).unwrap_or_default(),
         selected: is_current(view, &topic.name),
         height: size::NAV_TOPIC_ROW,
         dimmed: view.is_deleting(&topic.name),
@@ -375,11 +380,15 @@ fn draw_topic_row(
     let alert = find_alert(ui, view, report.of_topic(&topic.name), |subject| {
         subject.topics().any(|name| name == topic.name)
     });
-    let response = draw_row(ui, &row, label, alert);
+    let color = ColorTheme::of(ui).warning;
+    let filling = view
+        .filling_text(topic)
+        .map(|reason| RowAlert { color, reason });
+    let response = draw_row(ui, &row, label, alert.or(filling));
     widgets::copy_name_menu(&response, &topic.name);
     register_drop_target(ui, response.rect, &topic.name);
     if response.clicked() {
-        view.state.open_topic(&topic.name);
+        view.visit_topic(&topic.name);
     }
 }
 

@@ -93,9 +93,9 @@ pub const ENTRIES: &[GlossaryEntry] = &[
     GlossaryEntry {
         term: "dead-letter topic",
         aliases: &["DLQ", "KIP-1191", "errors.deadletterqueue.topic.name"],
-        labels: &["Dead letters", "dead letter"],
+        labels: &["Dead letters", "dead letter", "failed with"],
         definition: [
-            "The topic to which brokers write a dead letter for each record that a share group rejects or gives up on.",
+            "The topic that gets a dead letter for each record that an application or a share group gives up on.",
             "A dead letter's headers name the record and the cause, so that somebody can look into it later.",
         ],
         example: |context| {

@@ -2,11 +2,12 @@
 
 use klar_decode::{FilterKind, RecordFilter};
 use klar_model::{BrowseRow, FieldPath, FieldValue, RecordAttribute, RecordPart};
+use klar_query::dead_letters::failure_text;
 use klar_query::format::{self, TimestampMs};
 use klar_query::key_colours::{KeyPalette, KeyShade, TopicColouring, value_shade};
-use klar_query::record_columns::{PlacedColumn, RecordColumn, offset_text, schema_text};
+use klar_query::record_columns::{PlacedColumn, RecordColumn};
 use klar_query::record_envelope::{deleted_field, event_header, inside, shown_field};
-use klar_query::record_fields::{cell_text, is_container, short_text};
+use klar_query::record_fields::{cell_text, is_container, offset_text, schema_text, short_text};
 use klar_query::record_text::preview;
 use klar_query::value_colours::label_of_row;
 use klar_widgets::TableCell;
@@ -56,6 +57,10 @@ impl RowFormatter<'_> {
                 RecordColumn::Time => muted((self.format_time)(TimestampMs(row.timestamp_ms))),
                 RecordColumn::Topic => TableCell::text(row.topic.as_deref().unwrap_or(self.topic)),
                 RecordColumn::Offset => muted(offset_text(row)),
+                RecordColumn::FailedWith => TableCell::mono(short_text(
+                    failure_text(row).unwrap_or_default(),
+                    MAX_CELL_CHARS,
+                )),
                 RecordColumn::Header(name) => {
                     let text =
                         short_text(event_header(row, name).unwrap_or_default(), MAX_CELL_CHARS);

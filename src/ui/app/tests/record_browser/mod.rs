@@ -2,6 +2,7 @@
 //! topics.
 
 mod changes;
+mod dead_letters;
 mod fields;
 mod filter;
 mod live;
@@ -9,6 +10,7 @@ mod location;
 mod reader;
 mod rows;
 mod saved;
+pub mod send_back;
 pub mod shop;
 mod table;
 mod writer;

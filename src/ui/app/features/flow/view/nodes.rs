@@ -11,6 +11,7 @@ use egui::{
 use klar_diagnosis::flow::{FlowApplication, FlowTopic, state_of, symptom_of};
 use klar_diagnosis::health::{HealthState, StepOutcome, TopicProgress};
 use klar_model::TopicSnapshot;
+use klar_query::dead_letters::has_dead_letters;
 use klar_query::flow_nodes::{FlowNodeId, GraphIndex};
 use klar_query::record_count::{record_count_text, with_record_noun};
 use klar_query::scenes::group_role;
@@ -54,8 +55,15 @@ impl<'a, 'b> NodePainter<'a, 'b> {
         let (node, theme) = (&self.diagram.nodes[nth], ColorTheme::of(ui));
         let response = ui.interact(rect, Id::unique(("flow node", &node.id)), Sense::click());
         let is_selected = self.selected == Some(nth);
+        // This uses the context, which is locked inside `widget_info`.
+        let filling = self.filling_text(node);
         response.widget_info(|| {
-            WidgetInfo::selected(Role::Button, true, is_selected, self.description(nth))
+            WidgetInfo::selected(
+                Role::Button,
+                true,
+                is_selected,
+                self.description(nth, filling.as_deref()),
+            )
         });
         let problem = node.problems.first().map(|at| &self.diagram.problems[*at]);
         let state = state_of(self.progress(node));
@@ -68,7 +76,8 @@ impl<'a, 'b> NodePainter<'a, 'b> {
                 (corner, theme.card, !self.diagram.graph.topics[at].exists)
             }
         };
-        let health = health.or(is_missing.then_some(theme.warning));
+        let is_marked = is_missing || filling.is_some();
+        let health = health.or(is_marked.then_some(theme.warning));
         let outline = match health {
             Some(color) => color,
             None if self.is_on_path(node) => theme.accent,
@@ -89,13 +98,20 @@ impl<'a, 'b> NodePainter<'a, 'b> {
         if rect.width() >= measures::NAMED_NODE[0] && rect.height() >= measures::NAMED_NODE[1] {
             self.paint_content(ui, node, rect, health, is_missing);
         }
-        response.on_hover_ui(|ui| _ = ui.label(self.description(nth)))
+        response.on_hover_ui(|ui| _ = ui.label(self.description(nth, filling.as_deref())))
     }
 
     fn progress(&self, node: &DiagramNode) -> Option<&TopicProgress> {
         match node.index {
             GraphIndex::Application(at) => self.diagram.progress.of_application(at),
             GraphIndex::Topic(_) => None,
+        }
+    }
+
+    fn filling_text(&self, node: &DiagramNode) -> Option<String> {
+        match &node.id {
+            FlowNodeId::Topic(name) => self.view.filling_text(self.view.snapshot.topic(name)?),
+            FlowNodeId::Application(_) => None,
         }
     }
 
@@ -176,6 +192,10 @@ impl<'a, 'b> NodePainter<'a, 'b> {
         }
         let (texts, color) = match (self.problem_texts(node), health) {
             (Some(texts), Some(color)) if !is_missing => (texts, color),
+            _ if self.filling_text(node).is_some() => (
+                fewer_phrases(&format!("filling · {details}")),
+                theme.warning,
+            ),
             _ => (self.detail_texts(node, &details), theme.muted),
         };
         let offset = rect.height() * measures::LINE_OFFSET_SHARE;
@@ -268,7 +288,9 @@ impl<'a, 'b> NodePainter<'a, 'b> {
         };
         let folded = (node.folded_topics > 0)
             .then(|| format::pluralize(node.folded_topics as u64, "retry topic"));
-        let phrases: Vec<String> = [folded, format, Some(size), last]
+        let kind = (topic.retry_of.is_none() && has_dead_letters(known))
+            .then(|| "dead letters".to_owned());
+        let phrases: Vec<String> = [kind, folded, format, Some(size), last]
             .into_iter()
             .flatten()
             .collect();
@@ -330,7 +352,7 @@ impl<'a, 'b> NodePainter<'a, 'b> {
 
     /// The node's accessible name and tooltip. It has no running numbers, which would make it another button for the
     /// click guard in every frame.
-    fn description(&self, nth: usize) -> String {
+    fn description(&self, nth: usize, filling: Option<&str>) -> String {
         let (diagram, node) = (self.diagram, &self.diagram.nodes[nth]);
         let name = |node: usize| diagram.nodes[node].index.name(&diagram.graph);
         let (kind, inputs, outputs, lookups, note) = match node.index {
@@ -368,6 +390,7 @@ impl<'a, 'b> NodePainter<'a, 'b> {
             }
         }
         sentences.extend(note.map(str::to_owned));
+        sentences.extend(filling.map(str::to_owned));
         let problem = node.problems.first().map(|at| &diagram.problems[*at]);
         sentences.extend(problem.map(|problem| format!("Problem: {}.", problem.title)));
         let state = Some(state_of(self.progress(node))).filter(|state| state.needs_attention());

@@ -7,11 +7,12 @@ use klar_decode::{
     FilterTokenKind, HeaderValue, InputHeaders, RecordDecoder, RecordFilter, RecordInput,
     SearchScope, filter_tokens, node_json,
 };
-use klar_model::{FieldTreeLimit, RecordPart, TopicFormats, WholePart, WholeRecord};
+use klar_model::{DeadLetter, FieldTreeLimit, RecordPart, TopicFormats, WholePart, WholeRecord};
 use klar_query::json_format::range_of_path;
 use klar_query::text_document::TextDocument;
 
 use super::ReaderTab;
+use super::failure_card::FailureCard;
 
 /// The most bytes of records that are prepared within a frame.
 pub const MAX_INLINE_BYTES: usize = 32 * 1024;
@@ -30,6 +31,8 @@ pub struct RecordDocuments {
     value: Arc<TextDocument>,
     key: Arc<TextDocument>,
     headers: Arc<TextDocument>,
+    stack_trace: Arc<TextDocument>,
+    pub failure: Option<FailureCard>,
     pub filter_match: Option<FilterMatch>,
 }
 
@@ -68,6 +71,10 @@ impl RecordDocuments {
             value: build(|record| part_document(record.value.as_ref())),
             key: build(|record| part_document(record.key.as_ref())),
             headers: build(headers_document),
+            stack_trace: build(stack_trace_document),
+            failure: DeadLetter::from_headers(&input.record.headers)
+                .as_ref()
+                .map(FailureCard::new),
             filter_match: None,
         };
 
@@ -83,6 +90,7 @@ impl RecordDocuments {
         match tab {
             ReaderTab::Key => &self.key,
             ReaderTab::Headers => &self.headers,
+            ReaderTab::StackTrace => &self.stack_trace,
             ReaderTab::Value | ReaderTab::Versions | ReaderTab::Bytes => &self.value,
         }
     }
@@ -182,6 +190,11 @@ fn with_connect_decimals(bytes: &[u8]) -> Option<Arc<str>> {
         RecordDecoder::new("", TopicFormats::default()).decode(&input, FieldTreeLimit::DETAIL);
     let tree = decoded.ok()?.value?.fields.ok()?;
     (tree.nodes.len() > 1 && !tree.truncated).then(|| node_json(&tree, 0, false).into())
+}
+
+fn stack_trace_document(record: &WholeRecord) -> TextDocument {
+    let trace = DeadLetter::from_headers(&record.headers).and_then(|letter| letter.stack_trace);
+    TextDocument::plain(trace.unwrap_or_default().replace('\t', "    "))
 }
 
 /// One header after another. A value of several lines is indented below its name.

@@ -4,6 +4,7 @@
 
 pub mod actions;
 mod documents;
+mod failure_card;
 mod frame;
 mod searches;
 mod versions;
@@ -38,6 +39,7 @@ enum ReaderTab {
     Value,
     Key,
     Headers,
+    StackTrace,
     Versions,
     Bytes,
 }
@@ -52,6 +54,7 @@ struct ReaderPanel {
     /// `None` until the user chooses a tab. Until then, the filter's match does.
     chosen_tab: Option<ReaderTab>,
     tab_step: i32,
+    failure_height: f32,
     marks_changes: bool,
     /// Whether two rows were selected in the last frame.
     had_pair: bool,
@@ -165,6 +168,7 @@ impl ReaderPanel {
         });
 
         frame::draw_header(ui, view, address, record);
+        self.draw_failure(ui, view, documents.as_deref());
         if let Some((record, documents)) = record.zip(documents.as_deref()) {
             self.update_tabs(view, address, record, documents);
         }
@@ -282,6 +286,8 @@ impl ReaderPanel {
         let key = documents.of_tab(ReaderTab::Key);
         let has_key = key.line_count() > 1 || key.text().len() > frame::MAX_TITLE_KEY_BYTES;
         let has_headers = !documents.of_tab(ReaderTab::Headers).text().is_empty();
+        let has_trace = self.chosen_tab == Some(ReaderTab::StackTrace)
+            && !documents.of_tab(ReaderTab::StackTrace).text().is_empty();
 
         let tabs = [
             (ReaderTab::Value, "Value".to_owned(), true),
@@ -291,6 +297,7 @@ impl ReaderPanel {
                 format!("Headers {}", record.contents.headers.len()),
                 has_headers,
             ),
+            (ReaderTab::StackTrace, "Trace".to_owned(), has_trace),
             (
                 ReaderTab::Versions,
                 format!("Versions of this key{versions}"),
@@ -380,7 +387,7 @@ impl ReaderPanel {
         let part = match self.tab {
             ReaderTab::Value | ReaderTab::Versions => RecordPart::Value,
             ReaderTab::Key => RecordPart::Key,
-            ReaderTab::Headers | ReaderTab::Bytes => return None,
+            ReaderTab::Headers | ReaderTab::StackTrace | ReaderTab::Bytes => return None,
         };
         let steps = self.text.current_path().filter(|steps| !steps.is_empty())?;
         Some(FieldPath { part, steps })

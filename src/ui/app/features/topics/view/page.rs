@@ -5,6 +5,7 @@ use std::sync::Arc;
 use egui::{Align, Layout, Ui};
 use klar_model::{ClusterSnapshot, Command, TopicSnapshot};
 use klar_query::compaction::{is_compacted, is_deleting, max_dirty_ratio, percent};
+use klar_query::dead_letters::origins_text;
 use klar_query::format;
 use klar_query::record_count::{record_count_text, with_record_noun};
 use klar_query::transactions::count_notable_in;
@@ -187,6 +188,14 @@ fn records_summaries(
     if view.profile().knows_logs {
         facts.push(with_record_noun(&record_count_text(view.snapshot, topic)));
     }
+
+    if let Some(origins) = origins_text(view.snapshot, topic) {
+        let facts = [&[origins][..], &facts[1..], formats].concat();
+        let mut texts = fewer_phrases(&facts.join(" · "));
+        texts.push("dead letters".to_owned());
+        return texts;
+    }
+
     facts.extend_from_slice(formats);
     let mut texts: Vec<String> = (0..facts.len())
         .map(|first| facts[first..].join(" · "))

@@ -1,0 +1,142 @@
+//! The card above a dead letter: why it failed, and links to its stack trace and its original.
+
+use egui::{Button, Label, RichText, Sides, Stroke, StrokeKind, Ui};
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_model::{DeadLetter, RecordAddress};
+use klar_query::dead_letters::why_original_is_missing;
+use klar_query::format;
+use klar_query::record_fields::short_text;
+use klar_widgets as widgets;
+use klar_widgets::theme::{self, ColorTheme, radius, size, space};
+
+use super::documents::RecordDocuments;
+use super::frame::position_text;
+use super::{ReaderPanel, ReaderTab};
+use crate::context::ViewContext;
+use crate::context::state::SelectedItem;
+
+const MAX_NAME_CHARS: usize = 80;
+const MAX_MESSAGE_CHARS: usize = 400;
+
+pub struct FailureCard {
+    title: String,
+    account: String,
+    original: Option<RecordAddress>,
+    has_stack_trace: bool,
+}
+
+impl FailureCard {
+    pub fn new(letter: &DeadLetter<'_>) -> FailureCard {
+        let name = |text| short_text(text, MAX_NAME_CHARS);
+        let message = letter
+            .message
+            .map(|text| short_text(text, MAX_MESSAGE_CHARS));
+        let title = match (letter.exception_name().map(name), message) {
+            (Some(exception), Some(message)) => format!("{exception}: {message}"),
+            (Some(text), None) | (None, Some(text)) => text,
+            (None, None) => "The headers give no reason".to_owned(),
+        };
+
+        // A retry topic has the same headers, so they do not show that the application has given up.
+        let attempts = letter.attempts.map_or("Failed".to_owned(), |count| {
+            format!(
+                "{} failed",
+                format::pluralize(count.unsigned_abs(), "attempt")
+            )
+        });
+        let group = letter
+            .group
+            .map(|group| format!(" in group {}", name(group)));
+        let account = format!(
+            "{attempts}{}, as reported by {}.",
+            group.unwrap_or_default(),
+            letter.framework
+        );
+
+        let place = letter.topic.zip(letter.partition).zip(letter.offset);
+        FailureCard {
+            title,
+            account,
+            original: place.map(|((topic, partition), offset)| RecordAddress {
+                topic: topic.to_owned(),
+                partition: PartitionIndex(partition),
+                offset: Offset(offset),
+            }),
+            has_stack_trace: letter.stack_trace.is_some(),
+        }
+    }
+
+    /// Returns whether the stack trace was asked for.
+    fn draw(&self, ui: &mut Ui, view: &mut ViewContext<'_>) -> bool {
+        let warning = ColorTheme::of(ui).warning;
+        let card = widgets::card(ui, |ui| {
+            ui.spacing_mut().item_spacing.y = space::XS;
+            let title = RichText::new(&self.title).font(theme::heading());
+            ui.add(Label::new(title.color(warning)).truncate());
+            ui.add(Label::new(&self.account).truncate());
+
+            let links = Sides::new().shrink_left().height(size::LINK_ROW);
+            let trace = |ui: &mut Ui| {
+                self.has_stack_trace && widgets::small_link(ui, "Stack trace ▸").clicked()
+            };
+            links.show(ui, |ui| self.draw_original(ui, view), trace).1
+        });
+
+        let outline = Stroke::new(size::LINE, warning);
+        ui.painter().rect_stroke(
+            card.response.rect,
+            radius::CARD,
+            outline,
+            StrokeKind::Inside,
+        );
+        card.inner
+    }
+
+    fn draw_original(&self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let Some(original) = &self.original else {
+            widgets::small(ui, "The headers do not locate the original.");
+            return;
+        };
+        view.mark_topic_visible(&original.topic);
+
+        let why_not = why_original_is_missing(view.snapshot, original);
+        let start = why_not.unwrap_or("Show the original");
+        let text = format!("{start}: {}, {}", original.topic, position_text(original));
+        let (text, colors) = (RichText::new(text).font(theme::small()), ColorTheme::of(ui));
+        if why_not.is_some() {
+            ui.add(Label::new(text.color(colors.muted)).truncate());
+            return;
+        }
+
+        let link = Button::new(text.color(colors.accent)).frame(false).small();
+        if ui.add(link.truncate()).clicked() {
+            let topic = original.topic.clone();
+            view.state.select(SelectedItem::Record(
+                topic,
+                original.partition,
+                original.offset,
+            ));
+            view.state.open_topic(&original.topic);
+        }
+    }
+}
+
+impl ReaderPanel {
+    /// While the next record loads, the last card's space stays, so that the tabs do not jump.
+    pub(super) fn draw_failure(
+        &mut self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        documents: Option<&RecordDocuments>,
+    ) {
+        let top = ui.cursor().top();
+        match documents.map(|documents| &documents.failure) {
+            Some(Some(card)) if card.draw(ui, view) => {
+                self.chosen_tab = Some(ReaderTab::StackTrace)
+            }
+            Some(_) => {}
+            None => ui.add_space(self.failure_height),
+        }
+        self.failure_height = ui.cursor().top() - top;
+    }
+}

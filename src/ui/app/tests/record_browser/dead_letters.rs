@@ -1,0 +1,130 @@
+//! Dead letters on a running cluster: the column, the reader's card, the sidebar and Flow.
+
+use klar_app::context::state::{ThemeChoice, ViewKey};
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_cluster::Cluster;
+use klar_model::{ProduceOne, RecordAddress};
+use klar_query::dead_letters::{FILLING_MS, filling_text, why_original_is_missing};
+
+use super::shop::{order_id, order_json};
+use super::*;
+use crate::harness::settle_on_text;
+use crate::pinned_source::PinnedSource;
+
+const TRACE: &str = "com.acme.UnknownSkuException\n\tat com.acme.Billing.price(Billing.java:41)";
+
+/// `parked` has a dead letter for the only order, and one with a huge message and no original.
+fn cluster_with_dead_letters() -> Cluster {
+    let cluster = Cluster::with_brokers(1).unwrap();
+    for topic in ["orders", "parked"] {
+        cluster.create_topic(topic, 1).unwrap();
+    }
+    cluster
+        .produce("orders", order_id(0), r#"{"isOriginal":true}"#)
+        .unwrap();
+
+    for (nth, message) in ["no price for SKU-7731", &"very long\n".repeat(9_000)]
+        .iter()
+        .enumerate()
+    {
+        let headers: [(&str, &[u8]); 8] = [
+            ("kafka_original-topic", b"orders"),
+            ("kafka_original-partition", &[0; 4]),
+            ("kafka_original-offset", &(nth as i64).to_be_bytes()),
+            ("kafka_dlt-original-consumer-group", b"billing"),
+            ("kafka_exception-fqcn", b"com.acme.UnknownSkuException"),
+            ("kafka_exception-message", message.as_bytes()),
+            ("kafka_exception-stacktrace", TRACE.as_bytes()),
+            ("retry_topic-attempts", &[0, 0, 0, 5]),
+        ];
+        let record = ProduceOne {
+            topic: "parked".into(),
+            key: Some(order_id(nth).into()),
+            value: Some(order_json(nth).into()),
+            headers: headers
+                .map(|(name, value)| (name.into(), Some(value.into())))
+                .into(),
+            ..ProduceOne::default()
+        };
+        cluster.run(Command::Produce(record)).unwrap();
+    }
+    cluster
+}
+
+fn read_letter(window: &mut Window, offset: i64, text: &str) {
+    let state = state(window);
+    state.select(SelectedItem::Record(
+        "parked".into(),
+        PartitionIndex(0),
+        Offset(offset),
+    ));
+    state.location.shows_reader = true;
+    settle_on_text(window, text);
+}
+
+#[test]
+fn a_dead_letter_leads_to_its_stack_trace_and_its_original() {
+    for (dark, size) in themes_and_sizes() {
+        let cluster = cluster_with_dead_letters();
+        let source = PinnedSource::on_cluster(&cluster);
+        let window = &mut source.open_window(source.app().with_frozen_clock(), size);
+        state(window).preferences.theme = if dark {
+            ThemeChoice::Dark
+        } else {
+            ThemeChoice::Light
+        };
+
+        state(window).go_to(ViewKey::Flow);
+        settle_on_text(window, "A dead letter from orders arrived");
+        window.get_by_label("parked, 2");
+        save_and_check(window, "dead-letters-flow", dark, size);
+
+        state(window).open_tab("parked", TopicTab::Records);
+        settle_on_text(window, ", UnknownSkuException, ");
+        let subtitle = if size == SIZES[0] {
+            "dead letters from orders · 2 records"
+        } else {
+            "dead letters"
+        };
+        assert!(shows(window, subtitle));
+
+        read_letter(window, 1, "The log ends before the original: orders");
+        save_and_check(window, "dead-letters-long", dark, size);
+
+        read_letter(window, 0, "UnknownSkuException: no price for SKU-7731");
+        window.get_by_label("4 attempts failed in group billing, as reported by Spring Kafka.");
+        window.get_by_label("Column failed with");
+        a_second_later(window);
+        click(window, "Stack trace ▸");
+        settle_on_text(window, "Billing.java:41");
+        save_and_check(window, "dead-letters-trace", dark, size);
+
+        click(window, "Show the original: orders, partition 0, offset 0");
+        settle_on_text(window, r#""isOriginal": true"#);
+        assert!(!shows(window, "Stack trace"));
+    }
+}
+
+#[test]
+fn the_mark_ends_and_a_missing_original_is_explained() {
+    let cluster = cluster_with_dead_letters();
+    let mut snapshot = klar_model::ClusterSnapshot::clone(&cluster.snapshot().unwrap());
+    let later = snapshot.time.plus_ms(FILLING_MS);
+    assert_eq!(filling_text(snapshot.topic("parked").unwrap(), later), None);
+
+    for topic in &mut snapshot.topics {
+        std::sync::Arc::make_mut(topic).partitions[0].log_start = Offset(1);
+    }
+    for (topic, partition, why) in [
+        ("orders", 0, "The original was deleted"),
+        ("orders", 1, "The original's partition does not exist"),
+        ("other", 0, "The original's topic was not found"),
+    ] {
+        let original = RecordAddress {
+            topic: topic.into(),
+            partition: PartitionIndex(partition),
+            offset: Offset(0),
+        };
+        assert_eq!(why_original_is_missing(&snapshot, &original), Some(why));
+    }
+}
