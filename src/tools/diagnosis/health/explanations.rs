@@ -11,6 +11,7 @@ use super::partitions::PartitionVerdict;
 use super::{StepReport, TopicProgress};
 use crate::flow::FlowApplication;
 use crate::problems::search::{ProblemSearch, duration_text, odd_record_text};
+use crate::problems::suspects::{LAST_RECORD_FIX, STALL_FIX};
 use crate::problems::{
     DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubject, SKIPPED_RECORDS, STUCK_CONSUMER,
 };
@@ -232,12 +233,12 @@ fn stall_cause(
         None if stalled.waiting() == 1 && lag.committed == stalled.next => (
             BLOCKED,
             "Only the last record waits, so it may commit each record's own offset, or else not finish that record.".to_owned(),
-            "Commit the offset of the processed record plus one. If it already does, look at that record and at its log.".to_owned(),
+            LAST_RECORD_FIX.to_owned(),
         ),
         None => (
             BLOCKED,
             "It may retry a record in memory, hang in its handler, or have paused the partition.".to_owned(),
-            "Look at that record, and at the application's log and its threads.".to_owned(),
+            STALL_FIX.to_owned(),
         ),
     }
 }

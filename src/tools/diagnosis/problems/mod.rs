@@ -14,6 +14,7 @@ mod reported;
 pub(crate) mod search;
 mod skipped;
 mod stuck;
+pub(crate) mod suspects;
 #[cfg(test)]
 mod tests;
 mod topics;
@@ -25,6 +26,7 @@ use klar_model::ClusterSnapshot;
 
 pub use problem::{DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubject};
 use search::ProblemSearch;
+pub use suspects::{SuspectRecord, suspect_records};
 
 use crate::health::HealthReport;
 

@@ -2,6 +2,7 @@
 //!
 //! Both rules need a record that was sent several times. A slow or paused consumer gets each record once.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
@@ -26,7 +27,12 @@ const MIN_RETRY_SILENCE_US: u64 = 10_000_000;
 /// The successor of a crashed member waits for the end of its session, by default 45 s.
 const MIN_RESTART_SILENCE_US: u64 = 60_000_000;
 const MAX_LINKED_RECORDS: usize = 3;
-const FIX: &str = "Limit the retries, and then skip the record or send it to a dead-letter topic.";
+/// A seek into the middle of a batch is recognized one retry later than a seek to its start. This allows for jitter.
+const PAUSES_UNTIL_RECOGNIZED: u64 = 2;
+const SEVERAL_RETRIED: &str =
+    " It also goes back in another partition, so the failing record may be there.";
+pub(super) const RETRY_FIX: &str =
+    "Limit the retries, and then skip the record or send it to a dead-letter topic.";
 
 pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProblem>) {
     for client in &search.clients {
@@ -66,19 +72,51 @@ fn find_retries(
         .filter_map(|retries| ongoing_retries(search, client, retries))
         .collect();
     // A consumer that seeks in all its partitions repeats several offsets. The first problem for each topic is kept.
-    retried.sort_by_key(|(read, repeated)| (repeated.first, read.partition));
+    retried.sort_by_key(|(read, repeated)| {
+        (
+            suspicion_time(search, client, read, repeated),
+            read.partition,
+        )
+    });
     for (read, repeated) in &retried {
         let Some(mut problem) = retry_problem(search, client, read, repeated) else {
             continue;
         };
         match problems.iter_mut().find(|known| known.id == problem.id) {
             Some(known) if known.links.len() < MAX_LINKED_RECORDS => {
+                if known.links.len() == 1 {
+                    known.text += SEVERAL_RETRIED;
+                }
                 known.links.append(&mut problem.links);
             }
             Some(_) => {}
             None => problems.push(problem),
         }
     }
+}
+
+/// The record with the earliest of these times is the likeliest to fail.
+///
+/// Spring commits up to the failing record, and also seeks back in the partitions whose turn has not come. So among
+/// retries that began together, one in a partition without a commit is less suspect.
+fn suspicion_time(
+    search: &ProblemSearch<'_>,
+    client: &DiagnosedClient<'_>,
+    read: &PartitionRead,
+    repeated: &RepeatedFetch,
+) -> Time {
+    let mut groups = client
+        .groups
+        .iter()
+        .filter_map(|name| search.snapshot.group(name));
+    if groups.any(|group| group.offset(&read.topic, read.partition).is_some()) {
+        return repeated.first;
+    }
+
+    let delay_us = repeated
+        .longest_pause_us
+        .saturating_mul(PAUSES_UNTIL_RECOGNIZED);
+    repeated.first.plus_us(delay_us)
 }
 
 /// One connection's retries of one record.
@@ -205,7 +243,7 @@ fn retry_problem(
         title: format!("{name} is stuck"),
         label: format!("stuck at {place}"),
         text,
-        fix: FIX.to_owned(),
+        fix: RETRY_FIX.to_owned(),
         subject,
         links: vec![record_link(topic, index, offset)],
         ..search.problem(STUCK_CONSUMER, &[name, topic], repeated.first)
@@ -279,7 +317,13 @@ fn restart_problem(
     topic: &str,
     starts: &RepeatedStarts,
 ) -> Option<DiagnosedProblem> {
-    let (&(index, offset), times) = starts.first_key_value()?;
+    // It probably fails where it committed last. The other partitions only wait for their turn.
+    let mut starts = Vec::from_iter(starts);
+    starts.sort_by_key(|((index, _), _)| {
+        Reverse(group.offset(topic, *index).map(|commit| commit.at))
+    });
+
+    let (&(index, offset), times) = *starts.first()?;
     let (name, place) = (&group.group, place_text(index, offset));
     let suspect = match starts.len() as u64 - 1 {
         0 => "It probably fails on that record or on one soon after it.".to_owned(),
@@ -288,7 +332,10 @@ fn restart_problem(
             pluralize(others, "other partition")
         ),
     };
-    let records = starts.keys().take(MAX_LINKED_RECORDS);
+    let records = starts
+        .iter()
+        .map(|(start, _)| *start)
+        .take(MAX_LINKED_RECORDS);
     Some(DiagnosedProblem {
         // A program that never commits may be meant to read everything in each run.
         severity: if group.offsets.is_empty() { ProblemSeverity::Warning } else { ProblemSeverity::Error },
