@@ -79,7 +79,9 @@ pub fn preview(snapshot: &ClusterSnapshot, command: &Command) -> Option<Destruct
             let places = partitions.iter().map(|(topic, index)| (topic, *index));
             delete_offsets(snapshot, "Delete offsets", group, places)
         }
-        CommitOffsets { group, offsets } => reset_offsets(snapshot, group, offsets),
+        CommitOffsets { group, offsets } | ResetGroup { group, offsets, .. } => {
+            reset_offsets(snapshot, group, offsets)
+        }
         StartConsumer { plan, members } => join_group(snapshot, plan.group()?, *members)?,
         StartIsolated { plan, members } | StartWithPollInterval { plan, members, .. } => {
             join_group(snapshot, plan.consumer.group()?, *members)?
@@ -283,7 +285,11 @@ fn reset_offsets(
     let is_known = AnyGroup::find(snapshot, group).is_none_or(|one| one.is_described(snapshot));
     let one = |(topic, index, to): &(String, PartitionIndex, Offset)| {
         let (place, after) = (format!("{topic}-{index}"), format::signed(to.0));
-        let Some(from) = committed(snapshot, group, topic, *index) else {
+        let from = committed(snapshot, group, topic, *index);
+        if *to == Offset::NONE {
+            return row(place, from.map(|at| format::signed(at.0)), "none");
+        }
+        let Some(from) = from else {
             return row(place, is_known.then(|| "none".to_owned()), after);
         };
         let effect = if *to < from { "re-reads" } else { "skips" };

@@ -3,7 +3,7 @@
 use egui::{Color32, Label, Popup, RichText, Ui};
 use klar_base::ids::BrokerId;
 use klar_diagnosis::health::{StepReport, has_cause};
-use klar_diagnosis::problems::{DiagnosedProblem, ProblemLink, ProblemSeverity};
+use klar_diagnosis::problems::{DiagnosedProblem, ProblemLink, ProblemSeverity, suspect_records};
 use klar_model::{RequestSelection, one_line};
 use klar_query::faults::{self, ClusterOperation, OperationKind};
 use klar_query::format;
@@ -12,6 +12,7 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::cluster_operations::perform;
 use crate::context::ViewContext;
+use crate::context::group_move::GroupMove;
 use crate::context::state::{ClientsTab, NavigationTarget, SecurityTab, SelectedItem, ViewKey};
 
 /// Further cards appear as these are solved or dismissed.
@@ -198,6 +199,7 @@ fn draw_fix_and_links(ui: &mut Ui, view: &mut ViewContext<'_>, problem: &Diagnos
                 follow(view, link);
             }
         }
+        draw_skip_links(ui, view, problem);
         if widgets::link(ui, "Dismiss")
             .accessible_name(named("Dismiss"))
             .clicked()
@@ -205,6 +207,40 @@ fn draw_fix_and_links(ui: &mut Ui, view: &mut ViewContext<'_>, problem: &Diagnos
             view.state.problems.dismiss(&problem.id);
         }
     });
+}
+
+/// Offers to skip the record that blocks a group, or each of the records that may.
+fn draw_skip_links(ui: &mut Ui, view: &mut ViewContext<'_>, problem: &DiagnosedProblem) {
+    let group = problem.subject.group.as_deref();
+    let Some(group) = group.filter(|group| view.can_preview_move(group)) else {
+        return;
+    };
+
+    let suspects = suspect_records(view.snapshot, problem);
+    for suspect in &suspects {
+        let at = &suspect.address;
+        let linked = ProblemLink::Record {
+            topic: at.topic.clone(),
+            partition: at.partition,
+            offset: at.offset,
+        };
+        // "It" must be unambiguous: the other suspects are good records that wait for their turn.
+        let text = if suspects.len() == 1 && problem.links.first() == Some(&linked) {
+            "Skip it".to_owned()
+        } else {
+            format!(
+                "Skip partition {}, offset {}",
+                at.partition,
+                format::signed(at.offset.0)
+            )
+        };
+
+        let link = widgets::link(ui, &text).accessible_name(format!("{text}: {}", problem.title));
+        if link.clicked() {
+            Popup::close_id(view.ctx, view.problems_popup());
+            view.preview_move(group, GroupMove::Skip(at.clone(), Some(suspect.evidence)));
+        }
+    }
 }
 
 /// `text` with topics named as in the Flow view, without the main namespace. If one of the problem's topics is outside

@@ -50,6 +50,9 @@ fn open(state: &mut UiState, snapshot: &ClusterSnapshot, target: NavigationTarge
         NavigationTarget::AddMember(group) => state.add_member(snapshot, &group),
         NavigationTarget::ResetOffsets(group) => state.open_reset(&group),
         NavigationTarget::ResetOffsetsToStart(group) => state.open_reset_to_start(&group),
+        NavigationTarget::MoveGroup(group, target) => {
+            groups::state::open_move(state, snapshot, &group, target)
+        }
         NavigationTarget::FreshRecords(topic) => {
             state.request_from_records(&topic, RecordsRequest::Restart)
         }

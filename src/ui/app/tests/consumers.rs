@@ -413,7 +413,7 @@ fn a_reset_stops_klars_own_members_and_starts_them_again() {
         state.open_group("billing");
         state.open_reset("billing");
     });
-    window.get_by_label_contains("The group has 3 active members, all klar's own.");
+    window.get_by_label_contains("The application can keep running.");
     window.get_by_label("Stop klar's 3 members").click();
     window.run();
     let stops = [1, 2, 3].map(|id| Command::StopConsumer { id });
@@ -426,7 +426,6 @@ fn a_reset_stops_klars_own_members_and_starts_them_again() {
         group.members = vec![groups::member("c9", &["orders"], &[("orders", &[0, 1, 2])])];
     });
     window.run();
-    window.get_by_label_contains("stop c9 first");
     window.get_by_label("Start klar's 3 members again").click();
     window.run();
     let again = Command::StartConsumer {

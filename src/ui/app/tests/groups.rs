@@ -463,7 +463,7 @@ pub fn stopped() -> Fixture {
 
 #[test]
 fn reset_of_a_group_with_members_across_themes_and_sizes() {
-    check_themes_and_sizes("group-reset-refused", &shop(), |window| {
+    check_themes_and_sizes("group-reset-running", &shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
         state.open_reset("billing");
@@ -478,21 +478,6 @@ fn reset_of_an_empty_group_across_themes_and_sizes() {
         state.open_reset("billing");
         state.features.get_mut::<OffsetResetForm>().strategy = ResetStrategy::Shift;
     });
-}
-
-#[test]
-fn offsets_are_reset_only_in_an_empty_group() {
-    let fixture = shop();
-    let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.open_group("billing")
-    });
-    window.get_by_label("Reset offsets").click();
-    window.run();
-    window.get_by_label_contains("The group has 3 active members.");
-    window.get_by_label_contains("stop c1, c2 and c3 first");
-    window.get_by_label("Apply to 3 partitions").click();
-    window.run();
-    assert!(fixture.commands().is_empty());
 }
 
 #[test]

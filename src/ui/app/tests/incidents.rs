@@ -125,6 +125,19 @@ fn a_groups_page_gives_the_cause_away_only_after_the_last_hint() {
 }
 
 #[test]
+fn a_reset_of_the_running_group_solves_the_incident_of_a_late_start() {
+    let mut live = open(&find("22").unwrap());
+    live.wait_for_text("Your turn");
+    state(&mut live).open_group("welcome");
+    click(&mut live, "Reset offsets");
+    click(&mut live, "Apply to 1 partition");
+
+    live.wait_for_text("had started after the six records");
+    live.wait_for_text("Group welcome fetched from the new position");
+    live.close();
+}
+
+#[test]
 fn a_consumers_inspector_gives_the_cause_away_only_after_the_last_hint() {
     let mut live = open(&find("22").unwrap());
     live.wait_until("the consumer has a position", |snapshot| {

@@ -34,6 +34,7 @@ mod fixture;
 mod flow;
 mod glossary;
 mod group_health;
+mod group_moves;
 mod groups;
 mod harness;
 mod heatmap;

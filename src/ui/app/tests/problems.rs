@@ -63,7 +63,7 @@ fn add_mistakes(snapshot: &mut ClusterSnapshot) {
     }
 }
 
-fn with_mistakes() -> Fixture {
+pub fn with_mistakes() -> Fixture {
     let fixture = Fixture::shop();
     fixture.edit(|snapshot| {
         add_mistakes(snapshot);
@@ -72,7 +72,7 @@ fn with_mistakes() -> Fixture {
     fixture
 }
 
-fn click(window: &mut Window, label: &str) {
+pub fn click(window: &mut Window, label: &str) {
     a_second_later(window);
     window.get_by_label(label).click();
     window.run();

@@ -18,7 +18,7 @@ fn partitions(snapshot: &mut ClusterSnapshot) -> &mut [PartitionSnapshot] {
 }
 
 /// Partitions of 81, 1,454 and 80 records in turn. `audit` has read them all, and `billing` is stuck in partition 1.
-fn skewed(partition_count: i32) -> Fixture {
+pub fn skewed(partition_count: i32) -> Fixture {
     Fixture::new(vec![fake_topic("orders", partition_count, 80, 0.0)]).with_groups(
         move |snapshot| {
             for (partition, end) in partitions(snapshot)

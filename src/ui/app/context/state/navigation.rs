@@ -9,6 +9,7 @@ use super::location::VersionSelection;
 use super::{
     ClientsTab, SecurityTab, SelectedItem, TopicTab, TrafficTab, UiState, ViewKey, WindowLocation,
 };
+use crate::context::group_move::GroupMove;
 use crate::context::record_copy::RecordCopy;
 
 /// The most targets that can wait for the shell, which opens them at least once per frame.
@@ -35,6 +36,7 @@ pub enum NavigationTarget {
     AddMember(String),
     ResetOffsets(String),
     ResetOffsetsToStart(String),
+    MoveGroup(String, GroupMove),
     /// This topic's Records tab, without a filter.
     FreshRecords(String),
     /// A new search for the followed key, when Flow is next shown.

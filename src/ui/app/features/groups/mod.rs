@@ -3,7 +3,10 @@
 pub mod actions;
 pub mod dialogs;
 pub mod inspector;
+mod move_preview;
 pub mod reset_form;
+mod reset_members;
+mod reset_outcome;
 pub mod reset_panel;
 pub mod state;
 pub mod view;

@@ -2,16 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_base::ids::Offset;
+use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_base::wall_clock::WallTime;
 use klar_diagnosis::{ResetRow, ResetTo};
-use klar_model::{ClusterSnapshot, Command, GroupSnapshot, NamedPartition, ShareCommand};
+use klar_model::{
+    ClusterSnapshot, Command, GroupResetMode, GroupSnapshot, NamedPartition, ShareCommand,
+};
 use klar_query::groups::partitions;
 use klar_query::reported::has_offsets;
 use klar_query::share_groups::{group_with_offsets, shared_partitions};
+use klar_query::source_profile::SourceProfile;
 use klar_query::time::parse_time;
 use klar_query::undo::{GroupReset, RESET_MS, UndoOffer};
 
+use crate::context::group_move::GroupMove;
 use crate::context::sent_command::SentCommand;
 
 /// How the new offsets are chosen.
@@ -49,17 +53,75 @@ pub struct OffsetResetForm {
     pub restart_commands: Vec<Command>,
     /// The command that resets the offsets, with the group and its rows until undo has been offered.
     pub sent: Option<(SentCommand, Option<GroupReset>)>,
+    /// Whether that command only starts a job, whose outcome is in the snapshots.
+    pub has_sent_job: bool,
+    /// The target that the user has pointed at elsewhere. It replaces the fields.
+    pub fixed_target: Option<GroupMove>,
+    /// The start of the group's reset before the latest request, whose outcome it must not be taken for.
+    pub earlier_reset: Option<Time>,
+    /// What the last frame showed. A click applies this, because a running group has moved on since.
+    pub previewed: Option<(Command, Vec<ResetRow>)>,
 }
 
 impl OffsetResetForm {
-    /// An empty form for the group.
-    pub fn for_group(group: &str) -> OffsetResetForm {
-        OffsetResetForm {
+    /// Empties the form, but remembers the members of this group that it has stopped.
+    pub fn start_over(&mut self, group: &str) {
+        if self.group != group {
+            self.restart_commands.clear();
+        }
+        *self = OffsetResetForm {
+            restart_commands: std::mem::take(&mut self.restart_commands),
             group: group.to_owned(),
             time: "00:00".to_owned(),
             shift: "-100".to_owned(),
             exact: "0".to_owned(),
             ..OffsetResetForm::default()
+        };
+    }
+
+    /// Forgets the preview and the result of the earlier input.
+    pub fn on_changed(&mut self) {
+        self.previewed = None;
+        self.sent.take_if(|(sent, _)| !sent.is_pending());
+    }
+
+    /// How a consumer group that may be running is reset; `None` if committing the offsets is enough.
+    pub fn mode(&self, snapshot: &ClusterSnapshot) -> Option<GroupResetMode> {
+        // A group in a crash loop is empty between its runs.
+        let may_run =
+            !snapshot.group(&self.group)?.members.is_empty() || self.fixed_target.is_some();
+        may_run.then_some(if SourceProfile::of(snapshot).controls_brokers {
+            GroupResetMode::Live
+        } else {
+            GroupResetMode::WhenStopped
+        })
+    }
+
+    /// The offsets to write. An unmoved one counts if the group may have read on, or forgets the states of its records.
+    pub fn offsets(
+        &self,
+        snapshot: &ClusterSnapshot,
+        rows: &[ResetRow],
+    ) -> Vec<(String, PartitionIndex, Offset)> {
+        let writes_all =
+            self.mode(snapshot).is_some() || snapshot.share_group(&self.group).is_some();
+        rows.iter()
+            .filter(|row| writes_all || row.moves())
+            .filter_map(|row| Some((row.topic.clone(), row.partition, row.becomes?)))
+            .collect()
+    }
+
+    /// The command that gives the group the rows' new offsets.
+    pub fn command(&self, snapshot: &ClusterSnapshot, rows: &[ResetRow]) -> Command {
+        let (group, offsets) = (self.group.clone(), self.offsets(snapshot, rows));
+        match (self.mode(snapshot), snapshot.share_group(&group)) {
+            (Some(mode), _) => Command::ResetGroup {
+                group,
+                offsets,
+                mode,
+            },
+            (None, Some(_)) => Command::share(ShareCommand::ResetOffsets { group, offsets }),
+            (None, None) => Command::CommitOffsets { group, offsets },
         }
     }
 
@@ -128,6 +190,10 @@ impl OffsetResetForm {
         group: &GroupSnapshot,
         snapshot: &ClusterSnapshot,
     ) -> Vec<ResetRow> {
+        if let Some(target) = &self.fixed_target {
+            return fixed_rows(target, group, snapshot);
+        }
+
         let to = self.target(now, snapshot).ok();
         let of_topic = |topic: &str| self.topic.as_deref().is_none_or(|only| only == topic);
         let all = current_rows(group, snapshot).into_iter();
@@ -186,26 +252,25 @@ fn current_rows(group: &GroupSnapshot, snapshot: &ClusterSnapshot) -> Vec<ResetR
     rows.collect()
 }
 
-/// The rows that a reset changes. In a share group, even an unmoved start offset forgets the states of the records.
-pub fn changed_rows<'a>(
+/// The rows of a fixed target. They are not clamped, because another offset would be another record.
+fn fixed_rows(
+    target: &GroupMove,
+    group: &GroupSnapshot,
     snapshot: &ClusterSnapshot,
-    group: &str,
-    rows: &'a [ResetRow],
-) -> impl Iterator<Item = &'a ResetRow> + use<'a> {
-    let is_share = snapshot.share_group(group).is_some();
-    rows.iter()
-        .filter(move |row| row.moves() || is_share && row.becomes.is_some())
-}
-
-/// The command that gives a group the rows' new offsets.
-pub fn reset_command(snapshot: &ClusterSnapshot, group: &str, rows: &[ResetRow]) -> Command {
-    let moved = changed_rows(snapshot, group, rows);
-    let offset = |row: &ResetRow| Some((row.topic.clone(), row.partition, row.becomes?));
-    let (group, offsets) = (group.to_owned(), moved.filter_map(offset).collect());
-    match snapshot.share_group(&group) {
-        Some(_) => Command::share(ShareCommand::ResetOffsets { group, offsets }),
-        None => Command::CommitOffsets { group, offsets },
-    }
+) -> Vec<ResetRow> {
+    let rows = target
+        .offsets()
+        .into_iter()
+        .filter_map(|(topic, index, offset)| {
+            let log = snapshot
+                .partition(&topic, index)
+                .filter(|log| has_offsets(log))?;
+            let now = group.offset(&topic, index).map(|offset| offset.committed);
+            let mut row = ResetRow::new((topic, index), now, log.log_start, log.high_watermark);
+            row.becomes = Some(offset);
+            Some(row)
+        });
+    rows.collect()
 }
 
 /// The command that restores the previous offsets. If none of the rows had a committed offset before, it deletes their

@@ -1,32 +1,34 @@
 //! The panel that resets a group's committed offsets or a share group's start offsets: the target, the partitions, a
-//! preview of the change, and which members must leave first.
+//! preview of the change, and its outcome.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use egui::{ComboBox, Frame, Label, Panel, RichText, Role, ScrollArea, Ui, WidgetInfo, vec2};
 use klar_base::ids::Offset;
 use klar_base::wall_clock::WallTime;
-use klar_base::word_lists::join_at_most;
 use klar_diagnosis::{ResetRow, ResetTo, reset_effect};
 use klar_model::{
-    ClusterSnapshot, Command, ConsumerState, Failure, GroupSnapshot, NamedPartition, shell_word,
+    ClusterSnapshot, Command, Failure, GroupReset, GroupResetMode, GroupResetState, GroupSnapshot,
+    NamedPartition, shell_word,
 };
 use klar_query::any_group::AnyGroup;
-use klar_query::consumers::{AnyConsumer, stoppable_members};
-use klar_query::groups::member_names;
 use klar_query::share_groups::group_with_offsets;
-use klar_query::source_profile::SourceProfile;
 use klar_query::{format, reported};
 use klar_widgets as widgets;
+use klar_widgets::input::click_guard;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
-use super::reset_form::{OffsetResetForm, ResetStrategy, changed_rows, reset_command};
+use super::reset_form::{OffsetResetForm, ResetStrategy};
+use super::{move_preview, reset_members, reset_outcome};
 use crate::context::ViewContext;
+use crate::context::group_move::GroupMove;
 use crate::context::sent_command::SentCommand;
 
 const CHECKBOX_WIDTH: f32 = 28.0;
 const PREVIEW_ROW_HEIGHT: f32 = 42.0;
-const MAX_NAMED_MEMBERS: usize = 4;
+/// The most that the fields and the texts take of the height above the buttons. The partitions get the rest.
+const MAX_TEXT_SHARE: f32 = 0.8;
 
 /// Draws the panel in the inspector's place.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
@@ -51,47 +53,135 @@ fn draw_form(
     if form.strategy == ResetStrategy::Copy && !form.source_group.is_empty() {
         view.mark_group_visible(&form.source_group);
     }
-    let before = form.clone();
-    let now = view.wall_time();
-    let rows = form.rows(now, group, view.snapshot);
-    Panel::bottom("reset buttons")
+    let rows = form.rows(view.wall_time(), group, view.snapshot);
+    let outcome = shown_outcome(view.snapshot, form);
+    let is_applied = is_applied(form, outcome);
+    let obstacle = obstacle(view, form, &rows);
+
+    let footer = Panel::bottom("reset buttons")
         .frame(Frame::new())
         .show_separator_line(false)
         .show(ui, |ui| {
             widgets::divider(ui);
             draw_result(ui, view, form);
-            if let Some(why) = view.read_only_reason() {
+            if let Some(reset) = outcome.filter(|_| !is_applied) {
+                reset_outcome::draw(ui, view, reset);
+            }
+            if let Some(why) = obstacle.filter(|_| !is_applied) {
                 widgets::small_wrapped(ui, why);
             }
-            draw_buttons(ui, view, form, group, &rows);
+            ui.horizontal_wrapped(|ui| {
+                if !is_applied {
+                    draw_apply_button(ui, view, form, group, &rows, obstacle.is_none());
+                }
+                draw_other_buttons(ui, view, form, &rows);
+            });
         });
-    widgets::header(ui, "Reset offsets", &group.group);
+    click_guard::relayout_if_footer_resized(ui.ctx(), "reset", footer.response.rect.height());
+
+    let target = form.fixed_target.clone();
+    let title = target
+        .as_ref()
+        .map_or("Reset offsets", |target| move_preview::labels(target).0);
+    widgets::header(ui, title, &group.group);
+    let texts = ScrollArea::vertical()
+        .id_salt("reset texts")
+        .max_height(ui.available_height() * MAX_TEXT_SHARE);
+    texts.show(ui, |ui| {
+        match &target {
+            Some(target) => move_preview::draw_target(ui, view, &group.group, target),
+            None => draw_fields(ui, view, form, group, &rows),
+        }
+        if let Some(reset) = outcome.filter(|_| is_applied) {
+            return reset_outcome::draw(ui, view, reset);
+        }
+        move_preview::draw_effect(ui, view.snapshot, form, &rows);
+        reset_members::draw(ui, view, form, group);
+        draw_notes(ui, view.snapshot, group);
+    });
+    if !is_applied {
+        widgets::divider(ui);
+        draw_preview_table(ui, view.snapshot, form, &rows);
+    }
+}
+
+/// The group's last reset, unless it could be mistaken for the outcome of a newer request.
+fn shown_outcome<'a>(
+    snapshot: &'a ClusterSnapshot,
+    form: &OffsetResetForm,
+) -> Option<&'a GroupReset> {
+    let reset = snapshot.group_reset(&form.group)?;
+    let is_current = form.earlier_reset != Some(reset.started);
+    (is_current || reset.state == GroupResetState::WaitingForStop).then_some(reset)
+}
+
+/// Whether a fixed target has been applied. Reading a record again stays on offer, for the next attempt at a fix.
+fn is_applied(form: &OffsetResetForm, outcome: Option<&GroupReset>) -> bool {
+    let Some((target, reset)) = form.fixed_target.as_ref().zip(outcome) else {
+        return false;
+    };
+
+    // `klar ctl` may have reset the group to other offsets meanwhile.
+    let written = BTreeSet::from_iter(
+        reset
+            .partitions
+            .iter()
+            .map(|moved| (moved.topic.clone(), moved.partition, moved.after)),
+    );
+    !matches!(target, GroupMove::ReadFrom(_))
+        && !matches!(reset.state, GroupResetState::Failed { .. })
+        && target
+            .offsets()
+            .iter()
+            .all(|offset| written.contains(offset))
+}
+
+/// Why the preview cannot be applied.
+fn obstacle(
+    view: &ViewContext<'_>,
+    form: &OffsetResetForm,
+    rows: &[ResetRow],
+) -> Option<&'static str> {
+    let last = view.snapshot.group_reset(&form.group);
+    let is_waiting = last.is_some_and(|reset| reset.state == GroupResetState::WaitingForStop);
+
+    (view.present.map(|_| "The past cannot be changed."))
+        .or(view.read_only_reason())
+        .or(is_waiting.then_some("To apply other offsets, cancel the waiting reset."))
+        .or_else(|| move_preview::obstacle(form.fixed_target.as_ref()?, rows))
+}
+
+fn draw_fields(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    form: &mut OffsetResetForm,
+    group: &GroupSnapshot,
+    rows: &[ResetRow],
+) {
+    let (now, before) = (view.wall_time(), (form.strategy, form.topic.clone()));
     draw_target_fields(ui, view, form);
     form.pin_time(now);
-    if let Some(note) = target_note(form.target(now, view.snapshot), &rows) {
+    if let Some(note) = target_note(form.target(now, view.snapshot), rows) {
         widgets::small_wrapped(ui, note);
     }
     draw_topic_choice(ui, form, group);
+
     if form.strategy == ResetStrategy::Time {
-        request_offsets_for_time(view, form, &rows);
+        request_offsets_for_time(view, form, rows);
     }
-    draw_members(ui, view, form, group);
-    if let Some(sentence) = reported::omitted_partitions_note(view.snapshot, group) {
+    if before != (form.strategy, form.topic.clone()) {
+        form.on_changed();
+    }
+}
+
+fn draw_notes(ui: &mut Ui, snapshot: &ClusterSnapshot, group: &GroupSnapshot) {
+    if let Some(sentence) = reported::omitted_partitions_note(snapshot, group) {
         widgets::small_wrapped(ui, &sentence);
     }
-    if view.snapshot.share_group(&group.group).is_some() {
+    if snapshot.share_group(&group.group).is_some() {
         let sentence = "A share group also forgets the state and delivery count of each record in flight. \
                         This cannot be undone.";
         widgets::small_wrapped(ui, sentence);
-    }
-    widgets::divider(ui);
-    draw_preview_table(ui, view.snapshot, form, &rows);
-    // The form has changed since it was sent, so the result no longer applies.
-    let changed = (&before.strategy, &before.topic, &before.excluded)
-        != (&form.strategy, &form.topic, &form.excluded);
-    let ended = |(sent, _): &(SentCommand, _)| !sent.is_pending();
-    if changed && form.sent.as_ref().is_some_and(ended) {
-        form.sent = None;
     }
 }
 
@@ -163,7 +253,7 @@ fn target_note(target: Result<ResetTo, &'static str>, rows: &[ResetRow]) -> Opti
 fn draw_topic_choice(ui: &mut Ui, form: &mut OffsetResetForm, group: &GroupSnapshot) {
     let committed = group.offsets.iter().map(|offset| &offset.topic);
     let subscribed = group.members.iter().flat_map(|member| &member.subscribed);
-    let all: std::collections::BTreeSet<&String> = committed.chain(subscribed).collect();
+    let all: BTreeSet<&String> = committed.chain(subscribed).collect();
     if all.len() < 2 {
         return;
     }
@@ -211,101 +301,6 @@ fn request_offsets_for_time(
     form.time_lookup = id.map(|id| (time_ms, wanted, SentCommand::new(id)));
 }
 
-/// Says which members must leave before offsets can be reset. klar's own members can be stopped and restarted with a
-/// click.
-fn draw_members(
-    ui: &mut Ui,
-    view: &mut ViewContext<'_>,
-    form: &mut OffsetResetForm,
-    group: &GroupSnapshot,
-) {
-    let snapshot = Arc::clone(view.snapshot);
-    if let Some(sentence) = describe_blocking_members(group, &snapshot) {
-        ui.add_space(space::XS);
-        widgets::paragraph(ui, &sentence);
-    }
-    let own = stoppable_members(&group.group, &snapshot);
-    if !own.is_empty() {
-        let labels = format!(
-            "Stop klar's {}",
-            format::pluralize(own.len() as u64, "member")
-        );
-        let why =
-            "They report what they have processed and leave the group. You can restart them here.";
-        if widgets::button(ui, &labels).on_hover_text(why).clicked() {
-            for consumer in own {
-                let stop = Command::StopConsumer { id: consumer.id() };
-                if view.send(stop).is_some() {
-                    form.restart_commands.push(consumer.restart_command());
-                }
-            }
-        }
-    } else if !form.restart_commands.is_empty() {
-        let stopped = format::pluralize(form.restart_commands.len() as u64, "member");
-        let labels = format!("Start klar's {stopped} again");
-        if widgets::button(ui, &labels).clicked() {
-            for again in std::mem::take(&mut form.restart_commands) {
-                view.send(again);
-            }
-        }
-    }
-}
-
-fn describe_blocking_members(group: &GroupSnapshot, snapshot: &ClusterSnapshot) -> Option<String> {
-    if group.members.is_empty() {
-        return None;
-    }
-    let names = member_names(group);
-    let (mut others, mut ended) = (Vec::new(), Vec::new());
-    let mut have_all_crashed = true;
-    for (member, name) in group.members.iter().zip(&names) {
-        match AnyConsumer::of_member(snapshot, &group.group, &member.id).map(AnyConsumer::state) {
-            None => others.push(name.as_str()),
-            Some(state) if state.is_alive() => {}
-            Some(state) => {
-                have_all_crashed &= state == ConsumerState::Crashed;
-                ended.push(name.as_str());
-            }
-        }
-    }
-    let longest = group.members.iter().map(|member| member.session_timeout_ms);
-    let longest = format::duration_ms(u64::try_from(longest.max().unwrap_or(0)).unwrap_or(0));
-    let noun = if ended.is_empty() {
-        "active member"
-    } else {
-        "member"
-    };
-    let all = format::pluralize(names.len() as u64, noun);
-    let whose = match (names.len() - others.len(), others.len()) {
-        (0, _) => String::new(),
-        (1, 0) => ", klar's own".to_owned(),
-        (_, 0) => ", all klar's own".to_owned(),
-        (own, _) => format!(", {own} of them klar's own"),
-    };
-    let stop = list_names(&others)
-        .map(|who| format!(": stop {who} first"))
-        .unwrap_or_default();
-    let text =
-        format!("The group has {all}{whose}. Offsets can be reset only while it is empty{stop}.");
-    let how = if have_all_crashed { "crashed" } else { "ended" };
-    Some(match list_names(&ended) {
-        Some(who) if ended.len() == 1 => format!(
-            "{text} {who} has {how}, and stays a member until its session times out, after at most {longest}."
-        ),
-        Some(who) => format!(
-            "{text} {who} have {how}, and stay members until their sessions time out, after at most {longest}."
-        ),
-        None if others.is_empty() || !SourceProfile::of(snapshot).knows_coordinator_state => text,
-        None => format!(
-            "{text} A member that is killed stays until its session times out, after at most {longest}."
-        ),
-    })
-}
-
-fn list_names(names: &[&str]) -> Option<String> {
-    (!names.is_empty()).then(|| join_at_most(names, MAX_NAMED_MEMBERS))
-}
-
 /// Draws each partition on two lines: its name, and its offset before and after the reset.
 fn draw_preview_table(
     ui: &mut Ui,
@@ -319,8 +314,12 @@ fn draw_preview_table(
         .show_rows(ui, PREVIEW_ROW_HEIGHT, rows.len(), |ui, visible| {
             for row in &rows[visible] {
                 ui.horizontal_top(|ui| {
-                    partition_checkbox(ui, form, row);
-                    draw_preview_row(ui, row, reset_effect(snapshot, &form.group, row));
+                    if form.fixed_target.is_none() {
+                        partition_checkbox(ui, form, row);
+                    }
+                    let mut row = row.clone();
+                    row.becomes.take_if(|offset| *offset == Offset::NONE);
+                    draw_preview_row(ui, &row, reset_effect(snapshot, &form.group, &row));
                 });
             }
         });
@@ -382,6 +381,7 @@ fn partition_checkbox(ui: &mut Ui, form: &mut OffsetResetForm, row: &ResetRow) {
         WidgetInfo::selected(Role::CheckBox, true, is_included, name)
     });
     if response.changed() {
+        form.on_changed();
         if is_included {
             form.excluded.remove(&place)
         } else {
@@ -400,24 +400,75 @@ fn draw_result(ui: &mut Ui, view: &ViewContext<'_>, form: &OffsetResetForm) {
         let name = RichText::new(&failure.name).font(theme::heading());
         ui.add(Label::new(name.color(ColorTheme::of(ui).bad)).wrap());
         widgets::paragraph(ui, &view.with_data_dir(&failure.sentence()));
-    } else if let Some(Ok(done)) = sent.and_then(|(sent, _)| sent.result.as_ref()) {
+    } else if let Some(Ok(done)) = sent.and_then(|(sent, _)| sent.result.as_ref())
+        && !form.has_sent_job
+    {
         widgets::paragraph(ui, &done.sentence);
     }
 }
 
-fn draw_buttons(
+fn draw_apply_button(
     ui: &mut Ui,
     view: &mut ViewContext<'_>,
     form: &mut OffsetResetForm,
     group: &GroupSnapshot,
     rows: &[ResetRow],
+    is_allowed: bool,
 ) {
-    let moved = changed_rows(view.snapshot, &group.group, rows).count();
+    let (mode, is_empty) = (form.mode(view.snapshot), group.members.is_empty());
+    let moved = form.offsets(view.snapshot, rows).len() as u64;
+    let label = match &form.fixed_target {
+        _ if mode == Some(GroupResetMode::WhenStopped) && !is_empty => {
+            "Apply when the group has stopped".to_owned()
+        }
+        Some(target) => move_preview::labels(target).1.to_owned(),
+        None => format!("Apply to {}", format::pluralize(moved, "partition")),
+    };
     let waits = form
         .sent
         .as_ref()
         .is_some_and(|(sent, _)| sent.is_pending());
-    let is_share = view.snapshot.share_group(&group.group).is_some();
+    let can_apply = is_allowed && moved > 0 && !waits && (is_empty || mode.is_some());
+
+    let current = can_apply.then(|| (form.command(view.snapshot, rows), rows.to_vec()));
+    let previewed = std::mem::replace(&mut form.previewed, current);
+    if widgets::primary_button_if(ui, can_apply, &label).clicked()
+        && let Some((command, rows)) = previewed
+    {
+        apply(view, form, command, rows);
+    }
+}
+
+fn apply(
+    view: &mut ViewContext<'_>,
+    form: &mut OffsetResetForm,
+    command: Command,
+    rows: Vec<ResetRow>,
+) {
+    // A job remembers the old offsets itself, and they would not restore a share group's records in flight.
+    let undo = matches!(command, Command::CommitOffsets { .. }).then(|| (form.group.clone(), rows));
+    form.has_sent_job = matches!(command, Command::ResetGroup { .. });
+
+    let id = view.send_quietly(command);
+    let is_double_click = form
+        .sent
+        .as_ref()
+        .is_some_and(|(sent, _)| Some(sent.id) == id);
+    if !is_double_click {
+        form.earlier_reset = view
+            .snapshot
+            .group_reset(&form.group)
+            .map(|reset| reset.started);
+        form.sent = id.map(|id| (SentCommand::new(id), undo));
+    }
+}
+
+fn draw_other_buttons(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    form: &OffsetResetForm,
+    rows: &[ResetRow],
+) {
     let now = view.wall_time();
     // A command that lists no partition would reset all of them.
     let is_excluded = |row: &ResetRow| form.excluded.contains(&(row.topic.clone(), row.partition));
@@ -427,37 +478,33 @@ fn draw_buttons(
         .then_some("Choose a partition.");
     let problem = form.target(now, view.snapshot).err().or(none_chosen);
 
-    ui.horizontal_wrapped(|ui| {
-        let labels = format!("Apply to {}", format::pluralize(moved as u64, "partition"));
-        let can =
-            group.members.is_empty() && moved > 0 && !waits && view.read_only_reason().is_none();
-        let button = widgets::primary_button_if(ui, can, &labels);
-        if button.clicked() {
-            let id = view.send_quietly(reset_command(view.snapshot, &group.group, rows));
-            // The old start offsets would not restore a share group's records in flight, so there is no undo.
-            let moved = (!is_share).then(|| (group.group.clone(), rows.to_vec()));
-            form.sent = id.map(|id| (SentCommand::new(id), moved));
-        }
-        // `klar ctl` would reset the group of that name on klar's own cluster.
-        if view.profile().is_reached_by_ctl
-            && widgets::button_unless(ui, problem, widgets::button, "Copy as command").clicked()
-        {
-            let kind = if is_share { "share-" } else { "" };
-            let command = format!(
-                "{} {kind}{}",
-                view.ctl_command(),
-                ctl_arguments(now, form, rows)
-            );
-            view.copy(command, "Command copied");
-        }
-        if widgets::button(ui, "Close").clicked() {
-            view.state.form_panel = None;
-        }
-    });
+    // `klar ctl` would reset the group of that name on klar's own cluster.
+    if view.profile().is_reached_by_ctl
+        && form.fixed_target.is_none()
+        && widgets::button_unless(ui, problem, widgets::button, "Copy as command").clicked()
+    {
+        let kind = view
+            .snapshot
+            .share_group(&form.group)
+            .map_or("", |_| "share-");
+        let arguments = ctl_arguments(now, form, rows, form.mode(view.snapshot).is_some());
+        view.copy(
+            format!("{} {kind}{arguments}", view.ctl_command()),
+            "Command copied",
+        );
+    }
+    if widgets::button(ui, "Close").clicked() {
+        view.state.form_panel = None;
+    }
 }
 
 /// The `klar ctl` arguments for the same reset. Partitions are listed only if some are excluded.
-fn ctl_arguments(now: WallTime, form: &OffsetResetForm, rows: &[ResetRow]) -> String {
+fn ctl_arguments(
+    now: WallTime,
+    form: &OffsetResetForm,
+    rows: &[ResetRow],
+    is_live: bool,
+) -> String {
     let (option, value) = match form.strategy {
         ResetStrategy::Earliest => ("--to-earliest", None),
         ResetStrategy::Latest => ("--to-latest", None),
@@ -469,7 +516,8 @@ fn ctl_arguments(now: WallTime, form: &OffsetResetForm, rows: &[ResetRow]) -> St
         ResetStrategy::Exact => ("--to-offset", Some(form.exact.trim().to_owned())),
         ResetStrategy::Copy => ("--from-group", Some(form.source_group.clone())),
     };
-    let mut command = format!("groups reset {option}");
+    let live = if is_live { " --live" } else { "" };
+    let mut command = format!("groups reset{live} {option}");
     if let Some(value) = value {
         command += &format!("={}", shell_word(&value));
     }
@@ -503,7 +551,7 @@ mod tests {
         let place = |index| ("orders".to_owned(), PartitionIndex(index));
         let rows = [0, 1].map(|index| ResetRow::new(place(index), None, Offset(0), Offset(9)));
         let check = |form: &OffsetResetForm, command: &str| {
-            assert_eq!(ctl_arguments(WallTime(0), form, &rows), command)
+            assert_eq!(ctl_arguments(WallTime(0), form, &rows, false), command)
         };
         let mut form = OffsetResetForm {
             group: "billing".into(),
@@ -511,6 +559,8 @@ mod tests {
             ..OffsetResetForm::default()
         };
         check(&form, "groups reset --to-latest billing");
+        let live = ctl_arguments(WallTime(0), &form, &rows, true);
+        assert_eq!(live, "groups reset --live --to-latest billing");
         form.excluded.insert(place(0));
         check(
             &form,

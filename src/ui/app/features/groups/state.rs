@@ -4,13 +4,15 @@ use klar_base::wall_clock::WallTime;
 use klar_model::ClusterSnapshot;
 
 use super::reset_form::{OffsetResetForm, ResetStrategy};
+use crate::context::group_move::GroupMove;
 use crate::context::state::{FormPanel, UiState};
 
 impl UiState {
     /// Opens the offset reset panel, with the last input if it is for the same group.
     pub fn open_reset(&mut self, group: &str) {
-        if self.features.get::<OffsetResetForm>().group != group {
-            *self.features.get_mut::<OffsetResetForm>() = OffsetResetForm::for_group(group);
+        let form = self.features.get_mut::<OffsetResetForm>();
+        if form.group != group || form.fixed_target.is_some() {
+            form.start_over(group);
         }
         self.show_form(FormPanel::Reset);
     }
@@ -20,6 +22,15 @@ impl UiState {
         self.open_reset(group);
         self.features.get_mut::<OffsetResetForm>().strategy = ResetStrategy::Earliest;
     }
+}
+
+/// Opens the offset reset panel with a fixed target in place of its fields.
+pub fn open_move(state: &mut UiState, snapshot: &ClusterSnapshot, group: &str, target: GroupMove) {
+    let form = state.features.get_mut::<OffsetResetForm>();
+    form.start_over(group);
+    form.fixed_target = Some(target);
+    form.earlier_reset = snapshot.group_reset(group).map(|reset| reset.started);
+    state.show_form(FormPanel::Reset);
 }
 
 /// Offers to undo a reset once it has completed.

@@ -11,7 +11,7 @@ use klar_widgets::{self as widgets, header};
 
 use super::fields::{self, InspectedRecord};
 use super::loaded_record::{LoadedRecord, find_detail, selected_address};
-use super::{reader, written_by};
+use super::{read_again, reader, written_by};
 use crate::context::ViewContext;
 
 /// The most groups that are listed under "Read by".
@@ -186,6 +186,7 @@ pub fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str) {
             record.draw_edit_button(ui, view, None, widgets::button);
             record.draw_copy_menu(ui, view);
             record.draw_follow_button(ui, view);
+            read_again::draw_button(ui, view);
         }
 
         let is_open = view.state.location.open_topic.as_deref() == Some(topic)

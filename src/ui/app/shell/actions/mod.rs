@@ -61,6 +61,7 @@ pub const ACTION_TABLE: &[ActionSection] = &[
     for_all_views(copying::actions::ACTIONS),
     for_all_views(records::follow_key::ACTIONS),
     for_all_views(records::actions::ACTIONS),
+    for_all_views(records::read_again::ACTIONS),
     for_all_views(produce::actions::ACTIONS),
     for_all_views(consume::actions::ACTIONS),
     for_all_views(transactions::actions::ACTIONS),
@@ -166,7 +167,8 @@ fn run_shortcut(press: &KeyPress, views: &[ViewKey], context: &mut ViewContext<'
 
     let state = &*context.state;
     let is_typing = ctx.text_edit_focused() || state.focus_filter;
-    if state.dialog.is_some() || egui::Popup::is_any_open(ctx) {
+    let cancels_drag = press.key == Key::Escape && ctx.drag_stopped_id().is_some();
+    if state.dialog.is_some() || egui::Popup::is_any_open(ctx) || cancels_drag {
         return false;
     }
     // Space and Enter belong to the focused button, if there is one.

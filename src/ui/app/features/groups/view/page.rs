@@ -16,8 +16,10 @@ use super::{assignment, offsets, rebalances};
 use crate::components::group_header::draw_header;
 use crate::components::group_health::GroupHealth;
 use crate::context::ViewContext;
-use crate::context::state::{DialogKind, GroupTab, NavigationTarget};
+use crate::context::state::{DialogKind, FormPanel, GroupTab, NavigationTarget};
 use crate::features::groups::actions::selected_offset;
+use crate::features::groups::reset_form::OffsetResetForm;
+use crate::features::groups::reset_outcome;
 
 /// Apache Kafka's default for `group.initial.rebalance.delay.ms`.
 const KAFKA_INITIAL_REBALANCE_DELAY_MS: &str = "3000";
@@ -29,6 +31,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
         draw_actions(ui, view, group);
     });
     GroupHealth::of(&view.state.problems.health(), &group.group).draw_summary(ui);
+    draw_last_reset(ui, view, &group.group);
 
     let rebalance_count = view.history.groups().rebalances(&group.group).count();
     let rebalances = match rebalance_count {
@@ -73,6 +76,15 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
         GroupTab::Assignment => assignment::draw(ui, view, group),
         GroupTab::Offsets => offsets::draw(ui, view, group),
         GroupTab::Rebalances => rebalances::draw(ui, view, group),
+    }
+}
+
+/// Draws the outcome of the last reset, unless the reset panel is open for this group.
+fn draw_last_reset(ui: &mut Ui, view: &mut ViewContext<'_>, group: &str) {
+    let is_in_panel = view.state.form_panel == Some(FormPanel::Reset)
+        && view.state.features.get::<OffsetResetForm>().group == group;
+    if let Some(reset) = view.snapshot.group_reset(group).filter(|_| !is_in_panel) {
+        reset_outcome::draw(ui, view, reset);
     }
 }
 

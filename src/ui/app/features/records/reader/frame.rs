@@ -14,7 +14,7 @@ use super::actions::RecordAction;
 use crate::context::ViewContext;
 use crate::features::records::fields::MAX_ROW_CHARS;
 use crate::features::records::loaded_record::{LoadedRecord, ONLY_THE_BEGINNING};
-use crate::features::records::written_by;
+use crate::features::records::{read_again, written_by};
 
 /// A longer key has a tab, because the header line shortens it.
 pub const MAX_TITLE_KEY_BYTES: usize = 40;
@@ -137,6 +137,8 @@ pub fn draw_footer(
             }
             record.draw_copy_menu(ui, view);
             record.draw_follow_button(ui, view);
+            view.mark_consuming_groups_visible(&record.detail.topic);
+            read_again::draw_button(ui, view);
         });
         action
     });

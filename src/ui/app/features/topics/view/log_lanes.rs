@@ -4,7 +4,7 @@
 //! and shows a tooltip for what is under the pointer. `klar_widgets::lane` decides what is drawn.
 
 use egui::{Rect, Response, Role, Sense, Ui, WidgetInfo};
-use klar_base::ids::PartitionIndex;
+use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::TopicSnapshot;
 use klar_query::reported;
 use klar_query::transactions::has_transactions;
@@ -17,6 +17,7 @@ use klar_widgets::lane::{
 use klar_widgets::small;
 use klar_widgets::theme::{log as measure, space};
 
+use super::flag_drag::GrabbedFlag;
 use super::log_facts::LogFacts;
 use super::log_overview::ZoomTarget;
 use super::{log_legend, log_summary, log_tooltip, log_transactions};
@@ -182,7 +183,10 @@ impl LogLanes {
         bounds: ViewportBounds,
         metrics: &LaneMetrics,
     ) -> f32 {
-        if response.dragged() {
+        if GrabbedFlag::dragged(ui.ctx()).is_some() {
+            // The records must stand still to be aimed at.
+            viewport.follow = false;
+        } else if response.dragged() {
             let moved = response.drag_delta();
             if moved.x != 0.0 {
                 viewport.pan(moved.x);
@@ -363,6 +367,34 @@ pub fn set_accessibility_text(
     });
 }
 
+fn drag_flag(
+    ui: &Ui,
+    view: &mut ViewContext<'_>,
+    topic: &TopicSnapshot,
+    flag: &GrabbedFlag,
+    viewport: &LaneViewport,
+    plan: &LaneLayout,
+) {
+    let row = plan
+        .visible_rows()
+        .find(|(index, ..)| *index == flag.partition);
+    let Some(((_, row, _), log)) = row.zip(topic.partition(flag.partition)) else {
+        return;
+    };
+
+    let (anchor, across) = (lane::anchor(viewport.align, log), plan.lanes.x_range());
+    let offset_at = |x| {
+        Offset(
+            viewport
+                .at_x(across.clamp(x) - across.min)
+                .saturating_add(anchor),
+        )
+    };
+    let x_of = |offset: Offset| across.clamp(across.min + viewport.x_of(offset.0 - anchor));
+    let height = row.intersect(plan.lanes).y_range();
+    flag.follow_pointer(ui, view, (&topic.name, log), height, offset_at, x_of);
+}
+
 /// Selects what was clicked, and shows a tooltip for what is under the pointer.
 fn handle_click_and_hover(
     ui: &Ui,
@@ -372,13 +404,19 @@ fn handle_click_and_hover(
     viewport: &LaneViewport,
     plan: &LaneLayout,
 ) {
-    let is_hovered = |banner: &Rect| response.hover_pos().is_some_and(|at| banner.contains(at));
-    if let Some((_, group)) = plan.flags.iter().find(|(banner, _)| is_hovered(banner)) {
-        ui.ctx().set_cursor_icon(egui::CursorIcon::PointingHand);
-        if response.clone().on_hover_text_at_pointer(group).clicked() {
-            context.state.select(SelectedItem::Group(group.clone()));
-        }
-        return;
+    if let Some(flag) = GrabbedFlag::dragged(ui.ctx()) {
+        return drag_flag(ui, context, topic, &flag, viewport, plan);
+    }
+
+    // In a slow frame, the pointer has already left the place of the press.
+    let pointer = ui
+        .input(|input| input.pointer.press_origin())
+        .or(response.hover_pos());
+    let is_hovered = |banner: &Rect| pointer.is_some_and(|at| banner.contains(at));
+    if let Some((banner, group)) = plan.flags.iter().find(|(banner, _)| is_hovered(banner))
+        && let Some(row) = plan.hit(viewport, banner.left_bottom())
+    {
+        return GrabbedFlag::offer(context, response.clone(), group, row.partition, group);
     }
 
     let Some(hit) = response.hover_pos().and_then(|at| plan.hit(viewport, at)) else {

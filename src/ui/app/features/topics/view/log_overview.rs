@@ -17,6 +17,7 @@ use klar_widgets::lane::{LaneHit, cells, paint};
 use klar_widgets::theme::{self, ColorTheme, log as measure, radius, size, space};
 use klar_widgets::{ScrollingRows, fewer_phrases};
 
+use super::flag_drag::GrabbedFlag;
 use super::log_facts::{GroupPosition, LogFacts, offset_count};
 use super::log_summary::{draw_lag, draw_name, group_link, line_at, paint_fitting};
 use super::log_tooltip;
@@ -231,14 +232,18 @@ impl<'a> LogOverview<'a> {
         let (scroll, pinch) = ui.input(|input| (input.smooth_scroll_delta().y, input.zoom_delta()));
         let zooms_in = pinch > 1.0 || row.double_clicked() || (scroll > 0.0 && !self.scrolls);
 
-        let offsets = f64::from(pointer.x - self.bars.min) / self.points_per_offset;
-        let offset = Offset(partition.log_start.0.saturating_add(offsets.floor() as i64));
+        let offset = self.offset_at(partition, pointer.x);
         zooms_in.then(|| ZoomTarget {
             partition: partition.index,
             offset: (partition.log_start..partition.log_end)
                 .contains(&offset)
                 .then_some(offset),
         })
+    }
+
+    fn offset_at(&self, partition: &PartitionSnapshot, x: f32) -> Offset {
+        let offsets = f64::from(x - self.bars.min) / self.points_per_offset;
+        Offset(partition.log_start.0.saturating_add(offsets.floor() as i64))
     }
 
     fn has_flag_numbers(&self) -> bool {
@@ -465,9 +470,22 @@ impl<'a> LogOverview<'a> {
             signed(offset.0)
         );
         let unread = bar.with_min_x(x).with_max_x(bar.right().max(pole.right()));
-        group_link(ui, view, banner, ("flag", index.0), group, &name);
-        let name = format!("What {group} has yet to read in partition {index}");
-        group_link(ui, view, unread, ("unread", index.0), group, &name);
+        let unread_name = format!("What {group} has yet to read in partition {index}");
+        group_link(ui, view, unread, ("unread", index.0), group, &unread_name);
+        let flag = ui.interact(
+            banner,
+            ui.scope_id().with(("flag", index.0)),
+            Sense::click_and_drag(),
+        );
+        flag.widget_info(|| WidgetInfo::labeled(Role::Link, true, &name));
+        GrabbedFlag::offer(view, flag, group, index, &name);
+
+        if let Some(flag) = GrabbedFlag::dragged(ui.ctx()).filter(|flag| flag.partition == index) {
+            let log = (self.facts.topic.name.as_str(), partition);
+            let offset_at = |x| self.offset_at(partition, x);
+            let x_of = |offset| self.x_of(partition, offset);
+            flag.follow_pointer(ui, view, log, pole.y_range(), offset_at, x_of);
+        }
     }
 
     /// Draws the newest records as cells, and returns the one under the pointer.

@@ -4,6 +4,7 @@
 //! records that are drawn are requested for the snapshots.
 
 mod cleaning;
+mod flag_drag;
 mod isolation_selector;
 mod list;
 mod log;
