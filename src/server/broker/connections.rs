@@ -15,6 +15,7 @@ use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::config::{ConnectionIdentity, ConnectionInfo};
 use crate::event_rate::EventRateLimiter;
+use crate::partition_key::PartitionKey;
 use crate::principal::KafkaPrincipal;
 use crate::read_tracker::ReadTracker;
 use crate::request::RequestContext;
@@ -230,6 +231,14 @@ impl ConnectionTable {
         self.close_event_limiter.admit(now, cause)
     }
 
+    /// Keeps a group's reset from counting as a consumer's retry.
+    pub fn forget_repeated_fetches(&mut self, key: PartitionKey) {
+        for connection in self.open.values_mut() {
+            connection.reads.forget_repeats(key);
+        }
+        self.open_snapshots = None;
+    }
+
     pub fn count(&self) -> usize {
         self.open.len()
     }
@@ -380,6 +389,11 @@ impl ConnectionRecord {
     /// Whether this is an external client, neither klar's own nor another broker.
     pub fn is_external_client(&self) -> bool {
         !self.is_own_client() && !self.is_from_broker()
+    }
+
+    /// The client's address as Kafka writes it: `/127.0.0.1`.
+    pub fn client_host(&self) -> String {
+        format!("/{}", self.info.peer.ip().to_canonical())
     }
 
     pub fn client_id(&self) -> &str {

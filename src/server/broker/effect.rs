@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, ConnectionId};
 use klar_model::EventKind;
+use klar_state::group::{AppliedReset, LiveResetError};
 use klar_storage::CleanerRun;
 
 /// The purpose of a connection to another broker. Each purpose has its own connection, so that a long poll on one never
@@ -64,6 +65,11 @@ pub enum BrokerEffect {
     },
     /// The compaction requested through `request_compaction` with this token is complete.
     Compacted { token: u64, saved_bytes: u64 },
+    /// The result of the `reset_group` call with this token.
+    GroupReset {
+        token: u64,
+        result: Result<AppliedReset, LiveResetError>,
+    },
     /// An event to report.
     Event(EventKind),
 }

@@ -7,6 +7,7 @@ use klar_base::wall_clock::WallOffset;
 use klar_model::{AuthorizerSettings, CloseReason, EventKind, LoginFailure};
 use klar_protocol::WireReader;
 use klar_protocol::request::decode_header;
+use klar_state::group::ResetOffset;
 use klar_state::quorum::QuorumChannel;
 use klar_storage::CleanerRun;
 use klar_traffic::{InjectedError, MessageFormat};
@@ -14,8 +15,10 @@ use klar_traffic::{InjectedError, MessageFormat};
 use crate::api::sasl::{fail_login, handle_bare_token};
 use crate::config::{ConnectionIdentity, ConnectionInfo};
 use crate::control_steps::quorum_log::on_quorum_request_failed;
+use crate::coordinator_steps::live_resets::begin_live_reset;
 use crate::dispatch::dispatch_request;
 use crate::effect::{BrokerEffect, PeerChannel};
+use crate::fetch_watch::FetchEvidence;
 use crate::parked::ParkedRequest;
 use crate::peer_responses::{receive_peer_frame, route_peer_failure};
 use crate::principal::KafkaPrincipal;
@@ -227,6 +230,33 @@ impl Broker {
         self.change_count += 1;
         after_input(self, now);
         begun
+    }
+
+    /// Writes a group's offsets and removes its members, in one step. A [`BrokerEffect::GroupReset`] with this token
+    /// follows, from this call or a later one.
+    pub fn reset_group(&mut self, now: Time, token: u64, group: &str, offsets: &[ResetOffset]) {
+        if let Err(error) = begin_live_reset(self, now, token, group, offsets) {
+            let result = Err(error);
+            self.node
+                .effects
+                .push(BrokerEffect::GroupReset { token, result });
+        }
+        self.change_count += 1;
+        after_input(self, now);
+    }
+
+    /// Returns where clients have fetched these partitions since the first call with this `id`. Call it before a
+    /// group's reset, and then at least once a minute.
+    pub fn watch_fetches(
+        &mut self,
+        now: Time,
+        id: u64,
+        group: &str,
+        targets: &[ResetOffset],
+    ) -> FetchEvidence {
+        let (image, connections) = (&self.node.image, &mut self.connections);
+        self.fetch_watches
+            .poll_watch(now, image, connections, (id, group), targets)
     }
 
     /// Turns the authorizer on or off, or changes its settings, for all requests from now on. The ACLs are kept.

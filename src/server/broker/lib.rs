@@ -11,7 +11,7 @@
 //! 2. What every part may use: `node` (settings, the applied metadata, the disk) with `peers` and `loopback`.
 //! 3. The parts, which own their state and their methods: `control/` (quorum and controller), `replicas/` (partitions and their
 //!    logs), `coordinators/` (groups and transactions), `txn_verification`, `connections`, `read_tracker`, `fetch_sessions`, `authorizer`, `timers`,
-//!    `share_partitions/` and `share_sessions` (a leader's side of share groups),
+//!    `fetch_watch`, `share_partitions/` and `share_sessions` (a leader's side of share groups),
 //!    `parked/` (requests that wait), `quotas/` and `snapshot/` (snapshots for the window).
 //! 4. `state`: the [`Broker`] that holds the parts.
 //! 5. Functions that coordinate several parts: `responses`, `control_steps/`, `coordinator_steps/`, the ACL checks in
@@ -48,6 +48,7 @@ mod dispatch;
 pub mod effect;
 mod event_rate;
 mod fetch_sessions;
+mod fetch_watch;
 mod inputs;
 mod loopback;
 mod node;
@@ -81,6 +82,8 @@ pub use config::{
 };
 pub use connections::MAX_CONNECTIONS_IN_SNAPSHOT;
 pub use event_rate::EventRateLimiter;
+pub use fetch_watch::{FetchEvidence, WatchedFetch, WatchedOffsetFetch};
+pub use klar_state::group::{AppliedReset, LiveResetError, RemovedMember, ResetOffset};
 pub use klar_state::metadata::security_configs;
 pub use klar_state::metadata::{
     BrokerSettings, RACKS_SETTING, ignored_with_reasons, is_broker_config, parse_racks,

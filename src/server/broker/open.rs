@@ -147,8 +147,7 @@ impl Broker {
         }
         let number = |name| settings.number(&MetadataImage::default(), name);
         let slots = number("max.incremental.fetch.session.cache.slots");
-        let timers = BrokerTimers::new(now, number);
-        let quotas = QuotaEnforcer::new(number);
+        let (timers, quotas) = (BrokerTimers::new(now, number), QuotaEnforcer::new(number));
         let fresh = metadata_log.log().log_end() == Offset::ZERO && recovered.truncated_bytes == 0;
         let clean = last_run.clean || fresh;
         let unfinished = std::mem::take(&mut last_run.failed_deletions);
@@ -185,6 +184,7 @@ impl Broker {
             timers,
             quotas,
             reported_topic_limit: false,
+            fetch_watches: Default::default(),
             wrote_metadata: false,
             totals: ClusterTotals::default(),
             change_count: 1,

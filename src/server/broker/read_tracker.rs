@@ -149,6 +149,12 @@ impl ReadTracker {
         }
     }
 
+    pub fn forget_repeats(&mut self, key: PartitionKey) {
+        if let Some(tracked) = self.reads.get_mut(&key) {
+            (tracked.read.repeated, tracked.last_delivered) = (None, None);
+        }
+    }
+
     pub fn on_out_of_range(&mut self, key: PartitionKey, offset: Offset) {
         if has_room(&self.out_of_range, key, MAX_REPORTED_READS) {
             self.out_of_range.entry(key).or_insert(offset);

@@ -13,6 +13,7 @@ use crate::control_steps::quorum_log::check_delayed_metadata_fetches;
 use crate::control_steps::registration::{resign_quorum_if_stopping, send_controller_requests};
 use crate::control_steps::snapshots::write_metadata_snapshot_if_due;
 use crate::coordinator_steps::groups::drive_groups;
+use crate::coordinator_steps::live_resets::complete_live_resets;
 use crate::coordinator_steps::share_groups::drive_share_operations;
 use crate::coordinator_steps::share_state::{
     create_share_state_topic_if_needed, send_share_state_requests,
@@ -103,6 +104,7 @@ fn drive_coordinators(broker: &mut Broker, now: Time) {
         }
     }
     drive_share_operations(broker, now);
+    complete_live_resets(broker, now);
     send_committed_coordinator_responses(broker);
 }
 

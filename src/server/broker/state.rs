@@ -15,6 +15,7 @@ use crate::coordinators::share_state::ShareCoordinator;
 use crate::coordinators::transactions::TxnCoordinator;
 use crate::coordinators::waits::CoordinatorWaits;
 use crate::fetch_sessions::FetchSessionCache;
+use crate::fetch_watch::FetchWatches;
 use crate::node::BrokerNode;
 use crate::parked::ParkedRequests;
 use crate::quotas::QuotaEnforcer;
@@ -32,6 +33,7 @@ pub struct Broker {
     pub(crate) connections: ConnectionTable,
     pub(crate) parked: ParkedRequests,
     pub(crate) sessions: FetchSessionCache,
+    pub(crate) fetch_watches: FetchWatches,
     pub(crate) shares: SharePartitionLeader,
     pub(crate) quotas: QuotaEnforcer,
     pub(crate) groups: GroupCoordinator,

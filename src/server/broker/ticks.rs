@@ -41,6 +41,7 @@ impl Broker {
         if self.timers.maintenance <= now {
             self.timers.maintenance = now.plus_ms(MAINTENANCE_INTERVAL_MS);
             check_disk(self, now);
+            self.fetch_watches.expire_watches(now);
             let may_delete = !self.control.metadata_may_be_lost(&self.node);
             self.replicas
                 .run_maintenance(&mut self.node, now, may_delete);

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use klar_broker::{Broker, BrokerConfig};
+use klar_broker::{Broker, BrokerConfig, FetchEvidence, ResetOffset};
 use klar_connection::TlsServer;
 use klar_model::{AuthorizerSettings, SnapshotFocus};
 use klar_storage::{Disk, MemoryDisk, MemoryFiles, SyncMarks, SyncTrackingDisk, UnsyncedFiles};
@@ -22,7 +22,7 @@ use tokio::time::timeout;
 
 use super::cleaner::{self, CleanerQueue, CleaningJobReceiver};
 use super::clock::{ClusterClock, TimeScale};
-use super::driver::BrokerDriver;
+use super::driver::{BrokerDriver, ResetResultSender};
 use super::flush::{FlushResult, FlushThread};
 use super::handshake::HandshakePolicy;
 use super::identity_proof::ProofTime;
@@ -155,6 +155,19 @@ pub enum BrokerThreadCommand {
     Compact {
         topic: Option<String>,
         saved: oneshot::Sender<Result<u64, String>>,
+    },
+    /// Write a group's offsets and remove its members in one step, and reply once that is committed.
+    ResetGroup {
+        group: String,
+        offsets: Vec<ResetOffset>,
+        done: ResetResultSender,
+    },
+    /// Reply with the result of [`Broker::watch_fetches`].
+    WatchFetches {
+        id: u64,
+        group: String,
+        targets: Vec<ResetOffset>,
+        seen: oneshot::Sender<FetchEvidence>,
     },
     /// Turn the authorizer on or off, and reply once that applies.
     SetAuthorizer {
@@ -468,6 +481,22 @@ async fn handle_commands(
                 if let Ok(begun) = begun {
                     driver.cleaner.register_waiter(begun, saved);
                 }
+            }
+            Some(BrokerThreadCommand::ResetGroup {
+                group,
+                offsets,
+                done,
+            }) => driver.reset_group(&group, &offsets, done),
+            Some(BrokerThreadCommand::WatchFetches {
+                id,
+                group,
+                targets,
+                seen,
+            }) => {
+                let evidence =
+                    driver.drive(|broker, now| broker.watch_fetches(now, id, &group, &targets));
+                // The requester may have stopped waiting.
+                let _ = seen.send(evidence.unwrap_or_default());
             }
             Some(BrokerThreadCommand::SetAuthorizer { settings, applied }) => {
                 if driver

@@ -13,10 +13,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, Time};
 use klar_broker::effect::BrokerEffect;
-use klar_broker::{Broker, ConnectionInfo, EventRateLimiter};
+use klar_broker::{
+    AppliedReset, Broker, ConnectionInfo, EventRateLimiter, LiveResetError, ResetOffset,
+};
 use klar_model::EventKind;
 use tokio::sync::Notify;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 use super::cleaner::CleanerQueue;
 use super::clock::{self, ClusterClock};
@@ -32,6 +34,8 @@ use super::slot::{ConnectionSlot, SlotResponse};
 use super::snapshots::SnapshotScheduler;
 use super::stalls::StallWatch;
 use super::{BrokerExit, BrokerThreadEvent, ReportSender, crash_message};
+
+pub type ResetResultSender = oneshot::Sender<Result<AppliedReset, LiveResetError>>;
 
 /// A broker and the resources of its thread.
 pub struct BrokerDriver {
@@ -52,6 +56,8 @@ pub struct BrokerDriver {
     /// Limits the events about refused connections.
     refusals: RefCell<EventRateLimiter>,
     next_connection: Cell<u64>,
+    reset_waiters: RefCell<HashMap<u64, ResetResultSender>>,
+    next_reset: Cell<u64>,
     finished: Cell<bool>,
     /// How many brokers must be live before this one reports that it has joined; 0 when no report is expected.
     expected_brokers: Cell<usize>,
@@ -117,6 +123,8 @@ impl BrokerDriver {
                 crash: CrashSignal::default(),
                 refusals: RefCell::default(),
                 next_connection: Cell::new(1),
+                reset_waiters: RefCell::default(),
+                next_reset: Cell::new(0),
                 finished: Cell::new(false),
                 expected_brokers: Cell::new(0),
                 shutdown_allowed: Notify::new(),
@@ -173,6 +181,13 @@ impl BrokerDriver {
                 Err(BrokerDown)
             }
         }
+    }
+
+    /// Begins a live reset. If the broker goes down first, `done` is dropped with the driver.
+    pub fn reset_group(&self, group: &str, offsets: &[ResetOffset], done: ResetResultSender) {
+        let token = self.next_reset.replace(self.next_reset.get() + 1);
+        self.reset_waiters.borrow_mut().insert(token, done);
+        let _ = self.drive(|broker, now| broker.reset_group(now, token, group, offsets));
     }
 
     /// Requests a report once this broker, and `expected_brokers` in all, are live.
@@ -434,6 +449,12 @@ impl BrokerDriver {
                 cleaning,
                 bytes_per_s,
             } => self.cleaner.enqueue(cleaning, bytes_per_s),
+            BrokerEffect::GroupReset { token, result } => {
+                if let Some(done) = self.reset_waiters.borrow_mut().remove(&token) {
+                    // The requester may have stopped waiting.
+                    let _ = done.send(result);
+                }
+            }
             BrokerEffect::Compacted { token, saved_bytes } => {
                 self.cleaner.complete(token, saved_bytes)
             }

@@ -94,6 +94,7 @@ impl Drive {
                     BrokerEffect::Reply { .. }
                     | BrokerEffect::NoReply { .. }
                     | BrokerEffect::Compacted { .. }
+                    | BrokerEffect::GroupReset { .. }
                     | BrokerEffect::Event(_) => {}
                 }
             }

@@ -78,6 +78,10 @@ pub(super) fn handle(
         let (topics, error_code) = match result {
             Ok((topics, barrier)) => {
                 track_fresh_starts(broker, context, &group.group_id, &topics);
+                if let Some(client) = broker.connections.get(context.connection) {
+                    let watches = &mut broker.fetch_watches;
+                    watches.on_offset_fetch(context.now, client, &group.group_id);
+                }
                 barriers.push(barrier);
                 (topics, 0)
             }

@@ -61,7 +61,7 @@ pub(crate) fn update_group_shard(
     let unique_id = broker.node.rng.random();
     let connection = broker.connections.get(context.connection);
     let client_id = connection.map(|c| c.client_id().to_owned());
-    let host = connection.map(|c| format!("/{}", c.info.peer.ip().to_canonical()));
+    let host = connection.map(|connection| connection.client_host());
     let access = broker.authorizer.access_of(&broker.node.image, context);
     let caller = GroupCaller {
         now: context.now,

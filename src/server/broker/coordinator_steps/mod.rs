@@ -2,6 +2,7 @@
 
 pub(crate) mod groups;
 pub(crate) mod internal_topics;
+pub(crate) mod live_resets;
 pub(crate) mod share_groups;
 pub(crate) mod share_state;
 pub(crate) mod transactions;

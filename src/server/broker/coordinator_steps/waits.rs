@@ -89,7 +89,7 @@ pub(crate) fn respond_once_committed(
 }
 
 /// The deadline for committing what a response reveals.
-fn coordinator_commit_deadline(node: &BrokerNode, now: Time) -> Time {
+pub(super) fn coordinator_commit_deadline(node: &BrokerNode, now: Time) -> Time {
     let settings = &node.settings;
     now.plus_ms(settings.number(&node.image, "offsets.commit.timeout.ms"))
 }

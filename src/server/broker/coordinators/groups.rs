@@ -14,7 +14,7 @@ use klar_base::ids::{ProducerId, Time};
 use klar_base::plants::{PlantedBug, is_planted};
 use klar_model::EventKind;
 use klar_state::group::{
-    GroupError, GroupNotice, GroupOutput, GroupRecord, GroupShard, OFFSETS_TOPIC,
+    AppliedReset, GroupError, GroupNotice, GroupOutput, GroupRecord, GroupShard, OFFSETS_TOPIC,
 };
 
 use super::loading::{CoordinatorShards, ShardPhase, ShardState};
@@ -35,6 +35,16 @@ pub(crate) struct GroupCoordinator {
     pub unshown: bool,
     /// Deleted topics whose committed offsets have yet to be removed.
     pub deleted_topics: BTreeSet<String>,
+    pub resets: Vec<UncommittedReset>,
+}
+
+/// A live reset whose batch is not committed yet.
+#[derive(Debug)]
+pub(crate) struct UncommittedReset {
+    pub token: u64,
+    pub applied: AppliedReset,
+    pub barrier: CommitBarrier,
+    pub deadline: Time,
 }
 
 /// Why this broker cannot handle a coordinator request now.
@@ -81,6 +91,10 @@ impl ShardState for GroupShard {
     const TOPIC: &'static str = OFFSETS_TOPIC;
     const SUBJECT: &'static str = "groups";
 
+    fn begin_batch(&mut self, time: Time) {
+        self.begin_loaded_batch(time);
+    }
+
     fn replay(
         &mut self,
         key: &[u8],
@@ -91,7 +105,7 @@ impl ShardState for GroupShard {
             Ok(Some(GroupRecord::Offset { .. })) if is_planted(PlantedBug::ForgetsOffsets) => {}
             Ok(Some(mut read)) => {
                 read.convert_timestamps(to_cluster_ms);
-                self.apply(&read);
+                self.apply_loaded(&read);
             }
             // The record is of another type.
             Ok(None) => {}
@@ -203,7 +217,7 @@ impl GroupCoordinator {
         // A rebalance must not be split over two batches; offsets may be, because each stands alone.
         let may_end = |next: usize| {
             let offset = matches!(records.get(next), Some(GroupRecord::Offset { .. }));
-            offset || decision_ends.binary_search(&next).is_ok()
+            (offset && !output.is_one_batch) || decision_ends.binary_search(&next).is_ok()
         };
         let coordinator = self.shards.by_partition.get(&index);
         let (key, epoch) = coordinator
@@ -267,7 +281,8 @@ impl GroupCoordinator {
 
     /// When the group coordinator next has timed work.
     pub(crate) fn groups_wakeup(&self) -> Option<Time> {
-        self.shards.next_shard_wakeup()
+        let deadlines = self.resets.iter().map(|reset| reset.deadline);
+        deadlines.chain(self.shards.next_shard_wakeup()).min()
     }
 }
 

@@ -19,7 +19,7 @@ pub(crate) mod epoch_recovery;
 pub(crate) mod group_config;
 pub(crate) mod group_responses;
 pub(crate) mod groups;
-mod loading;
+pub(crate) mod loading;
 pub(crate) mod lookup;
 mod markers;
 pub(crate) mod share_messages;

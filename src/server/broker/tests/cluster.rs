@@ -9,7 +9,8 @@ use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_base::wall_clock::WallOffset;
 use klar_broker::effect::{BrokerEffect, PeerChannel};
 use klar_broker::{
-    Broker, BrokerConfig, BrokerListener, BrokerStateSnapshot, ConnectionIdentity, ConnectionInfo,
+    AppliedReset, Broker, BrokerConfig, BrokerListener, BrokerStateSnapshot, ConnectionIdentity,
+    ConnectionInfo, LiveResetError,
 };
 use klar_model::{Durability, EventKind, SnapshotFocus, TopicSnapshot};
 use klar_protocol::messages::create_topics::{
@@ -58,6 +59,7 @@ pub struct TestCluster {
     wall_offset: WallOffset,
     /// The events that each broker emitted.
     pub emitted: Vec<(BrokerId, EventKind)>,
+    pub resets: Vec<Result<AppliedReset, LiveResetError>>,
     /// A broker whose syncs fail for files whose path contains this text.
     pub failing_syncs: Option<(BrokerId, &'static str)>,
     /// Milliseconds that every sync takes.
@@ -85,6 +87,7 @@ impl TestCluster {
             now: START,
             wall_offset: WallOffset::ZERO,
             emitted: Vec::new(),
+            resets: Vec::new(),
             failing_syncs: None,
             sync_ms: 1,
             nodes: BTreeMap::new(),
@@ -312,6 +315,7 @@ impl TestCluster {
                     self.schedule(1, ScheduledEvent::Cleaned(id, seed, cleaning));
                 }
                 BrokerEffect::Compacted { .. } => {}
+                BrokerEffect::GroupReset { result, .. } => self.resets.push(result),
                 BrokerEffect::Event(kind) => self.emitted.push((id, kind)),
             }
         }

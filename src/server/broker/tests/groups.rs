@@ -90,7 +90,7 @@ pub fn find() -> FindCoordinatorRequest {
 
 impl TestCluster {
     /// Three brokers with a topic, and the broker that coordinates the group.
-    fn with_group() -> (TestCluster, BrokerId) {
+    pub fn with_group() -> (TestCluster, BrokerId) {
         let mut cluster = TestCluster::new(3, Durability::Os);
         cluster.wait_until_all_live();
         cluster.create(BrokerId(1), "orders", 3);
@@ -98,7 +98,7 @@ impl TestCluster {
         (cluster, coordinator)
     }
 
-    fn coordinator(&mut self, at: BrokerId) -> BrokerId {
+    pub fn coordinator(&mut self, at: BrokerId) -> BrokerId {
         let client = self.connect(at);
         let answer: FindCoordinatorResponse = ask!(
             self,
@@ -113,7 +113,7 @@ impl TestCluster {
         BrokerId(found.node_id)
     }
 
-    fn commit(&mut self, client: Client, request: &OffsetCommitRequest) -> i16 {
+    pub fn commit(&mut self, client: Client, request: &OffsetCommitRequest) -> i16 {
         let request = request.clone();
         let answer: OffsetCommitResponse =
             ask!(self, client, OffsetCommit, 9, request, OffsetCommitResponse);
@@ -121,7 +121,7 @@ impl TestCluster {
     }
 
     /// Error of the group, and what is committed.
-    fn committed(&mut self, client: Client) -> (i16, i64) {
+    pub fn committed(&mut self, client: Client) -> (i16, i64) {
         let answer: OffsetFetchResponse = ask!(
             self,
             client,
@@ -137,7 +137,7 @@ impl TestCluster {
     }
 
     /// A member of generation 1 that is assigned everything.
-    fn member(&mut self, at: BrokerId) -> String {
+    pub fn member(&mut self, at: BrokerId) -> String {
         let client = self.connect(at);
         let answer: JoinGroupResponse = ask!(
             self,

@@ -34,6 +34,7 @@ mod groups;
 mod hostile;
 mod limits;
 mod listeners;
+mod live_resets;
 mod lost_epochs;
 mod lost_replicas;
 mod markers;

@@ -119,6 +119,10 @@ impl GroupShard {
             Some(GroupKind::Classic(classic)) if joins && classic.members.is_empty() => &none,
             None if joins && self.groups.len() < MAX_GROUPS => &none,
             None if joins => return Err(GroupError::NotAvailable),
+            // A classic member rejoined first and converted the group. GROUP_ID_NOT_FOUND would be fatal to this one.
+            _ if !joins && self.was_removed_by_reset(name, caller) => {
+                return Err(GroupError::UnknownMember);
+            }
             _ => return Err(GroupError::GroupNotFound),
         };
         let resolved = group.resolve_member(caller, request, owned.as_ref())?;

@@ -14,7 +14,7 @@
 //! Reading order: `record` (what is written), `shard`, `kind`, `offsets`, `pending`, `commit_rules`, `classic*`
 //! (JoinGroup, SyncGroup, Heartbeat, LeaveGroup), `consumer*` and `assignor` (ConsumerGroupHeartbeat: the consumer
 //! protocol, KIP-848; `consumer_classic` and `consumer_migration` handle both protocols in one group), `listing`
-//! (ListGroups, DescribeGroups), `share*` (share groups, KIP-932).
+//! (ListGroups, DescribeGroups), `live_reset`, `share*` (share groups, KIP-932).
 
 mod assignor;
 mod classic;
@@ -34,6 +34,7 @@ mod consumer_record;
 mod error;
 mod kind;
 mod listing;
+mod live_reset;
 mod offsets;
 mod output;
 mod partitions;
@@ -45,6 +46,7 @@ mod share;
 mod share_heartbeat;
 mod share_record;
 mod share_state_tracking;
+mod stale_owners;
 mod stall;
 mod timers;
 mod topic_pattern;
@@ -66,6 +68,7 @@ pub use consumer_record::{
 pub use error::GroupError;
 pub use kind::{GroupEntry, GroupKind};
 pub use listing::{DescribedGroup, DescribedMember, ListedGroup};
+pub use live_reset::{AppliedReset, LiveResetError, RemovedMember, ResetOffset};
 pub use offsets::{CommittedOffset, OffsetTable, PartitionCommit};
 pub use output::{GroupCaller, GroupNotice, GroupOutput, GroupReply, ProducerIdAndEpoch};
 pub use partitions::PartitionSet;

@@ -164,6 +164,11 @@ impl GroupShard {
             (None, _) if is_full => Err(GroupError::NotAvailable),
             (None, _) => identity.validate_group_creation(),
         };
+        let allowed = allowed.and_then(|()| match self.groups.get(group) {
+            Some(group) => group.check_reset_fence(caller, identity, producer.is_some()),
+            None => Ok(()),
+        });
+
         let mut results = Vec::with_capacity(offsets.len());
         for one in offsets {
             if let Err(error) = allowed {

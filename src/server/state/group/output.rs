@@ -67,6 +67,8 @@ pub struct GroupOutput {
     pub records: Vec<GroupRecord>,
     /// The indexes in `records` at which decisions end. The records of one decision are appended atomically.
     pub decision_ends: Vec<usize>,
+    /// Whether even the offsets among the records must be appended atomically.
+    pub is_one_batch: bool,
     /// Each is sent once everything appended so far is committed.
     pub replies: Vec<(ConnectionId, GroupReply)>,
     pub events: Vec<GroupNotice>,

@@ -15,6 +15,7 @@ use super::classic_join::JoinAttempt;
 use super::classic_leave::LeavingMember;
 use super::consumer::{ConsumerGroup, ConsumerMember};
 use super::kind::{GroupEntry, GroupKind};
+use super::live_reset::ReplayedBatch;
 use super::output::{GroupCaller, GroupContext, GroupOutput, GroupReply};
 use super::record::GroupRecord;
 use super::share::ShareGroup;
@@ -132,6 +133,7 @@ pub struct GroupShard {
     pub(super) transactions: BTreeMap<ProducerId, BTreeSet<String>>,
     /// Grows with every change of topics. Groups that have not looked at them yet have seen 0.
     topics_version: u64,
+    pub(super) replayed: ReplayedBatch,
 }
 
 impl GroupShard {
@@ -145,6 +147,7 @@ impl GroupShard {
             revision: 0,
             transactions: BTreeMap::new(),
             topics_version: 1,
+            replayed: ReplayedBatch::default(),
         }
     }
 
@@ -368,9 +371,12 @@ impl GroupShard {
         version: i16,
     ) -> GroupOutput {
         let mut output = GroupOutput::default();
+        let is_stale = self.has_stale_claim(caller, request);
         let joined = self.try_join(&mut output, caller, request, version);
         if let Err((error, id)) = joined {
             output.reply(caller.connection, GroupReply::JoinFailed(error, id));
+        } else if is_stale {
+            self.mark_stale_owner(request);
         }
         output
     }
@@ -430,6 +436,10 @@ impl GroupShard {
     }
 
     pub fn sync(&mut self, caller: &GroupCaller, request: &SyncGroupRequest) -> GroupOutput {
+        if let Some(output) = self.remove_stale_owner(caller, request) {
+            return output;
+        }
+
         let mut output = GroupOutput::default();
         let (now, topics, name) = (caller.now, caller.topics, &request.group_id);
         let synced = self.with_consumer_group(now, topics, name, &mut output, |group, context| {

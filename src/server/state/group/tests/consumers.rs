@@ -120,6 +120,11 @@ fn topic_id(name: &str) -> TopicId {
     TopicId(id)
 }
 
+/// Metadata with a topic `t` of one partition.
+pub(super) fn image_with_topic() -> MetadataImage {
+    ConsumerFixture::new(1).topics
+}
+
 fn some(topic: &str, indexes: &[i32]) -> PartitionSet {
     let id = topic_id(topic);
     indexes.iter().map(|index| (id, *index)).collect()

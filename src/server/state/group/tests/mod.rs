@@ -2,6 +2,7 @@
 
 mod classic;
 mod consumers;
+mod live_reset;
 mod offsets;
 mod replay;
 mod statics;
@@ -12,7 +13,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, ProducerId};
 use klar_protocol::WireWriter;
-use klar_protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
+use klar_protocol::messages::consumer_protocol_subscription::{self, ConsumerProtocolSubscription};
 use klar_protocol::messages::heartbeat::HeartbeatRequest;
 use klar_protocol::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
 use klar_protocol::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
@@ -59,6 +60,8 @@ pub(super) struct Client {
     pub generation: i32,
     pub topics: &'static [&'static str],
     pub assignors: &'static [&'static str],
+    /// The partitions of `t` that it claims when it joins.
+    pub owned: &'static [i32],
 }
 
 impl Client {
@@ -78,11 +81,16 @@ impl Client {
                 .iter()
                 .map(|topic| (*topic).to_owned())
                 .collect(),
+            owned_partitions: vec![consumer_protocol_subscription::TopicPartition {
+                topic: "t".to_owned(),
+                partitions: self.owned.to_vec(),
+            }],
             ..ConsumerProtocolSubscription::default()
         };
+        let version = u8::from(!self.owned.is_empty());
         let mut writer = WireWriter::new();
-        subscription.encode(&mut writer, 0).unwrap();
-        let mut bytes = vec![0, 0];
+        subscription.encode(&mut writer, version.into()).unwrap();
+        let mut bytes = vec![0, version];
         bytes.extend_from_slice(&writer.finish_value());
         bytes.into()
     }

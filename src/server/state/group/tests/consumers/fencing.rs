@@ -262,3 +262,53 @@ fn a_stall_of_the_coordinator_extends_sessions_by_its_length() {
     fixture.advance_ms(1);
     assert!(fixture.shard.groups().is_empty());
 }
+
+#[test]
+fn a_live_reset_fences_old_commits_even_after_a_rejoin_with_the_same_id() {
+    for fresh in [Consumer::new("a"), Consumer::static_member("a", "i")] {
+        let (mut fixture, mut old) = (ConsumerFixture::new(1), fresh.clone());
+        fixture.settle(std::slice::from_mut(&mut old));
+
+        let mut successor = fixture.reload();
+        let (now, offsets) = (fixture.now, super::super::live_reset::target(0, Some(2)));
+        let reset = fixture
+            .shard
+            .reset_live(now, &fixture.topics, "g", &offsets);
+        successor.begin_loaded_batch(now);
+        for record in &reset.unwrap().1.records {
+            successor.apply_loaded(record);
+        }
+
+        for _ in ["first coordinator", "successor"] {
+            for epoch in [old.epoch, 0, -1] {
+                assert_eq!(fixture.commit(&old, epoch), Err(GroupError::UnknownMember));
+            }
+            fixture.settle(&mut [fresh.clone()]);
+            for epoch in [old.epoch, 0, -1] {
+                let late = fixture.commit(&old, epoch);
+                assert_eq!(late, Err(GroupError::StaleMemberEpoch));
+            }
+            assert_eq!(fixture.committed(), Some(2));
+            std::mem::swap(&mut fixture.shard, &mut successor);
+        }
+    }
+}
+
+#[test]
+fn a_removed_member_may_rejoin_although_the_reset_group_has_become_classic() {
+    let (mut fixture, mut old) = (ConsumerFixture::new(1), [Consumer::new("a")]);
+    fixture.settle(&mut old);
+
+    let (now, offsets) = (fixture.now, super::super::live_reset::target(0, Some(2)));
+    let (shard, topics) = (&mut fixture.shard, &fixture.topics);
+    let (applied, mut output) = shard.reset_live(now, topics, "g", &offsets).unwrap();
+    shard.with_group(now, "g", &mut output, |group, context| {
+        group.empty_to_classic(context, applied.generation)
+    });
+
+    assert_eq!(
+        fixture.heartbeat(&mut old[0]),
+        Err(GroupError::UnknownMember)
+    );
+    fixture.settle(&mut [Consumer::new("a")]);
+}

@@ -1,0 +1,95 @@
+//! Live resets on whole brokers: when they are confirmed, what the next coordinator knows, and the fetch evidence.
+
+use klar_base::ids::{BrokerId, Offset};
+use klar_broker::{LiveResetError, ResetOffset};
+use klar_protocol::{ApiKey, ErrorCode};
+
+use super::cluster::TestCluster;
+use super::groups::{commit_request, fetch_offsets};
+
+fn target(offset: i64) -> [ResetOffset; 1] {
+    [ResetOffset {
+        topic: "orders".to_owned(),
+        partition: 0,
+        offset: Some(Offset(offset)),
+    }]
+}
+
+fn reset(cluster: &mut TestCluster, at: BrokerId, offsets: &[ResetOffset]) {
+    cluster.with(at, |broker, now| broker.reset_group(now, 0, "g", offsets));
+}
+
+#[test]
+fn c5_a_reset_and_its_fence_survive_the_coordinator() {
+    let (mut cluster, coordinator) = TestCluster::with_group();
+    let other = BrokerId(coordinator.0 % 3 + 1);
+    let (member, client) = (cluster.member(coordinator), cluster.connect(coordinator));
+    assert_eq!(cluster.commit(client, &commit_request(5, &member, 1)), 0);
+
+    reset(&mut cluster, other, &target(2));
+    reset(&mut cluster, coordinator, &target(2));
+    cluster.post(client, ApiKey::OffsetFetch, 9, |writer| {
+        fetch_offsets().encode(writer, 9).unwrap();
+    });
+    assert!(!cluster.has_response(client), "it is not replicated yet");
+    assert_eq!(cluster.resets, [Err(LiveResetError::NotCoordinator)]);
+    cluster.wait_for("the result", |cluster| cluster.resets.len() == 2);
+    assert_eq!(cluster.resets[1].as_ref().unwrap().replaced, target(5));
+
+    cluster.kill(coordinator);
+    cluster.wait_for("a successor", |cluster| {
+        cluster.coordinator(other) != coordinator
+    });
+    let next = cluster.coordinator(other);
+    let client = cluster.connect(next);
+    cluster.wait_for("its groups", |cluster| cluster.committed(client).0 == 0);
+    for late in [commit_request(6, &member, 1), commit_request(6, "", -1)] {
+        let code = cluster.commit(client, &late);
+        assert_eq!(code, ErrorCode::UnknownMemberId.code());
+    }
+    assert_eq!(cluster.committed(client), (0, 2));
+}
+
+#[test]
+fn a_reset_that_is_not_replicated_is_not_confirmed() {
+    let (mut cluster, coordinator) = TestCluster::with_group();
+    cluster.member(coordinator);
+    for other in (1..=3).map(BrokerId).filter(|id| *id != coordinator) {
+        cluster.kill(other);
+    }
+
+    reset(&mut cluster, coordinator, &target(2));
+    cluster.wait_for("the result", |cluster| !cluster.resets.is_empty());
+    assert_eq!(cluster.resets, [Err(LiveResetError::Unconfirmed)]);
+}
+
+#[test]
+fn a_watch_sees_fetches_and_the_offset_fetches_after_the_reset_until_it_expires() {
+    let (mut cluster, id) = (TestCluster::standalone(), BrokerId(1));
+    cluster.wait_until_all_live();
+    cluster.create(id, "orders", 1);
+    cluster.coordinator(id);
+    let watch = |cluster: &mut TestCluster, offset: i64| {
+        let mut seen = None;
+        cluster.with(id, |broker, now| {
+            seen = Some(broker.watch_fetches(now, offset as u64, "g", &target(offset)));
+        });
+        seen.unwrap()
+    };
+
+    let (client, nothing) = (cluster.connect(id), watch(&mut cluster, 0));
+    cluster.committed(client);
+    reset(&mut cluster, id, &target(0));
+    assert_eq!(watch(&mut cluster, 0), nothing);
+
+    watch(&mut cluster, 1);
+    cluster.committed(client);
+    cluster.fetch(id, "orders");
+    let (seen, ahead) = (watch(&mut cluster, 0), watch(&mut cluster, 1));
+    assert!(seen.fetches[0].at_target >= Some(seen.offset_fetches[0].first));
+    assert_eq!(ahead.fetches[0].at_target, None);
+    assert_eq!(ahead.fetches[0].below_target, seen.fetches[0].at_target);
+
+    cluster.pass_ms(70_000);
+    assert_eq!(watch(&mut cluster, 0), nothing);
+}
