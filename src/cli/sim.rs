@@ -37,7 +37,7 @@ pub struct SimArguments {
     /// The first seed
     #[arg(long, value_name = "S", default_value_t = 1)]
     from: u64,
-    /// The workload: cluster, rot, replicas, groups, compaction, transactions,
+    /// The workload: cluster, rot, replicas, groups, resets, compaction, transactions,
     /// transactions-disk, shares, swarm, calm, kills, disk, net
     #[arg(long, value_name = "NAME", default_value = PROFILES[0].name, value_parser = parse_profile)]
     profile: SimProfile,

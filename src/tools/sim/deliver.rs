@@ -264,7 +264,7 @@ impl SimWorld {
 }
 
 /// The addresses that a broker sees for a connection.
-fn connection_facts(to: BrokerId, id: ConnectionId) -> ConnectionInfo {
+pub(super) fn connection_facts(to: BrokerId, id: ConnectionId) -> ConnectionInfo {
     let local = format!("127.0.0.1:{}", port(to));
     let peer = format!("127.0.0.1:{}", 20_000 + id.0 % 40_000);
     ConnectionInfo {

@@ -67,6 +67,7 @@ impl SimWorld {
         match effect {
             BrokerEffect::Reply { to, parts } => {
                 let frame = strip_length_prefix(parts);
+                self.check_late_commit(from, to, &frame);
                 if let Some(answer) = self.sniffer.on_response(to, &frame, &mut self.counters) {
                     self.trace.event(self.now, &[15, to.0], None, || {
                         format!(
@@ -120,6 +121,7 @@ impl SimWorld {
             }
             BrokerEffect::Clean { cleaning, .. } => self.queue_cleaning(from, cleaning),
             BrokerEffect::Compacted { .. } => self.counters.count("compacted when asked"),
+            BrokerEffect::GroupReset { token, result } => self.on_reset_result(token, result),
             BrokerEffect::Event(kind) => self.on_broker_event(from, &kind),
         }
     }
@@ -145,6 +147,9 @@ impl SimWorld {
                 unclean: true,
                 ..
             } => self.on_unclean_election((topic.clone(), *partition)),
+            EventKind::LeaderElected { topic, .. } if topic == OFFSETS_TOPIC => {
+                self.schedule_late_commits()
+            }
             EventKind::LogTruncated {
                 topic, partition, ..
             } => self.on_truncated(&(topic.clone(), *partition)),

@@ -175,6 +175,7 @@ impl SimWorld {
             }
             SimFault::Client { number } => self.replace_client(number),
             SimFault::Member { member, leaves } => self.end_member(member, leaves),
+            SimFault::LiveReset { .. } => self.reset_live(&fault),
             SimFault::DeleteRecords {
                 topic,
                 partition,

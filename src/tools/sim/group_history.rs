@@ -3,8 +3,10 @@
 //! C2: a partition's new owner starts reading at or after the last acknowledged commit. One owner's commits increase,
 //! and the next owner starts where they ended. A commit that lost its connection may take effect after a later one, as
 //! with any Kafka, and then the smaller one counts. C3: a partition has one owner per generation.
+//! C5: after a live reset, the group reads on from the target without a gap. This takes the place of C2.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use klar_base::ids::{Offset, PartitionIndex};
 
@@ -30,6 +32,10 @@ pub struct GroupHistory {
     /// The smallest offset of a generation whose commit got no response. It may take effect until that generation ends.
     doubtful: BTreeMap<(SimGroupId, SimPartitionId, u32), (i32, Offset)>,
     owners: BTreeMap<GroupGenerationKey, BTreeMap<(String, PartitionIndex), String>>,
+    /// The token of each group's latest live reset.
+    latest_resets: BTreeMap<SimGroupId, u64>,
+    /// For a confirmed reset, its generation and the offsets from its target to the furthest read since.
+    since_reset: BTreeMap<(SimGroupId, SimPartitionId), (i32, RangeInclusive<Offset>)>,
     readers: u32,
     /// Whether `__consumer_offsets` may have lost records in a permitted unclean election.
     pub unclean: bool,
@@ -77,6 +83,45 @@ impl GroupHistory {
         let other = |of: &SimGroupId, at: &SimPartitionId| (*of, *at) != (group, partition);
         self.accepted.retain(|(of, at, _), _| other(of, at));
         self.doubtful.retain(|(of, at, _), _| other(of, at));
+        self.since_reset.remove(&(group, partition));
+    }
+
+    /// A live reset was requested. Nothing is known of the group's offsets until it is confirmed.
+    pub fn begin_reset(&mut self, group: SimGroupId, token: u64) {
+        self.latest_resets.insert(group, token);
+        self.since_reset.retain(|(of, _), _| *of != group);
+    }
+
+    pub fn confirm_reset(
+        &mut self,
+        group: SimGroupId,
+        token: u64,
+        generation: i32,
+        targets: &BTreeMap<SimPartitionId, Offset>,
+    ) {
+        if self.latest_resets.get(&group) == Some(&token) {
+            for (&partition, &target) in targets {
+                self.since_reset
+                    .insert((group, partition), (generation, target..=target));
+            }
+        }
+    }
+
+    pub fn was_reset(&self, group: SimGroupId) -> bool {
+        self.latest_resets.contains_key(&group)
+    }
+
+    /// Records a poll up to `next` of a partition assigned in `generation`. If that was after a confirmed reset, returns
+    /// the offsets at which the poll may begin.
+    pub fn record_poll(
+        &mut self,
+        at: (SimGroupId, SimPartitionId),
+        generation: i32,
+        next: Offset,
+    ) -> Option<RangeInclusive<Offset>> {
+        let (reset_in, read) = self.since_reset.get_mut(&at)?;
+        let extended = *read.start()..=next.max(*read.end());
+        (generation > *reset_in).then(|| std::mem::replace(read, extended))
     }
 
     /// What the group has certainly committed in this era.

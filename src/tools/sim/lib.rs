@@ -32,6 +32,7 @@ mod history;
 mod invariants;
 mod isr_invariants;
 mod leader_terms;
+mod live_resets;
 mod member;
 mod node;
 mod payload;

@@ -57,6 +57,7 @@ pub(super) struct SimGroupMember {
 struct PartitionOwnership {
     /// The unique consumer id under which its polls are recorded.
     consumer_id: u32,
+    generation: i32,
     /// The acknowledged commit at the time of assignment. Reading must start at or after it.
     floor: Option<Offset>,
     /// The position after an out-of-range reset. Records staged before the reset come first.
@@ -317,6 +318,7 @@ impl SimGroupMember {
         let era = context.history.era;
         let ownership = PartitionOwnership {
             consumer_id,
+            generation: self.consumer.generation(),
             floor,
             begins_at: None,
             has_staged: false,
@@ -410,7 +412,21 @@ impl SimGroupMember {
             return;
         }
         ownership.begins_at = None;
-        if let Some(floor) = ownership.floor.take() {
+
+        let (at, groups) = ((self.group, *partition_id), &mut context.history.groups);
+        if let Some(allowed) = groups.record_poll(at, ownership.generation, fetched.next) {
+            context.counters.count("polls checked after a live reset");
+            if !allowed.contains(&fetched.from) && !context.history.is_exempt(*partition_id) {
+                let (group, from) = (self.group.0, fetched.from);
+                self.violations.push(format!(
+                    "C5: after its reset, group {group} reads {name} from {from}, not within {allowed:?}"
+));
+            }
+        }
+
+        if let Some(floor) = ownership.floor.take()
+            && !context.history.groups.was_reset(self.group)
+        {
             let kept = fetched.from >= floor || context.history.is_exempt(*partition_id);
             if !kept {
                 let (group, from) = (self.group.0, fetched.from);

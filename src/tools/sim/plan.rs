@@ -12,6 +12,7 @@ use rand::seq::IndexedRandom as _;
 
 use super::bit_rot;
 use super::full_disk;
+use super::live_resets;
 use super::plan_cluster;
 use super::plan_compaction;
 use super::plan_members;
@@ -59,6 +60,9 @@ pub fn plan(seed: u64, profile: &SimProfile) -> SimSchedule {
     schedule.faults = plan_faults(rng, profile, &schedule);
     let last_ms = schedule.length_ms - QUIET_END_MS;
     plan_members::plan(&mut schedule, profile.groups, FIRST_FAULT_MS, last_ms);
+    if profile.name == live_resets::PROFILE {
+        live_resets::plan(&mut schedule, FIRST_FAULT_MS, last_ms);
+    }
     plan_transactions::plan(&mut schedule, profile.transactions);
     plan_share_groups::plan(&mut schedule, profile.share_groups);
     // A separate stream keeps the rest of the seed's schedule unchanged.

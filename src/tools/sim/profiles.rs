@@ -155,6 +155,26 @@ pub const PROFILES: &[SimProfile] = &[
         share_groups: 1,
     },
     SimProfile {
+        name: super::live_resets::PROFILE,
+        about: "three brokers and consumer groups that are reset while they run",
+        kinds: &[
+            SimFaultKind::Kill,
+            SimFaultKind::KillInDisk,
+            SimFaultKind::Pause,
+            SimFaultKind::Hold,
+            SimFaultKind::Reset,
+            SimFaultKind::Isolate,
+        ],
+        brokers: (3, 3),
+        lengths_ms: &[8_000],
+        isr_churn: false,
+        bit_rot: 0,
+        groups: 8,
+        compacts: 0,
+        transactions: 0,
+        share_groups: 0,
+    },
+    SimProfile {
         name: "compaction",
         about: "one to three brokers that compact their logs while they die and their disks fail",
         kinds: &[

@@ -222,6 +222,12 @@ pub enum SimFault {
     },
     /// A group member leaves or crashes, and a new one replaces it.
     Member { member: u32, leaves: bool },
+    /// A running group is moved to `percent` of what has been read of each partition. Its coordinator may be killed next.
+    LiveReset {
+        group: u32,
+        percent: u32,
+        kill_after_ms: Option<i64>,
+    },
     /// Every connection to a broker is reset.
     Reset { broker: BrokerId },
     /// Disk operations fail.
@@ -423,6 +429,7 @@ impl SimFault {
             | SimFault::Wire { .. }
             | SimFault::Client { .. }
             | SimFault::Member { .. }
+            | SimFault::LiveReset { .. }
             | SimFault::DeleteRecords { .. }
             | SimFault::DeleteTopic { .. }
             | SimFault::AddPartitions { .. }
@@ -460,6 +467,7 @@ impl SimFault {
             SimFault::Client { .. } => "client dies",
             SimFault::Member { leaves: true, .. } => "member leaves",
             SimFault::Member { .. } => "member dies",
+            SimFault::LiveReset { .. } => "live reset",
             SimFault::DeleteRecords { .. } => "records deleted",
             SimFault::Join { .. } => "broker joins",
             SimFault::DeleteTopic { .. } => "topic deleted",

@@ -47,6 +47,16 @@ fn runs_pass_while_the_wall_clock_jumps_both_ways() {
 }
 
 #[test]
+fn live_resets_pass_unless_a_late_commit_slips_in() {
+    let case = PLANTED_BUGS
+        .iter()
+        .find(|case| case.invariant == "C5")
+        .unwrap();
+    let caught = (1..=case.budget).find_map(|seed| case.try_seed(seed));
+    assert_eq!(caught.unwrap().violation.kind, "C5");
+}
+
+#[test]
 fn same_schedule_gives_the_same_run() {
     let schedule = plan(11, profile("swarm"));
     let hashes = [(); 2].map(|()| run(&schedule, TraceOptions::default()).hash);

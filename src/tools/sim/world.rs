@@ -20,6 +20,7 @@ use super::connections::{BrokerMessage, CallerMessage, ConnectionOwner, SimNetwo
 use super::consumer::SimConsumer;
 use super::history::{ClientHistory, SimPartitionId};
 use super::invariants::ClusterInvariants;
+use super::live_resets::SimResets;
 use super::member::SimGroupMember;
 use super::node::SimNode;
 use super::produce_sniffer::ProduceSniffer;
@@ -56,6 +57,10 @@ pub(super) enum SimEvent {
     FaultEnds(usize),
     /// A broker that was in this incarnation starts again.
     Restart(BrokerId, u32),
+    KillCoordinator(BrokerId),
+    /// The members that the live reset with this token removed try to commit.
+    LateCommits(u64),
+    CloseLateCommit(BrokerId, ConnectionId),
     Heal,
     /// The run has taken too long.
     Deadline,
@@ -95,6 +100,7 @@ pub(super) struct SimWorld {
     pub trace: SimTrace,
     pub phase: SimPhase,
     pub violations: Vec<SimViolation>,
+    pub resets: SimResets,
     pub sniffer: ProduceSniffer,
     pub invariants: ClusterInvariants,
     /// Connections whose next request may be taken.
@@ -135,6 +141,7 @@ impl SimWorld {
             trace: SimTrace::new(trace_options),
             phase: SimPhase::Faults,
             violations: Vec::new(),
+            resets: SimResets::default(),
             sniffer: ProduceSniffer::default(),
             invariants: ClusterInvariants::new(schedule),
             ready: VecDeque::new(),
@@ -358,6 +365,11 @@ impl SimWorld {
                 if self.nodes[&id].incarnation == incarnation && self.nodes[&id].broker.is_none() {
                     self.start(id);
                 }
+            }
+            SimEvent::KillCoordinator(id) => self.kill_coordinator(id),
+            SimEvent::LateCommits(token) => self.send_late_commits(token),
+            SimEvent::CloseLateCommit(at, id) => {
+                self.drive(at, |broker, now| broker.on_disconnected(now, id))
             }
             SimEvent::Heal => self.heal(),
             SimEvent::Deadline => self.report_stuck(),
