@@ -29,4 +29,5 @@ pub mod remote_facts;
 pub mod sample_program;
 pub mod sort_throttle;
 pub mod subject_choice;
+pub mod topic_drop_down;
 pub mod transfer_offers;

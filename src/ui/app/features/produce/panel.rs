@@ -17,6 +17,7 @@ use super::state::{EditStatus, MAX_UNSENT_EDITS, ProducePanelState};
 use super::templates::{PLACEHOLDERS, TEMPLATES};
 use super::{destination, field, footer, schema_fields, transaction_fields};
 use crate::components::forms::compression::COMPRESSIONS;
+use crate::components::topic_drop_down::topic_drop_down;
 use crate::context::ViewContext;
 use crate::context::shortcut_scope::ShortcutScope;
 use crate::context::state::{FormPanel, TopicTab, UiState, ViewKey};
@@ -249,10 +250,10 @@ fn folded_settings(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) 
 }
 
 fn topic_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) {
-    let names = || view.snapshot.topics.iter().filter(|topic| !topic.internal);
+    let mut topics = view.snapshot.topics.iter().filter(|topic| !topic.internal);
     // On a remote cluster, the first topic by name is no safe default.
     if form.topic.is_empty() && !form.is_topic_edited && !view.profile().guards_writes {
-        form.topic = names()
+        form.topic = topics
             .next()
             .map_or_else(String::new, |topic| topic.name.clone());
     }
@@ -261,18 +262,7 @@ fn topic_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) {
         widgets::heading(ui, "Topic");
         let width = ui.available_width() - 2.0 * size::CONTROL;
         widgets::text_field(ui, &mut name, "Topic", width);
-        ComboBox::from_id_salt("produce topic")
-            .selected_text("")
-            .width(size::CONTROL)
-            .show_ui(ui, |ui| {
-                for topic in names().take(MAX_OFFERED_TOPICS) {
-                    ui.selectable_value(&mut name, topic.name.clone(), &topic.name);
-                }
-            })
-            .response
-            .widget_info(|| {
-                egui::WidgetInfo::labeled(egui::Role::ComboBox, true, "Choose a topic")
-            });
+        topic_drop_down(ui, view.snapshot, &mut name);
     });
     form.edit_topic(&name);
     if !form.topic.is_empty() && view.topic(&form.topic).is_none() {
@@ -286,9 +276,6 @@ fn topic_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) {
         );
     }
 }
-
-/// The most topics in the drop-down beside the topic field; others can be typed.
-const MAX_OFFERED_TOPICS: usize = 200;
 
 fn draw_templates(ui: &mut Ui, form: &mut ProduceForm) {
     ui.horizontal_wrapped(|ui| {

@@ -7,25 +7,24 @@ mod record_preview;
 
 use std::path::{Path, PathBuf};
 
-use egui::{Align, ComboBox, Event, Label, Layout, RichText, Role, ScrollArea, Ui, WidgetInfo};
+use egui::{Align, Event, Label, Layout, RichText, ScrollArea, Ui};
 use klar_files::with_encoding;
 use klar_files::{FileRecord, FormatSample, RecordFormatError};
 use klar_model::{Command, FileReadSettings};
 use klar_query::format;
 use klar_widgets as widgets;
-use klar_widgets::theme::{self, ColorTheme, size, space};
+use klar_widgets::theme::{self, ColorTheme, space};
 
 use super::file_sample::{self, FileSample};
 use super::import_form::ImportForm;
 use crate::components::dialog_buttons::{draw_command_failure, is_command_pending};
 use crate::components::file_field::{FileField, FilePurpose};
 use crate::components::forms::create_topic::MAX_PARTITIONS;
+use crate::components::topic_drop_down::topic_drop_down;
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
 use crate::desktop::background_task::BackgroundTask;
 
-/// The most topics in the drop-down beside the name field; others can be typed.
-const MAX_OFFERED_TOPICS: usize = 200;
 const TOPIC_FIELD_WIDTH: f32 = 240.0;
 /// The height of everything but the preview, and the preview's minimum and maximum height, in points.
 const CHROME_HEIGHT: f32 = 312.0;
@@ -212,18 +211,7 @@ impl ImportRecordsDialog {
             if std::mem::take(&mut self.focus_topic) {
                 field.request_focus();
             }
-            let topics = view.snapshot.topics.iter().filter(|topic| !topic.internal);
-            ComboBox::from_id_salt("topic to write to")
-                .selected_text("")
-                .width(size::CONTROL)
-                .height(size::MENU)
-                .show_ui(ui, |ui| {
-                    for existing in topics.take(MAX_OFFERED_TOPICS) {
-                        ui.selectable_value(&mut topic.name, existing.name.clone(), &existing.name);
-                    }
-                })
-                .response
-                .widget_info(|| WidgetInfo::labeled(Role::ComboBox, true, "Choose a topic"));
+            topic_drop_down(ui, view.snapshot, &mut topic.name);
             match view.snapshot.topic(&topic.name) {
                 _ if topic.name.is_empty() => {}
                 Some(existing) => {
