@@ -91,6 +91,11 @@ impl RecordSearch {
         self.sent = None;
     }
 
+    /// Whether the results are those of the typed filter, and not of an earlier search.
+    pub fn is_current(&self) -> bool {
+        self.sent.is_some() && self.was_query_seen && self.input.text().trim() == self.filter
+    }
+
     pub fn is_restarting(&self) -> bool {
         self.sent.is_none()
     }

@@ -250,6 +250,9 @@ impl Fixture {
             _ => None,
         });
         snapshot.browse = browse.map(Arc::new);
+        snapshot
+            .outcomes
+            .extend(crate::record_browser::send_back::previews(&commands));
         (self.inner.edit.borrow())(&mut snapshot);
         if let Some(RecordLookup::Found(found)) = snapshot.record.as_deref()
             && snapshot.record_fields.is_none()

@@ -96,6 +96,7 @@ fn dialog_steps<'a>(dialog: &DialogKind, csv_file: &'a str) -> Vec<Step<'a>> {
         DialogKind::Copy(CopyDialogMode::Slice(_)) => vec![
             Click("Add a rule"), Type("Field 1", "key"), Click("Rule 1: Replace"), Spoil("Show the plan"),
         ],
+        DialogKind::ResendRecords(_) => vec![Type("Topic to write to", "payments"), Spoil("Send")],
         DialogKind::SaveByName => vec![Type("Name to save under", "Large orders"), Spoil("Save")],
         DialogKind::ExportEvents => vec![Spoil("Export")],
         DialogKind::OpenStartFile => vec![Spoil("Open")],
@@ -297,6 +298,7 @@ fn passes(fixture: &Fixture, steps: &[Step<'_>], open_form: impl FnOnce(&mut UiS
 
         let mut sent = fixture.commands();
         sent.retain(|command| !matches!(command, Command::FindOffsets { .. }));
+        sent.retain(|command| !matches!(command, Command::Resend(request) if request.dry_run));
         assert_eq!(sent, []);
     };
     catch_unwind(AssertUnwindSafe(walk)).is_ok()

@@ -33,7 +33,7 @@ pub fn dialogs() -> impl IntoIterator<Item = DialogKind> {
     let orders = || "orders".to_owned();
     every_variant!(DialogKind:
         Palette, Shortcuts, Connect, LessonCode, Clusters, Glossary("ISR"), CreateTopic, AddPartitions(orders()), EmptyTopic(orders()),
-        ApplyRetention(orders()), CompactNow(orders()), TopicFormats(orders()),
+        ApplyRetention(orders()), CompactNow(orders()), TopicFormats(orders()), ResendRecords(orders()),
         Reassign(orders(), FIRST, vec![BrokerId(1)]), MoveLeader(orders(), FIRST), SpreadReplicas, ImportRecords(None, None),
         ExportRecords(orders(), None), Copy(CopyDialogMode::Move(None)), ExportEvents, SaveRecording,
         SaveImage(klar_app::context::state::ImageKind::Diagram), OpenStartFile, SaveCapture,

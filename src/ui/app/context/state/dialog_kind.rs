@@ -43,6 +43,8 @@ pub enum DialogKind {
     ImportRecords(Option<PathBuf>, Option<String>),
     /// Exports this topic's records, or the matches of this search.
     ExportRecords(String, Option<Box<BrowseQuery>>),
+    /// Previews sending records of this topic again: those that its Records tab has chosen, or else all.
+    ResendRecords(String),
     /// Chooses how this topic's keys and values are decoded.
     TopicFormats(String),
     /// Asks for the name of a filter or record to save.

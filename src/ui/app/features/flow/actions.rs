@@ -70,7 +70,7 @@ pub const ACTIONS: &[UiAction] = &[
 /// Opens a topic's page, or the page of an application's group. An application without a group is listed in Clients.
 pub fn open(view: &mut ViewContext<'_>, node: &FlowNodeId) {
     match node {
-        FlowNodeId::Topic(name) if view.topic(name).is_some() => view.state.open_topic(name),
+        FlowNodeId::Topic(name) if view.topic(name).is_some() => view.visit_topic(name),
         FlowNodeId::Topic(_) => {}
         FlowNodeId::Application(id) => {
             let graph = view.flow();

@@ -10,7 +10,8 @@ use klar_widgets::theme::records::{COLUMNS_MENU_WIDTH, HELP_WIDTH, MENU_WIDTH};
 use klar_widgets::theme::{ColorTheme, size, space};
 use klar_widgets::{self as widgets, button, button_if, choice, muted, small_link, text_field};
 
-use crate::components::transfer_offers::can_export;
+use super::resend::ResendAction;
+use crate::components::transfer_offers::{can_export, import_blocker};
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
 
@@ -129,6 +130,14 @@ pub fn draw_options(
             .clicked()
         {
             export(view, search);
+            ui.close();
+        }
+        if search.is_some()
+            && view.shows_produce_controls()
+            && widgets::button_unless(ui, import_blocker(view), button, "Send these records to…")
+                .clicked()
+        {
+            ResendAction::SendTo.request(view);
             ui.close();
         }
         outline_checkboxes(ui);

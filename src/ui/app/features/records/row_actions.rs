@@ -7,6 +7,8 @@ use egui::{Event, Key, Popup};
 use klar_model::RecordAddress;
 
 use super::reader;
+use super::resend::{self, ResendAction};
+use crate::components::transfer_offers::can_import;
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, with_shortcut, without_shortcut};
 use crate::context::shortcut::KeyShortcut;
@@ -78,6 +80,18 @@ pub const ACTIONS: &[UiAction] = &[
         |view| shows_table(view) && !view.state.location.shows_all_topics,
         toggle_latest_per_key,
     ),
+    without_shortcut(GROUP, "Send these dead letters back", can_resend, |view| {
+        ResendAction::SendBack.request(view)
+    }),
+    without_shortcut(GROUP, "Send these records to a topic", can_resend, |view| {
+        ResendAction::SendTo.request(view)
+    }),
+    without_shortcut(
+        GROUP,
+        "Send the rest of these records",
+        |view| can_resend(view) && resend::interrupted(view).is_some(),
+        |view| ResendAction::SendRest.request(view),
+    ),
 ];
 
 const fn on_key(name: &'static str, key: Key, run: fn(&mut ViewContext<'_>)) -> UiAction {
@@ -86,6 +100,10 @@ const fn on_key(name: &'static str, key: Key, run: fn(&mut ViewContext<'_>)) -> 
 
 fn shows_table(view: &ViewContext<'_>) -> bool {
     view.present.is_none() && view.state.tab() == Some(TopicTab::Records)
+}
+
+fn can_resend(view: &ViewContext<'_>) -> bool {
+    shows_table(view) && !view.state.location.shows_all_topics && can_import(view)
 }
 
 fn has_keys(view: &ViewContext<'_>) -> bool {

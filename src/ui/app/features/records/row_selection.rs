@@ -13,6 +13,7 @@ use klar_query::format;
 use klar_widgets::theme::size;
 use klar_widgets::{TableRows, button, muted, step_index};
 
+use super::resend::ResendOffer;
 use super::row_actions::{self, RowAction, RowRequests};
 use super::{clipboard, reader};
 use crate::context::ViewContext;
@@ -178,17 +179,25 @@ impl RowSelection {
         true
     }
 
-    fn copy(&self, view: &mut ViewContext<'_>) {
-        let indexes =
-            (0..self.rows.len()).filter(|index| self.is_current(*index) || self.is_marked(*index));
-        let records: Arc<[_]> = indexes
+    /// The addresses of the rows with the wanted indexes.
+    pub fn addresses(&self, is_wanted: impl Fn(usize) -> bool) -> Arc<[RecordAddress]> {
+        (0..self.rows.len())
+            .filter(|index| is_wanted(*index))
             .map(|index| &self.rows[index])
             .map(|row| RecordAddress {
                 topic: self.topic_of(row).to_owned(),
                 partition: row.partition,
                 offset: row.offset,
             })
-            .collect();
+            .collect()
+    }
+
+    pub fn selected_addresses(&self) -> Arc<[RecordAddress]> {
+        self.addresses(|index| self.is_current(index) || self.is_marked(index))
+    }
+
+    fn copy(&self, view: &mut ViewContext<'_>) {
+        let records = self.selected_addresses();
         if !records.is_empty() {
             clipboard::request(view, Some(records));
         }
@@ -209,7 +218,12 @@ impl RowSelection {
         self.marked.len() > 1 || view.state.features.get::<RowRequests>().copied.is_some()
     }
 
-    pub fn draw_footer(&self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+    pub fn draw_footer(
+        &self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        resend: Option<ResendOffer>,
+    ) {
         if view.state.features.get::<RowRequests>().copied.is_some() {
             muted(ui, "Copying…");
             if button(ui, "Cancel")
@@ -221,13 +235,20 @@ impl RowSelection {
             return;
         }
 
-        muted(
-            ui,
-            &format!("{} selected", format::count(self.marked.len() as u64)),
-        );
-        if button(ui, "Copy")
-            .accessible_name("Copy the selected records")
-            .clicked()
+        let selected = self
+            .marked
+            .len()
+            .max(usize::from(self.current_row.is_some()));
+        if selected > 0 {
+            muted(ui, &format!("{} selected", format::count(selected as u64)));
+        }
+        if let Some(offer) = resend {
+            offer.draw_buttons(ui, view, &self.rows, selected);
+        }
+        if selected > 1
+            && button(ui, "Copy")
+                .accessible_name("Copy the selected records")
+                .clicked()
         {
             self.copy(view);
         }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use klar_decode::literal_filter;
 use klar_model::{ClusterSnapshot, Command, CommandId, FieldPath, RecordAddress, TopicFormats};
 
+use super::resend::{ResendAction, ResendState};
 use crate::context::state::{
     MAX_SAVED_TOPICS, SavedTopicFormats, TopicTab, UiState, ViewKey, cluster_key,
 };
@@ -17,6 +18,7 @@ pub struct RecordBrowserState {
     pub request: Option<(String, RecordsRequest)>,
     /// The table's selected rows, if there are exactly two.
     pub compared: Option<[RecordAddress; 2]>,
+    pub resend: ResendState,
     /// The formats that were sent to the cluster, by topic, until a snapshot has them.
     sent_formats: BTreeMap<String, TopicFormats>,
 }
@@ -28,6 +30,7 @@ pub enum RecordsRequest {
     /// Adds this condition to the filter.
     Narrow(String),
     AddColumn(FieldPath),
+    Resend(ResendAction),
 }
 
 impl UiState {

@@ -21,6 +21,7 @@ use klar_widgets::theme::records::{SHARED_FILTER_LINE, WIDE_TABLE};
 use klar_widgets::theme::{size, space};
 use klar_widgets::{empty_state, placeholder, small_link};
 
+use super::resend::ResendOffer;
 use super::state::{RecordBrowserState, RecordsRequest};
 use super::table::RecordTable;
 use super::{clipboard, controls};
@@ -190,6 +191,11 @@ impl TopicRecords {
         if let Some(results) = &results {
             self.table.observe(results);
         }
+        let is_current = problem.is_none() && self.search.is_current();
+        self.table.resend = results
+            .as_ref()
+            .and_then(|results| ResendOffer::new(view, results, is_current));
+
         self.draw_status(ui, view, topic, &mut chosen);
         match results {
             Some(results) if results.rows.is_empty() => {
@@ -268,6 +274,7 @@ impl TopicRecords {
                 let filter = narrowed_filter(self.search.filter(), &condition);
                 self.search.set_filter(filter);
             }
+            RecordsRequest::Resend(action) => self.table.open_resend(view, action),
             RecordsRequest::AddColumn(path) => {
                 let column = RecordColumn::Field(path);
                 self.table.choose(&mut chosen.columns, column, true);

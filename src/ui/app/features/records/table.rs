@@ -31,6 +31,7 @@ use super::cells::RowFormatter;
 use super::controls::outline_checkboxes;
 use super::field_menu::{self, FieldMenuTarget};
 use super::reader;
+use super::resend::{ResendAction, ResendOffer};
 use super::row_selection::{RowSelection, id_of};
 use super::state::RecordBrowserState;
 use crate::context::ViewContext;
@@ -57,6 +58,10 @@ pub struct RecordTable {
     /// How many rows were inserted above the first since the last frame.
     inserted_above: usize,
     scrolls_to_top: bool,
+    /// Set in every frame by a topic's Records tab.
+    pub resend: Option<ResendOffer>,
+    /// As last drawn. In a narrow table the footer wraps.
+    footer_height: f32,
 }
 
 impl RecordTable {
@@ -260,11 +265,13 @@ impl RecordTable {
         let mut rows = self.selection.follow(view, ui.available_height());
         rows.inserted_above = std::mem::take(&mut self.inserted_above);
         let to_top = std::mem::take(&mut self.scrolls_to_top);
-        let has_footer = self.selection.has_footer(view);
+        let has_footer =
+            self.selection.has_footer(view) || self.resend.is_some_and(ResendOffer::is_prominent);
         let line = |is_shown: bool, height: f32| {
             f32::from(is_shown) * (height + ui.spacing().item_spacing.y)
         };
-        let below = line(has_footer, size::CONTROL) + line(self.sort.is_some(), size::LINK_ROW);
+        let below =
+            line(has_footer, self.footer_height) + line(self.sort.is_some(), size::LINK_ROW);
         let room = vec2(
             ui.available_width(),
             (ui.available_height() - below).max(0.0),
@@ -291,13 +298,27 @@ impl RecordTable {
             small(ui, &coverage_text(&results, self.has_dropped_rows));
         }
         if has_footer {
-            ui.horizontal(|ui| self.selection.draw_footer(ui, view));
+            self.draw_footer(ui, view);
         }
         let target = click.inner.and_then(|click| self.handle_click(view, click));
         field_menu::draw(ui, view, Id::unique("menu of a table cell"), target);
 
         let browser = view.state.features.get_mut::<RecordBrowserState>();
         browser.compared = self.selection.pair();
+    }
+
+    fn draw_footer(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let footer = ui.horizontal_wrapped(|ui| self.selection.draw_footer(ui, view, self.resend));
+        let height = footer.response.rect.height().round();
+        if std::mem::replace(&mut self.footer_height, height) != height {
+            ui.request_repaint();
+        }
+    }
+
+    pub fn open_resend(&self, view: &mut ViewContext<'_>, action: ResendAction) {
+        if let Some((offer, results)) = self.resend.zip(self.results.as_ref()) {
+            offer.open(view, action, results, &self.selection);
+        }
     }
 
     /// Selects or opens the row, and returns the field whose menu opens.

@@ -79,7 +79,7 @@ pub const ACTIONS: &[UiAction] = &[
         },
         run: |view| {
             if let Some(topic) = view.state.location.selection.topic().map(str::to_owned) {
-                view.state.open_topic(&topic);
+                view.visit_topic(&topic);
             }
         },
     },

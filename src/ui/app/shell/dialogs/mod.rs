@@ -28,6 +28,7 @@ pub struct DialogHost {
     create: topics::create_dialog::CreateTopicDialog,
     topic: topics::dialogs::TopicDialogs,
     topic_formats: records::formats_dialog::TopicFormatsDialog,
+    resend: records::resend::dialog::ResendDialog,
     confirm_destructive: remote::confirm_dialog::ConfirmDestructiveDialog,
     moves: cluster::dialogs::moves::ReassignDialogs,
     spread: cluster::dialogs::spread_replicas::SpreadReplicasDialog,
@@ -61,6 +62,7 @@ impl DialogHost {
         }
         self.import_records.poll(view);
         self.saved.poll(view);
+        self.resend.poll(view);
         let Some(dialog) = view.state.dialog.clone() else {
             return;
         };
@@ -108,6 +110,7 @@ impl DialogHost {
             DialogKind::CreateTopic => self.create.draw(ui, view),
             DialogKind::AddPartitions(name) => self.topic.draw_add_partitions(ui, view, name),
             DialogKind::TopicFormats(name) => self.topic_formats.draw(ui, view, name),
+            DialogKind::ResendRecords(name) => self.resend.draw(ui, view, name),
             DialogKind::EmptyTopic(name) => topics::dialogs::draw_empty_topic(ui, view, name),
             DialogKind::ApplyRetention(name) => {
                 topics::dialogs::draw_apply_retention(ui, view, name)
@@ -210,6 +213,11 @@ impl DialogHost {
             Some(DialogKind::Copy(start)) => self.copying.on_open(view, start),
             Some(DialogKind::SaveImage(kind)) => self.image.on_open(view.wall_time(), *kind),
             Some(DialogKind::TopicFormats(name)) => self.topic_formats.on_open(view, name),
+            Some(DialogKind::ResendRecords(name)) => {
+                // The preview arrives later, and needs room below.
+                self.anchor = DialogAnchor::at(view.ctx.content_rect().height() / 8.0);
+                self.resend.on_open(view, name);
+            }
             Some(DialogKind::Inject) => {
                 self.anchor = DialogAnchor::at(theme::injections::DIALOG_TOP)
             }

@@ -170,7 +170,7 @@ impl PaletteEntry {
         match self {
             PaletteEntry::RunAction(action) => (action.run)(view),
             PaletteEntry::View(key, _, _) => view.state.switch_view(*key),
-            PaletteEntry::Topic(name) => view.state.open_topic(name),
+            PaletteEntry::Topic(name) => view.visit_topic(name),
             PaletteEntry::Broker(id) => view.state.select(SelectedItem::Broker(*id)),
             PaletteEntry::BrokerPage(id) => view.state.open_broker(*id),
             PaletteEntry::Group(name) | PaletteEntry::ShareGroup(name) => {

@@ -361,7 +361,7 @@ impl TopicList {
         if let Some(index) = clicked
             && let Some(topic) = self.ordered[index].resolve(&view.snapshot.topics)
         {
-            view.state.open_topic(&topic.name);
+            view.visit_topic(&topic.name);
         }
     }
 

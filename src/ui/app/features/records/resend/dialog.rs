@@ -1,0 +1,243 @@
+//! The dialog that previews a resend and confirms it. It can only send the request whose dry run it shows.
+
+use std::hash::{BuildHasher as _, Hasher as _, RandomState};
+
+use egui::{ScrollArea, Ui};
+use klar_base::ids::TopicId;
+use klar_model::{Command, ResendPreview, ResendRequest};
+use klar_widgets as widgets;
+use klar_widgets::status_line::progress_bar;
+use klar_widgets::theme::{size, space};
+
+use super::{ResendAction, preview, whole_topic};
+use crate::components::dialog_buttons::show_failure;
+use crate::components::topic_drop_down::topic_drop_down;
+use crate::components::transfer_offers::import_blocker;
+use crate::context::ViewContext;
+use crate::context::sent_command::SentCommand;
+use crate::context::state::{DialogKind, cluster_key};
+use crate::features::records::state::RecordBrowserState;
+
+/// The most dry runs that wait to be cancelled. Older ones run to their end.
+const MAX_ABANDONED_RUNS: usize = 8;
+
+#[derive(Default)]
+pub struct ResendDialog {
+    source: Option<(String, TopicId)>,
+    /// The selected rows if there are any, and then all records.
+    choices: Vec<ResendRequest>,
+    chosen: usize,
+    /// As typed; `None` sends records back.
+    target: Option<String>,
+    focuses_target: bool,
+    dry_run: Option<ResendDryRun>,
+    /// A dry run can be cancelled only once a snapshot lists it.
+    abandoned: Vec<ResendDryRun>,
+}
+
+struct ResendDryRun {
+    request: ResendRequest,
+    sent: SentCommand,
+}
+
+impl ResendDryRun {
+    fn preview(&self) -> Option<&ResendPreview> {
+        self.sent.result.as_ref()?.as_ref().ok()?.resend.as_deref()
+    }
+}
+
+/// Distinguishes a topic from one of the same name that replaces it, or that another cluster has.
+fn topic_identity(view: &ViewContext<'_>, topic: &str) -> Option<(String, TopicId)> {
+    Some((
+        cluster_key(view.snapshot).to_owned(),
+        view.snapshot.topic(topic)?.id,
+    ))
+}
+
+impl ResendDialog {
+    pub fn on_open(&mut self, view: &mut ViewContext<'_>, topic: &str) {
+        let browser = view.state.features.get_mut::<RecordBrowserState>();
+        self.choices = std::mem::take(&mut browser.resend.choices);
+        if self.choices.is_empty() {
+            self.choices.push(whole_topic(topic, ResendAction::SendTo));
+        }
+
+        self.abandon_dry_run();
+        self.source = topic_identity(view, topic);
+        self.target = self.choices[0].to.clone();
+        (self.chosen, self.focuses_target) = (0, true);
+    }
+
+    /// Picks up results, and cancels the dry runs that are not shown. Call once per frame, even while closed.
+    pub fn poll(&mut self, view: &mut ViewContext<'_>) {
+        if !matches!(view.state.dialog, Some(DialogKind::ResendRecords(_))) {
+            self.abandon_dry_run();
+        }
+
+        let snapshot = view.newest().snapshot;
+        for run in self.dry_run.iter_mut().chain(&mut self.abandoned) {
+            run.sent.observe(snapshot);
+        }
+        self.dry_run.take_if(|run| run.sent.is_missed(snapshot));
+
+        self.abandoned.retain(|run| {
+            let transfer = snapshot.resend_transfer(run.request.token);
+            let cancel = transfer.map(|transfer| Command::CancelTransfer { id: transfer.id });
+            run.sent.is_pending()
+                && cancel
+                    .and_then(|cancel| view.send_quietly(cancel))
+                    .is_none()
+        });
+    }
+
+    fn abandon_dry_run(&mut self) {
+        self.abandoned.extend(self.dry_run.take());
+        if self.abandoned.len() > MAX_ABANDONED_RUNS {
+            self.abandoned.remove(0);
+        }
+    }
+
+    pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str) {
+        let before = (self.chosen, self.target.clone());
+        self.draw_form(ui, view, topic);
+        let blocker = self.blocker(view, topic);
+        if blocker.is_some() || before != (self.chosen, self.target.clone()) {
+            self.abandon_dry_run();
+        }
+
+        widgets::divider(ui);
+        if let Some(reason) = blocker {
+            widgets::paragraph(ui, reason);
+        } else {
+            self.dry_run = self.dry_run.take().or_else(|| self.start_dry_run(view));
+            let height = size::MENU.min(view.ctx.content_rect().height() / 3.0);
+            let area = ScrollArea::vertical()
+                .max_height(height)
+                .min_scrolled_height(height);
+            area.show(ui, |ui| self.draw_dry_run(ui, view));
+        }
+
+        ui.add_space(space::S);
+        ui.horizontal(|ui| self.draw_buttons(ui, view));
+    }
+
+    fn draw_form(&mut self, ui: &mut Ui, view: &ViewContext<'_>, topic: &str) {
+        widgets::title(
+            ui,
+            if self.target.is_some() {
+                "Send records to a topic"
+            } else {
+                "Send dead letters back"
+            },
+        );
+        ui.add_space(space::XS);
+
+        widgets::property_list(ui, |facts| {
+            if view.profile().guards_writes {
+                facts.one_line("Cluster", &view.snapshot.bootstrap);
+            }
+            facts.one_line("From", topic);
+            if let [only] = &self.choices[..] {
+                facts.text("Records", &preview::scope_text(only));
+            } else {
+                facts.field("Records", |ui| {
+                    for (index, request) in self.choices.iter().enumerate() {
+                        ui.radio_value(&mut self.chosen, index, preview::scope_text(request));
+                    }
+                });
+            }
+
+            let Some(target) = &mut self.target else {
+                return;
+            };
+            facts.field("To", |ui| {
+                ui.horizontal(|ui| {
+                    let field = widgets::text_field(ui, target, "Topic to write to", size::FILTER);
+                    if !ui.is_sizing_pass() && std::mem::take(&mut self.focuses_target) {
+                        field.request_focus();
+                    }
+                    topic_drop_down(ui, view.snapshot, target);
+                });
+            });
+        });
+    }
+
+    /// Why there is nothing to preview.
+    fn blocker(&self, view: &ViewContext<'_>, topic: &str) -> Option<&'static str> {
+        import_blocker(view).or_else(|| match self.target.as_deref().map(str::trim) {
+            _ if topic_identity(view, topic) != self.source => {
+                Some("The topic was deleted or replaced after this dialog opened.")
+            }
+            Some("") => Some("Choose the topic to write to."),
+            Some(name) if view.topic(name).is_none() => Some("The cluster lists no such topic."),
+            _ => None,
+        })
+    }
+
+    fn start_dry_run(&self, view: &mut ViewContext<'_>) -> Option<ResendDryRun> {
+        let request = ResendRequest {
+            // Other windows may be attached to the same cluster.
+            token: RandomState::new().build_hasher().finish(),
+            to: self.target.as_ref().map(|name| name.trim().to_owned()),
+            ..self.choices[self.chosen].clone()
+        };
+
+        let id = view.send_quietly(Command::Resend(Box::new(request.clone())))?;
+        Some(ResendDryRun {
+            request,
+            sent: SentCommand::new(id),
+        })
+    }
+
+    fn draw_dry_run(&self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let Some(run) = &self.dry_run else {
+            widgets::muted(ui, "Waiting for the cluster…");
+            return;
+        };
+
+        if let Some(found) = run.preview() {
+            preview::draw(ui, view, &run.request, found);
+        } else if let Some(failure) = run.sent.failure() {
+            show_failure(ui, failure);
+        } else {
+            let transfer = view.snapshot.resend_transfer(run.request.token);
+            let share = transfer.map_or(0.0, |transfer| {
+                transfer.done as f32 / transfer.of.max(1) as f32
+            });
+            ui.horizontal(|ui| {
+                widgets::muted(ui, "Checking the records…");
+                progress_bar(ui, share.min(1.0), "the check");
+            });
+        }
+    }
+
+    fn draw_buttons(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let run = self.dry_run.as_ref();
+        let found = run
+            .and_then(ResendDryRun::preview)
+            .filter(|found| found.records > 0);
+
+        // With a count in its text, the button would grow into the place of Cancel.
+        if widgets::primary_button_if(ui, found.is_some(), "Send").clicked()
+            && let Some((run, found)) = run.zip(found)
+        {
+            let request = run.request.confirmed(found);
+            if view
+                .send(Command::Resend(Box::new(request.clone())))
+                .is_some()
+            {
+                let browser = view.state.features.get_mut::<RecordBrowserState>();
+                browser.resend.last_sent = Some(request);
+                view.state.dialog = None;
+            }
+        }
+        if widgets::button(ui, "Cancel").clicked() {
+            view.state.dialog = None;
+        }
+        if run.is_some_and(|run| run.sent.failure().is_some())
+            && widgets::button(ui, "Check again").clicked()
+        {
+            self.dry_run = None;
+        }
+    }
+}
