@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_base::event_cause::MemberRemoval;
 use klar_base::ids::Time;
 use klar_model::amounts::pluralize;
-use klar_model::{AwaitedMember, ClientSetting, EventKind, GroupSnapshot};
+use klar_model::{
+    AwaitedMember, ClientSetting, EventKind, GroupReset, GroupResetState, GroupSnapshot,
+};
 
 use super::problem::{DiagnosedProblem, ProblemLink};
 use super::search::{DiagnosedClient, ProblemSearch, client_name, duration_text};
@@ -41,6 +43,12 @@ pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProbl
         if !is_reported && !has_recovered(group, &removals) {
             problems.extend(expelled(search, group, &removals));
             slow.push(group.group.clone());
+        }
+    }
+
+    for reset in &search.snapshot.group_resets {
+        if !slow.contains(&reset.group) {
+            problems.extend(not_rejoined(search, reset));
         }
     }
 
@@ -156,6 +164,28 @@ fn waiting_rebalance(
         subject: search.group_subject(group, None),
         links: vec![ProblemLink::Group(name.clone())],
         ..search.group_problem(REBALANCE_WAITS, &[name], group)
+    })
+}
+
+/// A live reset leaves the group empty, so an application that hangs would otherwise look idle.
+fn not_rejoined(search: &ProblemSearch<'_>, reset: &GroupReset) -> Option<DiagnosedProblem> {
+    let name = &reset.group;
+    let group = search.snapshot.group(name)?;
+    let is_absent = reset.state == GroupResetState::NotRejoined
+        && reset.removed_members > 0
+        && group.members.is_empty();
+    let is_running = (search.clients_of(group))
+        .flat_map(DiagnosedClient::open_connections)
+        .any(|connection| connection.since < reset.since);
+
+    (is_absent && is_running).then(|| DiagnosedProblem {
+        title: format!("{name} has not rejoined after a reset"),
+        label: "has not rejoined".to_owned(),
+        text: reset.sentence(),
+        fix: "Find out what its handler waits for, or restart the application.".to_owned(),
+        subject: search.group_subject(group, None),
+        links: vec![ProblemLink::Group(name.clone())],
+        ..search.group_problem(EXPELLED_MEMBER, &[name], group)
     })
 }
 

@@ -665,3 +665,27 @@ fn seeks_are_no_evidence_while_failed_records_are_forwarded() {
         );
     }
 }
+
+#[test]
+fn an_application_that_does_not_rejoin_after_a_reset_is_a_problem_while_it_runs() {
+    let mut snapshot = system("payments");
+    commit(&mut snapshot, 7);
+    group(&mut snapshot).members.clear();
+    group(&mut snapshot).state = "Empty".into();
+    snapshot.group_resets = vec![Arc::new(GroupReset {
+        group: "billing".into(),
+        mode: GroupResetMode::Live,
+        started: ago(20),
+        since: ago(5),
+        removed_members: 1,
+        partitions: Vec::new(),
+        state: GroupResetState::NotRejoined,
+    })];
+    assert_eq!(
+        only(&snapshot).title,
+        "billing has not rejoined after a reset"
+    );
+
+    end(&mut snapshot.connections[0], ago(1), "");
+    assert_healthy(&snapshot);
+}
