@@ -55,7 +55,7 @@ impl LiveResetPreview {
         for lag in group.lags(snapshot) {
             let target = targets.get(&(lag.topic, lag.partition)).copied();
             let sent = sent_offsets(&readers, &lag);
-            let committed = lag.committed.or(sent.as_ref().map(|sent| sent.start));
+            let committed = lag.committed.or_else(|| start_offset(&readers, &lag));
             let Some(start) = target.or(committed).filter(|start| *start != Offset::NONE) else {
                 let has_records = lag.log_start < lag.end;
                 without_offset
@@ -182,12 +182,24 @@ pub fn uncommitted_starts(
     let start = |lag: GroupLag<'_>| {
         Some((
             (lag.topic.to_owned(), lag.partition),
-            sent_offsets(&readers, &lag)?.start,
+            start_offset(&readers, &lag)?,
         ))
     };
     lags.filter(|lag| lag.committed.is_none())
         .filter_map(start)
         .collect()
+}
+
+/// Where `auto.offset.reset` put the partition's owner. A connection that began anywhere else may continue an earlier one,
+/// whose records are not processed yet.
+fn start_offset(readers: &[&ConnectionSnapshot], lag: &GroupLag<'_>) -> Option<Offset> {
+    let (owner, start) = (lag.owner?, sent_offsets(readers, lag)?.start);
+    let began_at_end = (readers.iter())
+        .filter(|reader| reader.client_id == owner.client_id)
+        .flat_map(|reader| &reader.contact.reads.end_lookups)
+        .any(|log| (&*log.topic, log.partition, log.to) == (lag.topic, lag.partition, start));
+
+    (start == lag.log_start || began_at_end).then_some(start)
 }
 
 /// The part of the log that the partition's owner has been sent, if that is known.
