@@ -83,7 +83,7 @@ pub use config::{
 pub use connections::MAX_CONNECTIONS_IN_SNAPSHOT;
 pub use event_rate::EventRateLimiter;
 pub use fetch_watch::{FetchEvidence, WatchedFetch, WatchedOffsetFetch};
-pub use klar_state::group::{AppliedReset, LiveResetError, RemovedMember, ResetOffset};
+pub use klar_state::group::{AppliedReset, LiveResetError, ResetOffset};
 pub use klar_state::metadata::security_configs;
 pub use klar_state::metadata::{
     BrokerSettings, RACKS_SETTING, ignored_with_reasons, is_broker_config, parse_racks,

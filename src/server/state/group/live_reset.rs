@@ -43,16 +43,13 @@ pub struct AppliedReset {
     pub generation: i32,
     /// The earlier offsets, in the order of the new ones.
     pub replaced: Vec<ResetOffset>,
-    pub removed: Vec<RemovedMember>,
+    pub removed_members: usize,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RemovedMember {
-    pub member_id: String,
-    pub client_id: String,
-    pub client_host: String,
+struct RemovedMember {
+    client_id: String,
     /// The longer of its session and rebalance timeouts.
-    pub rejoin_timeout_ms: i32,
+    rejoin_timeout_ms: i32,
 }
 
 /// Why a live reset failed. Nothing has changed, except possibly after `Unconfirmed`.
@@ -142,16 +139,16 @@ impl GroupShard {
             if group.remove_all_members(context, topics) {
                 group.fence.extend(now, group.generation(), &removed);
             }
-            (group.generation(), removed)
+            (group.generation(), removed.len())
         });
 
-        let (generation, removed) = emptied.unwrap_or_default();
+        let (generation, removed_members) = emptied.unwrap_or_default();
         Ok((
             AppliedReset {
                 time: now,
                 generation,
                 replaced,
-                removed,
+                removed_members,
             },
             output,
         ))
@@ -244,26 +241,24 @@ impl GroupEntry {
 
     fn members_to_remove(&self, config: &GroupConfig, name: &str) -> Vec<RemovedMember> {
         let mut removed = Vec::new();
-        let mut add = |id: &str, client_id: &str, host: &str, rejoin_timeout_ms| {
+        let mut add = |client_id: &str, rejoin_timeout_ms| {
             removed.push(RemovedMember {
-                member_id: id.to_owned(),
                 client_id: client_id.to_owned(),
-                client_host: host.to_owned(),
                 rejoin_timeout_ms,
             });
         };
 
         if let GroupKind::Classic(classic) = &self.kind {
-            for (id, member) in &classic.members {
+            for member in classic.members.values() {
                 let timeout_ms = member.session_timeout_ms.max(member.rebalance_timeout_ms);
-                add(id, &member.client_id, &member.client_host, timeout_ms);
+                add(&member.client_id, timeout_ms);
             }
         } else if let GroupKind::Consumer(consumer) = &self.kind {
-            for (id, member) in consumer.members() {
+            for member in consumer.members().values() {
                 let session_ms = config.session_timeout_ms(name, member);
                 let info = &member.info;
                 let timeout_ms = session_ms.max(info.rebalance_timeout_ms);
-                add(id, &info.client_id, &info.client_host, timeout_ms);
+                add(&info.client_id, timeout_ms);
             }
         }
         removed

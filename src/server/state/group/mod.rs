@@ -68,7 +68,7 @@ pub use consumer_record::{
 pub use error::GroupError;
 pub use kind::{GroupEntry, GroupKind};
 pub use listing::{DescribedGroup, DescribedMember, ListedGroup};
-pub use live_reset::{AppliedReset, LiveResetError, RemovedMember, ResetOffset};
+pub use live_reset::{AppliedReset, LiveResetError, ResetOffset};
 pub use offsets::{CommittedOffset, OffsetTable, PartitionCommit};
 pub use output::{GroupCaller, GroupNotice, GroupOutput, GroupReply, ProducerIdAndEpoch};
 pub use partitions::PartitionSet;

@@ -101,7 +101,7 @@ async fn apply(
         result => result?,
     };
 
-    job.reset.removed_members = applied.removed.len();
+    job.reset.removed_members = applied.removed_members;
     for (moved, replaced) in job.reset.partitions.iter_mut().zip(&applied.replaced) {
         moved.before = replaced.offset.or(moved.before);
     }

@@ -60,7 +60,10 @@ fn static_joining_syncing_and_pending_members_are_all_removed() {
         }
         fixture.ask_to_join(&Client::new("pending"));
 
-        assert_eq!(fixture.reset(&target(0, Some(2))).unwrap().removed.len(), 2);
+        assert_eq!(
+            fixture.reset(&target(0, Some(2))).unwrap().removed_members,
+            2
+        );
         assert_eq!(fixture.reply(waiting), Some(expected));
         assert_eq!(fixture.heartbeat(&first[0]), FENCED);
         assert!(fixture.shard.groups()["g"].is_empty());
