@@ -19,7 +19,7 @@ use crate::replicas::brokers_text;
 use crate::reported::{self, UNKNOWN, or_unknown};
 use crate::share_groups::group_with_offsets;
 use crate::source_profile::SourceProfile;
-use crate::undo::GroupReset;
+use crate::undo::UndoableReset;
 use crate::{format, transactions};
 
 /// A config whose name contains one of these affects which records are retained.
@@ -310,7 +310,7 @@ fn reset_offsets(
 }
 
 /// The offsets that a reset overwrites, if it can be undone: each of them was committed before.
-pub fn overwritten_offsets(snapshot: &ClusterSnapshot, command: &Command) -> Option<GroupReset> {
+pub fn overwritten_offsets(snapshot: &ClusterSnapshot, command: &Command) -> Option<UndoableReset> {
     let Command::CommitOffsets { group, offsets } = command else {
         return None;
     };

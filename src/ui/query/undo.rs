@@ -18,7 +18,7 @@ pub const SCENE_MS: i64 = 20_000;
 pub const SECURITY_MS: i64 = 10_000;
 
 /// A group, and what a reset does to each of its partitions.
-pub type GroupReset = (String, Vec<ResetRow>);
+pub type UndoableReset = (String, Vec<ResetRow>);
 
 /// The undo of an operation that leaves no fault behind that could be healed instead.
 #[derive(Debug, Clone, PartialEq)]

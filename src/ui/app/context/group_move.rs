@@ -30,19 +30,13 @@ impl GroupMove {
 }
 
 /// The consumer groups that subscribe to a topic or have offsets in it.
-pub fn groups_reading<'a>(
+pub fn movable_groups<'a>(
     snapshot: &'a ClusterSnapshot,
     topic: &str,
 ) -> impl Iterator<Item = &'a GroupSnapshot> {
-    snapshot
-        .groups
-        .iter()
-        .map(|group| &**group)
-        .filter(move |group| {
-            let mut subscribed = group.members.iter().flat_map(|member| &member.subscribed);
-            subscribed.any(|name| name == topic)
-                || group.offsets.iter().any(|offset| offset.topic == topic)
-        })
+    let names = snapshot.groups_reading(topic);
+    let groups = snapshot.groups.iter().map(|group| &**group);
+    groups.filter(move |group| names.contains(group.group.as_str()))
 }
 
 impl ViewContext<'_> {

@@ -10,7 +10,7 @@ use klar_widgets::theme::{self, ColorTheme, size};
 
 use super::reset_form::OffsetResetForm;
 use crate::context::ViewContext;
-use crate::context::group_move::{GroupMove, groups_reading};
+use crate::context::group_move::{GroupMove, movable_groups};
 
 const MAX_PREVIEW_CHARS: usize = 200;
 
@@ -101,7 +101,7 @@ fn draw_group_choice<'a>(
     current: &str,
     topic: &str,
 ) -> Option<&'a str> {
-    let groups = Vec::from_iter(groups_reading(view.snapshot, topic));
+    let groups = Vec::from_iter(movable_groups(view.snapshot, topic));
     if groups.len() < 2 {
         return None;
     }

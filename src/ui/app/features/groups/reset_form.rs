@@ -13,7 +13,7 @@ use klar_query::reported::has_offsets;
 use klar_query::share_groups::{group_with_offsets, shared_partitions};
 use klar_query::source_profile::SourceProfile;
 use klar_query::time::parse_time;
-use klar_query::undo::{GroupReset, RESET_MS, UndoOffer};
+use klar_query::undo::{RESET_MS, UndoOffer, UndoableReset};
 
 use crate::context::group_move::GroupMove;
 use crate::context::sent_command::SentCommand;
@@ -52,7 +52,7 @@ pub struct OffsetResetForm {
     /// The commands that restart the built-in members that were stopped from this form.
     pub restart_commands: Vec<Command>,
     /// The command that resets the offsets, with the group and its rows until undo has been offered.
-    pub sent: Option<(SentCommand, Option<GroupReset>)>,
+    pub sent: Option<(SentCommand, Option<UndoableReset>)>,
     /// Whether that command only starts a job, whose outcome is in the snapshots.
     pub has_sent_job: bool,
     /// The target that the user has pointed at elsewhere. It replaces the fields.

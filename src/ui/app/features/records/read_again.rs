@@ -7,7 +7,7 @@ use klar_widgets as widgets;
 use super::loaded_record::selected_address;
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, without_shortcut};
-use crate::context::group_move::{GroupMove, groups_reading};
+use crate::context::group_move::{GroupMove, movable_groups};
 
 const READ_AGAIN: &str = "Read again from here";
 
@@ -37,7 +37,7 @@ pub fn draw_button(ui: &mut Ui, view: &mut ViewContext<'_>) {
 /// The group that the preview opens with: a running one, if there is any.
 fn first_group<'a>(view: &ViewContext<'a>) -> Option<&'a str> {
     let record = selected_address(view)?;
-    let group = groups_reading(view.snapshot, &record.topic)
+    let group = movable_groups(view.snapshot, &record.topic)
         .min_by_key(|group| group.members.is_empty())?;
     Some(&group.group)
 }
