@@ -33,6 +33,7 @@ const CLIENTS: &[ClientPackage] = &[
             "java/pom.xml",
             "java/Admin.java",
             "java/Billing.java",
+            "java/Busy.java",
             "java/Driver.java",
             "java/Member.java",
             "java/ShareMember.java",
@@ -70,6 +71,7 @@ const CLIENTS: &[ClientPackage] = &[
             "go/login.go",
             "go/sarama.go",
             "go/send.go",
+            "go/busy/main.go",
             "go/member/main.go",
             "go/share/main.go",
             "go/steady/main.go",
@@ -77,6 +79,7 @@ const CLIENTS: &[ClientPackage] = &[
         ],
         install: "to=$PWD && cd \"$DRIVERS/go\" && go build -mod=readonly -o \"$to/driver\" . && \
                   go build -mod=readonly -o \"$to/group-member\" ./member && \
+                  go build -mod=readonly -o \"$to/busy\" ./busy && \
                   go build -mod=readonly -o \"$to/share-member\" ./share && \
                   go build -mod=readonly -o \"$to/steady\" ./steady && \
                   go build -mod=readonly -o \"$to/transform\" ./transform",
@@ -90,6 +93,7 @@ const CLIENTS: &[ClientPackage] = &[
             "node/driver.js",
             "node/member.js",
             "node/billing.js",
+            "node/busy.js",
             "node/shipping.js",
         ],
         install: "cp \"$DRIVERS\"/node/package*.json \"$DRIVERS\"/node/*.js . && \
@@ -373,6 +377,20 @@ pub fn member(client: &str) -> Command {
     let mut command = Command::new(program);
     command.args(arguments).current_dir(&home);
     command
+}
+
+/// The command that starts a consumer with the client's default settings and a handler that takes time.
+pub fn busy_consumer(client: &str) -> Command {
+    match client {
+        "java" | "kafkajs" => application(client, "Busy"),
+        "spring" => small_java_program("healthy-spring", "busy.BusyListener"),
+        "franz" => Command::new(home(client).join("busy")),
+        python => {
+            let mut command = script("busy.py");
+            command.arg(python);
+            command
+        }
+    }
 }
 
 /// The command that starts a member of a share group.

@@ -28,6 +28,7 @@ mod fixtures;
 mod gaps;
 mod groups;
 mod install;
+mod live_reset;
 mod logins;
 mod mistakes;
 mod moving;

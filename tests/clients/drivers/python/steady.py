@@ -19,8 +19,8 @@ def report(sent_us, error, message):
 
 
 if __name__ == "__main__":
-    bootstrap, topic, partitions = sys.argv[1:]
-    producer = Producer({"bootstrap.servers": bootstrap})
+    bootstrap, topic, partitions, *settings = sys.argv[1:]
+    producer = Producer({"bootstrap.servers": bootstrap} | dict(setting.split("=") for setting in settings))
     while not select.select([sys.stdin], [], [], 0)[0]:
         for partition in range(int(partitions)):
             producer.produce(topic, "steady", partition=partition, on_delivery=partial(report, now_us()))
