@@ -63,6 +63,8 @@ fn draw_found(ui: &mut Ui, view: &mut ViewContext<'_>, detail: &RecordDetail) {
     if let Some(what) = what {
         widgets::paragraph(ui, what);
     }
+    reader::failure_card::draw_in_inspector(ui, view, detail);
+
     let fields = fields::decoded(view, detail);
     let record = fields
         .as_ref()

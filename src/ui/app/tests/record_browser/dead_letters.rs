@@ -11,7 +11,7 @@ use super::*;
 use crate::harness::settle_on_text;
 use crate::pinned_source::PinnedSource;
 
-const TRACE: &str = "com.acme.UnknownSkuException\n\tat com.acme.Billing.price(Billing.java:41)";
+const CAUSE: &str = "com.acme.UnknownSkuException\n\tat com.acme.Billing.price(Billing.java:41)";
 
 /// `parked` has a dead letter for the only order, and one with a huge message and no original.
 fn cluster_with_dead_letters() -> Cluster {
@@ -23,6 +23,8 @@ fn cluster_with_dead_letters() -> Cluster {
         .produce("orders", order_id(0), r#"{"isOriginal":true}"#)
         .unwrap();
 
+    let frames = "\tat org.example.Container.run(Container.java:7)\n".repeat(200);
+    let trace = format!("org.example.Wrapper\n{frames}Caused by: {CAUSE}");
     for (nth, message) in ["no price for SKU-7731", &"very long\n".repeat(9_000)]
         .iter()
         .enumerate()
@@ -34,7 +36,7 @@ fn cluster_with_dead_letters() -> Cluster {
             ("kafka_dlt-original-consumer-group", b"billing"),
             ("kafka_exception-fqcn", b"com.acme.UnknownSkuException"),
             ("kafka_exception-message", message.as_bytes()),
-            ("kafka_exception-stacktrace", TRACE.as_bytes()),
+            ("kafka_exception-stacktrace", trace.as_bytes()),
             ("retry_topic-attempts", &[0, 0, 0, 5]),
         ];
         let record = ProduceOne {
@@ -103,6 +105,30 @@ fn a_dead_letter_leads_to_its_stack_trace_and_its_original() {
         settle_on_text(window, r#""isOriginal": true"#);
         assert!(!shows(window, "Stack trace"));
     }
+}
+
+#[test]
+fn the_inspector_says_why_a_record_failed_and_opens_the_root_cause() {
+    let cluster = cluster_with_dead_letters();
+    let source = PinnedSource::on_cluster(&cluster);
+    let window = &mut source.open_window(source.app().with_frozen_clock(), SIZES[2]);
+    state(window).open_tab("parked", TopicTab::Records);
+    settle_on_text(window, ", UnknownSkuException, ");
+
+    state(window).select(SelectedItem::Record(
+        "parked".into(),
+        PartitionIndex(0),
+        Offset(0),
+    ));
+    settle_on_text(window, "UnknownSkuException: no price for SKU-7731");
+    settle_on_text(window, "Show the original: orders, partition 0, offset 0");
+
+    a_second_later(window);
+    click(window, "Stack trace ▸");
+    settle_on_text(window, "4 attempts failed");
+    a_second_later(window);
+    let is_cause = |clipped: &egui::epaint::ClippedShape| matches!(&clipped.shape, egui::Shape::Text(text) if text.galley.text().starts_with("Caused by"));
+    assert!(window.output().shapes.iter().any(is_cause));
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! The card above a dead letter: why it failed, and links to its stack trace and its original.
 
-use egui::{Button, Label, RichText, Sides, Stroke, StrokeKind, Ui};
+use egui::{Button, RichText, Sides, Stroke, StrokeKind, Ui};
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_model::{DeadLetter, RecordAddress};
+use klar_model::{DeadLetter, RecordAddress, RecordDetail};
 use klar_query::dead_letters::why_original_is_missing;
 use klar_query::format;
 use klar_query::record_fields::short_text;
@@ -17,6 +17,8 @@ use crate::context::state::SelectedItem;
 
 const MAX_NAME_CHARS: usize = 80;
 const MAX_MESSAGE_CHARS: usize = 400;
+const MAX_INSPECTOR_TITLE_CHARS: usize = 120;
+const STACK_TRACE: &str = "Stack trace ▸";
 
 pub struct FailureCard {
     title: String,
@@ -71,13 +73,14 @@ impl FailureCard {
         let warning = ColorTheme::of(ui).warning;
         let card = widgets::card(ui, |ui| {
             ui.spacing_mut().item_spacing.y = space::XS;
+            ui.style_mut().wrap_mode = Some(egui::TextWrapMode::Truncate);
             let title = RichText::new(&self.title).font(theme::heading());
-            ui.add(Label::new(title.color(warning)).truncate());
-            ui.add(Label::new(&self.account).truncate());
+            ui.label(title.color(warning));
+            ui.label(&self.account);
 
             let links = Sides::new().shrink_left().height(size::LINK_ROW);
             let trace = |ui: &mut Ui| {
-                self.has_stack_trace && widgets::small_link(ui, "Stack trace ▸").clicked()
+                self.has_stack_trace && widgets::small_link(ui, STACK_TRACE).clicked()
             };
             links.show(ui, |ui| self.draw_original(ui, view), trace).1
         });
@@ -104,12 +107,12 @@ impl FailureCard {
         let text = format!("{start}: {}, {}", original.topic, position_text(original));
         let (text, colors) = (RichText::new(text).font(theme::small()), ColorTheme::of(ui));
         if why_not.is_some() {
-            ui.add(Label::new(text.color(colors.muted)).truncate());
+            ui.label(text.color(colors.muted));
             return;
         }
 
         let link = Button::new(text.color(colors.accent)).frame(false).small();
-        if ui.add(link.truncate()).clicked() {
+        if ui.add(link).clicked() {
             let topic = original.topic.clone();
             view.state.select(SelectedItem::Record(
                 topic,
@@ -119,6 +122,31 @@ impl FailureCard {
             view.state.open_topic(&original.topic);
         }
     }
+}
+
+/// The card for the narrow inspector, where its texts wrap. The stack trace opens in the reader.
+pub fn draw_in_inspector(ui: &mut Ui, view: &mut ViewContext<'_>, record: &RecordDetail) {
+    let Some(letter) = DeadLetter::from_headers(&record.headers) else {
+        return;
+    };
+    let card = FailureCard::new(&letter);
+
+    widgets::card(ui, |ui| {
+        ui.set_width(ui.available_width());
+        ui.spacing_mut().item_spacing.y = space::XS;
+        ui.style_mut().wrap_mode = Some(egui::TextWrapMode::Wrap);
+
+        let title = short_text(&card.title, MAX_INSPECTOR_TITLE_CHARS);
+        widgets::colored_paragraph(ui, &title, ColorTheme::of(ui).warning);
+        card.draw_original(ui, view);
+        if card.has_stack_trace
+            && super::can_open(view)
+            && widgets::small_link(ui, STACK_TRACE).clicked()
+        {
+            super::open(view);
+            view.state.features.get_mut::<ReaderPanel>().chosen_tab = Some(ReaderTab::StackTrace);
+        }
+    });
 }
 
 impl ReaderPanel {

@@ -4,7 +4,7 @@
 
 pub mod actions;
 mod documents;
-mod failure_card;
+pub mod failure_card;
 mod frame;
 mod searches;
 mod versions;
@@ -378,6 +378,12 @@ impl ReaderPanel {
                 self.matched_text.clone_from(&found.find_text);
                 self.text.set_find(&found.find_text);
                 self.text.reveal_range(found.range.clone());
+            } else if self.tab == ReaderTab::StackTrace
+                && self.text.find_text().is_empty()
+                && let Some(newline) = document.text().rfind("\nCaused by: ")
+            {
+                // A Java trace begins with the framework's wrappers and ends with the root cause.
+                self.text.reveal_range(newline + 1..newline + 1);
             }
         }
         self.current_path()
