@@ -95,6 +95,7 @@ fn a_stuck_record_is_skipped_in_two_clicks_and_put_back() {
         report(&fixture, "analytics", GroupResetState::NotRejoined);
         window.run();
         assert!(shows(&window, "has not rejoined") && !shows(&window, "Skip this record"));
+        assert!(shows(&window, "orders-2 from 811 to 812"));
         save_and_check(&mut window, "group-move-outcome", dark, size);
 
         click(&mut window, "Put the offsets back");
@@ -149,6 +150,22 @@ fn a_record_is_read_again_by_the_chosen_group_but_not_skipped_backwards() {
         click(&mut window, "Read from this record");
         assert_eq!(fixture.commands(), [reset("billing", &[(1, 60)], Live)]);
     }
+}
+
+#[test]
+fn a_group_that_has_just_reached_the_record_gets_no_empty_preview() {
+    let fixture = skewed(3);
+    let mut window = open(&fixture, SIZES[0], true, |_| {});
+    select_record(&mut window, 865);
+    a_second_later(&mut window);
+    for label in ["Read again from here", "Group to move", "billing"] {
+        click(&mut window, label);
+    }
+    assert!(!shows(&window, "is now here"));
+
+    report(&fixture, "billing", GroupResetState::Stored);
+    window.run();
+    assert!(shows(&window, "is now here") && !shows(&window, "Repeats no records"));
 }
 
 #[test]
@@ -236,6 +253,7 @@ fn a_remote_reset_needs_the_name_waits_for_the_group_and_can_be_cancelled() {
     report(&fixture, "billing", GroupResetState::WaitingForStop);
     window.state_mut().state_mut().dialog = None;
     window.run();
+    assert!(shows(&window, "Keep this cluster open and unlocked"));
     save_screenshot(&mut window, "group-move-waiting", false, SIZES[2]);
     click(&mut window, "Close");
     click(&mut window, "Cancel the reset");

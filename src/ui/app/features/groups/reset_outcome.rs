@@ -1,12 +1,17 @@
 //! What became of a running group's last reset, with the links that cancel it or put the offsets back.
 
 use egui::Ui;
+use klar_base::ids::Offset;
+use klar_base::word_lists::join_at_most;
 use klar_model::{Command, GroupReset, GroupResetState};
+use klar_query::format;
 use klar_widgets as widgets;
 use klar_widgets::theme::{ColorTheme, size, space};
 
 use crate::context::ViewContext;
 use crate::context::group_move::GroupMove;
+
+const MAX_NAMED_MOVES: usize = 3;
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, reset: &GroupReset) {
     let colors = ColorTheme::of(ui);
@@ -23,15 +28,40 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, reset: &GroupReset) {
         ui.spacing_mut().interact_size.y = size::LINK_ROW;
         ui.spacing_mut().button_padding = egui::Vec2::ZERO;
 
-        widgets::small(
+        let time = view.short_moment(reset.started);
+        widgets::small_wrapped(
             ui,
-            &format!("Reset requested at {}", view.short_moment(reset.started)),
+            &format!("Reset requested at {time}: {}", describe_moves(reset)),
         );
         widgets::colored_paragraph(ui, &view.with_data_dir(&reset.sentence()), color);
+        if reset.state == GroupResetState::WaitingForStop && view.profile().guards_writes {
+            widgets::small_wrapped(ui, "Keep this cluster open and unlocked until then.");
+        }
         if view.can_preview_move(&reset.group) {
             ui.horizontal_wrapped(|ui| draw_links(ui, view, reset));
         }
     });
+}
+
+/// Such as `orders-2 from 811 to 812`.
+fn describe_moves(reset: &GroupReset) -> String {
+    let number = |offset: Offset| match offset {
+        Offset::NONE => "no offset".to_owned(),
+        _ => format::signed(offset.0),
+    };
+
+    let moves = Vec::from_iter(reset.partitions.iter().map(|moved| {
+        let from = moved
+            .before
+            .map_or(String::new(), |before| format!(" from {}", number(before)));
+        format!(
+            "{}-{}{from} to {}",
+            moved.topic,
+            moved.partition,
+            number(moved.after)
+        )
+    }));
+    join_at_most(&moves, MAX_NAMED_MOVES)
 }
 
 fn draw_links(ui: &mut Ui, view: &mut ViewContext<'_>, reset: &GroupReset) {

@@ -57,6 +57,10 @@ fn draw_form(
     let outcome = shown_outcome(view.snapshot, form);
     let is_applied = is_applied(form, outcome);
     let obstacle = obstacle(view, form, &rows);
+    // Until the group moves on, a preview would say "Repeats no records" of the reset that was just made.
+    let is_at_target = form.fixed_target.is_some()
+        && outcome.is_some_and(GroupReset::is_applied)
+        && matches!(&rows[..], [row] if !row.moves());
 
     let footer = Panel::bottom("reset buttons")
         .frame(Frame::new())
@@ -95,11 +99,15 @@ fn draw_form(
         if let Some(reset) = outcome.filter(|_| is_applied) {
             return reset_outcome::draw(ui, view, reset);
         }
-        move_preview::draw_effect(ui, view.snapshot, form, &rows);
+        if is_at_target {
+            widgets::paragraph(ui, "The group's offset is now here.");
+        } else {
+            move_preview::draw_effect(ui, view.snapshot, form, &rows);
+        }
         reset_members::draw(ui, view, form, group);
         draw_notes(ui, view.snapshot, group);
     });
-    if !is_applied {
+    if !is_applied && !is_at_target {
         widgets::divider(ui);
         draw_preview_table(ui, view.snapshot, form, &rows);
     }
