@@ -136,16 +136,21 @@ fn a_failure_is_shown_once_until_it_is_closed() {
         .state_mut()
         .notices_mut()
         .await_outcome(CommandId(1), NoticePolicy::Always);
-    fixture.edit(move |snapshot| {
-        snapshot.transfers = vec![failed.clone()];
-        snapshot.outcomes = vec![CommandOutcome {
-            id: CommandId(1),
-            result: Err(wrong_line()),
-        }];
-    });
-    window.run();
-    // `get` fails if there is a second match.
-    window.get_by_label_contains("column price: abc is not a number");
+
+    // The outcome may arrive first.
+    for transfers in [Vec::new(), vec![failed]] {
+        fixture.edit(move |snapshot| {
+            snapshot.transfers.clone_from(&transfers);
+            snapshot.outcomes = vec![CommandOutcome {
+                id: CommandId(1),
+                result: Err(wrong_line()),
+            }];
+        });
+        a_second_later(&mut window);
+        // `get` fails if there is a second match.
+        window.get_by_label_contains("column price: abc is not a number");
+    }
+
     window
         .get_by_label("Close: Import of orders.csv failed")
         .click();

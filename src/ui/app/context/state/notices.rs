@@ -170,10 +170,13 @@ impl NoticeQueue {
             match &outcome.result {
                 Ok(_) if policy == NoticePolicy::FailuresOnly => {}
                 Ok(done) => self.confirm(now, done.sentence.clone()),
-                Err(failure) if is_shown_by_transfer(failure, snapshot) => {}
                 Err(failure) => self.show_failure(now, failure),
             }
         }
+        // An attached window can get an outcome before the snapshot in which its transfer has ended.
+        self.shown
+            .retain(|notice| !is_shown_by_transfer(notice, snapshot));
+
         self.check_missed_outcomes(now, snapshot);
         self.check_producers(now, snapshot);
         self.check_consumers(now, snapshot);
@@ -302,9 +305,9 @@ impl NoticeQueue {
 }
 
 /// Whether a transfer's status line already shows this failure.
-fn is_shown_by_transfer(failure: &Failure, snapshot: &ClusterSnapshot) -> bool {
-    let message = failure.sentence();
-    snapshot.transfers.iter().any(|one| one.outcome == message)
+fn is_shown_by_transfer(notice: &CornerNotice, snapshot: &ClusterSnapshot) -> bool {
+    let mut transfers = snapshot.transfers.iter();
+    !notice.text.is_empty() && transfers.any(|transfer| transfer.outcome == notice.text)
 }
 
 #[cfg(test)]

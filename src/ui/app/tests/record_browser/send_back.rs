@@ -264,6 +264,22 @@ fn another_target_needs_another_preview_which_closing_cancels() {
 }
 
 #[test]
+fn a_waiting_preview_names_the_partition_without_a_leader() {
+    let fixture = letters();
+    let mut window = open_records(&fixture);
+    edit_letters(&fixture, |snapshot| {
+        snapshot.outcomes.clear();
+        for topic in &mut snapshot.topics {
+            Arc::make_mut(topic).partitions[0].leader = None;
+        }
+    });
+    a_second_later(&mut window);
+
+    click(&mut window, "Send back…");
+    window.get_by_label("orders-0 has no leader.");
+}
+
+#[test]
 fn an_interrupted_run_offers_its_rest() {
     let fixture = letters();
     let mut window = open_records(&fixture);

@@ -208,6 +208,7 @@ impl ResendDialog {
                 widgets::muted(ui, "Checking the records…");
                 progress_bar(ui, share.min(1.0), "the check");
             });
+            preview::draw_missing_leader(ui, view, &run.request);
         }
     }
 

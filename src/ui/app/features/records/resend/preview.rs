@@ -96,6 +96,23 @@ pub fn draw(
     }
 }
 
+/// Names the likely reason why a dry run makes no progress.
+pub fn draw_missing_leader(ui: &mut Ui, view: &ViewContext<'_>, request: &ResendRequest) {
+    let names = std::iter::once(&request.source.topic).chain(&request.to);
+    for topic in names.filter_map(|name| view.snapshot.topic(name)) {
+        if let Some(partition) = topic
+            .partitions
+            .iter()
+            .find(|partition| partition.leader.is_none())
+        {
+            return draw_warning(
+                ui,
+                &format!("{}-{} has no leader.", topic.name, partition.index),
+            );
+        }
+    }
+}
+
 fn draw_target(ui: &mut Ui, view: &ViewContext<'_>, topic: &str, target: &ResendTarget) {
     let partitions = Vec::from_iter(&target.partitions);
     let heading = format!(
@@ -114,18 +131,22 @@ fn draw_target(ui: &mut Ui, view: &ViewContext<'_>, topic: &str, target: &Resend
     let (failed, others): (Vec<_>, Vec<_>) =
         groups.partition(|group| target.failed_groups.contains(*group));
     let names = |groups: &[&str]| join_at_most(groups, MAX_NAMED_GROUPS);
+    let (them, copies) = match target.records {
+        1 => ("it", "a new record"),
+        _ => ("them", "new records"),
+    };
 
     if !failed.is_empty() {
         widgets::paragraph(
             ui,
-            &one_line(&format!("{} will try them again.", names(&failed))),
+            &one_line(&format!("{} will try {them} again.", names(&failed))),
         );
     }
     if !others.is_empty() {
         let too = if failed.is_empty() { "" } else { " too" };
         draw_warning(
             ui,
-            &format!("{} will read them{too}, as new records.", names(&others)),
+            &format!("{} will read {them}{too}, as {copies}.", names(&others)),
         );
     } else if failed.is_empty() {
         widgets::muted(ui, "No group is known to read this topic.");
