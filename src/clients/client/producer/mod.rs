@@ -165,6 +165,7 @@ pub struct Producer {
     next_id: u64,
     next_ticket: u64,
     turn: usize,
+    has_uncertain_failure: bool,
     last_step: Time,
 }
 
@@ -213,6 +214,7 @@ impl Producer {
             next_id: 0,
             next_ticket: 0,
             turn: 0,
+            has_uncertain_failure: false,
             last_step: Time(i64::MIN),
         }
     }
@@ -353,6 +355,12 @@ impl Producer {
         Ok(())
     }
 
+    /// Whether any batch has failed after an attempt that may have stored it.
+    #[doc(hidden)]
+    pub fn has_uncertain_failure(&self) -> bool {
+        self.has_uncertain_failure
+    }
+
     fn fail_record(
         &mut self,
         now: Time,
@@ -383,6 +391,7 @@ impl Producer {
     ) {
         if let Err(error) = &outcome {
             self.fail_transaction(error);
+            self.has_uncertain_failure |= batch.maybe_stored;
         }
         self.buffered_bytes -= batch.buffered;
         self.deliveries.push_back(DeliveryReport {

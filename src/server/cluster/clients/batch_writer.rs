@@ -128,6 +128,11 @@ impl StampedBatchWriter {
             .send_stamped(now, target, stamp, codec, records);
     }
 
+    /// Whether a batch that failed may have been stored by an earlier attempt.
+    pub(crate) fn has_uncertain_failure(&self) -> bool {
+        self.producer.has_uncertain_failure()
+    }
+
     /// Waits for the outcome of any queued batch. It is cancel-safe.
     pub async fn next_delivery(&mut self) -> DeliveryReport {
         let poll = Producer::poll_delivery;

@@ -174,10 +174,10 @@ impl<'a> RecordResender<'a> {
             };
 
             // A broker that fails unexpectedly may have appended the batch first.
-            if error
+            let is_refused = error
                 .code()
-                .is_some_and(|code| code != ErrorCode::UnknownServerError)
-            {
+                .is_some_and(|code| code != ErrorCode::UnknownServerError);
+            if is_refused && !self.writer.has_uncertain_failure() {
                 self.set_state(&batch, ResendState::Unsent);
             }
             result = result.and(Err(Failure {
