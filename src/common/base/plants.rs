@@ -76,6 +76,8 @@ pub enum PlantedBug {
     // Consumer groups.
     /// A member of an earlier generation commits (C2).
     CommitsStaleGenerations,
+    /// A member that a live reset removed commits without a generation (C5).
+    CommitsAfterLiveReset,
     /// Coordinators respond before their changes are replicated (C2).
     TellsUncommitted,
     /// A new coordinator loads no offsets (C2).
