@@ -163,6 +163,9 @@ impl TomlWriter {
             return;
         };
         self.put_text("type", Some(type_names(source.schema_type).0));
+        if let Some(id) = schema.id_in_records {
+            self.put("id_in_records", id);
+        }
         match &schema.file {
             Some(file) => self.put_text("file", Some(file)),
             None if fits_literal_lines(&source.text) => {

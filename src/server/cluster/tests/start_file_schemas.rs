@@ -154,6 +154,41 @@ fn an_export_gives_another_cluster_the_same_schemas() -> Result<(), ClusterError
 }
 
 #[test]
+fn encoded_records_get_the_ids_that_their_schemas_have_now() -> Result<(), ClusterError> {
+    // The second record only begins like a schema id.
+    let file = r#"
+        [[schema]]
+        subject = "a-value"
+        text = '"int"'
+        [[topic]]
+        name = "a"
+        partitions = 1
+        records = ["\u0000\u0000\u0000\u0000\u0001x", "\u0000\u0000\u0000\u0000\u0001xyz"]"#;
+    let ids = |cluster: &Cluster| -> Vec<u8> {
+        let records = cluster.records("a").unwrap().into_iter();
+        records.map(|record| record.value.unwrap()[4]).collect()
+    };
+    let cluster = Cluster::with_brokers(1)?;
+    register(&cluster.start_registry()?, "earlier");
+    cluster.reset()?;
+    apply(&cluster, text(file))?;
+    assert_eq!(ids(&cluster), [2, 1]);
+
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("saved.toml");
+    cluster.run(Command::ExportStart {
+        file: Some(path.clone()),
+        records: 2,
+        replace: false,
+    })?;
+    let other = Cluster::with_brokers(1)?;
+    other.start_registry()?;
+    other.apply(path)?;
+    assert_eq!(ids(&other), [1, 1]);
+    Ok(())
+}
+
+#[test]
 fn a_refused_schema_names_its_line_and_stops_the_records() -> Result<(), ClusterError> {
     let cluster = Cluster::with_brokers(1)?;
     let file = r#"registry = 0
@@ -202,6 +237,7 @@ fn mistakes_are_found_when_the_file_is_read() {
             "compatibility = 'SIDEWAYS'",
             "compatibility must be one of NONE, ",
         ),
+        ("text = '1'\nid_in_records = 0", "a number from 1"),
         ("", "needs a file or a text"),
     ] {
         write(

@@ -12,6 +12,7 @@ use super::{StartRegistry, StartSchema, type_names};
 /// The start file names no port: the one in use may have been any free one.
 pub fn describe_registry(registry: &RegistrySnapshot) -> StartRegistry {
     let (mut schemas, mut final_levels) = (Vec::new(), Vec::new());
+    let changes_ids = !keeps_ids(registry);
     for (subject, index) in registration_order(registry) {
         let mut source = subject.versions[index].schema.clone();
         for reference in &mut source.references {
@@ -42,6 +43,7 @@ pub fn describe_registry(registry: &RegistrySnapshot) -> StartRegistry {
         };
         schemas.push(StartSchema {
             source: Some(source),
+            id_in_records: Some(subject.versions[index].id).filter(|id| changes_ids && *id > 0),
             ..entry(compatibility)
         });
     }

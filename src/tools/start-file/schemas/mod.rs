@@ -38,6 +38,8 @@ pub struct StartSchema {
     /// It applies from this version on.
     pub compatibility: Option<CompatibilityLevel>,
     pub source: Option<SchemaSource>,
+    /// The id by which the file's encoded records name the schema. `None` is the one that a new registry assigns.
+    pub id_in_records: Option<i32>,
     /// The file that has the text, relative to the start file.
     pub file: Option<String>,
     /// The entry's line in the start file.
@@ -62,6 +64,7 @@ pub struct RawSchema {
     #[serde(default)]
     references: Vec<RawReference>,
     compatibility: Option<String>,
+    id_in_records: Option<i32>,
 }
 
 #[derive(Deserialize)]
@@ -133,6 +136,12 @@ impl RawSchema {
             }
             (None, text) => text.clone(),
         };
+        if self
+            .id_in_records
+            .is_some_and(|id| id < 1 || text.is_none())
+        {
+            return Err("id_in_records is a number from 1, and needs a file or a text".into());
+        }
         if self.references.len() > MAX_SCHEMA_REFERENCES {
             return Err(ReferenceError::TooMany.to_string());
         }
@@ -153,6 +162,7 @@ impl RawSchema {
             subject: self.subject.into_inner(),
             compatibility,
             source,
+            id_in_records: self.id_in_records,
             file: self.file,
             line: 0,
         })

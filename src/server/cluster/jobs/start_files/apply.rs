@@ -1,5 +1,6 @@
 //! Creates what a start file describes and the cluster lacks, dependencies first.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -56,16 +57,18 @@ pub async fn apply(
         return Ok(());
     }
     let mut snapshot = apply_topics(context, file, snapshot, report).await?;
-    if let Some(registry) = &file.registry
-        && !apply_registry(context, registry, &snapshot, report).await?
-    {
-        return Ok(());
+    let mut translated = Cow::Borrowed(file);
+    if let Some(registry) = &file.registry {
+        let Some(changed_ids) = apply_registry(context, registry, &snapshot, report).await? else {
+            return Ok(());
+        };
+        changed_ids.translate(context, &mut translated).await?;
     }
     let are_led = |snapshot: &ClusterSnapshot| plan::used_topics_have_leaders(file, snapshot);
     if !are_led(&snapshot) {
         snapshot = context.wait_for_leaders(are_led).await?;
     }
-    let Some(file) = &encode_records(context, file, report).await else {
+    let Some(file) = &encode_records(context, &translated, report).await else {
         return Ok(());
     };
     let Some(missing) = missing_records(file, &snapshot, report) else {

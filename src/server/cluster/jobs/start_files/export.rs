@@ -25,7 +25,7 @@ use super::share_groups::running_share_consumers;
 use crate::jobs::JobContext;
 use crate::listeners::SETTINGS;
 
-const CHANGED_IDS_WARNING: &str = "Some schemas will get other ids, because ids were deleted or imported; records with the old ids will not decode.";
+const CHANGED_IDS_WARNING: &str = "Some schemas will get other ids, because of a deletion, an import or a reset. The file's records will get those ids, too.";
 
 /// An export has these as its `[authorizer]` table, which a running cluster accepts, too.
 const AUTHORIZER_SETTINGS: [&str; 3] = [

@@ -8,6 +8,7 @@ mod clear;
 mod export;
 mod read_records;
 mod report;
+mod schema_ids;
 mod schemas;
 mod security;
 mod share_groups;
@@ -87,6 +88,10 @@ impl StartFileRunner {
             last_applied: None,
             created: VecDeque::new(),
         }
+    }
+
+    pub fn is_busy(&self) -> bool {
+        self.is_busy
     }
 
     /// The resources that applied files have created, oldest first.

@@ -1,4 +1,4 @@
-//! Starts the registry for a start file and registers its schemas, in the file's order, so that an empty registry always
+//! Starts the registry for a start file and registers its schemas, in the file's order, so that a new registry always
 //! assigns the same ids. It also removes them.
 
 use std::collections::BTreeMap;
@@ -10,6 +10,7 @@ use klar_model::{
 use klar_start_file::{LATEST_VERSION, StartRegistry, StartSchema};
 
 use super::report::StartFileReport;
+use super::schema_ids::ChangedSchemaIds;
 use crate::jobs::JobContext;
 use crate::link::{ClusterRequest, RegistryMessage, call};
 
@@ -17,17 +18,17 @@ async fn run(context: &JobContext, command: RegistryCommand) -> Result<CommandSu
     context.run(Command::Registry(command)).await
 }
 
-/// Returns false after a failure, which is in `report`. Records must then not be written, because they could be encoded
+/// Returns `None` after a failure, which is in `report`. Records must then not be written, because they could be encoded
 /// with an older version.
 pub async fn apply_registry(
     context: &JobContext,
     wanted: &StartRegistry,
     snapshot: &ClusterSnapshot,
     report: &mut StartFileReport,
-) -> Result<bool, Failure> {
+) -> Result<Option<ChangedSchemaIds>, Failure> {
     if let Err(failure) = run(context, RegistryCommand::Start { port: wanted.port }).await {
         report.fail("schema registry", failure);
-        return Ok(false);
+        return Ok(None);
     }
     let registry = context
         .snapshot()
@@ -39,7 +40,7 @@ pub async fn apply_registry(
         report.add_done(format!("schema registry started on {}", registry.url));
     }
     let mut positions = BTreeMap::<&str, usize>::new();
-    let mut registered = BTreeMap::new();
+    let (mut registered, mut ids) = (BTreeMap::new(), Vec::new());
     for (index, entry) in wanted.schemas.iter().enumerate() {
         let existing = registry.subject(&entry.subject);
         let position = positions.entry(&entry.subject).or_default();
@@ -54,6 +55,9 @@ pub async fn apply_registry(
             ..entry.clone()
         };
         let applied = apply_entry(context, &entry, &registry, &mut registered, report).await;
+        if let Ok(Some(id)) = applied {
+            ids.push((&wanted.schemas[index], id));
+        }
         if let Err(failure) = applied {
             let file = entry
                 .file
@@ -64,23 +68,23 @@ pub async fn apply_registry(
                 &format!("subject {} (line {}{file})", entry.subject, entry.line),
                 failure,
             );
-            return Ok(false);
+            return Ok(None);
         }
         if existing.is_none() && !report.subjects.contains(&entry.subject) {
             report.subjects.push(entry.subject.clone());
         }
     }
-    Ok(true)
+    Ok(Some(ChangedSchemaIds::new(&ids, &registry)))
 }
 
-/// `registered` has the version that each subject's latest entry stands for.
+/// `registered` has the version that each subject's latest entry stands for. Returns the id of the entry's schema.
 async fn apply_entry(
     context: &JobContext,
     entry: &StartSchema,
     before: &RegistrySnapshot,
     registered: &mut BTreeMap<String, i32>,
     report: &mut StartFileReport,
-) -> Result<(), Failure> {
+) -> Result<Option<i32>, Failure> {
     let (name, existing) = (&entry.subject, before.subject(&entry.subject));
     if let Some(level) = entry.compatibility {
         let (subject, set) = (Some(name.clone()), Some(level));
@@ -113,8 +117,9 @@ async fn apply_entry(
                 report.add_done(format!("version {version} of subject {name} registered"));
             }
         }
+        return Ok(done.schema.and_then(|schema| schema.id));
     }
-    Ok(())
+    Ok(None)
 }
 
 /// Deletes the subjects that a start file has created, the last one first, because it may refer to earlier ones.

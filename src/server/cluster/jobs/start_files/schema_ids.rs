@@ -1,0 +1,87 @@
+//! Gives a start file's already encoded records the ids that their schemas have in this registry.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+use klar_base::ids::Offset;
+use klar_decode::schema_marker;
+use klar_files::FileRecord;
+use klar_model::{Failure, RecordFormat, RecordPart, RegistrySnapshot, SchemaQuery, TopicFormats};
+use klar_start_file::{StartFile, StartSchema};
+
+use crate::clients::decoding::{SchemaFinder, TopicDecoder, record_input};
+use crate::jobs::JobContext;
+
+/// The registry's id for each id in the file's records that differs from it.
+pub struct ChangedSchemaIds(BTreeMap<i32, i32>);
+
+impl ChangedSchemaIds {
+    /// `registered` has the file's schemas with the ids that they got, in the file's order.
+    pub fn new(registered: &[(&StartSchema, i32)], before: &RegistrySnapshot) -> ChangedSchemaIds {
+        // By default, records have the ids of a new registry, unless they can mean a schema that already existed.
+        let existing = before.subjects.iter().flat_map(|subject| &subject.versions);
+        let existing: BTreeSet<i32> = existing.map(|version| version.id).collect();
+        let (mut seen, mut ids) = (BTreeSet::new(), BTreeMap::new());
+        let distinct = registered.iter().filter(|(_, id)| seen.insert(*id));
+        for (position, (entry, id)) in (1..).zip(distinct) {
+            if entry.id_in_records.is_none() && !existing.contains(&position) {
+                ids.insert(position, *id);
+            }
+        }
+
+        ids.extend(
+            registered
+                .iter()
+                .filter_map(|(entry, id)| Some((entry.id_in_records?, *id))),
+        );
+        ids.retain(|in_records, id| in_records != id);
+        ChangedSchemaIds(ids)
+    }
+
+    pub async fn translate(
+        &self,
+        context: &JobContext,
+        file: &mut Cow<'_, StartFile>,
+    ) -> Result<(), Failure> {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+
+        for topic in &mut file.to_mut().topics {
+            let finder = SchemaFinder::for_cluster(context.requests.clone());
+            let mut decoder = TopicDecoder::new(&topic.name, TopicFormats::default(), finder);
+            for record in &mut topic.records {
+                for part in [RecordPart::Key, RecordPart::Value] {
+                    let Some(changed) = self.with_new_id(record, part) else {
+                        continue;
+                    };
+
+                    // A number may begin like a schema id, and must not be changed.
+                    let input = record_input(Offset::ZERO, &changed);
+                    let format =
+                        decoder.call(|decoder| decoder.write_json(&input, part, &mut Vec::new()));
+                    if let Ok(Some(RecordFormat::Registry(_))) = format.await? {
+                        *record = changed;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn with_new_id(&self, record: &FileRecord, part: RecordPart) -> Option<FileRecord> {
+        let marker = schema_marker(&record_input(Offset::ZERO, record), part)?;
+        let SchemaQuery::Id(id) = marker.query else {
+            return None;
+        };
+
+        let (id, mut changed) = (self.0.get(&id)?, record.clone());
+        let bytes = match (marker.header, part) {
+            (Some(position), _) => &mut changed.headers[position].1,
+            (None, RecordPart::Key) => &mut changed.key,
+            (None, RecordPart::Value) => &mut changed.value,
+        };
+        bytes.as_mut()?[1..marker.len].copy_from_slice(&id.to_be_bytes());
+        Some(changed)
+    }
+}
