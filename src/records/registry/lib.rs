@@ -6,11 +6,12 @@
 //!
 //! Data rules, contexts and authorization are absent on purpose. A request that needs one of them is refused.
 //!
-//! Reading order: `records`, `state`, `parse_cache`, `routes`, then `guard`, `https` and `server` for HTTP. `client` is
-//! independent of them.
+//! Reading order: `records`, `state`, `history`, `parse_cache`, `routes`, then `guard`, `https` and `server` for HTTP.
+//! `client` is independent of them.
 
 mod client;
 mod guard;
+mod history;
 mod https;
 mod metadata;
 mod parse_cache;
@@ -24,6 +25,7 @@ pub use client::{
     FetchedReferences, RegistryClient, RegistryClientError, describe_query, split_context,
 };
 pub use guard::AllowedHosts;
+pub use history::SchemaHistory;
 pub use https::{HttpsPolicy, PasswordCheck};
 pub use records::EncodedRecord;
 pub use rest::{RestError, RestRequest, RestResponse};

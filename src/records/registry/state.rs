@@ -50,7 +50,7 @@ pub struct StoredVersion {
     pub id: i32,
     /// It is soft-deleted.
     pub deleted: bool,
-    bytes: usize,
+    pub bytes: usize,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,7 +81,7 @@ pub fn check_subject_name(name: &str) -> Result<(), String> {
 }
 
 /// A schema counts once for each version that has it, because listings and snapshots repeat it.
-fn version_bytes(subject: &str, schema: &StoredSchema) -> usize {
+pub fn version_bytes(subject: &str, schema: &StoredSchema) -> usize {
     let source = &schema.source;
     let references = source.references.iter();
     let references = references.map(|one| one.name.len() + one.subject.len() + size_of_val(one));

@@ -178,6 +178,14 @@ pub enum RegistryChange {
     Loaded(SubjectSnapshot),
 }
 
+/// What the schema registry keeps while it is off.
+#[derive(Clone, Default)]
+pub struct RegistryHandover {
+    pub history: klar_registry::SchemaHistory,
+    /// The `_schemas` that it read last.
+    pub topic: Option<TopicId>,
+}
+
 /// A message for the host of klar's own schema registry.
 pub enum RegistryMessage {
     /// The registry has loaded its schemas, or they have changed.
@@ -185,7 +193,7 @@ pub enum RegistryMessage {
     /// An application's request was refused, or has succeeded after that.
     Refusal(Box<klar_model::RegistryRefusal>),
     /// The registry's thread has ended.
-    Ended(Result<(), Failure>),
+    Ended(Result<Box<RegistryHandover>, Failure>),
     /// Makes the registry read its topic now. A reset names the `_schemas` that it has deleted, which a broker may still
     /// serve. The sender is dropped when the registry has read the topic, or is off.
     Reload(Option<TopicId>, oneshot::Sender<()>),
@@ -281,6 +289,10 @@ pub enum ClusterRequest {
     StartRecording(oneshot::Sender<()>),
     Recording(oneshot::Sender<RecordingSoFar>),
     LastEventBeforeReset(oneshot::Sender<u64>),
+    /// Every command that belongs to the start has been queued. The sender is dropped once that is noted.
+    FinishStartup(oneshot::Sender<()>),
+    /// The error says why klar is not ready.
+    Readiness(oneshot::Sender<Result<(), &'static str>>),
     /// Returns a fresh snapshot.
     Snapshot(SnapshotReply),
     /// Installs handlers that forward stop signals to `requests`. `ack` is dropped once that is done.
@@ -410,6 +422,12 @@ impl ClusterLink {
     #[doc(hidden)]
     pub fn record_event(&self, kind: EventKind) {
         self.try_send(ClusterRequest::Check(CheckRequest::Event(Box::new(kind))));
+    }
+
+    /// Lets `klar ctl wait ready` succeed, once the queued start files are applied. Call it after `Cluster::start_with`.
+    #[doc(hidden)]
+    pub fn finish_startup(&self) {
+        blocking::wait(self.call(ClusterRequest::FinishStartup));
     }
 
     /// Sets what later snapshots say about the check.

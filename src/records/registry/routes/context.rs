@@ -6,6 +6,7 @@ use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::history::SchemaHistory;
 use crate::parse_cache::{ParseCache, invalid_schema};
 use crate::records::{RegistryMode, RegistryRecord};
 use crate::rest::{RestError, RestResponse};
@@ -15,6 +16,9 @@ pub type RouteResult = Result<RestResponse, RestError>;
 
 pub struct RouteContext<'a> {
     pub state: &'a RegistryState,
+    pub history: &'a SchemaHistory,
+    /// `state` is that of the history, in which only retired ids resolve.
+    pub reads_history: bool,
     pub cache: &'a mut ParseCache,
     pub cluster_id: &'a str,
     /// The values of the route's `*` segments.

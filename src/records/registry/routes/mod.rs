@@ -17,6 +17,7 @@ use percent_encoding::percent_decode_str;
 use serde_json::json;
 
 use self::context::{RouteContext, RouteResult, without_context};
+use crate::history::SchemaHistory;
 use crate::parse_cache::ParseCache;
 use crate::records::{EncodedRecord, RegistryRecord};
 use crate::rest::{RestError, RestRequest, RestResponse};
@@ -64,8 +65,14 @@ const ROUTES: &[(&str, &str, RouteHandler)] = &[
     ("DELETE", "mode/*", settings::delete_mode),
 ];
 
-/// The segments of the longest route, with `/contexts/:.:` before it.
-const MAX_PATH_SEGMENTS: usize = 7;
+/// The beginnings of the routes by which a deserializer reads a retired schema and its references.
+const HISTORY_ROUTES: [&str; 3] = ["schemas/ids/*", "schemas/guids/*", "subjects/*/versions/*"];
+
+/// Apicurio serves Confluent's API below this path, so Quarkus applications have it in their URL.
+const APICURIO_PREFIX: [&str; 3] = ["apis", "ccompat", "v7"];
+
+/// The segments of the longest route, with Apicurio's prefix and `/contexts/:.:` before it.
+const MAX_PATH_SEGMENTS: usize = 10;
 
 fn cluster_ids(context: &mut RouteContext<'_>) -> RouteResult {
     let clusters =
@@ -77,6 +84,7 @@ fn cluster_ids(context: &mut RouteContext<'_>) -> RouteResult {
 #[derive(Debug, Default)]
 pub struct SchemaRegistry {
     state: RegistryState,
+    history: SchemaHistory,
     cache: ParseCache,
     /// The id of the Kafka cluster that stores the records.
     cluster_id: String,
@@ -99,9 +107,31 @@ impl SchemaRegistry {
         }
     }
 
-    /// An empty registry for the same cluster.
+    /// Continues the history of an earlier registry.
+    pub fn with_history(self, history: SchemaHistory) -> SchemaRegistry {
+        SchemaRegistry { history, ..self }
+    }
+
+    /// The history for the registry that follows this one.
+    pub fn history(&self) -> SchemaHistory {
+        // In a compacted log, a schema can come before its references, and could not be remembered then.
+        let mut history = self.history.clone();
+        for id in self.state.schemas.keys() {
+            history.remember(&self.state, *id);
+        }
+        history
+    }
+
+    /// An empty registry for a new log, in which all ids so far are retired.
+    pub fn for_new_log(&self) -> SchemaRegistry {
+        let mut registry = self.emptied();
+        registry.history.retire_all();
+        registry
+    }
+
+    /// An empty registry for reading the same log again.
     pub fn emptied(&self) -> SchemaRegistry {
-        SchemaRegistry::new(&self.cluster_id)
+        SchemaRegistry::new(&self.cluster_id).with_history(self.history())
     }
 
     /// The highest id so far, even if its schema is deleted.
@@ -116,8 +146,16 @@ impl SchemaRegistry {
     /// Applies a record of `_schemas`. One that klar does not understand is skipped.
     pub fn apply(&mut self, key: &[u8], value: Option<&[u8]>) {
         let record = RegistryRecord::decode(key, value);
+        let stored_id = match &record {
+            Some(RegistryRecord::Schema(_, _, Some(value))) => Some(value.id),
+            _ => None,
+        };
+
         if record.is_some_and(|record| self.state.apply(record)) {
             self.cache = ParseCache::default();
+        }
+        if let Some(id) = stored_id {
+            self.history.remember(&self.state, id);
         }
     }
 
@@ -143,8 +181,11 @@ impl SchemaRegistry {
         {
             parameters[0] = target.to_owned();
         }
+
         let mut context = RouteContext {
             state: &self.state,
+            history: &self.history,
+            reads_history: false,
             cache: &mut self.cache,
             cluster_id: &self.cluster_id,
             parameters: &parameters,
@@ -152,7 +193,25 @@ impl SchemaRegistry {
             body: &request.body,
             records: Vec::new(),
         };
-        Ok((handler(&mut context)?, context.records))
+        let error = match handler(&mut context) {
+            Ok(response) => return Ok((response, context.records)),
+            Err(error) => error,
+        };
+
+        let may_be_retired = matches!(&*request.method, "GET" | "HEAD")
+            && HISTORY_ROUTES
+                .iter()
+                .any(|route| pattern.starts_with(route));
+        if !may_be_retired {
+            return Err(error);
+        }
+        let response = handler(&mut RouteContext {
+            state: &self.history.state,
+            reads_history: true,
+            cache: &mut ParseCache::default(),
+            ..context
+        });
+        Ok((response.or(Err(error))?, Vec::new()))
     }
 }
 
@@ -164,6 +223,9 @@ fn find_route(
     // Clients join their base URL and a path with one slash or with two.
     let segments = path.split('/').filter(|segment| !segment.is_empty());
     let mut segments: Vec<&str> = segments.take(MAX_PATH_SEGMENTS + 1).collect();
+    if segments.starts_with(&APICURIO_PREFIX) {
+        segments.drain(..APICURIO_PREFIX.len());
+    }
     // A base URL may end with a context. Only the default one exists.
     if let ["contexts", name, _, ..] = segments[..]
         && percent_decode_str(name)

@@ -83,7 +83,8 @@ fn add_version(
         }
     };
     // An id keeps its text and its GUID, however the schema is written later.
-    let new = StoredSchema::new(schema.source.clone(), metadata, None);
+    let mut new = StoredSchema::new(schema.source.clone(), metadata, None);
+    new.guid = context.history.guid_for(state, id, &new);
     let (stored, response) = match state.schemas.get(&id) {
         Some(stored) => (stored, context.schema_json(id)?),
         None => (&new, context.new_schema_json(&new, &schema.parsed)?),
@@ -120,7 +121,8 @@ fn has_id(
     context.state.schemas[&id].metadata == *metadata && schema.equals(context, id, false)
 }
 
-/// The id for a schema that must be valid and compatible: that of an equal schema in any subject, or a new one.
+/// The id for a schema that must be valid and compatible: that of an equal schema in any subject, its retired
+/// one, or a new one.
 fn assigned_id(
     context: &mut RouteContext<'_>,
     schema: &SubmittedSchema,
@@ -138,7 +140,14 @@ fn assigned_id(
     }
     let mut ids = state.schemas.keys().copied();
     let id = ids.find(|id| has_id(context, schema, metadata, *id));
-    let id = id.or(state.max_id.checked_add(1));
+    let id = id.or_else(|| {
+        context
+            .history
+            .retired_ids(state, &schema.source, metadata)
+            .first()
+            .copied()
+    });
+    let id = id.or_else(|| context.history.unused_id(state));
     id.ok_or_else(|| not_permitted("The registry has no ids left."))
 }
 
@@ -155,11 +164,15 @@ fn imported_id(
     let is_referenced = state.version(subject, number).is_some()
         && (state.is_referenced(subject, number)
             || references.any(|one| one.subject == subject && one.version == number));
+    let retired_ids = context.history.retired_ids(state, &schema.source, metadata);
     let message = match schema.id {
         None => format!("Subject '{subject}' is in IMPORT mode, so the schema needs an id."),
         Some(id) if state.schemas.contains_key(&id) && !has_id(context, schema, metadata, id) => {
             format!("Id {id} belongs to another schema.")
         }
+        Some(id) if context.history.is_retired(id) && !retired_ids.contains(&id) => format!(
+            "Id {id} belonged to another schema before a reset, and clients may have cached it. Use another id, or restart klar."
+        ),
         Some(_) if is_referenced => {
             let message = format!(
                 "Version {number} of subject '{subject}' cannot be replaced: a schema refers to it."

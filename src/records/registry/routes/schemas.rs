@@ -1,4 +1,5 @@
-//! The routes below `/schemas`. An id resolves for as long as any version has it, even a soft-deleted one.
+//! The routes below `/schemas`. An id resolves for as long as any version has it, even a soft-deleted one,
+//! and while it is retired.
 
 use serde_json::{Value, json};
 
@@ -51,16 +52,23 @@ fn not_found(context: &RouteContext<'_>) -> RestError {
     RestError::new(RestError::SCHEMA_NOT_FOUND, message)
 }
 
+/// The history also has the ids that the present log has deleted permanently.
+fn resolves(context: &RouteContext<'_>, id: i32) -> bool {
+    context.state.schemas.contains_key(&id)
+        && (!context.reads_history || context.history.is_retired(id))
+}
+
 fn find_id(context: &RouteContext<'_>) -> Result<i32, RestError> {
     let id = context.parameters[0].parse().ok();
-    let id = id.filter(|id| context.state.schemas.contains_key(id));
+    let id = id.filter(|id| resolves(context, *id));
     id.ok_or_else(|| not_found(context))
 }
 
 /// The ids of a GUID; at least one. An import can give one schema several.
 fn find_guid(context: &RouteContext<'_>) -> Result<Vec<i32>, RestError> {
     let (guid, schemas) = (&context.parameters[0], context.state.schemas.iter());
-    let found = schemas.filter(|(_, schema)| schema.guid.eq_ignore_ascii_case(guid));
+    let found = schemas
+        .filter(|(id, schema)| schema.guid.eq_ignore_ascii_case(guid) && resolves(context, **id));
     let ids: Vec<i32> = found.map(|(id, _)| *id).collect();
     if ids.is_empty() {
         return Err(not_found(context));

@@ -6,6 +6,7 @@ mod confluent;
 mod fixture;
 mod http_call;
 mod properties;
+mod retired_ids;
 mod routes;
 mod server;
 mod stored_records;

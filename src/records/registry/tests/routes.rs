@@ -59,6 +59,18 @@ pub fn list_of_orders(subject: &str, version: i32) -> Value {
 }
 
 #[test]
+fn the_routes_are_also_below_the_prefix_of_apicurio() {
+    let mut registry = LoggedRegistry::default();
+    registry.call("POST /apis/ccompat/v7/subjects/a/versions", &order(0));
+    let longest = "GET /apis/ccompat/v7/contexts/:.:/subjects/a/versions/1/referencedby";
+    registry.expect(&[
+        ("GET /subjects", json!(["a"])),
+        (longest, json!([])),
+        (&format!("{longest}/more"), json!(404)),
+    ]);
+}
+
+#[test]
 fn equal_schemas_share_an_id_and_a_guid() {
     let mut registry = LoggedRegistry::default();
     let first = registry.call("POST /subjects/a/versions?normalize=False", &order(0));

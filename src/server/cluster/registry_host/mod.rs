@@ -26,7 +26,7 @@ use self::login::RegistryProtection;
 use self::service::{RegistryService, ReloadRequest};
 use super::command_result::CommandResult;
 use super::jobs::{JobContext, spawn_job};
-use super::link::{ClusterRequest, RegistryMessage};
+use super::link::{ClusterRequest, RegistryHandover, RegistryMessage};
 use super::listeners::ListenerPlan;
 
 /// How many commands may wait while the registry starts or stops.
@@ -46,6 +46,7 @@ pub struct RegistryHost {
     tls_servers: BTreeMap<String, Arc<TlsServer>>,
     logins: BTreeMap<String, Arc<ListenerSecurity>>,
     running: Option<RunningRegistry>,
+    handover: Box<RegistryHandover>,
     /// The first command completes when the registry has started or stopped.
     commands: VecDeque<(CommandId, RegistrySwitch)>,
     pub refusals: Vec<RegistryRefusal>,
@@ -76,6 +77,7 @@ impl RegistryHost {
             tls_servers: listeners.tls_servers(),
             logins: listeners.logins(),
             running: None,
+            handover: Box::default(),
             commands: VecDeque::new(),
             refusals: Vec::new(),
         }
@@ -126,14 +128,15 @@ impl RegistryHost {
                     let _ = reloads.try_send(ReloadRequest { deleted, reloaded });
                 }
             }
-            (RegistryMessage::Ended(result), Some(_)) => {
+            (RegistryMessage::Ended(Ok(handover)), Some(_)) => {
+                (self.running, self.handover) = (None, handover);
+            }
+            (RegistryMessage::Ended(Err(failure)), Some(_)) => {
                 self.running = None;
-                if let Err(failure) = result {
-                    let is_start = |(_, command): &mut (_, _)| *command != RegistrySwitch::Stop;
-                    match self.commands.pop_front_if(is_start) {
-                        Some((id, _)) => results.push(CommandResult::failed(id, failure)),
-                        None => tracing::error!("{}", failure.sentence()),
-                    }
+                let is_start = |(_, command): &mut (_, _)| *command != RegistrySwitch::Stop;
+                match self.commands.pop_front_if(is_start) {
+                    Some((id, _)) => results.push(CommandResult::failed(id, failure)),
+                    None => tracing::error!("{}", failure.sentence()),
                 }
             }
         }
@@ -194,10 +197,11 @@ impl RegistryHost {
             ports,
             protection,
             snapshot: Arc::clone(&snapshot),
+            handover: self.handover.clone(),
             reloads: queued_reloads,
         };
         let job = async move |context: &JobContext| service.run(context).await;
-        let report = |ended: Result<Result<(), Failure>, String>| {
+        let report = |ended: Result<Result<_, Failure>, String>| {
             let ended = ended.unwrap_or_else(|why| Err(internal_failure(why)));
             ClusterRequest::Registry(RegistryMessage::Ended(ended))
         };

@@ -28,7 +28,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::clients::driver::ClientDriver;
 use crate::clients::range_reader::{RangeEvent, RangeReader};
 use crate::jobs::JobContext;
-use crate::link::{ClusterRequest, RegistryMessage};
+use crate::link::{ClusterRequest, RegistryHandover, RegistryMessage};
 
 const CLIENT_ID: &str = klar_runtime::administration_client_ids::SCHEMA_REGISTRY;
 const MAX_REPLICAS: usize = 3;
@@ -66,6 +66,8 @@ pub struct SchemaLog<'a> {
     /// The log that the registry's state comes from, and the next offset to apply.
     loaded: Option<LogIdentity>,
     position: Offset,
+    /// The topic that was loaded last, even before the registry was turned off. Loading another one retires its ids.
+    last_topic: Option<TopicId>,
     /// A topic that a broker may still report, although it is deleted.
     deleted: Option<TopicId>,
     /// An earlier write, of this registry or of its predecessor, may still appear in the log.
@@ -121,6 +123,7 @@ impl<'a> SchemaLog<'a> {
         context: &'a JobContext,
         registry: &'a RefCell<SchemaRegistry>,
         published: Arc<RegistrySnapshot>,
+        last_topic: Option<TopicId>,
     ) -> SchemaLog<'a> {
         SchemaLog {
             context,
@@ -132,10 +135,16 @@ impl<'a> SchemaLog<'a> {
             clients: 0,
             loaded: None,
             position: Offset::ZERO,
+            last_topic,
             deleted: None,
             is_in_doubt: true,
             recent_writes: VecDeque::new(),
         }
+    }
+
+    pub fn handover(&self) -> Box<RegistryHandover> {
+        let (history, topic) = (self.registry.borrow().history(), self.last_topic);
+        Box::new(RegistryHandover { history, topic })
     }
 
     /// Empties the registry at once if its state comes from this topic, and never reads the topic again.
@@ -146,7 +155,8 @@ impl<'a> SchemaLog<'a> {
             .take_if(|loaded| Some(loaded.topic) == topic)
             .is_some()
         {
-            self.registry.replace_with(|registry| registry.emptied());
+            self.registry
+                .replace_with(|registry| registry.for_new_log());
             self.is_unpublished = true;
         }
     }
@@ -202,12 +212,17 @@ impl<'a> SchemaLog<'a> {
         }
         if self.loaded != Some(identity) || end < self.position {
             // Requests see the old state until the new one is complete.
-            let reloaded = RefCell::new(self.registry.borrow().emptied());
+            let reloaded = RefCell::new(if self.last_topic == Some(identity.topic) {
+                self.registry.borrow().emptied()
+            } else {
+                self.registry.borrow().for_new_log()
+            });
             reader.apply(identity.start..end, &reloaded).await?;
             if same_topic.is_some() {
                 self.keep_max_id(&reloaded).await?;
             }
             self.registry.swap(&reloaded);
+            self.last_topic = Some(identity.topic);
             (self.loaded, self.producer, self.is_unpublished) = (Some(identity), None, true);
         } else if self.position < end {
             // After a failure the range is applied again, which leads to the same state.

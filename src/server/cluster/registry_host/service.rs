@@ -27,7 +27,7 @@ use super::ports::RegistryPorts;
 use super::refusals::RefusalWatcher;
 use super::schema_log::{SchemaLog, check_existing_topic};
 use crate::jobs::JobContext;
-use crate::link::{ClusterRequest, RegistryMessage};
+use crate::link::{ClusterRequest, RegistryHandover, RegistryMessage};
 
 /// How often the idle registry looks for changes that others have made to `_schemas`.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -40,6 +40,7 @@ pub struct RegistryService {
     pub ports: RegistryPorts,
     pub protection: Option<RegistryProtection>,
     pub snapshot: Arc<RegistrySnapshot>,
+    pub handover: Box<RegistryHandover>,
     /// The service ends when this closes.
     pub reloads: mpsc::Receiver<ReloadRequest>,
 }
@@ -54,10 +55,11 @@ type QueuedWrite = (RestRequest, oneshot::Sender<RestResponse>);
 
 impl RegistryService {
     /// Runs until the registry is stopped. It fails only while it starts.
-    pub async fn run(mut self, context: &JobContext) -> Result<(), Failure> {
+    pub async fn run(mut self, context: &JobContext) -> Result<Box<RegistryHandover>, Failure> {
         let cluster = context.snapshot().await?;
-        let registry = Rc::new(RefCell::new(SchemaRegistry::new(&cluster.cluster_id)));
-        let mut log = SchemaLog::new(context, &registry, self.snapshot);
+        let registry = SchemaRegistry::new(&cluster.cluster_id).with_history(self.handover.history);
+        let registry = Rc::new(RefCell::new(registry));
+        let mut log = SchemaLog::new(context, &registry, self.snapshot, self.handover.topic);
         check_existing_topic(&cluster)?;
         let files = cluster
             .listeners
@@ -76,7 +78,7 @@ impl RegistryService {
                 loaded = log.load() => break loaded?,
                 reload = self.reloads.recv() => match reload {
                     Some(reload) => log.forget_topic(reload.deleted),
-                    None => return Ok(()),
+                    None => return Ok(log.handover()),
                 },
             }
         }
@@ -110,7 +112,7 @@ impl RegistryService {
         };
         tokio::select! {
             never = server => match never {},
-            () = follower => Ok(()),
+            () = follower => Ok(log.handover()),
         }
     }
 }

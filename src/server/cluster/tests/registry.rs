@@ -196,7 +196,16 @@ fn the_registry_follows_its_topic() -> Result<(), ClusterError> {
 
     cluster.reset()?;
     assert_eq!(fetch(&url, "GET /subjects?deleted=true"), json!([]));
-    assert_eq!(register(&url, "d"), 1);
+    assert_eq!(register(&url, "d"), 2);
+
+    // The ids also outlive a reset while the registry is off.
+    cluster.run(Command::Registry(RegistryCommand::Stop))?;
+    cluster.reset()?;
+    let url = cluster.start_registry()?;
+    let query = klar_model::SchemaQuery::Id(2);
+    let found = cluster.run(Command::Registry(RegistryCommand::FindSchema { query }))?;
+    assert!(found.schema.unwrap().bundle.root.text.contains(r#""d""#));
+    assert_eq!(["e", "d", "b"].map(|name| register(&url, name)), [3, 2, 42]);
     Ok(())
 }
 

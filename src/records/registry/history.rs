@@ -1,0 +1,150 @@
+//! Remembers which schema each id has had, because clients cache ids for longer than one `_schemas` exists.
+//!
+//! An id is retired if only an earlier log had it. It still resolves, belongs to no subject, and is assigned again only
+//! to the same schema. The history is in memory, so it ends with the process.
+//!
+//! A subject's version can be another schema in the next log. So the references of a remembered schema name unlisted
+//! subjects instead, each of which stands for one id.
+
+use std::collections::BTreeMap;
+
+use klar_model::SchemaSource;
+
+use crate::metadata::SchemaMetadata;
+use crate::state::{RegistryState, StoredSchema, StoredVersion, version_bytes};
+
+/// Beyond these limits, the schema that was stored longest ago is forgotten. Its id is not assigned again.
+const MAX_REMEMBERED_SCHEMAS: usize = 10_000;
+const MAX_REMEMBERED_BYTES: usize = 32 * 1024 * 1024;
+
+/// The schemas of the present log and of earlier ones.
+#[derive(Debug, Clone, Default)]
+pub struct SchemaHistory {
+    /// The schemas, without uses, and their unlisted subjects. The ordinary handlers read it.
+    pub(crate) state: RegistryState,
+    /// Orders the ids by when they were last stored.
+    sequence_of_id: BTreeMap<i32, u64>,
+    id_of_sequence: BTreeMap<u64, i32>,
+    next_sequence: u64,
+    /// The first sequence number of the present log.
+    log_start: u64,
+    total_bytes: usize,
+    max_forgotten_id: i32,
+}
+
+/// The GUID keeps the name unique in another registry that it is copied to.
+fn unlisted_subject(id: i32, schema: &StoredSchema) -> String {
+    format!("klar-retired-{id}-{}", schema.guid)
+}
+
+/// The schema with references to unlisted subjects; `None` if a referenced version is missing.
+fn pin_references(live: &RegistryState, source: &SchemaSource) -> Option<SchemaSource> {
+    let mut pinned = source.clone();
+    for reference in &mut pinned.references {
+        let id = live.version(&reference.subject, reference.version)?.id;
+        (reference.subject, reference.version) = (unlisted_subject(id, &live.schemas[&id]), 1);
+    }
+    Some(pinned)
+}
+
+impl SchemaHistory {
+    /// Remembers the schema that an id has in the present log.
+    pub(crate) fn remember(&mut self, live: &RegistryState, id: i32) {
+        let Some(stored) = live.schemas.get(&id) else {
+            return;
+        };
+        let Some(source) = pin_references(live, &stored.source) else {
+            return self.forget(id);
+        };
+        self.remove(id);
+
+        let schema = StoredSchema::new(source, stored.metadata.clone(), Some(stored.guid.clone()));
+        let subject = unlisted_subject(id, &schema);
+        let (deleted, bytes) = (false, version_bytes(&subject, &schema));
+        let version = StoredVersion { id, deleted, bytes };
+        self.state.subjects.insert(subject, [(1, version)].into());
+        self.state.schemas.insert(id, schema);
+        self.state.max_id = self.state.max_id.max(id);
+        self.sequence_of_id.insert(id, self.next_sequence);
+        self.id_of_sequence.insert(self.next_sequence, id);
+        self.next_sequence += 1;
+        self.total_bytes += bytes;
+
+        while (self.state.schemas.len() > MAX_REMEMBERED_SCHEMAS
+            || self.total_bytes > MAX_REMEMBERED_BYTES)
+            && let Some(&oldest) = self.id_of_sequence.values().next()
+        {
+            self.forget(oldest);
+        }
+    }
+
+    fn forget(&mut self, id: i32) {
+        self.remove(id);
+        self.max_forgotten_id = self.max_forgotten_id.max(id);
+    }
+
+    fn remove(&mut self, id: i32) {
+        if let Some((schema, sequence)) = self
+            .state
+            .schemas
+            .remove(&id)
+            .zip(self.sequence_of_id.remove(&id))
+        {
+            let subject = unlisted_subject(id, &schema);
+            self.state.subjects.remove(&subject);
+            self.id_of_sequence.remove(&sequence);
+            self.total_bytes -= version_bytes(&subject, &schema);
+        }
+    }
+
+    pub(crate) fn retire_all(&mut self) {
+        self.log_start = self.next_sequence;
+    }
+
+    pub(crate) fn is_retired(&self, id: i32) -> bool {
+        self.sequence_of_id
+            .get(&id)
+            .is_some_and(|sequence| *sequence < self.log_start)
+    }
+
+    /// The retired ids of exactly this schema, the contents of its references included.
+    pub(crate) fn retired_ids(
+        &self,
+        live: &RegistryState,
+        source: &SchemaSource,
+        metadata: &SchemaMetadata,
+    ) -> Vec<i32> {
+        let pinned = pin_references(live, source);
+        let equal = self.state.schemas.iter().filter(|(id, known)| {
+            pinned.as_ref() == Some(&known.source)
+                && known.metadata == *metadata
+                && self.is_retired(**id)
+        });
+        equal.map(|(id, _)| *id).collect()
+    }
+
+    /// The next id that no schema has had.
+    pub(crate) fn unused_id(&self, live: &RegistryState) -> Option<i32> {
+        let first = live.max_id.max(self.max_forgotten_id).checked_add(1)?;
+        (first..=i32::MAX).find(|id| !self.state.schemas.contains_key(id))
+    }
+
+    /// The GUID for a schema that gets this id. The usual digest covers only the subjects and versions of references,
+    /// so an earlier schema with other contents may have it.
+    pub(crate) fn guid_for(&self, live: &RegistryState, id: i32, new: &StoredSchema) -> String {
+        if self.is_retired(id) {
+            return self.state.schemas[&id].guid.clone();
+        }
+
+        let is_taken = |pinned: &SchemaSource| {
+            self.state
+                .schemas
+                .values()
+                .any(|known| known.guid == new.guid && known.source != *pinned)
+        };
+        match pin_references(live, &new.source).filter(is_taken) {
+            Some(pinned) => StoredSchema::new(pinned, new.metadata.clone(), None).guid,
+            None => new.guid.clone(),
+        }
+    }
+}
