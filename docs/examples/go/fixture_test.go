@@ -97,16 +97,16 @@ func (c *cluster) reportFailure() {
 	if !c.t.Failed() {
 		return
 	}
-	for _, args := range [][]string{{"status"}, {"traffic", "--errors", "--limit=20"}} {
-		output, _ := c.ctlCommand(args...).CombinedOutput()
-		c.t.Logf("klar ctl %s\n%s", strings.Join(args, " "), output)
-	}
+
+	summary, _ := c.ctlCommand("summary").CombinedOutput()
+	c.t.Logf("What happened:\n%s", summary)
+
 	name := regexp.MustCompile(`\W`).ReplaceAllString(c.t.Name(), "_")
 	file := filepath.Join("klar-recordings", fmt.Sprintf("%.100s-%.8s.klar", name, rand.Text()))
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		c.t.Fatal(err)
 	}
-	c.ctl("recording", "save", file)
+	c.ctl("recording", "save", file, "--title="+c.t.Name())
 	c.t.Logf("In the package's directory, open the recording with: klar --replay %s", file)
 }
 
