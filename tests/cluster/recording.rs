@@ -122,3 +122,27 @@ fn only_an_empty_file_or_a_recording_is_replaced_by_default() {
     std::fs::write(&file, "").unwrap();
     klar.ctl_ok(&save);
 }
+
+#[test]
+fn a_recording_opens_at_its_end_if_it_begins_empty_or_a_test_failed() {
+    let (klar, dir) = (
+        Klar::with(&[&SERVE[..], &["--record"]].concat()),
+        fresh_dir(),
+    );
+    klar.ctl_ok(&["topics", "create", "orders"]);
+    let (_, plain) = save(&klar);
+    let opened = plain.index_at(plain.opening_time().unwrap()).unwrap();
+    assert!(plain.snapshot(opened).unwrap().topic("orders").is_some());
+    assert_eq!(plain.appendix().failed_test, None);
+
+    klar.ctl_ok(&["kill", "1"]);
+    let file = dir.path().join("failed.klar");
+    let marks = ["--title=pays", "--message", "- 1\n+ 2", "--last=0ms"];
+    klar.ctl_ok(&[&["recording", "save", file.to_str().unwrap()][..], &marks].concat());
+
+    let marked = SnapshotRecording::open(&file).unwrap();
+    let test = marked.appendix().failed_test.as_ref().unwrap();
+    assert_eq!((&*test.title, &*test.message), ("pays", "- 1\n+ 2"));
+    assert!(test.began_us.is_some());
+    assert_eq!(marked.opening_time(), marked.span().map(|(_, end)| end));
+}

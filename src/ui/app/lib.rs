@@ -185,8 +185,8 @@ impl App {
         self.local_zone = Some(zone);
     }
 
-    /// Shows a recording instead of a cluster; the source must hold its last snapshot. Playback is positioned at the
-    /// first fault, or else at the beginning, in the Cluster view. Call before the first frame.
+    /// Shows a recording instead of a cluster; the source must hold its last snapshot. It opens in the Cluster view,
+    /// with the timeline fitted to it. Call before the first frame.
     pub fn replay(&mut self, recording: SnapshotRecording) {
         for (nth, moment) in recording.frames().enumerate() {
             if let Some(snapshot) = recording.snapshot(nth) {
@@ -208,10 +208,8 @@ impl App {
         }
         // The view is chosen for this recording only and is not saved as a preference.
         self.state.location.view = ViewKey::Cluster;
-        // Only the last moment has all of the records that were read when the file was saved.
-        let has_records = !recording.appendix().lanes.is_empty();
-        let end = recording.span().filter(|_| has_records).map(|(_, end)| end);
-        self.state.playback = end.or(recording.first_fault()).map(PlaybackPosition::at);
+        self.state.playback = recording.opening_time().map(PlaybackPosition::at);
+        self.state.recording_span_us = context::replay::fitted_span_us(&recording);
         self.recorder = SnapshotRecorder::from_recording(recording);
         self.is_live = false;
     }

@@ -17,7 +17,8 @@ use klar_model::{
 };
 use klar_protocol::records::batches;
 use klar_source::recording::{
-    MAX_SAVED_PARTITIONS, MAX_SAVED_REQUEST_DETAILS, RecordingAppendix, SnapshotRecorder,
+    FailedTest, MAX_SAVED_PARTITIONS, MAX_SAVED_REQUEST_DETAILS, RecordingAppendix,
+    SnapshotRecorder,
 };
 use klar_state::contents::{LaneContents, record_detail};
 use tokio::sync::{mpsc, oneshot};
@@ -114,9 +115,11 @@ impl ClusterLink {
 /// Builds a recording's file on another thread. The sentence lists the file's contents.
 pub async fn build_file(
     requests: mpsc::Sender<ClusterRequest>,
+    failed_test: Option<FailedTest>,
 ) -> Result<(Vec<u8>, CommandSuccess), Failure> {
     let (reply, result) = oneshot::channel();
-    let job = move || drop(reply.send(JobContext { requests }.block_on(collect)));
+    let build = async move |context: &JobContext| collect(context, failed_test).await;
+    let job = move || drop(reply.send(JobContext { requests }.block_on(build)));
     let thread = std::thread::Builder::new().name("save-recording".into());
     thread.spawn(job).map_err(recording_failure)?;
     let result = result.await.map_err(recording_failure)?;
@@ -131,8 +134,12 @@ fn recording_failure(cause: impl std::fmt::Display) -> Failure {
     }
 }
 
-async fn collect(context: &JobContext) -> Result<(Vec<u8>, CommandSuccess), Failure> {
+async fn collect(
+    context: &JobContext,
+    failed_test: Option<FailedTest>,
+) -> Result<(Vec<u8>, CommandSuccess), Failure> {
     let mut appendix = read_requests(context, WallTime(0)).await;
+    appendix.failed_test = failed_test;
     // This brings the state of every broker up to date.
     call(&context.requests, ClusterRequest::Snapshot).await;
     let so_far = call(&context.requests, ClusterRequest::Recording).await;

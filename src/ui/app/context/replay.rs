@@ -1,6 +1,9 @@
 //! Navigates to a moment in the past, and back to the present.
 
 use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
+use klar_query::format;
+use klar_source::recording::SnapshotRecording;
 
 use super::ViewContext;
 use super::state::{PLAYBACK_SLOWDOWNS, PlaybackPosition, ViewKey};
@@ -10,6 +13,36 @@ const LEAD_IN_MS: i64 = 100;
 
 /// The slowdown factor at which an event is replayed.
 const REPLAY_SLOWDOWN: u32 = PLAYBACK_SLOWDOWNS[PLAYBACK_SLOWDOWNS.len() - 1];
+
+/// The limits of the timeline's span in a recording.
+pub const MIN_SPAN_US: i64 = 20_000;
+pub const MAX_SPAN_US: i64 = 3_600_000_000;
+/// Below this span, the times on an axis have fractions of a second.
+pub const SHORT_SPAN_US: i64 = 10_000_000;
+
+/// The span that shows a recording's failed test, or else all of it, with a margin before the first event.
+pub fn fitted_span_us(recording: &SnapshotRecording) -> Option<i64> {
+    let duration_us = i64::try_from(recording.relevant_duration_us()?).ok()?;
+    let margin_us = MIN_SPAN_US.max(duration_us / 10);
+    Some(duration_us.saturating_add(margin_us).min(MAX_SPAN_US))
+}
+
+/// How much time the timeline shows, and the charts that follow it.
+pub fn timeline_span_us(view: &ViewContext<'_>) -> i64 {
+    let preferred_s = i64::from(view.state.preferences.timeline_span_s.max(1));
+    view.state
+        .recording_span_us
+        .unwrap_or(preferred_s * 1_000_000)
+}
+
+/// Formats a time on an axis of this span.
+pub fn axis_label(time: WallTime, span_us: i64) -> String {
+    let text = format::time_of_day(time);
+    match text.split_once('.') {
+        Some((seconds, _)) if span_us >= SHORT_SPAN_US => seconds.to_owned(),
+        _ => text,
+    }
+}
 
 /// Replays everything that is recorded, from the beginning.
 pub fn play_all(view: &mut ViewContext<'_>) {

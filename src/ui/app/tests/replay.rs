@@ -6,7 +6,7 @@ use egui::{Key, Modifiers, Pos2, pos2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::App;
 use klar_app::context::shortcut_scope::ShortcutScope;
-use klar_app::context::state::{DialogKind, PlaybackPosition, SelectedItem, ViewKey};
+use klar_app::context::state::{DialogKind, PlaybackPosition, SelectedItem, ThemeChoice, ViewKey};
 use klar_app::shell::actions::ACTION_TABLE;
 use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex, Time};
 use klar_model::{BrokerState, ClusterEvent, ClusterSnapshot, EventKind};
@@ -17,8 +17,8 @@ use klar_source::recording::SnapshotRecording;
 use crate::cluster::{healthy, orders};
 use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::{
-    SIZES, Window, a_second_later, check_themes_and_sizes, click_at, open, step_until_text,
-    type_over, window_on,
+    SIZES, Window, a_second_later, check_themes_and_sizes, click_at, open, save_and_check,
+    step_until_text, themes_and_sizes, type_over, window_on,
 };
 use crate::legibility;
 
@@ -473,12 +473,52 @@ fn a_saved_recording_lists_the_requests_although_the_traffic_view_was_never_open
 }
 
 /// A window that opens on a recording after another view was used.
+#[test]
+fn a_failed_test_opens_at_its_failure_with_a_fitted_timeline() {
+    let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
+    let file = root.join("tests/released/recording-2/failed-test.klar");
+    let recording = SnapshotRecording::open(&file).unwrap();
+    let span_us = |window: &mut Window| window.state_mut().state_mut().recording_span_us;
+
+    for (dark, size) in themes_and_sizes() {
+        let mut window = replay_in(recording.clone(), size, dark);
+        window.get_by_label("Test failed: tests/test_orders.py::test_large_order");
+        window.get_by_label_contains("assert 0 == 1\n");
+        let state = window.state_mut().state_mut();
+        assert_eq!(state.playback.unwrap().at, recording.span().unwrap().1);
+        save_and_check(&mut window, "failed-test", dark, size);
+
+        window.get_by_label("Expand the timeline").click();
+        window.run();
+        save_and_check(&mut window, "failed-test-timeline", dark, size);
+
+        // The sample has seconds of history before a test of 100 ms.
+        let fitted_us = span_us(&mut window);
+        assert!((100_000..200_000).contains(&fitted_us.unwrap()));
+        for (choice, expected) in [("Show 1 min", None), ("Show Test", fitted_us)] {
+            a_second_later(&mut window);
+            window.get_by_label(choice).click();
+            window.run();
+            assert_eq!(span_us(&mut window), expected);
+        }
+    }
+}
+
 fn replay(recording: SnapshotRecording) -> Window {
+    replay_in(recording, SIZES[0], true)
+}
+
+fn replay_in(recording: SnapshotRecording, size: egui::Vec2, dark: bool) -> Window {
     let last = recording.snapshot(recording.len() - 1).unwrap();
     let mut app = App::new(Box::new(RecordedSource::new(last)), None).with_frozen_clock();
     app.state_mut().go_to(ViewKey::Topics);
+    app.state_mut().preferences.theme = if dark {
+        ThemeChoice::Dark
+    } else {
+        ThemeChoice::Light
+    };
     app.replay(recording);
-    let mut window = window_on(app, SIZES[0], true);
+    let mut window = window_on(app, size, dark);
     window.run();
     window
 }

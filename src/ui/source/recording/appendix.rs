@@ -8,7 +8,7 @@ use klar_model::{
     TransactionOutcome,
 };
 
-use super::{SnapshotRecording, memory_size};
+use super::{FailedTest, SnapshotRecording, memory_size};
 
 /// The most partitions whose records are saved.
 pub const MAX_SAVED_PARTITIONS: usize = 256;
@@ -25,6 +25,7 @@ pub struct RecordingAppendix {
     /// The ends of the logs, as of the last snapshot.
     pub lanes: Vec<Arc<RecordLane>>,
     pub records: Vec<Arc<RecordLookup>>,
+    pub failed_test: Option<FailedTest>,
 }
 
 impl SnapshotRecording {

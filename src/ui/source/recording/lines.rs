@@ -15,7 +15,7 @@ use serde_json::ser::{CompactFormatter, Formatter};
 
 use super::health::HealthMemoryDelta;
 use super::security::RepeatedSecurityLists;
-use super::{BrokerSettingList, KEPT_BYTES};
+use super::{BrokerSettingList, FailedTest, KEPT_BYTES};
 
 /// What a recording begins with.
 /// The first bytes of every recording.
@@ -154,6 +154,8 @@ pub struct StoredAppendix {
     pub request_details: Vec<usize>,
     pub lanes: Vec<usize>,
     pub records: Vec<usize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed_test: Option<FailedTest>,
 }
 
 pub struct RecordingLineWriter<'a> {

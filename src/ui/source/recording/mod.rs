@@ -5,6 +5,7 @@
 
 mod appendix;
 mod discard;
+mod failed_test;
 mod file;
 mod health;
 mod lines;
@@ -24,6 +25,7 @@ use klar_base::wall_clock::WallTime;
 use klar_model::{ClusterEvent, ClusterSnapshot, EVENTS_KEPT, EventCategory, EventSeverity};
 
 pub use self::appendix::{MAX_SAVED_PARTITIONS, MAX_SAVED_REQUEST_DETAILS, RecordingAppendix};
+pub use self::failed_test::FailedTest;
 pub use self::lines::{MAGIC, RecordingError};
 pub use self::recorder::{KEPT_BYTES, KEPT_US, SnapshotRecorder};
 pub use self::stream::{SnapshotStreamReader, SnapshotStreamWriter};

@@ -208,6 +208,7 @@ impl RecordingLoader {
         let mut only_traffic = ClusterSnapshot::default();
         self.details.restore(stored.details, &mut only_traffic)?;
         self.recording.appendix = RecordingAppendix {
+            failed_test: stored.failed_test.map(|test| test.sanitized()),
             traffic: only_traffic.traffic.and_then(|all| all.view.clone()),
             request_details: resolve_all(
                 &self.details.request_details,

@@ -423,3 +423,27 @@ fn steps_while_time_is_paused_are_separate_frames() {
     let times: Vec<Time> = kept.frames().map(|moment| moment.at).collect();
     assert!(times.is_sorted_by(|a, b| a < b), "{times:?}");
 }
+
+#[test]
+fn the_texts_of_a_failed_test_are_escaped_and_bounded_when_read() {
+    let read = |text_of_both: &str| {
+        let test =
+            serde_json::json!({"title": text_of_both, "message": text_of_both, "began_us": -1});
+        let lines = format!("{}{{\"appendix\":{{\"failed_test\":{test}}}}}\n", text());
+        let recording = SnapshotRecording::read(&*file_of(lines.as_bytes())).unwrap();
+        let test = recording.appendix().failed_test.clone().unwrap();
+        assert_eq!((test.began_us, &test), (None, &test.sanitized()));
+        (test.title, test.message)
+    };
+
+    let (title, message) = read("\x1b[1;31ma\x1b[m\r\nb\u{202e}\x1b[2J\n");
+    assert_eq!(title, r"a\r\nb\u{202e}\u{1b}[2J");
+    assert_eq!(message, "a\nb\\u{202e}\\u{1b}[2J");
+
+    let (title, message) = read(&"é\0".repeat(5_000));
+    assert_eq!(
+        (title.chars().count(), message.chars().count()),
+        (301, 4_001)
+    );
+    assert!(title.ends_with('…') && message.ends_with('…'));
+}

@@ -145,6 +145,7 @@ impl PartIndex {
         traffic.view.clone_from(&appendix.traffic);
         let detail_line = |one| RecordingLine::Detail(DetailPart::RequestDetail(one));
         Ok(StoredAppendix {
+            failed_test: appendix.failed_test.clone(),
             details: self.index_details(&only_traffic, lines)?,
             request_details: self.index_all(&appendix.request_details, detail_line, lines)?,
             lanes: self.index_all(&appendix.lanes, RecordingLine::Lane, lines)?,

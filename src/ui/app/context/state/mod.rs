@@ -104,6 +104,8 @@ pub struct UiState {
     pub dialog: Option<DialogKind>,
     /// The moment of the past that is shown; `None` is the present.
     pub playback: Option<PlaybackPosition>,
+    /// The timeline's span in a recording. It replaces the preferred span, and is not saved.
+    pub recording_span_us: Option<i64>,
     pub form_panel: Option<FormPanel>,
     /// The view has drawn a form in the last frame, such as the field of a setting that is being changed.
     pub has_inline_form: bool,

@@ -22,6 +22,9 @@ use super::event_labels::short_label;
 use super::playhead;
 use super::replay_actions::seek_to_event;
 use crate::components::remote_connection;
+use crate::context::replay::{
+    MAX_SPAN_US, MIN_SPAN_US, SHORT_SPAN_US, axis_label, fitted_span_us, timeline_span_us,
+};
 use crate::context::{LatestState, ViewContext};
 
 /// The selectable time spans in seconds, with their labels.
@@ -91,7 +94,7 @@ pub fn draw_strip(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let sense = Sense::click_and_drag();
     let (rect, response) = ui.allocate_exact_size(ui.available_size(), sense);
     let newest = view.newest();
-    let axis = TimelineAxis::new(rect, newest.now, view.state.preferences.timeline_span_s);
+    let axis = TimelineAxis::new(rect, newest.now, timeline_span_us(view));
     let theme = ColorTheme::of(ui);
     let painter = ui.painter_at(rect);
     axis.draw_grid(&painter, theme, newest);
@@ -154,26 +157,26 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>) {
     ui.horizontal(|ui| {
         draw_toggle(ui, view);
         ui.add_space(space::S);
-        for (seconds, name) in SPANS {
-            let chosen = view.state.preferences.timeline_span_s == seconds;
-            let theme = ColorTheme::of(ui);
-            let color = if chosen { theme.text } else { theme.muted };
-            let text = RichText::new(name).font(theme::small()).color(color);
-            let button = ui.add(egui::Button::new(text).frame(false).selected(false));
-            button.widget_info(|| {
-                WidgetInfo::selected(Role::RadioButton, true, chosen, format!("Show {name}"))
-            });
-            if chosen {
-                ui.painter().hline(
-                    button.rect.x_range(),
-                    button.rect.bottom() - 2.0,
-                    Stroke::new(size::LINE, theme.accent),
-                );
-            }
-            if button.clicked() {
-                view.state.preferences.timeline_span_s = seconds;
+        let shown_us = timeline_span_us(view);
+        if view.is_recording()
+            && let Some(fitted_us) = fitted_span_us(view.recording)
+        {
+            let is_test = view.recording.appendix().failed_test.is_some();
+            if span_button(
+                ui,
+                if is_test { "Test" } else { "All" },
+                shown_us == fitted_us,
+            ) {
+                view.state.recording_span_us = Some(fitted_us);
             }
         }
+        for (seconds, name) in SPANS {
+            if span_button(ui, name, shown_us == i64::from(seconds) * 1_000_000) {
+                view.state.preferences.timeline_span_s = seconds;
+                view.state.recording_span_us = None;
+            }
+        }
+
         let rates = view.rates();
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
             if view.profile().is_polled {
@@ -196,12 +199,31 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>) {
     });
 }
 
+/// Returns whether it was clicked.
+fn span_button(ui: &mut Ui, name: &str, chosen: bool) -> bool {
+    let theme = ColorTheme::of(ui);
+    let color = if chosen { theme.text } else { theme.muted };
+    let text = RichText::new(name).font(theme::small()).color(color);
+    let button = ui.add(egui::Button::new(text).frame(false).selected(false));
+    button.widget_info(|| {
+        WidgetInfo::selected(Role::RadioButton, true, chosen, format!("Show {name}"))
+    });
+    if chosen {
+        ui.painter().hline(
+            button.rect.x_range(),
+            button.rect.bottom() - 2.0,
+            Stroke::new(size::LINE, theme.accent),
+        );
+    }
+    button.clicked()
+}
+
 /// Maps times to positions on the screen.
 pub struct TimelineAxis {
     pub rect: Rect,
     now: Time,
     span_us: i64,
-    now_x: f32,
+    pub now_x: f32,
     /// The y coordinate of the line that carries the events.
     pub baseline: f32,
     /// Whether there is space for labels and times below the baseline.
@@ -209,7 +231,7 @@ pub struct TimelineAxis {
 }
 
 impl TimelineAxis {
-    fn new(rect: Rect, now: Time, span_s: u32) -> TimelineAxis {
+    fn new(rect: Rect, now: Time, span_us: i64) -> TimelineAxis {
         let has_labels = rect.height() > LABEL_AREA_HEIGHT;
         let below = if has_labels {
             LABEL_AREA_HEIGHT
@@ -220,7 +242,7 @@ impl TimelineAxis {
             rect,
             has_labels,
             now,
-            span_us: i64::from(span_s.max(1)) * 1_000_000,
+            span_us,
             now_x: (rect.left() + rect.width() * NOW_POSITION).round(),
             baseline: (rect.bottom() - below).round(),
         }
@@ -247,21 +269,26 @@ impl TimelineAxis {
             self.now_x
         };
         painter.hline(self.rect.left()..=right, self.baseline, theme.hairline());
+        let half_label = if self.span_us < SHORT_SPAN_US {
+            45.0
+        } else {
+            30.0
+        };
         let step = (self.span_us / 5).max(1);
         let mut mark = self.now.0 - self.now.0.rem_euclid(step);
         while self.has_labels && mark > self.earliest().0 {
             let x = self.x(Time(mark)).round();
-            if self.now_x - x > 70.0 && x - self.rect.left() > 30.0 {
+            if self.now_x - x > 70.0 && x - self.rect.left() > half_label {
                 painter.vline(
                     x,
                     self.baseline..=self.baseline + space::XS,
                     theme.hairline(),
                 );
-                let text = format::time_of_day(newest.snapshot.wall_time_at(Time(mark)));
+                let text = axis_label(newest.snapshot.wall_time_at(Time(mark)), self.span_us);
                 painter.text(
                     pos2(x, self.rect.bottom()),
                     Align2::CENTER_BOTTOM,
-                    text.get(..TIME_OF_DAY_LEN).unwrap_or(&text),
+                    text,
                     theme::mono_small(),
                     theme.muted,
                 );
@@ -285,9 +312,6 @@ impl TimelineAxis {
         }
     }
 }
-
-/// The length of a time of day without fractions of a second.
-const TIME_OF_DAY_LEN: usize = "22:17:05".len();
 
 /// Draws the records produced and consumed per second, scaled to the highest visible value.
 fn draw_throughput(
@@ -448,7 +472,13 @@ fn handle_zoom(ui: &Ui, view: &mut ViewContext<'_>) {
     if scrolled.abs() < 1.0 {
         return;
     }
-    let span = &mut view.state.preferences.timeline_span_s;
+
     let factor = (-f64::from(scrolled) / 200.0).exp();
+    if let Some(span_us) = &mut view.state.recording_span_us {
+        *span_us = ((*span_us as f64 * factor) as i64).clamp(MIN_SPAN_US, MAX_SPAN_US);
+        return;
+    }
+
+    let span = &mut view.state.preferences.timeline_span_s;
     *span = ((f64::from(*span) * factor).round() as u32).clamp(10, 3_600);
 }

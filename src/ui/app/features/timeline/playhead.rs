@@ -59,10 +59,10 @@ pub fn draw(
     let text = format::time_of_day(view.wall_time_at(looking.at));
     let text = painter.layout_no_wrap(text, theme::mono_small(), theme.on_past);
     let room = text.size() + vec2(2.0 * space::XS, 2.0);
-    // Keep the whole label visible at the edges.
+    // Keep the whole label visible, and clear of the caption at the end.
     let left = (x - room.x / 2.0).clamp(
         axis.rect.left(),
-        (axis.rect.right() - room.x).max(axis.rect.left()),
+        (axis.now_x - room.x).max(axis.rect.left()),
     );
     let label = Rect::from_min_size(pos2(left, axis.rect.top()), room);
     painter.rect_filled(label, f32::from(radius::SMALL), theme.past);

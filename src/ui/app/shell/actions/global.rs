@@ -312,6 +312,7 @@ const fn timeline_span_action(name: &'static str, run: fn(&mut ViewContext<'_>))
 
 fn set_timeline_span(view: &mut ViewContext<'_>, seconds: u32) {
     view.state.preferences.timeline_span_s = seconds;
+    view.state.recording_span_us = None;
     view.state.preferences.timeline_open = true;
 }
 

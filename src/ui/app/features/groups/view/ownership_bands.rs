@@ -16,6 +16,7 @@ use klar_widgets::theme::{self, ColorTheme, group, radius, size, space};
 use klar_widgets::{PARTITION_SUFFIX, elided, name_column_width, small, small_term};
 
 use crate::context::ViewContext;
+use crate::context::replay::{axis_label, timeline_span_us};
 
 /// The least width of the partition names in points, and the share of the view that longer ones may take.
 const NAME_MIN_WIDTH: f32 = 132.0;
@@ -103,7 +104,7 @@ pub fn draw(
     let axis = BandTimeAxis {
         snapshot: view.snapshot,
         now: view.now,
-        span_us: i64::from(view.state.preferences.timeline_span_s) * 1_000_000,
+        span_us: timeline_span_us(view),
         name_width,
         left: ui.max_rect().left() + name_width,
         width: ui.available_width() - name_width - space::S,
@@ -250,8 +251,7 @@ fn draw_time_labels(ui: &mut Ui, theme: &ColorTheme, axis: &BandTimeAxis<'_>) {
     );
     for part in 0..=PARTS {
         let time = Time(axis.start().0 + axis.span_us * part / PARTS);
-        let caption = format::time_of_day(axis.snapshot.wall_time_at(time));
-        let caption = caption.split('.').next().unwrap_or_default();
+        let caption = axis_label(axis.snapshot.wall_time_at(time), axis.span_us);
         let align = match part {
             0 => Align2::LEFT_TOP,
             PARTS => Align2::RIGHT_TOP,
