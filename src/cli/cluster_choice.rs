@@ -44,8 +44,9 @@ pub fn run(
 
 fn may_use_discovered(names: &[&str], is_on_terminal: bool) -> bool {
     match names {
-        // Scripts poll `health` to learn whether their own klar has started.
+        // Scripts use `health` and `wait ready` to learn whether their own klar has started.
         ["health" | "stop" | "pull-plug" | "remove-broker" | "run"]
+        | ["wait", "ready"]
         | [.., "reset" | "delete" | "delete-offsets" | "remove"]
         | ["topics", "empty" | "apply-retention" | "compact"] => false,
         ["status" | "snapshot" | "events" | "doctor" | "flow" | "traffic" | "findings"]
@@ -79,6 +80,7 @@ mod tests {
             ("reset", false, false),
             ("groups reset", false, false),
             ("topics delete", false, false),
+            ("wait ready", false, false),
             ("health", false, false),
         ] {
             let names: Vec<&str> = line.split(' ').collect();

@@ -260,6 +260,7 @@ pub fn count_records(
     dir: &Path,
     topic: &str,
     from: Option<(PartitionIndex, Offset)>,
+    isolation: Isolation,
     limit: u64,
 ) -> Result<u64, CtlError> {
     let plan = ExportPlan {
@@ -271,7 +272,7 @@ pub fn count_records(
     };
     let export = ExportRequest {
         limit: Some(limit),
-        ..ExportRequest::new(plan, Isolation::ReadUncommitted, ExportDecoding::default())
+        ..ExportRequest::new(plan, isolation, ExportDecoding::default())
     };
     let mut response = send_request(dir, &SocketRequest::Consume { export })?;
     let mut count = 0;

@@ -85,6 +85,7 @@ pub fn serve_until_stopped(options: &GlobalOptions, cluster: Cluster) -> ExitCod
             if let Ok(snapshot) = &snapshot {
                 listener_notices::warn_of_open_registry(snapshot);
             }
+            cluster.link.finish_startup();
             print_ready(&cluster);
             log_kafka_startup_lines(&cluster);
             if let Ok(snapshot) = &snapshot {

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use clap::Subcommand;
 use klar_model::amounts::pluralize;
-use klar_model::{ClusterSnapshot, Command, Failure, FailureKind, TopicSnapshot};
+use klar_model::{ClusterSnapshot, Command, CommandSuccess, Failure, FailureKind, TopicSnapshot};
 use serde_json::{Value, json};
 
 use super::control::{
@@ -14,7 +14,8 @@ use super::control::{
 use super::groups::or_dash;
 use super::options::parse_setting;
 use super::print::{
-    comma_separated, counted, is_json, labelled, print_as_json, print_section, print_table,
+    comma_separated, counted, is_json, labelled, print_as_json, print_section, print_success,
+    print_table,
 };
 
 const TOPIC_HEADINGS: &[&str] = &["topic", "partitions", "id", "records"];
@@ -39,6 +40,9 @@ pub enum TopicsCommand {
         /// A topic configuration by Kafka's name; may be repeated
         #[arg(long = "config", value_name = "KEY=VALUE", value_parser = parse_setting)]
         configs: Vec<(String, String)>,
+        /// Succeed if the topic exists, and leave it as it is
+        #[arg(long)]
+        if_not_exists: bool,
     },
     /// Delete a topic
     #[command(visible_alias = "remove")]
@@ -89,12 +93,17 @@ pub fn run(dir: &Path, topics: TopicsCommand) -> Result<(), CtlError> {
             partitions,
             replication_factor,
             configs,
-        } => Command::CreateTopic {
-            name,
-            partitions,
-            replication_factor,
-            configs,
-        },
+            if_not_exists,
+        } => {
+            let sentence = format!("Topic {name} already exists, and was not changed.");
+            let command = Command::CreateTopic {
+                name,
+                partitions,
+                replication_factor,
+                configs,
+            };
+            return create(dir, command, if_not_exists.then_some(sentence));
+        }
         TopicsCommand::Delete {
             name,
             undoable,
@@ -134,6 +143,25 @@ pub fn run(dir: &Path, topics: TopicsCommand) -> Result<(), CtlError> {
         failure.what_to_do = MISSING_TOPIC_ADVICE.into();
     }
     result
+}
+
+/// The controller decides whether the topic exists, so that concurrent callers all succeed.
+fn create(
+    dir: &Path,
+    command: Command,
+    sentence_if_exists: Option<String>,
+) -> Result<(), CtlError> {
+    match (execute_and_print(dir, command), sentence_if_exists) {
+        (Err(CtlError::Failed(failure)), Some(sentence))
+            if failure.is(FailureKind::TopicAlreadyExists) =>
+        {
+            print_success(&CommandSuccess {
+                sentence,
+                ..CommandSuccess::default()
+            })
+        }
+        (result, _) => result,
+    }
 }
 
 fn confirm(dir: &Path, action: &str, name: &str, yes: bool) -> Result<(), CtlError> {

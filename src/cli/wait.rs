@@ -7,18 +7,23 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
-use klar_base::ids::{BrokerId, Offset, PartitionIndex};
+use klar_base::ids::{BrokerId, Offset};
+use klar_cluster::control::SocketRequest;
 use klar_model::amounts::pluralize;
 use klar_model::{
-    ClusterSnapshot, CommandSuccess, Failure, GroupSnapshot, PartitionSnapshot, TopicSnapshot,
+    ClusterSnapshot, CommandSuccess, Failure, FailureKind, GroupSnapshot, Isolation,
+    PartitionSnapshot, TopicSnapshot,
 };
 use klar_start_file::parse_duration_ms;
 
 use super::consume::count_records;
-use super::control::{CtlError, fetch_snapshot};
+use super::control::{CtlError, fetch_snapshot, next_line, parse_outcome, send_request};
+use super::decoding::explain_older_klar;
 use super::print::print_success;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// While a group works through a backlog, its next record is looked up only this often.
+const BACKLOG_READ_INTERVAL: Duration = Duration::from_millis(250);
 /// However short the timeout is, the first check may take this long.
 const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -33,6 +38,8 @@ pub struct WaitArguments {
 
 #[derive(Debug, Subcommand)]
 enum AwaitedCondition {
+    /// Wait until klar has started and applied its start file; it need not be running yet
+    Ready,
     /// Wait until every partition has a leader that is running
     Leaders {
         /// Only this topic, which may not exist yet
@@ -85,6 +92,7 @@ pub fn run(
     let mut checker = ConditionChecker {
         dir: dir.to_owned(),
         last_read: None,
+        next_backlog_read: started,
     };
     // The checks have their own thread, so that the timeout also ends one that blocks.
     let (sender, checks) = mpsc::sync_channel(0);
@@ -120,18 +128,21 @@ struct ConditionChecker {
     /// Offsets also count markers and compacted records, so only reading gives a number of records. This has the last
     /// such number and the offsets at that time, so that nothing is read again until they change.
     last_read: Option<(Vec<Offset>, u64)>,
+    next_backlog_read: Instant,
 }
 
 impl ConditionChecker {
     /// Returns the sentence to print if the condition holds.
     fn check(&mut self, condition: &AwaitedCondition) -> Result<String, UnmetCondition> {
-        let snapshot = &fetch_snapshot(&self.dir).map_err(Failed)?;
+        let snapshot = || fetch_snapshot(&self.dir).map_err(Failed);
         match condition {
+            AwaitedCondition::Ready => check_ready(&self.dir),
             AwaitedCondition::Leaders { topic: Some(name) } => {
-                topic_with_leaders(snapshot, name)?;
+                topic_with_leaders(&snapshot()?, name)?;
                 Ok(format!("Every partition of {name} has a leader."))
             }
             AwaitedCondition::Leaders { topic: None } => {
+                let snapshot = &snapshot()?;
                 if !snapshot.brokers.iter().any(|broker| broker.is_in_use()) {
                     return Err(Pending("no broker is running".into()));
                 }
@@ -141,13 +152,13 @@ impl ConditionChecker {
                 Ok("Every partition has a leader.".into())
             }
             AwaitedCondition::Assignment { group, members } => {
-                check_assignment(snapshot, group, *members)
+                check_assignment(&snapshot()?, group, *members)
             }
-            AwaitedCondition::Lag { group } => self.check_lag(snapshot, group),
+            AwaitedCondition::Lag { group } => self.check_lag(&snapshot()?, group),
             AwaitedCondition::Records { topic, count } => {
-                self.check_records(snapshot, topic, *count)
+                self.check_records(&snapshot()?, topic, *count)
             }
-            AwaitedCondition::Hit { rule_id, count } => check_hits(snapshot, *rule_id, *count),
+            AwaitedCondition::Hit { rule_id, count } => check_hits(&snapshot()?, *rule_id, *count),
         }
     }
 
@@ -184,7 +195,9 @@ impl ConditionChecker {
         };
         if count >= wanted {
             let ends = partitions.iter().map(|one| one.high_watermark).collect();
-            count = self.read_if_changed(ends, |dir| count_records(dir, name, None, wanted))?;
+            count = self.read_if_changed(ends, |dir| {
+                count_records(dir, name, None, Isolation::ReadUncommitted, wanted)
+            })?;
         }
         let records = pluralize(wanted, "record");
         if count < wanted {
@@ -204,31 +217,75 @@ impl ConditionChecker {
         if topics.is_empty() {
             return Err(Pending(format!("group {name} reads no existing topic")));
         }
-        let (mut lag, mut is_replicated) = (0, true);
-        let mut behind: Vec<(&str, PartitionIndex, Offset)> = Vec::new();
+
+        let (mut lag, mut is_readable) = (0, true);
+        let (mut behind, mut offsets) = (Vec::new(), Vec::new());
         for topic in topics {
             for partition in &topic_with_leaders(snapshot, topic)?.partitions {
                 let committed = group.offset(topic, partition.index);
-                let next = committed.map_or(partition.log_start, |one| one.committed);
+                let next = committed.map_or(partition.log_start, |offset| offset.committed);
                 let unread = offsets_from(partition, next);
-                lag += unread;
-                is_replicated &= partition.high_watermark == partition.log_end;
-                behind.extend((unread > 0).then_some((topic, partition.index, next)));
+                offsets.extend([partition.log_start, next, partition.log_end]);
+                if unread > 0 {
+                    lag += unread;
+                    // Reading would miss records that are unreplicated or in an open transaction.
+                    is_readable &= partition.last_stable == partition.log_end;
+                    behind.push((topic, (partition.index, next)));
+                }
             }
         }
-        // Many clients never commit the marker that follows the last record of a transaction.
-        if is_replicated && lag == behind.len() as u64 {
-            lag = self.read_if_changed(behind.iter().map(|one| one.2).collect(), |dir| {
-                let behind = behind.iter();
-                behind
-                    .map(|(topic, index, next)| count_records(dir, topic, Some((*index, *next)), 1))
-                    .sum()
+
+        // Many clients never commit past the markers and aborted records at the end of a log.
+        let is_due = lag == behind.len() as u64 || Instant::now() >= self.next_backlog_read;
+        if is_readable && is_due {
+            let isolation = isolation_of(snapshot, group);
+            // The count also depends on the isolation level, which changes with the members.
+            offsets.extend((isolation == Isolation::ReadCommitted).then_some(Offset::NONE));
+            let found = self.read_if_changed(offsets, |dir| {
+                let count = |(topic, from)| count_records(dir, topic, Some(from), isolation, 1);
+                let mut counts = behind.into_iter().map(count);
+                counts
+                    .find(|count| !matches!(count, Ok(0)))
+                    .unwrap_or(Ok(0))
             })?;
+            if found == 0 {
+                return Ok(format!("Group {name} has no lag."));
+            }
+            self.next_backlog_read = Instant::now() + BACKLOG_READ_INTERVAL;
         }
-        if lag > 0 {
-            return Err(Pending(format!("group {name} has a lag of {lag}")));
+        Err(Pending(format!("group {name} has a lag of {lag}")))
+    }
+}
+
+/// Aborted records count only if the members are known to receive them. Clients often fetch on another connection than
+/// the coordinator's, so the members' connections are found by client id.
+fn isolation_of(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Isolation {
+    let is_member = |id: &str| group.members.iter().any(|member| member.client_id == id);
+    let connections = snapshot.connections.iter();
+    let levels: Vec<Isolation> = connections
+        .filter(|connection| is_member(&connection.client_id))
+        .filter_map(|connection| connection.contact.isolation)
+        .collect();
+
+    if levels.is_empty() || levels.contains(&Isolation::ReadCommitted) {
+        Isolation::ReadCommitted
+    } else {
+        Isolation::ReadUncommitted
+    }
+}
+
+/// The directory or the socket may not exist yet, and a klar that was killed leaves a socket that refuses connections.
+fn check_ready(dir: &Path) -> Result<String, UnmetCondition> {
+    let response = send_request(dir, &SocketRequest::Ready);
+    match response.and_then(|mut response| parse_outcome(&next_line(&mut response)?)) {
+        Ok(done) => Ok(done.sentence),
+        Err(CtlError::Failed(failure)) if !failure.is(FailureKind::NotUnderstood) => {
+            Err(Pending(failure.what))
         }
-        Ok(format!("Group {name} has no lag."))
+        Err(error @ (CtlError::NotRunning { .. } | CtlError::NoResponse(_))) => {
+            Err(Pending(error.to_string()))
+        }
+        Err(error) => Err(Failed(explain_older_klar(error, "`wait ready`"))),
     }
 }
 

@@ -218,6 +218,7 @@ fn show(
     // The window opens at once and shows the start file's progress.
     let apply = options.apply_start().ok().flatten();
     window.pending_command = apply.and_then(|command| cluster.link.send(command));
+    cluster.link.finish_startup();
     window.data_dir = Some(cluster.facts.dir.clone());
     let source = LiveSource::new(cluster.link.clone());
     let on_quit = || {

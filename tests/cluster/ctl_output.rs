@@ -10,9 +10,9 @@ const EVERY_COMMAND: &str = "health; snapshot; topics create t; topics list; top
     produce t --key k --value v; consume t; consume t --file t.jsonl; produce t --file t.jsonl;
     resend t --to t --dry-run; !resend t --to-origin;
     produce t --file t.jsonl --dry-run; topics apply-retention; topics compact; topics empty t;
-    !topics undo-delete t; events; doctor; flow; traffic; findings;
+    !topics undo-delete t; events; doctor; summary; flow; traffic; findings;
     status; wait leaders t; !wait records t 99 --timeout 1ms; !wait lag g --timeout 1ms;
-    !wait assignment g --timeout 1ms; !wait hit 99 --timeout 1ms;
+    wait ready; !wait assignment g --timeout 1ms; !wait hit 99 --timeout 1ms;
     inject --delay 1s --client nobody; injections; injections --delete-all;
     groups list; groups reset g --topic t --to-latest --dry-run; !groups describe g; !groups delete g;
     !groups delete-offsets g t-0; share-groups list; !share-groups describe s;

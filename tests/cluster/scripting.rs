@@ -5,7 +5,7 @@ use std::process::{Child, Output, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::program::{Klar, LONGER_SESSION, command, eventually};
+use crate::program::{Klar, LONGER_SESSION, command, eventually, fresh_dir};
 
 fn serve(brokers: &str) -> Klar {
     let klar = Klar::with(&[
@@ -441,4 +441,103 @@ fn following_continues_right_after_the_last_records() {
         assert!(offsets[0] >= earliest, "{offsets:?}");
         assert_eq!(offsets, Vec::from_iter(offsets[0]..offsets[0] + 4));
     }
+}
+
+#[test]
+fn wait_lag_skips_aborted_records_unless_the_group_receives_them() {
+    let klar = serve("1");
+    let assert_lags = |group: &str| {
+        let output = pipe(&klar, &format!("wait lag {group} --timeout=1ms"), b"");
+        assert_fails(&output, "has a lag of");
+    };
+    run(&klar, "produce t --value=good --transactional-id=x");
+    run(
+        &klar,
+        "produce t --value=bad --transactional-id=x --end=abort",
+    );
+
+    let file = klar.dir().join("groups.toml");
+    let groups = "group = [{name = 'g', at = {t = 1}}, {name = 'dirty', at = {t = 1}}]
+        consumer = [{group = 'dirty', topic = 't', commit = 'never'}]";
+    std::fs::write(&file, groups).unwrap();
+    klar.ctl_ok(&["apply", file.to_str().unwrap()]);
+    run(&klar, "wait lag g --timeout=2m");
+    eventually("the read_uncommitted member has fetched", || {
+        let output = pipe(&klar, "wait lag dirty --timeout=1ms", b"");
+        String::from_utf8_lossy(&output.stdout)
+            .contains("has a lag of 3")
+            .then_some(())
+    });
+
+    run(
+        &klar,
+        "produce t --value=open --transactional-id=x --end=open",
+    );
+    assert_lags("g");
+    // The new producer aborts the open transaction.
+    run(&klar, "produce t --value=later --transactional-id=x");
+    assert_lags("g");
+}
+
+#[test]
+fn wait_ready_outlasts_a_missing_directory_a_stale_socket_and_the_start_file() {
+    let root = fresh_dir();
+    let (dir, file) = (root.path().join("data"), root.path().join("start.toml"));
+    let (dir, file) = (dir.to_str().unwrap(), file.to_str().unwrap());
+    let ctl = |line: &str| {
+        let mut ctl = command();
+        ctl.args(["ctl", "--json", "--data-dir", dir]);
+        ctl.args(line.split(' ')).output().unwrap()
+    };
+
+    for topic in ["first", "after-kill"] {
+        let absent = ctl("wait ready --timeout=1ms");
+        assert_fails(&absent, "TIMEOUT");
+        assert_fails(&absent, "no klar is running");
+
+        std::fs::write(file, format!("topic = [{{name = '{topic}'}}]")).unwrap();
+        std::thread::scope(|scope| {
+            let serve = scope.spawn(|| {
+                Klar::with(&[
+                    "--data-dir",
+                    dir,
+                    "--port=0",
+                    "--brokers=1",
+                    "--start",
+                    file,
+                ])
+            });
+            let outputs = [
+                ctl("wait ready --timeout=2m"),
+                ctl(&format!("topics describe {topic}")),
+            ];
+            serve.join().unwrap().kill();
+            assert!(
+                outputs.iter().all(|output| output.status.success()),
+                "{outputs:?}"
+            );
+        });
+    }
+}
+
+#[test]
+fn if_not_exists_keeps_an_existing_topic_and_hides_no_other_error() {
+    let klar = serve("1");
+    for (topic, partitions) in [("t", 1), ("new", 2)] {
+        run(
+            &klar,
+            &format!("topics create {topic} --partitions=2 --if-not-exists"),
+        );
+        let described = &run(&klar, &format!("topics describe {topic}"))[0];
+        assert_eq!(
+            described["partitions"].as_array().unwrap().len(),
+            partitions
+        );
+    }
+
+    assert_fails(&pipe(&klar, "topics create t", b""), "TOPIC_ALREADY_EXISTS");
+    assert_fails(
+        &pipe(&klar, "topics create a/b --if-not-exists", b""),
+        "INVALID_TOPIC",
+    );
 }

@@ -16,6 +16,7 @@ use klar_model::{
 };
 use klar_os::{LocalAcceptor, LocalListener, LocalStream, local_path};
 use klar_source::attached::protocol::StreamRequest;
+use klar_source::recording::FailedTest;
 use serde::{Deserialize, Serialize};
 use tokio::io::{
     AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader,
@@ -68,6 +69,10 @@ pub enum ControlRequest {
 pub enum SocketRequest {
     /// Returns a recording: its length as [`ControlResponse::Text`], that many bytes, and then the result.
     Recording,
+    /// The same, marked with a failed test. Earlier versions would ignore a field there.
+    TestRecording { test: FailedTest },
+    /// Succeeds if klar has finished starting, and no start file is being applied.
+    Ready,
     /// Like [`ControlRequest::Read`], with the options that earlier versions would ignore there.
     Consume { export: ExportRequest },
     /// The same under a name that is unknown to versions that would ignore `last` and `latest_per_key`.
@@ -264,7 +269,11 @@ async fn forward_request(
     writer: &mut (impl AsyncWrite + Unpin),
 ) -> io::Result<ControlResponse> {
     let request = match request {
-        SocketRequest::Recording => return send_recording(requests, writer).await,
+        SocketRequest::Recording => return send_recording(None, requests, writer).await,
+        SocketRequest::TestRecording { test } => {
+            return send_recording(Some(test), requests, writer).await;
+        }
+        SocketRequest::Ready => return Ok(readiness(requests).await),
         SocketRequest::Consume { export } | SocketRequest::ConsumeLatest { export } => {
             return send_records(export, requests, writer).await;
         }
@@ -327,11 +336,23 @@ async fn send_records(
     Ok(to_response(outcome.await))
 }
 
+async fn readiness(requests: &mpsc::Sender<ClusterRequest>) -> ControlResponse {
+    match link::call(requests, ClusterRequest::Readiness).await {
+        Some(Ok(())) => ControlResponse::Done(CommandSuccess {
+            sentence: "klar is ready.".into(),
+            ..CommandSuccess::default()
+        }),
+        Some(Err(state)) => ControlResponse::Failed(Failure::new("NOT_READY", state, "")),
+        None => shutting_down(),
+    }
+}
+
 async fn send_recording(
+    failed_test: Option<FailedTest>,
     requests: &mpsc::Sender<ClusterRequest>,
     writer: &mut (impl AsyncWrite + Unpin),
 ) -> io::Result<ControlResponse> {
-    match crate::jobs::recording::build_file(requests.clone()).await {
+    match crate::jobs::recording::build_file(requests.clone(), failed_test).await {
         Ok((file, success)) => {
             write_line(writer, &ControlResponse::Text(file.len().to_string())).await?;
             writer.write_all(&file).await?;

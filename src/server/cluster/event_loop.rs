@@ -98,6 +98,7 @@ pub struct ClusterLoop {
     check_status: Option<Arc<CheckStatus>>,
     recorder: ClusterRecorder,
     handles_signals: bool,
+    is_starting: bool,
 }
 
 /// The queues the loop reads.
@@ -155,6 +156,7 @@ impl ClusterLoop {
             check_status: None,
             recorder: ClusterRecorder::default(),
             handles_signals: false,
+            is_starting: true,
         };
         let running: Vec<BrokerId> = event_loop.brokers.running().collect();
         for broker in running {
@@ -336,6 +338,8 @@ impl ClusterLoop {
                 let results = self.registry.on_message(now, message, &listeners);
                 self.on_registry_changed(results);
             }
+            ClusterRequest::FinishStartup(_ack) => self.is_starting = false,
+            ClusterRequest::Readiness(reply) => _ = reply.send(self.readiness()),
             ClusterRequest::StartRecording(_ack) => self.start_recording(),
             ClusterRequest::Recording(reply) => drop(reply.send(self.recording_so_far())),
             ClusterRequest::LastEventBeforeReset(to) => _ = to.send(self.recorder.earlier_events),

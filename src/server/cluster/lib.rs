@@ -217,6 +217,7 @@ impl Cluster {
     /// The data directory is in use or cannot be opened, or no port can be bound.
     pub fn start(config: ClusterConfig) -> Result<Cluster, StartError> {
         start::start(config, PortChoice::Configured, &StartExtras::default())
+            .inspect(|cluster| cluster.link.finish_startup())
     }
 
     /// Like [`Cluster::start`], but the brokers listen on the ports they had when the data directory was last used, if
@@ -226,6 +227,7 @@ impl Cluster {
     /// Same as [`Cluster::start`].
     pub fn start_again(config: ClusterConfig) -> Result<Cluster, StartError> {
         start::start(config, PortChoice::LastUsed, &StartExtras::default())
+            .inspect(|cluster| cluster.link.finish_startup())
     }
 
     /// Like [`Cluster::start`] or [`Cluster::start_again`], with the options that only the command line offers.

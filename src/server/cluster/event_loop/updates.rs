@@ -15,6 +15,7 @@ impl ClusterLoop {
     pub(super) fn on_start_file_job(&mut self, id: CommandId, mut ended: StartFileJobResult) {
         if ended.cleared {
             self.lost_connections.on_reset(self.iteration_time);
+            self.brokers.forget_client_activity();
             self.registry.refusals.clear();
             self.health.on_reset();
             self.group_resets.forget_all();
@@ -27,6 +28,18 @@ impl ClusterLoop {
         }
         for result in self.start_files.on_job_finished(id, ended) {
             self.complete_command(result);
+        }
+    }
+
+    pub(super) fn readiness(&self) -> Result<(), &'static str> {
+        if self.shutdown.has_begun() {
+            Err("klar is stopping")
+        } else if self.start_files.is_busy() {
+            Err("klar is still working on a start file")
+        } else if self.is_starting {
+            Err("klar is still starting")
+        } else {
+            Ok(())
         }
     }
 

@@ -303,6 +303,8 @@ impl RemoteLoop {
             | ClusterRequest::Viewer(..)
             | ClusterRequest::Check(_)
             | ClusterRequest::StartRecording(_)
+            | ClusterRequest::FinishStartup(_)
+            | ClusterRequest::Readiness(_)
             | ClusterRequest::Recording(_)
             | ClusterRequest::LastEventBeforeReset(_)
             | ClusterRequest::HandleSignals { .. } => {}
