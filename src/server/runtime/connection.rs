@@ -41,6 +41,8 @@ enum DisconnectReason {
     ClosedByBroker(String),
     #[error("the client disconnected before its response was ready")]
     ClientLeft,
+    #[error("its requests were ignored until the client disconnected")]
+    Ignored,
     #[error("writing the response failed: {0}")]
     Write(io::Error),
     #[error("{}", CloseReason::Injected { rule: *.0 })]
@@ -57,6 +59,7 @@ impl DisconnectReason {
         match self {
             DisconnectReason::Frame(_)
             | DisconnectReason::ClientLeft
+            | DisconnectReason::Ignored
             | DisconnectReason::Write(_) => RequestEnding::ClosedByClient,
             reason => RequestEnding::ClosedByBroker {
                 reason: reason.to_string(),
@@ -78,8 +81,11 @@ impl From<HandshakeError> for DisconnectReason {
 }
 
 impl From<RequestDiscarded> for DisconnectReason {
-    fn from(_: RequestDiscarded) -> DisconnectReason {
-        DisconnectReason::ClientLeft
+    fn from(discarded: RequestDiscarded) -> DisconnectReason {
+        match discarded {
+            RequestDiscarded::Close => DisconnectReason::ClientLeft,
+            RequestDiscarded::KeepOpen => DisconnectReason::Ignored,
+        }
     }
 }
 
@@ -225,12 +231,23 @@ impl ClientConnection<'_> {
         loop {
             match self.serve_request(client, reader).await {
                 Ok(moved) => bytes_since_yield += moved,
+                Err(DisconnectReason::Ignored) => break,
                 Err(reason) => return self.actual_reason(reason),
             }
             if bytes_since_yield >= YIELD_AFTER_BYTES {
                 bytes_since_yield = 0;
                 tokio::task::yield_now().await;
             }
+        }
+
+        Box::pin(self.ignore_requests(reader)).await;
+        DisconnectReason::Ignored
+    }
+
+    async fn ignore_requests(&self, reader: &mut FrameReader) {
+        let frames = &self.driver.frames;
+        while reader.next(self.stream, self.slot, frames).await.is_ok() {
+            tokio::task::yield_now().await;
         }
     }
 

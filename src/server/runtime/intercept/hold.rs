@@ -22,14 +22,20 @@ pub enum HoldPoint {
 pub struct HeldRequest {
     pub point: HoldPoint,
     pub captured: CapturedRequest,
-    discard: oneshot::Sender<()>,
+    discard: oneshot::Sender<RequestDiscarded>,
 }
 
 impl HeldRequest {
     /// Closes the connection instead, as if the client had died a moment earlier.
     pub fn discard(self) {
         // The broker may have gone down.
-        let _ = self.discard.send(());
+        let _ = self.discard.send(RequestDiscarded::Close);
+    }
+
+    /// Discards this request and all later ones, but leaves the connection open until the client closes it.
+    pub fn ignore(self) {
+        // The broker may have gone down.
+        let _ = self.discard.send(RequestDiscarded::KeepOpen);
     }
 }
 
@@ -37,9 +43,12 @@ impl HeldRequest {
 #[derive(Debug, Clone)]
 pub struct RequestHolder(mpsc::Sender<HeldRequest>);
 
-/// The holder has discarded the request.
+/// The holder has discarded the request, and says what becomes of its connection.
 #[derive(Debug)]
-pub struct RequestDiscarded;
+pub enum RequestDiscarded {
+    Close,
+    KeepOpen,
+}
 
 /// Creates the queue. Once its receiver is dropped, requests no longer wait.
 pub fn hold_channel() -> (RequestHolder, mpsc::Receiver<HeldRequest>) {
@@ -62,6 +71,6 @@ impl RequestHolder {
         };
         // Without a receiver the request is dropped, and so continues.
         let _ = self.0.send(held);
-        async { discarded.await.map_or(Ok(()), |()| Err(RequestDiscarded)) }
+        async { discarded.await.map_or(Ok(()), Err) }
     }
 }
