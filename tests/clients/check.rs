@@ -35,6 +35,7 @@ const AT_LEAST_ONCE: &str = "--input orders --output invoices";
 const EXACTLY_ONCE: &str = "--input orders --output invoices --guarantee exactly-once";
 const STORED: &str = "--input orders --observe 'cat $KLAR_CHECK_DIR/stored'";
 const PRODUCED: &str = "--output invoices";
+const RELAYED: &str = "--output invoices --resumes";
 const PRODUCED_ONCE: &str = "--output invoices --guarantee exactly-once";
 const PRODUCED_IN_ORDER: &str =
     "--output invoices --guarantee exactly-once --ordered --match value.id";
@@ -76,6 +77,9 @@ programs! {
     python_transactional_producer: PRODUCED_ONCE, "python transactional_producer.py";
     python_resend_after_timeout: PRODUCED_ONCE, "python resend_after_timeout.py"
         => "unknown-outcome", "duplicated", ["call commit again"];
+    python_outbox_relay: RELAYED, "python outbox_relay.py";
+    python_mark_before_send: RELAYED, "python mark_before_send.py"
+        => "crash-before-output", "lost", ["killed before it was written"];
     go_exactly_once: EXACTLY_ONCE, "bin/exactly-once";
     go_producer: PRODUCED_ONCE, "bin/producer";
     go_no_idempotence: PRODUCED_ONCE, "bin/no-idempotence"

@@ -34,8 +34,7 @@ impl FromStr for InputArgument {
     }
 }
 
-/// Writes a start file with the inputs that have a file, and the outputs that `start` lacks. Without such an input, the
-/// program creates its own output topics.
+/// Writes a start file with the inputs that have a file, and the outputs that `start` lacks.
 pub fn describe_topics(
     inputs: &[InputArgument],
     outputs: &[String],
@@ -70,15 +69,16 @@ pub fn describe_topics(
             Value::from(file.to_string_lossy())
         );
     }
-    if text.is_empty() {
-        return Ok(None);
-    }
     text.extend(
         outputs
             .iter()
             .filter(|topic| !is_described(topic))
             .map(|topic| table(topic)),
     );
+    if text.is_empty() {
+        return Ok(None);
+    }
+
     let path = directory.join("topics.toml");
     std::fs::write(&path, text)
         .map_err(|error| CheckError::new(format!("Cannot write {}: {error}.", path.display())))?;
@@ -136,6 +136,19 @@ mod tests {
             assert_eq!(record.key, Some("s1".into()));
             assert_eq!(record.value, Some(event.into()));
         }
+    }
+
+    #[test]
+    fn an_output_alone_is_created_unless_the_start_file_has_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let describe =
+            |start| describe_topics(&[], &["orders".into()], start, directory.path()).unwrap();
+
+        let empty = StartFile::default();
+        let start = StartFile::read(&describe(&empty).unwrap()).unwrap();
+
+        assert_eq!(start.topics[0].name, "orders");
+        assert!(describe(&start).is_none());
     }
 
     #[test]

@@ -85,6 +85,9 @@ pub struct CheckArguments {
     /// A shell command that clears the program's own storage before each run
     #[arg(long, value_name = "COMMAND")]
     reset: Option<OsString>,
+    /// A shell command that kills the program at once, if it runs behind a launcher such as Docker or Gradle's daemon
+    #[arg(long, value_name = "COMMAND")]
+    kill: Option<OsString>,
     /// The guarantee to check
     #[arg(long, value_enum, default_value = "at-least-once")]
     guarantee: GuaranteeChoice,
@@ -222,7 +225,10 @@ impl CheckArguments {
                 "Put -- before the program, as in: klar check … -- {word} …"
             )));
         }
-        for line in self.observe.iter().chain(&self.reset).chain(&self.drive) {
+        for line in [&self.observe, &self.reset, &self.drive, &self.kill]
+            .into_iter()
+            .flatten()
+        {
             // `${dir}` is a variable of the shell.
             let text = line.to_string_lossy().replace("${", "");
             if ["{dir}", "{bootstrap}"]
@@ -230,7 +236,7 @@ impl CheckArguments {
                 .any(|name| text.contains(name))
             {
                 return Err(CheckError::new(
-                    "--observe, --reset and --drive run in a shell, without placeholders. Use $KLAR_CHECK_DIR or \
+                    "--observe, --reset, --drive and --kill run in a shell, without placeholders. Use $KLAR_CHECK_DIR or \
                      $KAFKA_BOOTSTRAP_SERVERS.",
                 ));
             }
@@ -246,7 +252,8 @@ impl CheckArguments {
             .find(|topic| !seen.insert(*topic))
         {
             return Err(CheckError::new(format!(
-                "{topic} is named twice. --input and --output must be different topics."
+                "{topic} is named twice. --input and --output must be different topics. klar follows a topic that \
+                 the program both writes and reads, so name it only as --input, if the work starts there, or not at all."
             )));
         }
         if self.output.len() > 1 && (self.drive.is_some() || self.records.is_some()) {
@@ -279,6 +286,7 @@ impl CheckArguments {
             record_limit: self.records.map(NonZeroUsize::get),
             resumes: self.resumes,
             reset_command: self.reset.clone(),
+            kill_command: self.kill.clone(),
             guarantee: match self.guarantee {
                 GuaranteeChoice::AtLeastOnce => DeliveryGuarantee::AtLeastOnce,
                 GuaranteeChoice::ExactlyOnce => DeliveryGuarantee::ExactlyOnce,
@@ -314,9 +322,16 @@ impl CheckArguments {
                 (status, self.json.then(|| print_as_json(&json)))
             }
         };
+
+        // A proven failure counts for more than a report that cannot be written.
+        let error_status = if status == EXIT_VIOLATED {
+            status
+        } else {
+            EXIT_CANNOT_RUN
+        };
         if let Some(Err(error)) = printed {
             eprintln!("klar: {error}");
-            status = EXIT_CANNOT_RUN;
+            status = error_status;
         }
         if let Some(path) = &self.junit
             && let Err(error) = junit::write(path, finished, result.as_ref().err())
@@ -325,7 +340,7 @@ impl CheckArguments {
                 "klar: cannot write {}: {error}",
                 one_line(&path.to_string_lossy())
             );
-            status = EXIT_CANNOT_RUN;
+            status = error_status;
         }
         status
     }

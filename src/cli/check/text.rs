@@ -197,7 +197,10 @@ pub fn summary(report: &CheckReport) -> String {
     if failed == 0 && passed == 1 {
         "The program ran without faults. No guarantee was checked.".into()
     } else if failed == 0 {
-        format!("{guarantee} delivery{order} held in {passed} {runs}.")
+        let caveat = report
+            .caveat
+            .map_or(String::new(), |caveat| format!(" {caveat}"));
+        format!("{guarantee} delivery{order} held in {passed} {runs}.{caveat}")
     } else if violations().all(|one| one.kind == ViolationKind::Stalled) {
         let cause = violations().find_map(|one| one.cause.as_ref());
         let cause = cause.map_or(String::new(), |cause| format!(" {}", one_line(cause)));

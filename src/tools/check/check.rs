@@ -9,6 +9,7 @@ use crate::coverage::CheckCoverage;
 use crate::execution::run_scenario;
 use crate::expectation::{confirm_baseline, describe_comparison, run_baseline};
 use crate::identity::RecordIdentity;
+use crate::intermediate::DiscoveredTopics;
 use crate::plan::{CheckError, CheckPlan, CheckProgress};
 use crate::report::{CheckReport, ScenarioReport, ScenarioStatus, ViolationKind};
 use crate::run::CheckContext;
@@ -28,38 +29,18 @@ pub fn run_check(
     let context = CheckContext {
         cluster,
         plan,
+        discovered: &DiscoveredTopics::default(),
         interrupted,
         on_progress,
     };
-    let (mut baseline, mut report) = run_baseline(context)?;
-    // A program that loses records without any fault would fail every scenario for that reason.
-    let is_usable = !report.has_violation(ViolationKind::Lost);
-    let mut needs_confirmation = is_usable && !plan.has_expectation_per_run();
-    // Only a second run shows whether values can identify records.
-    let mut identities = baseline.outputs.iter().map(|one| one.output.identity);
-    if needs_confirmation && identities.any(|one| one == RecordIdentity::KeyAndValue) {
-        confirm_baseline(context, &mut baseline)?;
-        needs_confirmation = false;
-    }
-    if is_usable {
-        describe_comparison(&baseline, &mut report);
-    }
-    on_progress(CheckProgress::Finished(&report));
-    let mut scenarios = vec![report];
-    for scenario in SCENARIOS
-        .iter()
-        .filter(|one| is_usable && one.is_chosen(plan))
-    {
-        let report = match skipped_report(scenario, plan, &baseline) {
-            Some(report) => report,
-            None => run_scenario(context, scenario, &baseline)?,
-        };
-        if report.status == ScenarioStatus::Failed && std::mem::take(&mut needs_confirmation) {
-            confirm_baseline(context, &mut baseline)?;
-        }
-        on_progress(CheckProgress::Finished(&report));
-        scenarios.push(report);
-    }
+    let (discovered, mut baseline, first) = run_baseline(context)?;
+    let context = CheckContext {
+        discovered: &discovered,
+        ..context
+    };
+
+    let scenarios = run_scenarios(context, &mut baseline, first)?;
+
     let coverage = CheckCoverage {
         plan,
         baseline: &baseline,
@@ -72,6 +53,7 @@ pub fn run_check(
             .all(|one| one.status != ScenarioStatus::Failed),
         guarantee: plan.guarantee,
         ordered: plan.is_ordered,
+        caveat: coverage.caveat(),
         checked: coverage.checked(),
         not_checked: coverage.not_checked(),
         scenarios,
@@ -82,6 +64,93 @@ pub fn run_check(
             details: vec![report.coverage_text()],
         }),
         None => Ok(report),
+    }
+}
+
+/// Returns the reports of all runs, beginning with `first`.
+fn run_scenarios(
+    context: CheckContext<'_>,
+    baseline: &mut BaselineRun,
+    mut first: ScenarioReport,
+) -> Result<Vec<ScenarioReport>, CheckError> {
+    let plan = context.plan;
+    let has_failed = |report: &ScenarioReport| report.status == ScenarioStatus::Failed;
+    // A program that loses records without any fault would fail every scenario for that reason.
+    let is_usable = !first.has_violation(ViolationKind::Lost);
+    let mut needs_confirmation = is_usable && !plan.has_expectation_per_run();
+
+    // Only a second run shows whether values can identify records.
+    let mut identities = baseline
+        .outputs
+        .iter()
+        .map(|expected| expected.output.identity);
+    if needs_confirmation && identities.any(|identity| identity == RecordIdentity::KeyAndValue) {
+        needs_confirmation = false;
+        match confirm_baseline(context, baseline) {
+            Err(error) if has_failed(&first) => end_early(&mut first, error)?,
+            result => result?,
+        }
+    }
+    if is_usable {
+        describe_comparison(baseline, &mut first);
+        note_obstacle(plan, baseline, &mut first);
+    }
+    (context.on_progress)(CheckProgress::Finished(&first));
+
+    let mut reports = vec![first];
+    for scenario in SCENARIOS
+        .iter()
+        .filter(|scenario| is_usable && scenario.is_chosen(plan))
+    {
+        if reports.iter().any(|report| report.coverage.has_ended_check) {
+            break;
+        }
+
+        let skipped = skipped_report(scenario, plan, baseline);
+        let mut result = skipped.map_or_else(|| run_scenario(context, scenario, baseline), Ok);
+        if result.as_ref().is_ok_and(has_failed) && std::mem::take(&mut needs_confirmation) {
+            result = confirm_baseline(context, baseline).and(result);
+        }
+
+        let report = match result {
+            Err(error) if reports.iter().any(has_failed) => {
+                let mut report = ScenarioReport::new(scenario, ScenarioStatus::NotExercised);
+                end_early(&mut report, error)?;
+                report
+            }
+            result => result?,
+        };
+        (context.on_progress)(CheckProgress::Finished(&report));
+        reports.push(report);
+    }
+    Ok(reports)
+}
+
+/// An error does not undo a proven failure. It still ends the check, because it may have stopped the cluster.
+fn end_early(report: &mut ScenarioReport, error: CheckError) -> Result<(), CheckError> {
+    let CheckError::CannotRun { message, details } = error else {
+        return Err(error);
+    };
+
+    report.add_note("The check ends here.");
+    for line in [message].into_iter().chain(details) {
+        report.add_note(line.trim());
+    }
+    report.coverage.has_ended_check = true;
+    Ok(())
+}
+
+/// Saves the user from waiting for a pass that cannot come. The check goes on, because it may still prove a failure.
+fn note_obstacle(plan: &CheckPlan, baseline: &BaselineRun, first: &mut ScenarioReport) {
+    let coverage = CheckCoverage {
+        plan,
+        baseline,
+        reports: std::slice::from_ref(first),
+    };
+    if let Some(obstacle) = coverage.obstacle() {
+        first.add_note(&format!(
+            "No pass is possible, so further runs can only find failures. {obstacle}"
+        ));
     }
 }
 

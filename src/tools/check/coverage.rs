@@ -24,6 +24,10 @@ pub struct RunCoverage {
     pub has_higher_values: bool,
     /// Whether a last value is wrong, and either a loss or a repeat could be the reason.
     pub has_unexplained_values: bool,
+    /// Whether the output has more ids than that of the run without faults.
+    pub has_more_ids: bool,
+    /// Whether an error ended the check in this run.
+    pub has_ended_check: bool,
     /// The topics that the program wrote or read, and that the options do not name.
     pub unchecked_outputs: BTreeSet<String>,
     pub unchecked_inputs: BTreeSet<String>,
@@ -37,6 +41,8 @@ impl RunCoverage {
         self.is_aggregated |= other.is_aggregated;
         self.has_higher_values |= other.has_higher_values;
         self.has_unexplained_values |= other.has_unexplained_values;
+        self.has_more_ids |= other.has_more_ids;
+        self.has_ended_check |= other.has_ended_check;
         self.unchecked_outputs.extend(other.unchecked_outputs);
         self.unchecked_inputs.extend(other.unchecked_inputs);
     }
@@ -64,18 +70,68 @@ impl CheckCoverage<'_> {
         (count > 0).then(|| list_text(topics.into_iter().cloned(), count))
     }
 
+    /// What rules out a pass, whatever the remaining runs show, and what would allow one.
+    pub fn obstacle(&self) -> Option<String> {
+        let (plan, baseline) = (self.plan, self.baseline);
+        if self.any(|run| run.is_only_counted) {
+            return Some("Records could only be counted, so a duplicate could hide a loss. Name a unique id with --match.".into());
+        }
+
+        if baseline.output_records() < baseline.input_records
+            && let Some((topic, _)) = baseline
+                .has_finished_topic
+                .iter()
+                .find(|(_, is_finished)| !**is_finished)
+        {
+            return Some(format!(
+                "The program did not commit all that it wrote to {topic}, so output may be missing from the first run. \
+                 Shorten its retry delay, or raise --timeout."
+            ));
+        }
+
+        let needs_input = plan.only.is_empty() && !plan.may_kill_program();
+        self.input_advice().filter(|_| needs_input)
+    }
+
+    fn input_advice(&self) -> Option<String> {
+        // The command of --drive may be the one that reads.
+        let topics = self
+            .topics(|run| &run.unchecked_inputs)
+            .filter(|_| self.plan.drive_command.is_none())?;
+        Some(format!(
+            "The program consumes {topics}, and must be killed during that work. Add --input."
+        ))
+    }
+
+    /// A pass without a crash says little about a program that keeps state.
+    pub fn caveat(&self) -> Option<&'static str> {
+        if !self.plan.may_kill_program() {
+            return Some(
+                "The program was never crashed: if it continues after a restart, as an outbox relay does, add --resumes.",
+            );
+        }
+
+        (!self.any(|run| run.was_killed_during_work.is_some()))
+            .then_some("The program was never crashed.")
+    }
+
     /// Why there is no verdict although no run has failed, and what would give one.
     pub fn missing_evidence(&self) -> Option<String> {
         let (plan, faults) = (self.plan, &self.reports[1..]);
         if !plan.only.is_empty() && faults.is_empty() {
             return None;
         }
+        if let Some(obstacle) = self.obstacle() {
+            return Some(obstacle);
+        }
+
         let has_passed = |report: &&ScenarioReport| report.status == ScenarioStatus::Passed;
         let mut passed = faults.iter().filter(has_passed);
         let is_kill_chosen =
             plan.only.is_empty() || self.any(|run| run.was_killed_during_work.is_some());
-        let reason = if self.any(|run| run.is_only_counted) {
-            "Records could only be counted, so a duplicate could hide a loss. Name a unique id with --match."
+        let reason = if self.any(|run| run.has_more_ids) {
+            "A later run had more ids than the run without faults, so a loss could go unnoticed. Create the program's \
+             topics with --start and shorten its delays, or choose a stable id with --match."
         } else if self.any(|run| run.has_unexplained_values) {
             "A key ended with another value, and klar cannot tell whether input was lost or counted twice. \
              --guarantee exactly-once requires the same values."
@@ -86,19 +142,10 @@ impl CheckCoverage<'_> {
         {
             return None;
         } else if plan.inputs.is_empty() {
-            // The command of --drive may be the one that reads.
-            let topics = self
-                .topics(|run| &run.unchecked_inputs)
-                .filter(|_| plan.drive_command.is_none());
-            return match topics {
-                Some(topics) => Some(format!(
-                    "The program consumes {topics}, and was never killed during its work. Add --input."
-                )),
-                None => plan.may_kill_program().then(|| {
-                    "The program was never killed during its work. Let it send more records."
-                        .to_owned()
-                }),
-            };
+            let advice = "The program was never killed during its work. Let it send more records.";
+            return self
+                .input_advice()
+                .or_else(|| plan.may_kill_program().then(|| advice.to_owned()));
         } else if plan.only.is_empty() || plan.only.iter().any(|name| name == "crash-during-work") {
             "The program was never killed during its work. Give --input more records, in several partitions."
         } else {
@@ -110,9 +157,18 @@ impl CheckCoverage<'_> {
     /// Such as `30 records from orders to invoices`.
     pub fn checked(&self) -> String {
         let (plan, baseline) = (self.plan, self.baseline);
+        let (written, intermediate): (Vec<_>, Vec<_>) = baseline
+            .sent_records
+            .keys()
+            .partition(|topic| plan.output_topics().contains(topic));
+        let through = match intermediate[..] {
+            [] => String::new(),
+            _ => format!(" through {}", join_with_and(intermediate)),
+        };
+
         let outputs = match plan.output_topics() {
             [] => "the stored ids".to_owned(),
-            _ => join_with_and(baseline.sent_records.keys()),
+            _ => join_with_and(written),
         };
         match &plan.inputs[..] {
             [] => format!(
@@ -120,7 +176,7 @@ impl CheckCoverage<'_> {
                 count_of(baseline.output_records(), "record")
             ),
             inputs => format!(
-                "{} from {} to {outputs}",
+                "{} from {}{through} to {outputs}",
                 count_of(baseline.input_records, "record"),
                 join_with_and(inputs)
             ),
@@ -177,21 +233,31 @@ impl CheckCoverage<'_> {
         } else if self.any(|run| run.is_aggregated) {
             add(vec!["order of a key's updates"], "last values compared");
         }
-        let skipped = SCENARIOS.iter().filter(|one| {
-            one.unmet_need(plan, baseline).is_none()
-                && self.reports.iter().all(|report| report.name != one.name)
-        });
-        let (on_request, usual): (Vec<_>, Vec<_>) = skipped.partition(|one| one.is_on_request());
-        if usual.is_empty() {
-            add(on_request.iter().map(|one| one.name).collect(), "--also");
-        } else if plan.only.is_empty() {
-            add(vec!["all faults"], &format!("{} failed", NO_FAULT.name));
-        } else {
-            add(
-                vec![&count_of(usual.len(), "other scenario")],
-                "left out by --only",
-            );
-        }
+        gaps.extend(self.skipped_scenarios());
         gaps
+    }
+
+    fn skipped_scenarios(&self) -> Option<String> {
+        let skipped = SCENARIOS.iter().filter(|scenario| {
+            scenario.unmet_need(self.plan, self.baseline).is_none()
+                && self
+                    .reports
+                    .iter()
+                    .all(|report| report.name != scenario.name)
+        });
+        let (on_request, usual): (Vec<_>, Vec<_>) =
+            skipped.partition(|scenario| scenario.is_on_request());
+        let others = count_of(usual.len(), "other scenario");
+
+        if usual.is_empty() {
+            let names = join_with_and(on_request.iter().map(|scenario| scenario.name));
+            (!on_request.is_empty()).then(|| format!("{names} (--also)"))
+        } else if self.any(|run| run.has_ended_check) {
+            Some(format!("{others} (the check ended early)"))
+        } else if self.plan.only.is_empty() {
+            Some(format!("all faults ({} failed)", NO_FAULT.name))
+        } else {
+            Some(format!("{others} (left out by --only)"))
+        }
     }
 }

@@ -4,11 +4,13 @@
 
 mod repeats;
 mod shares;
+mod skips;
 
 use std::collections::BTreeMap;
 
 use klar_base::ids::Offset;
 
+pub use self::skips::diagnose_skip;
 use crate::history::{
     ACKS_ALL, HistoryEntry, HistoryEvent, OutputWrite, RequestOutcome, RunHistory, TransactionEnd,
     acks_text,
@@ -166,6 +168,7 @@ impl RecordHistory<'_> {
             .or_else(|| self.lost_after_acknowledgement())
             .or_else(|| self.lost_in_aborted_transaction())
             .or_else(|| self.lost_after_error())
+            .or_else(|| self.skipped())
             .or_else(|| self.lost_in_handover())
             .or_else(|| self.lost_in_crash())
             .or_else(|| self.never_sent())

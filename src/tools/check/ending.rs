@@ -9,6 +9,7 @@ use klar_base::ids::Offset;
 
 use crate::comparison::RunOutput;
 use crate::drive::poll_drive;
+use crate::intermediate::update_progress;
 use crate::output::read_output;
 use crate::partitions::NamedPartition;
 use crate::plan::CheckError;
@@ -46,7 +47,8 @@ pub enum RunEnding {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum WorkStage {
     Working,
-    /// It has read all its input and is expected to commit it, or it is a producer that is expected to exit.
+    /// It has read all its input and is expected to commit it or an intermediate topic, or it is a producer that is
+    /// expected to exit.
     Finishing,
     /// It gives no sign of having finished: it is a producer that keeps running, it never commits, or it has skipped the
     /// input.
@@ -87,7 +89,10 @@ impl RunActivity {
             _ => LONG_QUIET,
         };
         RunActivity {
-            stage: work_stage(run),
+            stage: match work_stage(run) {
+                WorkStage::Committed if run.intermediate.has_backlog() => WorkStage::Finishing,
+                stage => stage,
+            },
             finish_timeout,
             is_settled_when_complete,
             is_baseline: run.baseline.is_none(),
@@ -151,6 +156,9 @@ impl EndDetector {
         run.step()?;
         supervise(run)?;
         poll_drive(run)?;
+        if is_input_committed(run) {
+            update_progress(run)?;
+        }
         restart_if_halted(run)?;
         let (mut activity, last_activity) = (RunActivity::of(run), run.tracker.last_activity);
         if run.elapsed() > run.deadline && !self.has_waited_for_locks && has_locked_input(run) {
@@ -198,7 +206,9 @@ impl EndDetector {
                 activity.longest_pause = run.tracker.history.longest_pause();
                 // A program that has committed a part of its input may only be waiting with the rest.
                 let is_done = match activity.stage {
-                    WorkStage::Finishing => run.tracker.requested_offsets.is_empty(),
+                    WorkStage::Finishing => {
+                        run.tracker.requested_offsets.is_empty() || is_input_committed(run)
+                    }
                     stage => stage == WorkStage::Committed,
                 };
                 is_done && count >= run.input.count()
@@ -222,7 +232,7 @@ fn restart_if_halted(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
     if run.program.process == 1
         && run.program.is_running()
         && quiet >= limit
-        && !is_input_committed(run)
+        && (!is_input_committed(run) || run.intermediate.has_backlog())
     {
         run.fault.note =
             Some("The program stopped working after the error, so klar restarted it.".into());

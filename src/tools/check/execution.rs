@@ -5,6 +5,7 @@ use std::time::Instant;
 use crate::baseline::BaselineRun;
 use crate::ending::{EndDetector, RunEnding};
 use crate::evidence::{remove_evidence, save_evidence};
+use crate::intermediate::create_discovered_topics;
 use crate::judgement::compare_output;
 use crate::plan::CheckError;
 use crate::program::RunEnvironment;
@@ -39,6 +40,7 @@ pub fn execute<'a>(
     let mut run = ScenarioRun::new(context, scenario.title, baseline, environment);
     run.fault = fault;
     prepare_run(&mut run)?;
+    create_discovered_topics(&mut run)?;
     if scenario
         .needs
         .contains(&ScenarioPrecondition::MalformedInput)
@@ -70,7 +72,7 @@ pub fn execute<'a>(
     Ok((run, ending))
 }
 
-/// A fault at a write strikes each output topic in a separate run. The report is that of the worst run.
+/// A fault at a write strikes each output or intermediate topic in a separate run. The report is that of the worst run.
 pub fn run_scenario(
     context: CheckContext<'_>,
     scenario: &CheckScenario,
@@ -87,11 +89,12 @@ pub fn run_scenario(
             run_once(context, scenario, baseline, fault, began)
         };
         let mut report = attempt(false)?;
-        if report.status == ScenarioStatus::NotExercised {
+        if report.status == ScenarioStatus::NotExercised && !report.coverage.has_more_ids {
             report = attempt(true)?;
         }
-        let is_inconclusive =
-            report.coverage.is_only_counted || report.coverage.has_unexplained_values;
+        let is_inconclusive = report.coverage.is_only_counted
+            || report.coverage.has_unexplained_values
+            || report.coverage.has_more_ids;
         if report.status == ScenarioStatus::Passed && is_inconclusive {
             report.status = ScenarioStatus::NotExercised;
             report
@@ -101,7 +104,10 @@ pub fn run_scenario(
         Ok::<_, CheckError>(report)
     };
     let is_at_write = scenario.needs.contains(&ScenarioPrecondition::Writes);
-    let mut targets = baseline.sent_records.keys().filter(|_| is_at_write);
+    let needs_replicas = scenario.needs.contains(&ScenarioPrecondition::Replicas);
+    let mut targets = baseline.sent_records.keys().filter(|topic| {
+        is_at_write && (!needs_replicas || baseline.replicated_topics.contains(*topic))
+    });
     let mut worst = run_against(targets.next())?;
     while worst.status != ScenarioStatus::Failed
         && let Some(target) = targets.next()
@@ -157,10 +163,14 @@ pub fn finish(
     began: Instant,
 ) -> Result<ScenarioReport, CheckError> {
     report.input_records = Some(run.input.count()).filter(|count| *count > 0);
-    report.coverage.unchecked_outputs = run.tracker.unchecked(&run.tracker.other_outputs);
-    report.coverage.unchecked_inputs = run.tracker.unchecked(&run.tracker.other_inputs);
+    report.coverage.unchecked_outputs = run.tracker.unchecked_outputs();
+    report.coverage.unchecked_inputs = run.tracker.unchecked_inputs();
     if report.status == ScenarioStatus::Failed {
-        save_evidence(&mut run, &mut report)?;
+        // The failure stands without its files.
+        match save_evidence(&mut run, &mut report) {
+            Err(CheckError::CannotRun { message, .. }) => report.add_note(&message),
+            result => result?,
+        }
     } else {
         remove_evidence(&run.context.plan.report_dir, report.name);
     }

@@ -11,6 +11,7 @@ use crate::evidence::last_requests;
 use crate::execution::{execute, finish};
 use crate::history::{HistoryEntry, RequestOutcome, RunHistory, TransactionEnd};
 use crate::identity::{IdentifiedRecord, RecordIdentity, has_unique_keys, short_id};
+use crate::intermediate::{DiscoveredTopics, discover_topics};
 use crate::judgement::compare_output;
 use crate::output::{SentRecord, index_input, sent_records};
 use crate::plan::{CheckError, DeliveryGuarantee};
@@ -24,11 +25,32 @@ use crate::violations::list_text;
 /// A program that commits more rarely than this makes its check take minutes.
 const SLOW_COMMIT: Duration = Duration::from_secs(10);
 
+/// Repeats the run as long as it reveals topics that the next run must create or follow.
 pub fn run_baseline(
     context: CheckContext<'_>,
+) -> Result<(DiscoveredTopics, BaselineRun, ScenarioReport), CheckError> {
+    let (began, mut discovered) = (Instant::now(), DiscoveredTopics::default());
+    loop {
+        let context = CheckContext {
+            discovered: &discovered,
+            ..context
+        };
+        let (mut run, ending) = execute(context, &NO_FAULT, None, FaultState::default())?;
+
+        let Some(found) = discover_topics(&mut run)? else {
+            let (baseline, report) = evaluate_baseline(run, ending, began)?;
+            return Ok((discovered, baseline, report));
+        };
+        stop_program(&mut run)?;
+        discovered = found;
+    }
+}
+
+fn evaluate_baseline(
+    mut run: ScenarioRun<'_>,
+    ending: RunEnding,
+    began: Instant,
 ) -> Result<(BaselineRun, ScenarioReport), CheckError> {
-    let began = Instant::now();
-    let (mut run, ending) = execute(context, &NO_FAULT, None, FaultState::default())?;
     let mut output = match ending {
         RunEnding::Finished(output) if output.count() > 0 => output,
         ending => return Err(unusable_baseline(&mut run, &ending)?),
@@ -39,29 +61,36 @@ pub fn run_baseline(
         .iter_mut()
         .map(|one| expect_output(&mut run, one));
     let outputs = outputs.collect::<Result<_, _>>()?;
-    let (plan, tracker) = (context.plan, &run.tracker);
+    let (plan, tracker) = (run.context.plan, &run.tracker);
     let entries = || tracker.history.entries.iter();
     let topics = tracker
         .sent_records
         .keys()
         .filter_map(|topic| run.snapshot.topic(topic));
-    let partitions = topics.flat_map(|topic| &topic.partitions);
+    let replicated = topics.filter(|topic| {
+        topic
+            .partitions
+            .iter()
+            .all(|partition| partition.replicas.len() > 1)
+    });
     let (first_read, first_commit) = tracker.history.first_read_and_commit().unwrap_or_default();
     let baseline = BaselineRun {
         outputs,
         input_records: run.input.count(),
         input_hash: run.input.hash(),
         sent_records: tracker.sent_records.clone(),
+        has_finished_topic: run.intermediate.is_finished.clone(),
         committed_records: run.committed_records(),
         commits_all_input: is_input_committed(&run),
         exits: matches!(run.program.state, ProgramState::Stopped),
         joins_group: tracker.has_joined_group,
+        fetches_offsets: tracker.has_fetched_offsets,
         share_groups: tracker.shares.groups.iter().cloned().collect(),
         uses_transactions: entries().any(HistoryEntry::is_transaction_commit),
         awaits_acks: entries()
             .filter_map(HistoryEntry::write)
             .any(|write| write.acks != 0),
-        output_replicas: partitions.map(|one| one.replicas.len()).min().unwrap_or(0),
+        replicated_topics: replicated.map(|topic| topic.name.clone()).collect(),
         aborts_transactions: entries().any(HistoryEntry::is_transaction_abort),
         allows_duplicates: plan.guarantee == DeliveryGuarantee::AtLeastOnce,
         commit_after_read: first_commit - first_read,
@@ -191,7 +220,8 @@ fn unusable_baseline(
 ) -> Result<CheckError, CheckError> {
     let (plan, tracker) = (run.context.plan, &run.tracker);
     let mut details = run.program.output.last_lines(SHOWN_OUTPUT_LINES);
-    let (others, outputs) = (&tracker.other_outputs, plan.output_topics().join(" or "));
+    let others = &tracker.other_outputs | &run.context.discovered.intermediate;
+    let outputs = plan.output_topics().join(" or ");
     let is_fetched = |topic: &&String| {
         let process = &tracker.process;
         process.positions.keys().any(|one| one.topic == **topic)
@@ -203,8 +233,8 @@ fn unusable_baseline(
             .to_owned()
     } else if tracker.request_count == 0 {
         "The program never connected to klar. It must take its address from KAFKA_BOOTSTRAP_SERVERS or from {bootstrap} \
-         in its arguments. If its address is fixed, give that port with --port. If it is slow to start, raise \
-         --timeout."
+         in its arguments, and use PLAINTEXT, as KAFKA_SECURITY_PROTOCOL says. If its address is fixed, give that port \
+         with --port. If it is slow to start, raise --timeout."
             .to_owned()
     } else if let Some(topic) = plan.inputs.iter().find(|topic| !is_fetched(topic)) {
         details.extend(last_requests(run)?);
@@ -216,7 +246,12 @@ fn unusable_baseline(
             "Let its share group start at the earliest offset."
         };
         format!("The program started at the end of {topic}, and so read nothing. {advice}")
-    } else if !plan.is_observed() && tracker.sent_records.is_empty() {
+    } else if !plan.is_observed()
+        && tracker
+            .sent_records
+            .keys()
+            .all(|topic| others.contains(topic))
+    {
         match others.len() {
             0 if !plan.may_kill_program() => format!(
                 "The program wrote nothing to {outputs}. If it waits for calls, make them with --drive."
@@ -285,7 +320,9 @@ fn describe_input(
         ));
     }
     if baseline.input_records == 0 {
-        if baseline.joins_group || run.tracker.shares.has_joined {
+        // The coverage names the topics that it has read.
+        let is_member = baseline.joins_group || run.tracker.shares.has_joined;
+        if is_member && run.tracker.other_inputs.is_empty() {
             report.add_note("The program also consumes. Name that topic with --input to check crashes and rebalances.");
         }
         return Ok(());
@@ -293,7 +330,7 @@ fn describe_input(
     if !is_linked && !baseline.outputs.iter().any(|one| one.may_aggregate) {
         report.add_note("klar cannot tell which input each output comes from, so it can explain fewer failures. --match links them.");
     }
-    if baseline.output_records() < baseline.input_records {
+    if baseline.output_records() < baseline.input_records && !run.intermediate.has_backlog() {
         report.add_note("There is less output than input. klar takes that as intended.");
     }
     if !baseline.commits_all_input {
@@ -314,9 +351,14 @@ pub fn describe_comparison(baseline: &BaselineRun, report: &mut ScenarioReport) 
         let pair = expected.pair_with(&expected.output, false);
         report.coverage.is_only_counted |= pair.is_only_counted();
         match (pair.method, pair.expected.repeated_id()) {
-            (ComparisonMethod::LastValues, _) => report.add_note("The updates differ between runs, so each key's last value is compared."),
-            (ComparisonMethod::Keys, Some(_)) => report.add_note("Keys repeat and values differ between runs, so records can only be counted. A pass needs --match."),
-            (ComparisonMethod::Records, Some(id)) => report.add_note(&format!("{} occurs more than once, so a duplicate could hide a loss. A pass needs a unique id.", short_id(id))),
+            (ComparisonMethod::LastValues, _) => report
+                .add_note("The updates differ between runs, so each key's last value is compared."),
+            (ComparisonMethod::Keys, Some(_)) => {
+                report.add_note("Keys repeat and values differ between runs.")
+            }
+            (ComparisonMethod::Records, Some(id)) => {
+                report.add_note(&format!("{} occurs more than once.", short_id(id)))
+            }
             (_, None) => {}
         }
     }

@@ -50,6 +50,11 @@ pub enum HistoryEvent {
         /// `None` outside a share group.
         delivery_count: Option<i16>,
     },
+    /// A Fetch request beyond these offsets of the input, which the program has not received.
+    Skip {
+        partition: NamedPartition,
+        offsets: Range<Offset>,
+    },
     /// One partition's acknowledgements of the input topic.
     Acknowledge(InputAcknowledgement),
     /// An OffsetCommit or TxnOffsetCommit request for the input topic.
@@ -72,6 +77,8 @@ pub enum HistoryEvent {
     },
     MemberEvicted,
     MemberJoined,
+    /// klar delays the next OffsetFetch requests.
+    CoordinatorSlowed,
     /// klar has let the locks on the program's records expire.
     LocksExpired,
     BrokerKilled(BrokerId),
@@ -352,7 +359,7 @@ impl RunHistory {
 }
 
 /// `offset 4` or `offsets 4 to 7`.
-fn offsets_text(first: Offset, count: i64) -> String {
+pub fn offsets_text(first: Offset, count: i64) -> String {
     match count {
         ..=1 => format!("offset {first}"),
         _ => format!("offsets {first} to {}", first.0 + count - 1),
@@ -422,6 +429,11 @@ impl fmt::Display for HistoryEntry {
                     None => write!(f, "Fetch {partition}: {offsets}"),
                 };
             }
+            HistoryEvent::Skip { partition, offsets } => {
+                let (position, unread) = (offsets.end, offsets.start);
+                return write!(f, "Fetch {partition} from offset {position}, not {unread}");
+            }
+            HistoryEvent::CoordinatorSlowed => return write!(f, "klar began to delay OffsetFetch"),
             HistoryEvent::LocksExpired => return write!(f, "klar let the program's locks expire"),
             HistoryEvent::ProgramKilled => return write!(f, "klar killed the program"),
             HistoryEvent::ProgramTerminated => return write!(f, "klar sent SIGTERM"),

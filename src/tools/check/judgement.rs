@@ -1,11 +1,13 @@
 //! Compares the output of a run with the expected one, and writes the scenario's report.
 
+use std::collections::BTreeSet;
+
 use crate::aggregation::{LastValueDifference, ValueChange, differing_last_values, value_text};
 use crate::baseline::BaselineRun;
-use crate::comparison::{ComparisonMethod, OutputPair, RunOutput};
+use crate::comparison::{ComparisonMethod, OutputComparison, OutputPair, RunOutput, TopicOutput};
 use crate::history::HistoryEntry;
-use crate::identity::short_id;
-use crate::output::{index_input, sent_records};
+use crate::identity::{IdentifiedRecord, short_id};
+use crate::output::{SentRecord, index_input, sent_records};
 use crate::plan::CheckError;
 use crate::report::{GuaranteeViolation, ScenarioReport, ScenarioStatus, ViolationKind, count_of};
 use crate::run::ScenarioRun;
@@ -54,6 +56,8 @@ pub fn compare_output(
         report
             .violations
             .retain(|one| one.kind != ViolationKind::Unexpected);
+    } else {
+        note_additional_ids(run, &comparison, &mut report)?;
     }
     report.output_records = Some(output.count());
     if !report.violations.is_empty() {
@@ -70,11 +74,92 @@ pub fn compare_output(
     Ok(report)
 }
 
+/// A run with more ids than the first shows that the expectation is incomplete, so that a loss could go unnoticed.
+fn note_additional_ids(
+    run: &mut ScenarioRun<'_>,
+    comparison: &OutputComparison,
+    report: &mut ScenarioReport,
+) -> Result<(), CheckError> {
+    let expected = || {
+        comparison
+            .pairs
+            .iter()
+            .flat_map(|pair| &pair.expected.records)
+    };
+
+    for pair in comparison
+        .pairs
+        .iter()
+        .filter(|pair| pair.method != ComparisonMethod::LastValues)
+    {
+        let (difference, identity) = (pair.difference(), pair.actual.identity);
+        if difference.actual.len() <= difference.expected.len() {
+            continue;
+        }
+
+        // A dead letter repeats an id of another output, and a topic for alerts is written only after a fault.
+        let known = BTreeSet::from_iter(expected().map(|record| identity.id_of(record)));
+        let inputs = index_input(run, identity)?;
+        let has_input = |record: &IdentifiedRecord| inputs.input_of(record).is_some();
+        let mut added = difference.unexpected.clone();
+        added.retain(|record| {
+            !known.contains(&record.id) && (has_input(record) || !difference.expected.is_empty())
+        });
+        if added.is_empty() {
+            continue;
+        }
+
+        // The only output of an input record does not violate exactly-once delivery.
+        let input_id = |record: &IdentifiedRecord| inputs.input_of(record).map(|input| &input.id);
+        let processed = BTreeSet::from_iter(expected().filter_map(input_id));
+        if difference
+            .unexpected
+            .iter()
+            .all(|record| input_id(record).is_some_and(|id| !processed.contains(id)))
+        {
+            report.violations.retain(|violation| {
+                violation.kind != ViolationKind::Unexpected || !violation.ids.contains(&added[0].id)
+            });
+        }
+
+        let ids = list_text(added.iter().map(|record| short_id(&record.id)), added.len());
+        report.add_note(&format!("The run without faults lacked {ids}."));
+        report.coverage.has_more_ids = true;
+    }
+    Ok(())
+}
+
+/// The writes to an output. A lost record that never came so far has its writes to intermediate topics instead.
+fn sent_on_any_stage(
+    run: &mut ScenarioRun<'_>,
+    pair: &OutputPair,
+) -> Result<Vec<SentRecord>, CheckError> {
+    let mut sent = sent_records(run, &pair.actual)?;
+    let mut unsent =
+        BTreeSet::from_iter(pair.difference().lost.into_iter().map(|record| &record.id));
+    for attempt in &sent {
+        unsent.remove(&attempt.record.id);
+    }
+
+    for topic in &run.context.discovered.intermediate {
+        let stage = TopicOutput {
+            topic: Some(topic.clone()),
+            identity: pair.actual.identity,
+            records: Vec::new(),
+        };
+        let attempts = sent_records(run, &stage)?.into_iter();
+        sent.extend(attempts.filter(|attempt| unsent.contains(&attempt.record.id)));
+    }
+
+    sent.sort_by_key(|attempt| attempt.entry);
+    Ok(sent)
+}
+
 fn compare_records(
     run: &mut ScenarioRun<'_>,
     pair: &OutputPair,
 ) -> Result<Vec<GuaranteeViolation>, CheckError> {
-    let sent = sent_records(run, &pair.actual)?;
+    let sent = sent_on_any_stage(run, pair)?;
     let inputs = &index_input(run, pair.actual.identity)?;
     let history = &run.tracker.history;
     let finder = ViolationFinder {
@@ -99,10 +184,11 @@ fn compare_last_values(
     let history = &run.tracker.history;
     let mut wrong = differing_last_values(&pair.expected.records, &pair.actual.records);
     // The history has no reads of an intermediate topic, such as a repartition topic of Kafka Streams.
-    let has_stages = !run
-        .tracker
-        .other_inputs
-        .is_disjoint(&run.tracker.other_outputs);
+    let has_stages = !run.context.discovered.intermediate.is_empty()
+        || !run
+            .tracker
+            .other_inputs
+            .is_disjoint(&run.tracker.other_outputs);
     let may_repeat = allows_duplicates && (has_stages || history.rewind_after(0).is_some());
     if may_repeat && let Some(first) = wrong.first() {
         let has = |change| wrong.iter().any(|one| one.change == change);
@@ -173,9 +259,9 @@ fn add_loss_hints(run: &ScenarioRun<'_>, report: &mut ScenarioReport) {
     if plan.has_expectation_per_run() {
         return;
     }
-    if let Some(topic) = run.tracker.unchecked(&run.tracker.other_outputs).first() {
+    if let Some(topic) = run.tracker.unchecked_outputs().first() {
         report.add_note(&format!(
-            "If {topic} is a dead-letter topic, add --output {topic}."
+            "If {topic} is a dead-letter or retry topic, add --output {topic}."
         ));
     } else if !plan.may_kill_program() && run.program.process == 1 {
         report

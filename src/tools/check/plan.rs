@@ -30,6 +30,8 @@ pub struct CheckPlan {
     pub resumes: bool,
     /// A shell command that clears the program's own storage before each run.
     pub reset_command: Option<OsString>,
+    /// A shell command that kills a program which runs behind a launcher.
+    pub kill_command: Option<OsString>,
     pub guarantee: DeliveryGuarantee,
     pub is_ordered: bool,
     /// Identifies a record, instead of its key.

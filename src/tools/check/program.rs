@@ -50,6 +50,29 @@ const REGISTRY_VARIABLES: &[&str] = &[
     "SPRING_CLOUD_STREAM_KAFKA_STREAMS_BINDER_PRODUCERPROPERTIES_SCHEMA_REGISTRY_URL",
     "MP_MESSAGING_CONNECTOR_SMALLRYE_KAFKA_SCHEMA_REGISTRY_URL",
 ];
+/// A check has only a plaintext listener. Each of these prefixes gets a `_SECURITY_PROTOCOL`, which makes Kafka's clients
+/// ignore their settings for SASL and TLS.
+const SECURITY_PREFIXES: &[&str] = &[
+    "KAFKA",
+    "SPRING_CLOUD_STREAM_KAFKA_BINDER_CONFIGURATION",
+    "SPRING_CLOUD_STREAM_KAFKA_BINDER_CONSUMERPROPERTIES",
+    "SPRING_CLOUD_STREAM_KAFKA_BINDER_PRODUCERPROPERTIES",
+    "SPRING_CLOUD_STREAM_KAFKA_STREAMS_BINDER_CONFIGURATION",
+    "SPRING_CLOUD_STREAM_KAFKA_STREAMS_BINDER_CONSUMERPROPERTIES",
+    "SPRING_CLOUD_STREAM_KAFKA_STREAMS_BINDER_PRODUCERPROPERTIES",
+    "MP_MESSAGING_CONNECTOR_SMALLRYE_KAFKA",
+    "QUARKUS_KAFKA_STREAMS",
+];
+const SECURITY_PROTOCOL: &str = "PLAINTEXT";
+const SPRING_CLIENTS: &[&str] = &["", "_ADMIN", "_CONSUMER", "_PRODUCER", "_STREAMS"];
+/// What each of Spring's clients gets. Spring Boot looks for key stores even if the protocol needs none.
+const SPRING_SECURITY: &[(&str, &str)] = &[
+    ("SECURITY_PROTOCOL", SECURITY_PROTOCOL),
+    ("PROPERTIES_SECURITY_PROTOCOL", SECURITY_PROTOCOL),
+    ("SSL_TRUSTSTORELOCATION", ""),
+    ("SSL_KEYSTORELOCATION", ""),
+    ("SSL_BUNDLE", ""),
+];
 /// Micronaut gets its settings as JSON, because a client's section in its configuration file beats the plain variables.
 const MICRONAUT_VARIABLE: &str = "MICRONAUT_APPLICATION_JSON";
 const MICRONAUT_SECTIONS: &[&str] = &[
@@ -65,6 +88,9 @@ const CHUNK_BYTES: usize = 16 * 1024;
 const MAX_QUEUED_CHUNKS: usize = 256;
 /// How long to wait for the last output of a process that has ended. A descendant that survived may keep the pipe open.
 const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_secs(2);
+const KILL_COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
+const KILL_POLL_INTERVAL: Duration = Duration::from_millis(5);
+const SHOWN_KILL_LINES: usize = 5;
 
 /// The values that the processes of one run get as variables and placeholders.
 #[derive(Debug, Clone)]
@@ -115,6 +141,9 @@ impl RunEnvironment {
         let brokers = &self.bootstrap;
         for section in MICRONAUT_SECTIONS {
             members.push(format!(r#""{section}.bootstrap.servers":"{brokers}""#));
+            members.push(format!(
+                r#""{section}.security.protocol":"{SECURITY_PROTOCOL}""#
+            ));
             if let Some(url) = &self.registry_url {
                 members.push(format!(r#""{section}.schema.registry.url":"{url}""#));
             }
@@ -131,6 +160,16 @@ impl RunEnvironment {
         if let Some(url) = &self.registry_url {
             command.envs(REGISTRY_VARIABLES.iter().map(|name| (name, url)));
         }
+
+        for prefix in SECURITY_PREFIXES {
+            command.env(format!("{prefix}_SECURITY_PROTOCOL"), SECURITY_PROTOCOL);
+        }
+        for client in SPRING_CLIENTS {
+            for (setting, value) in SPRING_SECURITY {
+                command.env(format!("SPRING_KAFKA{client}_{setting}"), value);
+            }
+        }
+
         let inherited = std::env::var(MICRONAUT_VARIABLE).unwrap_or_default();
         command.env(MICRONAUT_VARIABLE, self.micronaut_json(&inherited));
         command.env(DIRECTORY_VARIABLE, &self.directory);
@@ -239,7 +278,18 @@ pub struct SupervisedProgram {
     /// Counts its starts.
     pub process: u32,
     /// The processes up to this one were killed, so their remaining requests are discarded.
-    last_killed: u32,
+    last_fenced: u32,
+    /// The command of `--kill`, until it has run for the current process.
+    kill_command: Option<Command>,
+    /// How that command last ended, and its last lines.
+    pub kill_report: Vec<String>,
+}
+
+impl Drop for SupervisedProgram {
+    /// An error or an interrupt must not leave a container running.
+    fn drop(&mut self) {
+        self.run_kill_command();
+    }
 }
 
 #[derive(Debug, Default)]
@@ -253,9 +303,14 @@ pub enum ProgramState {
 }
 
 impl SupervisedProgram {
-    pub fn start(&mut self, command: Command) -> Result<(), CheckError> {
+    pub fn start(
+        &mut self,
+        command: Command,
+        kill_command: Option<Command>,
+    ) -> Result<(), CheckError> {
         self.state = ProgramState::Running(self.output.spawn(command, None)?);
         self.process += 1;
+        self.kill_command = kill_command;
         Ok(())
     }
 
@@ -274,8 +329,36 @@ impl SupervisedProgram {
     }
 
     pub fn kill(&mut self) {
-        (self.state, self.last_killed) = (ProgramState::Stopped, self.process);
+        // The launcher dies last, because its end may ask the program to shut down in good order.
+        self.run_kill_command();
+        self.state = ProgramState::Stopped;
         self.output.collect_rest();
+    }
+
+    /// This blocks, so no request passes meanwhile. The command may fail, because the program may have ended already.
+    fn run_kill_command(&mut self) {
+        let Some(command) = self.kill_command.take() else {
+            return;
+        };
+        let mut output = CapturedOutput::default();
+        let ending = output.spawn(command, None).and_then(|mut tree| {
+            let began = Instant::now();
+            while began.elapsed() < KILL_COMMAND_TIMEOUT {
+                if let Some(status) = exit_status(&mut tree)? {
+                    return Ok(format!("exited {}", exit_text(status)));
+                }
+                output.collect();
+                std::thread::sleep(KILL_POLL_INTERVAL);
+            }
+            Ok(format!("ran for over {} s", KILL_COMMAND_TIMEOUT.as_secs()))
+        });
+
+        output.collect_rest();
+        self.kill_report = vec![match ending {
+            Ok(ending) => format!("The command of --kill {ending}."),
+            Err(error) => error.to_string(),
+        }];
+        self.kill_report.extend(output.last_lines(SHOWN_KILL_LINES));
     }
 
     pub fn is_running(&self) -> bool {
@@ -300,8 +383,19 @@ impl SupervisedProgram {
         }
     }
 
-    pub fn was_killed(&self, process: u32) -> bool {
-        (1..=self.last_killed).contains(&process)
+    /// Takes back a paused process that no other has replaced.
+    pub fn resume(&mut self, paused: PausedProgram) {
+        paused.process.resume();
+        self.state = ProgramState::Running(paused.process);
+        self.output.chunks = paused.chunks;
+    }
+
+    pub fn fence(&mut self) {
+        self.last_fenced = self.process;
+    }
+
+    pub fn is_fenced(&self, process: u32) -> bool {
+        (1..=self.last_fenced).contains(&process)
     }
 }
 
@@ -388,11 +482,29 @@ mod tests {
     }
 
     #[test]
+    fn secured_clients_are_switched_to_plaintext() {
+        for (name, value) in [
+            ("KAFKA_SECURITY_PROTOCOL", "PLAINTEXT"),
+            ("SPRING_KAFKA_SECURITY_PROTOCOL", "PLAINTEXT"),
+            (
+                "SPRING_KAFKA_ADMIN_PROPERTIES_SECURITY_PROTOCOL",
+                "PLAINTEXT",
+            ),
+            ("SPRING_KAFKA_CONSUMER_SSL_TRUSTSTORELOCATION", ""),
+        ] {
+            assert_eq!(variable(&environment(), name).unwrap(), value, "{name}");
+        }
+    }
+
+    #[test]
     fn micronaut_keeps_the_settings_of_the_user() {
         let ours = concat!(
             r#""kafka.bootstrap.servers":"127.0.0.1:1","#,
+            r#""kafka.security.protocol":"PLAINTEXT","#,
             r#""kafka.consumers.default.bootstrap.servers":"127.0.0.1:1","#,
-            r#""kafka.producers.default.bootstrap.servers":"127.0.0.1:1""#,
+            r#""kafka.consumers.default.security.protocol":"PLAINTEXT","#,
+            r#""kafka.producers.default.bootstrap.servers":"127.0.0.1:1","#,
+            r#""kafka.producers.default.security.protocol":"PLAINTEXT""#,
         );
         for (inherited, kept) in [("", ""), (" { } ", ""), (r#"{"a":{}}"#, r#""a":{},"#)] {
             let json = environment().micronaut_json(inherited);

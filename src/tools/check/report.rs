@@ -19,6 +19,9 @@ pub struct CheckReport {
     /// Such as `order (--ordered)`.
     pub not_checked: Vec<String>,
     pub scenarios: Vec<ScenarioReport>,
+    /// What a pass must say besides the guarantee, as whole sentences.
+    #[serde(skip)]
+    pub caveat: Option<&'static str>,
 }
 
 impl CheckReport {

@@ -13,6 +13,7 @@ use klar_cluster::TopicRecord;
 use klar_inject::{RequestResources, TopicNameLookup};
 use klar_model::RequestEnding;
 use klar_protocol::messages::api_versions::ApiVersionsRequest;
+use klar_protocol::messages::create_topics::CreateTopicsRequest;
 use klar_protocol::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 use klar_protocol::messages::init_producer_id::InitProducerIdRequest;
 use klar_protocol::messages::offset_commit::OffsetCommitResponse;
@@ -35,13 +36,15 @@ pub const OWN_CLIENT_ID: &str = "klar-check-member";
 pub const MAX_HISTORY_BYTES: usize = 256 * 1024 * 1024;
 
 type KeyAndValue = (Option<Vec<u8>>, Option<Vec<u8>>);
-type ConnectionKey = (BrokerId, SocketAddr);
+pub type ConnectionKey = (BrokerId, SocketAddr);
 
 /// The program's requests in one run.
 #[derive(Debug, Default)]
 pub struct RequestTracker {
     inputs: Vec<String>,
     outputs: Vec<String>,
+    /// Writes to these are in the history too, but may go on for ever, and so do not count as activity.
+    intermediate: BTreeSet<String>,
     record_limit: Option<usize>,
     /// With a limit, the first records. Writes without any of them stay out of the history.
     limited_records: BTreeSet<KeyAndValue>,
@@ -49,7 +52,7 @@ pub struct RequestTracker {
     /// About how much memory the tracker takes.
     pub bytes: usize,
     pub request_count: u64,
-    /// How many records the program has sent to each output topic, retries included.
+    /// How many records the program has sent to each output or intermediate topic, retries included.
     pub sent_records: BTreeMap<String, usize>,
     /// The highest offsets of the input that the program has tried to commit.
     pub requested_offsets: PartitionOffsets,
@@ -57,12 +60,17 @@ pub struct RequestTracker {
     pub first_coordinator_request: Option<Duration>,
     pub client_ids: BTreeSet<String>,
     pub has_joined_group: bool,
+    pub has_fetched_offsets: bool,
+    /// The first offset of each input partition that the program has neither received nor skipped.
+    pub unread_offsets: PartitionOffsets,
     pub shares: ShareProgress,
     pub has_transactional_offsets: bool,
     pub transactional_ids: BTreeSet<String>,
     /// The other topics that it has written and read.
     pub other_outputs: BTreeSet<String>,
     pub other_inputs: BTreeSet<String>,
+    /// The topics of its CreateTopics requests.
+    pub created_topics: BTreeSet<String>,
     /// When it last wrote or read records, or committed something new.
     pub last_activity: Duration,
     /// When it last wrote or read records of other topics, which may be a stage of its work.
@@ -125,8 +133,8 @@ impl ProcessProgress {
 pub struct ProgramRequest<'a> {
     pub captured: &'a CapturedRequest,
     pub topic_names: TopicNameLookup<'a>,
-    format: MessageFormat,
-    client_id: String,
+    pub format: MessageFormat,
+    pub client_id: String,
 }
 
 impl<'a> ProgramRequest<'a> {
@@ -180,10 +188,11 @@ impl<'a> ProgramRequest<'a> {
 }
 
 impl RequestTracker {
-    pub fn new(plan: &CheckPlan) -> RequestTracker {
+    pub fn new(plan: &CheckPlan, intermediate: &BTreeSet<String>) -> RequestTracker {
         RequestTracker {
             inputs: plan.inputs.clone(),
             outputs: plan.output_topics().to_vec(),
+            intermediate: intermediate.clone(),
             record_limit: plan.record_limit,
             ..RequestTracker::default()
         }
@@ -201,17 +210,24 @@ impl RequestTracker {
                 .contains(&(record.key.clone(), record.value.clone()))
     }
 
-    /// These topics without those that the options name, and without the internal topics of Kafka Streams.
-    pub fn unchecked(&self, topics: &BTreeSet<String>) -> BTreeSet<String> {
-        let is_internal = |topic: &str| {
-            let mut groups = self.history.groups.values().flatten();
-            (topic.ends_with("-changelog") || topic.ends_with("-repartition"))
-                && groups.any(|group| topic.starts_with(group))
-        };
-        let topics = topics
-            .iter()
-            .filter(|topic| !is_internal(topic) && !self.outputs.contains(topic));
-        topics.cloned().collect()
+    pub fn is_streams_internal(&self, topic: &str) -> bool {
+        let mut groups = self.history.groups.values().flatten();
+        (topic.ends_with("-changelog") || topic.ends_with("-repartition"))
+            && groups.any(|group| topic.starts_with(group))
+    }
+
+    /// The written topics that `--output` could add.
+    pub fn unchecked_outputs(&self) -> BTreeSet<String> {
+        let mut topics = self.other_outputs.clone();
+        topics.retain(|topic| !self.is_streams_internal(topic) && !self.inputs.contains(topic));
+        topics
+    }
+
+    /// The read topics that `--input` could add. Those that the program writes itself are not input.
+    pub fn unchecked_inputs(&self) -> BTreeSet<String> {
+        let mut topics = &(&self.other_inputs - &self.other_outputs) - &self.intermediate;
+        topics.retain(|topic| !self.is_streams_internal(topic) && !self.outputs.contains(topic));
+        topics
     }
 
     pub fn on_program_start(&mut self, at: Duration) {
@@ -280,13 +296,14 @@ impl RequestTracker {
                 None
             }
             _ if process == self.process.number => {
+                // A skip that this adds to the history is not a request in flight.
                 self.follow_consumer(at, request);
-                None
+                return first..first;
             }
             _ => None,
         };
         for event in events.into_iter().flatten() {
-            if !matches!(event, HistoryEvent::Commit(_)) {
+            if !matches!(event, HistoryEvent::Commit(_)) && !writes_to(&event, &self.intermediate) {
                 self.last_activity = at;
             }
             self.process.has_worked_since_commit = matches!(event, HistoryEvent::Write(_));
@@ -331,7 +348,9 @@ impl RequestTracker {
             };
             if entry.process == self.process.number && !entry.is_commit_or_acknowledgement() {
                 self.process.note_outcome(entry);
-                self.last_activity = at;
+                if !writes_to(&entry.event, &self.intermediate) {
+                    self.last_activity = at;
+                }
             }
         }
         if request.format.api == ApiKey::ShareFetch {
@@ -385,7 +404,9 @@ impl RequestTracker {
             let Some(topic) = request.topic(&data.name, data.topic_id) else {
                 continue;
             };
-            if !self.outputs.contains(&topic) {
+            if self.intermediate.contains(&topic) {
+                self.last_other_activity = at;
+            } else if !self.outputs.contains(&topic) {
                 self.bytes += insert_name(&mut self.other_outputs, &topic);
                 self.last_other_activity = at;
                 continue;
@@ -470,6 +491,13 @@ impl RequestTracker {
                     self.process.librdkafka_software = Some(software);
                 }
             }
+            ApiKey::OffsetFetch => self.has_fetched_offsets = true,
+            ApiKey::CreateTopics => {
+                let create: Option<CreateTopicsRequest> = request.body();
+                for topic in create.iter().flat_map(|create| &create.topics) {
+                    self.bytes += insert_name(&mut self.created_topics, &topic.name);
+                }
+            }
             ApiKey::FindCoordinator => _ = self.first_coordinator_request.get_or_insert(at),
             api @ (ApiKey::AddOffsetsToTxn | ApiKey::TxnOffsetCommit | ApiKey::EndTxn) => {
                 self.process.last_transaction_request = Some(api);
@@ -477,6 +505,10 @@ impl RequestTracker {
             _ => {}
         }
     }
+}
+
+fn writes_to(event: &HistoryEvent, topics: &BTreeSet<String>) -> bool {
+    matches!(event, HistoryEvent::Write(write) if topics.contains(&write.partition.topic))
 }
 
 /// Returns the bytes that the set has grown by.

@@ -21,9 +21,11 @@ use klar_runtime::{HeldRequest, HoldPoint};
 use klar_source::recording::SnapshotRecorder;
 
 use crate::baseline::BaselineRun;
+use crate::connections::ProgramConnections;
 use crate::drive::DriveCommand;
 use crate::history::{HistoryEntry, HistoryEvent, RequestOutcome};
-use crate::partitions::{NamedPartition, RunInput};
+use crate::intermediate::{DiscoveredTopics, IntermediateProgress};
+use crate::partitions::{NamedPartition, PartitionOffsets, RunInput};
 use crate::plan::{CheckError, CheckPlan, CheckProgress};
 use crate::program::{RunEnvironment, SupervisedProgram, exit_text};
 use crate::requests::{MAX_HISTORY_BYTES, ProgramRequest, RequestTracker};
@@ -39,6 +41,7 @@ const STRIKE_DIVISOR: usize = 3;
 pub struct CheckContext<'a> {
     pub cluster: &'a Cluster,
     pub plan: &'a CheckPlan,
+    pub discovered: &'a DiscoveredTopics,
     pub interrupted: &'a AtomicBool,
     pub on_progress: &'a dyn Fn(CheckProgress<'_>),
 }
@@ -98,7 +101,9 @@ pub struct ScenarioRun<'a> {
     pub baseline: Option<&'a BaselineRun>,
     pub environment: RunEnvironment,
     pub input: RunInput,
+    pub intermediate: IntermediateProgress,
     pub tracker: RequestTracker,
+    pub connections: ProgramConnections,
     pub program: SupervisedProgram,
     pub drive: DriveCommand,
     pub fault: FaultState,
@@ -130,7 +135,9 @@ impl<'a> ScenarioRun<'a> {
             baseline,
             environment,
             input: RunInput::default(),
-            tracker: RequestTracker::new(plan),
+            intermediate: IntermediateProgress::default(),
+            tracker: RequestTracker::new(plan, &context.discovered.intermediate),
+            connections: ProgramConnections::new(plan),
             drive: DriveCommand::default(),
             fault: FaultState::default(),
             program: SupervisedProgram::default(),
@@ -150,10 +157,23 @@ impl<'a> ScenarioRun<'a> {
     /// Starts the run's clock and its recording, once the cluster is in its initial state.
     pub fn begin(&mut self) -> Result<(), CheckError> {
         self.refresh_snapshot()?;
+        self.tracker.unread_offsets = self.input_starts();
         (self.began, self.last_progress) = (Instant::now(), Duration::ZERO);
         self.recorder = SnapshotRecorder::default();
         self.record_snapshot(false);
         Ok(())
+    }
+
+    /// Where a consumer may begin without skipping anything. The start file may have committed offsets.
+    fn input_starts(&self) -> PartitionOffsets {
+        let start_of = |partition: &NamedPartition| {
+            let (topic, index) = (&partition.topic, partition.index);
+            let log_start = self.snapshot.partition(topic, index)?.log_start;
+            let groups = self.snapshot.groups.iter();
+            let committed = groups.filter_map(|group| Some(group.offset(topic, index)?.committed));
+            Some((partition.clone(), committed.fold(log_start, Ord::max)))
+        };
+        self.input.ends.keys().filter_map(start_of).collect()
     }
 
     pub fn elapsed(&self) -> Duration {
@@ -314,11 +334,38 @@ impl<'a> ScenarioRun<'a> {
         }
     }
 
+    /// Ignores the held requests, and all further ones of the processes so far. klar leaves their connections open, so
+    /// that only the end of the program closes them.
+    pub fn fence_program(&mut self) {
+        self.breakpoint = None;
+        self.program.fence();
+        for (request, _) in self.held.drain(..) {
+            self.tracker.on_discarded(&request.captured);
+            self.connections.on_ignored(&request.captured);
+            request.ignore();
+        }
+    }
+
+    fn on_fenced_request(&mut self, held: HeldRequest) {
+        let request = ProgramRequest::new(&held.captured, &|_| None);
+        if request.is_some_and(|request| self.connections.is_from_program(&request)) {
+            self.connections.on_ignored(&held.captured);
+            held.ignore();
+        } else {
+            held.discard();
+        }
+    }
+
     fn on_request(&mut self, held: HeldRequest) {
         let process = self.tracker.process_of(&held.captured);
-        let is_of_killed = process.is_none_or(|process| self.program.was_killed(process));
-        if held.point == HoldPoint::Arrived && is_of_killed {
-            return held.discard();
+        if held.point == HoldPoint::Arrived {
+            match process {
+                None => return held.discard(),
+                Some(process) if self.program.is_fenced(process) => {
+                    return self.on_fenced_request(held);
+                }
+                Some(_) => {}
+            }
         }
         let cluster = self.context.cluster;
         let snapshot = RefCell::new(Arc::clone(&self.snapshot));
@@ -347,6 +394,8 @@ impl<'a> ScenarioRun<'a> {
             }
             HoldPoint::Handled => self.tracker.on_outcome(self.began.elapsed(), &request),
         };
+        self.connections
+            .on_request(held.point, &request, !entries.is_empty());
         let mut new = self.tracker.history.entries[entries.clone()].iter();
         let is_rebalance = self.breakpoint == Some(RequestBreakpoint::ReadOrRebalance)
             && request.announces_rebalance();
@@ -375,11 +424,10 @@ impl<'a> ScenarioRun<'a> {
                 committed.or(shared) >= Some(partition.log_start)
             };
             let mut offsets = Vec::new();
-            for topic in self
-                .context
-                .plan
-                .inputs
-                .iter()
+            let intermediate = self.context.discovered.intermediate.iter();
+            let topics = BTreeSet::from_iter(intermediate.chain(&self.context.plan.inputs));
+            for topic in topics
+                .into_iter()
                 .filter_map(|topic| self.snapshot.topic(topic))
             {
                 let partitions = topic

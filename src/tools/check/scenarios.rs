@@ -43,6 +43,7 @@ pub(crate) enum ScenarioPrecondition {
     Commits,
     CommitsOrWrites,
     CommitsOrTransactions,
+    OffsetFetches,
     GroupMembership,
     ShareGroup,
     Transactions,
@@ -101,6 +102,13 @@ pub const SCENARIOS: &[CheckScenario] = &[
         description: "The group, share or transaction coordinator is killed while a commit or an acknowledgement is on its way.",
         needs: &[Need::CommitsOrTransactions],
         script: brokers::kill_coordinator,
+    },
+    CheckScenario {
+        name: "slow-coordinator",
+        title: "slow coordinator",
+        description: "The first five OffsetFetch requests take 1 s each, so the consumer must wait for its committed offsets.",
+        needs: &[Need::Input, Need::OffsetFetches],
+        script: brokers::slow_coordinator,
     },
     CheckScenario {
         name: "rebalance",
@@ -247,7 +255,10 @@ impl CheckScenario {
         plan: &CheckPlan,
         baseline: &BaselineRun,
     ) -> Option<(ScenarioPrecondition, &'static str)> {
-        let (writes, commits) = (!plan.is_observed(), baseline.committed_records > 0);
+        let (writes, commits) = (
+            !baseline.sent_records.is_empty(),
+            baseline.committed_records > 0,
+        );
         let is_shared = !baseline.share_groups.is_empty();
         self.needs.iter().find_map(|need| {
             let (is_met, reason) = match need {
@@ -259,13 +270,13 @@ impl CheckScenario {
                 Need::Crash | Need::Signals => {
                     (plan.may_kill_program(), "a producer needs --resumes")
                 }
-                Need::Observer => (!writes, "it needs --observe"),
+                Need::Observer => (plan.is_observed(), "it needs --observe"),
                 Need::Writes => (writes, "the output is not a topic"),
                 Need::Acknowledgements => {
                     (baseline.awaits_acks, "with acks=0 there is no response")
                 }
                 Need::Replicas => (
-                    baseline.output_replicas > 1,
+                    baseline.can_fail_over(plan),
                     "the output topic needs a replication factor above 1",
                 ),
                 Need::Commits => (commits, "the program commits no offsets"),
@@ -273,6 +284,10 @@ impl CheckScenario {
                 Need::CommitsOrTransactions => (
                     commits || baseline.uses_transactions,
                     "the program commits nothing",
+                ),
+                Need::OffsetFetches => (
+                    baseline.fetches_offsets,
+                    "the program reads no committed offsets",
                 ),
                 Need::GroupMembership if is_shared => (
                     baseline.joins_group,

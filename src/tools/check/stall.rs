@@ -4,6 +4,7 @@ use klar_model::TransactionState;
 use klar_protocol::ApiKey;
 
 use crate::baseline::BaselineRun;
+use crate::diagnosis::diagnose_skip;
 use crate::evidence::last_requests;
 use crate::history::HistoryEvent;
 use crate::identity::short_id;
@@ -108,6 +109,9 @@ fn stall_cause(run: &ScenarioRun<'_>) -> Option<(String, &'static str)> {
             format!("The input has a malformed record at {partition} offset {offset}."),
             "Catch errors of deserialization, and skip such a record or send it to a dead-letter topic.",
         ));
+    }
+    if let Some(skip) = diagnose_skip(history, None) {
+        return Some((skip.cause, skip.fix?));
     }
     let has_lost_broker = history
         .entries

@@ -12,7 +12,9 @@ use klar_model::{
     TransactionState,
 };
 
+use crate::connections::find_surviving_connection;
 use crate::history::HistoryEvent;
+use crate::identity::short_id;
 use crate::output::{observe, run_shell};
 use crate::partitions::NamedPartition;
 use crate::plan::{CheckError, OutputSource};
@@ -24,6 +26,10 @@ use crate::violations::list_text;
 /// How long after its first exit a program is started again. The delay doubles with each further exit.
 const FIRST_RESTART_DELAY: Duration = Duration::from_millis(100);
 const MAX_RESTART_DELAY: Duration = Duration::from_secs(2);
+/// How long connections may outlive a kill. A client that shuts down in good order waits longer for its last responses.
+const KILL_CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long they may outlive the command of `--kill`, or their run.
+const STOP_CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many lines of the program's output an error shows.
 pub const SHOWN_OUTPUT_LINES: usize = 12;
 /// A recording has the records at the start of this many partitions of the input and of the output.
@@ -121,22 +127,68 @@ pub fn start_program(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
     let command = run.environment.program(&run.context.plan.command)?;
     run.log_step("Started the program.", false);
     run.tracker.on_program_start(run.elapsed());
-    run.program.start(command)
+    let kill_line = run.context.plan.kill_command.as_ref();
+    run.program
+        .start(command, kill_line.map(|line| run.environment.shell(line)))
 }
 
 /// Kills the program with its held requests, as a fault.
 pub fn kill_program(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
     run.program.kill();
-    run.discard_held();
+    run.fence_program();
     run.log_fault("Killed the program.", HistoryEvent::ProgramKilled);
+
+    let limit = match run.context.plan.kill_command {
+        Some(_) => STOP_CLOSE_TIMEOUT,
+        None => KILL_CLOSE_TIMEOUT,
+    };
+    confirm_kill(run, limit)?;
     clean_up(run)
 }
 
-/// Kills what is left of the program, when it has exited or its run is over.
+/// Kills what is left of the program, when its run is over. A launcher may still shut it down in good order, but a
+/// survivor would take part in the next run.
 pub fn stop_program(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
     run.program.kill();
     run.discard_held();
+    confirm_kill(run, STOP_CLOSE_TIMEOUT)?;
+    run.fence_program();
     clean_up(run)
+}
+
+/// Returns whether the program has ended with the process that klar started, and cleans up after it if so.
+pub fn confirm_exit(run: &mut ScenarioRun<'_>) -> Result<bool, CheckError> {
+    run.fence_program();
+    let has_ended = find_surviving_connection(run, KILL_CLOSE_TIMEOUT)?.is_none();
+    if has_ended {
+        stop_program(run)?;
+    }
+    Ok(has_ended)
+}
+
+fn confirm_kill(run: &mut ScenarioRun<'_>, limit: Duration) -> Result<(), CheckError> {
+    let Some(connection) = find_surviving_connection(run, limit)? else {
+        return Ok(());
+    };
+
+    let advice = match run.context.plan.kill_command {
+        Some(_) => "The command of --kill must end it at once.",
+        None => "If a launcher such as Docker or Gradle's daemon runs it, add --kill COMMAND.",
+    };
+    let mut details = vec![format!(
+        "Client {} at {} was still connected to broker {} after {} s.",
+        short_id(&connection.client_id),
+        connection.peer,
+        connection.broker,
+        limit.as_secs()
+    )];
+    details.append(&mut run.program.kill_report);
+    Err(CheckError::CannotRun {
+        message: format!(
+            "No verdict. The program survived its kill, and may still be running. {advice}"
+        ),
+        details,
+    })
 }
 
 /// Starts a program again that has exited before its work was done. All brokers must be running.

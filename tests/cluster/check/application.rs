@@ -2,6 +2,8 @@
 //!
 //! It sends one request at a time and one record in each, so a fault always strikes the same record.
 
+mod retry_topic;
+
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::net::TcpListener;
@@ -67,6 +69,13 @@ pub enum ProgramBehaviour {
     /// A consumer that also writes to `audit`, and ignores errors only there.
     WritesAudit,
     ChangesGroup,
+    /// A consumer that begins two records late when a fault is due.
+    SkipsInput,
+    /// These two pass half of their input through the topic `retry`.
+    RetriesLate,
+    IgnoresRetryErrors,
+    /// A consumer that writes nothing for o1 at its first start.
+    OmitsOutputOnce,
     /// These three commit input that they have fetched and not processed.
     CommitsAllOnSigterm,
     CommitsAllOnRebalance,
@@ -93,6 +102,8 @@ fn run() {
         return;
     };
     let behaviour = serde_json::from_str(&behaviour).unwrap();
+    #[cfg(unix)]
+    super::launchers::assume_role();
     // Each start leaves a file in the working directory, which klar does not clear between runs.
     let is_new = |number: &u32| File::create_new(format!("start-{number}")).is_ok();
     let start = (1..100).find(is_new).unwrap();
@@ -133,6 +144,9 @@ fn run() {
         ProgramBehaviour::ConfirmsEveryOrder | ProgramBehaviour::ConfirmsStoredOrders => {
             serve_call(output, behaviour)
         }
+        ProgramBehaviour::RetriesLate | ProgramBehaviour::IgnoresRetryErrors => {
+            retry_topic::consume(output, behaviour, start)
+        }
         ProgramBehaviour::CopiesEveryPartition => copy_partitions(output),
         ProgramBehaviour::CommitsAfterStoring | ProgramBehaviour::CommitsBeforeStoring => {
             store(behaviour, start)
@@ -172,7 +186,9 @@ fn consume(output: &mut Client, behaviour: ProgramBehaviour, start: u32) -> Opti
         _ => GROUP.to_owned(),
     };
     let mut member = GroupMembership::join(&group, start);
-    let (input, mut sum) = (member.fetch(), 0);
+    let mut audit = None;
+    let skips = behaviour == ProgramBehaviour::SkipsInput && start == FAULTY_START;
+    let (input, mut sum) = (member.fetch_skipping(if skips { 2 } else { 0 }), 0);
     for InputRecord {
         key,
         next,
@@ -190,12 +206,15 @@ fn consume(output: &mut Client, behaviour: ProgramBehaviour, start: u32) -> Opti
         }
         match behaviour {
             _ if is_malformed => {}
+            ProgramBehaviour::OmitsOutputOnce if (start, next) == (1, 1) => {}
             ProgramBehaviour::IgnoresWriteErrors => {
                 try_write(output, "invoices", &key, "paid");
             }
             ProgramBehaviour::WritesAudit => {
                 write(output, &key, behaviour);
-                try_write(&mut connect_to_leader("audit"), "audit", &key, "seen");
+                // Connecting reads the topic, and klar would follow it if it had records by then.
+                let audit = audit.get_or_insert_with(|| connect_to_leader("audit"));
+                try_write(audit, "audit", &key, "seen");
             }
             ProgramBehaviour::SumsInMemory => {
                 sum += next;
@@ -441,7 +460,11 @@ impl GroupMembership {
 
     /// Reads the input from the committed offset on.
     fn fetch(&mut self) -> Vec<InputRecord> {
-        let from = self.committed_offset();
+        self.fetch_skipping(0)
+    }
+
+    fn fetch_skipping(&mut self, count: i64) -> Vec<InputRecord> {
+        let from = self.committed_offset() + count;
         eventually("a leader serves the input", || {
             let leader = connect_to_any_broker().try_leader("orders")?;
             read_input(&mut Client::connect(&leader).unwrap(), 0, from)
@@ -464,12 +487,16 @@ impl GroupMembership {
 
     /// Returns `None` if the member is no longer in the group.
     fn commit(&mut self, offset: i64) -> Option<()> {
+        self.commit_topic("orders", offset)
+    }
+
+    fn commit_topic(&mut self, topic: &str, offset: i64) -> Option<()> {
         let request = OffsetCommitRequest {
             group_id: self.group.clone(),
             member_id: self.id.clone(),
             generation_id_or_member_epoch: self.epoch,
             topics: vec![OffsetCommitRequestTopic {
-                name: "orders".into(),
+                name: topic.into(),
                 partitions: vec![OffsetCommitRequestPartition {
                     committed_offset: offset,
                     ..OffsetCommitRequestPartition::default()

@@ -17,6 +17,11 @@ fn a_record_that_was_sent_and_never_stored_fails_the_run_without_faults() {
 fn records_that_can_only_be_counted_get_no_verdict() {
     let options = format!("{PRODUCER} --only lost-response --json");
     let output = CheckDirectory::new().check(&options, ProgramBehaviour::RepeatsOneRecord, 2);
+    let first = output.scenario("no-fault", "passed");
+    assert_contains(
+        first["note"].as_str().unwrap(),
+        &["No pass is possible", "--match"],
+    );
     output.scenario("lost-response", "not_exercised");
     assert_contains(
         &output.stderr,

@@ -8,8 +8,13 @@ fn check_only(scenario: &str, behaviour: ProgramBehaviour, status: i32) -> Check
 }
 
 #[test]
-fn a_careful_consumer_survives_a_refused_write_a_new_member_a_stop_and_a_malformed_record() {
-    let mut names = vec!["write-refused", "member-joins", "poison-record"];
+fn a_careful_consumer_survives_the_faults_that_do_not_kill_it() {
+    let mut names = vec![
+        "write-refused",
+        "slow-coordinator",
+        "member-joins",
+        "poison-record",
+    ];
     names.extend(cfg!(unix).then_some("graceful-stop"));
     let output = check_only(
         &names.join(" --only "),
@@ -76,6 +81,27 @@ fn a_malformed_record_must_not_cost_the_records_behind_it() {
     let output =
         CheckDirectory::new().check(&options, ProgramBehaviour::CommitsAllOnMalformedRecord, 1);
     output.assert_violation("poison-record", "lost", &KEYS[3..]);
+}
+
+#[test]
+fn skipped_input_is_named_as_the_cause() {
+    let (dir, options) = (
+        CheckDirectory::new(),
+        format!("{CONSUMER} --only slow-coordinator --json"),
+    );
+    let output = dir.check(&options, ProgramBehaviour::SkipsInput, 1);
+
+    output.assert_violation("slow-coordinator", "lost", &KEYS[..2]);
+    let cause = "skipped input when OffsetFetch was slow: it fetched orders-0 from offset 2, although it had neither \
+                 read nor committed offsets 0 to 1.";
+    assert_contains(
+        &output.stderr,
+        &[cause, "Fetch orders-0 from offset 2, not 0"],
+    );
+
+    let recording = SnapshotRecording::open(&dir.path("klar-check/slow-coordinator.klar")).unwrap();
+    let last = recording.snapshot(recording.len() - 1).unwrap();
+    assert!(last.injections.iter().any(|rule| rule.hits > 0));
 }
 
 #[test]

@@ -3,8 +3,11 @@
 mod application;
 mod coverage;
 mod faults;
+#[cfg(unix)]
+mod launchers;
 mod producers;
 mod share_consumer;
+mod verdicts;
 
 use std::fs;
 use std::net::TcpListener;
@@ -213,7 +216,8 @@ fn a_retry_without_idempotence_keeps_at_least_once() {
     assert_contains(&output.stdout, &lines);
     let coverage = "Checked: 6 records to invoices. Not checked: crashes of the producer (--resumes); duplicates \
                     (--guarantee exactly-once); order (--ordered); 3 other scenarios (left out by --only).";
-    assert_contains(output.stdout.lines().last().unwrap(), &[coverage]);
+    let caveat = "The program was never crashed: if it continues after a restart";
+    assert_contains(output.stdout.lines().last().unwrap(), &[caveat, coverage]);
     assert!(!dir.path("klar-check").exists());
 }
 

@@ -40,6 +40,11 @@ fn history(steps: &str) -> RunHistory {
                 delivery_count: number("delivery="),
             },
             "accept" | "release" | "reject" => acknowledgement(&words),
+            "skip" => HistoryEvent::Skip {
+                partition,
+                offsets: Offset(number("from=").unwrap_or(0).into())..Offset(3),
+            },
+            "slow" => HistoryEvent::CoordinatorSlowed,
             "expire" => HistoryEvent::LocksExpired,
             "commit" => HistoryEvent::Commit(InputCommit {
                 group: format!("group {:?}", number("group=")),
@@ -202,6 +207,30 @@ fn losses() {
         ("read, write txn at=0, commit txn, end", ""),
     ];
     assert_diagnoses(&cases, |record| record.diagnose_loss());
+}
+
+#[test]
+fn skipped_input() {
+    let input = &records("o1")[0];
+    let cases = [
+        (
+            "skip, commit, kill",
+            "skipped input: it fetched topic-0 from offset 3",
+        ),
+        ("slow, skip", "skipped input when OffsetFetch was slow"),
+        (
+            "commit failed, skip",
+            "neither read nor committed offsets 0 to 2",
+        ),
+        ("skip, read", ""),
+        ("commit, skip", ""),
+        ("commit group=1 failed, kill, skip, commit group=2", ""),
+    ];
+    for input in [Some(input), None] {
+        assert_diagnoses(&cases, |record| diagnose_skip(record.history, input));
+    }
+
+    assert_eq!(diagnose_skip(&history("skip from=1"), Some(input)), None);
 }
 
 #[test]

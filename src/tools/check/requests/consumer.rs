@@ -136,6 +136,7 @@ impl RequestTracker {
                 };
                 for data in &topic.partitions {
                     let partition = NamedPartition::new(&name, data.partition);
+                    self.note_skip(at, &partition, Offset(data.fetch_offset));
                     if self
                         .process
                         .positions
@@ -146,6 +147,18 @@ impl RequestTracker {
                     }
                 }
             }
+        }
+    }
+
+    fn note_skip(&mut self, at: Duration, partition: &NamedPartition, position: Offset) {
+        if let Some(unread) = self.unread_offsets.get_mut(partition)
+            && *unread < position
+        {
+            let skip = HistoryEvent::Skip {
+                partition: partition.clone(),
+                offsets: std::mem::replace(unread, position)..position,
+            };
+            self.push(at, self.process.number, skip, RequestOutcome::Succeeded);
         }
     }
 
@@ -173,6 +186,9 @@ impl RequestTracker {
                 continue;
             }
             let partition = NamedPartition::new(&name, data.partition_index);
+            if let Some(unread) = self.unread_offsets.get_mut(&partition) {
+                *unread = offsets.end.max(*unread);
+            }
             // A response holds whole batches, and the consumer skips the records before its position.
             let position = self.process.positions.get(&partition).copied();
             let position = position.filter(|position| offsets.contains(position));

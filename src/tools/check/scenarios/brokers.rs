@@ -8,6 +8,7 @@ use klar_model::{ClusterSnapshot, Command, InjectionRule};
 use super::script::{REACTION_TIME, ScenarioScript, ScriptStop};
 use super::shares;
 use crate::history::{ACKS_ALL, HistoryEntry, HistoryEvent, RequestOutcome};
+use crate::plan::CheckError;
 use crate::run::RequestBreakpoint;
 use crate::supervisor::evict_members;
 
@@ -15,6 +16,9 @@ use crate::supervisor::evict_members;
 const FAULT_DURATION: Duration = Duration::from_secs(2);
 /// How long a leader gets to append a batch while replication is frozen.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
+const OFFSET_FETCH_DELAY: Duration = Duration::from_secs(1);
+/// The delays end, so that a program which asks for its offsets all the time still finishes.
+const DELAYED_OFFSET_FETCHES: u64 = 5;
 const RETRIABLE_ERROR: &str = "NOT_LEADER_OR_FOLLOWER";
 /// After MESSAGE_TOO_LARGE, Java's producer would split the batch and try again.
 const NON_RETRIABLE_ERROR: &str = "RECORD_LIST_TOO_LARGE";
@@ -79,6 +83,27 @@ pub(super) fn kill_coordinator(script: &mut ScenarioScript<'_, '_>) -> Result<()
         })?;
     // An acknowledgement goes to the partition's leader, which stores it with the share coordinator.
     script.fail_over(shares::share_coordinator(script.run, index).unwrap_or(broker))
+}
+
+pub(super) fn slow_coordinator(script: &mut ScenarioScript<'_, '_>) -> Result<(), ScriptStop> {
+    let run = &mut *script.run;
+    let rule = InjectionRule::delay(OFFSET_FETCH_DELAY)
+        .api("OffsetFetch")
+        .times(DELAYED_OFFSET_FETCHES);
+
+    // This makes no step, so no request passes before the rule is armed.
+    let armed = run
+        .context
+        .cluster
+        .link
+        .run(Command::Inject(Box::new(rule)));
+    armed.map_err(|failure| CheckError::new(failure.sentence()))?;
+    run.log_fault(
+        "Slowed the coordinator down.",
+        HistoryEvent::CoordinatorSlowed,
+    );
+
+    script.wait_for(|run| run.tracker.has_fetched_offsets.then_some(()))
 }
 
 pub(super) fn rebalance(script: &mut ScenarioScript<'_, '_>) -> Result<(), ScriptStop> {

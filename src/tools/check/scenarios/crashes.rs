@@ -8,7 +8,7 @@ use crate::output::{is_output_complete, read_output};
 use crate::program::ProgramState;
 use crate::run::{RequestBreakpoint, ScenarioRun};
 use crate::supervisor::{
-    evict_members, is_input_committed, kill_program, start_program, stop_program,
+    confirm_exit, evict_members, is_input_committed, kill_program, start_program,
 };
 
 /// The default `auto.commit.interval.ms`.
@@ -26,6 +26,12 @@ const SHORT_HOLD: Duration = Duration::from_secs(1);
 const GRACE_PERIOD: Duration = Duration::from_secs(10);
 /// How long a zombie runs. Its next heartbeat is due within this time.
 const ZOMBIE_TIME: Duration = Duration::from_secs(4);
+/// A consumer that is running sends two heartbeats within this time, by default.
+const TWO_HEARTBEATS: Duration = Duration::from_secs(11);
+const ONLY_LAUNCHER_STOPPED: &str =
+    "SIGTERM ended only the launcher: the program's connections stayed open.";
+const ONLY_LAUNCHER_PAUSED: &str =
+    "Only the launcher was paused: the program kept sending requests.";
 const TOO_FAST: &str =
     "The program had finished its work before klar could kill it. Give it more input.";
 
@@ -162,7 +168,10 @@ pub(super) fn stop_gracefully(script: &mut ScenarioScript<'_, '_>) -> Result<(),
     if has_exited(run) {
         // A last commit may still be on its way.
         run.step_until(REACTION_TIME, |_| false)?;
-        stop_program(run)?;
+        if !confirm_exit(run)? {
+            run.fault.not_exercised_reason = Some(ONLY_LAUNCHER_STOPPED);
+            kill_program(run)?;
+        }
     } else {
         run.fault.note = Some(format!(
             "The program did not exit within {} s, and was killed.",
@@ -184,17 +193,36 @@ pub(super) fn wake_zombie(script: &mut ScenarioScript<'_, '_>) -> Result<(), Scr
     run.log_fault("Paused the program.", HistoryEvent::ProgramPaused);
     // Requests that it had already sent join the held ones.
     run.step_until(REACTION_TIME, |_| false)?;
+    let polls = run.connections.poll_counts();
+    let is_awake = |run: &ScenarioRun<'_>| {
+        run.connections
+            .has_polled_since(&polls, &run.snapshot.connections)
+    };
+    // Without --kill, the kill at the end shows whether signals reach the program.
+    if run.context.plan.kill_command.is_some() {
+        run.step_until(TWO_HEARTBEATS, is_awake)?;
+    }
+    if is_awake(run) {
+        run.fault.not_exercised_reason = Some(ONLY_LAUNCHER_PAUSED);
+        run.program.resume(zombie);
+        run.release();
+        return Ok(());
+    }
+
     run.remove_breakpoint();
     evict_members(run)?;
     start_program(run)?;
     run.step_until(run.context.plan.timeout / 2, |run| {
         is_input_committed(run) || !run.program.is_running()
     })?;
-    if !run.tracker.process.has_read {
+    if is_awake(run) {
+        run.fault.not_exercised_reason = Some(ONLY_LAUNCHER_PAUSED);
+    } else if !run.tracker.process.has_read {
         run.fault.not_exercised_reason = Some(
             "The second instance read nothing. The first may hold a port, a directory or a transaction that blocks it.",
         );
     }
+
     run.log_fault("Resumed the paused program.", HistoryEvent::ProgramResumed);
     zombie.process.resume();
     run.release();

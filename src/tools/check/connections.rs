@@ -1,0 +1,147 @@
+//! The program's connections, which show whether a kill or a pause has reached it.
+//!
+//! Behind a launcher such as Docker, the process that klar has started is not the one that talks to the brokers. Other
+//! clients may be connected too, so a connection counts only if it, or its client id, has worked on the input or output.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use klar_model::ConnectionSnapshot;
+use klar_protocol::ApiKey;
+use klar_runtime::HoldPoint;
+use klar_traffic::CapturedRequest;
+
+use crate::plan::{CheckError, CheckPlan};
+use crate::requests::{ConnectionKey, ProgramRequest};
+use crate::run::ScenarioRun;
+
+/// The pause between two snapshots while connections are closing.
+const CLOSE_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How many fetches and heartbeats have arrived on each connection.
+pub type PollCounts = BTreeMap<ConnectionKey, u64>;
+
+#[derive(Debug, Default)]
+pub struct ProgramConnections {
+    connections: BTreeMap<ConnectionKey, TrackedConnection>,
+    working_client_ids: BTreeSet<String>,
+    /// The command of `--drive` outlives a kill, and may use the same client id as the program.
+    are_client_ids_shared: bool,
+}
+
+#[derive(Debug, Default)]
+struct TrackedConnection {
+    has_worked: bool,
+    /// A broker that is busy with a request may not notice that its client is gone.
+    is_at_broker: bool,
+    polls: u64,
+}
+
+impl ProgramConnections {
+    pub fn new(plan: &CheckPlan) -> ProgramConnections {
+        ProgramConnections {
+            are_client_ids_shared: plan.drive_command.is_some(),
+            ..ProgramConnections::default()
+        }
+    }
+
+    /// `is_work` says whether the request has an entry in the history.
+    pub fn on_request(&mut self, point: HoldPoint, request: &ProgramRequest<'_>, is_work: bool) {
+        let connection = self
+            .connections
+            .entry(key_of(request.captured))
+            .or_default();
+        if point == HoldPoint::Arrived && request.captured.position == 1 {
+            // A closed connection may have had the same port.
+            *connection = TrackedConnection::default();
+        }
+
+        let is_poll = matches!(
+            request.format.api,
+            ApiKey::Fetch | ApiKey::Heartbeat | ApiKey::ConsumerGroupHeartbeat
+        );
+        connection.is_at_broker = point == HoldPoint::Arrived;
+        connection.polls += u64::from(is_poll && connection.is_at_broker);
+        connection.has_worked |= is_work;
+
+        if is_work && !self.are_client_ids_shared {
+            self.working_client_ids.insert(request.client_id.clone());
+        }
+    }
+
+    pub fn on_ignored(&mut self, captured: &CapturedRequest) {
+        self.connections
+            .entry(key_of(captured))
+            .or_default()
+            .is_at_broker = false;
+    }
+
+    pub fn is_from_program(&self, request: &ProgramRequest<'_>) -> bool {
+        let connection = self.connections.get(&key_of(request.captured));
+        connection.is_some_and(|connection| connection.has_worked)
+            || self.working_client_ids.contains(&request.client_id)
+    }
+
+    pub fn poll_counts(&self) -> PollCounts {
+        let connections = self.connections.iter();
+        connections
+            .map(|(key, connection)| (*key, connection.polls))
+            .collect()
+    }
+
+    /// The program's connections among those that the brokers have open.
+    fn among<'a>(
+        &'a self,
+        open: &'a [ConnectionSnapshot],
+    ) -> impl Iterator<Item = (&'a ConnectionSnapshot, ConnectionKey, &'a TrackedConnection)> {
+        open.iter().filter(|shown| !shown.own).filter_map(|shown| {
+            let key = (shown.broker, shown.peer.parse().ok()?);
+            let tracked = self.connections.get(&key)?;
+            (tracked.has_worked || self.working_client_ids.contains(&shown.client_id))
+                .then_some((shown, key, tracked))
+        })
+    }
+
+    /// Whether the program has run since these counts were taken. One poll may have been on its way, but a client sends
+    /// the next only after it has read the response.
+    pub fn has_polled_since(&self, counts: &PollCounts, open: &[ConnectionSnapshot]) -> bool {
+        self.among(open).any(|(_, key, tracked)| {
+            counts
+                .get(&key)
+                .is_some_and(|before| tracked.polls > before + 1)
+        })
+    }
+}
+
+fn key_of(captured: &CapturedRequest) -> ConnectionKey {
+    (captured.broker, captured.address)
+}
+
+/// Waits until the program's connections are closed, and returns one that stays open.
+///
+/// Only the pauses between snapshots count towards the limit. Each snapshot is a round trip to the brokers, so a slow
+/// machine stretches the wait.
+pub fn find_surviving_connection(
+    run: &mut ScenarioRun<'_>,
+    limit: Duration,
+) -> Result<Option<ConnectionSnapshot>, CheckError> {
+    let (mut waited, mut waited_for_client) = (Duration::ZERO, Duration::ZERO);
+    loop {
+        run.refresh_snapshot()?;
+        let open = run.connections.among(&run.snapshot.connections);
+        let Some((shown, _, tracked)) = open.min_by_key(|(.., tracked)| tracked.is_at_broker)
+        else {
+            return Ok(None);
+        };
+
+        if waited_for_client >= limit || waited >= limit + run.context.plan.timeout {
+            return Ok(Some(shown.clone()));
+        }
+
+        waited += CLOSE_POLL_INTERVAL;
+        if !tracked.is_at_broker {
+            waited_for_client += CLOSE_POLL_INTERVAL;
+        }
+        run.step_until(CLOSE_POLL_INTERVAL, |_| false)?;
+    }
+}
