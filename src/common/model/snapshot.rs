@@ -57,6 +57,10 @@ pub struct ClusterSnapshot {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
     pub registry_refusals: Vec<super::RegistryRefusal>,
+    /// When the cluster was last reset. What clients had done until then is forgotten.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub last_reset: Option<Time>,
     /// Counts of idle requests on connections between brokers.
     pub polls: Vec<IdleRequestCount>,
     /// Requests without a response yet, at most [`IN_FLIGHT_SHOWN`] per broker.

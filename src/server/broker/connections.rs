@@ -28,6 +28,8 @@ const MAX_REASON_CHARS: usize = 512;
 const MAX_TRACKED_APIS: usize = 24;
 /// How many vain attempts of one client are kept when room is needed.
 const MIN_KEPT_ATTEMPTS: usize = 3;
+/// This many of the newest closed connections outlast older ones that failed. They belong to the test that runs now.
+const MIN_KEPT_NEWEST: usize = 16;
 /// An attempt that follows another within this time belongs to the same loop.
 const MAX_ATTEMPT_PAUSE_MS: i64 = 30_000;
 /// How many connections a snapshot lists; `broker.connections` counts all.
@@ -59,6 +61,8 @@ pub(super) struct ConnectionRecord {
     /// Why it is about to close, if the driver has reported a reason.
     close_reason: Option<String>,
     pub activity: ClientActivity,
+    /// How many requests it had sent when its activity was last forgotten.
+    forgotten_requests: Option<u64>,
 }
 
 /// All connections of a broker.
@@ -93,6 +97,7 @@ impl ConnectionTable {
             advertised: None,
             close_reason: None,
             activity: ClientActivity::default(),
+            forgotten_requests: None,
         };
         self.open.insert(id, connection);
         self.open_snapshots = None;
@@ -112,6 +117,12 @@ impl ConnectionTable {
             Some(close_reason) => close_reason.clone(),
             None => sanitize_reason(reason),
         };
+        // The client of an earlier test may close only after the reset.
+        let is_forgotten = connection.forgotten_requests == Some(connection.requests);
+        if is_forgotten && reason.is_empty() && connection.activity.refusals.is_empty() {
+            return;
+        }
+
         let mut closed = connection.snapshot(id, broker);
         closed.contact.reads = connection.reads.history_after_close();
         closed.contact.ended = Some(ConnectionEnd {
@@ -140,13 +151,15 @@ impl ConnectionTable {
         if self.closed.len() == MAX_CLOSED_CONNECTIONS && self.fold_oldest_attempt().is_none() {
             let is_normal =
                 |closed: &ConnectionSnapshot| !closed.failed() || closed.was_closed_unused();
-            let first_normal = self.closed.iter().position(is_normal);
+            let older = || {
+                self.closed
+                    .iter()
+                    .take(MAX_CLOSED_CONNECTIONS - MIN_KEPT_NEWEST)
+            };
+            let first_normal = older().position(is_normal);
             let wrote = |closed: &ConnectionSnapshot| !closed.contact.activity.produced.is_empty();
             let producers = self.closed.iter().filter(|closed| wrote(closed)).count();
-            let first_idle = self
-                .closed
-                .iter()
-                .position(|closed| is_normal(closed) && !wrote(closed));
+            let first_idle = older().position(|closed| is_normal(closed) && !wrote(closed));
             let first_idle = first_idle.filter(|_| producers < MAX_CLOSED_CONNECTIONS / 2);
             self.closed.remove(first_idle.or(first_normal).unwrap_or(0));
         }
@@ -237,6 +250,24 @@ impl ConnectionTable {
             connection.reads.forget_repeats(key);
         }
         self.open_snapshots = None;
+    }
+
+    /// An open connection keeps its request counts, and the names that tie it to its application.
+    pub fn forget_activity(&mut self) {
+        self.closed.clear();
+        (self.open_snapshots, self.closed_snapshots) = (None, None);
+
+        let open = self.open.values_mut();
+        for connection in open.filter(|connection| connection.is_external_client()) {
+            let before = std::mem::take(&mut connection.activity);
+            connection.activity.groups = before.groups;
+            connection.activity.producer_ids = before.producer_ids;
+            connection.reads = ReadTracker::default();
+            connection.forgotten_requests = Some(connection.requests);
+            for stats in &mut connection.api_stats {
+                stats.last_error = None;
+            }
+        }
     }
 
     pub fn count(&self) -> usize {
@@ -456,6 +487,23 @@ pub(crate) fn sanitize_name(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_newest_connections_outlast_older_ones_that_failed() {
+        let mut table = ConnectionTable::default();
+        let local = SocketAddr::from(([127, 0, 0, 1], 9092));
+        for number in 0..100 + MIN_KEPT_NEWEST as u64 {
+            let (id, reason) = (
+                ConnectionId(number),
+                if number < 100 { "failed" } else { "" },
+            );
+            table.add(Time(0), id, ConnectionInfo { local, peer: local });
+            table.remove(Time(0), BrokerId(1), id, reason);
+        }
+
+        let newest = table.closed.iter().filter(|closed| closed.id.0 >= 100);
+        assert_eq!(newest.count(), MIN_KEPT_NEWEST);
+    }
 
     #[test]
     fn a_client_that_reconnects_in_a_loop_displaces_only_itself() {

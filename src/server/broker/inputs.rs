@@ -156,6 +156,12 @@ impl Broker {
         self.change_count += 1;
     }
 
+    /// Forgets what external clients have done so far. It changes only what snapshots show.
+    pub fn forget_client_activity(&mut self) {
+        self.connections.forget_activity();
+        self.change_count += 1;
+    }
+
     /// Records why a connection's bytes were rejected. Call it before [`Broker::on_disconnected`].
     pub fn on_bad_frame(&mut self, id: ConnectionId, why: &str) {
         if let Some(connection) = self.connections.get_mut(id) {

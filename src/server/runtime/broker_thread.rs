@@ -140,6 +140,8 @@ pub enum BrokerThreadCommand {
         focus: Option<SnapshotFocus>,
         fresh: Option<u64>,
     },
+    /// The cluster has been reset.
+    ForgetClientActivity,
     /// Stop cleanly, after handing leaderships over if other brokers keep running.
     Stop {
         cause: String,
@@ -468,6 +470,10 @@ async fn handle_commands(
                 if !driver.snapshots.request(focus, fresh) {
                     driver.report(BrokerThreadEvent::Unchanged);
                 }
+            }
+            Some(BrokerThreadCommand::ForgetClientActivity) => {
+                // A broker that has crashed reports no activity.
+                let _ = driver.drive(|broker, _| broker.forget_client_activity());
             }
             Some(BrokerThreadCommand::ApplyRetention { topic, deleted }) => {
                 let bytes =

@@ -306,6 +306,18 @@ impl BrokerSupervisor {
         }
     }
 
+    pub fn forget_client_activity(&self) {
+        for (id, member) in &self.members {
+            if let Some(thread) = &member.thread
+                && let Err(error) = thread
+                    .commands
+                    .try_send(BrokerThreadCommand::ForgetClientActivity)
+            {
+                tracing::debug!("cannot clear the client activity of broker {id}: {error}");
+            }
+        }
+    }
+
     pub fn request_snapshot(
         &self,
         id: BrokerId,

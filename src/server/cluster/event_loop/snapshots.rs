@@ -113,6 +113,7 @@ impl ClusterLoop {
         merged.health_memory = Arc::clone(self.health.monitor.memory());
         let lost = &self.lost_connections;
         merged.lost_connections = lost.snapshots();
+        merged.last_reset = lost.last_reset;
         merged.gone.retain(|one| !lost.ended_before_reset(one));
         self.client_processes.complete_snapshot(&mut merged);
         let mut snapshot = self.schemas.complete_snapshot(merged);

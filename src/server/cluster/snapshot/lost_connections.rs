@@ -14,7 +14,7 @@ const MAX_LOST_CONNECTIONS: usize = 512;
 #[derive(Debug, Default)]
 pub struct LostConnections {
     kept: VecDeque<Arc<ConnectionSnapshot>>,
-    last_reset: Option<Time>,
+    pub last_reset: Option<Time>,
 }
 
 impl LostConnections {
@@ -29,7 +29,9 @@ impl LostConnections {
         for connection in connections.filter(|one| !one.own) {
             let history = &connection.contact;
             let has_evidence = !history.reads.is_empty()
-                || history.ended.is_none() && !history.activity.produced.is_empty()
+                || !history.activity.produced.is_empty()
+                || !history.activity.fetched.is_empty()
+                || history.login_failure.is_some()
                 || !history.activity.refusals.is_empty()
                 || !history.activity.groups.is_empty()
                 || !history.activity.missing_topics.is_empty();

@@ -72,6 +72,7 @@ impl<'a> ProducerSteps<'a> {
             let lost = client
                 .lost_connections
                 .iter()
+                .filter(|connection| !is_closed_by_client(connection))
                 .flat_map(|connection| &connection.contact.activity.produced);
             let awaited = client
                 .open_connections()
