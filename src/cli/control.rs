@@ -33,6 +33,7 @@ use super::registry;
 use super::security;
 use super::share_groups;
 use super::start_files;
+use super::summary;
 use super::topics;
 use super::traffic;
 use super::transactions;
@@ -59,6 +60,9 @@ pub enum CtlError {
     /// Something does not exist. Only JSON output has Kafka's name for the error.
     #[error("{1}")]
     NotFound(&'static str, String),
+    /// An error with the lines of `ctl summary`.
+    #[error("{0}")]
+    WithSummary(Box<CtlError>, Vec<String>),
 }
 
 impl CtlError {
@@ -68,6 +72,11 @@ impl CtlError {
                 // The name of a Kafka error ends with its code in parentheses.
                 let name = failure.name.split(" (").next().unwrap_or_default();
                 (name, failure.sentence())
+            }
+            CtlError::WithSummary(error, lines) => {
+                let mut printed = error.json();
+                printed["error"]["summary"] = json!(lines);
+                return printed;
             }
             CtlError::NotRunning { .. } => ("NOT_RUNNING", self.to_string()),
             CtlError::NoResponse(_) => ("NO_RESPONSE", self.to_string()),
@@ -94,6 +103,9 @@ pub fn run(options: &GlobalOptions, ctl: CtlCommand) -> ExitCode {
                 let _ = print_as_json(&error.json());
             }
             eprintln!("klar: {}", one_line(&error.to_string()));
+            if let CtlError::WithSummary(_, lines) = &error {
+                eprintln!("  {}", lines.join("\n  "));
+            }
             ExitCode::FAILURE
         }
     }
@@ -104,7 +116,10 @@ fn dispatch(dir: &Path, ctl: CtlCommand) -> Result<(), CtlError> {
         CtlCommand::Snapshot => print_json(&snapshot_json(dir)?),
         CtlCommand::Stream => super::stream::run(dir),
         CtlCommand::Status => super::status::print(&fetch_snapshot(dir)?),
-        CtlCommand::Wait(arguments) => super::wait::run(dir, arguments),
+        CtlCommand::Wait(arguments) => {
+            super::wait::run(dir, arguments).map_err(|error| summary::explain_timeout(dir, error))
+        }
+        CtlCommand::Summary => summary::print(&fetch_snapshot(dir)?),
         CtlCommand::Health => health::check(&fetch_snapshot(dir)?),
         CtlCommand::Events(arguments) => events::print(&fetch_snapshot(dir)?, arguments),
         CtlCommand::Doctor { client_id } => {
@@ -154,6 +169,7 @@ fn to_command(ctl: CtlCommand) -> Result<Command, CtlError> {
         | CtlCommand::Stream
         | CtlCommand::Health
         | CtlCommand::Status
+        | CtlCommand::Summary
         | CtlCommand::Wait(_)
         | CtlCommand::Events(_)
         | CtlCommand::Doctor { .. }

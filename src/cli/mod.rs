@@ -49,6 +49,7 @@ mod sim;
 mod start_files;
 mod status;
 mod stream;
+mod summary;
 mod tools;
 mod topics;
 mod traffic;

@@ -1,6 +1,6 @@
 //! `klar ctl status`: the brokers, applications, faults, and the problems that the window counts. It succeeds whatever it finds.
 
-mod faults;
+pub mod faults;
 
 use klar_base::ids::BrokerId;
 use klar_diagnosis::health::{HealthReport, StepOutcome, worst};

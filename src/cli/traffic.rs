@@ -229,6 +229,7 @@ fn has_stopped(error: &CtlError) -> bool {
         CtlError::Failed(failure) => failure.is(FailureKind::Stopping),
         // The process ended in the middle of a page.
         CtlError::InvalidResponse(error) => error.is_eof(),
+        CtlError::WithSummary(error, _) => has_stopped(error),
         CtlError::Output(_) | CtlError::Usage(_) | CtlError::NotFound(..) => false,
     }
 }

@@ -72,3 +72,34 @@ fn tls_client_is_diagnosed_with_the_reason_for_its_disconnect() {
     let nobody = klar.ctl(&["doctor", "someone"]);
     assert!(!nobody.status.success());
 }
+
+#[test]
+fn the_summary_begins_at_the_reset_and_explains_a_timeout() {
+    let klar = Klar::with(&["--ephemeral", "--port=0", "--brokers=1"]);
+    let summary = |wanted: &str| {
+        eventually(wanted, || {
+            Some(klar.ctl_ok(&["summary"])).filter(|text| text.contains(wanted))
+        })
+    };
+    let mut stream = TcpStream::connect(&klar.ready.bootstrap).unwrap();
+    // A missing topic and an invalid one, without auto-creation.
+    send_request(&mut stream, METADATA, 4, b"\0\0\0\x02\0\x01x\0\x01?\0");
+    let text = summary("Topic x does not exist, but lost app asked for it.");
+    assert!(text.contains("INVALID_TOPIC_EXCEPTION"), "{text}");
+
+    klar.ctl_ok(&["reset", "--empty", "--yes"]);
+    summary("did not produce or fetch).\nThere are no topics.\nNothing was refused.");
+    drop(stream);
+    klar.ctl_ok(&["topics", "create", "t"]);
+    klar.ctl_ok(&["produce", "t", "--value=v"]);
+    summary("No client connected since the reset.");
+    let text = summary("klar itself wrote 1 record");
+
+    let (printed, stderr) = eventually("the summary comes in time", || {
+        let output = klar.ctl(&["--json", "wait", "lag", "g", "--timeout=1ms"]);
+        let printed: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+        Some((printed["error"].get("summary")?.clone(), output.stderr))
+    });
+    assert_eq!(printed, serde_json::Value::from_iter(text.lines()));
+    assert!(String::from_utf8_lossy(&stderr).contains("\n  No client connected"));
+}

@@ -33,6 +33,8 @@ pub enum CtlCommand {
     Health,
     /// Print the brokers, the state of each application, the active faults and the current problems
     Status,
+    /// Print who connected, wrote and read what since the last reset, and what was refused
+    Summary,
     /// Wait for leaders, an assignment, zero lag, records or a rule's hit
     Wait(crate::cli::wait::WaitArguments),
     /// Print what happened, oldest first, with the cause of each event

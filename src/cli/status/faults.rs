@@ -5,7 +5,7 @@ use serde::Serialize;
 
 #[derive(Serialize)]
 pub struct PrintedFault {
-    kind: &'static str,
+    pub kind: &'static str,
     pub text: String,
 }
 

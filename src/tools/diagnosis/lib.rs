@@ -9,6 +9,7 @@
 //! | `event_filter` | Which events are about a broker, a topic or a group? |
 //! | `health` | How far has each application got with each topic? |
 //! | `problems` | Why does a client get nothing, or work badly? |
+//! | `summary` | What have clients done since the cluster was reset? |
 //! | `reset` | Where would a reset put a group's offsets? |
 //! | `live_reset` | What would moving a running group repeat and skip? |
 //! | `replica_spread` | Which moves would give every broker the same number of replicas? |
@@ -35,6 +36,8 @@ pub mod problems;
 mod replica_spread;
 mod replication_plan;
 mod reset;
+#[doc(hidden)]
+pub mod summary;
 
 pub use availability::{AvailabilityCheck, PartitionAvailability};
 pub use dead_letter_topic::*;

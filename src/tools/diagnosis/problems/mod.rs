@@ -8,7 +8,7 @@
 //! `members`, `skipped`, `unavailable` and `reported`.
 
 mod members;
-mod near_name;
+pub(crate) mod near_name;
 mod problem;
 mod reported;
 pub(crate) mod search;
@@ -17,7 +17,7 @@ mod stuck;
 pub(crate) mod suspects;
 #[cfg(test)]
 mod tests;
-mod topics;
+pub(crate) mod topics;
 mod unavailable;
 mod waiting;
 

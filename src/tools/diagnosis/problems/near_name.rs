@@ -21,7 +21,7 @@ fn differing_parts<'a>(a: &'a [u8], b: &'a [u8]) -> (&'a [u8], &'a [u8], usize) 
 }
 
 /// The existing name that was most probably meant by one that does not exist.
-pub(super) fn suggestion<'a>(
+pub(crate) fn suggestion<'a>(
     missing: &str,
     existing: impl Iterator<Item = &'a str>,
 ) -> Option<&'a str> {
@@ -49,7 +49,7 @@ pub(super) fn suggestion<'a>(
 
 /// Whether two names that both exist are too alike to be both meant: they differ only in case and separators, or by one
 /// letter of a long word. Names such as `orders.v1` and `orders.v2`, or `topic-a` and `topic-b`, are not.
-pub(super) fn is_misspelling(one: &str, other: &str) -> bool {
+pub(crate) fn is_misspelling(one: &str, other: &str) -> bool {
     if one == other || one.len().abs_diff(other.len()) > 1 {
         return false;
     }

@@ -92,6 +92,7 @@ pub(crate) struct ProblemSearch<'a> {
     /// Indexes into `clients`.
     clients_by_group: BTreeMap<&'a str, Vec<usize>>,
     next_check: Cell<Option<Time>>,
+    skips_settling: bool,
 }
 
 impl<'a> ProblemSearch<'a> {
@@ -106,6 +107,7 @@ impl<'a> ProblemSearch<'a> {
             clients: Vec::new(),
             clients_by_group: BTreeMap::new(),
             next_check: Cell::new(None),
+            skips_settling: false,
         };
         search.clients = search.find_clients(scope);
         for (index, client) in search.clients.iter().enumerate() {
@@ -118,6 +120,19 @@ impl<'a> ProblemSearch<'a> {
             }
         }
         search
+    }
+
+    /// For a test that has failed already, a state counts however briefly it has lasted.
+    pub fn without_settling(self) -> ProblemSearch<'a> {
+        ProblemSearch {
+            skips_settling: true,
+            ..self
+        }
+    }
+
+    /// Whether a state that counts from this moment on counts now.
+    pub fn has_settled(&self, moment: Time) -> bool {
+        self.skips_settling || self.has_reached(moment)
     }
 
     fn find_clients(&self, scope: DiagnosisScope) -> Vec<DiagnosedClient<'a>> {
@@ -258,7 +273,7 @@ impl<'a> ProblemSearch<'a> {
     }
 
     pub fn is_settled(&self, group: &GroupSnapshot) -> bool {
-        group.state == "Stable" && self.has_reached(group.since.plus_ms(SETTLING_MS))
+        group.state == "Stable" && self.has_settled(group.since.plus_ms(SETTLING_MS))
     }
 
     /// Whether what these connections did still matters: one is open, or the last has only just closed and its program has

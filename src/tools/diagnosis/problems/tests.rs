@@ -7,6 +7,7 @@ mod consumer_steps;
 mod live_reset;
 mod monitor;
 mod refusals;
+mod summary;
 
 use std::sync::Arc;
 

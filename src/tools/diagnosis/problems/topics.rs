@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::event_cause::EventCause;
 use klar_model::{
-    ClientDiagnosis, ClientFinding, ConnectionSnapshot, EventKind, GroupSnapshot, TrafficFilter,
-    TrafficFinding,
+    ClientDiagnosis, ClientFinding, ClusterSnapshot, ConnectionSnapshot, EventKind, GroupSnapshot,
+    TrafficFilter, TrafficFinding,
 };
 
 use super::near_name::{is_misspelling, suggestion};
@@ -190,9 +190,8 @@ fn explain_missing(
 }
 
 /// Whether auto-creation made the topic; `None` if its creation is not among the events any more.
-fn was_auto_created(search: &ProblemSearch<'_>, name: &str) -> Option<bool> {
-    search
-        .snapshot
+pub(crate) fn was_auto_created(snapshot: &ClusterSnapshot, name: &str) -> Option<bool> {
+    snapshot
         .events
         .iter()
         .rev()
@@ -267,7 +266,8 @@ fn misspelt_by_producer<'a>(
                     .any(|fetched| *fetched.topic == *topic)
             });
     // If nothing shows which of the two names is right, the consumer that gets nothing has the problem.
-    let is_near_right = !is_unwritten(near_topic) || was_auto_created(search, near) == Some(false);
+    let is_near_right =
+        !is_unwritten(near_topic) || was_auto_created(search.snapshot, near) == Some(false);
     let mut writers = client.connections.clone();
     writers.retain(|one| {
         one.contact
@@ -278,7 +278,7 @@ fn misspelt_by_producer<'a>(
     });
     if is_read
         || !is_near_right
-        || was_auto_created(search, topic) == Some(false)
+        || was_auto_created(search.snapshot, topic) == Some(false)
         || !search.is_current(&writers)
     {
         return None;
@@ -317,7 +317,7 @@ fn misspelt_by_group(
         .find(|other| is_misspelling(topic, &other.name) && other.offset_count() > 0)?
         .name;
     if subscriptions(group).contains(near.as_str())
-        || was_auto_created(search, topic) == Some(false)
+        || was_auto_created(search.snapshot, topic) == Some(false)
         || !search.is_settled(group)
     {
         return None;
@@ -343,7 +343,7 @@ const MISSPELT_FIX: &str = "Use one name in the producer and the consumer, and d
     auto.create.topics.enable=false, a wrong name fails at once.";
 
 fn auto_creation_clause(search: &ProblemSearch<'_>, topic: &str) -> &'static str {
-    match was_auto_created(search, topic) {
+    match was_auto_created(search.snapshot, topic) {
         Some(true) => "was created automatically and ",
         _ => "",
     }

@@ -136,7 +136,7 @@ fn offline_problem(
         } else {
             0
         };
-        search.has_reached(causes.since(one).plus_ms(failover_ms.max(SETTLING_MS)))
+        search.has_settled(causes.since(one).plus_ms(failover_ms.max(SETTLING_MS)))
     });
     let problem = topics_problem(search, causes, OFFLINE_PARTITIONS, &affected)?;
     let brokers = causes.broker_sentences(&affected);
@@ -180,7 +180,7 @@ fn min_isr_problem(
     causes: &OutageCauses<'_>,
     mut affected: Vec<AffectedPartition<'_>>,
 ) -> Option<DiagnosedProblem> {
-    affected.retain(|one| search.has_reached(causes.since(one).plus_ms(SETTLING_MS)));
+    affected.retain(|one| search.has_settled(causes.since(one).plus_ms(SETTLING_MS)));
     let problem = topics_problem(search, causes, UNDER_MIN_ISR, &affected)?;
     let partitions = pluralize(affected.len() as u64, "partition");
     Some(DiagnosedProblem {

@@ -1,0 +1,106 @@
+//! The summary of clients that have only just begun, or have closed already.
+
+use super::*;
+use crate::summary::summarize;
+
+fn lines(snapshot: &ClusterSnapshot, kind: &str) -> String {
+    let lines = summarize(snapshot)
+        .into_iter()
+        .filter(|line| line.kind == kind);
+    Vec::from_iter(lines.map(|line| line.text)).join("\n")
+}
+
+/// A system whose only client lived for 50 ms.
+fn after_short_run(act: impl FnOnce(&mut ConnectionHistory)) -> ClusterSnapshot {
+    let mut snapshot = system("payments");
+    let mut closed = snapshot.connections.remove(0);
+    closed.since = NOW.plus_ms(-50);
+    act(&mut closed.contact);
+    end(&mut closed, NOW, "");
+
+    snapshot.gone.push(closed);
+    group(&mut snapshot).members.clear();
+    snapshot
+}
+
+#[test]
+fn a_closed_consumer_began_at_the_end_only_if_it_fetched_there() {
+    let fetching_from = |first: i64| {
+        let snapshot = after_short_run(|history| {
+            let (partition, to, time) = (PartitionIndex(0), Offset(50), NOW);
+            history
+                .activity
+                .on_fetched(NOW, &"payments".into(), first.abs_diff(50));
+            history
+                .activity
+                .on_sent("payments", partition, Offset(first)..to);
+            let (group, topic) = ("billing".into(), "payments".into());
+            history.reads.fresh_starts = vec![FreshGroupStart { group, topic, time }];
+            history.reads.end_lookups = vec![OffsetSpan {
+                topic: "payments".into(),
+                partition,
+                from: Offset(0),
+                to,
+                time,
+            }];
+        });
+        lines(&snapshot, "consumer")
+    };
+
+    assert!(fetching_from(50).contains("began at the end and skipped 50 offsets"));
+    assert!(fetching_from(7).contains("began at offset 7 of partition 0"));
+    assert!(fetching_from(0).ends_with("rdkafka fetched 50 records of payments."));
+}
+
+#[test]
+fn writes_are_klars_only_if_no_client_can_have_been_forgotten() {
+    let mut snapshot = after_short_run(|history| history.activity.produced = activity("payments"));
+    assert!(lines(&snapshot, "topic").contains("or earlier clients wrote 45"));
+
+    Arc::make_mut(&mut snapshot.topics[0]).partitions[0].records_in = 50;
+    assert!(lines(&snapshot, "topic").contains("rdkafka wrote 5 records and klar itself wrote 45"));
+    commit(&mut snapshot, 3);
+    assert!(lines(&snapshot, "group").contains("offset 3 of payments-0 (which ends at 50)"));
+}
+
+#[test]
+fn one_refusal_by_a_broker_a_login_or_the_registry_is_enough() {
+    let refusal = |error: &str, kind| RequestRefusal {
+        api: "Produce".into(),
+        error: error.into(),
+        kind,
+        ..RequestRefusal::at(NOW)
+    };
+    let mut snapshot = after_short_run(|history| {
+        history.activity.refusals = vec![
+            refusal("NOT_ENOUGH_REPLICAS", RefusalKind::Retriable),
+            refusal("NOT_LEADER_OR_FOLLOWER", RefusalKind::Transitional),
+        ];
+        history.login_failure = Some(Box::new(LoginFailure::SaslNotEnabled));
+    });
+    snapshot.registry_refusals.push(RegistryRefusal {
+        resource: "subject a\nb".into(),
+        refusal: refusal("error 40401", RefusalKind::NotRegistered),
+        ..RegistryRefusal::default()
+    });
+
+    let text = lines(&snapshot, "refusal");
+    for part in [
+        "1 Produce request of rdkafka got NOT_ENOUGH_REPLICAS",
+        "NOT_LEADER_OR_FOLLOWER on Produce",
+        "1 login of rdkafka",
+        "subject a\\nb got error 40401",
+    ] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+}
+
+#[test]
+fn a_problem_counts_before_it_has_settled() {
+    let mut snapshot = system("payments");
+    group(&mut snapshot).since = NOW;
+    group(&mut snapshot).members[0].assigned.clear();
+
+    assert!(!ids(&snapshot).contains(&"idle-member/billing".to_owned()));
+    assert!(lines(&snapshot, "problem").contains("1 member without partitions"));
+}

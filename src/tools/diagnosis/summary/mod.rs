@@ -1,0 +1,214 @@
+//! What has happened since the last reset, in a few lines for a test that has just failed.
+//!
+//! It reads the health model's evidence, but waits for nothing and includes clients that have closed. A test runs all its
+//! clients in one process, so the lines name client ids and groups instead of applications.
+
+mod reading;
+mod refused;
+mod writing;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klar_base::word_lists::join_at_most;
+use klar_model::{ClusterSnapshot, ConnectionSnapshot, MAX_CLOSED_CONNECTIONS, one_line};
+use serde::Serialize;
+
+use crate::problems::search::ProblemSearch;
+use crate::problems::{self, DiagnosisScope};
+
+/// The most items of a list within a line.
+const MAX_NAMED: usize = 5;
+
+/// The problems that other lines state, also for clients that have closed.
+const STATED_PROBLEMS: &[&str] = &[
+    problems::DENIED,
+    problems::EXPELLED_MEMBER,
+    problems::MISSING_TOPIC,
+    problems::MISSPELT_TOPIC,
+    problems::OPEN_TRANSACTION,
+    problems::REJECTED,
+    problems::STARTED_AT_END,
+];
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct SummaryLine {
+    pub kind: &'static str,
+    pub text: String,
+}
+
+impl SummaryLine {
+    pub fn new(kind: &'static str, text: &str) -> SummaryLine {
+        let text = one_line(text).into_owned();
+        SummaryLine { kind, text }
+    }
+}
+
+/// Lines of one kind are adjacent. Among topics, consumers, groups and refusals, the latest is first.
+pub fn summarize(snapshot: &ClusterSnapshot) -> Vec<SummaryLine> {
+    let evidence = SummaryEvidence::of(snapshot);
+    let sections = [
+        ("clients", vec![evidence.clients_line()]),
+        ("topic", writing::topic_lines(&evidence)),
+        ("transaction", writing::transaction_lines(&evidence)),
+        ("consumer", reading::consumer_lines(&evidence)),
+        ("group", reading::group_lines(&evidence)),
+        ("refusal", refused::lines(&evidence)),
+        ("problem", problem_lines(snapshot)),
+    ];
+
+    let mut lines = Vec::new();
+    for (kind, texts) in sections {
+        lines.extend(texts.iter().map(|text| SummaryLine::new(kind, text)));
+    }
+    lines
+}
+
+struct SummaryEvidence<'a> {
+    snapshot: &'a ClusterSnapshot,
+    /// The open, closed and lost connections of external clients, the newest first.
+    connections: Vec<&'a ConnectionSnapshot>,
+}
+
+impl<'a> SummaryEvidence<'a> {
+    fn of(snapshot: &'a ClusterSnapshot) -> SummaryEvidence<'a> {
+        let lost = snapshot.lost_connections.iter().map(|lost| &**lost);
+        let all = (snapshot.connections.iter().chain(&snapshot.gone)).chain(lost);
+
+        let mut unique = BTreeMap::new();
+        for connection in all {
+            let id = &connection.client_id;
+            let is_broker = (klar_model::is_broker_name(id) || id.starts_with("klar-forwarded:"))
+                && !connection.is_surely_a_client();
+            let is_unused =
+                connection.is_unidentified_peer() && connection.contact.login_failure.is_none();
+            if !(connection.own || is_broker || is_unused) {
+                unique.insert(
+                    (connection.since, connection.broker, connection.id),
+                    connection,
+                );
+            }
+        }
+
+        let connections = unique.into_values().rev().collect();
+        SummaryEvidence {
+            snapshot,
+            connections,
+        }
+    }
+
+    /// Whether a broker may have dropped closed connections to make room.
+    fn is_truncated(&self) -> bool {
+        let mut by_broker = self.snapshot.brokers.iter().map(|broker| {
+            let closed = self.snapshot.gone.iter();
+            closed
+                .filter(|connection| connection.broker == broker.id)
+                .count()
+        });
+        by_broker.any(|closed| closed >= MAX_CLOSED_CONNECTIONS)
+    }
+
+    fn clients_line(&self) -> String {
+        let since = self
+            .snapshot
+            .last_reset
+            .map_or("klar started", |_| "the reset");
+        if self.connections.is_empty() {
+            let address = &self.snapshot.bootstrap;
+            return format!("No client connected since {since}. klar's address is {address}.");
+        }
+
+        let named = self
+            .connections
+            .iter()
+            .map(|connection| (name_of(connection), *connection));
+        let clients = grouped(named).into_iter();
+        let clients = Vec::from_iter(
+            clients.map(|(name, connections)| self.describe_client(name, &connections)),
+        );
+
+        let mut line = format!(
+            "Clients since {since}: {}.",
+            join_at_most(&clients, MAX_NAMED)
+        );
+        if self.is_truncated() {
+            line += &format!(
+                " Counts may be too low: a broker remembers only {MAX_CLOSED_CONNECTIONS} closed connections."
+            );
+        }
+        line
+    }
+
+    fn describe_client(&self, name: &str, connections: &[&ConnectionSnapshot]) -> String {
+        let histories = connections.iter().map(|connection| &connection.contact);
+        let ends: Option<Vec<_>> = histories
+            .clone()
+            .map(|history| history.ended.as_ref())
+            .collect();
+
+        // A waiting fetch delays the end of a connection, so an open one does not prove that its client still runs.
+        let last_end = ends.and_then(|ends| ends.into_iter().max_by_key(|end| end.at));
+        let mut facts = Vec::from_iter(last_end.map(|end| {
+            if end.is_by_client() {
+                "closed"
+            } else {
+                "cut off"
+            }
+        }));
+        if connections
+            .iter()
+            .any(|connection| Some(connection.since) < self.snapshot.last_reset)
+        {
+            facts.push("connected before the reset");
+        }
+        if histories.map(|history| &history.activity).all(|activity| {
+            activity.produced.is_empty()
+                && activity.fetched.is_empty()
+                && activity.refusals.is_empty()
+        }) {
+            facts.push("did not produce or fetch");
+        }
+
+        if facts.is_empty() {
+            return name.to_owned();
+        }
+        format!("{name} ({})", facts.join(", "))
+    }
+}
+
+fn problem_lines(snapshot: &ClusterSnapshot) -> Vec<String> {
+    let search = ProblemSearch::new(snapshot, snapshot.time, DiagnosisScope::External);
+    let mut found = problems::detect(&search.without_settling());
+    found.retain(|problem| problem.is_counted() && !STATED_PROBLEMS.contains(&&*problem.kind));
+    problems::finish_list(&mut found);
+
+    let found = found.iter();
+    found
+        .map(|problem| format!("{}: {}", problem.title, problem.text))
+        .collect()
+}
+
+fn name_of(connection: &ConnectionSnapshot) -> &str {
+    match &*connection.client_id {
+        "" => "an unnamed client",
+        id => id,
+    }
+}
+
+/// Distinct names as a phrase.
+fn name_list<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
+    join_at_most(&Vec::from_iter(BTreeSet::from_iter(names)), MAX_NAMED)
+}
+
+/// The values of each key, in the order in which the keys first appear.
+fn grouped<K: Ord + Clone, V>(pairs: impl IntoIterator<Item = (K, V)>) -> Vec<(K, Vec<V>)> {
+    let (mut indexes, mut groups) = (BTreeMap::new(), Vec::new());
+    for (key, value) in pairs {
+        let index = *indexes.entry(key.clone()).or_insert(groups.len());
+        if index == groups.len() {
+            groups.push((key, Vec::new()));
+        }
+        groups[index].1.push(value);
+    }
+    groups
+}
