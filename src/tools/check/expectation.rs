@@ -262,28 +262,10 @@ fn unusable_baseline(
                 format!("The program wrote nothing to {outputs}, but it wrote to {others}.")
             }
         }
-    } else if matches!(ending, RunEnding::Stalled)
-        && !tracker.shares.groups.is_empty()
-        && !is_input_committed(run)
-    {
-        details.extend(last_requests(run)?);
-        format!(
-            "The program did not accept or reject all of its input within {} s without any fault. If it only needs more \
-             time, raise --timeout.",
-            plan.timeout.as_secs_f64()
-        )
     } else if matches!(ending, RunEnding::Stalled) {
+        let message = stalled_baseline_message(run);
         details.extend(last_requests(run)?);
-        let end = match plan.record_limit {
-            Some(limit) => format!("It must send {}", count_of(limit, "different record")),
-            None if plan.inputs.is_empty() => "If it never ends, add --records 30".to_owned(),
-            None => "Its output must come to an end".to_owned(),
-        };
-        format!(
-            "The program did not finish within {} s without any fault. {end}. If it only needs \
-             more time, raise --timeout.",
-            plan.timeout.as_secs_f64()
-        )
+        message
     } else if !plan.is_observed() {
         details.extend(last_requests(run)?);
         format!("None of the records that the program sent to {outputs} was stored and committed.")
@@ -291,6 +273,27 @@ fn unusable_baseline(
         "--observe printed no ids after the run without faults.".to_owned()
     };
     Ok(CheckError::CannotRun { message, details })
+}
+
+/// Says what the run without faults had not done when its time ran out.
+fn stalled_baseline_message(run: &ScenarioRun<'_>) -> String {
+    let plan = run.context.plan;
+    let seconds = plan.timeout.as_secs_f64();
+    if !run.tracker.shares.groups.is_empty() && !is_input_committed(run) {
+        return format!(
+            "The program did not accept or reject all of its input within {seconds} s without any fault. If it only needs \
+             more time, raise --timeout."
+        );
+    }
+
+    let end = match plan.record_limit {
+        Some(limit) => format!("It must send {}", count_of(limit, "different record")),
+        None if plan.inputs.is_empty() => "If it never ends, add --records 30".to_owned(),
+        None => "Its output must come to an end".to_owned(),
+    };
+    format!(
+        "The program did not finish within {seconds} s without any fault. {end}. If it only needs more time, raise --timeout."
+    )
 }
 
 /// Notes what the user should know about the input.
