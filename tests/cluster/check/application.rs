@@ -161,6 +161,9 @@ fn run() {
         }
         _ => while consume(output, behaviour, start).is_none() {},
     }
+
+    #[cfg(unix)]
+    super::launchers::outlive_launcher();
 }
 
 fn consume_shared(output: &mut Client, behaviour: ProgramBehaviour, start: u32) {

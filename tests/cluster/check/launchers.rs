@@ -1,6 +1,6 @@
 //! A program that runs behind a launcher, where klar's signals do not reach it.
 
-use std::os::unix::process::CommandExt as _;
+use std::os::unix::process::{CommandExt as _, parent_id};
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use super::application::{call, connect_to_any_broker};
 use super::*;
 
 const ROLE_VARIABLE: &str = "KLAR_TEST_ROLE";
+const LAUNCHER_VARIABLE: &str = "KLAR_TEST_LAUNCHER_PID";
 const KILL: &str = r#"kill -9 "$(cat pid)" && rm -f pid"#;
 
 /// The application calls this first. As the launcher, it does not return.
@@ -20,6 +21,7 @@ pub fn assume_role() {
             let status = Command::new(std::env::current_exe().unwrap())
                 .args(ARGUMENTS)
                 .env(ROLE_VARIABLE, "launched")
+                .env(LAUNCHER_VARIABLE, std::process::id().to_string())
                 .env_remove("KLAR_PROCESS_TREE")
                 .process_group(0)
                 .stdout(Stdio::null())
@@ -34,6 +36,14 @@ pub fn assume_role() {
             start_heartbeats();
         }
         Err(_) => {}
+    }
+}
+
+/// The application calls this last. If klar is slow to see the launcher's exit, it lets the work finish, and must still
+/// find a survivor.
+pub fn outlive_launcher() {
+    while std::env::var(LAUNCHER_VARIABLE).is_ok_and(|pid| pid != parent_id().to_string()) {
+        std::thread::park();
     }
 }
 

@@ -7,7 +7,7 @@ use klar_model::*;
 use serde_json::{Value, json};
 
 use super::outside::open;
-use crate::program::{Klar, fresh_dir};
+use crate::program::Klar;
 
 const SETTINGS: [(&str, &str); 2] = [
     ("group.consumer.min.heartbeat.interval.ms", "100"),
@@ -103,7 +103,10 @@ fn a_member_whose_commit_was_fenced_shows_no_error_once_it_is_back() {
     cluster.run(reset(0, GroupResetMode::Live)).unwrap();
     cluster.produce("b", "late", "v").unwrap();
 
-    let now = cluster.wait_until("it is back", |now| committed(now) == [3, 4]);
+    // The consumer's status may be older than the coordinator's offsets.
+    let is_back =
+        |now: &ClusterSnapshot| committed(now) == [3, 4] && now.consumers[0].records > 6 + 3;
+    let now = cluster.wait_until("it is back", is_back);
     assert_eq!(now.unwrap().consumers[0].last_error, None);
 }
 
@@ -138,8 +141,13 @@ fn a_remote_reset_needs_the_lock_open_and_waits_for_the_members_to_leave() {
 
 #[test]
 fn ctl_succeeds_only_once_the_group_has_fetched() {
-    let dir = fresh_dir();
-    let klar = Klar::on(dir.path());
+    // The first reset must create `__consumer_offsets` within its limit, however busy the disk is.
+    let klar = Klar::with(&[
+        "--ephemeral",
+        "--port=0",
+        "--brokers=1",
+        "--durability=memory",
+    ]);
     let ctl = |line: &str| klar.ctl_ok(&Vec::from_iter(line.split(' ')));
     let live = |options: &str| -> Value {
         let line = format!("--json groups reset g --topic a --to-earliest --live {options}");

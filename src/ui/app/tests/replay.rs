@@ -472,7 +472,6 @@ fn a_saved_recording_lists_the_requests_although_the_traffic_view_was_never_open
     assert!(window.query_all_by_label_contains("Produce v").count() > 0);
 }
 
-/// A window that opens on a recording after another view was used.
 #[test]
 fn a_failed_test_opens_at_its_failure_with_a_fitted_timeline() {
     let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
@@ -504,6 +503,7 @@ fn a_failed_test_opens_at_its_failure_with_a_fitted_timeline() {
     }
 }
 
+/// A window that opens on a recording after another view was used.
 fn replay(recording: SnapshotRecording) -> Window {
     replay_in(recording, SIZES[0], true)
 }
