@@ -50,7 +50,7 @@ fn may_use_discovered(names: &[&str], is_on_terminal: bool) -> bool {
         | [.., "reset" | "delete" | "delete-offsets" | "remove"]
         | ["topics", "empty" | "apply-retention" | "compact"] => false,
         ["status" | "snapshot" | "events" | "doctor" | "flow" | "traffic" | "findings"]
-        | ["files" | "moves" | "consume" | "registry" | "stream"]
+        | ["files" | "moves" | "consume" | "registry" | "stream" | "summary"]
         | ["wait" | "recording", ..]
         | [_, "list" | "describe" | "denials" | "suggest"]
         | [_, "consumers" | "find-hanging"] => true,
@@ -72,6 +72,7 @@ mod tests {
     fn a_discovered_cluster_is_changed_only_from_a_terminal_and_never_emptied() {
         for (line, in_script, on_terminal) in [
             ("topics list", true, true),
+            ("summary", true, true),
             ("wait leaders", true, true),
             ("produce", false, true),
             ("kill", false, true),

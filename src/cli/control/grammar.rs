@@ -35,7 +35,7 @@ pub enum CtlCommand {
     Status,
     /// Print who connected, wrote and read what since the last reset, and what was refused
     Summary,
-    /// Wait for leaders, an assignment, zero lag, records or a rule's hit
+    /// Wait for the start, leaders, an assignment, zero lag, records or a rule's hit
     Wait(crate::cli::wait::WaitArguments),
     /// Print what happened, oldest first, with the cause of each event
     Events(EventsArguments),
