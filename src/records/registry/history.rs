@@ -4,24 +4,34 @@
 //! to the same schema. The history is in memory, so it ends with the process.
 //!
 //! A subject's version can be another schema in the next log. So the references of a remembered schema name unlisted
-//! subjects instead, each of which stands for one id.
+//! subjects instead, each of which stands for one id. Deserializers also get these for a live schema, if they may have
+//! cached one of its references as another schema.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use klar_model::SchemaSource;
+use klar_model::{MAX_SCHEMA_REFERENCES, SchemaReference, SchemaSource};
 
 use crate::metadata::SchemaMetadata;
+use crate::records::{RegistryMode, RegistryRecord};
 use crate::state::{RegistryState, StoredSchema, StoredVersion, version_bytes};
+use crate::version_history::VersionHistory;
 
 /// Beyond these limits, the schema that was stored longest ago is forgotten. Its id is not assigned again.
 const MAX_REMEMBERED_SCHEMAS: usize = 10_000;
 const MAX_REMEMBERED_BYTES: usize = 32 * 1024 * 1024;
+
+pub const UNLISTED_PREFIX: &str = "klar-retired-";
+/// The query parameter that asks for a live schema's references as they were registered.
+pub const ORIGINAL_REFERENCES_FLAG: &str = "originalReferences";
 
 /// The schemas of the present log and of earlier ones.
 #[derive(Debug, Clone, Default)]
 pub struct SchemaHistory {
     /// The schemas, without uses, and their unlisted subjects. The ordinary handlers read it.
     pub(crate) state: RegistryState,
+    pub(crate) versions: VersionHistory,
+    /// Each schema's references as they were registered.
+    original_references: BTreeMap<i32, Vec<SchemaReference>>,
     /// Orders the ids by when they were last stored.
     sequence_of_id: BTreeMap<i32, u64>,
     id_of_sequence: BTreeMap<u64, i32>,
@@ -34,7 +44,7 @@ pub struct SchemaHistory {
 
 /// The GUID keeps the name unique in another registry that it is copied to.
 fn unlisted_subject(id: i32, schema: &StoredSchema) -> String {
-    format!("klar-retired-{id}-{}", schema.guid)
+    format!("{UNLISTED_PREFIX}{id}-{}", schema.guid)
 }
 
 /// The schema with references to unlisted subjects; `None` if a referenced version is missing.
@@ -64,6 +74,8 @@ impl SchemaHistory {
         let version = StoredVersion { id, deleted, bytes };
         self.state.subjects.insert(subject, [(1, version)].into());
         self.state.schemas.insert(id, schema);
+        self.original_references
+            .insert(id, stored.source.references.clone());
         self.state.max_id = self.state.max_id.max(id);
         self.sequence_of_id.insert(id, self.next_sequence);
         self.id_of_sequence.insert(self.next_sequence, id);
@@ -92,6 +104,7 @@ impl SchemaHistory {
         {
             let subject = unlisted_subject(id, &schema);
             self.state.subjects.remove(&subject);
+            self.original_references.remove(&id);
             self.id_of_sequence.remove(&sequence);
             self.total_bytes -= version_bytes(&subject, &schema);
         }
@@ -99,6 +112,7 @@ impl SchemaHistory {
 
     pub(crate) fn retire_all(&mut self) {
         self.log_start = self.next_sequence;
+        self.versions.retire_all();
     }
 
     pub(crate) fn is_retired(&self, id: i32) -> bool {
@@ -121,6 +135,87 @@ impl SchemaHistory {
                 && self.is_retired(**id)
         });
         equal.map(|(id, _)| *id).collect()
+    }
+
+    /// References to unlisted subjects, if any version that the schema depends on is ambiguous.
+    pub(crate) fn unambiguous_references(
+        &self,
+        live: &RegistryState,
+        source: &SchemaSource,
+    ) -> Option<Vec<SchemaReference>> {
+        let mut pending: Vec<_> = source.references.iter().collect();
+        let (mut visited, mut is_ambiguous) = (BTreeSet::new(), false);
+        while let Some(reference) = pending.pop() {
+            is_ambiguous |= self
+                .versions
+                .is_ambiguous(&reference.subject, reference.version);
+            let id = live.version(&reference.subject, reference.version)?.id;
+            if visited.insert(id) {
+                pending.extend(&live.schemas[&id].source.references);
+            }
+        }
+
+        if !is_ambiguous || !visited.iter().all(|id| self.state.schemas.contains_key(id)) {
+            return None;
+        }
+        Some(pin_references(live, source)?.references)
+    }
+
+    /// Adds a referenced version that a reset has deleted to `draft`, after those that it depends on, and collects their
+    /// records. Returns `None` if one of them cannot be restored exactly.
+    pub(crate) fn restore(
+        &self,
+        draft: &mut RegistryState,
+        records: &mut Vec<RegistryRecord>,
+        (subject, number): (&str, i32),
+        depth: usize,
+    ) -> Option<()> {
+        if draft.version(subject, number).is_some() {
+            return Some(());
+        }
+        let (id, guid) = self.versions.retired_schema(subject, number)?;
+        if depth > MAX_SCHEMA_REFERENCES || !self.may_restore(draft, subject, number) {
+            return None;
+        }
+
+        let known = self
+            .state
+            .schemas
+            .get(id)
+            .filter(|known| known.guid == *guid)?;
+        let mut schema = known.clone();
+        schema.source.references = self.original_references[id].clone();
+        for reference in &schema.source.references {
+            self.restore(
+                draft,
+                records,
+                (&reference.subject, reference.version),
+                depth + 1,
+            )?;
+        }
+        if pin_references(draft, &schema.source)? != known.source {
+            return None;
+        }
+        draft.check_limits(subject, &schema).ok()?;
+
+        let record = schema.to_value(subject, number, *id).into_record();
+        draft.apply(record.clone());
+        records.push(record);
+        Some(())
+    }
+
+    fn may_restore(&self, live: &RegistryState, subject: &str, number: i32) -> bool {
+        let mut references = self.original_references.values().flatten();
+        let was_referenced =
+            references.any(|reference| reference.subject == subject && reference.version == number);
+        // Its compatibility was checked only against the versions that the subject had then.
+        let has_diverged = live
+            .versions(subject, true)
+            .any(|(other, _)| self.versions.is_ambiguous(subject, other));
+
+        was_referenced
+            && !has_diverged
+            && live.effective_mode(Some(subject)) == RegistryMode::ReadWrite
     }
 
     /// The next id that no schema has had.

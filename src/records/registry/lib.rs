@@ -6,8 +6,8 @@
 //!
 //! Data rules, contexts and authorization are absent on purpose. A request that needs one of them is refused.
 //!
-//! Reading order: `records`, `state`, `history`, `parse_cache`, `routes`, then `guard`, `https` and `server` for HTTP.
-//! `client` is independent of them.
+//! Reading order: `records`, `state`, `version_history`, `history`, `parse_cache`, `routes`, then `guard`, `https` and
+//! `server` for HTTP. `client` is independent of them.
 
 mod client;
 mod guard;
@@ -20,6 +20,7 @@ mod rest;
 mod routes;
 mod server;
 mod state;
+mod version_history;
 
 pub use client::{
     FetchedReferences, RegistryClient, RegistryClientError, describe_query, split_context,

@@ -22,6 +22,7 @@ use serde_json::json;
 
 pub use self::http::RegistryClientError;
 use self::http::RegistryConnection;
+use crate::history::{ORIGINAL_REFERENCES_FLAG, UNLISTED_PREFIX};
 
 /// The most versions that [`RegistryClient::subject`] reads; it takes the newest.
 const MAX_LOADED_VERSIONS: usize = 100;
@@ -142,7 +143,25 @@ impl RegistryClient {
             (_, Some(id)) => versions_of_id(&mut connection, id, &scope).await?,
             (_, None) => Vec::new(),
         };
-        let root = found.into_source(versions.first().map_or("", |(subject, _)| subject))?;
+        let owner = versions.first().map_or("", |(subject, _)| subject);
+        let mut root = found.into_source(owner)?;
+
+        // A copy keeps the names of referenced subjects. klar hides them if a reset has made cached ones wrong.
+        if root
+            .references
+            .iter()
+            .any(|reference| reference.subject.starts_with(UNLISTED_PREFIX))
+        {
+            let path = if is_id && !scope.is_empty() {
+                format!("{path}{scope}&{ORIGINAL_REFERENCES_FLAG}=true")
+            } else {
+                format!("{path}?{ORIGINAL_REFERENCES_FLAG}=true")
+            };
+            let original: SchemaResponse = connection.get(&path).await?;
+            root = original.into_source(owner)?;
+            *references = FetchedReferences::default();
+        }
+
         let bundle = resolve_references(&mut connection, root, references).await?;
         Ok(ResolvedSchema {
             id,

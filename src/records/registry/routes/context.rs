@@ -1,12 +1,12 @@
 //! What every handler has: the request's parameters and body, the state, and the look-ups that several routes share.
 
-use klar_model::SchemaType;
+use klar_model::{SchemaSource, SchemaType};
 use klar_schema::ParsedSchema;
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::history::SchemaHistory;
+use crate::history::{ORIGINAL_REFERENCES_FLAG, SchemaHistory};
 use crate::parse_cache::{ParseCache, invalid_schema};
 use crate::records::{RegistryMode, RegistryRecord};
 use crate::rest::{RestError, RestResponse};
@@ -219,6 +219,15 @@ impl<'a> RouteContext<'a> {
     pub fn schema_json(&mut self, id: i32) -> Result<Value, RestError> {
         let text = self.schema_text(id)?;
         Ok(schema_members(&self.state.schemas[&id], text))
+    }
+
+    /// Prepares a response that clients cache by id and decode records with.
+    pub fn replace_ambiguous_references(&self, response: &mut Value, source: &SchemaSource) {
+        if !self.flag(ORIGINAL_REFERENCES_FLAG)
+            && let Some(references) = self.history.unambiguous_references(self.state, source)
+        {
+            response["references"] = json!(references);
+        }
     }
 
     /// Like [`RouteContext::schema_json`], for a schema that is about to be stored.

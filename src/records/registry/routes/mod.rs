@@ -146,16 +146,22 @@ impl SchemaRegistry {
     /// Applies a record of `_schemas`. One that klar does not understand is skipped.
     pub fn apply(&mut self, key: &[u8], value: Option<&[u8]>) {
         let record = RegistryRecord::decode(key, value);
-        let stored_id = match &record {
-            Some(RegistryRecord::Schema(_, _, Some(value))) => Some(value.id),
+        let stored = match &record {
+            Some(RegistryRecord::Schema(subject, number, Some(value))) => {
+                Some((subject.clone(), *number, value.id))
+            }
             _ => None,
         };
 
         if record.is_some_and(|record| self.state.apply(record)) {
             self.cache = ParseCache::default();
         }
-        if let Some(id) = stored_id {
+        if let Some((subject, number, id)) = stored
+            && self.state.version(&subject, number).is_some()
+        {
             self.history.remember(&self.state, id);
+            let guid = &self.state.schemas[&id].guid;
+            self.history.versions.remember(subject, number, id, guid);
         }
     }
 

@@ -3,8 +3,9 @@
 use serde_json::json;
 
 use super::context::{RouteContext, RouteResult, subject_not_found};
-use super::submitted::{SubmittedSchema, invalid};
+use super::submitted::{SubmittedSchema, invalid, retired_references};
 use crate::metadata::{MAX_METADATA_BYTES, SchemaMetadata, VERSION_PROPERTY};
+use crate::parse_cache::ParseCache;
 use crate::records::{RegistryMode, RegistryRecord};
 use crate::rest::RestError;
 use crate::state::{StoredSchema, StoredVersion, check_subject_name};
@@ -42,12 +43,42 @@ pub fn register(context: &mut RouteContext<'_>) -> RouteResult {
             format!("Invalid subject: {why}."),
         )
     })?;
+    let retired = retired_references(context)?;
+    if retired.is_empty() {
+        return find_or_add_version(context);
+    }
+
+    // A client registers a referenced schema only once, so it does not notice that a reset has deleted it.
+    let (mut draft, mut records) = (context.state.clone(), Vec::new());
+    for (subject, number) in &retired {
+        // A version that stays missing fails the request below.
+        context
+            .history
+            .restore(&mut draft, &mut records, (subject, *number), 0);
+    }
+
+    let mut restored = RouteContext {
+        state: &draft,
+        cache: &mut ParseCache::default(),
+        records,
+        ..*context
+    };
+    let response = find_or_add_version(&mut restored)?;
+    context.records = restored.records;
+    Ok(response)
+}
+
+fn find_or_add_version(context: &mut RouteContext<'_>) -> RouteResult {
     let schema = SubmittedSchema::read(context)?;
     let (number, id, mut response) = match schema.find_registered(context) {
         Some((number, StoredVersion { id, .. })) => (number, id, context.schema_json(id)?),
         None => add_version(context, &schema)?,
     };
     (response["id"], response["version"]) = (id.into(), number.into());
+
+    let stored = context.state.schemas.get(&id);
+    let source = stored.map_or(&schema.source, |stored| &stored.source);
+    context.replace_ambiguous_references(&mut response, source);
     Ok(response.into())
 }
 

@@ -79,6 +79,8 @@ fn find_guid(context: &RouteContext<'_>) -> Result<Vec<i32>, RestError> {
 pub fn by_id(context: &mut RouteContext<'_>) -> RouteResult {
     let (state, id) = (context.state, find_id(context)?);
     let mut schema = context.schema_json(id)?;
+    context.replace_ambiguous_references(&mut schema, &state.schemas[&id].source);
+
     // The response names one version with this id, preferably a live one of the subject in the query.
     let wanted = context.query_parameter("subject").unwrap_or_default();
     let wanted = without_context(&wanted);
@@ -108,7 +110,9 @@ pub fn text_by_id(context: &mut RouteContext<'_>) -> RouteResult {
 
 pub fn by_guid(context: &mut RouteContext<'_>) -> RouteResult {
     let id = find_guid(context)?[0];
-    Ok(context.schema_json(id)?.into())
+    let mut schema = context.schema_json(id)?;
+    context.replace_ambiguous_references(&mut schema, &context.state.schemas[&id].source);
+    Ok(schema.into())
 }
 
 pub fn ids_of_guid(context: &mut RouteContext<'_>) -> RouteResult {

@@ -89,6 +89,53 @@ fn parse_type(name: Option<&str>) -> Result<SchemaType, RestError> {
     known.map_err(|_| invalid(format!("schemaType is AVRO, PROTOBUF or JSON, not {name}")))
 }
 
+/// The versions that the request refers to and a reset has deleted.
+pub fn retired_references(context: &RouteContext<'_>) -> Result<Vec<(String, i32)>, RestError> {
+    let body: SchemaRequestBody = context.json_body()?;
+    let references = body.schema.and(body.references).into_iter().flatten();
+    let retired = references
+        .take(MAX_SCHEMA_REFERENCES)
+        .map(|reference| {
+            (
+                without_context(&reference.subject).to_owned(),
+                reference.version.0,
+            )
+        })
+        .filter(|(subject, number)| {
+            context
+                .history
+                .versions
+                .retired_schema(subject, *number)
+                .is_some()
+        });
+    Ok(retired.collect())
+}
+
+/// The version that a reference to an unlisted subject stands for, since clients send back what they have read.
+fn listed_version(
+    context: &RouteContext<'_>,
+    reference: &SchemaReference,
+) -> Option<(String, i32)> {
+    let state = context.state;
+    let id = context
+        .history
+        .state
+        .version(&reference.subject, reference.version)?
+        .id;
+    if state.subjects.contains_key(&reference.subject) {
+        return None;
+    }
+
+    // Several versions can have the id. A lookup needs the one that its subject refers to.
+    let uses = &state.schemas.get(&id)?.uses;
+    let versions = state.versions(context.subject(), true).rev();
+    let preferred = versions
+        .flat_map(|(_, version)| &state.schemas[&version.id].source.references)
+        .map(|known| (known.subject.clone(), known.version))
+        .find(|version| uses.contains(version));
+    preferred.or_else(|| uses.first().cloned())
+}
+
 /// Replaces version −1 with the latest, and checks that the referenced versions exist.
 fn resolve_references(
     context: &RouteContext<'_>,
@@ -107,6 +154,10 @@ fn resolve_references(
             subject: without_context(&body.subject).to_owned(),
             version: body.version.0,
         };
+        if let Some(listed) = listed_version(context, &reference) {
+            (reference.subject, reference.version) = listed;
+        }
+
         let mut versions = context
             .state
             .versions(&reference.subject, context.flag("deleted"));

@@ -14,12 +14,20 @@ use crate::http_call::{connect, exchange, fetch, register, status_and_body};
 
 /// Returns the server's address. It stops when the sender is dropped.
 fn serve(hosts: AllowedHosts, limits: HttpLimits) -> (String, oneshot::Sender<()>) {
+    serve_registry(LoggedRegistry::default(), hosts, limits)
+}
+
+pub fn serve_registry(
+    registry: LoggedRegistry,
+    hosts: AllowedHosts,
+    limits: HttpLimits,
+) -> (String, oneshot::Sender<()>) {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     listener.set_nonblocking(true).unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let (stop, stopped) = oneshot::channel();
     std::thread::spawn(move || {
-        let registry = RefCell::new(LoggedRegistry::default());
+        let registry = RefCell::new(registry);
         let handler = async move |RestRequest {
                                       method,
                                       target,
