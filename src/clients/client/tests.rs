@@ -28,6 +28,8 @@ pub struct MockCluster {
     pub topics: BTreeMap<String, Vec<Vec<Vec<u8>>>>,
     /// Errors given to the next Produce partitions, then none.
     pub produce_errors: VecDeque<ErrorCode>,
+    /// The error given to the next Produce partition that is appended.
+    error_after_append: Option<ErrorCode>,
     /// Requests whose connection breaks after they are executed and before their response is sent.
     pub drop_responses: VecDeque<ApiKey>,
     /// Ports that refuse connections.
@@ -58,6 +60,7 @@ impl MockCluster {
             brokers,
             topics: BTreeMap::from([(topic.to_owned(), vec![Vec::new(); partitions])]),
             produce_errors: VecDeque::new(),
+            error_after_append: None,
             drop_responses: VecDeque::new(),
             dead: BTreeSet::new(),
             log_start: 0,
@@ -329,7 +332,8 @@ impl MockCluster {
         let mut batch = records.to_vec();
         set_base(&mut batch, Offset(end), LeaderEpoch(0));
         self.topics.get_mut(topic).unwrap()[index as usize].push(batch);
-        (ErrorCode::None, end)
+        let error = self.error_after_append.take();
+        error.map_or((ErrorCode::None, end), |error| (error, -1))
     }
 
     fn fetch(&self, r: &mut WireReader, w: &mut WireWriter, version: i16) {
@@ -762,6 +766,37 @@ fn the_sequence_of_a_rejected_batch_that_may_be_stored_is_not_used_again() {
     let next = deliver(&mut rig, &mut producer, "t", 1);
     assert_eq!(next[0].outcome, Ok(Offset(1)));
     assert_eq!(stored(&rig.cluster, "t").len(), 2);
+}
+
+/// P1: the first attempt is in the log despite its error, and every retry is rejected.
+#[test]
+fn an_error_after_the_append_does_not_free_the_sequence() {
+    use ErrorCode::{InvalidTimestamp, MessageTooLarge};
+
+    let cases: [(ErrorCode, &[ErrorCode]); 6] = [
+        (ErrorCode::NotLeaderOrFollower, &[InvalidTimestamp]),
+        (ErrorCode::NotEnoughReplicasAfterAppend, &[InvalidTimestamp]),
+        (ErrorCode::KafkaStorageError, &[InvalidTimestamp]),
+        (ErrorCode::RequestTimedOut, &[InvalidTimestamp]),
+        // The batch is rejected, and then each of its halves.
+        (ErrorCode::RequestTimedOut, &[MessageTooLarge; 3]),
+        (ErrorCode::UnknownServerError, &[]),
+    ];
+    for (first, retries) in cases {
+        let mut rig = ClientRig::new(MockCluster::new(1, "t", 1));
+        let mut producer = producer(ProducerSettings {
+            idempotence: true,
+            ..ProducerSettings::default()
+        });
+        rig.cluster.error_after_append = Some(first);
+        rig.cluster.produce_errors = [&[ErrorCode::None], retries].concat().into();
+        assert!(deliver(&mut rig, &mut producer, "t", 2)[0].outcome.is_err());
+
+        let next = deliver(&mut rig, &mut producer, "t", 2);
+        assert_eq!(next[0].outcome, Ok(Offset(2)), "{first:?}, {retries:?}");
+        assert_eq!(stored(&rig.cluster, "t").len(), 4);
+        assert!(producer.has_uncertain_failure());
+    }
 }
 
 /// A power loss destroys acknowledged batches and the response to the next one.

@@ -134,8 +134,10 @@ impl ProducerBatch {
             return None;
         }
         let half = self.ids.len() / 2;
-        let mut halves =
-            [(); 2].map(|()| ProducerBatch::new(self.created, codec, self.transactional));
+        let mut halves = [(); 2].map(|()| ProducerBatch {
+            maybe_stored: self.maybe_stored,
+            ..ProducerBatch::new(self.created, codec, self.transactional)
+        });
         let view = BatchView::first(bytes).ok()?;
         let mut records = view.records(SPLIT_LIMIT_BYTES).ok()?;
         for (at, id) in self.ids.iter().enumerate() {

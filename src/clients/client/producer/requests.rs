@@ -275,8 +275,11 @@ impl Producer {
                 results.insert((name.clone(), index), partition);
             }
         }
-        for sent in batches {
+        for mut sent in batches {
             let answer = results.remove(&(sent.topic.clone(), sent.partition));
+            // A broker that fails unexpectedly may have appended the batch first.
+            let code = answer.as_ref().map(|answer| answer.error_code);
+            sent.batch.maybe_stored |= code == Some(ErrorCode::UnknownServerError.code());
             self.complete_attempt(now, sent, |batch, codec| {
                 classify_response(answer, batch, codec)
             });
@@ -482,8 +485,10 @@ fn classify_response(
                 ProduceAttemptOutcome::ProducerIdLost(why)
             }
         }
+        // These can follow the append. A leader may be deposed while it waits for followers that have the batch.
         Some(
             error @ (ErrorCode::RequestTimedOut
+            | ErrorCode::NotLeaderOrFollower
             | ErrorCode::NotEnoughReplicasAfterAppend
             | ErrorCode::KafkaStorageError),
         ) => ProduceAttemptOutcome::Unknown(error.name().to_owned()),
