@@ -5,19 +5,24 @@
 
 mod reading;
 mod refused;
+mod test_scope;
 mod writing;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klar_base::ids::Time;
 use klar_base::word_lists::join_at_most;
 use klar_model::{ClusterSnapshot, ConnectionSnapshot, MAX_CLOSED_CONNECTIONS, one_line};
 use serde::Serialize;
 
+use self::test_scope::TestScope;
 use crate::problems::search::ProblemSearch;
 use crate::problems::{self, DiagnosisScope};
 
 /// The most items of a list within a line.
 const MAX_NAMED: usize = 5;
+/// A broker that makes room keeps at least this many of the connections that closed last.
+const MIN_KEPT_CLOSED: usize = 16;
 
 /// The problems that other lines state, also for clients that have closed.
 const STATED_PROBLEMS: &[&str] = &[
@@ -45,8 +50,21 @@ impl SummaryLine {
 }
 
 /// Lines of one kind are adjacent. Among topics, consumers, groups and refusals, the latest is first.
-pub fn summarize(snapshot: &ClusterSnapshot) -> Vec<SummaryLine> {
-    let evidence = SummaryEvidence::of(snapshot);
+///
+/// With `test_start`, what only concerns earlier tests is left out.
+pub fn summarize(snapshot: &ClusterSnapshot, test_start: Option<Time>) -> Vec<SummaryLine> {
+    let mut connections = external_connections(snapshot);
+    let test_start = test_start.filter(|start| Some(*start) > snapshot.last_reset);
+    let test = test_start.map(|start| TestScope::new(snapshot, &connections, start));
+    if let Some(test) = &test {
+        connections.retain_mut(|connection| test.trim(snapshot, connection));
+    }
+
+    let evidence = SummaryEvidence {
+        snapshot,
+        connections: connections.iter().collect(),
+        test,
+    };
     let sections = [
         ("clients", vec![evidence.clients_line()]),
         ("topic", writing::topic_lines(&evidence)),
@@ -54,7 +72,7 @@ pub fn summarize(snapshot: &ClusterSnapshot) -> Vec<SummaryLine> {
         ("consumer", reading::consumer_lines(&evidence)),
         ("group", reading::group_lines(&evidence)),
         ("refusal", refused::lines(&evidence)),
-        ("problem", problem_lines(snapshot)),
+        ("problem", problem_lines(snapshot, test_start)),
     ];
 
     let mut lines = Vec::new();
@@ -66,53 +84,66 @@ pub fn summarize(snapshot: &ClusterSnapshot) -> Vec<SummaryLine> {
 
 struct SummaryEvidence<'a> {
     snapshot: &'a ClusterSnapshot,
-    /// The open, closed and lost connections of external clients, the newest first.
     connections: Vec<&'a ConnectionSnapshot>,
+    test: Option<TestScope>,
 }
 
-impl<'a> SummaryEvidence<'a> {
-    fn of(snapshot: &'a ClusterSnapshot) -> SummaryEvidence<'a> {
-        let lost = snapshot.lost_connections.iter().map(|lost| &**lost);
-        let all = (snapshot.connections.iter().chain(&snapshot.gone)).chain(lost);
+/// The open, closed and lost connections of external clients, the newest first.
+fn external_connections(snapshot: &ClusterSnapshot) -> Vec<ConnectionSnapshot> {
+    let lost = snapshot.lost_connections.iter().map(|lost| &**lost);
+    let all = (snapshot.connections.iter().chain(&snapshot.gone)).chain(lost);
 
-        let mut unique = BTreeMap::new();
-        for connection in all {
-            let id = &connection.client_id;
-            let is_broker = (klar_model::is_broker_name(id) || id.starts_with("klar-forwarded:"))
-                && !connection.is_surely_a_client();
-            let is_unused =
-                connection.is_unidentified_peer() && connection.contact.login_failure.is_none();
-            if !(connection.own || is_broker || is_unused) {
-                unique.insert(
-                    (connection.since, connection.broker, connection.id),
-                    connection,
-                );
-            }
+    let mut unique = BTreeMap::new();
+    for connection in all {
+        let id = &connection.client_id;
+        let is_broker = (klar_model::is_broker_name(id) || id.starts_with("klar-forwarded:"))
+            && !connection.is_surely_a_client();
+        let is_unused =
+            connection.is_unidentified_peer() && connection.contact.login_failure.is_none();
+        if !(connection.own || is_broker || is_unused) {
+            unique.insert(
+                (connection.since, connection.broker, connection.id),
+                connection,
+            );
         }
+    }
 
-        let connections = unique.into_values().rev().collect();
-        SummaryEvidence {
-            snapshot,
-            connections,
+    unique.into_values().rev().cloned().collect()
+}
+
+impl SummaryEvidence<'_> {
+    /// Whether this time is after the start of the test, or else after the reset.
+    fn covers(&self, time: Time) -> bool {
+        let test_start = self.test.as_ref().map(|test| test.start);
+        Some(time) >= test_start.or(self.snapshot.last_reset)
+    }
+
+    fn start_name(&self) -> &'static str {
+        match (&self.test, self.snapshot.last_reset) {
+            (Some(_), _) => "the test began",
+            (None, Some(_)) => "the reset",
+            (None, None) => "klar started",
         }
     }
 
     /// Whether a broker may have dropped closed connections to make room.
     fn is_truncated(&self) -> bool {
-        let mut by_broker = self.snapshot.brokers.iter().map(|broker| {
-            let closed = self.snapshot.gone.iter();
-            closed
-                .filter(|connection| connection.broker == broker.id)
-                .count()
-        });
-        by_broker.any(|closed| closed >= MAX_CLOSED_CONNECTIONS)
+        self.snapshot.brokers.iter().any(|broker| {
+            let closed = self
+                .snapshot
+                .gone
+                .iter()
+                .filter(|connection| connection.broker == broker.id);
+            let ends = closed
+                .clone()
+                .filter_map(|connection| connection.contact.ended.as_ref());
+            closed.count() >= MAX_CLOSED_CONNECTIONS
+                && ends.filter(|end| self.covers(end.at)).count() >= MIN_KEPT_CLOSED
+        })
     }
 
     fn clients_line(&self) -> String {
-        let since = self
-            .snapshot
-            .last_reset
-            .map_or("klar started", |_| "the reset");
+        let since = self.start_name();
         if self.connections.is_empty() {
             let address = &self.snapshot.bootstrap;
             return format!("No client connected since {since}. klar's address is {address}.");
@@ -141,10 +172,7 @@ impl<'a> SummaryEvidence<'a> {
 
     fn describe_client(&self, name: &str, connections: &[&ConnectionSnapshot]) -> String {
         let histories = connections.iter().map(|connection| &connection.contact);
-        let ends: Option<Vec<_>> = histories
-            .clone()
-            .map(|history| history.ended.as_ref())
-            .collect();
+        let ends: Option<Vec<_>> = histories.map(|history| history.ended.as_ref()).collect();
 
         // A waiting fetch delays the end of a connection, so an open one does not prove that its client still runs.
         let last_end = ends.and_then(|ends| ends.into_iter().max_by_key(|end| end.at));
@@ -155,18 +183,34 @@ impl<'a> SummaryEvidence<'a> {
                 "cut off"
             }
         }));
-        if connections
+
+        let mut older = connections
             .iter()
-            .any(|connection| Some(connection.since) < self.snapshot.last_reset)
-        {
-            facts.push("connected before the reset");
+            .filter(|connection| !self.covers(connection.since));
+        let is_older = older.clone().next().is_some();
+        if is_older {
+            facts.push(match self.test {
+                Some(_) if older.any(|connection| has_activity(connection)) => {
+                    "connected earlier, so its counts include earlier tests"
+                }
+                Some(_) => "connected earlier",
+                None => "connected before the reset",
+            });
         }
-        if histories.map(|history| &history.activity).all(|activity| {
-            activity.produced.is_empty()
-                && activity.fetched.is_empty()
-                && activity.refusals.is_empty()
-        }) {
-            facts.push("did not produce or fetch");
+
+        // Activity is recorded with the response, which a fetch at the end of a log has to wait for.
+        if !connections
+            .iter()
+            .any(|connection| has_activity(connection))
+        {
+            let mut usages = connections
+                .iter()
+                .flat_map(|connection| &connection.contact.asked);
+            match usages.find(|usage| matches!(&*usage.api, "Fetch" | "ShareFetch")) {
+                None => facts.push("did not produce or fetch"),
+                Some(_) if is_older => {}
+                Some(_) => facts.push("began to fetch, but got nothing yet"),
+            }
         }
 
         if facts.is_empty() {
@@ -176,10 +220,20 @@ impl<'a> SummaryEvidence<'a> {
     }
 }
 
-fn problem_lines(snapshot: &ClusterSnapshot) -> Vec<String> {
+fn has_activity(connection: &ConnectionSnapshot) -> bool {
+    let activity = &connection.contact.activity;
+    !(activity.produced.is_empty() && activity.fetched.is_empty() && activity.refusals.is_empty())
+}
+
+fn problem_lines(snapshot: &ClusterSnapshot, test_start: Option<Time>) -> Vec<String> {
     let search = ProblemSearch::new(snapshot, snapshot.time, DiagnosisScope::External);
     let mut found = problems::detect(&search.without_settling());
     found.retain(|problem| problem.is_counted() && !STATED_PROBLEMS.contains(&&*problem.kind));
+    if let Some(start) = test_start {
+        // A problem that still lasts has the time of the snapshot.
+        let start = snapshot.wall_time_at(start).min(snapshot.wall_time());
+        found.retain(|problem| problem.last_seen >= start);
+    }
     problems::finish_list(&mut found);
 
     let found = found.iter();

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use klar_base::event_cause::MemberRemoval;
+use klar_base::ids::{Offset, PartitionIndex};
 use klar_base::word_lists::join_at_most;
 use klar_model::amounts::pluralize;
 use klar_model::{
@@ -159,6 +160,9 @@ pub(super) fn group_lines(evidence: &SummaryEvidence<'_>) -> Vec<String> {
         users.extend(groups.map(|group| (group, Some(name_of(connection)))));
     }
     let mut groups = Vec::from_iter(&snapshot.groups);
+    if let Some(test) = &evidence.test {
+        groups.retain(|group| test.has_group(group));
+    }
     groups.sort_by_key(|group| Reverse(group.since));
     users.extend(groups.iter().map(|group| (&group.group, None)));
 
@@ -194,7 +198,7 @@ fn membership(evidence: &SummaryEvidence<'_>, group: &GroupSnapshot) -> String {
     let (mut most_members, mut removal) = (0, None);
     let mut joined = None;
     let events = evidence.snapshot.events.iter();
-    for event in events.filter(|event| Some(event.time) >= evidence.snapshot.last_reset) {
+    for event in events.filter(|event| evidence.covers(event.time)) {
         if let EventKind::GroupChanged {
             group: name,
             from,
@@ -204,7 +208,7 @@ fn membership(evidence: &SummaryEvidence<'_>, group: &GroupSnapshot) -> String {
         } = &event.kind
             && *name == group.group
         {
-            if from == "Empty" || joined.is_none() {
+            if from == "Empty" {
                 joined = Some(event.time);
             }
             most_members = most_members.max(u64::from(*members));
@@ -214,13 +218,11 @@ fn membership(evidence: &SummaryEvidence<'_>, group: &GroupSnapshot) -> String {
 
     let mut text = match (group.members.len() as u64, most_members) {
         (0, 0) => "no members".to_owned(),
-        (0, 1) => {
-            let stay_us = joined.map_or(0, |joined| group.since.since_us(joined));
-            format!(
-                "its member left {:.1} s after it had joined",
-                stay_us as f64 / 1e6
-            )
-        }
+        // The event list is bounded, so the join may be missing.
+        (0, 1) => joined.map_or("its member has left".to_owned(), |joined| {
+            let stay_s = group.since.since_us(joined) as f64 / 1e6;
+            format!("its member left {stay_s:.1} s after it had joined")
+        }),
         (0, most) => format!("{most} members shared its partitions, and have left"),
         (members, _) => pluralize(members, "member"),
     };
@@ -241,7 +243,13 @@ fn membership(evidence: &SummaryEvidence<'_>, group: &GroupSnapshot) -> String {
 
 fn commits(evidence: &SummaryEvidence<'_>, group: &GroupSnapshot) -> String {
     let mut places = Vec::new();
-    let names = BTreeSet::from_iter(group.offsets.iter().map(|offset| &offset.topic));
+    let mut names = Vec::from_iter(BTreeSet::from_iter(
+        group.offsets.iter().map(|offset| &offset.topic),
+    ));
+    if let Some(test) = &evidence.test {
+        names.sort_by_key(|name| !test.used_topics.contains(*name));
+    }
+
     for topic in names
         .into_iter()
         .filter_map(|name| evidence.snapshot.topic(name))
@@ -249,7 +257,8 @@ fn commits(evidence: &SummaryEvidence<'_>, group: &GroupSnapshot) -> String {
         let behind = topic.partitions.iter().filter_map(|log| {
             let (name, index, end) = (&topic.name, log.index, log.high_watermark);
             match group.offset(name, index).map(|offset| offset.committed) {
-                Some(offset) => (offset != end)
+                Some(offset) => (offset != end
+                    && after_markers(evidence, name, index, offset) != end)
                     .then(|| format!("offset {offset} of {name}-{index} (which ends at {end})")),
                 None => (log.log_start < end).then(|| format!("nothing of {name}-{index}")),
             }
@@ -268,4 +277,19 @@ fn commits(evidence: &SummaryEvidence<'_>, group: &GroupSnapshot) -> String {
         return "committed nothing".to_owned();
     }
     format!("committed {}", join_at_most(&places, MAX_NAMED))
+}
+
+/// Most clients never commit past the transaction markers and aborted records that end a log.
+fn after_markers(
+    evidence: &SummaryEvidence<'_>,
+    topic: &str,
+    partition: PartitionIndex,
+    committed: Offset,
+) -> Offset {
+    let connections = evidence.connections.iter();
+    let spans = connections.flat_map(|connection| &connection.contact.reads.marker_spans);
+    let spans = spans.filter(|span| {
+        *span.topic == *topic && span.partition == partition && span.from <= committed
+    });
+    spans.map(|span| span.to).fold(committed, Offset::max)
 }

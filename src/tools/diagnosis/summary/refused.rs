@@ -45,6 +45,7 @@ pub(super) fn lines(evidence: &SummaryEvidence<'_>) -> Vec<String> {
             ),
         ));
     }
+    dated.retain(|(time, _)| evidence.test.is_none() || evidence.covers(*time));
     dated.sort_by_key(|(time, _)| Reverse(*time));
 
     let mut lines = Vec::new();
@@ -68,7 +69,12 @@ pub(super) fn lines(evidence: &SummaryEvidence<'_>) -> Vec<String> {
         ));
     }
     if lines.is_empty() && !evidence.connections.is_empty() {
-        lines.push("Nothing was refused.".to_owned());
+        let text = if evidence.is_truncated() {
+            "Nothing was refused on the connections that the brokers remember."
+        } else {
+            "Nothing was refused."
+        };
+        lines.push(text.to_owned());
     }
     lines
 }

@@ -41,8 +41,17 @@ pub(super) fn topic_lines(evidence: &SummaryEvidence<'_>) -> Vec<String> {
         ));
     }
 
-    let mut empty = Vec::new();
+    let (mut empty, mut unused) = (Vec::new(), Vec::new());
     for topic in &topics {
+        if evidence
+            .test
+            .as_ref()
+            .is_some_and(|test| !test.used_topics.contains(&topic.name))
+        {
+            unused.push(&*topic.name);
+            continue;
+        }
+
         let (name, writes) = (&*topic.name, writes(evidence, topic));
         let mut line = format!(
             "Topic {name}: {}.",
@@ -64,6 +73,12 @@ pub(super) fn topic_lines(evidence: &SummaryEvidence<'_>) -> Vec<String> {
         lines.push("There are no topics.".to_owned());
     } else if !empty.is_empty() {
         lines.push(format!("Nothing was written to {}.", name_list(empty)));
+    }
+    if !unused.is_empty() {
+        lines.push(format!(
+            "Topics without activity in this test: {}.",
+            join_at_most(&unused, MAX_NAMED)
+        ));
     }
     lines
 }
@@ -139,7 +154,13 @@ fn other_writes(
     let rest = total.saturating_sub(external);
     let is_complete =
         total == appended && snapshot.lost_connections.is_empty() && !evidence.is_truncated();
-    if is_complete || rest <= imported {
+    if evidence
+        .test
+        .as_ref()
+        .is_some_and(|test| !test.created_topics.contains(&topic.name))
+    {
+        ("klar itself or earlier tests", rest)
+    } else if is_complete || rest <= imported {
         ("klar itself", rest)
     } else {
         ("klar itself or earlier clients", rest)
@@ -153,8 +174,11 @@ pub(super) fn transaction_lines(evidence: &SummaryEvidence<'_>) -> Vec<String> {
         connections.flat_map(|connection| &connection.contact.activity.transactional_ids),
     );
 
+    let mut transactions = Vec::from_iter(snapshot.transactions.iter());
+    transactions.sort_by_key(|transaction| Reverse(transaction.since));
+
     let mut lines = Vec::new();
-    for transaction in &snapshot.transactions {
+    for transaction in transactions {
         let held = snapshot.topics.iter().filter(|topic| {
             let mut open = topic
                 .partitions
@@ -168,7 +192,7 @@ pub(super) fn transaction_lines(evidence: &SummaryEvidence<'_>) -> Vec<String> {
             TransactionState::Ongoing if !held.is_empty() => &format!(
                 "is still open, so read_committed consumers of {held} get nothing from its first record on"
             ),
-            _ if !used.contains(&transaction.id) => continue,
+            _ if !used.contains(&transaction.id) || !evidence.covers(transaction.since) => continue,
             TransactionState::Empty | TransactionState::Dead => continue,
             TransactionState::Ongoing => "is still open",
             TransactionState::PrepareCommit | TransactionState::CompleteCommit => "was committed",

@@ -4,7 +4,7 @@ use super::*;
 use crate::summary::summarize;
 
 fn lines(snapshot: &ClusterSnapshot, kind: &str) -> String {
-    let lines = summarize(snapshot)
+    let lines = summarize(snapshot, None)
         .into_iter()
         .filter(|line| line.kind == kind);
     Vec::from_iter(lines.map(|line| line.text)).join("\n")
@@ -103,4 +103,80 @@ fn a_problem_counts_before_it_has_settled() {
 
     assert!(!ids(&snapshot).contains(&"idle-member/billing".to_owned()));
     assert!(lines(&snapshot, "problem").contains("1 member without partitions"));
+}
+
+#[test]
+fn a_fetch_counts_before_its_response() {
+    let mut snapshot = system("payments");
+    assert!(lines(&snapshot, "clients").contains("rdkafka (began to fetch, but got nothing yet)"));
+
+    snapshot.connections[0].contact.asked.clear();
+    assert!(lines(&snapshot, "clients").contains("rdkafka (did not produce or fetch)"));
+}
+
+#[test]
+fn a_test_has_older_consumers_of_its_topics_and_nothing_else_of_earlier_tests() {
+    let mut snapshot = system("payments");
+    commit(&mut snapshot, 50);
+    group(&mut snapshot).offsets[0].at = ago(50);
+    let waiting = &mut snapshot.connections[0].contact.activity;
+    waiting.on_fetched(ago(50), &"payments".into(), 45);
+
+    let mut earlier = connection(2);
+    earlier.client_id = "shop".into();
+    let mut current = earlier.clone();
+    earlier
+        .contact
+        .activity
+        .on_produced(ago(50), &"payments".into(), 45, ProducerId::NONE);
+    earlier.contact.activity.refusals = vec![RequestRefusal::at(ago(50))];
+    end(&mut earlier, ago(40), "");
+    snapshot.gone.push(earlier);
+
+    let of_test = |snapshot: &ClusterSnapshot| {
+        Vec::from_iter(
+            summarize(snapshot, Some(ago(2)))
+                .into_iter()
+                .map(|line| line.text),
+        )
+    };
+    assert_eq!(
+        of_test(&snapshot),
+        [
+            "Clients since the test began: rdkafka (connected earlier).",
+            "Topics without activity in this test: payments.",
+            "Nothing was refused.",
+        ]
+    );
+
+    current.since = ago(1);
+    current.contact.activity.produced = activity("payments");
+    snapshot.connections.push(current);
+    let text = of_test(&snapshot).join("\n");
+    for part in [
+        "shop wrote 5 records and klar itself or earlier tests wrote 45",
+        "its counts include earlier tests",
+        "Consumer rdkafka fetched 45 records",
+        "Group billing",
+    ] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+}
+
+#[test]
+fn a_commit_before_the_last_marker_is_at_the_end() {
+    let mut snapshot = after_short_run(|history| {
+        history.reads.marker_spans = vec![OffsetSpan {
+            topic: "payments".into(),
+            partition: PartitionIndex(0),
+            from: Offset(49),
+            to: Offset(50),
+            time: NOW,
+        }];
+    });
+
+    for (offset, place) in [(48, "offset 48 of"), (49, "the end of payments")] {
+        commit(&mut snapshot, offset);
+        assert!(lines(&snapshot, "group").contains(place));
+    }
 }
