@@ -201,9 +201,7 @@ fn to_command(ctl: CtlCommand) -> Result<Command, CtlError> {
         CtlCommand::Resume { broker } => Command::ResumeBroker { broker },
         CtlCommand::Cut { from, to } => cut_command(&from, to)?,
         CtlCommand::Slow { a, b, delay_ms } => Command::SlowLink { a, b, delay_ms },
-        CtlCommand::Speed {
-            speed: SlowdownFactor(times),
-        } => Command::SlowTime { times },
+        CtlCommand::Speed { speed } => Command::SlowTime { times: speed.0 },
         CtlCommand::Time { what } => what.command(),
         CtlCommand::Replication { what } => what.command(),
         CtlCommand::Heal { a, b } => a
