@@ -56,7 +56,7 @@ pub fn create_discovered_topics(run: &mut ScenarioRun<'_>) -> Result<(), CheckEr
 /// Returns the topics with which the first run must be repeated, if it has revealed new ones.
 pub fn discover_topics(run: &mut ScenarioRun<'_>) -> Result<Option<DiscoveredTopics>, CheckError> {
     let (plan, known) = (run.context.plan, run.context.discovered);
-    if plan.inputs.is_empty() || known.repeats == MAX_REPEATS {
+    if plan.inputs.is_empty() {
         return Ok(None);
     }
     run.refresh_snapshot()?;
@@ -78,6 +78,13 @@ pub fn discover_topics(run: &mut ScenarioRun<'_>) -> Result<Option<DiscoveredTop
     // Later repeats need a topic that is read, because a program may write to a new topic in every run.
     let is_new = found.intermediate != known.intermediate
         || known.repeats == 0 && !found.auto_created.is_empty();
+    if is_new && known.repeats == MAX_REPEATS {
+        return Err(CheckError::new(format!(
+            "After {MAX_REPEATS} repeats of the run without faults, the program still writes and reads new topics. Give them \
+             fixed names, and create them in the start file."
+        )));
+    }
+
     Ok(is_new.then_some(found))
 }
 
