@@ -74,7 +74,10 @@ fn draw_moment_text(ui: &mut Ui, view: &ViewContext<'_>, present: LatestState<'_
     } else {
         let date = format::date(view.wall_time_at(view.now));
         let left = format::duration_ms(ago);
-        format!("Recording at {date} {moment}, {left} before its end")
+        match ago {
+            0 => format!("Recording at {date} {moment}, its end"),
+            _ => format!("Recording at {date} {moment}, {left} before its end"),
+        }
     };
     let text = RichText::new(&caption).font(theme::heading());
     ui.add(Label::new(text.color(theme.on_past)).truncate());
