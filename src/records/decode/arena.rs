@@ -223,6 +223,7 @@ pub struct ArenaNode<'a> {
 
 impl<'a> ArenaNode<'a> {
     /// The value as a scalar, or else its kind of container. An enum's symbol is text.
+    #[inline(always)]
     pub fn scalar(self) -> Result<FieldScalar<'a>, ContainerKind> {
         let FieldArena { nodes, text, bytes } = self.arena;
         Ok(match nodes.get(self.index).map(|node| &node.value) {
@@ -235,6 +236,7 @@ impl<'a> ArenaNode<'a> {
         })
     }
 
+    #[inline(always)]
     pub fn note(self) -> Option<ValueNote<'a>> {
         let text = |range: &Range<usize>| &self.arena.text[range.clone()];
         Some(match self.arena.nodes.get(self.index)?.note.as_ref()? {

@@ -5,11 +5,15 @@ use std::borrow::Cow;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
+use crate::json_skip::{unescaped_end, value_end};
 use crate::number::number_len;
 use crate::sink::{
     ContainerKind, FieldError, FieldOutput, FieldResult, FieldScalar, FieldSink, ValueNote,
 };
 use crate::time;
+
+/// Stored JSON may have these without quotes. They are read as text.
+pub const NON_FINITE_NUMBERS: [&str; 3] = ["NaN", "Infinity", "-Infinity"];
 
 /// Reads the JSON text that begins at `start` and ends with the payload.
 pub fn read_json(payload: &[u8], start: usize, sink: &mut dyn FieldSink) -> FieldResult {
@@ -43,13 +47,17 @@ fn read_text(
         let at = start + error.valid_up_to();
         FieldError::new(format!("invalid JSON: not UTF-8 at byte {at}"))
     })?;
+
+    let mut out = FieldOutput::new(sink, payload.len());
     let mut reader = JsonReader {
         text,
         at: 0,
         start,
         allows_non_finite,
+        // Skipped values are not counted, but each takes at least a byte.
+        may_skip: out.has_room_for(text.len() as u64),
     };
-    reader.value(&mut FieldOutput::new(sink, payload.len()))?;
+    reader.value(&mut out)?;
     match reader.peek() {
         None => Ok(()),
         Some(_) => Err(reader.expected("the end")),
@@ -62,6 +70,7 @@ struct JsonReader<'a> {
     /// The position of `text` in the payload.
     start: usize,
     allows_non_finite: bool,
+    may_skip: bool,
 }
 
 impl<'a> JsonReader<'a> {
@@ -107,7 +116,7 @@ impl<'a> JsonReader<'a> {
                     None if rest.starts_with("false") => (5, "boolean", FieldScalar::Bool(false)),
                     None if rest.starts_with("null") => (4, "null", FieldScalar::Null),
                     None => {
-                        let mut words = ["NaN", "Infinity", "-Infinity"].into_iter();
+                        let mut words = NON_FINITE_NUMBERS.into_iter();
                         let word =
                             words.find(|word| self.allows_non_finite && rest.starts_with(word));
                         let word = word.ok_or_else(|| self.expected("a value"))?;
@@ -118,6 +127,20 @@ impl<'a> JsonReader<'a> {
                 out.scalar(type_name, value)
             }
         }
+    }
+
+    #[inline]
+    fn field_value(&mut self, out: &mut FieldOutput<'_>) -> FieldResult {
+        if self.may_skip && out.is_muted() {
+            if let Some(end) = value_end(self.text.as_bytes(), self.at, out.levels_left()) {
+                self.at = end;
+                return Ok(());
+            }
+            // Each level inside would try the same bytes again.
+            self.may_skip = false;
+        }
+
+        self.value(out)
     }
 
     fn object(&mut self, out: &mut FieldOutput<'_>) -> FieldResult {
@@ -133,7 +156,7 @@ impl<'a> JsonReader<'a> {
             if !self.accept(b':') {
                 return Err(self.expected("a colon"));
             }
-            out.field(&name, |out| self.value(out))?;
+            out.field(&name, |out| self.field_value(out))?;
             if self.ends_with(b'}', "a comma or }")? {
                 return Ok(());
             }
@@ -166,7 +189,7 @@ impl<'a> JsonReader<'a> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn string(&mut self) -> FieldResult<Cow<'a, str>> {
         self.at += 1;
         let plain = self.unescaped_run();
@@ -177,13 +200,11 @@ impl<'a> JsonReader<'a> {
         self.escaped_string(plain.to_owned()).map(Cow::Owned)
     }
 
-    #[inline]
+    #[inline(always)]
     fn unescaped_run(&mut self) -> &'a str {
-        let rest = &self.text[self.at..];
-        let is_special = |byte: u8| byte == b'"' || byte == b'\\' || byte < b' ';
-        let len = rest.bytes().position(is_special).unwrap_or(rest.len());
-        self.at += len;
-        &rest[..len]
+        let start = self.at;
+        self.at = unescaped_end(self.text.as_bytes(), start);
+        &self.text[start..self.at]
     }
 
     fn escaped_string(&mut self, mut string: String) -> FieldResult<String> {

@@ -16,6 +16,7 @@ mod input;
 mod internal_topics;
 mod json;
 mod json_schema;
+mod json_skip;
 mod key_sample;
 mod marker;
 mod number;

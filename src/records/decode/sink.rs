@@ -157,6 +157,10 @@ impl<'s> FieldOutput<'s> {
         self.muted
     }
 
+    pub fn levels_left(&self) -> usize {
+        MAX_DEPTH - self.depth
+    }
+
     /// See [`FieldSink::note`].
     pub fn note(&mut self, note: ValueNote<'_>) -> bool {
         self.muted || self.sink.note(note)

@@ -7,6 +7,7 @@ use base64::prelude::BASE64_STANDARD;
 use klar_model::PathStep;
 
 use super::FilterVerdict;
+use super::comparison::compare_field;
 use super::compile::{BinaryOperator, ExpressionNode, RecordVariable};
 use super::functions::{LoopKind, ScalarFunction};
 use super::value::{
@@ -19,8 +20,8 @@ use crate::sink::{ContainerKind, FieldError, FieldScalar, FieldSink};
 use crate::{RecordInput, time};
 
 /// A step is an operator, a visited element, or [`BYTES_PER_STEP`] bytes of a value.
-const MAX_STEPS: usize = 1_000_000;
-const BYTES_PER_STEP: usize = 64;
+pub const MAX_STEPS: usize = 1_000_000;
+pub const BYTES_PER_STEP: usize = 64;
 /// What a call or a calculation costs, because it allocates.
 const STEPS_PER_CALL: usize = 10;
 /// A quotient of decimals is calculated to a hundred digits.
@@ -98,7 +99,10 @@ impl<'a> ExpressionEvaluator<'a> {
     }
 
     fn test(&mut self, node: &'a ExpressionNode) -> EvaluationResult<bool> {
-        self.value(node)?.boolean()
+        match compare_field(node, self.variables) {
+            Some((result, steps)) => self.spend(steps).map(|()| result),
+            None => self.value(node)?.boolean(),
+        }
     }
 
     fn value(&mut self, node: &'a ExpressionNode) -> ValueResult<'a> {

@@ -3,11 +3,13 @@
 //! The `cel` crate parses expressions and supplies their conversions and date functions. The operators are evaluated
 //! here, because its interpreter has no exact decimals and no limit on work, and allocates for every comparison.
 
+mod comparison;
 mod compile;
 mod editing;
 mod evaluate;
 mod functions;
 mod lexer;
+mod prefilter;
 mod search;
 mod syntax;
 mod value;
@@ -23,6 +25,7 @@ use crate::sink::{ContainerKind, FieldScalar, FieldSink, ValueNote};
 use crate::{RecordInput, SchemaNeeded};
 use compile::CompiledExpression;
 use evaluate::RecordVariables;
+use prefilter::JsonPrefilter;
 use search::TextPattern;
 
 pub use editing::{
@@ -89,7 +92,7 @@ enum RecordTest {
         scope: SearchScope,
         decodes: bool,
     },
-    Expression(RecordExpression),
+    Expression(RecordExpression, Option<JsonPrefilter>),
 }
 
 /// A CEL expression over a record, prepared once for many records. Unlike a filter's, its value may have any type.
@@ -135,7 +138,11 @@ impl RecordFilter {
         };
         let test = match (kind, split_regex(text)) {
             (FilterKind::Everything, _) => RecordTest::Always,
-            (FilterKind::Expression, _) => RecordTest::Expression(RecordExpression::parse(text)?),
+            (FilterKind::Expression, _) => {
+                let expression = RecordExpression::parse(text)?;
+                let prefilter = JsonPrefilter::new(&expression.0.root, text.len());
+                RecordTest::Expression(expression, prefilter)
+            }
             (_, Some((pattern, ignores_case))) => {
                 let start = text.len() - text.trim_start().len() + 1;
                 let regex = search::build_regex(pattern, ignores_case);
@@ -170,7 +177,7 @@ impl RecordFilter {
     /// The fields that an expression reads.
     pub fn fields(&self) -> &[FieldPath] {
         match &self.test {
-            RecordTest::Expression(expression) => &expression.0.fields,
+            RecordTest::Expression(expression, _) => &expression.0.fields,
             _ => &[],
         }
     }
@@ -199,7 +206,14 @@ impl RecordFilter {
                 let recognizer = decodes.then_some(recognizer);
                 pattern.search_record(record, *scope, recognizer, self.kind)
             }
-            RecordTest::Expression(RecordExpression(expression)) => {
+            RecordTest::Expression(RecordExpression(expression), prefilter) => {
+                if let Some(prefilter) = prefilter
+                    && let Some(value) = recognizer.recognize(record, RecordPart::Value)?
+                    && prefilter.rules_out(&value)
+                {
+                    return Ok(FilterVerdict::NoMatch);
+                }
+
                 let variables = buffers.load(expression, record, recognizer)?;
                 Ok(evaluate::verdict(&expression.root, &variables))
             }

@@ -5,6 +5,7 @@
 mod avro;
 mod expressions;
 mod field_kinds;
+mod filter_shortcuts;
 mod filters;
 mod fixture;
 mod json_schema;
