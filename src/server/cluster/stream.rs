@@ -15,7 +15,7 @@ use klar_model::{
 };
 use klar_os::LocalStream;
 use klar_source::attached::protocol::{
-    KLAR_VERSION, MAX_MESSAGE_BYTES, StreamGreeting, ViewerMessage,
+    KLAR_VERSION, MAX_MESSAGE_BYTES, STREAM_FORMAT, StreamGreeting, ViewerMessage,
 };
 use klar_source::recording::SnapshotStreamWriter;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, ReadHalf, Take, WriteHalf};
@@ -73,6 +73,7 @@ impl AttachedViewers {
         self.viewers.borrow_mut().insert(viewer, Some(input_sender));
         let greeting = StreamGreeting::Attached {
             version: KLAR_VERSION.into(),
+            format: STREAM_FORMAT,
             viewer,
             has_other_windows: self.has_own_window || others > 0,
         };

@@ -9,7 +9,10 @@ use klar_model::{
 };
 use serde::{Deserialize, Serialize};
 
-/// Both sides must have this version, because the window relies on every command and field that it knows.
+/// Both sides must have this format, because the window relies on every command and field that it knows. Raise it with
+/// any change to messages, commands or snapshots that the other side would refuse or misread.
+pub const STREAM_FORMAT: u32 = 1;
+/// Named in the message about another format.
 pub const KLAR_VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The longest [`ViewerMessage`]. JSON needs up to four bytes for each byte of a record.
 pub const MAX_MESSAGE_BYTES: usize = 4 * klar_model::MAX_LISTED_BYTES + 1024 * 1024;
@@ -30,6 +33,9 @@ pub enum StreamRequest {
 pub enum StreamGreeting {
     Attached {
         version: String,
+        /// klar 0.1.0 sends none, and its builds differ in their commands.
+        #[serde(default)]
+        format: u32,
         viewer: u64,
         has_other_windows: bool,
     },
@@ -100,5 +106,33 @@ impl From<StreamedFocus> for SnapshotFocus {
             counters: focus.counters,
             files: focus.files,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_model::EventKind;
+    use serde::de::DeserializeOwned;
+
+    use super::*;
+
+    /// Serde's error for an unknown variant lists the known ones.
+    fn count_variants<T: DeserializeOwned>(unknown: &str) -> usize {
+        let error = serde_json::from_str::<T>(unknown).err().unwrap();
+        error.to_string().split("`, `").count()
+    }
+
+    #[test]
+    fn a_new_message_command_or_event_needs_a_new_format() {
+        let counts = [
+            count_variants::<ViewerMessage>(r#""?""#),
+            count_variants::<Command>(r#"{"command":"?"}"#),
+            count_variants::<EventKind>(r#"{"kind":"?"}"#),
+        ];
+        assert_eq!(
+            (STREAM_FORMAT, counts),
+            (1, [4, 87, 65]),
+            "raise STREAM_FORMAT together with these counts"
+        );
     }
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use klar_model::{ClusterSnapshot, FailureKind, one_line};
 use tokio::sync::watch;
 
-use super::protocol::{KLAR_VERSION, StreamGreeting};
+use super::protocol::{KLAR_VERSION, STREAM_FORMAT, StreamGreeting};
 use crate::recording::{RecordingError, SnapshotStreamReader};
 
 const MAX_GREETING_BYTES: u64 = 4_096;
@@ -43,7 +43,7 @@ impl DetachReason {
 
     fn other_version(theirs: &str) -> DetachReason {
         let details = format!(
-            "It runs {theirs}, and this window is klar {KLAR_VERSION}. Use the same version for both, or open the outside view with --connect."
+            "It runs {theirs}, and this window is klar {KLAR_VERSION} (stream format {STREAM_FORMAT}). Use the same version for both, or open the outside view with --connect."
         );
         DetachReason::new("The cluster runs another version of klar", &details)
     }
@@ -90,8 +90,11 @@ pub fn read_snapshots(
 
 fn check_greeting(line: &[u8]) -> Result<bool, DetachReason> {
     match serde_json::from_slice(line) {
-        Ok(StreamGreeting::Attached { version, .. }) if version != KLAR_VERSION => {
-            Err(DetachReason::other_version(&format!("klar {version}")))
+        Ok(StreamGreeting::Attached {
+            version, format, ..
+        }) if format != STREAM_FORMAT => {
+            let theirs = format!("klar {version} (stream format {format})");
+            Err(DetachReason::other_version(&theirs))
         }
         Ok(StreamGreeting::Attached {
             has_other_windows, ..
@@ -177,25 +180,34 @@ impl Drop for RelayProcess {
 mod tests {
     use super::*;
 
+    fn greeting(version: &str, format: u32) -> String {
+        format!(
+            r#"{{"attached":{{"version":"{version}","format":{format},"viewer":1,"has_other_windows":false}}}}"#
+        )
+    }
+
     #[test]
-    fn output_that_is_not_a_stream_of_this_version_is_explained() {
-        let greeting = |version| {
-            format!(
-                r#"{{"attached":{{"version":"{version}","viewer":1,"has_other_windows":false}}}}"#
-            )
-        };
+    fn another_version_with_the_same_format_is_accepted() {
+        let line = greeting("99.0.0", STREAM_FORMAT);
+        assert_eq!(check_greeting(line.as_bytes()), Ok(false));
+    }
+
+    #[test]
+    fn output_that_is_not_a_stream_of_this_format_is_explained() {
+        let unnumbered = r#"{"attached":{"version":"0.1.0","viewer":1,"has_other_windows":false}}"#;
         let name = FailureKind::NotUnderstood.name();
         let released = format!(r#"{{"failed":{{"name":"{name}","what":"","what_to_do":""}}}}"#);
         for (output, expected) in [
-            (greeting("99.0.0"), "It runs klar 99.0.0"),
+            (greeting(KLAR_VERSION, 999), "(stream format 999), and"),
+            (unnumbered.into(), "It runs klar 0.1.0"),
             (released, "an earlier klar"),
             ("Welcome\x1b[2J".repeat(10_000), "it printed: Welcome"),
             (
-                greeting(KLAR_VERSION) + "\nsomething else",
+                greeting(KLAR_VERSION, STREAM_FORMAT) + "\nsomething else",
                 "not a klar recording",
             ),
             (
-                greeting(KLAR_VERSION) + "\nklar rec\x01\0\0\0not zstd",
+                greeting(KLAR_VERSION, STREAM_FORMAT) + "\nklar rec\x01\0\0\0not zstd",
                 "damaged",
             ),
         ] {
