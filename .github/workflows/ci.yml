@@ -19,6 +19,9 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/rust
+      - uses: actions/setup-node@v6
+        with:
+          node-version: ^20.20
       - run: .ci/run
 
   # These run what a user types. Only `.ci/run` denies warnings, so a new lint fails none of them.

@@ -33,6 +33,11 @@ jobs:
       - run: chown -R root .
       - name: Install the libraries of a desktop
         run: .ci/packages libx11-xcb1 libxcursor1 libxi6 libxkbcommon-x11-0 libgl1 libegl1 libgl1-mesa-dri
+      # Debian 12 has Node 18. This is the oldest that the Node fixture supports.
+      - uses: actions/setup-node@v6
+        if: contains(matrix.packages, 'node')
+        with:
+          node-version: ^20.20
       - run: make dist ARGS='${{ matrix.packages }}'
       - uses: actions/upload-artifact@v6
         with:
@@ -48,7 +53,7 @@ jobs:
       - uses: ./.github/actions/rust
       - name: Install the tools of dist/
         run: |
-          brew install bash coreutils findutils gnu-tar kcat
+          brew install bash coreutils findutils gnu-tar kcat librsvg
           for tools in coreutils findutils gnu-tar; do
             echo "$(brew --prefix "$tools")/libexec/gnubin" >>"$GITHUB_PATH"
           done
