@@ -45,12 +45,10 @@ fn the_connections_of_a_client_are_one_application_that_stays_after_it_ends() {
     let id = "client:cluster-test";
     let expected = json!([[id, "read", "orders", 3], [id, "write", "orders", 3]]);
     graph_where(&klar, "both edges", |graph| edges(graph) == expected);
-    if cfg!(target_os = "linux") {
-        graph_where(&klar, "the process is found", |graph| {
-            let ids = graph["applications"][0]["process_ids"].as_array().unwrap();
-            ids.contains(&json!(std::process::id()))
-        });
-    }
+    graph_where(&klar, "the process is found", |graph| {
+        let ids = graph["applications"][0]["process_ids"].as_array().unwrap();
+        ids.contains(&json!(std::process::id()))
+    });
     let text = klar.ctl_ok(&["flow"]);
     assert!(text.starts_with("application\tcluster-test\t"), "{text}");
     assert!(text.contains("\n  writes\torders\t"), "{text}");

@@ -617,9 +617,6 @@ fn text(record: &RecordView<'_>) -> String {
     format!("{} {timestamp_ms} {key:?} {value:?} {headers:?}", offset.0)
 }
 
-/// Whether klar finds the process behind a connection on this system.
-const FINDS_PROCESSES: bool = cfg!(target_os = "linux");
-
 /// A command of an earlier release.
 #[derive(Deserialize)]
 struct ReleasedCommand {
@@ -705,7 +702,6 @@ impl ReleasedCommand {
         }
         let gone: Vec<&String> = fields
             .iter()
-            .filter(|field| FINDS_PROCESSES || !field.contains(".contact.process"))
             .filter(|field| !printed.contains(*field))
             .collect();
         if gone.is_empty() {
@@ -775,12 +771,12 @@ fn run_short_lived_application(klar: &Klar) {
         }]),
         ..OffsetFetchRequest::default()
     };
-    let mut expected = vec![
+    let expected = [
         "/activity/produced/0",
         "/activity/groups/0",
         "/reads/fresh_starts/0",
+        "/process/id",
     ];
-    expected.extend(FINDS_PROCESSES.then_some("/process/id"));
 
     let addresses = klar.ready.bootstrap.split(',');
     let mut clients: Vec<_> = addresses

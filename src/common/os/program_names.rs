@@ -21,14 +21,24 @@ const INTERPRETERS: &[(&str, &str)] = &[
     ("dotnet", ".NET"),
 ];
 
-/// Programs that open connections for other programs.
+/// Programs that open connections for other programs, such as those in containers and virtual machines.
 const PROXIES: &[&str] = &[
+    "com.docker.backend",
+    "com.docker.vpnkit",
     "docker-proxy",
     "envoy",
+    "gvproxy",
     "haproxy",
+    "host-switch",
     "kubectl",
+    "limactl",
     "nginx",
+    "orbstack helper",
     "pasta",
+    "plink",
+    "putty",
+    "qemu-system-aarch64",
+    "qemu-system-x86_64",
     "rootlesskit",
     "rootlessport",
     "slirp4netns",
@@ -37,7 +47,11 @@ const PROXIES: &[&str] = &[
     "sshd",
     "sshd-session",
     "stunnel",
+    "svchost",
     "toxiproxy-server",
+    "vpnkit",
+    "wslhost",
+    "wslrelay",
 ];
 
 /// The options of these interpreters whose value is the next argument.
@@ -79,7 +93,14 @@ pub struct ProgramName {
 }
 
 pub(crate) fn is_proxy(executable: &str) -> bool {
-    PROXIES.contains(&executable)
+    PROXIES.contains(&without_exe(executable).to_ascii_lowercase().as_str())
+}
+
+fn without_exe(file: &str) -> &str {
+    match file.rsplit_once('.') {
+        Some((stem, extension)) if extension.eq_ignore_ascii_case("exe") => stem,
+        _ => file,
+    }
 }
 
 /// How a process was started.
@@ -92,9 +113,12 @@ pub(crate) struct ProcessCommand<'a> {
 
 impl ProcessCommand<'_> {
     pub fn program_name(&self) -> ProgramName {
-        let executable = self.executable;
+        let executable = without_exe(self.executable);
         let unversioned = executable.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
-        let (name, language) = match INTERPRETERS.iter().find(|(name, _)| *name == unversioned) {
+        // macOS has `Python`, and Windows has `pythonw` and `javaw`, which open no console.
+        let plain = unversioned.trim_end_matches('w').to_ascii_lowercase();
+
+        let (name, language) = match INTERPRETERS.iter().find(|(name, _)| *name == plain) {
             Some((interpreter, language)) => {
                 let script = self.first_operand(*language == "Java");
                 (
@@ -130,8 +154,9 @@ impl ProcessCommand<'_> {
             }
         };
 
-        let own_name = name.rsplit('/').next()?;
-        if !is_among(LAUNCHERS, own_name) && !operand.contains("node_modules/") {
+        let own_name = without_exe(name.rsplit('/').next()?);
+        let is_package = Path::new(operand).iter().any(|part| part == "node_modules");
+        if !is_among(LAUNCHERS, own_name) && !is_package {
             return Some(name);
         }
         let launched = self
@@ -157,8 +182,8 @@ impl ProcessCommand<'_> {
         let mut pairs = self.arguments.windows(2);
         let option = pairs
             .find(|pair| is_spring && matches!(pair[0], "-cp" | "-classpath" | "--class-path"))?;
-        let entry = option[1].split(':').next()?;
-        self.file_name(entry)
+        let entry = std::env::split_paths(option[1]).next()?;
+        self.file_name(entry.to_str()?)
             .or_else(|| Some(in_folder(&self.working_dir.join(entry), launcher)))
     }
 
@@ -167,7 +192,10 @@ impl ProcessCommand<'_> {
         let previous = std::iter::once(&"").chain(arguments);
         previous.zip(arguments).find_map(|(previous, argument)| {
             let (option, value) = argument.split_once('=').unwrap_or((previous, argument));
-            let target = value.split(':').next()?;
+            // The colon of a Windows drive is part of the path.
+            let mut colons = value.match_indices(':').map(|(at, _)| at);
+            let end = colons.find(|at| !value[at + 1..].starts_with(['\\', '/']));
+            let target = &value[..end.unwrap_or(value.len())];
             if target.is_empty()
                 || matches!(option, "-c" | "--config")
                 || OPTIONS_WITH_VALUE.contains(&option)
@@ -252,7 +280,8 @@ mod tests {
     fn name_of(line: &str) -> ProgramName {
         let files = "shop.py dist/index.js target/order-service-0.1-SNAPSHOT.jar key.pem app/main.py conf.py \
             /usr/bin/uvicorn /usr/bin/celery mail/__init__.py target/quarkus-app/quarkus-run.jar \
-            app/build/libs/app-1.0.jar node_modules/ts-node/dist/bin.js src/main.ts billing/pom.xml";
+            app/build/libs/app-1.0.jar node_modules/ts-node/dist/bin.js src/main.ts billing/pom.xml \
+            Scripts/uvicorn.exe C:/mail/send.py";
         let (words, working_dir) = (Vec::from_iter(line.split(' ')), Path::new("/srv/web"));
         let command = ProcessCommand {
             executable: words[0],
@@ -289,6 +318,25 @@ mod tests {
             ("main hunter2", "web/main"),
         ] {
             assert_eq!(name_of(line).name, name, "{line}");
+        }
+    }
+
+    #[test]
+    fn executables_of_macos_and_windows_are_recognised() {
+        for (line, name) in [
+            ("Python shop.py", "shop.py"),
+            ("pythonw.EXE -c hunter2", "python"),
+            ("python.exe Scripts/uvicorn.exe shop:app", "shop.py"),
+            ("python.exe -m pytest C:/mail/send.py::test", "send.py"),
+            ("javaw.exe com.acme.Billing", "Billing"),
+            ("main.exe", "web/main"),
+            ("Acme.Billing.exe", "Acme.Billing"),
+        ] {
+            assert_eq!(name_of(line).name, name, "{line}");
+        }
+
+        for proxy in ["ssh.exe", "com.docker.backend", "OrbStack Helper"] {
+            assert!(is_proxy(proxy), "{proxy}");
         }
     }
 

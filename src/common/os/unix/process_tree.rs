@@ -12,7 +12,7 @@ use rustix::process::{
     waitid,
 };
 
-use crate::socket_owners::{has_tcp_listener, process_dir, process_ids};
+use crate::socket_owners::procfs::{has_tcp_listener, process_dir, process_ids};
 
 /// Descendants inherit this variable, which identifies those that leave the process group.
 const MARKER_VARIABLE: &str = "KLAR_PROCESS_TREE";

@@ -1,0 +1,106 @@
+//! The owners of sockets on Linux: the socket tables have a connection's inode, and a process's descriptors link to it.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{BufRead as _, BufReader, Read as _};
+
+use super::procfs::{parse_row, process_dir, process_ids, socket_inode};
+use super::{MAX_ANCESTORS, ProcessDetails, SocketEnds};
+
+/// A class path can be long, and the main class comes after it.
+const MAX_COMMAND_LINE_BYTES: u64 = 256 * 1024;
+
+pub fn connections_by_process(
+    connections: BTreeMap<SocketEnds, usize>,
+) -> BTreeMap<u32, Vec<usize>> {
+    let mut wanted = socket_inodes(connections);
+    let mut owned: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
+    let process_ids = if wanted.is_empty() {
+        Vec::new()
+    } else {
+        process_ids()
+    };
+
+    // A new connection usually belongs to a new process.
+    for id in process_ids.into_iter().rev() {
+        let descriptors = fs::read_dir(process_dir(id).join("fd"));
+        for descriptor in descriptors.into_iter().flatten().flatten() {
+            let path = descriptor.path();
+            if let Some(inode) = socket_inode(&path)
+                && let Some(index) = wanted.remove(&inode)
+            {
+                let owner = first_owner(id, &descriptor.file_name(), inode);
+                owned.entry(owner).or_default().push(index);
+            }
+        }
+        if wanted.is_empty() {
+            break;
+        }
+    }
+    owned
+}
+
+/// Maps the inode of each client socket to its connection's index.
+fn socket_inodes(mut wanted: BTreeMap<SocketEnds, usize>) -> BTreeMap<u64, usize> {
+    let mut inodes = BTreeMap::new();
+    // A table can skip a row if sockets close while it is read, so what is missing gets a second reading.
+    for table in ["/proc/net/tcp", "/proc/net/tcp6"].repeat(2) {
+        if wanted.is_empty() {
+            break;
+        }
+        let rows = fs::File::open(table).map(|file| BufReader::new(file).lines());
+        for row in rows.into_iter().flatten().map_while(Result::ok) {
+            if let Some((ends, inode)) = parse_row(&row)
+                && let Some(index) = wanted.remove(&ends)
+            {
+                inodes.insert(inode, index);
+            }
+            if wanted.is_empty() {
+                break;
+            }
+        }
+    }
+    // A closed socket stays in the table without an inode.
+    inodes.remove(&0);
+    inodes
+}
+
+/// A forked child has the sockets of its parent, which is the one that uses them.
+fn first_owner(mut id: u32, descriptor: &std::ffi::OsStr, inode: u64) -> u32 {
+    let has_socket =
+        |id: &u32| socket_inode(&process_dir(*id).join("fd").join(descriptor)) == Some(inode);
+    for _ in 0..MAX_ANCESTORS {
+        match parent_id(id).filter(has_socket) {
+            Some(parent) => id = parent,
+            None => break,
+        }
+    }
+    id
+}
+
+pub fn parent_id(id: u32) -> Option<u32> {
+    let stat = fs::read_to_string(process_dir(id).join("stat")).ok()?;
+    // The name before the state may contain spaces and parentheses.
+    let (_, fields) = stat.rsplit_once(')')?;
+    fields.split_ascii_whitespace().nth(1)?.parse().ok()
+}
+
+pub fn process_details(id: u32) -> Option<ProcessDetails> {
+    let dir = process_dir(id);
+    let mut line = Vec::new();
+    let file = fs::File::open(dir.join("cmdline")).ok()?;
+    file.take(MAX_COMMAND_LINE_BYTES)
+        .read_to_end(&mut line)
+        .ok()?;
+    let line = String::from_utf8_lossy(&line);
+
+    Some(ProcessDetails {
+        executable: fs::read_link(dir.join("exe")).ok()?,
+        arguments: line
+            .split_terminator('\0')
+            .skip(1)
+            .map(str::to_owned)
+            .collect(),
+        working_dir: fs::read_link(dir.join("cwd")).unwrap_or_default(),
+    })
+}

@@ -1,0 +1,138 @@
+//! Finds the processes on this machine that own the client ends of TCP connections.
+//!
+//! A system reports the processes of the same user, and Linux only those in the same network namespace. One call reads
+//! all sockets, however many connections it looks for. That takes milliseconds, so it must not run on a thread that
+//! serves requests.
+
+#[cfg(not(any(windows, target_os = "macos")))]
+mod linux;
+#[cfg(any(windows, target_os = "macos"))]
+mod macos_windows;
+#[cfg(unix)]
+pub(crate) mod procfs;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+#[cfg(not(any(windows, target_os = "macos")))]
+use linux as system;
+#[cfg(any(windows, target_os = "macos"))]
+use macos_windows as system;
+
+use crate::program_names::{ProcessCommand, ProgramName, is_proxy};
+
+/// How far a socket is followed from a child to the ancestor from which it was inherited.
+const MAX_ANCESTORS: usize = 8;
+
+/// A TCP connection's client address and server address.
+pub type SocketEnds = (SocketAddr, SocketAddr);
+
+/// A process, and the connections that it owns as indexes into those that were asked for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SocketOwner {
+    pub process_id: u32,
+    pub program: ProgramName,
+    pub connections: Vec<usize>,
+}
+
+struct ProcessDetails {
+    executable: PathBuf,
+    /// The command line after its first word.
+    arguments: Vec<String>,
+    working_dir: PathBuf,
+}
+
+/// The owners of these connections, as far as the system reports them. Proxies are left out, because they act for others.
+pub fn socket_owners(connections: &[SocketEnds]) -> Vec<SocketOwner> {
+    let local: BTreeMap<SocketEnds, usize> = (connections.iter().enumerate())
+        .map(|(index, (client, server))| ((canonical(*client), canonical(*server)), index))
+        .filter(|((client, server), _)| client.ip().is_loopback() || client.ip() == server.ip())
+        .collect();
+    if local.is_empty() {
+        return Vec::new();
+    }
+
+    let describe = |(process_id, connections)| {
+        Some(SocketOwner {
+            process_id,
+            program: program_of(process_id, MAX_ANCESTORS)?,
+            connections,
+        })
+    };
+    let owned = system::connections_by_process(local);
+    owned.into_iter().filter_map(describe).collect()
+}
+
+/// An IPv6 socket shows an IPv4 address as a mapped one.
+fn canonical(address: SocketAddr) -> SocketAddr {
+    SocketAddr::new(address.ip().to_canonical(), address.port())
+}
+
+fn program_of(id: u32, ancestors: usize) -> Option<ProgramName> {
+    let process = system::process_details(id)?;
+    let executable = process.executable.file_name()?.to_string_lossy();
+    let executable = executable.trim_end_matches(" (deleted)");
+    if is_proxy(executable) {
+        return None;
+    }
+    let arguments: Vec<&str> = process.arguments.iter().map(String::as_str).collect();
+
+    // Python's worker processes, such as those of `uvicorn --reload`, run their parent's program.
+    if ancestors > 0
+        && arguments.contains(&"--multiprocessing-fork")
+        && let Some(parent) =
+            system::parent_id(id).and_then(|parent| program_of(parent, ancestors - 1))
+        && parent.language == "Python"
+    {
+        return Some(parent);
+    }
+
+    let command = ProcessCommand {
+        executable,
+        arguments: &arguments,
+        working_dir: &process.working_dir,
+        is_file: &Path::is_file,
+    };
+    Some(command.program_name())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+    use std::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    #[test]
+    fn connections_of_this_process_are_found_and_unknown_ones_are_not() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let server = listener.local_addr().unwrap();
+        let clients = [(); 2].map(|()| TcpStream::connect(server).unwrap());
+        // Wine reports a socket's owner only once it has been used.
+        for mut client in &clients {
+            client.write_all(b"request").unwrap();
+        }
+
+        let [first, second] = [0, 1].map(|index| (clients[index].local_addr().unwrap(), server));
+        let unused = SocketAddr::new(server.ip(), 1);
+        let mut owners = socket_owners(&[first, (unused, server), second]);
+        assert_eq!(owners.len(), 1);
+        owners[0].connections.sort_unstable();
+        assert_eq!(owners[0].process_id, std::process::id());
+        assert_eq!(owners[0].connections, [0, 2]);
+        let executable = std::env::current_exe().unwrap();
+        assert_eq!(executable.file_stem().unwrap(), &*owners[0].program.name);
+    }
+
+    #[test]
+    fn arguments_and_working_directory_of_a_process_are_read() {
+        let process = system::process_details(std::process::id()).unwrap();
+        assert_eq!(process.working_dir, std::env::current_dir().unwrap());
+
+        // Wine 8 does not report command lines.
+        if std::env::var_os("WINEPREFIX").is_none() {
+            assert_eq!(process.arguments, Vec::from_iter(std::env::args().skip(1)));
+        }
+    }
+}
