@@ -242,7 +242,7 @@ fn produce(
             }
         }
         Some(file) if file.as_os_str() == "-" => {
-            let received = SpooledStdin::new().map_err(buffer_error)?;
+            let received = SpooledStdin::new(dir).map_err(buffer_error)?;
             import(dir, &received.file(), arguments, subjects)
         }
         Some(file) => import(dir, &absolute(file)?, arguments, subjects),
@@ -250,7 +250,11 @@ fn produce(
 }
 
 fn buffer_error(error: io::Error) -> CtlError {
-    CtlError::Usage(format!("cannot buffer standard input: {error}"))
+    let dir = std::env::temp_dir();
+    CtlError::Usage(format!(
+        "cannot copy standard input to {}: {error}",
+        dir.display()
+    ))
 }
 
 impl ProduceArguments {
@@ -376,7 +380,8 @@ impl FileParsingArguments {
     fn sample(&self, file: &Path) -> Result<FormatSample, CtlError> {
         let shown = file.file_name().unwrap_or_default().to_string_lossy();
         let failed = |why: String| CtlError::Usage(format!("{shown}: {why}"));
-        let file = SampledFile::open(file).map_err(|error| failed(error.to_string()))?;
+        let file = SampledFile::open(file)
+            .map_err(|error| CtlError::Usage(format!("{}: {error}", file.display())))?;
         let sample = self
             .options()
             .sample(&shown, &file.beginning, file.is_whole);
@@ -436,18 +441,23 @@ struct SpooledStdin {
 }
 
 impl SpooledStdin {
-    fn empty() -> io::Result<SpooledStdin> {
+    /// Creates the file, which the klar that runs on `data_dir` may read.
+    fn empty(data_dir: &Path) -> io::Result<(SpooledStdin, File)> {
         // Other users can write to the system's temporary directory, so the name must be unpredictable.
         let unique = RandomState::new().build_hasher().finish();
         let name = format!("klar-input-{}-{unique:016x}", std::process::id());
         let dir = std::env::temp_dir().join(name);
         make_private_dir(&dir)?;
-        Ok(SpooledStdin { dir })
+        let spool = SpooledStdin { dir };
+
+        let file = File::create_new(spool.file())?;
+        let socket = klar_cluster::control::socket_path(data_dir);
+        klar_os::share_with_listener(&spool.file(), &socket)?;
+        Ok((spool, file))
     }
 
-    fn new() -> io::Result<SpooledStdin> {
-        let received = SpooledStdin::empty()?;
-        let mut file = File::create_new(received.file())?;
+    fn new(data_dir: &Path) -> io::Result<SpooledStdin> {
+        let (received, mut file) = SpooledStdin::empty(data_dir)?;
         io::copy(&mut io::stdin().lock(), &mut file)?;
         Ok(received)
     }

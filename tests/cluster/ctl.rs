@@ -204,6 +204,36 @@ fn socket_is_private_and_works_below_a_long_path() {
 }
 
 #[test]
+fn ctl_works_where_the_data_directory_takes_no_socket() {
+    let dir = fresh_dir();
+    std::fs::create_dir(dir.path().join("ctl.sock")).unwrap();
+    let mut klar = Klar::on(dir.path());
+    assert!(klar.snapshot()["cluster_id"].is_string());
+
+    let path_file = dir.path().join("ctl.path");
+    let socket = std::fs::read_to_string(&path_file).unwrap();
+    klar.ctl_ok(&["stop"]);
+    assert_eq!(klar.wait().code(), Some(0));
+    assert!(!path_file.exists() && std::fs::metadata(socket).is_err());
+}
+
+#[test]
+fn a_file_that_prevents_the_start_is_named() {
+    for name in [".ephemeral", "ctl.path"] {
+        let dir = fresh_dir();
+        for obstacle in ["ctl.sock", name] {
+            std::fs::create_dir(dir.path().join(obstacle)).unwrap();
+        }
+
+        let mut serve = command();
+        serve.args(["serve", "--brokers=1", "--port=0", "--exit-on-stdin-close"]);
+        let output = serve.arg("--data-dir").arg(dir.path()).output().unwrap();
+        let error = String::from_utf8(output.stderr).unwrap();
+        assert!(!output.status.success() && error.contains(name), "{error}");
+    }
+}
+
+#[test]
 fn invalid_request_gets_an_error_and_does_no_harm() {
     let dir = fresh_dir();
     let klar = Klar::on(dir.path());

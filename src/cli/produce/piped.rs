@@ -3,7 +3,7 @@
 //!
 //! The lines that have arrived are sent as one import, while the next ones are read. Memory use is bounded.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, BufRead as _, BufReader, BufWriter, IsTerminal as _, Read as _, Write as _};
 use std::path::Path;
 use std::sync::mpsc::{self, Receiver};
@@ -177,8 +177,8 @@ impl PipedLineSender<'_> {
         first: LineChunk,
         chunks: &Receiver<LineChunk>,
     ) -> Result<(), CtlError> {
-        let spool = SpooledStdin::empty().map_err(buffer_error)?;
-        let mut file = BufWriter::new(File::create_new(spool.file()).map_err(buffer_error)?);
+        let (spool, file) = SpooledStdin::empty(self.dir).map_err(buffer_error)?;
+        let mut file = BufWriter::new(file);
         let mut writer = RecordWriter::new(FileFormat::Lines, ',');
         let (started, mut lines, mut records) = (Instant::now(), 0, 0);
         let more = std::iter::from_fn(|| match self.arguments.transactional_id {

@@ -29,7 +29,8 @@ pub use this::files::{
     retry_if_busy, sync_path, verbatim_path, volume, write_all_at,
 };
 pub use this::local::{
-    LocalAcceptor, LocalClient, LocalListener, LocalStream, connect, local_path,
+    LocalAcceptor, LocalClient, LocalListener, LocalStream, connect, local_paths,
+    share_with_listener,
 };
 #[cfg(feature = "window")]
 pub use this::pointer::ScreenPointer;
@@ -41,7 +42,7 @@ pub use this::process::{
 pub use this::process_tree::{ProcessTree, program_command, shell_command};
 #[cfg(unix)]
 use unix as this;
-pub use user_files::{AtomicFile, open_regular, read_regular};
+pub use user_files::{AtomicFile, open_regular, read_regular, with_path};
 #[cfg(windows)]
 use windows as this;
 
@@ -130,7 +131,7 @@ mod tests {
     #[test]
     fn local_socket_accepts_one_client_after_another() {
         let dir = tempfile::tempdir().unwrap();
-        let path = local_path(&dir.path().join("socket"));
+        let path = local_paths(&dir.path().join("socket")).remove(0);
         let listener = LocalListener::bind(&path).unwrap();
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -159,8 +160,10 @@ mod tests {
                 stream.write_all(&[n; 1000]).await.unwrap();
             }
         });
-        asked.join().unwrap();
-        drop((acceptor, listener));
+        // A dropped pipe closes only while the runtime runs, and the client reads until then.
+        let joined = runtime.spawn_blocking(|| asked.join().unwrap());
+        runtime.block_on(joined).unwrap();
+        drop((acceptor, listener, runtime));
         assert_eq!(
             connect(&path).unwrap_err().kind(),
             std::io::ErrorKind::NotFound

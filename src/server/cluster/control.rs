@@ -14,7 +14,7 @@ use klar_model::{
     BrokerFiles, ClusterSnapshot, Command, CommandSuccess, ExportDecoding, ExportPlan, Failure,
     FailureKind, Isolation,
 };
-use klar_os::{LocalAcceptor, LocalListener, LocalStream, local_path};
+use klar_os::{LocalAcceptor, LocalListener, LocalStream, local_paths, with_path};
 use klar_source::attached::protocol::StreamRequest;
 use klar_source::recording::FailedTest;
 use serde::{Deserialize, Serialize};
@@ -34,8 +34,8 @@ pub use crate::link::STDIN_FILE_NAME;
 
 /// The socket's name in the data directory.
 pub const SOCKET: &str = "ctl.sock";
-/// The file that holds the socket's path when the socket cannot be in the data directory: the path may be too long, and
-/// on Windows the socket is not a file.
+/// The file that holds the socket's path when the socket cannot be in the data directory: the path may be too long, the
+/// folder may refuse sockets, and on Windows the socket is not a file.
 pub const SOCKET_PATH_FILE: &str = "ctl.path";
 const MAX_REQUEST_BYTES: u64 = 1024 * 1024;
 /// How long a client may take to send its request line.
@@ -113,11 +113,11 @@ impl ControlServer {
     /// Opens the socket for `dir`. This process holds the directory's lock, so an existing socket is stale.
     ///
     /// # Errors
-    /// The directory is not writable.
+    /// The directory is not writable, or neither it nor a temporary directory takes a socket.
     pub fn open(dir: &Path) -> io::Result<ControlServer> {
         let preferred = dir.join(SOCKET);
-        let path = local_path(&preferred);
-        let listener = LocalListener::bind(&path)?;
+        let (listener, path) = bind_first(local_paths(&preferred))?;
+
         let path_file = dir.join(SOCKET_PATH_FILE);
         if path == preferred {
             // Removes a stale path file, which a klar that was killed on another system may have left.
@@ -128,7 +128,8 @@ impl ControlServer {
                 path_file,
             });
         }
-        std::fs::write(&path_file, path.as_os_str().as_encoded_bytes())?;
+        std::fs::write(&path_file, path.as_os_str().as_encoded_bytes())
+            .map_err(with_path(&path_file))?;
         let path_file = Some(path_file);
         Ok(ControlServer {
             listener,
@@ -193,6 +194,26 @@ impl Drop for ControlServer {
             let _ = std::fs::remove_file(path_file);
         }
     }
+}
+
+/// Listens at the first of `paths` that takes a socket.
+fn bind_first(paths: Vec<PathBuf>) -> io::Result<(LocalListener, PathBuf)> {
+    let (mut kind, mut reasons) = (io::ErrorKind::Other, Vec::new());
+    for path in paths {
+        match LocalListener::bind(&path) {
+            Ok(listener) => return Ok((listener, path)),
+            Err(error) => {
+                kind = error.kind();
+                reasons.push(format!("{}: {error}", path.display()));
+            }
+        }
+    }
+
+    let reasons = reasons.join("; ");
+    Err(io::Error::new(
+        kind,
+        format!("cannot create the socket for `klar ctl`: {reasons}"),
+    ))
 }
 
 /// Returns the socket path of the klar that runs on `dir`.

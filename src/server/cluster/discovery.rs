@@ -9,7 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use klar_os::{make_private_dir, open_regular, owner, read_regular};
+use klar_os::{make_private_dir, open_regular, owner, read_regular, with_path};
 use serde::{Deserialize, Serialize};
 
 use crate::entropy;
@@ -53,7 +53,9 @@ impl DiscoveryEntry {
     /// Adds a cluster to the list. A failure is only logged, because the cluster works without an entry.
     pub(crate) fn register(data_dir: &Path, bootstrap: &str) -> Option<DiscoveryEntry> {
         private_dir(&parent_dir())
-            .and_then(|dir| DiscoveryEntry::create(&dir, data_dir, bootstrap))
+            .and_then(|dir| {
+                DiscoveryEntry::create(&dir, data_dir, bootstrap).map_err(with_path(&dir))
+            })
             .inspect_err(|error| tracing::info!("`klar attach` cannot list this cluster: {error}"))
             .ok()
     }
@@ -104,11 +106,11 @@ fn parent_dir() -> PathBuf {
 fn private_dir(parent: &Path) -> io::Result<PathBuf> {
     let create = |dir: &Path| {
         let metadata = make_private_dir(dir).and_then(|()| fs::symlink_metadata(dir));
-        metadata.map_err(|error| io::Error::other(format!("{}: {error}", dir.display())))
+        metadata.map_err(with_path(dir))
     };
     let probe = parent.join(format!(".klar-{:016x}", entropy::random_u64()));
     let expected = create(&probe)?;
-    fs::remove_dir(&probe)?;
+    fs::remove_dir(&probe).map_err(with_path(&probe))?;
     let dir = parent.join(format!("klar-running-{}", owner(&expected)));
     let found = create(&dir)?;
     let is_own = found.is_dir() && owner(&found) == owner(&expected);

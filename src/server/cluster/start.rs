@@ -516,7 +516,8 @@ impl LockedDataDir {
             }
         }
         // A path that does not depend on where the program was started.
-        locked_dir.dir = klar_os::absolute(&locked_dir.dir)?;
+        locked_dir.dir =
+            klar_os::absolute(&locked_dir.dir).map_err(klar_os::with_path(&locked_dir.dir))?;
         if ephemeral {
             ephemeral::mark(&locked_dir.dir)?;
             let own = locked_dir.dir.clone();

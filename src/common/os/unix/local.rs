@@ -1,7 +1,7 @@
 //! Local sockets that only their owner may open: Unix domain sockets.
 
 use std::io;
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -24,14 +24,36 @@ pub struct LocalListener {
 #[derive(Debug)]
 pub struct LocalAcceptor(tokio::net::UnixListener);
 
-/// Returns `preferred` if a socket can be created there, and otherwise a path in the temporary directory.
-pub fn local_path(preferred: &Path) -> PathBuf {
+/// The paths at which to try a socket, in order. `preferred` may be too long, or in a folder that refuses sockets, as
+/// those do that a host shares with a container or WSL. The same can be true of `TMPDIR`.
+pub fn local_paths(preferred: &Path) -> Vec<PathBuf> {
     static NEXT_FALLBACK: AtomicU32 = AtomicU32::new(0);
-    if preferred.as_os_str().len() <= MAX_PATH_BYTES {
-        return preferred.to_owned();
-    }
     let number = NEXT_FALLBACK.fetch_add(1, Ordering::Relaxed);
-    std::env::temp_dir().join(format!("klar-{}-{number}.sock", std::process::id()))
+    let name = format!("klar-{}-{number}.sock", std::process::id());
+
+    let mut paths = vec![
+        preferred.to_owned(),
+        std::env::temp_dir().join(&name),
+        Path::new("/tmp").join(&name),
+    ];
+    paths.retain(|path| path.as_os_str().len() <= MAX_PATH_BYTES);
+    paths.dedup();
+    paths
+}
+
+/// Lets the user who listens at `socket` read `file`, which is alone in a private directory. That is another user only
+/// if this one is root. The directory stays ours, so that the other user cannot replace the file.
+pub fn share_with_listener(file: &Path, socket: &Path) -> io::Result<()> {
+    let own = std::fs::metadata(file)?.uid();
+    // Connecting reports a missing socket.
+    let listener = std::fs::metadata(socket).map_or(own, |socket| socket.uid());
+    let Some(dir) = file.parent().filter(|_| own == 0 && listener != own) else {
+        return Ok(());
+    };
+
+    crate::restrict_to_owner(file)?;
+    std::os::unix::fs::chown(file, Some(listener), None)?;
+    std::fs::set_permissions(dir, std::fs::Permissions::from_mode(0o711))
 }
 
 /// Connects to the socket at `path`.
@@ -40,7 +62,7 @@ pub fn connect(path: &Path) -> io::Result<LocalClient> {
 }
 
 impl LocalListener {
-    /// Listens at a path from [`local_path`], replacing a stale socket. It binds under another name first, so that the
+    /// Listens at a path from [`local_paths`], replacing a stale socket. It binds under another name first, so that the
     /// socket never exists there with wider permissions.
     pub fn bind(path: &Path) -> io::Result<LocalListener> {
         let unfinished = path.with_extension("new");
@@ -50,12 +72,17 @@ impl LocalListener {
                 _ => {}
             }
         }
-        let listener = std::os::unix::net::UnixListener::bind(&unfinished)?;
-        listener.set_nonblocking(true)?;
-        std::fs::set_permissions(&unfinished, std::fs::Permissions::from_mode(0o600))?;
-        std::fs::rename(&unfinished, path)?;
-        let path = path.to_owned();
-        Ok(LocalListener { listener, path })
+
+        // If a later step fails, dropping this removes the unfinished socket.
+        let mut bound = LocalListener {
+            listener: std::os::unix::net::UnixListener::bind(&unfinished)?,
+            path: unfinished,
+        };
+        bound.listener.set_nonblocking(true)?;
+        crate::restrict_to_owner(&bound.path)?;
+        std::fs::rename(&bound.path, path)?;
+        bound.path = path.to_owned();
+        Ok(bound)
     }
 
     /// Starts accepting connections. Call it inside a runtime.
@@ -75,5 +102,34 @@ impl Drop for LocalListener {
 impl LocalAcceptor {
     pub async fn accept(&mut self) -> io::Result<LocalStream> {
         self.0.accept().await.map(|(stream, _)| stream)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_is_shared_only_with_another_user_who_listens() {
+        let home = tempfile::tempdir().unwrap();
+        let [dir, file, socket] =
+            ["spool", "spool/input", "socket"].map(|name| home.path().join(name));
+        crate::make_private_dir(&dir).unwrap();
+        std::fs::write(&file, b"").unwrap();
+        std::fs::write(&socket, b"").unwrap();
+        let access = |path: &Path| {
+            let metadata = path.metadata().unwrap();
+            (metadata.uid(), metadata.mode() & 0o777)
+        };
+
+        share_with_listener(&file, &socket).unwrap();
+        let (own, mode) = access(&dir);
+        assert_eq!((access(&file).0, mode), (own, 0o700));
+
+        // Only root can give a file away.
+        if own == 0 && std::os::unix::fs::chown(&socket, Some(4711), None).is_ok() {
+            share_with_listener(&file, &socket).unwrap();
+            assert_eq!([access(&dir), access(&file)], [(0, 0o711), (4711, 0o600)]);
+        }
     }
 }

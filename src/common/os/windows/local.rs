@@ -46,10 +46,15 @@ pub struct LocalAcceptor {
 }
 
 /// Named pipes are not in the file system, so the preferred path is ignored.
-pub fn local_path(_: &Path) -> PathBuf {
+pub fn local_paths(_: &Path) -> Vec<PathBuf> {
     static OPENED: AtomicU32 = AtomicU32::new(0);
     let number = OPENED.fetch_add(1, Ordering::Relaxed);
-    format!(r"\\.\pipe\klar-{}-{number}", std::process::id()).into()
+    vec![format!(r"\\.\pipe\klar-{}-{number}", std::process::id()).into()]
+}
+
+/// Only the listener's user can open its pipe.
+pub fn share_with_listener(_file: &Path, _socket: &Path) -> io::Result<()> {
+    Ok(())
 }
 
 /// The server may identify the client, but not impersonate it.

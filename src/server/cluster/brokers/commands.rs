@@ -422,7 +422,9 @@ impl BrokerSupervisor {
         let aside = |n: u32| self.config.dir.join(format!("removed-broker-{id}-{n}"));
         let aside = (1..).map(aside).find(|path| !path.exists());
         let moved = match (aside, dir.exists()) {
-            (Some(aside), true) => retry_if_busy(|| std::fs::rename(&dir, &aside)),
+            (Some(aside), true) => {
+                retry_if_busy(|| std::fs::rename(&dir, &aside)).map_err(klar_os::with_path(&dir))
+            }
             _ => Ok(()),
         };
         let saved = self.save_roster().map_err(|error| error.to_string());

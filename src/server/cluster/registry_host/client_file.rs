@@ -5,6 +5,7 @@
 use std::{fs, io};
 
 use klar_model::SecureClientFiles;
+use klar_os::with_path;
 
 /// Everything from this line on belongs to the registry.
 const MARKER: &str = "# The schema registry. klar adds these lines while it is on.\n";
@@ -19,7 +20,8 @@ impl RegistryClientSettings {
     pub fn add(files: &SecureClientFiles, url: &str) -> io::Result<RegistryClientSettings> {
         let file = files.java_properties.clone();
         let for_brokers = read_without_registry(&file)?;
-        let password = fs::read_to_string(&files.password_file)?;
+        let password = fs::read_to_string(&files.password_file)
+            .map_err(with_path(files.password_file.as_ref()))?;
         // The truststore's settings end the file, and span several lines.
         let trust = &for_brokers[for_brokers.find(TRUSTSTORE).unwrap_or(for_brokers.len())..];
         let trust = trust.replace(TRUSTSTORE, &format!("schema.registry.{TRUSTSTORE}"));
@@ -32,7 +34,7 @@ impl RegistryClientSettings {
              {trust}"
         );
         // The file exists, so it keeps its permissions.
-        fs::write(&file, text)?;
+        fs::write(&file, text).map_err(with_path(file.as_ref()))?;
         Ok(RegistryClientSettings { file })
     }
 }
@@ -45,7 +47,7 @@ impl Drop for RegistryClientSettings {
 }
 
 fn read_without_registry(file: &str) -> io::Result<String> {
-    let text = fs::read_to_string(file)?;
+    let text = fs::read_to_string(file).map_err(with_path(file.as_ref()))?;
     let for_brokers = text.split(MARKER).next().unwrap_or_default();
     Ok(format!("{}\n", for_brokers.trim_end()))
 }

@@ -8,7 +8,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use klar_os::{owner, retry_if_busy, verbatim_path};
+use klar_os::{owner, retry_if_busy, verbatim_path, with_path};
 use klar_storage::DirLock;
 
 use crate::entropy;
@@ -25,12 +25,14 @@ pub fn new_dir() -> PathBuf {
 
 /// Marks a locked directory as ephemeral.
 pub fn mark(dir: &Path) -> io::Result<()> {
-    fs::write(dir.join(MARKER_FILE), b"")
+    let marker = dir.join(MARKER_FILE);
+    fs::write(&marker, b"").map_err(with_path(&marker))
 }
 
 /// Removes the marker from a directory that a user opened by name, so that it is never deleted.
 pub fn unmark(dir: &Path) -> io::Result<()> {
-    match fs::remove_file(dir.join(MARKER_FILE)) {
+    let marker = dir.join(MARKER_FILE);
+    match fs::remove_file(&marker).map_err(with_path(&marker)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }

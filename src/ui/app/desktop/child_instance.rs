@@ -73,6 +73,8 @@ fn spawn_child(lesson: &std::ffi::OsStr) -> io::Result<(Child, File)> {
     command
         .args(["--ephemeral", "--port", "0", "--lesson"])
         .arg(lesson);
+    // This window reports the child's failure, so the child must not open a message box too.
+    command.env_remove("KLAR_FROM_BUNDLE");
     command.stdin(Stdio::null()).stdout(Stdio::null());
     let child = without_console(&mut command)
         .stderr(stderr_file.try_clone()?)
@@ -116,8 +118,9 @@ fn unnamed_file() -> io::Result<File> {
         .read(true)
         .write(true)
         .create_new(true)
-        .open(&path)?;
-    std::fs::remove_file(path)?;
+        .open(&path)
+        .map_err(klar_os::with_path(&path))?;
+    std::fs::remove_file(&path).map_err(klar_os::with_path(&path))?;
     Ok(file)
 }
 
