@@ -236,3 +236,13 @@ fn a_file_may_come_from_windows() {
         "tea.toml is not UTF-8 text; save it as UTF-8"
     );
 }
+
+#[test]
+fn shortcuts_have_the_command_key_on_a_mac() {
+    let course = TEXTS.concat();
+    assert_eq!(validate::with_palette_keys(&course, false), course);
+
+    let on_mac = validate::with_palette_keys(&course, true);
+    assert!(on_mac.contains("Thaw replication (⌘ K)"));
+    assert!(!on_mac.contains("Ctrl"));
+}

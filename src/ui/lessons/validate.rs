@@ -89,6 +89,7 @@ impl Lesson {
     /// # Errors
     /// The first mistake, with its line.
     pub fn parse(text: &str) -> Result<Lesson, LessonFileError> {
+        let text = &with_palette_keys(text, cfg!(target_os = "macos"));
         let mut lesson: Lesson = toml::from_str(text).map_err(|e| toml_error(&e, text, 0))?;
         let positions: StepPositions = toml::from_str(text).map_err(|e| toml_error(&e, text, 0))?;
         [lesson.names, lesson.producer_names] = own_names(&lesson, text)?;
@@ -135,6 +136,11 @@ impl Lesson {
         lesson.path = Some(path.to_owned());
         Ok(lesson)
     }
+}
+
+/// Names the palette's shortcut as the system does. Other keys stay, because a Mac's terminal has `Ctrl C`, too.
+pub(super) fn with_palette_keys(text: &str, is_mac: bool) -> String {
+    text.replace("Ctrl K", if is_mac { "⌘ K" } else { "Ctrl K" })
 }
 
 /// The topics and groups, and the producers, that the lesson's start files create. They may create nothing else, and

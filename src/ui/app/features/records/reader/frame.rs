@@ -12,6 +12,7 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::actions::RecordAction;
 use crate::context::ViewContext;
+use crate::context::shortcut::SAVE_KEYS;
 use crate::features::records::fields::MAX_ROW_CHARS;
 use crate::features::records::loaded_record::{LoadedRecord, ONLY_THE_BEGINNING};
 use crate::features::records::{read_again, written_by};
@@ -129,7 +130,7 @@ pub fn draw_footer(
                     widgets::button_if(ui, record.why_cut.is_none(), "Save", ONLY_THE_BEGINNING);
                 if save
                     .accessible_name("Save this record")
-                    .on_hover_text("Ctrl S")
+                    .on_hover_text(SAVE_KEYS.label(ui.ctx().os().is_mac()))
                     .clicked()
                 {
                     action = Some(RecordAction::Save);
