@@ -36,6 +36,10 @@ struct FlowReport {
 pub fn print(snapshot: &ClusterSnapshot, arguments: &FlowArguments) -> Result<(), CtlError> {
     let health = HealthReport::of(snapshot, snapshot.time, DiagnosisScope::External);
     let report = FlowReport::new(health);
+    if let Some(advice) = report.graph.join_advice().filter(|_| !arguments.json) {
+        eprintln!("klar: note: {advice}");
+    }
+
     let lines = match (arguments.json, arguments.mermaid) {
         (true, _) => return print_as_json(&report.json()),
         (_, true) => report.mermaid(),

@@ -14,12 +14,13 @@ pub fn describe(id: String, clients: &JoinedClients<'_>) -> FlowApplication {
     let connections = clients.connections.iter().copied();
     let activities = connections.clone().map(|one| &one.contact.activity);
     let members = clients.groups.iter().flat_map(|group| &group.members);
-    let open = connections
+    let mut open = connections
         .clone()
         .filter(|one| one.contact.ended.is_none());
-    let places: BTreeSet<ClientPlace<'_>> = open.filter_map(place_of).collect();
+    let places: BTreeSet<ClientPlace<'_>> = open.clone().filter_map(place_of).collect();
+    let is_unlocated = places.is_empty() && open.any(|connection| !connection.own);
     let instances = instance_count(clients, places.len());
-    let is_own = is_own(clients);
+
     let own_producers = clients.own_producers.iter();
     let client_ids = (connections.clone().map(|one| one.client_id.clone()))
         .chain(members.map(|(client_id, _)| (*client_id).to_owned()))
@@ -42,15 +43,11 @@ pub fn describe(id: String, clients: &JoinedClients<'_>) -> FlowApplication {
         .clone()
         .find(|one| !one.own && !one.software.is_empty());
     let software = software.map_or("", |one| &one.software);
+
     FlowApplication {
         name: one_line(&name(&id, clients)).into_owned(),
         id,
-        language: if is_own {
-            "klar"
-        } else {
-            language(clients, software)
-        }
-        .to_owned(),
+        language: language(clients, software).to_owned(),
         software: software.to_owned(),
         instances,
         process_ids: distinct(places.iter().filter_map(|place| match place {
@@ -72,7 +69,8 @@ pub fn describe(id: String, clients: &JoinedClients<'_>) -> FlowApplication {
         own_producers: own_producers.map(|one| one.id).collect(),
         own_consumers: clients.own_consumers.iter().map(|one| one.id).collect(),
         joined_by: evidence(clients, instances),
-        is_own,
+        is_unlocated,
+        is_own: is_own(clients),
         is_stopped: instances == 0,
         last_active: connections
             .filter_map(|one| Some(one.contact.ended.as_ref()?.at))
@@ -178,6 +176,10 @@ fn name(id: &str, clients: &JoinedClients<'_>) -> String {
 }
 
 fn language<'a>(clients: &JoinedClients<'a>, software: &'a str) -> &'a str {
+    if is_own(clients) {
+        return "klar";
+    }
+
     let mut connections = clients.connections.iter().filter(|one| !one.own);
     let processes = connections
         .clone()

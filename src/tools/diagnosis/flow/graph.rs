@@ -4,7 +4,11 @@ use klar_base::ids::{BrokerId, ConnectionId, ProducerId, Time};
 use klar_model::amounts::pluralize;
 use serde::Serialize;
 
+use super::client_ids::chosen_name;
 use crate::problems::ProblemSubject;
+
+const JOIN_ADVICE: &str = "klar cannot see the processes of some clients, as with containers, so one service may appear as two. \
+    To join them, give its producer and consumer the same client.id.";
 
 /// Applications and topics, and the edges between them. Every index points into this graph's own lists.
 #[derive(Debug, Clone, PartialEq, Default, Serialize)]
@@ -44,6 +48,9 @@ pub struct FlowApplication {
     pub own_consumers: Vec<u64>,
     /// The weakest evidence that joined its connections.
     pub joined_by: JoinEvidence,
+    /// It is connected, but klar knows neither its process nor an address that only it uses.
+    #[serde(skip)]
+    pub is_unlocated: bool,
     /// It consists only of klar's own clients.
     pub is_own: bool,
     /// It has neither an open connection nor a group member.
@@ -210,6 +217,48 @@ impl FlowGraph {
             let writes = edges.filter(|edge| edge.direction == FlowDirection::Write);
             only(writes.map(|edge| edge.application))
         })
+    }
+
+    /// The applications that may be halves of one: unlocated ones that only write, and others that only read. There are
+    /// none once the user has chosen all their client ids.
+    fn possible_halves(&self) -> Vec<usize> {
+        let by_application = self
+            .edges
+            .chunk_by(|left, right| left.application == right.application);
+        let halves: Vec<&FlowEdge> = by_application
+            .filter(|edges| {
+                edges
+                    .iter()
+                    .all(|edge| edge.direction == edges[0].direction)
+            })
+            .map(|edges| &edges[0])
+            .filter(|edge| self.applications[edge.application].is_unlocated)
+            .filter(|edge| edge.group.is_some() || edge.records > Some(0))
+            .collect();
+
+        let has_both_directions = halves
+            .iter()
+            .any(|edge| edge.direction != halves[0].direction);
+        let mut client_ids = halves
+            .iter()
+            .flat_map(|edge| &self.applications[edge.application].client_ids);
+        if !has_both_directions || client_ids.all(|id| chosen_name(id).is_some()) {
+            return Vec::new();
+        }
+        halves.iter().map(|edge| edge.application).collect()
+    }
+
+    /// How to join a service's producer and consumer, if the graph may show them apart.
+    pub fn join_advice(&self) -> Option<&'static str> {
+        (!self.possible_halves().is_empty()).then_some(JOIN_ADVICE)
+    }
+
+    /// The same advice, if it concerns the application with this id.
+    pub fn join_advice_for(&self, id: &str) -> Option<&'static str> {
+        let index = self.application_index(id)?;
+        self.possible_halves()
+            .contains(&index)
+            .then_some(JOIN_ADVICE)
     }
 
     pub fn edges_of_application(&self, application: usize) -> impl Iterator<Item = &FlowEdge> {

@@ -144,3 +144,27 @@ fn a_producer_has_the_same_id_and_edge_when_it_is_refused_accepted_or_loses_its_
         assert_eq!(ids(&system), ["program:kcat producer"]);
     }
 }
+
+#[test]
+fn advice_on_joining_appears_without_processes_until_it_is_followed() {
+    assert_eq!(shop(true).graph().join_advice(), None);
+    let split = shop(false).graph();
+    assert!(split.join_advice().unwrap().contains("the same client.id"));
+    assert_eq!(split.join_advice_for("group:shipping"), split.join_advice());
+
+    let mut system = TestSystem::with_topics(&["orders", "payments"]);
+    system.produce(("web", None), "orders");
+    system.consume(("billing", None), "billing", "orders");
+    system.produce(("billing", None), "payments");
+    system.consume(("mail", None), "mail", "payments");
+    assert_eq!(system.lines()[0], "billing? x1 <orders >payments");
+    assert_eq!(system.graph().join_advice(), None);
+
+    system.produce(("rdkafka", None), "orders");
+    assert!(system.graph().join_advice_for("group:mail").is_some());
+    assert_eq!(system.graph().join_advice_for("group:billing"), None);
+
+    system.exit(2_000, 1_000);
+    system.produce(("rdkafka", None), "orders");
+    assert_eq!(system.graph().join_advice(), None, "nothing reads");
+}

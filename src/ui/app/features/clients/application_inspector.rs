@@ -83,6 +83,9 @@ fn draw_identity(ui: &mut Ui, view: &mut ViewContext<'_>, application: &FlowAppl
     if view.profile().knows_requests {
         widgets::small_wrapped(ui, application.joined_by.explanation());
     }
+    if let Some(advice) = view.flow().join_advice_for(&application.id) {
+        widgets::small_wrapped(ui, advice);
+    }
 }
 
 fn listed(ids: &[String]) -> String {

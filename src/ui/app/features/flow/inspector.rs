@@ -20,6 +20,11 @@ pub fn draw_overview(ui: &mut Ui, view: &mut ViewContext<'_>) {
         ui.add_space(space::S);
     }
     problem_cards::draw_list(ui, view);
+
+    if let Some(advice) = view.flow().join_advice() {
+        ui.add_space(space::S);
+        widgets::small_wrapped(ui, advice);
+    }
 }
 
 /// Draws the link from a selection back to the path, if there is one.

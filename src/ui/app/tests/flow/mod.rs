@@ -111,6 +111,29 @@ fn flow_shows_every_service_with_its_input_and_output_at_once() {
 }
 
 #[test]
+fn flow_says_how_to_join_clients_whose_processes_are_unknown() {
+    let (fixture, advice) = (fake::shop(), "the same client.id");
+    let window = open_flow(&fixture, SIZES[0]);
+    assert!(window.query_by_label_contains(advice).is_none());
+
+    fixture.edit(|snapshot| {
+        for connection in &mut snapshot.connections {
+            connection.contact.process = None;
+            connection.peer = "127.0.0.1:50000".into();
+        }
+    });
+    let mut window = open_flow(&fixture, SIZES[0]);
+    save_screenshot(&mut window, "flow-without-processes", true, SIZES[0]);
+    window.get_by_label_contains(advice);
+
+    window
+        .get_by_label_contains("Application producer of")
+        .click();
+    window.run();
+    window.get_by_label_contains(advice);
+}
+
+#[test]
 fn flow_folds_internal_topics_and_draws_cycles() {
     check_themes_and_sizes("flow-streams", &fake::streams_and_retries(), |window| {
         show(window);
