@@ -121,7 +121,25 @@ impl ConnectionEnd {
     }
 }
 
+/// The requests that a consumer keeps sending while it has nothing to read.
+const POLL_APIS: [&str; 5] = [
+    "Fetch",
+    "ShareFetch",
+    "Heartbeat",
+    "ConsumerGroupHeartbeat",
+    "ShareGroupHeartbeat",
+];
+
 impl ConnectionSnapshot {
+    /// The number of requests other than fetches and group heartbeats.
+    #[doc(hidden)]
+    pub fn requests_besides_polls(&self) -> u64 {
+        let apis = self.contact.asked.iter();
+        let polls = apis.filter(|usage| POLL_APIS.contains(&&*usage.api));
+        self.requests
+            .saturating_sub(polls.map(|usage| usage.requests).sum())
+    }
+
     /// Whether the broker closed it, a response had an error, or it sent no request.
     pub fn failed(&self) -> bool {
         let closed = self.contact.ended.as_ref();

@@ -256,12 +256,11 @@ impl ClusterLoop {
             }
             BrokerUpdate::Snapshot(broker, sequence) => self.on_broker_snapshot(broker, sequence),
             BrokerUpdate::IdleTraffic(broker, sequence) => {
-                self.on_broker_snapshot(broker, sequence);
-                self.publisher.mark_idle_traffic();
-                if self.publisher.is_wanted() {
-                    self.brokers.request_snapshot(broker, None, None);
-                }
-                return;
+                return self.on_idle_snapshot(broker, sequence);
+            }
+            BrokerUpdate::ClientPolls(broker, sequence) => {
+                self.publisher.mark_client_polls();
+                return self.on_idle_snapshot(broker, sequence);
             }
             BrokerUpdate::Unchanged(broker) => {
                 self.publisher.on_broker_responded(broker);

@@ -352,7 +352,7 @@ impl BrokerDriver {
     }
 
     /// Shows the other brokers' threads that this one runs, until the future is dropped.
-    pub async fn watch_for_stalls(&self) {
+    pub async fn watch_for_stalls(self: &Rc<Self>) {
         struct StopOnDrop<'a>(&'a BrokerDriver);
         impl Drop for StopOnDrop<'_> {
             fn drop(&mut self) {
@@ -361,6 +361,13 @@ impl BrokerDriver {
         }
         self.stalls.start(self.clock.now());
         let _watched = StopOnDrop(self);
+
+        // In the caller's task, each of these frequent wakeups would poll everything else that it waits for.
+        tokio::task::spawn_local(Rc::clone(self).wake_while_watched());
+        std::future::pending().await
+    }
+
+    async fn wake_while_watched(self: Rc<Self>) {
         while let Some(due) = self.stalls.next_wakeup() {
             self.clock.sleep_until(due).await;
             let now = self.clock.now();
@@ -368,7 +375,6 @@ impl BrokerDriver {
                 self.emit_event(now, overload);
             }
         }
-        std::future::pending().await
     }
 
     /// Blocks the thread on purpose: unlike a stall, that time counts against its broker.

@@ -272,6 +272,11 @@ impl ShareOperations {
 
     /// Computes the lags whose end offsets have arrived, and takes the operations that have no steps left.
     pub fn take_finished(&mut self) -> Vec<ShareOperation> {
+        // This runs after every input.
+        if self.operations.is_empty() && self.end_offsets.results.is_empty() {
+            return Vec::new();
+        }
+
         for (lookup, result) in std::mem::take(&mut self.end_offsets.results) {
             let Some((step, state)) = self.lag_steps.remove(&lookup) else {
                 continue;

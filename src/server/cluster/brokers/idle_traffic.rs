@@ -1,7 +1,8 @@
 //! Distinguishes idle traffic between brokers from changes that are worth showing.
 //!
 //! Followers fetch and brokers send heartbeats all the time. Each such request changes the snapshot of the receiving
-//! broker, but not in a way that a user watches, so it does not count as a change.
+//! broker, but not in a way that a user watches, so it does not count as a change. The empty fetches and
+//! heartbeats of applications move counters that are shown, but are not urgent.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,8 +11,18 @@ use klar_base::ids::{BrokerId, ConnectionId};
 use klar_broker::BrokerStateSnapshot;
 use klar_model::{
     ClusterTotals, ConnectionSnapshot, IdleRequestCount, InFlightRequest, PartitionSnapshot,
-    QuorumSnapshot, ReplicaSnapshot, Requester, TopicSnapshot,
+    QuorumSnapshot, ReplicaSnapshot, Requester, TopicSnapshot, WaitReason,
 };
+
+/// How a broker's snapshot differs from its previous one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SnapshotChange {
+    /// At most by the idle requests of other brokers and of klar's own clients.
+    IdleTraffic,
+    /// Also by the empty fetches and heartbeats of applications.
+    ClientPolls,
+    Visible,
+}
 
 /// Counts, per connection, the requests that one broker received from other brokers while nothing else changed.
 #[derive(Debug, Default)]
@@ -83,27 +94,66 @@ fn new_requests_by_peer(
     })
 }
 
-/// Whether `after` differs from `before` in more than idle traffic. In-flight requests between two brokers count only
-/// if `is_watched` returns true for the pair.
-pub fn has_visible_change(
+/// Compares two snapshots of a broker. In-flight requests between two brokers count only if `is_watched` returns true
+/// for the pair.
+pub fn classify_change(
     before: &BrokerStateSnapshot,
     after: &BrokerStateSnapshot,
     is_watched: impl Fn(BrokerId, BrokerId) -> bool,
-) -> bool {
+) -> SnapshotChange {
     let same = (&before.cluster_id, before.broker_epoch, &before.broker)
         == (&after.cluster_id, after.broker_epoch, &after.broker)
         && without_request_counts(before.totals) == without_request_counts(after.totals)
         && before.closed_connections == after.closed_connections
         && before.loading == after.loading
-        && same_connections(&before.connections, &after.connections)
-        && visible_in_flight(before, &is_watched).eq(visible_in_flight(after, &is_watched))
+        && before.connections.len() == after.connections.len()
         && same_quorum(&before.quorum, &after.quorum)
         && before.registrations == after.registrations
         && (Arc::ptr_eq(&before.security, &after.security) || before.security == after.security)
         && same_topics(&before.topics, &after.topics)
         && same_share_groups(before, after)
         && same_contents(before, after);
-    !same
+    if !same {
+        return SnapshotChange::Visible;
+    }
+
+    let connections = before.connections.iter().zip(after.connections.iter());
+    let mut changed = connections
+        .filter(|(a, b)| !same_connection(a, b))
+        .peekable();
+    let in_flight = |snapshot| visible_in_flight(snapshot, &is_watched);
+    if changed.peek().is_none() && in_flight(before).eq(in_flight(after)) {
+        return SnapshotChange::IdleTraffic;
+    }
+
+    let besides_polls = |snapshot| in_flight(snapshot).filter(|request| !is_long_poll(request));
+    // A heartbeat can change its group.
+    let has_only_polls = changed.all(|(a, b)| has_only_polled(a, b))
+        && besides_polls(before).eq(besides_polls(after))
+        && (Arc::ptr_eq(&before.groups, &after.groups) || before.groups == after.groups);
+    if has_only_polls {
+        SnapshotChange::ClientPolls
+    } else {
+        SnapshotChange::Visible
+    }
+}
+
+fn is_long_poll(request: &InFlightRequest) -> bool {
+    matches!(request.from, Requester::Client(_)) && request.waits_for == WaitReason::Records
+}
+
+/// Whether a connection differs only in its number of fetches and heartbeats.
+fn has_only_polled(before: &ConnectionSnapshot, after: &ConnectionSnapshot) -> bool {
+    let without_counts = |connection: &ConnectionSnapshot| {
+        let mut connection = connection.clone();
+        connection.requests = connection.requests_besides_polls();
+        connection.last_api.clear();
+        for usage in &mut connection.contact.asked {
+            usage.requests = 0;
+        }
+        connection
+    };
+    without_counts(before) == without_counts(after)
 }
 
 fn without_request_counts(totals: ClusterTotals) -> ClusterTotals {
@@ -144,15 +194,11 @@ fn is_background_connection(connection: &ConnectionSnapshot) -> bool {
     is_peer_connection(connection) || connection.own && !connection.last_api.starts_with("Produce")
 }
 
-fn same_connections(before: &[ConnectionSnapshot], after: &[ConnectionSnapshot]) -> bool {
-    let same = |(a, b): (&ConnectionSnapshot, &ConnectionSnapshot)| {
-        let is_background = is_background_connection(a) && is_background_connection(b);
-        let facts = |c: &ConnectionSnapshot| (c.id, c.since, c.errors);
-        let names =
-            facts(a) == facts(b) && (&a.client_id, &a.software) == (&b.client_id, &b.software);
-        a == b || is_background && names && a.own == b.own
-    };
-    before.len() == after.len() && before.iter().zip(after).all(same)
+fn same_connection(a: &ConnectionSnapshot, b: &ConnectionSnapshot) -> bool {
+    let is_background = is_background_connection(a) && is_background_connection(b);
+    let facts = |c: &ConnectionSnapshot| (c.id, c.since, c.errors);
+    let names = facts(a) == facts(b) && (&a.client_id, &a.software) == (&b.client_id, &b.software);
+    a == b || is_background && names && a.own == b.own
 }
 
 /// Returns the in-flight requests that are worth showing.

@@ -10,7 +10,7 @@ use klar_runtime::{
     BrokerExit, BrokerThread, BrokerThreadCommand, ListenSockets, ReservedPort, StorageMode,
 };
 
-use super::idle_traffic::{IdleTraffic, count_peer_requests, has_visible_change};
+use super::idle_traffic::{IdleTraffic, SnapshotChange, classify_change, count_peer_requests};
 use super::offline_logs::OfflineLogs;
 
 #[derive(Debug)]
@@ -132,22 +132,25 @@ impl ManagedBroker {
         partitions.filter(move |(_, partition)| own.is_some() && partition.leader == own)
     }
 
-    /// Stores the broker's latest snapshot. Returns false if the only change is idle traffic between brokers.
+    /// Stores the broker's latest snapshot, and returns how it differs from the previous one.
     pub fn update_snapshot(
         &mut self,
         mut snapshot: Box<BrokerStateSnapshot>,
         is_watched: impl Fn(BrokerId, BrokerId) -> bool,
-    ) -> bool {
+    ) -> SnapshotChange {
         let before = self.snapshot.as_deref();
-        let changed = before.is_none_or(|before| has_visible_change(before, &snapshot, is_watched));
+        let change = before.map_or(SnapshotChange::Visible, |before| {
+            classify_change(before, &snapshot, is_watched)
+        });
         let requests = count_peer_requests(before, &snapshot);
         snapshot.totals.between_brokers =
             before.map_or(0, |before| before.totals.between_brokers) + requests;
         if let Some(before) = before {
-            self.idle_traffic.count(before, &snapshot, changed);
+            self.idle_traffic
+                .count(before, &snapshot, change == SnapshotChange::Visible);
         }
         self.snapshot = Some(snapshot);
-        changed
+        change
     }
 
     /// Records that the broker's thread has sent its final report.

@@ -28,6 +28,7 @@ use commands::{
     no_files_failure, start_failure,
 };
 pub use compact_now::CompactionResults;
+use idle_traffic::SnapshotChange;
 use klar_base::ids::{BrokerId, Time};
 use klar_base::links::{LinkEndpoint, LinkTable};
 use klar_broker::BrokerConfig;
@@ -89,6 +90,8 @@ pub enum BrokerUpdate {
     Snapshot(BrokerId, u64),
     /// A snapshot whose only change is idle traffic between brokers.
     IdleTraffic(BrokerId, u64),
+    /// A snapshot that adds only the empty fetches and heartbeats of applications.
+    ClientPolls(BrokerId, u64),
     /// The broker's last snapshot is still current.
     Unchanged(BrokerId),
     /// The set of held messages between brokers has changed.
@@ -220,11 +223,14 @@ impl BrokerSupervisor {
                 let wire =
                     |from, to| links.link(LinkEndpoint::Broker(from), LinkEndpoint::Broker(to));
                 let is_good = |a, b| wire(a, b).is_perfect() && wire(b, a).is_perfect();
-                if member.update_snapshot(snapshot, |a, b| !is_real_time || !is_good(a, b)) {
-                    BrokerUpdate::Snapshot(broker, request_id)
-                } else {
-                    BrokerUpdate::IdleTraffic(broker, request_id)
-                }
+                let update = match member
+                    .update_snapshot(snapshot, |a, b| !is_real_time || !is_good(a, b))
+                {
+                    SnapshotChange::IdleTraffic => BrokerUpdate::IdleTraffic,
+                    SnapshotChange::ClientPolls if is_real_time => BrokerUpdate::ClientPolls,
+                    SnapshotChange::ClientPolls | SnapshotChange::Visible => BrokerUpdate::Snapshot,
+                };
+                update(broker, request_id)
             }
             BrokerThreadEvent::Unchanged => BrokerUpdate::Unchanged(broker),
             BrokerThreadEvent::Held { ticket, message } => {

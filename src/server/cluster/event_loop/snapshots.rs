@@ -17,6 +17,15 @@ impl ClusterLoop {
         self.follow_share_locks();
     }
 
+    /// A snapshot with only idle requests is not published at once, so the broker is queried again for a real change.
+    pub(super) fn on_idle_snapshot(&mut self, broker: BrokerId, sequence: u64) {
+        self.on_broker_snapshot(broker, sequence);
+        self.publisher.mark_idle_traffic();
+        if self.publisher.is_wanted() {
+            self.brokers.request_snapshot(broker, None, None);
+        }
+    }
+
     pub(super) fn keep_lost_connections(&mut self, broker: BrokerId) {
         let mut views = self.brokers.views().into_iter();
         if let Some(last) = views.find_map(|view| view.snapshot.filter(|_| view.id == broker)) {

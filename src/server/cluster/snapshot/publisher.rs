@@ -1,7 +1,7 @@
 //! Publishes snapshots: only while they are being read, only after a change, and at a limited rate.
 //!
 //! Idle traffic between brokers does not count as a change. It is included with the next change, and once more
-//! afterwards, so that the last snapshot shows the settled state.
+//! afterwards, so that the last snapshot shows the settled state. The polls of idle consumers are published once a second.
 //!
 //! A published snapshot includes a response from every broker that was queried after the previous one was read. That
 //! way a busy broker does not appear to lag behind the others.
@@ -32,6 +32,7 @@ pub struct SnapshotPublisher {
     snapshot_requested: Arc<AtomicBool>,
     is_wanted: bool,
     changed: bool,
+    has_client_polls: bool,
     /// When idle traffic was last reported since the latest snapshot.
     last_idle_traffic: Option<Instant>,
     /// The latest snapshot had changes, so one more follows once the cluster has settled.
@@ -56,6 +57,7 @@ impl SnapshotPublisher {
             snapshot_requested,
             is_wanted: false,
             changed: true,
+            has_client_polls: false,
             last_idle_traffic: None,
             needs_settled_snapshot: false,
             counters_watched: false,
@@ -92,6 +94,11 @@ impl SnapshotPublisher {
         self.last_idle_traffic = Some(Instant::now());
     }
 
+    /// Records that applications have sent empty fetches or heartbeats.
+    pub fn mark_client_polls(&mut self) {
+        self.has_client_polls = true;
+    }
+
     pub fn set_counters_watched(&mut self, watched: bool) {
         self.counters_watched = watched;
     }
@@ -118,6 +125,9 @@ impl SnapshotPublisher {
         if self.changed {
             return Some(last_published + SNAPSHOT_INTERVAL);
         }
+        if self.has_client_polls {
+            return Some(last_published + IDLE_INTERVAL);
+        }
         let last_idle_traffic = self.last_idle_traffic?;
         match (self.counters_watched, self.needs_settled_snapshot) {
             (true, _) => Some(last_published + IDLE_INTERVAL),
@@ -137,6 +147,7 @@ impl SnapshotPublisher {
         self.snapshots.send_replace(snapshot);
         self.is_wanted = false;
         self.needs_settled_snapshot = std::mem::take(&mut self.changed);
+        self.has_client_polls = false;
         self.last_idle_traffic = None;
         self.last_published = Some(Instant::now());
         self.snapshot_requested.store(false, Ordering::Release);
@@ -184,6 +195,22 @@ mod tests {
             show.last_published
                 .map(|last_published| last_published + SNAPSHOT_INTERVAL)
         );
+    }
+
+    #[test]
+    fn client_polls_are_published_once_a_second_and_delay_no_change() {
+        let delay =
+            |publisher: &SnapshotPublisher| Some(publisher.due()? - publisher.last_published?);
+        let mut publisher = publisher();
+        publisher.mark_client_polls();
+        assert_eq!(delay(&publisher), Some(IDLE_INTERVAL));
+
+        publisher.mark_changed();
+        assert_eq!(delay(&publisher), Some(SNAPSHOT_INTERVAL));
+
+        publisher.publish(Arc::default());
+        publisher.on_read(std::iter::empty());
+        assert_eq!(delay(&publisher), None);
     }
 
     #[test]

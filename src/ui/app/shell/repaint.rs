@@ -19,6 +19,9 @@ const SLOW_REPAINT_MS: u64 = 250;
 /// Repaint interval while only the clock changes.
 const CLOCK_FRAME_MS: u64 = 1_000;
 
+/// Repaint interval while clients only poll. Their next snapshot normally comes just before, and replaces that frame.
+const POLL_FRAME_MS: u64 = 1_100;
+
 /// Repaint interval while requests are animated.
 const ANIMATION_FRAME_MS: u64 = 33;
 
@@ -95,7 +98,10 @@ impl App {
         // While the pointer is in the window, keep the timeline and relative times ("3 s ago") current.
         let has_pointer = ctx.input(|input| input.pointer.has_pointer());
         // A remote cluster's lock counts down, and its rates fade between snapshots.
-        if (has_pointer || SourceProfile::of(&snapshot).guards_writes) && time_advances {
+        let shows_clock = has_pointer || SourceProfile::of(&snapshot).guards_writes;
+        if self.is_live && self.history.rates(wall, &snapshot).requests > 0.0 {
+            ctx.request_repaint_after(Duration::from_millis(POLL_FRAME_MS));
+        } else if shows_clock && time_advances {
             ctx.request_repaint_after(Duration::from_millis(CLOCK_FRAME_MS));
         }
     }

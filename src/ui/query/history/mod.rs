@@ -309,9 +309,13 @@ impl MetricsHistory {
         per_second(previous, producer.acked, wall.since_us(before.wall))
     }
 
-    /// True while any rate is above zero. Rates decay with time alone, so the window must keep repainting.
+    /// True while a rate of records or bytes is above zero. Rates decay with time alone, so the window must keep repainting.
     pub fn is_settling(&self, wall: WallTime, newest: &ClusterSnapshot) -> bool {
-        self.rates(wall, newest) != ClusterRates::default()
+        let rates = ClusterRates {
+            requests: 0.0,
+            ..self.rates(wall, newest)
+        };
+        rates != ClusterRates::default()
     }
 
     /// The sample that rates are measured against: the newest that is old enough, else the oldest.

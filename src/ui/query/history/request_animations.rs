@@ -2,14 +2,15 @@
 //!
 //! Each snapshot has the request count of every connection. The requests since the last snapshot start as one animation
 //! per connection, at least [`MIN_GAP_US`] after the previous one, and it shows how many requests it stands for. Only
-//! requests that a broker counted are animated, and idle traffic between brokers is not.
+//! requests that a broker counted are animated, and idle traffic between brokers is not. The empty fetches and heartbeats
+//! of consumers are animated only while time is slowed or paused.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, ConnectionId};
 use klar_base::wall_clock::WallTime;
-use klar_model::ClusterSnapshot;
+use klar_model::{ClusterSnapshot, ConnectionSnapshot};
 
 use crate::replicas::peer_broker;
 
@@ -42,6 +43,15 @@ struct ConnectionRequestCounts {
     /// Requests that have not been animated yet.
     waiting: u64,
     last_started_at: Option<WallTime>,
+    /// The connection's [`work_count`] when its request count last rose.
+    work: u64,
+}
+
+/// A number that rises with everything that a client does, except empty fetches and successful heartbeats.
+fn work_count(connection: &ConnectionSnapshot) -> u64 {
+    let fetched = connection.contact.activity.fetched.iter();
+    let records: u64 = fetched.map(|topic| topic.records).sum();
+    connection.requests_besides_polls() + connection.errors + records
 }
 
 /// All request animations of the window.
@@ -97,21 +107,30 @@ impl RequestAnimations {
         let polls: BTreeMap<ConnectionKey, u64> = polls
             .map(|polls| ((polls.broker, polls.connection), polls.requests))
             .collect();
+        let is_real_time = !snapshot.pace.paused && snapshot.pace.slowdown <= 1;
+
         for connection in &snapshot.connections {
             let key = (connection.broker, connection.id);
             let polls = polls.get(&key).copied().unwrap_or(0);
             let requests = connection.requests.saturating_sub(polls);
+            let work = work_count(connection);
             let known = before.get(&key).copied();
             // Requests from before a connection was first seen are not animated.
             let known = known.unwrap_or(ConnectionRequestCounts {
                 requests,
                 waiting: 0,
                 last_started_at: None,
+                work,
             });
-            let waiting = known.waiting + requests.saturating_sub(known.requests);
+
+            let added = requests.saturating_sub(known.requests);
+            let is_idle =
+                is_real_time && work == known.work && peer_broker(snapshot, connection).is_none();
             let seen = ConnectionRequestCounts {
                 requests,
-                waiting,
+                waiting: known.waiting + if is_idle { 0 } else { added },
+                // A parked fetch is counted before its records, so they are animated with the next request.
+                work: if added > 0 { work } else { known.work },
                 ..known
             };
             self.counts.insert(key, seen);
@@ -131,7 +150,7 @@ impl RequestAnimations {
 #[cfg(test)]
 mod tests {
     use klar_base::ids::Time;
-    use klar_model::{ConnectionSnapshot, IdleRequestCount};
+    use klar_model::{ApiUsage, IdleRequestCount, TopicActivity};
 
     use super::*;
 
@@ -197,6 +216,36 @@ mod tests {
         assert!(!flights.is_animating());
         flights.observe(ms(60_033), &polled(60_033, 161, 150));
         assert_eq!(flights.active()[0].count, 1);
+    }
+
+    #[test]
+    fn empty_fetches_are_animated_only_in_slow_motion() {
+        // Each step has the fetches and the records so far.
+        let is_animated = |slowdown, steps: &[(u64, u64)]| {
+            let mut animations = RequestAnimations::default();
+            for &(requests, records) in steps {
+                let mut snapshot = Arc::unwrap_or_clone(snapshot(0, requests, "Fetch v18"));
+                snapshot.pace.slowdown = slowdown;
+                let mut topic = TopicActivity::new("orders".into());
+                topic.records = records;
+                let contact = &mut snapshot.connections[0].contact;
+                contact.activity.fetched = vec![topic];
+                contact.asked = vec![ApiUsage {
+                    api: "Fetch".into(),
+                    version: 18,
+                    requests,
+                    errors: 0,
+                    last_error: None,
+                }];
+                animations.observe(ms(0), &Arc::new(snapshot));
+            }
+            animations.is_animating()
+        };
+
+        assert!(!is_animated(1, &[(1, 5), (2, 5)]));
+        assert!(is_animated(10, &[(1, 5), (2, 5)]));
+        assert!(is_animated(1, &[(1, 5), (2, 6)]));
+        assert!(is_animated(1, &[(1, 5), (1, 6), (2, 6)]));
     }
 
     #[test]

@@ -60,6 +60,18 @@ fn rates_are_differences_over_about_a_second_and_fall_to_zero() {
 }
 
 #[test]
+fn requests_without_records_need_no_frequent_repaints() {
+    let mut history = MetricsHistory::default();
+    observe(&mut history, Time(0), &snapshot(0));
+    let mut newest = Arc::unwrap_or_clone(snapshot(0));
+    newest.totals.requests = 6;
+
+    let now = WallTime(1_000_000);
+    assert_eq!(history.rates(now, &newest).requests, 6.0);
+    assert!(!history.is_settling(now, &newest));
+}
+
+#[test]
 fn the_first_snapshot_has_no_rate() {
     let mut history = MetricsHistory::default();
     let first = snapshot(1_000);

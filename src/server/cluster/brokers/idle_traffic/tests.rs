@@ -1,7 +1,7 @@
 //! Tests which changes between snapshots count as visible, with made-up snapshots.
 
-use klar_base::ids::{LeaderEpoch, Offset, Time, TopicId};
-use klar_model::{BrokerSnapshot, QuorumReplica, WaitReason};
+use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
+use klar_model::{ApiUsage, BrokerSnapshot, GroupSnapshot, GroupType, QuorumReplica};
 
 use super::*;
 
@@ -120,8 +120,9 @@ fn idle_traffic_is_not_a_visible_change() {
     for (what, change) in quiet {
         let mut after = example_snapshot();
         change(&mut after);
-        assert!(
-            !has_visible_change(&example_snapshot(), &after, |_, _| false),
+        assert_eq!(
+            classify_change(&example_snapshot(), &after, |_, _| false),
+            SnapshotChange::IdleTraffic,
             "{what}"
         );
     }
@@ -143,8 +144,10 @@ fn other_changes_are_visible() {
         }),
         ("a client asked", |p| add_request(p, 1)),
         ("a client waits", |p| {
-            p.in_flight
-                .push(request_from(Requester::Client(ConnectionId(2))));
+            p.in_flight.push(InFlightRequest {
+                waits_for: WaitReason::Answer,
+                ..request_from(Requester::Client(ConnectionId(2)))
+            });
         }),
         ("somebody connected", |p| {
             Arc::make_mut(&mut p.connections).push(connection(4, "broker-3", 0));
@@ -156,9 +159,80 @@ fn other_changes_are_visible() {
     for (what, change) in news {
         let mut after = example_snapshot();
         change(&mut after);
-        assert!(
-            has_visible_change(&example_snapshot(), &after, |_, _| false),
+        assert_eq!(
+            classify_change(&example_snapshot(), &after, |_, _| false),
+            SnapshotChange::Visible,
             "{what}"
+        );
+    }
+}
+
+fn empty_group() -> GroupSnapshot {
+    GroupSnapshot {
+        group: "billing".into(),
+        kind: GroupType::Classic,
+        coordinator: BrokerId(1),
+        orphaned: false,
+        offsets_partition: PartitionIndex(0),
+        state: "Empty".into(),
+        since: Time(5),
+        protocol_type: String::new(),
+        assignor: String::new(),
+        generation: 0,
+        leader: None,
+        cause: String::new(),
+        members: Vec::new(),
+        offsets: Vec::new(),
+        pending: Vec::new(),
+        awaited: Vec::new(),
+    }
+}
+
+/// The application has sent this many requests of one API, and waits for records.
+fn after_requests(api: &'static str, requests: u64) -> BrokerStateSnapshot {
+    let mut snapshot = example_snapshot();
+    let client = &mut Arc::make_mut(&mut snapshot.connections)[1];
+    client.requests += requests;
+    client.contact.asked = vec![ApiUsage {
+        api: api.into(),
+        version: 1,
+        requests,
+        errors: 0,
+        last_error: None,
+    }];
+    snapshot.in_flight.push(InFlightRequest {
+        since: Time(0).plus_us(requests),
+        ..request_from(Requester::Client(client.id))
+    });
+    snapshot
+}
+
+#[test]
+fn only_fetches_and_heartbeats_without_an_effect_are_client_polls() {
+    use SnapshotChange::{ClientPolls, Visible};
+    let cases: [(&str, Change, SnapshotChange); 6] = [
+        ("Fetch", |_| (), ClientPolls),
+        ("Heartbeat", |_| (), ClientPolls),
+        ("Metadata", |_| (), Visible),
+        ("Fetch", |after| after.totals.records_out += 1, Visible),
+        (
+            "Heartbeat",
+            |after| Arc::make_mut(&mut after.connections)[1].errors += 1,
+            Visible,
+        ),
+        (
+            "ConsumerGroupHeartbeat",
+            |after| after.groups = Arc::new(vec![Arc::new(empty_group())]),
+            Visible,
+        ),
+    ];
+    for (api, change, expected) in cases {
+        let (before, mut after) = (after_requests(api, 1), after_requests(api, 2));
+        change(&mut after);
+        assert_eq!(
+            classify_change(&before, &after, |_, _| false),
+            expected,
+            "{api}"
         );
     }
 }
@@ -168,7 +242,10 @@ fn request_on_a_watched_link_is_visible() {
     let mut after = example_snapshot();
     after.in_flight.clear();
     let between = |a, b| (a, b) == (BrokerId(2), BrokerId(1));
-    assert!(has_visible_change(&example_snapshot(), &after, between));
+    assert_eq!(
+        classify_change(&example_snapshot(), &after, between),
+        SnapshotChange::Visible
+    );
 }
 
 #[test]
