@@ -11,6 +11,8 @@ pub const DEFAULT_TOPIC: &str = "orders";
 /// The mechanisms that every client has, the preferred one first.
 const MECHANISMS: [&str; 4] = ["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN", "OAUTHBEARER"];
 const CA_PLACEHOLDER: &str = "<ca.pem>";
+/// Continues a command on the next line, in the shell that [`shell_word`] quotes for.
+const LINE_CONTINUATION: &str = if cfg!(windows) { " `\n" } else { " \\\n" };
 
 /// One language's sample program.
 pub struct ClientSnippet {
@@ -26,7 +28,11 @@ pub const SNIPPETS: &[ClientSnippet] = &[
     ClientSnippet {
         name: "kcat",
         install: "apt-get install kcat   or   brew install kcat",
-        template: include_str!("snippets/kcat.txt"),
+        template: if cfg!(windows) {
+            include_str!("snippets/kcat_powershell.txt")
+        } else {
+            include_str!("snippets/kcat.txt")
+        },
         security: kcat,
     },
     ClientSnippet {
@@ -144,9 +150,14 @@ fn lines(indent: &str, lines: &[String]) -> String {
 }
 
 fn kcat(login: &SnippetLogin<'_>) -> SnippetSecurity {
-    let setting = |(key, value)| format!(" \\\n  -X {}", shell_word(&format!("{key}={value}")));
+    let setting = |(key, value)| {
+        format!(
+            "{LINE_CONTINUATION}  -X {}",
+            shell_word(&format!("{key}={value}"))
+        )
+    };
     let options = match &login.needs.client_files {
-        Some(files) => format!(" \\\n  -F {}", shell_word(&files.kcat_config)),
+        Some(files) => format!("{LINE_CONTINUATION}  -F {}", shell_word(&files.kcat_config)),
         None => login
             .librdkafka_settings()
             .into_iter()

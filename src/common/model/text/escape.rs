@@ -67,31 +67,27 @@ pub fn shell_word(text: &str) -> String {
     }
 }
 
-/// Quotes the text as one argument for PowerShell 5.1. The Command Prompt also accepts it if it has no special
-/// characters. Hidden characters are built from their code points, and NUL is dropped, as in [`posix_word`].
+/// Quotes the text as one argument for PowerShell 7.3 or later. Earlier versions drop an empty argument, and do not
+/// escape double quotes for the program. Hidden characters are built from their code points, and NUL is dropped, as in
+/// [`posix_word`].
 fn powershell_word(text: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || r"_-./\:+".contains(c);
-    if !text.is_empty() && text.chars().all(is_plain) {
+    // PowerShell takes such a word for one of its parameters, whose name ends at the dot or colon.
+    let is_split = text.starts_with('-') && text.contains(['.', ':']);
+    if !text.is_empty() && text.chars().all(is_plain) && !is_split {
         return text.to_owned();
     }
+
     let mut word = "\"".to_owned();
-    // Before a quote, the receiving program reads two backslashes as one.
-    let mut backslashes = 0;
     for c in text.chars().filter(|c| *c != '\0') {
         match c {
-            '"' => {
-                word.extend(std::iter::repeat_n('\\', backslashes + 1));
-                word.push_str("`\"");
-            }
-            '$' | '`' | '\u{201c}'..='\u{201e}' => word.extend(['`', c]),
+            '"' | '$' | '`' | '\u{201c}'..='\u{201e}' => word.extend(['`', c]),
             _ if is_hidden(c) => {
                 let _ = write!(word, "$([char]::ConvertFromUtf32({}))", u32::from(c));
             }
             _ => word.push(c),
         }
-        backslashes = if c == '\\' { backslashes + 1 } else { 0 };
     }
-    word.extend(std::iter::repeat_n('\\', backslashes));
     word.push('"');
     word
 }
@@ -230,14 +226,47 @@ mod tests {
     }
 
     #[test]
+    #[cfg(unix)]
+    #[ignore = "needs pwsh 7.3 or later"]
+    fn powershell_word_round_trips_through_powershell() {
+        let alphabet = "a1-.:,+@#$`'\"\\/ ;&|<>(){}[]*~%=\n\u{1b}\u{2013}\u{2019}\u{201d}";
+        let mut texts = vec![String::new()];
+        for first in alphabet.chars() {
+            texts.push(first.to_string());
+            for second in alphabet.chars() {
+                texts.extend([format!("{first}{second}"), format!("{first}a{second}b")]);
+            }
+        }
+
+        let mut script = r"env printf '%s\0'".to_owned();
+        for word in texts.iter().map(|text| powershell_word(text)) {
+            write!(script, " {word} --name={word}").unwrap();
+        }
+        let mut pwsh = std::process::Command::new("pwsh");
+        pwsh.args(["-NoProfile", "-Command", &script]);
+        let output = pwsh.output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+
+        let printed = String::from_utf8(output.stdout).unwrap();
+        let mut received = printed.split('\0');
+        for text in texts {
+            assert_eq!(received.next().unwrap(), text);
+            assert_eq!(received.next().unwrap(), format!("--name={text}"));
+        }
+    }
+
+    #[test]
     fn powershell_word_escapes_special_characters() {
         let check = |text: &str, word: &str| assert_eq!(powershell_word(text), word);
         check(r"C:\Users\ada\klar", r"C:\Users\ada\klar");
         check("", r#""""#);
-        check(r"C:\Ada L\", r#""C:\Ada L\\""#);
+        check(r"C:\Ada L\", r#""C:\Ada L\""#);
+        check("-5", "-5");
+        check("-eu.billing", r#""-eu.billing""#);
+        check("-K:", r#""-K:""#);
         check("1,2", r#""1,2""#);
         check("it's $5 `a`", r#""it's `$5 ``a``""#);
-        check(r#"a\"b"#, r#""a\\\`"b""#);
+        check(r#"a\"b"#, r#""a\`"b""#);
         check("a\u{1b}b\0", r#""a$([char]::ConvertFromUtf32(27))b""#);
     }
 }
