@@ -77,13 +77,16 @@ fn show(relay: Command, target: &str, window: WindowOptions) -> Result<(), Strin
     let source = AttachedSource::start(relay, target, window.data_dir.is_some());
     let (updated, updates) = mpsc::sync_channel(1);
     source.on_news(Box::new(move || updated.try_send(()).unwrap_or_default()));
-    let status = || source.attachment().unwrap_or_default();
+    let status = source.status_reader();
     while status().received_at.is_none()
         && status().detached.is_none()
         && updates.recv_timeout(FIRST_SNAPSHOT_TIMEOUT).is_ok()
     {}
-    let failure = status().detached;
     klar_app::run(Box::new(source), REMOTE_BACKEND, window).map_err(|error| error.to_string())?;
+
+    // The attempt can fail after the window has opened, as when ssh asks for a password.
+    let last = status();
+    let failure = last.detached.filter(|_| last.received_at.is_none());
     failure.map_or(Ok(()), |reason| {
         Err(format!("{}: {}", reason.title, reason.details))
     })

@@ -73,9 +73,15 @@ use options::GlobalOptions;
 use print::EscapingWriter;
 use tracing_subscriber::EnvFilter;
 
+/// `build.rs` sets the variable if it finds the commit.
+const VERSION: &str = match option_env!("KLAR_VERSION_WITH_COMMIT") {
+    Some(version) => version,
+    None => env!("CARGO_PKG_VERSION"),
+};
+
 /// A Kafka cluster you can see through.
 #[derive(Debug, Parser)]
-#[command(name = "klar", version, about, max_term_width = help::MAX_WIDTH)]
+#[command(name = "klar", version = VERSION, about, max_term_width = help::MAX_WIDTH)]
 struct CliArguments {
     #[command(flatten)]
     options: GlobalOptions,
@@ -197,7 +203,7 @@ impl CliArguments {
 
     /// The clap command, with each subcommand's help limited to the options that apply to it.
     fn command_with_filtered_help() -> Command {
-        let mut command = CliArguments::command().mut_subcommand("ctl", help::with_groups);
+        let mut command = derived_grammar().mut_subcommand("ctl", help::with_groups);
         // Global options are propagated to the subcommands only by `build`.
         command.build();
         for (subcommand, has_directory) in NON_STARTING_SUBCOMMANDS {
@@ -235,23 +241,23 @@ impl CliArguments {
         arguments.is_ctl_json = ctl.is_some_and(|ctl| ctl.get_flag("json"));
         if arguments.replay.is_some() && arguments.command.is_some() {
             let why = "--replay opens a window and cannot be used with a subcommand";
-            return Err(CliArguments::command().error(ErrorKind::ArgumentConflict, why));
+            return Err(derived_grammar().error(ErrorKind::ArgumentConflict, why));
         }
         if arguments.opens_remote_cluster() && arguments.command.is_some() {
             let why = "--connect and --config open a window and cannot be used with a subcommand";
-            return Err(CliArguments::command().error(ErrorKind::ArgumentConflict, why));
+            return Err(derived_grammar().error(ErrorKind::ArgumentConflict, why));
         }
         if arguments.options.saved.is_some() && arguments.command.is_some() {
             let why =
                 "--saved is for the window: use `klar --saved FILE` or `klar attach --saved FILE`";
-            return Err(CliArguments::command().error(ErrorKind::ArgumentConflict, why));
+            return Err(derived_grammar().error(ErrorKind::ArgumentConflict, why));
         }
         let starts = matches!(arguments.command, None | Some(CliCommand::Serve(_)));
         let given = |option: &&&str| matches.value_source(option) == Some(ValueSource::CommandLine);
         #[cfg(feature = "window")]
         if arguments.lesson.is_some() && arguments.command.is_some() {
             let why = "--lesson opens a window and cannot be used with a subcommand";
-            return Err(CliArguments::command().error(ErrorKind::ArgumentConflict, why));
+            return Err(derived_grammar().error(ErrorKind::ArgumentConflict, why));
         }
         if matches!(arguments.command, Some(CliCommand::Check(_))) {
             let Some(option) = options_not_for_check().find(|option| given(&option)) else {
@@ -261,18 +267,29 @@ impl CliArguments {
             let why = format!(
                 "--{option} does not apply to a check, whose cluster is temporary and comes from the start file"
             );
-            return Err(CliArguments::command().error(ErrorKind::ArgumentConflict, why));
+            return Err(derived_grammar().error(ErrorKind::ArgumentConflict, why));
         }
         match START_OPTIONS.iter().find(given) {
             Some(option) if !starts => {
                 let option = option.replace("settings", "set").replace('_', "-");
                 let why =
                     format!("--{option} applies only when starting klar, not to this subcommand");
-                Err(CliArguments::command().error(ErrorKind::ArgumentConflict, why))
+                Err(derived_grammar().error(ErrorKind::ArgumentConflict, why))
             }
             _ => Ok(arguments),
         }
     }
+}
+
+/// Builds what clap derives from [`CliArguments`]. Unoptimised, that code needs nearly all of the 1 MiB of stack that
+/// Windows gives a main thread, so it runs on another thread if one can be started.
+fn derived_grammar() -> Command {
+    const STACK_BYTES: usize = 4 * 1024 * 1024;
+
+    let builder = std::thread::Builder::new().stack_size(STACK_BYTES);
+    let thread = builder.spawn(CliArguments::command).ok();
+    let built = thread.and_then(|thread| thread.join().ok());
+    built.unwrap_or_else(CliArguments::command)
 }
 
 /// Every command and option of klar with its help. The manual's tables are written from it.
@@ -283,7 +300,7 @@ pub fn grammar() -> Command {
 /// The command line for completion scripts. They offer hidden options too, so here the start options are not global.
 fn completion_grammar() -> Command {
     let is_start = |arg: &clap::Arg| START_OPTIONS.contains(&arg.get_id().as_str());
-    let klar = CliArguments::command().mut_args(|arg| {
+    let klar = derived_grammar().mut_args(|arg| {
         let is_global = arg.is_global_set() && !is_start(&arg);
         arg.global(is_global)
     });
@@ -416,7 +433,7 @@ mod tests {
 
     #[test]
     fn the_arguments_are_consistent() {
-        CliArguments::command().debug_assert();
+        derived_grammar().debug_assert();
     }
 
     #[cfg(feature = "window")]

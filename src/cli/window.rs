@@ -35,7 +35,9 @@ pub struct StartupErrorReporter {
 impl StartupErrorReporter {
     /// Also closes a console that was opened only for klar.
     pub fn new(from_desktop: bool) -> StartupErrorReporter {
-        let stderr_is_hidden = leave_own_console() || from_desktop;
+        // The macOS bundle cannot pass an option, so its Info.plist sets this variable.
+        let from_bundle = std::env::var_os("KLAR_FROM_BUNDLE").is_some();
+        let stderr_is_hidden = leave_own_console() || from_desktop || from_bundle;
         StartupErrorReporter { stderr_is_hidden }
     }
 
@@ -138,7 +140,7 @@ pub fn run(
         Ok(()) => cluster.link.stop("the window was closed"),
         // Without a visible console, nobody would know that klar is serving or how to stop it.
         Err(error) if lesson.is_some() || reporter.stderr_is_hidden => {
-            cluster.link.stop("its window did not open");
+            cluster.link.stop("it has no window");
             // The start has failed, however the cluster stops.
             let _ = serve::wait_for_exit(cluster);
             reporter.report(&error.to_string());
@@ -149,7 +151,12 @@ pub fn run(
                 "klar: {error}. Serving on {} without a window.",
                 cluster.facts.bootstrap
             );
-            return serve::serve_until_stopped(options, cluster);
+            // Applying the start file again would bring back what the user has deleted in the window.
+            let mut options = options.clone();
+            if matches!(error, WindowOpenError::Lost(_)) {
+                options.start = None;
+            }
+            return serve::serve_until_stopped(&options, cluster);
         }
     }
     serve::wait_for_exit(cluster)

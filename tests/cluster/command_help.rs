@@ -1,6 +1,45 @@
-//! Completion scripts, man pages and usage errors.
+//! The version, completion scripts, man pages and usage errors.
 
 use crate::program::{command, fresh_dir};
+
+#[test]
+fn the_version_names_the_commit_of_a_checkout() {
+    let mut git = std::process::Command::new("git");
+    git.args(["--git-dir=.git", "rev-parse", "--verify", "HEAD"]);
+    let is_checkout = git.output().is_ok_and(|output| output.status.success());
+
+    // HEAD may have moved since the build, so only the form is compared.
+    let commit = if is_checkout {
+        r" \([0-9a-f]{8,}\)"
+    } else {
+        ""
+    };
+    let version = regex::escape(env!("CARGO_PKG_VERSION"));
+    let expected = regex::Regex::new(&format!("^klar {version}{commit}\n$")).unwrap();
+
+    let output = command().arg("--version").output().unwrap();
+    let printed = String::from_utf8(output.stdout).unwrap();
+    assert!(expected.is_match(&printed), "{printed}");
+}
+
+/// Windows gives a main thread 1 MiB.
+#[cfg(unix)]
+#[test]
+fn reading_the_command_line_needs_at_most_half_of_the_stack_on_windows() {
+    for (line, code) in [
+        ("--version", 0),
+        ("ctl topics create --help", 0),
+        ("completions bash", 0),
+        ("--ephemeral completions bash", 2),
+    ] {
+        let script = format!("ulimit -c 0 && ulimit -s 512 && exec \"$0\" {line}");
+        let mut shell = std::process::Command::new("sh");
+        shell.args(["-c", &script]).arg(command().get_program());
+
+        let output = shell.output().unwrap();
+        assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
+    }
+}
 
 #[test]
 fn completions_offer_start_options_only_where_they_apply() {

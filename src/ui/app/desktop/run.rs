@@ -71,7 +71,7 @@ fn saved_file_of_project(dir: &Path) -> Option<PathBuf> {
         .find(|file| file.exists())
 }
 
-/// Why the window did not open.
+/// Why the window did not open, or did not stay open.
 #[derive(Debug, thiserror::Error)]
 pub enum WindowOpenError {
     #[error("no display: neither WAYLAND_DISPLAY nor DISPLAY is set")]
@@ -82,6 +82,9 @@ pub enum WindowOpenError {
     MissingLibrary { message: String },
     #[error("the window did not open: {0}")]
     Window(String),
+    /// The window was open, and then its compositor ended or it panicked.
+    #[error("the window closed unexpectedly: {0}")]
+    Lost(String),
 }
 
 /// True when there is a display to open a window on.
@@ -119,9 +122,12 @@ pub(super) fn run_native<'a>(
         renderer: eframe::Renderer::Glow,
         ..eframe::NativeOptions::default()
     };
-    let creator: eframe::AppCreator<'a> = Box::new(|creation| {
+    let mut was_open = false;
+    let creator: eframe::AppCreator<'_> = Box::new(|creation| {
         theme::install(&creation.egui_ctx);
-        Ok(create(creation))
+        let app = create(creation);
+        was_open = true;
+        Ok(app)
     });
     // winit panics when a library it loads at run time is missing.
     let outcome = catch_unwind(AssertUnwindSafe(|| {
@@ -129,13 +135,13 @@ pub(super) fn run_native<'a>(
     }));
     match outcome {
         Ok(Ok(())) => Ok(()),
-        Ok(Err(error)) => Err(classify(error.to_string())),
-        Err(panic) => Err(classify(panic_message(panic.as_ref()))),
+        Ok(Err(error)) => Err(classify(error.to_string(), was_open)),
+        Err(panic) => Err(classify(panic_message(panic.as_ref()), was_open)),
     }
 }
 
 /// Recognizes a missing system library from the error messages of winit and glutin.
-fn classify(message: String) -> WindowOpenError {
+fn classify(message: String, was_open: bool) -> WindowOpenError {
     const MISSING_LIBRARY_HINTS: [&str; 5] = [
         "could not be loaded",
         "shared librar",
@@ -145,7 +151,9 @@ fn classify(message: String) -> WindowOpenError {
     ];
     // The message is embedded in the middle of a sentence.
     let message = message.trim_end_matches('.').to_owned();
-    if MISSING_LIBRARY_HINTS
+    if was_open {
+        WindowOpenError::Lost(message)
+    } else if MISSING_LIBRARY_HINTS
         .iter()
         .any(|sign| message.contains(sign))
     {
@@ -245,6 +253,14 @@ fn icon() -> egui::IconData {
     eframe::icon_data::from_png_bytes(ICON).unwrap_or_default()
 }
 
+/// The window's size, unless the desktop has chosen it. `ViewportInfo::inner_rect` would be `None` under Wayland, where a
+/// window does not know its position.
+fn size_to_remember(input: &egui::InputState) -> Option<egui::Vec2> {
+    let viewport = input.viewport();
+    let states = [viewport.minimized, viewport.maximized, viewport.fullscreen];
+    (!states.contains(&Some(true))).then(|| input.viewport_rect().size())
+}
+
 /// The application that eframe runs.
 struct EframeApp<'a> {
     window: MainWindow,
@@ -271,10 +287,7 @@ impl eframe::App for EframeApp<'_> {
     }
 
     fn ui(&mut self, ui: &mut egui::Ui, _frame: &mut eframe::Frame) {
-        let viewport = ui.input(|input| input.viewport().clone());
-        let resized = viewport.inner_rect.map(|rect| rect.size());
-        let whole = viewport.maximized == Some(true) || viewport.fullscreen == Some(true);
-        if let (Some(size), false) = (resized, whole) {
+        if let Some(size) = ui.input(size_to_remember) {
             // Store the size in unzoomed points, which is what the window opens with.
             let size = size * ui.ctx().zoom_factor();
             self.window.shown_mut().set_window_size(size.round().into());
@@ -325,6 +338,27 @@ mod tests {
     }
 
     #[test]
+    fn a_window_without_a_position_has_a_size_to_remember() {
+        let size = egui::vec2(1200.0, 800.0);
+        for (is_maximized, expected) in [(false, Some(size)), (true, None)] {
+            let mut raw = egui::RawInput {
+                screen_rect: Some(egui::Rect::from_min_size(egui::Pos2::ZERO, size)),
+                ..Default::default()
+            };
+            raw.viewports.entry(raw.viewport_id).or_default().maximized = Some(is_maximized);
+
+            let input = egui::InputState::default().begin_pass(raw, false, 1.0, Default::default());
+            assert_eq!(size_to_remember(&input), expected);
+        }
+    }
+
+    #[test]
+    fn an_error_after_the_window_opened_is_not_reported_as_a_failed_start() {
+        let sentence = classify("libEGL failed.".to_owned(), true).to_string();
+        assert_eq!(sentence, "the window closed unexpectedly: libEGL failed");
+    }
+
+    #[test]
     fn updates_are_delayed_only_with_software_rendering() {
         assert!(repaint_delay_for("llvmpipe (LLVM 15.0.6, 256 bits)") > Duration::ZERO);
         assert!(repaint_delay_for("Google SwiftShader") > Duration::ZERO);
@@ -356,12 +390,12 @@ mod tests {
             "Library libwayland-egl.so could not be loaded.",
             "winit EventLoopError: os error: Failed to load one of xlib's shared libraries",
         ] {
-            let sentence = classify(said.to_owned()).to_string();
+            let sentence = classify(said.to_owned(), false).to_string();
             assert!(sentence.contains("libxkbcommon-x11-0"), "{sentence}");
             assert!(sentence.contains("libwayland-egl1"), "{sentence}");
             assert!(!sentence.contains(".."), "{sentence}");
         }
-        let other = classify("Failed to open connection to X server".to_owned());
+        let other = classify("Failed to open connection to X server".to_owned(), false);
         assert!(matches!(other, WindowOpenError::Window(_)));
     }
 }

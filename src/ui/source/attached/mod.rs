@@ -94,6 +94,12 @@ impl AttachedSource {
         source
     }
 
+    /// Returns a function that reads the current status, even after a window has taken and dropped this source.
+    pub fn status_reader(&self) -> impl Fn() -> AttachStatus + use<> {
+        let received = self.received.subscribe();
+        move || received.borrow().status.clone()
+    }
+
     fn spawn(&mut self, relay: &mut process::Command, input: InputWriter) -> io::Result<()> {
         relay.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = relay.stderr(Stdio::piped()).spawn()?;
