@@ -7,6 +7,7 @@ use memmap2::{Advice, MmapMut};
 
 use crate::attached;
 use crate::compaction;
+use crate::cpu;
 use crate::filter;
 use crate::groups;
 use crate::load::{self, LoadTarget};
@@ -117,6 +118,8 @@ const BENCHMARKS: &[(&str, BenchFunction)] = &[
     ("compaction", compaction::updates),
     ("compaction under kills", compaction::under_kills),
     ("filter", filter::records),
+    ("CPU time of searches", cpu::searches),
+    ("CPU time of an idle cluster", cpu::idle_cluster),
     ("tracing of single records", |bench| {
         tracing::throughput(bench, &tracing::UNBATCHED)
     }),

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use crate::benchmarks::{BenchConfig, BenchGoal, BenchResult, error_text, median, print_pair};
 use crate::server::{self, BenchServer, ServerKind, ServerSpec};
 
-const KLAR: ServerSpec = ServerSpec {
+pub const KLAR: ServerSpec = ServerSpec {
     kind: ServerKind::Klar,
     brokers: 1,
 };
@@ -58,18 +58,15 @@ fn measure(bench: &BenchConfig, server: &BenchServer, dir: &Path) -> io::Result<
     let few_matches = fill(server, dir, &file, "few-avro", FEW_RECORDS)?;
     fill(server, dir, &file, "json", RECORDS)?;
     let matches = fill(server, dir, &file, "avro", RECORDS)?;
-    let consume = |topic| {
-        let mut command = ctl(dir)?;
-        command.args(["consume", topic, "--decode", "--where", FILTER]);
-        Ok(vec![command.stdout(Stdio::piped()).spawn()?])
-    };
+    let consume = |topic| consume(dir, topic, FILTER);
+    let kcat_and_jq = || kcat_into(&server.bootstrap, "jq", &["-c", JQ_FILTER]);
     let few_memory = peak_memory(server, || seconds(few_matches, || consume("few-avro")))?;
     let memory = peak_memory(server, || seconds(matches, || consume("avro")))?;
     let mut rounds = [Vec::new(), Vec::new(), Vec::new()];
     for _ in 0..bench.rounds {
         rounds[0].push(seconds(matches, || consume("json"))?);
         rounds[1].push(seconds(matches, || consume("avro"))?);
-        rounds[2].push(seconds(matches, || kcat_and_jq(&server.bootstrap))?);
+        rounds[2].push(seconds(matches, kcat_and_jq)?);
     }
     let [json, avro, jq] = rounds.map(|seconds| RECORDS as f64 / median(seconds));
     for (name, rate) in [("filter JSON", json), ("filter Avro", avro)] {
@@ -83,6 +80,12 @@ fn measure(bench: &BenchConfig, server: &BenchServer, dir: &Path) -> io::Result<
     Ok(())
 }
 
+pub fn consume(dir: &Path, topic: &str, filter: &str) -> io::Result<Vec<Child>> {
+    let mut command = ctl(dir)?;
+    command.args(["consume", topic, "--decode", "--where", filter]);
+    Ok(vec![command.stdout(Stdio::piped()).spawn()?])
+}
+
 fn ctl(dir: &Path) -> io::Result<Command> {
     let mut command = server::klar_command()?;
     command.args(["ctl", "--data-dir"]).arg(dir);
@@ -91,7 +94,13 @@ fn ctl(dir: &Path) -> io::Result<Command> {
 }
 
 /// Produces orders, as Avro if the topic's name ends so. Returns how many of them the filter matches.
-fn fill(server: &BenchServer, dir: &Path, file: &Path, topic: &str, count: u64) -> io::Result<u64> {
+pub fn fill(
+    server: &BenchServer,
+    dir: &Path,
+    file: &Path,
+    topic: &str,
+    count: u64,
+) -> io::Result<u64> {
     let is_avro = topic.ends_with("avro");
     let (mut out, mut matches) = (BufWriter::new(File::create(file)?), 0);
     for number in 0..count {
@@ -146,7 +155,8 @@ fn register(url: &str, topic: &str) -> io::Result<()> {
     Ok(())
 }
 
-fn kcat_and_jq(bootstrap: &str) -> io::Result<Vec<Child>> {
+/// Pipes the topic `json` into a program.
+pub fn kcat_into(bootstrap: &str, program: &str, options: &[&str]) -> io::Result<Vec<Child>> {
     let spawn = |name: &str, arguments: &[&str], input: Stdio| {
         let mut command = Command::new(name);
         let child = command.args(arguments).stdin(input).stdout(Stdio::piped());
@@ -157,11 +167,11 @@ fn kcat_and_jq(bootstrap: &str) -> io::Result<Vec<Child>> {
     arguments.extend(KCAT_SETTINGS.iter().flat_map(|setting| ["-X", setting]));
     let mut kcat = spawn("kcat", &arguments, Stdio::null())?;
     let records = kcat.stdout.take().map_or_else(Stdio::null, Stdio::from);
-    Ok(vec![kcat, spawn("jq", &["-c", JQ_FILTER], records)?])
+    Ok(vec![kcat, spawn(program, options, records)?])
 }
 
 /// Times a pipeline, whose last process must print a line for each match.
-fn seconds(matches: u64, start: impl FnOnce() -> io::Result<Vec<Child>>) -> io::Result<f64> {
+pub fn seconds(matches: u64, start: impl FnOnce() -> io::Result<Vec<Child>>) -> io::Result<f64> {
     let begun = Instant::now();
     let mut pipeline = start()?;
     let output = pipeline.last_mut().and_then(|last| last.stdout.take());

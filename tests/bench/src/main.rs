@@ -14,6 +14,7 @@ mod apache;
 mod attached;
 mod benchmarks;
 mod compaction;
+mod cpu;
 mod filter;
 mod groups;
 mod load;
