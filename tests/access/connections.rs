@@ -222,6 +222,9 @@ fn an_address_that_leads_nowhere_is_named_and_the_next_one_tried() {
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
     let address = closed.local_addr().unwrap().to_string();
+    // macOS does not refuse a connection to a bound port, but lets it time out.
+    let _closed = cfg!(not(target_os = "macos")).then_some(closed);
+
     check(
         &address,
         "",

@@ -51,11 +51,13 @@ fn log_of_start(dir: &Path, variables: &[(&str, &str)]) -> String {
 }
 
 /// An address where nothing listens, for as long as the socket lives.
-fn closed_port() -> (tokio::net::TcpSocket, SocketAddr) {
+fn closed_port() -> (Option<tokio::net::TcpSocket>, SocketAddr) {
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
     socket.bind(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
     let address = socket.local_addr().unwrap();
-    (socket, address)
+
+    // macOS does not refuse a connection to a bound port, but lets it time out.
+    (cfg!(not(target_os = "macos")).then_some(socket), address)
 }
 
 #[test]

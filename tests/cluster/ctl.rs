@@ -191,9 +191,9 @@ fn stop_returns_when_klar_has_stopped() {
 #[test]
 fn socket_is_private_and_works_below_a_long_path() {
     let dir = fresh_dir();
-    let klar = Klar::on(dir.path());
     #[cfg(unix)]
     {
+        let klar = Klar::on(dir.path());
         let socket = std::fs::metadata(klar.dir().join("ctl.sock")).unwrap();
         let mode = std::os::unix::fs::PermissionsExt::mode(&socket.permissions());
         assert_eq!(mode & 0o777, 0o600);

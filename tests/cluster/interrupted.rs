@@ -3,6 +3,7 @@
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::process::{Command, Stdio};
 
+#[cfg_attr(windows, ignore = "it has no signals")]
 #[test]
 fn interrupted_run_prints_what_it_found() {
     let dir = tempfile::tempdir().unwrap();

@@ -100,10 +100,11 @@ fn a_suggestion_covers_what_was_allowed_before_and_after_a_restart() {
         })
         .unwrap();
 
+    let quote = if cfg!(windows) { '"' } else { '\'' };
     let expected = [
-        "Write --topic orders",
-        "Describe --group '*' --resource-pattern-type prefixed",
-        "Describe --group 'a b; c'",
+        "Write --topic orders".to_owned(),
+        format!("Describe --group {quote}*{quote} --resource-pattern-type prefixed"),
+        format!("Describe --group {quote}a b; c{quote}"),
     ];
     let head = "kafka-acls.sh --bootstrap-server prod:9092 --add --allow-principal User:ANONYMOUS --operation";
     assert_eq!(

@@ -165,6 +165,7 @@ fn what_a_killed_ephemeral_cluster_left_is_removed_by_the_next() {
     assert!(next.dir().exists());
 }
 
+#[cfg_attr(windows, ignore = "it has no signals")]
 #[test]
 fn a_signal_while_the_start_file_is_applied_is_a_clean_stop() {
     let dir = fresh_dir();
@@ -234,6 +235,7 @@ fn acknowledged_records_survive_kills_and_clean_stops() {
 }
 
 /// Regression test: the scan of the stopped brokers' logs found their directories deleted, and logged a warning.
+#[cfg_attr(windows, ignore = "it has no signals")]
 #[test]
 fn ephemeral_cluster_stops_without_a_warning() {
     let temporary = fresh_dir();
@@ -322,6 +324,7 @@ fn dump_prints_a_segment() {
     assert_eq!(missing.status.code(), Some(1));
 }
 
+#[cfg_attr(any(windows, target_os = "macos"), ignore = "it always has a display")]
 #[test]
 fn without_a_display_klar_says_so_and_serves() {
     let dir = fresh_dir();

@@ -38,7 +38,7 @@ fn os_acks_at_once_and_syncs_within_a_second() {
     let files: Vec<String> = rig.flushes[0]
         .1
         .iter()
-        .map(|f| f.display().to_string())
+        .map(|file| file.to_string_lossy().replace('\\', "/"))
         .collect();
     assert!(
         files
@@ -72,7 +72,7 @@ fn send_create(rig: &mut TestBroker, name: &str) -> klar_base::ids::ConnectionId
 /// Whether a file whose path contains `name` is being synced.
 fn synced(rig: &TestBroker, name: &str) -> bool {
     let mut files = rig.flushes.iter().flat_map(|(_, files)| files);
-    files.any(|file| file.to_string_lossy().contains(name))
+    files.any(|file| file.to_string_lossy().replace('\\', "/").contains(name))
 }
 
 #[test]

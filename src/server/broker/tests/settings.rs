@@ -42,10 +42,15 @@ const DERIVED: &[(&str, &str)] = &[
     ("broker.id", "1"),
     ("inter.broker.listener.name", "PLAINTEXT"),
     ("listeners", "PLAINTEXT://127.0.0.1:9092"),
-    ("log.dirs", "/d/broker-1"),
+    ("log.dirs", LOG_DIR),
     ("node.id", "1"),
     ("process.roles", "broker,controller"),
 ];
+const LOG_DIR: &str = if cfg!(windows) {
+    r"/d\broker-1"
+} else {
+    "/d/broker-1"
+};
 
 struct KafkaConfigDef {
     name: &'static str,

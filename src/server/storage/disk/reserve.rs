@@ -361,7 +361,9 @@ impl Disk for ReservingDisk {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{MemoryDisk, RealDisk};
+    use crate::MemoryDisk;
+    #[cfg(unix)]
+    use crate::RealDisk;
 
     const RECORDS: &str = "/d/broker-1/t-0/0.log";
     const METADATA: &str = "/d/broker-1/metadata/0.log";

@@ -5,7 +5,6 @@
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::Ipv4Addr;
-use std::os::unix::net::UnixStream;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
@@ -131,7 +130,7 @@ impl Desktop {
 
     /// The number of inter-broker requests so far, as reported to `klar ctl`.
     fn inter_broker_requests(&self) -> u64 {
-        let mut stream = UnixStream::connect(socket_path(self.dir.path())).unwrap();
+        let mut stream = klar_os::connect(&socket_path(self.dir.path())).unwrap();
         stream.write_all(b"{\"ask\":\"snapshot\"}\n").unwrap();
         let mut line = String::new();
         BufReader::new(stream).read_line(&mut line).unwrap();

@@ -597,7 +597,10 @@ fn the_connect_dialog_starts_with_the_secure_listener() {
     let mut window = on_tab(&secured_shop(), SecurityTab::Listeners);
     window.state_mut().state_mut().dialog = Some(DialogKind::Connect);
     window.run();
-    window.get_by_label_contains("kcat -b 127.0.0.1:9192 -t orders -P -K: \\\n  -F /home/kim");
+    let end = if cfg!(windows) { "-K : `" } else { "-K: \\" };
+    window.get_by_label_contains(&format!(
+        "kcat -b 127.0.0.1:9192 -t orders -P {end}\n  -F /home/kim"
+    ));
     click(&mut window, "Close");
     click(&mut window, "Connect a client to PLAINTEXT");
     window.get_by_label_contains("kcat -b 127.0.0.1:9092 -t orders -P -K:\n");

@@ -21,7 +21,6 @@ mod tables;
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::Ipv4Addr;
-use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -239,7 +238,7 @@ impl CheckedWindow {
 /// Sends a request to a running cluster over the `klar ctl` socket, and returns the response.
 pub fn ctl_request(cluster: &Cluster, ask: &ControlRequest) -> serde_json::Value {
     let socket = socket_path(&cluster.facts.dir);
-    let mut stream = UnixStream::connect(socket).unwrap();
+    let mut stream = klar_os::connect(&socket).unwrap();
     let line = serde_json::to_string(ask).unwrap();
     stream.write_all(format!("{line}\n").as_bytes()).unwrap();
     let mut answer = String::new();
