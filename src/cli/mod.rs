@@ -297,6 +297,11 @@ pub fn grammar() -> Command {
     CliArguments::command_with_filtered_help()
 }
 
+/// Parses a command line without running it. The manual's examples are tested with it.
+pub fn validate_command_line(line: &[String]) -> Result<(), clap::Error> {
+    CliArguments::parse_and_validate(line).map(drop)
+}
+
 /// The command line for completion scripts. They offer hidden options too, so here the start options are not global.
 fn completion_grammar() -> Command {
     let is_start = |arg: &clap::Arg| START_OPTIONS.contains(&arg.get_id().as_str());

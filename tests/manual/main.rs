@@ -1,8 +1,13 @@
 //! The tables of the manual (docs/), generated from the program itself: keys, commands, options, APIs.
 //!
-//! A test fails when a page differs from the program. `make manual` regenerates the tables.
+//! A test fails when a page differs from the program. `make manual` regenerates the tables. The modules check the
+//! commands, buttons and keys that the rest of the manual and the lessons name.
 
 #![allow(clippy::unwrap_used)]
+
+mod command_lines;
+mod pages;
+mod window_names;
 
 use std::fs;
 use std::path::PathBuf;
@@ -121,12 +126,12 @@ fn the_manual_has_every_scenario_and_option_of_a_check() {
         .into_iter()
         .chain(klar_check::SCENARIOS);
     scenarios.extend(all.map(|one| row(&[&code(one.name), one.description])));
-    check_or_write_section("guides/check.md", "scenarios", &scenarios);
+    check_or_write_section("reference/check.md", "scenarios", &scenarios);
     let klar = klar::cli::grammar();
     let all = options(klar.find_subcommand("check").unwrap());
     let mut lines = vec![row(&["option", "does"]), "|---|---|".into()];
     lines.extend(all.map(|arg| row(&[&code(&usage(arg)), &help_text(arg)])));
-    check_or_write_section("guides/check.md", "options", &lines);
+    check_or_write_section("reference/check.md", "options", &lines);
 }
 
 #[test]
@@ -135,7 +140,7 @@ fn the_manual_has_every_option_of_a_copy() {
     let own = options(klar.find_subcommand("copy").unwrap()).filter(|arg| !arg.is_global_set());
     let mut lines = vec![row(&["option", "does"]), "|---|---|".into()];
     lines.extend(own.map(|arg| row(&[&code(&usage(arg)), &help_text(arg)])));
-    check_or_write_section("guides/copying.md", "options", &lines);
+    check_or_write_section("reference/copy.md", "options", &lines);
 }
 
 /// The commands that have no subcommands, each with its full command line.
