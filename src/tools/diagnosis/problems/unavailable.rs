@@ -187,7 +187,7 @@ fn min_isr_problem(
         title: format!("Writes to {partitions} are blocked"),
         label: "rejects writes, if acks=all".to_owned(),
         text: format!(
-            "{}Fewer replicas are in sync than min.insync.replicas requires, so writes with acks=all are rejected in {partitions} of {}.",
+            "{}Fewer replicas are in sync than min.insync.replicas requires, so writes with acks=all are rejected in {partitions} of {}. Records with acks=1 are stored, but cannot be read yet.",
             causes.broker_sentences(&affected),
             topic_list(&problem.subject.affected_topics)
         ),

@@ -36,8 +36,8 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         definition: [
             "The brokers that vote on changes to the cluster's metadata: its topics, partitions, \
              leaders and settings.",
-            "A change is committed once a majority has it on disk, so it survives the loss of a \
-             minority.",
+            "A change needs a majority, and klar's brokers are also its voters, so no leader is \
+             elected while two of three are down.",
         ],
         example: |context| {
             let quorum = context.snapshot.quorum.as_ref()?;

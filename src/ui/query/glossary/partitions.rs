@@ -207,8 +207,8 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         labels: &["min.insync", "min.insync.replicas"],
         definition: [
             "The minimum number of replicas that must be in sync to accept a write with acks=all.",
-            "With fewer, producers get NOT_ENOUGH_REPLICAS: Kafka rejects the write rather than \
-             risk losing it.",
+            "With fewer, such a write gets NOT_ENOUGH_REPLICAS; one with acks=1 is stored, but cannot be \
+             read until enough are in sync.",
         ],
         example: |context| {
             let (topic, (name, partition)) = (context.topic()?, context.named_partition()?);
