@@ -141,7 +141,9 @@ impl StageMemory {
                         .or_insert(*offset);
                 }
             }
-            if lesson.stage.layout == StageLayout::Rebalances {
+            // The rebalances that set the lesson up would give its first answer away.
+            let is_set_up = self.step > 0 || self.asked_at.is_some();
+            if lesson.stage.layout == StageLayout::Rebalances && is_set_up {
                 self.observe_readers(snapshot.time, topic, group, &consumers);
             }
             self.observe_accepted(&run.share_consumers(snapshot, group));
@@ -369,7 +371,7 @@ impl StageMemory {
 }
 
 /// Whether a consumer gives up all its partitions in every rebalance.
-fn revokes_everything(consumer: &ConsumerSnapshot) -> bool {
+pub fn revokes_everything(consumer: &ConsumerSnapshot) -> bool {
     let ConsumerMode::Group(member) = &consumer.plan.reads else {
         return false;
     };

@@ -1,5 +1,7 @@
 //! The stage's `rebalances` layout: for each group and partition, a bar that shows who read it when.
 
+use std::ops::Range;
+
 use egui::{Align2, Color32, Rangef, Rect, Ui, pos2, vec2};
 use klar_base::ids::Time;
 use klar_model::{ConsumerMode, ConsumerState, MemberProtocol};
@@ -10,7 +12,7 @@ use klar_widgets::theme::{self, radius, space};
 use super::canvas::{PanelEdge, StageCanvas, draw_arrow, draw_phrases, draw_text, take_top};
 use super::consumers::{self, StageConsumer};
 use crate::features::lessons::stage_measures;
-use crate::features::lessons::stage_memory::ReadingSpan;
+use crate::features::lessons::stage_memory::{ReadingSpan, revokes_everything};
 
 /// The time that the bars cover at least.
 const MIN_SPAN_MS: i64 = 12_000;
@@ -18,6 +20,10 @@ const MIN_SPAN_MS: i64 = 12_000;
 const MARGIN_MS: i64 = 3_000;
 /// Snapshots come about this often, so a shorter interruption cannot be timed.
 const RESOLUTION_MS: u64 = 100;
+/// A shorter stop is called brief, and the time of a longer one does not fit beside its bar.
+const TIMED_STOP_MS: Range<u64> = 1_000..59_900;
+/// A consumer is called slow if a full poll takes longer than Kafka's default heartbeat interval.
+const SLOW_POLL_SECONDS: f64 = 3.0;
 
 /// The time range of the bars. It follows the present, and stands still shortly after a question is answered.
 struct BarClock {
@@ -139,8 +145,10 @@ enum GapCause {
     /// The consumer with this name crashed.
     Crash(String),
     /// The partition's next owner learns of it only with its next heartbeat (KIP-848). That takes anything up to the
-    /// heartbeat interval, and often longer than a small classic group's whole rebalance.
+    /// heartbeat interval.
     Handover,
+    /// A classic group waits for the slow consumer with this name to rejoin.
+    SlowMember(String),
     Rebalance,
 }
 
@@ -148,9 +156,11 @@ impl GapCause {
     fn of(
         canvas: &StageCanvas<'_>,
         last_reader: Option<&StageConsumer<'_>>,
-        end: Time,
+        consumers: &[StageConsumer<'_>],
+        gap: Range<Time>,
     ) -> GapCause {
-        if canvas.memory.asked_at.is_none_or(|at| end < at) {
+        let began = canvas.memory.acted_at.or(canvas.memory.asked_at);
+        if began.is_none_or(|at| gap.end <= at) {
             return GapCause::EarlierStep;
         }
         let Some(one) = last_reader else {
@@ -163,27 +173,52 @@ impl GapCause {
             {
                 GapCause::Handover
             }
-            _ => GapCause::Rebalance,
+            _ => consumers
+                .iter()
+                .find(|other| has_slow_polls(other) && holds_up(canvas, other, &gap))
+                .map_or(GapCause::Rebalance, |slow| {
+                    GapCause::SlowMember(slow.name.clone())
+                }),
         }
     }
 }
 
-/// What happened to a partition in this step. Only the wait after a crash is timed, because the others depend on when
-/// a heartbeat happens to be due.
+fn has_slow_polls(member: &StageConsumer<'_>) -> bool {
+    let plan = &member.consumer.plan;
+    matches!(&plan.reads, ConsumerMode::Group(settings)
+        if plan.rate > 0.0 && f64::from(settings.max_poll_records) / plan.rate > SLOW_POLL_SECONDS)
+}
+
+/// Whether a member that has to give up its partitions still had one halfway through a gap.
+fn holds_up(canvas: &StageCanvas<'_>, member: &StageConsumer<'_>, gap: &Range<Time>) -> bool {
+    let group = member.consumer.plan.group().unwrap_or_default();
+    let halfway = Time(gap.start.0.midpoint(gap.end.0));
+
+    revokes_everything(member.consumer)
+        && canvas.partitions().iter().any(|partition| {
+            let spans = canvas.memory.reading_spans(group, partition.index);
+            let span = spans.iter().rfind(|span| span.since <= halfway);
+            span.is_some_and(|span| span.consumer == Some(member.consumer.id))
+        })
+}
+
+/// What happened to a partition in this step. A handover is not timed, because it depends on when a heartbeat happens
+/// to be due.
 fn verdict(canvas: &StageCanvas<'_>, gaps: &[ReadingGap]) -> (String, Color32) {
     let theme = canvas.theme;
-    let crash = gaps
-        .iter()
-        .find(|gap| matches!(gap.cause, GapCause::Crash(_)));
-    if let Some(crash) = crash {
-        let duration = format::duration_ms(crash.ms.next_multiple_of(RESOLUTION_MS));
-        (format!("stopped {duration}"), theme.bad)
-    } else if gaps.is_empty() {
+    let stopped_ms: u64 = gaps.iter().map(|gap| gap.ms).sum();
+
+    if gaps.is_empty() {
         ("never stopped".to_owned(), theme.ok)
     } else if gaps.iter().all(|gap| gap.cause == GapCause::Handover) {
         ("handed over".to_owned(), theme.warning)
-    } else {
+    } else if stopped_ms < TIMED_STOP_MS.start {
+        ("stopped briefly".to_owned(), theme.bad)
+    } else if stopped_ms >= TIMED_STOP_MS.end {
         ("stopped".to_owned(), theme.bad)
+    } else {
+        let duration = format::duration_ms(stopped_ms.next_multiple_of(RESOLUTION_MS));
+        (format!("stopped {duration}"), theme.bad)
     }
 }
 
@@ -258,7 +293,7 @@ fn draw_bar(
         let rect = Rect::from_x_y_ranges(x, bar.y_range());
         let Some(id) = span.consumer else {
             let ms = end.min(clock.end).since_us(span.since.max(clock.start)) / 1_000;
-            let cause = GapCause::of(canvas, last_reader, end);
+            let cause = GapCause::of(canvas, last_reader, consumers, span.since..end);
             gaps.push(ReadingGap { rect, ms, cause });
             continue;
         };
@@ -268,12 +303,11 @@ fn draw_bar(
             .rect_filled(rect, radius::SMALL, theme.heat_fill(hue));
         if let Some(reader) = last_reader {
             let letter = reader.name.rsplit(' ').next().unwrap_or_default();
-            draw_label(
-                ui,
-                rect,
-                &[reader.name.clone(), letter.to_owned()],
-                theme.text,
-            );
+            let mut labels = vec![reader.name.clone(), letter.to_owned()];
+            if has_slow_polls(reader) {
+                labels.insert(0, format!("{} (slow)", reader.name));
+            }
+            draw_label(ui, rect, &labels, theme.text);
         }
     }
     for gap in &gaps {
@@ -299,6 +333,10 @@ fn draw_gap(ui: &Ui, canvas: &StageCanvas<'_>, gap: &ReadingGap) {
                 .map(str::to_owned)
                 .into();
             theme.warning
+        }
+        GapCause::SlowMember(name) => {
+            labels.insert(0, format!("waits for {name}"));
+            theme.bad
         }
         GapCause::Rebalance => theme.bad,
     };
