@@ -61,7 +61,7 @@ pub(super) fn plan(schedule: &mut SimSchedule, of_eight: u32) {
         .any(|one| one.transforms.is_some());
     schedule.settings.extend(settings(rng, transforms));
     // Without a sync before each response, a power loss destroys epochs and decisions that partitions have already
-    // acted on. Transactions guarantee nothing then (docs/guides/transactions.md).
+    // acted on. Transactions guarantee nothing then (docs/reference/transactions.md).
     if schedule
         .faults
         .iter()
