@@ -1,5 +1,5 @@
-//! The screenshots for the docs, one test for each. They show a running cluster, except for Flow and Security, which
-//! are about other programs' clients and so use the fixtures of their tests.
+//! The screenshots for the docs, one test for each. All show a running cluster. The clients in Flow and Security are
+//! Python processes, which need `confluent-kafka`.
 //!
 //! `make screenshots` writes them to `screenshots/`. No two runs are alike, so nothing compares them.
 
@@ -11,26 +11,26 @@ use std::time::Duration;
 use egui_kittest::kittest::Queryable as _;
 use image::DynamicImage;
 use image::codecs::png::{CompressionType, FilterType, PngEncoder};
-use klar_app::context::state::{
-    ImageKind, SelectedItem, ThemeChoice, TopicTab, TopicViewOptions, UiState, ViewKey,
-};
+use klar_app::context::state::{ImageKind, SelectedItem, ThemeChoice, TopicTab, UiState, ViewKey};
 use klar_app::features::lessons::state::ALL_LESSONS;
 use klar_base::ids::PartitionIndex;
 use klar_cluster::ClusterConfig;
-use klar_diagnosis::failover::{self, Failover};
 use klar_model::*;
 use klar_query::scenes;
 use klar_source::SnapshotSource as _;
+use klar_testing::ServerProcess;
 
 use crate::failover_story::LiveWindow;
-use crate::harness::{self, SIZES, Window, a_second_later, settle_on_text};
+use crate::harness::{SIZES, Window, settle_on_text};
 use crate::images::{kill_a_leader, save_image};
 use crate::record_browser::shop::ORDER_SCHEMA;
 
 /// How long the shop runs before a screenshot, which is the span that the timeline shows.
 const WARM_UP: Duration = Duration::from_secs(60);
-/// How long the window shows a view before its screenshot. After a failover, this is enough to see which replica lags.
+/// How long the window shows a view before its screenshot.
 const SETTLE_TIME: Duration = Duration::from_secs(6);
+/// The window's size for a view with few rows.
+const LOW_SIZE: egui::Vec2 = egui::vec2(1280.0, 600.0);
 const MAX_SCREENSHOT_BYTES: u64 = 300_000;
 const MAX_ANIMATION_BYTES: u64 = 1_500_000;
 /// Eight customers, each with a colour of its own, two or three on each partition.
@@ -72,12 +72,82 @@ share_consumer = [
 ]
 "#;
 
+const TRANSFERS: &str = r#"
+topic = [{ name = "payments", partitions = 1 }]
+consumer = [
+  { group = "ledger", topic = "payments", auto_offset_reset = "earliest", isolation_level = "read_committed" },
+]
+
+[[producer]]
+name = "pay"
+topic = "payments"
+key = "{cycle tom|mia|sam}"
+value = "{int 5 90}"
+rate = 1
+count = 16
+transactional_id = "pay"
+commit_after_ms = 3500
+abort_one_in = 3
+"#;
+
+const OPEN_REFUND: &str = r#"
+topic = [{ name = "payments", partitions = 1 }]
+producer = [{ name = "refund", topic = "payments", key = "kim", value = "-{int 5 90}", rate = 2, count = 4, transactional_id = "refund" }]
+"#;
+
+const SHOP_TOPICS: &str = r#"
+topic = [{ name = "orders", partitions = 3 }, { name = "payments", partitions = 3 }, { name = "shipments" }]
+"#;
+
+/// The mailer misspells its topic.
+const SHOP_SERVICES: [[&str; 3]; 6] = [
+    ["checkout", "", "orders"],
+    ["billing", "orders", "payments"],
+    ["analytics", "orders", ""],
+    ["shipping", "payments", "shipments"],
+    ["tracking", "shipments", ""],
+    ["mailer", "shipment", ""],
+];
+
+const LOGIN_SETTINGS: [(&str, &str); 3] = [
+    (
+        "listeners",
+        "PLAINTEXT://127.0.0.1:9092,LOGIN://127.0.0.1:9192",
+    ),
+    (
+        "listener.security.protocol.map",
+        "PLAINTEXT:PLAINTEXT,LOGIN:SASL_PLAINTEXT",
+    ),
+    ("sasl.enabled.mechanisms", "SCRAM-SHA-256"),
+];
+
+const SECURED_SHOP: &str = r#"
+topic = [{ name = "orders" }, { name = "payments" }]
+user = [{ name = "alice", password = "alice-secret" }, { name = "bob", password = "bob-secret" }]
+acl = [
+  { principal = "User:alice", operations = ["Write"], topic = "*" },
+  { principal = "User:bob", operations = ["Read"], topic = "orders" },
+  { principal = "User:*", operations = ["Write"], topic = "pay", prefixed = true, deny = true },
+]
+"#;
+
 #[test]
-#[ignore = "overwrites screenshots/start.png: make screenshots runs it"]
-fn start_page() {
+#[ignore = "overwrites screenshots/transactions.png: make screenshots runs it"]
+fn transactions() {
     let mut live = open_cluster();
-    state_of(&mut live).go_to(ViewKey::Start);
-    take_screenshot(&mut live, "start", ThemeChoice::Dark);
+    live.window.set_size(LOW_SIZE);
+    apply(&live, TRANSFERS);
+    wait_for_records(&mut live, "payments", 20);
+    apply(&live, OPEN_REFUND);
+    wait_for_records(&mut live, "payments", 24);
+
+    state_of(&mut live).preferences.inspector_open = false;
+    show_log(&mut live, "payments");
+    for _ in 0..3 {
+        live.run_for(Duration::from_secs(1));
+        live.window.key_press(egui::Key::Plus);
+    }
+    take_screenshot(&mut live, "transactions", ThemeChoice::Light);
     live.close();
 }
 
@@ -138,8 +208,9 @@ fn an_incident() {
     live.wait_for_text("Your turn");
     state_of(&mut live).show_next_hint();
     state_of(&mut live).open_group("tracking");
-    state_of(&mut live).preferences.timeline_span_s = 60;
-    live.run_for(WARM_UP);
+    warm_up(&mut live);
+    live.click("Open the application tracking");
+    live.window.remove_cursor();
     take_screenshot(&mut live, "incident", ThemeChoice::Dark);
     live.close();
 }
@@ -159,37 +230,68 @@ fn share_group() {
 #[test]
 #[ignore = "overwrites screenshots/security.png: make screenshots runs it"]
 fn denied_requests() {
-    let fixture = crate::security::secured_shop();
-    let mut window = harness::open(&fixture, egui::vec2(1280.0, 600.0), true, |state| {
-        state.go_to(ViewKey::Security);
-        state.preferences.inspector_open = false;
+    let settings = LOGIN_SETTINGS.map(|(name, value)| (name.into(), value.into()));
+    let mut live = open_cluster_with(settings.into());
+    live.window.set_size(LOW_SIZE);
+    apply(&live, SECURED_SHOP);
+    live.wait_until("the topics", |snapshot| {
+        snapshot.topic("payments").is_some()
     });
-    a_second_later(&mut window);
-    save(&mut window, "security");
+    live.run_for(SETTLE_TIME);
+
+    let snapshot = live.source.latest();
+    let login = snapshot
+        .listeners
+        .iter()
+        .find(|listener| listener.name == "LOGIN");
+    let port = login.unwrap().ports[0].opened;
+    let services = [
+        ("alice", ["checkout", "", "orders"]),
+        ("alice", ["refunds", "", "payments"]),
+        ("bob", ["importer", "", "orders"]),
+        ("bob", ["reports", "orders", ""]),
+    ];
+    let services = services.map(|(user, service)| {
+        let settings = format!(
+            "bootstrap.servers=127.0.0.1:{port} security.protocol=SASL_PLAINTEXT \
+             sasl.mechanism=SCRAM-SHA-256 sasl.username={user} sasl.password={user}-secret"
+        );
+        start_service(service, &settings)
+    });
+    wait_for_records(&mut live, "orders", 50);
+
+    state_of(&mut live).go_to(ViewKey::Security);
+    state_of(&mut live).preferences.inspector_open = false;
+    take_screenshot(&mut live, "security", ThemeChoice::Dark);
+    drop(services);
+    live.close();
 }
 
 #[test]
 #[ignore = "overwrites screenshots/flow.png: make screenshots runs it"]
 fn flow() {
-    let fixture = crate::flow::fake::shop();
-    let mut window = harness::open(&fixture, SIZES[0], true, |state| state.go_to(ViewKey::Flow));
-    a_second_later(&mut window);
-    save(&mut window, "flow");
+    let mut live = open_cluster();
+    apply(&live, SHOP_TOPICS);
+    live.wait_until("the topics", |snapshot| {
+        snapshot.topic("shipments").is_some()
+    });
+    let settings = format!("bootstrap.servers={}", live.source.latest().bootstrap);
+    let services = SHOP_SERVICES.map(|service| start_service(service, &settings));
+    wait_for_records(&mut live, "shipments", 1);
+
+    warm_up(&mut live);
+    state_of(&mut live).go_to(ViewKey::Flow);
+    take_screenshot(&mut live, "flow", ThemeChoice::Dark);
+    drop(services);
+    live.close();
 }
 
 #[test]
 #[ignore = "overwrites screenshots/topic-log.png: make screenshots runs it"]
 fn topic_log() {
     let mut stage = running_shop();
-    let state = state_of(&mut stage);
-    state.open_topic("orders");
-    let choices = TopicViewOptions {
-        tab: TopicTab::Log,
-        ..TopicViewOptions::default()
-    };
-    state.set_topic_options("orders", choices);
-    state.log_to_zoom_in = Some("orders".into());
-    state.select(SelectedItem::Partition("orders".into(), PartitionIndex(1)));
+    show_log(&mut stage, "orders");
+    state_of(&mut stage).select(SelectedItem::Partition("orders".into(), PartitionIndex(1)));
     take_screenshot(&mut stage, "topic-log", ThemeChoice::Light);
     stage.close();
 }
@@ -204,39 +306,30 @@ fn lagging_group() {
 }
 
 #[test]
-#[ignore = "overwrites screenshots/cluster.png: make screenshots runs it"]
-fn killed_broker() {
-    let mut stage = running_shop();
-    let snapshot = stage.source.latest();
-    let orders = snapshot.topics.iter().find(|t| t.name == "orders").unwrap();
-    let mut leaders = orders.partitions.iter().filter_map(|p| p.leader);
-    let leader = leaders.find(|leader| Some(*leader) != snapshot.controller);
-    let leader = leader.expect("three brokers share three partitions");
-    // Select it only now, or the inspector would offer the same button a second time.
-    stage.click(&format!("Kill broker {leader}"));
-    state_of(&mut stage).select(SelectedItem::Broker(leader));
-    stage.wait_until("the failover to be over", |snapshot| {
-        let failover = Failover::of_broker(snapshot, leader);
-        let acked = failover.and_then(|one| one.step(failover::FailoverStage::Acked)?.time);
-        acked.is_some()
-    });
-    take_screenshot(&mut stage, "cluster", ThemeChoice::Dark);
-    stage.close();
+#[ignore = "overwrites screenshots/presenter.png: make screenshots runs it"]
+fn presenter_mode() {
+    let mut live = running_demo();
+    live.window.set_size(SIZES[1]);
+    live.window.key_press(egui::Key::F5);
+    live.run_for(SETTLE_TIME);
+    live.window.key_press(egui::Key::P);
+    live.run_for(Duration::from_secs(1));
+    for key in ["maria", "tom", "kim", "bob", "leo", "sam", "maria"] {
+        live.window.get_by_label("Key to send").type_text(key);
+        live.window.step();
+        live.window.key_press(egui::Key::Enter);
+        live.wait_for_text(&format!("{key}: offset"));
+    }
+    live.run_for(SETTLE_TIME);
+    save(&mut live.window, "presenter");
+    live.close();
 }
 
 /// The README's first picture, saved through the window's own dialog.
 #[test]
 #[ignore = "overwrites screenshots/failover.gif: make screenshots runs it"]
 fn failover_animation() {
-    let mut live = LiveWindow::on(ClusterConfig::default());
-    let state = state_of(&mut live);
-    state.preferences.theme = ThemeChoice::Dark;
-    state.go_to(ViewKey::Cluster);
-    live.send(scenes::SCENES[0].apply_command());
-    live.wait_until("full lanes", |snapshot| {
-        let topic = snapshot.topics.iter().find(|topic| !topic.internal);
-        topic.is_some_and(|topic| topic.partitions.iter().all(|p| p.high_watermark.0 > 20))
-    });
+    let mut live = running_demo();
     live.run_for(SETTLE_TIME);
     kill_a_leader(&mut live);
     live.run_for(Duration::from_secs(2));
@@ -267,8 +360,13 @@ fn state_of(stage: &mut LiveWindow) -> &mut UiState {
 
 /// Starts three brokers on Kafka's usual port.
 fn open_cluster() -> LiveWindow {
+    open_cluster_with(Vec::new())
+}
+
+fn open_cluster_with(settings: Vec<(String, String)>) -> LiveWindow {
     let mut live = LiveWindow::on(ClusterConfig {
         port: 9092,
+        settings,
         ..ClusterConfig::default()
     });
     live.wait_until("three brokers", |snapshot| {
@@ -295,18 +393,49 @@ fn wait_for_records(live: &mut LiveWindow, topic: &str, count: i64) {
     });
 }
 
-/// Shows the Cluster view of a shop that has run for [`WARM_UP`].
+/// Starts a Python process, given its name, the topic that it reads and the topic that it writes.
+fn start_service(service: [&str; 3], settings: &str) -> ServerProcess {
+    let mut python = std::process::Command::new("python3");
+    python.args(["-c", include_str!("screenshot_service.py")]);
+    python.args(service).args(settings.split(' '));
+    ServerProcess::new(python.spawn().expect("python3 is installed"))
+}
+
+fn show_log(live: &mut LiveWindow, topic: &str) {
+    let state = state_of(live);
+    state.open_tab(topic, TopicTab::Log);
+    state.log_to_zoom_in = Some(topic.into());
+}
+
+fn warm_up(live: &mut LiveWindow) {
+    state_of(live).preferences.timeline_span_s = 60;
+    live.run_for(WARM_UP);
+}
+
+/// Shows the connected cars in the Cluster view.
+fn running_demo() -> LiveWindow {
+    let mut live = open_cluster();
+    let state = state_of(&mut live);
+    state.preferences.theme = ThemeChoice::Dark;
+    state.go_to(ViewKey::Cluster);
+    live.send(scenes::SCENES[0].apply_command());
+    live.wait_until("full lanes", |snapshot| {
+        let topic = snapshot.topics.iter().find(|topic| !topic.internal);
+        topic.is_some_and(|topic| topic.partitions.iter().all(|p| p.high_watermark.0 > 20))
+    });
+    live
+}
+
+/// Opens a shop, and runs it for [`WARM_UP`].
 fn running_shop() -> LiveWindow {
     let mut live = open_cluster();
     open_shop(&mut live);
-    state_of(&mut live).go_to(ViewKey::Cluster);
-    live.run_for(WARM_UP);
+    warm_up(&mut live);
     live
 }
 
 /// Creates two topics, their producers, and two groups that read them, one of which cannot keep up.
 fn open_shop(stage: &mut LiveWindow) {
-    state_of(stage).preferences.timeline_span_s = 60;
     for (name, partitions) in [("orders", 3), ("payments", 2)] {
         stage.send(Command::CreateTopic {
             name: name.into(),

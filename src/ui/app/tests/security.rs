@@ -178,7 +178,7 @@ fn shop_security() -> SecuritySnapshot {
     }
 }
 
-pub fn secured_shop() -> Fixture {
+fn secured_shop() -> Fixture {
     let (fixture, security) = (Fixture::shop(), Arc::new(shop_security()));
     fixture.edit(move |snapshot| {
         snapshot.security = Arc::clone(&security);
