@@ -6,6 +6,7 @@
 pub mod group;
 pub mod injections;
 pub mod log;
+pub mod presenter;
 pub mod records;
 pub mod requests;
 pub mod share;

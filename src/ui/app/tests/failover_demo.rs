@@ -175,6 +175,8 @@ fn check_that_nothing_moves(brokers: u32, kills_controller: bool) {
                 assert_eq!(DiagramGeometry::of(&window), before, "{case}");
             }
             window.get_by_label_contains(" was killed.");
+            let in_kafka = window.query_by_label_contains("defaults: about 9 s");
+            assert_eq!(in_kafka.is_some(), is_presenting, "{case}");
             for snapshot in &shown {
                 let moment = PlaybackPosition::at(snapshot.time);
                 window.state_mut().state_mut().show_past(moment);

@@ -7,14 +7,15 @@ use std::sync::Arc;
 
 use egui::text::{LayoutJob, TextFormat, TextWrapping};
 use egui::{
-    Align, Color32, CornerRadius, FontId, Galley, Layout, Rect, Role, Sense, Stroke, StrokeKind,
-    Ui, UiBuilder, WidgetInfo, pos2, vec2,
+    Align, Color32, CornerRadius, FontId, Galley, Layout, Rect, RichText, Role, Sense, Stroke,
+    StrokeKind, Ui, UiBuilder, WidgetInfo, pos2, vec2,
 };
 use klar_base::ids::BrokerId;
 use klar_diagnosis::faults::{
-    ClusterImpact, FailoverProgress, FaultReport, FaultSeverity, SETTINGS, TrackedFault,
+    ClusterImpact, FailoverMilestone, FailoverProgress, FaultReport, FaultSeverity, ProgressState,
+    SETTINGS, TrackedFault,
 };
-use klar_model::one_line;
+use klar_model::{ClusterSnapshot, one_line};
 use klar_query::replicas::{brokers_text, is_up};
 use klar_query::{faults, format, injections, single_replicas};
 use klar_widgets as widgets;
@@ -29,7 +30,9 @@ use crate::context::replay::{can_replay_from, replay_from};
 use crate::context::state::SelectedItem;
 use crate::features::cluster::actions::copy_fault;
 use crate::features::cluster::fault_text;
+use crate::features::cluster::reassignment_actions::{REBALANCE_LEADERS, rebalance_leaders};
 
+const KAFKA_TAKEOVER: &str = "Takeover with Kafka's\ndefaults: about 9 s";
 /// The most rows of a paragraph in the details.
 const MAX_PARAGRAPH_ROWS: usize = 8;
 /// The most partitions whose lost offsets are listed.
@@ -41,7 +44,7 @@ pub fn split(area: Rect) -> (Rect, Rect) {
     (area.with_max_y(card.top() - space::S), card)
 }
 
-/// Draws the card. An audience is shown a larger sentence and no buttons.
+/// Draws the card. An audience is shown a larger sentence and at most one button.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, rect: Rect, is_presenting: bool) {
     let fault = view.state.fault_cards.fault().cloned();
     let fault = fault.as_ref();
@@ -57,11 +60,15 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, rect: Rect, is_presenting: 
 
     let inner = rect.shrink2(vec2(space::M, space::XS));
     let (mut top, steps) = inner.split_top_bottom_at_y(inner.top() + measure::FAULT_SENTENCE);
-    if !is_presenting {
+    if !is_presenting || (view.state.presenter.is_on && is_wide(rect)) {
         let layout = Layout::right_to_left(Align::Center);
         let mut row = ui.new_child(UiBuilder::new().max_rect(top).layout(layout));
         row.spacing_mut().item_spacing.x = space::XS;
-        draw_buttons(&mut row, view, fault, is_wide(rect));
+        if is_presenting {
+            draw_audience_note(&mut row, view, progress.as_ref());
+        } else {
+            draw_buttons(&mut row, view, fault, is_wide(rect));
+        }
         top.max.x = row.cursor().right() - space::XS;
     }
 
@@ -101,7 +108,7 @@ fn offers_replication(view: &ViewContext<'_>) -> bool {
 
 /// Whether faults are up to the user, rather than to a lesson or a check.
 fn invites_faults(view: &ViewContext<'_>) -> bool {
-    let is_lesson = view.state.shows_stage() || view.state.lesson.is_incident_open;
+    let is_lesson = view.state.shows_stage() || view.state.lesson.is_in_views;
     view.abilities.break_things && !is_lesson && view.snapshot.check.is_none()
 }
 
@@ -261,6 +268,55 @@ fn draw_buttons(
     {
         perform(view, &heal);
     }
+}
+
+/// Draws Kafka's time beside a takeover, or the button that gives a restarted broker its partitions back.
+fn draw_audience_note(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    progress: Option<&FailoverProgress>,
+) {
+    let is_done = |milestone| {
+        let mut steps = progress.iter().flat_map(|progress| &progress.steps);
+        steps.any(|step| {
+            step.milestone == milestone && matches!(step.state, ProgressState::Done { .. })
+        })
+    };
+    // A clean stop hands over without a timeout, in Kafka too.
+    let has_timed_out =
+        is_done(FailoverMilestone::DeclaredDead) && is_done(FailoverMilestone::NewLeader);
+
+    if has_timed_out && !view.state.lesson.is_visible {
+        let text = RichText::new(KAFKA_TAKEOVER).font(theme::body());
+        ui.label(text.color(ColorTheme::of(ui).muted)).on_hover_text(
+            "Apache Kafka waits for broker.session.timeout.ms, 9000 by default, before it declares a broker dead. \
+             If that broker was the active controller, an election comes first.",
+        );
+        ui.add_space(space::S);
+    } else if invites_faults(view)
+        && has_displaced_leader(view.snapshot)
+        && widgets::primary_button(ui, REBALANCE_LEADERS)
+            .on_hover_text("Give every partition back to its preferred leader. Kafka checks for this every 5 minutes.")
+            .clicked()
+    {
+        rebalance_leaders(view);
+    }
+}
+
+/// Whether the preferred leader of one of the user's partitions is ready to lead, but does not.
+fn has_displaced_leader(snapshot: &ClusterSnapshot) -> bool {
+    let topics = snapshot.topics.iter().filter(|topic| !topic.internal);
+    topics.flat_map(|topic| &topic.partitions).any(|partition| {
+        partition.replicas.first().is_some_and(|preferred| {
+            partition
+                .leader
+                .is_some_and(|leader| leader != preferred.broker)
+                && partition.isr.contains(&preferred.broker)
+                && snapshot
+                    .broker(preferred.broker)
+                    .is_some_and(|broker| is_up(&broker.state))
+        })
+    })
 }
 
 fn replay_button(ui: &mut Ui, view: &mut ViewContext<'_>, fault: &TrackedFault) {

@@ -39,6 +39,7 @@ impl DiagramLegend {
         let layout = egui::Layout::left_to_right(egui::Align::Center);
         ui.scope_builder(UiBuilder::new().max_rect(rect).layout(layout), |ui| {
             ui.spacing_mut().item_spacing.x = space::XS;
+            ui.spacing_mut().interact_size.y = rect.height();
             self.draw_roles(ui);
             if self.has_overflow {
                 let has_room = ui.available_width() >= OVERFLOW_HINT_WIDTH;

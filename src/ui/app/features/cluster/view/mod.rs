@@ -41,7 +41,7 @@ use klar_query::empty_state::no_filter_match;
 use klar_query::{format, reported, time_control};
 use klar_widgets as widgets;
 use klar_widgets::theme::injections::CHIP_SHARE;
-use klar_widgets::theme::size;
+use klar_widgets::theme::{presenter, size};
 
 use self::diagram::{ClusterDiagram, DiagramScope};
 use crate::components::armed_rules;
@@ -118,7 +118,7 @@ fn draw_status_line(ui: &mut Ui, view: &mut ViewContext<'_>, line: Rect) -> bool
 }
 
 impl ClusterOverview {
-    /// Draws the overview of all brokers. Presenter mode leaves out the header, the metrics and the legend.
+    /// Draws the overview of all brokers. Presenter mode leaves out the header and the metrics.
     fn draw_overview(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         let (is_presenting, profile) = (view.state.presenter.is_on, view.profile());
         if !profile.may_be_large && !is_presenting {
@@ -137,10 +137,15 @@ impl ClusterOverview {
         if !profile.knows_events {
             available = whole;
         }
-        let legend = available.with_min_y(available.bottom() - LEGEND_HEIGHT);
-        if !is_presenting {
-            available.max.y = legend.top();
-        }
+        let legend = if is_presenting && profile.knows_events {
+            // It includes the gap above the card, so that the records keep room for their labels.
+            card.with_min_y(card.top() - presenter::LEGEND)
+                .with_max_y(card.top())
+        } else {
+            available.with_min_y(available.bottom() - LEGEND_HEIGHT)
+        };
+        available.max.y = legend.top();
+
         let (snapshot, filter) = (
             view.snapshot.clone(),
             view.state.location.filters.cluster.trim().to_lowercase(),
@@ -157,7 +162,7 @@ impl ClusterOverview {
             let below = &mut ui.new_child(UiBuilder::new().max_rect(below));
             self.draw_empty_state(below, view);
         }
-        if !is_presenting && !draw_status_line(ui, view, legend) {
+        if is_presenting || !draw_status_line(ui, view, legend) {
             diagram
                 .legend(&layout)
                 .draw(ui, legend, view.state.key_palette.colours_any_by_key());
