@@ -8,16 +8,18 @@ use klar_widgets::theme::size;
 const MAX_OFFERED_TOPICS: usize = 200;
 
 pub fn topic_drop_down(ui: &mut Ui, snapshot: &ClusterSnapshot, name: &mut String) {
-    let topics = snapshot.topics.iter().filter(|topic| !topic.internal);
     ComboBox::from_id_salt("topic to write to")
         .selected_text("")
         .width(size::CONTROL)
         .height(size::MENU)
-        .show_ui(ui, |ui| {
-            for topic in topics.take(MAX_OFFERED_TOPICS) {
-                ui.selectable_value(name, topic.name.clone(), &topic.name);
-            }
-        })
+        .show_ui(ui, |ui| topic_entries(ui, snapshot, name))
         .response
         .widget_info(|| WidgetInfo::labeled(Role::ComboBox, true, "Choose a topic"));
+}
+
+pub fn topic_entries(ui: &mut Ui, snapshot: &ClusterSnapshot, name: &mut String) {
+    let topics = snapshot.topics.iter().filter(|topic| !topic.internal);
+    for topic in topics.take(MAX_OFFERED_TOPICS) {
+        ui.selectable_value(name, topic.name.clone(), &topic.name);
+    }
 }

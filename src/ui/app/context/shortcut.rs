@@ -45,10 +45,11 @@ impl KeyEffect {
     pub fn max_allowed(state: &UiState) -> KeyEffect {
         let has_focus = has_cluster_keys(state) && state.shortcut_scope == ShortcutScope::View;
         let has_form = state.shows_form_panel() || state.has_inline_form;
+        let is_find_task = state.lesson.is_in_views && !state.lesson.is_incident_open;
 
         if has_form || !(has_focus || state.presenter.is_on) {
             KeyEffect::ViewOnly
-        } else if state.shows_lesson() {
+        } else if state.shows_lesson() || is_find_task {
             KeyEffect::TimeControl
         } else if has_focus {
             KeyEffect::Destructive
@@ -96,7 +97,10 @@ impl KeyShortcut {
 
     /// Whether the shortcut also fires in a text field. On a Mac, Option with an arrow moves by a word.
     pub fn fires_while_typing(self, mac: bool) -> bool {
-        self == SAVE_KEYS || self == SEND_KEYS || (self.modifiers.alt && !mac)
+        self == SAVE_KEYS
+            || self == SEND_KEYS
+            || self.key == Key::F5
+            || (self.modifiers.alt && !mac)
     }
 
     pub const fn with_effect(mut self, effect: KeyEffect) -> KeyShortcut {

@@ -46,6 +46,7 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
     widgets::set_known_names(ui.ctx(), view.history.names());
     view.mark_selection_visible();
     view.update_problems();
+    produce::key_page::close_if_left(view);
     if !records::reader::is_open(view.state) {
         records::reader::on_hidden(view);
     }
@@ -76,6 +77,7 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
             timeline::replay_bar::draw_below(ui, view, size::TOP_BAR, topbar::draw)
         });
     lessons::incident_panel::draw(ui, view);
+    lessons::find_panel::draw(ui, view);
     if view.state.preferences.timeline_open {
         timeline::panel::draw_panel(ui, view);
     }
@@ -160,7 +162,11 @@ pub fn draw_side_panel(ui: &mut Ui, view: &mut ViewContext<'_>) {
         Some(FormPanel::Produce) => produce::panel::draw(ui, view),
         Some(FormPanel::Consume) => consume::panel::draw(ui, view),
         Some(FormPanel::Reset) => groups::reset_panel::draw(ui, view),
+        Some(FormPanel::SendKey) => produce::key_page::draw(ui, view),
         None if records::reader::is_open(view.state) => records::reader::draw(ui, view),
+        None if lessons::incident_pages::is_open(view.state) => {
+            lessons::incident_pages::draw(ui, view)
+        }
         None if view.state.shows_lesson() => lessons::panel::draw(ui, view),
         None if view.state.has_lesson_panel() => {
             if widgets::link(ui, "← Back to the experiment").clicked() {

@@ -9,8 +9,8 @@
 use std::time::Duration;
 
 use egui::{
-    Align, Button, Context, Frame, Id, LayerId, Layout, Margin, Order, Panel, RichText, Sense,
-    Stroke, Ui, ViewportCommand, vec2,
+    Align, Button, CentralPanel, Context, Frame, Id, LayerId, Layout, Margin, Order, Panel,
+    RichText, Sense, Stroke, Ui, ViewportCommand, vec2,
 };
 use klar_model::Command;
 use klar_query::time_control::speed_label;
@@ -24,9 +24,11 @@ use crate::components::armed_rules;
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
 use crate::context::replay::replay_from;
+use crate::context::shortcut::finish_key_requests;
 use crate::context::state::{PLAYBACK_SLOWDOWNS, UiState, ViewKey};
 use crate::features::lessons::state::LessonController;
 use crate::features::problems;
+use crate::features::produce::key_page;
 use crate::features::timeline::replay_actions::last_failover;
 use crate::features::{lessons, timeline};
 
@@ -116,8 +118,18 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
             Some(_) => timeline::replay_bar::draw(ui, view, ui.max_rect(), draw_pressed_key),
             None => draw_status_line(ui, view),
         });
+    if key_page::is_open(view.state) {
+        views.iter_mut().for_each(|hidden| hidden.on_hidden(view));
+        CentralPanel::no_frame()
+            .frame(panel(space::M, space::S).fill(theme.window))
+            .show(ui, |ui| draw_side_panel(ui, view));
+        finish_key_requests(view.state);
+        return true;
+    }
+
     if !view.state.presenter.is_exporting {
         lessons::incident_panel::draw(ui, view);
+        lessons::find_panel::draw(ui, view);
     }
     if view.state.location.view != ViewKey::Cluster {
         Panel::bottom("presenter timeline")
@@ -126,7 +138,7 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
             .show(ui, |ui| timeline::panel::draw_strip(ui, view));
     }
     let (has_form, mut form) = (view.state.form_panel.is_some(), None);
-    if has_form || view.state.has_lesson_panel() {
+    if has_form || view.state.has_lesson_panel() || lessons::incident_pages::is_open(view.state) {
         let drawn = Panel::right("presenter lesson")
             .exact_size(size::INSPECTOR)
             .resizable(false)
@@ -156,6 +168,9 @@ fn draw_status_line(ui: &mut Ui, view: &mut ViewContext<'_>) {
         let has_controls = !view.state.presenter.is_exporting;
         if has_controls && widgets::button(ui, "Exit").on_hover_text("F5").clicked() {
             view.state.toggle_presenter_mode();
+        }
+        if key_page::is_offered(view) {
+            draw_key_page_button(ui, view);
         }
         if view.abilities.turn_time {
             let began = last_failover(view);
@@ -188,6 +203,16 @@ fn draw_status_line(ui: &mut Ui, view: &mut ViewContext<'_>) {
             ));
         });
     });
+}
+
+fn draw_key_page_button(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let is_open = key_page::is_open(view.state);
+    let button = widgets::choice(ui, is_open, key_page::SEND_A_KEY);
+    match button.on_hover_text("P").clicked() {
+        true if is_open => _ = view.state.close_panels(),
+        true => key_page::open(view),
+        false => {}
+    }
 }
 
 /// Draws the pause button and the speeds of the cluster's time, from right to left.

@@ -8,6 +8,7 @@ use crate::context::state::{NavigationTarget, TrafficTab, UiState};
 use crate::features::copying::state::CopyList;
 use crate::features::flow::state::FlowViewState;
 use crate::features::produce::actions::edit_copy_at;
+use crate::features::produce::key_page::state::KeyPageState;
 use crate::features::records::state::RecordsRequest;
 use crate::features::{cluster, consume, groups, saved, schemas, start, transfers};
 
@@ -22,6 +23,7 @@ pub fn observe(state: &mut UiState, now: WallTime, snapshot: &ClusterSnapshot) {
         .features
         .get_mut::<CopyList>()
         .observe(&state.clusters, snapshot);
+    state.features.get_mut::<KeyPageState>().observe(snapshot);
     start::state::observe(state, now, snapshot);
 
     state.observe(now, snapshot);

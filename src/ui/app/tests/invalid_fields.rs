@@ -137,6 +137,8 @@ fn panel_steps(panel: FormPanel) -> &'static [Step<'static>] {
             Choose("Start", "a time"), Spoil("Start consuming"),
             Click("Share group"), Spoil("Start a member"),
         ],
+        // Every text is a valid key.
+        FormPanel::SendKey => &[],
         FormPanel::Reset => &[
             Click("Time"), Spoil("Apply to"), Click("Shift"), Spoil("Apply to"), Click("Exact"), Spoil("Apply to"),
             Click("Time"), Spoil("Copy as command"),

@@ -55,7 +55,7 @@ fn selections() -> [SelectedItem; 4] {
 }
 
 /// The events of typing this text.
-fn typed(text: &str) -> Vec<Event> {
+pub fn typed(text: &str) -> Vec<Event> {
     let events = text.chars().flat_map(|character| {
         let text = character.to_string();
         let mut modifiers = Modifiers::NONE;
@@ -165,8 +165,14 @@ fn with_nothing_open_the_same_keys_do_change_the_cluster() {
 
 #[test]
 fn no_key_changes_the_cluster_beside_any_form_panel() {
-    for panel in every_variant!(FormPanel: Produce, Consume, Reset) {
+    for panel in every_variant!(FormPanel: Produce, Consume, Reset, SendKey) {
         let mut setup = KeyTestSetup::new();
+        if panel == FormPanel::SendKey {
+            for key in [Key::F5, Key::P] {
+                setup.window.key_press(key);
+                setup.window.run_steps(4);
+            }
+        }
         setup.state().form_panel = Some(panel);
         assert_eq!(setup.try_each(&strokes(SYMBOLS)), [], "{panel:?}");
     }

@@ -4,14 +4,16 @@ use egui::{Key, Modifiers, Shape, Vec2, pos2};
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{SelectedItem, ViewKey};
 use klar_app::features::lessons::state::LessonController;
-use klar_base::ids::BrokerId;
-use klar_model::Command;
+use klar_base::ids::{BrokerId, Offset, PartitionIndex};
+use klar_model::{Command, CommandId, CommandOutcome, CommandSuccess, Failure};
 use klar_widgets::theme;
 
-use crate::fixture::Fixture;
+use crate::cluster::healthy_with;
+use crate::fixture::{Fixture, fake_topic};
 use crate::harness::{Window, open, press_on_view, save_and_check};
 use crate::legibility::problems;
 use crate::lessons::at_a_question;
+use crate::open_forms::typed;
 use crate::three_brokers;
 
 /// The resolutions of a lecture hall's and a meeting room's projector.
@@ -199,4 +201,144 @@ fn presenter_in_both_themes_on_both_projectors() {
         11.0,
         "the smallest letters, which the window is enlarged for"
     );
+}
+
+/// Types each key and `Enter`, all within one frame.
+fn send_keys(window: &mut Window, keys: &[&str]) {
+    let enter = [true, false].map(|pressed| egui::Event::Key {
+        key: Key::Enter,
+        physical_key: None,
+        pressed,
+        repeat: false,
+        modifiers: Modifiers::NONE,
+    });
+    for key in keys {
+        window
+            .input_mut()
+            .events
+            .extend(typed(key).into_iter().chain(enter.clone()));
+    }
+    window.run_steps(keys.len() + 2);
+}
+
+#[test]
+fn a_key_is_sent_as_typed_and_triggers_no_shortcut() {
+    let fixture = three_brokers::shop();
+    let mut window = present(&fixture, PROJECTORS[1], true);
+    window.state_mut().state_mut().open_topic("payments");
+    window.input_mut().events.extend(typed("p"));
+    send_keys(&mut window, &["", "kirk 2.", "", " {n} "]);
+
+    let keys = fixture.commands().into_iter().map(|command| match command {
+        Command::Produce(record) if record.topic == "payments" => record.key,
+        other => panic!("{other:?}"),
+    });
+    let expected = [None, Some("kirk 2."), Some("kirk 2."), Some(" {n} ")];
+    assert_eq!(Vec::from_iter(keys), expected.map(|key| key.map(Vec::from)));
+    window.get_by_label("\" {n} \": waiting");
+
+    for (key, is_presenting) in [(Key::Escape, true), (Key::F5, false)] {
+        window.get_by_label("Key to send");
+        window.key_press(key);
+        window.run_steps(4);
+        let state = window.state_mut().state_mut();
+        assert_eq!(
+            (state.form_panel, state.presenter.is_on),
+            (None, is_presenting)
+        );
+        window.key_press(Key::P);
+        window.run_steps(2);
+    }
+}
+
+#[test]
+fn only_an_acknowledged_record_enters_its_partition() {
+    for (size, partitions, dark) in [
+        (PROJECTORS[1], 10, true),
+        (Vec2::new(1000.0, 700.0), 100, false),
+    ] {
+        let fixture = Fixture::new(vec![fake_topic("orders", partitions, 1_042, 50.0)]);
+        let mut window = present(&fixture, size, dark);
+        window.get_by_label("Send a key").click();
+        window.run_steps(3);
+        send_keys(&mut window, &["bo", "abc", "eva"]);
+        window.get_by_label("abc: waiting");
+
+        // murmur2 puts `abc` into 7 of 10, and not into 98 of 100.
+        let (partition, sentence) = match partitions {
+            10 => (
+                7,
+                "murmur2(\"abc\") mod 10 = 7: written to orders-7 at offset 910.",
+            ),
+            _ => (98, "\"abc\" was written to orders-98 at offset 910."),
+        };
+        let answer = |window: &mut Window, id, result| {
+            let outcome = CommandOutcome {
+                id: CommandId(id),
+                result,
+            };
+            fixture.edit(move |snapshot| snapshot.outcomes = vec![outcome.clone()]);
+            window.run_steps(6);
+        };
+        let produced = Some(("orders".into(), PartitionIndex(partition), Offset(910)));
+        answer(
+            &mut window,
+            2,
+            Ok(CommandSuccess {
+                produced,
+                ..CommandSuccess::default()
+            }),
+        );
+        window.get_by_label(sentence);
+
+        answer(
+            &mut window,
+            1,
+            Err(Failure::new("NOT_ENOUGH_REPLICAS", "Too few", "")),
+        );
+        window.get_by_label("\"bo\" failed. NOT_ENOUGH_REPLICAS: Too few.");
+        let rect = |label: &str| window.get_by_label(label).rect();
+        let row = rect(&format!("orders-{partition}, leader: broker 1"));
+        assert!(row.contains_rect(rect("abc: offset 910")));
+        for card in ["bo: failed", "eva: waiting"] {
+            assert!(
+                rect("Key to send")
+                    .y_range()
+                    .contains(rect(card).center().y)
+            );
+        }
+        save_and_check(&mut window, "presenter-keys", dark, size);
+    }
+}
+
+#[test]
+fn leaders_can_be_rebalanced_once_the_preferred_one_is_in_sync() {
+    for (leader, isr, is_offered) in [
+        (1, &[1, 2, 3][..], false),
+        (2, &[2, 3], false),
+        (2, &[1, 2, 3], true),
+    ] {
+        let fixture = healthy_with(
+            vec![fake_topic("orders", 3, 1_042, 50.0)],
+            3,
+            3,
+            move |snapshot| {
+                let partition =
+                    &mut std::sync::Arc::make_mut(&mut snapshot.topics[0]).partitions[0];
+                partition.leader = Some(BrokerId(leader));
+                partition.isr = isr.iter().copied().map(BrokerId).collect();
+            },
+        );
+        let mut window = present(&fixture, PROJECTORS[1], true);
+        assert!(crate::harness::screen_text(&window).contains("high watermark"));
+
+        if let Some(button) = window.query_by_label("Rebalance leaders") {
+            button.click();
+        }
+        window.run_steps(2);
+        assert_eq!(
+            fixture.commands(),
+            Vec::from_iter(is_offered.then_some(Command::RebalanceLeaders))
+        );
+    }
 }

@@ -63,6 +63,8 @@ pub enum FormPanel {
     Consume,
     /// Resets a group's offsets.
     Reset,
+    /// Presenter mode's field for a key. It takes the place of the view.
+    SendKey,
 }
 
 /// A pan or zoom of the log lanes.

@@ -23,8 +23,9 @@ const RUNNING_LIST_HEIGHT: f32 = 104.0;
 /// Draws the result of the last send, and the buttons below it. They are at the bottom of the panel, so nothing moves
 /// them.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut ProducePanelState) {
-    // A copy needs the room for its text.
-    if !panel.form.edits_copy() {
+    // A copy needs the room for its text, and presenter mode for the key of a single record.
+    let is_cramped = view.state.presenter.is_on && panel.form.mode == ProduceMode::Once;
+    if !panel.form.edits_copy() && !is_cramped {
         draw_running_producers(ui, view);
     }
     draw_last_result(ui, view);

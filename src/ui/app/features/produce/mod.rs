@@ -7,6 +7,7 @@ mod field;
 mod footer;
 pub mod form;
 pub mod inspector;
+pub mod key_page;
 mod open_transaction;
 pub mod panel;
 mod resend;

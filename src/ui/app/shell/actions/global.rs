@@ -10,6 +10,7 @@ use crate::context::action::{UiAction, without_shortcut};
 use crate::context::replay::can_go_back;
 use crate::context::shortcut::{KeyEffect, KeyShortcut};
 use crate::context::state::{DialogKind, ThemeChoice, TopicTab, ViewKey};
+use crate::features::produce::key_page;
 
 /// Focuses the view's filter. The shell opens the palette instead if no filter takes the focus.
 pub const FIND_KEYS: KeyShortcut = KeyShortcut::command(Key::F);
@@ -112,7 +113,7 @@ pub const ACTIONS: &[UiAction] = &[
         name: "Produce records",
         group: "Topics",
         shortcut: Some(KeyShortcut::plain(Key::P)),
-        is_enabled: |view| view.abilities.produce,
+        is_enabled: |view| view.abilities.produce && !key_page::is_offered(view),
         run: |view| view.state.open_produce_panel(),
     },
     UiAction {

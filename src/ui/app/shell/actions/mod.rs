@@ -249,6 +249,7 @@ mod tests {
             ("Ctrl L", vec!["Unlock this cluster", "Lock this cluster"]),
             ("Ctrl S", vec!["Save the edited record", "Export events"]),
             ("Esc", vec!["Back to live", "Up one level"]),
+            ("P", vec!["Send a key", "Produce records"]),
             ("Shift F", vec!["Freeze replication", "Resume replication"]),
             (
                 "Shift I",

@@ -1,4 +1,4 @@
-//! Presenter mode: `F5` starts and ends it, and the arrow keys step through an experiment.
+//! Presenter mode: `F5` starts and ends it, `P` asks for a key to send, and the arrow keys step through an experiment.
 
 use egui::Key;
 
@@ -7,6 +7,7 @@ use crate::context::action::UiAction;
 use crate::context::shortcut::KeyShortcut;
 use crate::features::lessons::actions::lesson_accepts;
 use crate::features::lessons::state::LessonInput;
+use crate::features::produce::key_page;
 
 const GROUP: &str = "Present";
 
@@ -17,6 +18,13 @@ pub const ACTIONS: &[UiAction] = &[
         shortcut: Some(KeyShortcut::plain(Key::F5)),
         is_enabled: |_| true,
         run: |view| view.state.toggle_presenter_mode(),
+    },
+    UiAction {
+        name: key_page::SEND_A_KEY,
+        group: GROUP,
+        shortcut: Some(KeyShortcut::plain(Key::P)),
+        is_enabled: key_page::is_offered,
+        run: key_page::open,
     },
     UiAction {
         name: "Choose the highlighted guess, or continue",

@@ -1,0 +1,154 @@
+//! The records that were sent from the page, and what became of them.
+
+use std::collections::VecDeque;
+
+use klar_base::ids::{Offset, PartitionIndex, TopicId, partition_for_key};
+use klar_model::{ClusterSnapshot, CommandId, ProduceOne, TopicSnapshot};
+use klar_query::format;
+use klar_query::key_colours::{KeyShade, RecordKey};
+use klar_query::value_colours::HUES;
+
+use crate::context::sent_command::SentCommand;
+use crate::context::state::ViewKey;
+
+/// The most records that the page remembers.
+const MAX_RECORDS: usize = 256;
+
+#[derive(Debug, Clone)]
+pub(super) struct TypedRecord {
+    /// Empty for a null key.
+    key: String,
+    topic: TopicId,
+    /// The topic's number of partitions when the record was sent.
+    partition_count: i32,
+    pub shade: KeyShade,
+    pub sent: SentCommand,
+    /// When it was first drawn as written, in seconds on the window's clock.
+    pub arrived_at: Option<f64>,
+}
+
+impl TypedRecord {
+    /// Where the broker says that it wrote the record.
+    pub fn position(&self) -> Option<(PartitionIndex, Offset)> {
+        let success = self.sent.result.as_ref()?.as_ref().ok()?;
+        let (_, partition, offset) = success.produced.as_ref()?;
+        Some((*partition, *offset))
+    }
+
+    pub fn label(&self) -> String {
+        match self.key.as_str() {
+            "" => "no key".to_owned(),
+            key if key.trim() != key => RecordKey::from_bytes(format!("\"{key}\"").as_bytes()).name,
+            key => RecordKey::from_bytes(key.as_bytes()).name,
+        }
+    }
+
+    pub fn outcome(&self, topic: &str) -> String {
+        let subject = match self.key.as_str() {
+            "" => "A record without a key".to_owned(),
+            // The label of a key with outer spaces has quotes already.
+            key if key.trim() != key => self.label(),
+            _ => format!("\"{}\"", self.label()),
+        };
+        if let Some(failure) = self.sent.failure() {
+            return format!("{subject} failed. {}: {}", failure.name, failure.sentence());
+        }
+        let Some((partition, offset)) = self.position() else {
+            return format!("{subject} is waiting for an acknowledgement.");
+        };
+
+        let (count, offset) = (self.partition_count, format::signed(offset.0));
+        let written = format!("written to {topic}-{partition} at offset {offset}.");
+        // The producer may have known another number of partitions than the window.
+        if !self.key.is_empty() && partition_for_key(self.key.as_bytes(), count) == partition {
+            format!("murmur2({subject}) mod {count} = {partition}: {written}")
+        } else {
+            format!("{subject} was {written}")
+        }
+    }
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct KeyPageState {
+    pub(super) topic: String,
+    pub(super) key: String,
+    /// The view and the open topic that the page covers. Going elsewhere closes it.
+    pub(super) covered: (ViewKey, Option<String>),
+    /// The record that was last sent or completed comes last.
+    records: VecDeque<TypedRecord>,
+    sent_count: u64,
+    next_hue: usize,
+}
+
+impl KeyPageState {
+    /// Picks up the results of writes, also while the page is closed.
+    pub fn observe(&mut self, snapshot: &ClusterSnapshot) {
+        let mut completed = Vec::new();
+        self.records.retain_mut(|record| {
+            if !record.sent.is_pending() {
+                return true;
+            }
+
+            record.sent.observe(snapshot);
+            completed.extend((!record.sent.is_pending()).then(|| record.clone()));
+            record.sent.is_pending()
+        });
+        self.records.extend(completed);
+    }
+
+    /// The record for what is typed. Its value is numbered, so that a repeated key is not taken for a double click.
+    pub(super) fn next_record(&self) -> ProduceOne {
+        let mut record = ProduceOne {
+            topic: self.topic.clone(),
+            key: (!self.key.is_empty()).then(|| self.key.clone().into_bytes()),
+            value: Some(format!("{{\"audience\":{}}}", self.sent_count + 1).into_bytes()),
+            ..ProduceOne::default()
+        };
+        record.settings.idempotence = true;
+        record
+    }
+
+    /// Remembers that [`KeyPageState::next_record`] was sent as command `id`.
+    pub(super) fn remember(&mut self, topic: &TopicSnapshot, id: CommandId) {
+        let shade = match self.records.iter().find(|record| record.key == self.key) {
+            Some(earlier) => earlier.shade,
+            None if self.key.is_empty() => KeyShade::Null,
+            None => {
+                let hue = self.next_hue;
+                self.next_hue = (hue + 1) % HUES;
+                KeyShade::Hue(hue)
+            }
+        };
+
+        if self.records.len() == MAX_RECORDS {
+            self.records.pop_front();
+        }
+        self.sent_count += 1;
+        self.records.push_back(TypedRecord {
+            key: self.key.clone(),
+            topic: topic.id,
+            partition_count: topic.partitions.len().max(1) as i32,
+            shade,
+            sent: SentCommand::new(id),
+            arrived_at: None,
+        });
+    }
+
+    /// Starts the flight of the records that have just been written. Returns the partition of the last one.
+    pub(super) fn note_arrivals(&mut self, topic: TopicId, now: f64) -> Option<PartitionIndex> {
+        let mut last = None;
+        for record in &mut self.records {
+            if record.topic == topic
+                && record.arrived_at.is_none()
+                && let Some((partition, _)) = record.position()
+            {
+                (record.arrived_at, last) = (Some(now), Some(partition));
+            }
+        }
+        last
+    }
+
+    pub(super) fn records_of(&self, topic: TopicId) -> Vec<&TypedRecord> {
+        Vec::from_iter(self.records.iter().filter(|record| record.topic == topic))
+    }
+}
