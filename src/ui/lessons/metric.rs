@@ -80,6 +80,8 @@ pub enum LessonMetric {
     Owner,
     /// Like `Owner`, once the partition has moved to another consumer.
     NewOwner,
+    /// All the records that a partition's `Owner` has polled, whether or not it has processed them yet.
+    Polled,
     /// The member count of a share group, or of a consumer group that is stable or empty.
     Members,
     /// How many of them have a partition.
@@ -92,6 +94,8 @@ pub enum LessonMetric {
     Replayed,
     /// New crashes of klar's own consumers in a group.
     Crashes,
+    /// New rebalances of a classic group that a member caused by exceeding `max.poll.interval.ms`.
+    PollTimeouts,
     /// Records below a group's committed offsets that none of its consumers in this lesson has processed.
     Skipped,
     Lag,
@@ -188,4 +192,22 @@ pub enum LessonMetric {
     MayRead,
     /// How many super users were newly added.
     NewSuperUsers,
+
+    /// A group's committed offset in a partition.
+    CommittedOffset,
+    /// A group's lag in a partition.
+    PartitionLag,
+    LastStableOffset,
+    /// The records that a partition's leader has, but consumers cannot read yet.
+    AboveHighWatermark,
+    /// The broker that is the active controller.
+    Controller,
+    /// Like `Error`, as the number in the response.
+    ErrorCode,
+    /// A setting of a topic (`cars segment.ms`).
+    Setting,
+    /// The default of a field in the newest version of the lesson's schema (`drinks size`).
+    FieldDefault,
+    /// The user of the last new request on a topic that the authorizer has denied.
+    DeniedUser,
 }

@@ -68,20 +68,16 @@ impl<'a> SnapshotPair<'a> {
             LostInPowerCut => number(self.lost_in_power_cut(subject)?),
             LogStart => number(partitions(self.now, subject).next()?.1.log_start.0),
             LastOffset => number(self.last_offset(subject)?),
-            Keyed => number(self.keyed(subject)?),
-            LastKeyed => number(self.last_placed(subject, RecordPlacement::Keyed)?),
-            LastKeyless => number(self.last_placed(subject, RecordPlacement::Keyless)?),
-            LastMisplaced => number(self.last_placed(subject, RecordPlacement::Misplaced)?),
-            CommitMarkers => number(self.markers(subject, CellKind::Commit)?),
-            AbortMarkers => number(self.markers(subject, CellKind::Abort)?),
-            LastWriteAttempts => number(self.last_write(subject)?.len()),
-            LastWriteCopies => number(self.last_write_copies(subject)?),
+            Keyed | LastKeyed | LastKeyless | LastMisplaced | CommitMarkers | AbortMarkers
+            | LastWriteAttempts | LastWriteCopies => self.measure_newest_records(metric, subject),
             Producer => number(self.producer(subject)?.id),
             Acked => number(self.acked(subject)?),
             Error => self.produce_error(subject),
             Consumer => number(self.newest_consumer(subject)?),
             Owner => number(self.owner(subject)?),
             NewOwner => number(self.new_owner(subject)?),
+            Polled => number(self.polled(subject)?),
+            PollTimeouts => number(self.poll_timeouts(subject)),
             Members => number(self.members(subject)?),
             BusyMembers => number(self.busy_members(subject)?),
             Processed => number(self.processed(subject)),
@@ -91,11 +87,9 @@ impl<'a> SnapshotPair<'a> {
             Skipped => number(self.skipped(subject)?),
             Lag => number(self.lag(subject)?),
             ReassignmentDelayMs => number(self.reassignment_delay_ms(subject)?),
-            Holders => number(self.holders(subject)?),
-            Holder => number(self.holder(subject)?),
-            Deliveries => number(self.deliveries(subject)?),
-            Unattended => number(self.unattended(subject)?),
-            Rejected => number(self.rejected(subject)?),
+            Holders | Holder | Deliveries | Unattended | Rejected => {
+                self.measure_share_group(metric, subject)
+            }
             Leader => number(leader(self.now, subject)?.0),
             NewLeader => self.new_leader(subject),
             Leads => number(self.leads(subject)?),
@@ -116,12 +110,43 @@ impl<'a> SnapshotPair<'a> {
             Denials => number(self.denials(subject)),
             DenyAcls => number(self.deny_acls(subject)),
             AllowEveryone => self.allow_everyone(),
+            CommittedOffset | PartitionLag | LastStableOffset | AboveHighWatermark | Controller
+            | ErrorCode | Setting | FieldDefault | DeniedUser => {
+                self.measure_view_value(metric, subject)
+            }
             Consumers | NewConsumers | SlowConsumers | CommittingConsumers
             | UncommittedConsumers | RecentKeys | Producers | KeylessProducers
             | WeakAcksProducers | Partitions | Deleted | MinInsyncReplicas | Compacted
             | RetentionMs | TransactionIdleMs | MayRead | NewSuperUsers => {
                 self.measure_repair(metric, subject)
             }
+        }
+    }
+
+    fn measure_newest_records(&self, metric: LessonMetric, subject: &str) -> Option<LessonFact> {
+        use LessonMetric::*;
+        match metric {
+            Keyed => number(self.keyed(subject)?),
+            LastKeyed => number(self.last_placed(subject, RecordPlacement::Keyed)?),
+            LastKeyless => number(self.last_placed(subject, RecordPlacement::Keyless)?),
+            LastMisplaced => number(self.last_placed(subject, RecordPlacement::Misplaced)?),
+            CommitMarkers => number(self.markers(subject, CellKind::Commit)?),
+            AbortMarkers => number(self.markers(subject, CellKind::Abort)?),
+            LastWriteAttempts => number(self.last_write(subject)?.len()),
+            LastWriteCopies => number(self.last_write_copies(subject)?),
+            _ => None,
+        }
+    }
+
+    fn measure_share_group(&self, metric: LessonMetric, subject: &str) -> Option<LessonFact> {
+        use LessonMetric::*;
+        match metric {
+            Holders => number(self.holders(subject)?),
+            Holder => number(self.holder(subject)?),
+            Deliveries => number(self.deliveries(subject)?),
+            Unattended => number(self.unattended(subject)?),
+            Rejected => number(self.rejected(subject)?),
+            _ => None,
         }
     }
 

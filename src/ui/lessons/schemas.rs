@@ -11,8 +11,12 @@ use super::probes::SnapshotPair;
 impl Lesson {
     /// The subject of the lesson's schemas. Its prefix keeps it apart from the user's subjects.
     pub fn subject(&self) -> String {
-        format!("klar-lesson-{}", self.stage.topic)
+        subject_of(&self.stage.topic)
     }
+}
+
+pub(super) fn subject_of(topic: &str) -> String {
+    format!("klar-lesson-{topic}")
 }
 
 #[derive(Debug, Clone, Default)]

@@ -92,11 +92,15 @@ pub fn partitions(step: &CompletedStep<'_>) {
 }
 
 pub fn offsets(step: &CompletedStep<'_>) {
+    if step.index() == 4 {
+        return assert_eq!(["last", "next"].map(|name| step.number(name)), [8, 5]);
+    }
+
     assert_eq!(step.partition().log_start, Offset(0));
     let expected = [range(0..6), range(3..6), vec![], range(0..6)];
     assert_eq!(
         step.received("invoices"),
-        expected[..[1, 2, 4][step.index()]]
+        expected[..[1, 2, 4, 4][step.index()]]
     );
 }
 
@@ -118,10 +122,7 @@ pub fn groups(step: &CompletedStep<'_>) {
     match step.index() {
         0 => assert_eq!(counts("alerts"), [3, 3]),
         1 => assert_eq!(counts("archive"), [6]),
-        _ => assert_eq!(
-            (counts("alerts").iter().sum(), counts("archive")),
-            (7, vec![7])
-        ),
+        _ => assert_eq!(["lag", "other"].map(|name| step.number(name)), [14, 7]),
     }
 }
 
@@ -131,13 +132,26 @@ pub fn scaling(step: &CompletedStep<'_>) {
 }
 
 pub fn rebalancing(step: &CompletedStep<'_>) {
+    let alerts = step.run.consumers(step.now, "alerts");
     match step.index() {
-        0 => assert_eq!(
-            [step.assigned("alerts"), step.assigned("archive")],
-            [[1, 2]; 2]
-        ),
+        0 => {
+            // Both groups end with the same assignment, in which the slow member has kept its partition.
+            for group in ["alerts", "archive"] {
+                let members = step.now.group(group).unwrap();
+                for (index, name) in (0..).zip(["fast", "new", "slow"]) {
+                    let owner = members.owner("cars", PartitionIndex(index)).unwrap();
+                    assert!(owner.client_id.starts_with(name), "{members:?}");
+                }
+            }
+            assert_eq!(step.written("cars")[2], 1);
+            assert!(alerts[1].records > 0, "the group did not wait for it");
+        }
         1 => assert_eq!(step.assigned("alerts"), [3]),
-        _ => assert_eq!(step.assigned("archive"), [3]),
+        _ => {
+            let interval_ms = alerts[3].max_poll_interval_ms.unwrap();
+            let find = step.run.step().find.as_ref().unwrap();
+            assert_eq!(find.value, interval_ms.to_string());
+        }
     }
 }
 
@@ -238,10 +252,14 @@ pub fn acks(step: &CompletedStep<'_>) {
 }
 
 pub fn min_insync_replicas(step: &CompletedStep<'_>) {
-    assert_eq!(step.partition().isr.len(), [1, 1, 2][step.index()]);
-    if step.index() == 0 {
-        assert_eq!(step.run.text("{error}"), "NOT_ENOUGH_REPLICAS");
-        assert_eq!(step.partition().log_end, Offset(3));
+    assert_eq!(step.partition().isr.len(), 1);
+    assert_eq!(step.run.text("{error}"), "NOT_ENOUGH_REPLICAS");
+    match step.index() {
+        0 => assert_eq!(step.partition().log_end, Offset(3)),
+        1 => {}
+        2 => assert_eq!(step.number("code"), 19),
+        3 => assert_eq!(step.number("waiting"), 3),
+        _ => assert_ne!(step.number("controller"), step.number("f")),
     }
 }
 
@@ -278,12 +296,20 @@ pub fn idempotence(step: &CompletedStep<'_>) {
 }
 
 pub fn transactions(step: &CompletedStep<'_>) {
+    if step.index() == 3 {
+        return assert_eq!(step.number("first"), 6);
+    }
+
     let expected = [vec![], vec![2, 3], vec![2, 3, 5, 6, 10, 11]];
     assert_eq!(step.received("bank"), [expected[step.index()].clone()]);
     assert_eq!(step.received("audit")[0][0], 0, "it got the aborted record");
 }
 
 pub fn retention(step: &CompletedStep<'_>) {
+    if step.index() == 2 {
+        return assert_eq!(step.number("ms"), 259_200_000);
+    }
+
     let partition = step.partition();
     assert_eq!(partition.log_start.0, [3, 5][step.index()]);
     assert_eq!(partition.log_start, partition.segments[0].base_offset);
@@ -302,8 +328,8 @@ pub fn compaction(step: &CompletedStep<'_>) {
 pub fn schemas(step: &CompletedStep<'_>) {
     let registry = step.now.registry.as_ref().unwrap();
     let subject = registry.subject("klar-lesson-drinks").unwrap();
-    assert_eq!(subject.versions.len(), [2, 3, 3, 3][step.index()]);
-    assert_eq!(step.run.refused_schema().is_some(), step.index() >= 2);
+    assert_eq!(subject.versions.len(), [2, 3, 3, 4][step.index()]);
+    assert_eq!(step.run.refused_schema().is_some(), step.index() == 2);
     let schema = |version| klar_model::ResolvedSchema {
         bundle: registry
             .bundle(subject.version(Some(version)).unwrap().schema.clone())
@@ -322,14 +348,19 @@ pub fn schemas(step: &CompletedStep<'_>) {
     };
     assert_eq!(
         field_counts("cashier", 1),
-        [Some(2), Some(2), None][..subject.versions.len()]
+        [Some(2), Some(2), None][..subject.versions.len().min(3)]
     );
     if step.index() == 3 {
-        assert_eq!(field_counts("kitchen", 3), [Some(2); 3]);
+        assert_eq!(field_counts("cashier", 4), [Some(3); 3]);
+        assert_eq!(step.run.text("{milk}"), "oat");
     }
 }
 
 pub fn acls(step: &CompletedStep<'_>) {
+    if step.index() == 5 {
+        return assert_eq!(step.run.text("{user}"), "cleo");
+    }
+
     let allows_everyone = step
         .now
         .security

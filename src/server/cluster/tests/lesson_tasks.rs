@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_cluster::sources::LiveSource;
-use klar_lessons::{ButtonPlace, Lesson, LessonPhase, LessonRecord, LessonRun, StageDetail};
+use klar_lessons::{
+    ButtonPlace, FindTask, Lesson, LessonPhase, LessonRecord, LessonRun, StageDetail,
+};
 use klar_model::{
     BrokerState, ClusterSnapshot, Command, ConsumerSnapshot, ConsumerState, LaneFocus,
     PREVIEWED_CELLS, PartitionBy, ProduceOne, ProducerSettings, ReplicaState, SnapshotFocus,
@@ -41,14 +43,6 @@ pub const PARTITIONS: &[LearnerAction] = &[
     Send("car-17"),
     Refused("goes to partition 2"),
     Send("car-3"),
-];
-
-pub const GROUPS: &[LearnerAction] = &[
-    Run(|run, now| pause(newest(run, now, "archive"))),
-    UnsolvedOnce(|run, now| newest(run, now, "archive").state == ConsumerState::Paused),
-    Send("my-car"),
-    UnsolvedOnce(|run, now| processed(run, now, "alerts") == 7),
-    Run(|run, now| resume(newest(run, now, "archive"))),
 ];
 
 pub const SCALING: &[LearnerAction] = &[
@@ -129,8 +123,6 @@ pub const ACKS: &[LearnerAction] = &[
     Run(|_, _| Command::ThawReplication),
 ];
 
-pub const MIN_INSYNC_REPLICAS: &[LearnerAction] = ACKS;
-
 pub const POWER_CUT: &[LearnerAction] = &[
     Run(|_, _| Command::PullPlug),
     Refused("No new payment"),
@@ -142,14 +134,6 @@ pub const COMMITS: &[LearnerAction] = &[
     UnsolvedOnce(|run, now| newest(run, now, "invoices").state == ConsumerState::Paused),
     Run(|run, now| resume(newest(run, now, "invoices"))),
     UnsolvedOnce(|run, now| newest(run, now, "invoices").state == ConsumerState::Running),
-    Press(0),
-];
-
-pub const REBALANCING: &[LearnerAction] = &[
-    Run(|run, now| Command::StopConsumer {
-        id: newest(run, now, "alerts").id,
-    }),
-    Refused("was in `alerts`"),
     Press(0),
 ];
 
@@ -225,28 +209,6 @@ pub const RECORDS: &[LearnerAction] = &[
     Send("my-car"),
     UnsolvedOnce(|_, now| now.topic("cars").unwrap().partitions[0].high_watermark == Offset(4)),
     Run(|run, now| resume(newest(run, now, "display"))),
-];
-
-/// Like the offered program, the wrong attempt reads everything, but not as `kitchen`.
-pub const SCHEMAS: &[LearnerAction] = &[
-    Run(|_, _| {
-        let reads = klar_model::ConsumerMode::Standalone {
-            topic: "drinks".to_owned(),
-            partition: None,
-            from: klar_model::ReadFrom::Earliest,
-        };
-        let plan = klar_model::ConsumerPlan { reads, rate: 0.0 };
-        Command::StartConsumer { plan, members: 1 }
-    }),
-    UnsolvedOnce(|_, now| {
-        now.consumers
-            .last()
-            .is_some_and(|one| one.plan.group().is_none() && one.records == 3)
-    }),
-    Run(|_, now| Command::StopConsumer {
-        id: now.consumers.last().unwrap().id,
-    }),
-    Press(0),
 ];
 
 pub const IDEMPOTENCE: &[LearnerAction] = &[
@@ -391,4 +353,20 @@ fn assert_unsolved(
         assert_eq!(run.phase(), LessonPhase::Asking, "a wrong attempt counted");
         has_effect(run, now)
     });
+}
+
+/// Types an unforeseen answer, each likely mistake, and then the value.
+pub fn find_value(source: &LiveSource, run: &mut LessonRun, find: &FindTask) {
+    eventually_ok("the value can be measured", || {
+        run.advance(&source.latest(), &mut |command| source.send(command));
+        run.submit("no idea");
+        let reply = run.refusal().expect("a wrong answer counted");
+        (reply == run.text(&find.hint)).then_some(()).ok_or(reply)
+    });
+
+    for wrong in &find.wrong {
+        run.submit(&run.text(&wrong.value));
+        assert_eq!(run.refusal(), Some(run.text(&wrong.reply)));
+    }
+    run.submit(&run.text(&find.value));
 }

@@ -46,15 +46,15 @@ macro_rules! lessons {
 
 lessons! {
     partitions: "01-partitions", tasks::PARTITIONS;
-    groups: "02-groups", tasks::GROUPS;
+    groups: "02-groups", &[];
     scaling: "03-scaling", tasks::SCALING;
     offsets: "04-offsets", tasks::OFFSETS;
     failover: "05-failover", tasks::FAILOVER;
     acks: "06-acks", tasks::ACKS;
-    min_insync_replicas: "07-min-insync-replicas", tasks::MIN_INSYNC_REPLICAS;
+    min_insync_replicas: "07-min-insync-replicas", &[];
     power_cut: "08-power-cut", tasks::POWER_CUT;
     commits: "09-commits", tasks::COMMITS;
-    rebalancing: "10-rebalancing", tasks::REBALANCING;
+    rebalancing: "10-rebalancing", &[];
     retention: "11-retention", tasks::RETENTION;
     adding_partitions: "12-adding-partitions", tasks::ADDING_PARTITIONS;
     growing: "13-growing", tasks::GROWING;
@@ -62,7 +62,7 @@ lessons! {
     transactions: "15-transactions", tasks::TRANSACTIONS;
     compaction: "16-compaction", tasks::COMPACTION;
     records: "17-records", tasks::RECORDS;
-    schemas: "18-schemas", tasks::SCHEMAS;
+    schemas: "18-schemas", &[];
     idempotence: "19-idempotence", tasks::IDEMPOTENCE;
     acls: "20-acls", tasks::ACLS;
     share_groups: "21-share-groups", tasks::SHARE_GROUPS;
@@ -338,7 +338,9 @@ fn run_lesson_on(config: ClusterConfig, file: &str, task: &[LearnerAction], chec
         until(&source, &mut run, is_asking);
         println!("{}{}", run.text(&step.question), run.text(&step.task));
         let begun = Instant::now();
-        if step.is_task() {
+        if let Some(find) = &step.find {
+            tasks::find_value(&source, &mut run, find);
+        } else if step.is_task() {
             watch_stage(&source, &lesson);
             for action in task {
                 perform(&source, &mut run, *action);

@@ -21,11 +21,11 @@ impl<'a> ViewContext<'a> {
         Some(query)
     }
 
-    /// The name of the application that sent a request, if its client id is only a library's default. In an
-    /// incident, klar's own clients play the applications, and are named as in the complaint.
+    /// The name of the application that sent a request, if its client id is only a library's default. In a
+    /// lesson's task, klar's own clients play the applications, and are named as in its text.
     pub fn sending_application(&self, request: &TracedRequest) -> Option<String> {
-        let is_incident = self.state.lesson.is_incident_open;
-        if !is_incident && chosen_name(&request.client_id).is_some() {
+        let is_lesson = self.state.lesson.is_in_views;
+        if !is_lesson && chosen_name(&request.client_id).is_some() {
             return None;
         }
         // A broker that has restarted gives its connection ids out again, so the address must match too.
@@ -34,7 +34,7 @@ impl<'a> ViewContext<'a> {
         let connection = known.find(|one| (one.broker, one.id, &one.peer) == wanted)?;
         let graph = self.recent_flow();
         let index = graph.application_of_connection(connection.broker, connection.id)?;
-        (is_incident || !connection.own).then(|| graph.applications[index].name.clone())
+        (is_lesson || !connection.own).then(|| graph.applications[index].name.clone())
     }
 
     /// Whether the shown cluster traces requests right now. A remote cluster and the past do not.

@@ -92,7 +92,7 @@ fn hidden_lesson_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
         .get::<LessonController>()
         .visible()
         .cloned();
-    let has_panel = view.state.has_lesson_panel() || view.state.open_incident().is_some();
+    let has_panel = view.state.has_lesson_panel() || view.state.lesson.is_in_views;
     let Some(lesson) = hidden.filter(|_| !has_panel) else {
         return;
     };

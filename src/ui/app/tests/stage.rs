@@ -2,10 +2,11 @@
 //!
 //! `make pictures ARGS='--ignored stage::every'` saves every step of every lesson.
 
+mod find;
+
 use std::time::Duration;
 
 use egui::accesskit::Role;
-use egui::{Key, Modifiers};
 use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::context::state::{ThemeChoice, UiState, ViewKey};
 use klar_app::features::lessons;
@@ -45,16 +46,14 @@ fn task_of(number: u32) -> &'static [LearnerInput] {
         3 => &[Click("Stop Consumer"), Click("Stop Consumer")],
         4 => &[Click("Move the bookmark"), Click("Start a consumer")],
         5 => &[LearnerInput::KillLeader],
-        6 | 7 => &[Click("Restart broker")],
+        6 => &[Click("Restart broker")],
         9 => &[Click("Crash")],
-        10 => &[Click("Stop a consumer")],
         11 => &[Click("Set retention")],
         12 => &[Send("car-3"), Send("car-7")],
         13 => &[Click("Restore the network")],
         14 => &[Click("Stop the consumer"), Send("car-4"), Send("car-7")],
         15 => &[Click("Start a transfer"), Click("Commit")],
         16 => &[Send("car-2"), Click("Compact now")],
-        18 => &[Click("Start a consumer")],
         19 => &[
             Click("Lose a response"),
             Click("Lose a response"),
@@ -183,7 +182,9 @@ impl LessonTaker {
     fn take_step(&mut self) {
         self.wait_for_phase(LessonPhase::Asking);
         self.save_screenshots("question");
-        if self.active().run.step().is_task() {
+        if self.active().run.step().find.is_some() {
+            self.find_answer();
+        } else if self.active().run.step().is_task() {
             for input in task_of(self.active().run.lesson().number.unwrap()) {
                 self.perform(*input);
             }
@@ -200,13 +201,7 @@ impl LessonTaker {
     fn perform(&mut self, input: LearnerInput) {
         match input {
             Send(key) => {
-                let window = &mut self.live.window;
-                window.get_by_label("Key of your record").focus();
-                window.step();
-                window.key_press_modifiers(Modifiers::COMMAND, Key::A);
-                window.step();
-                window.get_by_label("Key of your record").type_text(key);
-                window.step();
+                self.type_into("Key of your record", key);
                 self.click("Send");
             }
             Click(name) => self.click(name),
@@ -262,7 +257,12 @@ impl LessonTaker {
     }
 
     fn leave(mut self) {
-        self.click("← All experiments");
+        let is_in_views = self.state().lesson.is_in_views;
+        self.click(if is_in_views {
+            "Leave"
+        } else {
+            "← All experiments"
+        });
         self.live.wait_until("an empty cluster", is_cluster_empty);
         self.sees("Three brokers are running. There are no topics yet.");
         self.live.close();
@@ -305,28 +305,68 @@ fn a_beginner_writes_a_record_opens_it_and_goes_on_to_the_next_lesson() {
 
 #[test]
 fn the_stage_shows_an_answer_only_after_the_guess() {
-    let cases: [(&str, &[&str]); 2] = [
-        ("Groups", &["reads partition 0", "reads partition 1"]),
-        (
-            "Rebalancing",
-            &[
-                "3 of 3 partitions stopped",
-                "1 of 3 partitions stopped",
-                "handed over",
-                "nobody reads",
-                "never stopped",
-            ],
-        ),
+    let labels = ["reads partition 0", "reads partition 1"];
+    let mut learner = LessonTaker::at("Groups");
+    learner.wait_for_phase(LessonPhase::Asking);
+    labels.iter().for_each(|label| learner.does_not_see(label));
+
+    learner.take_step();
+    labels.iter().for_each(|label| learner.sees(label));
+    learner.check_legibility();
+    learner.live.close();
+}
+
+#[test]
+fn only_the_classic_group_waits_for_its_slow_member() {
+    let labels = [
+        "3 of 3 partitions stopped",
+        "1 of 3 partitions stopped",
+        "handed over",
+        "nobody reads",
+        "never stopped",
     ];
-    for (lesson, labels) in cases {
-        let mut learner = LessonTaker::at(lesson);
-        learner.wait_for_phase(LessonPhase::Asking);
-        labels.iter().for_each(|label| learner.does_not_see(label));
-        learner.take_step();
-        labels.iter().for_each(|label| learner.sees(label));
-        learner.check_legibility();
-        learner.live.close();
+    let mut learner = LessonTaker::at("Rebalancing");
+    learner.wait_for_phase(LessonPhase::Asking);
+    labels.iter().for_each(|label| learner.does_not_see(label));
+
+    // A member that cannot commit stays busy, however slowly the test runs.
+    for consumer in &learner.live.source.latest().consumers {
+        if consumer.plan.rate > 0.0 {
+            let rule = InjectionRule::error("COORDINATOR_LOAD_IN_PROGRESS");
+            let rule = rule.api("OffsetCommit").client(&consumer.client_id);
+            learner.live.send(Command::Inject(Box::new(rule)));
+        }
     }
+    learner
+        .live
+        .wait_until("the rules", |now| now.injections.len() == 2);
+    while learner.active().run.guessed().is_none() {
+        learner.click("In both");
+    }
+
+    learner
+        .live
+        .wait_until("refused commits, and the end of one rebalance", |now| {
+            let archive = now.group("archive");
+            now.injections.iter().all(|rule| rule.hits > 1)
+                && archive.is_some_and(|group| group.state == "Stable" && group.members.len() == 3)
+        });
+    learner.wait("both partitions of the fast member", |learner| {
+        learner
+            .live
+            .window
+            .query_all_by_label("waits for Consumer B")
+            .count()
+            == 2
+    });
+    assert_eq!(learner.active().run.phase(), LessonPhase::Acting);
+
+    learner.live.send(Command::RemoveInjection { id: None });
+    learner.wait_for_phase(LessonPhase::Answered);
+    labels.iter().for_each(|label| learner.sees(label));
+    learner.sees("Consumer B (slow)");
+    learner.check_legibility();
+    learner.live.close();
 }
 
 #[test]
@@ -600,7 +640,7 @@ fn an_old_consumer_reads_what_its_schema_allows() {
     learner.sees("refused");
     learner.click("Next");
     learner.take_step();
-    learner.sees("kitchen read offset 0 as drink tea, size default small");
+    learner.sees("It gets the field's default, oat.");
     learner.check_legibility();
     learner.leave();
 }
@@ -620,7 +660,7 @@ fn each_request_is_drawn_with_the_brokers_verdict() {
         ],
         &["Read by ana: denied"],
         &["Write by ana: allowed", "Write by ben: denied", "Deny"],
-        &["Write by ben: allowed", "offset 4: cola 2 €"],
+        &["Write by ben: allowed", "offset 4: cola 2 €", "Do this"],
     ];
     for (index, labels) in steps.into_iter().enumerate() {
         if index > 0 {

@@ -61,10 +61,11 @@ impl LessonRun {
         }
     }
 
-    /// The command that stops a client which the learner started to repair an incident. Half of the undo commands are
+    /// The command that stops a client which the learner started in the ordinary views. Half of the undo commands are
     /// kept for the rest of the cleanup.
     pub(super) fn stop_learners_client(&self) -> Option<Command> {
-        if !self.lesson.is_incident() || self.undo_commands >= MAX_UNDO_COMMANDS / 2 {
+        let uses_views = self.lesson.is_incident() || self.step().find.is_some();
+        if !uses_views || self.undo_commands >= MAX_UNDO_COMMANDS / 2 {
             return None;
         }
         let (now, name) = (&self.latest, self.lesson.start_file_name());

@@ -191,3 +191,48 @@ fn a_refusal_keeps_a_task_open_although_its_conditions_hold() {
         assert!(error.cause.contains(cause), "{error}");
     }
 }
+
+const FINDS: &str = r#"
+title = "Finds"
+start = 'topic = [{ name = "cars" }]'
+stage = { topic = "cars" }
+
+[[step]]
+task = "How many brokers are up?"
+until = [{ metric = "brokers", at_least = 2, as = "up" }]
+find = { value = "{up}", hint = "Open Cluster.", wrong = [{ value = "3", reply = "One is down." }] }
+answer = "{up} are."
+"#;
+
+#[test]
+fn a_typed_answer_is_compared_with_the_cluster_as_it_is_then() {
+    use BrokerState::{Killed, Running};
+    let lesson = Arc::new(Lesson::parse(FINDS).unwrap());
+    let mut run = LessonRun::begin(lesson, &cluster(&[Running, Running, Running]));
+    see(&mut run, &[Running, Running, Running]);
+
+    for (brokers, typed, reply) in [
+        ([Running, Running, Running], "2", "Open Cluster."),
+        ([Running, Killed, Killed], "3", "cannot check"),
+        ([Running, Running, Killed], "3", "One is down."),
+    ] {
+        see(&mut run, &brokers);
+        run.submit(typed);
+        assert!(run.refusal().unwrap().contains(reply), "{reply}");
+    }
+
+    run.submit("2 brokers");
+    assert_eq!((run.phase(), run.refusal()), (LessonPhase::Answered, None));
+}
+
+#[test]
+fn a_mistake_in_find_is_reported_with_its_line() {
+    for (right, wrong, cause) in [
+        ("One is down.", "{down}", "{down} has not been measured"),
+        ("Open Cluster.", "", "`hint` is empty"),
+        ("answer =", "form = {}\nanswer =", "has no `form`"),
+    ] {
+        let error = Lesson::parse(&FINDS.replace(right, wrong)).unwrap_err();
+        assert!(error.cause.contains(cause) && error.line == 9, "{error}");
+    }
+}

@@ -22,7 +22,7 @@ impl UiState {
         }
         self.followed = Some(id);
         self.navigate(NavigationTarget::FreshPathSearch);
-        if !self.lesson.is_visible || self.lesson.is_incident_open {
+        if !self.lesson.is_visible || self.lesson.is_in_views {
             self.show_path();
         }
     }

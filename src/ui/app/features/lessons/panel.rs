@@ -100,12 +100,7 @@ fn draw_footer(
                     if lessons.accepts(LessonInput::Skip) {
                         return offer(widgets::button(ui, "Skip"), LessonInput::Skip);
                     }
-                    let last = lessons.active().filter(|active| active.is_last_step());
-                    let label = match last.map(|active| next_in_course(active.run.lesson())) {
-                        None => "Next",
-                        Some(_) if is_review_next => "Next: review",
-                        Some(next) => step::continue_label(next),
-                    };
+                    let label = next_label(lessons, is_review_next);
                     let can_continue = lessons.accepts(LessonInput::Continue);
                     offer(
                         widgets::primary_button_if(ui, can_continue, label),
@@ -115,6 +110,16 @@ fn draw_footer(
             });
         });
     input
+}
+
+/// The label of the button that goes on from the shown step.
+pub(super) fn next_label(lessons: &LessonController, is_review_next: bool) -> &'static str {
+    let last = lessons.active().filter(|active| active.is_last_step());
+    match last.map(|active| next_in_course(active.run.lesson())) {
+        None => "Next",
+        Some(_) if is_review_next => "Next: review",
+        Some(next) => step::continue_label(next),
+    }
 }
 
 /// Draws the current step. `marked` is the guess highlighted with the arrow keys in presenter mode.
@@ -234,7 +239,15 @@ fn draw_answer(ui: &mut Ui, active: &ActiveLesson) {
     }
 }
 
-/// Offers the lesson's programs at its last step. Returns true if the link was clicked.
+/// Whether the lesson's programs belong to the shown step. They refer to the stage's final task, if there is one.
+pub(super) fn is_code_step(active: &ActiveLesson) -> bool {
+    let steps = &active.run.lesson().steps;
+    let last_on_stage = steps.iter().rposition(|step| step.find.is_none());
+    let task = last_on_stage.filter(|index| steps[*index].is_task());
+    active.shown_step_index() == task.unwrap_or(steps.len() - 1)
+}
+
+/// Offers the lesson's programs. Returns true if the link was clicked.
 fn draw_code_link(ui: &mut Ui, active: &ActiveLesson) -> bool {
     let clients: Vec<&str> = active
         .run
@@ -244,7 +257,7 @@ fn draw_code_link(ui: &mut Ui, active: &ActiveLesson) -> bool {
         .map(|(client, _)| client)
         .collect();
     let is_at_end = active.run.is_hands_on() || active.shown_phase == LessonPhase::Answered;
-    if clients.is_empty() || !active.is_last_step() || !is_at_end {
+    if clients.is_empty() || !is_code_step(active) || !is_at_end {
         return false;
     }
     let names = join_with_or(clients);

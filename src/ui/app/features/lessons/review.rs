@@ -55,7 +55,9 @@ impl UiState {
 
     /// Whether the keys that guess and continue have something to act on.
     pub fn shows_lesson_or_review(&self) -> bool {
-        self.shows_lesson() || self.shown_review().is_some()
+        self.shows_lesson()
+            || super::find_panel::open_task(self).is_some()
+            || self.shown_review().is_some()
     }
 
     /// Begins the review of a chapter, if it has missed questions. `seed` orders their guesses.

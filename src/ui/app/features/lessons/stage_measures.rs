@@ -53,3 +53,7 @@ pub const GUESS_HEIGHT: f32 = 38.0;
 pub fn text_width(window: f32) -> f32 {
     (window * 0.28).clamp(280.0, 420.0).round()
 }
+
+/// The panel above the views has space for a heading and three lines.
+pub const FIND_PANEL_HEIGHT: f32 = 114.0;
+pub const ANSWER_FIELD_WIDTH: f32 = 140.0;

@@ -51,7 +51,7 @@ impl RuleRows<'_> {
 
 pub fn draw(ui: &Ui, canvas: &mut StageCanvas<'_>, mut area: Rect) {
     let (run, snapshot, topic) = (canvas.run, canvas.snapshot, canvas.topic);
-    let users: Vec<&str> = run.lesson().users().into_iter().take(MAX_USERS).collect();
+    let users = Vec::from_iter(run.lesson().stage_users().into_iter().take(MAX_USERS));
     let mut acls = snapshot
         .security
         .acls_of_resource(AclResourceType::Topic, &topic.name);
@@ -149,7 +149,7 @@ fn draw_rules(ui: &Ui, canvas: &StageCanvas<'_>, rows: &RuleRows<'_>, text_left:
     let last = rows.row(rows.acls.len()).with_min_x(text_left);
     let authorizer = canvas.snapshot.security.authorizer.as_ref();
     // What applies without a matching ACL would give the answer away before anybody has tried.
-    let users = canvas.run.lesson().users();
+    let users = canvas.run.lesson().stage_users();
     let has_tried = users
         .iter()
         .any(|user| canvas.run.access_attempt(user).is_some());

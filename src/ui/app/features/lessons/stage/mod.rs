@@ -44,15 +44,16 @@ const REQUESTED_BEFORE_END: i64 = 32;
 
 /// Draws the running lesson's stage into all of `ui`.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, draw_cluster: DrawClusterDiagram) {
-    let Some(active) = view
-        .state
-        .features
-        .get::<LessonController>()
-        .active()
-        .filter(|active| !active.is_leaving())
-    else {
+    let lessons = view.state.features.get::<LessonController>();
+    let Some(active) = lessons.active().filter(|active| !active.is_leaving()) else {
         return;
     };
+    if active.run.step().find.is_some() {
+        // The stage might show what the learner is to find.
+        klar_widgets::placeholder(ui, "The current step is in klar's ordinary views.", None);
+        return;
+    }
+
     let snapshot = Arc::clone(view.snapshot);
     let lesson = Arc::clone(active.run.lesson());
     let Some(topic) = snapshot.topic(&lesson.stage.topic) else {

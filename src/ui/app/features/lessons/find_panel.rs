@@ -1,0 +1,183 @@
+//! The panel above the ordinary views while an experiment asks the learner to find something in them.
+//!
+//! It is not in the side panel, because the learner needs the inspector and the reader there.
+
+use egui::{Align, Frame, Key, Layout, Margin, Panel, Ui, vec2};
+use klar_lessons::{LessonPhase, LessonRun};
+use klar_widgets as widgets;
+use klar_widgets::theme::{self, ColorTheme, size, space};
+
+use super::actions::lesson_accepts;
+use super::incident_panel::{
+    IncidentColumn, ONLY_IN_PRESENT, column, draw_columns, solution_columns,
+};
+use super::state::{ActiveLesson, LessonController, LessonInput};
+use super::{panel, stage_measures};
+use crate::context::ViewContext;
+use crate::context::state::{DialogKind, SelectedItem, UiState, ViewKey};
+
+const FIELD_NAME: &str = "Your answer";
+/// How much of a wrong answer the reply repeats.
+const MAX_QUOTED_CHARS: usize = 32;
+
+#[derive(Debug, Clone, Default)]
+struct FindState {
+    /// The index of the step that the panel shows.
+    step: Option<usize>,
+    typed: String,
+    /// The answer that was checked last.
+    checked: String,
+}
+
+/// The experiment whose task is in the views. A preparation that cannot go on is explained beside the stage instead.
+pub fn open_task(state: &UiState) -> Option<&ActiveLesson> {
+    let lessons = state.features.get::<LessonController>();
+    let active = lessons.active()?;
+
+    let is_blocked = active.shown_phase == LessonPhase::Preparing
+        && (lessons.stall().is_some() || active.run.failure().is_some());
+    let is_current = active.steps_back == 0 && !active.is_leaving();
+    (active.run.step().find.is_some() && is_current && !is_blocked).then_some(active)
+}
+
+/// Switches to the views when such a task opens, and back to the stage after the last one.
+pub(super) fn track(state: &mut UiState) {
+    let step = open_task(state).map(ActiveLesson::shown_step_index);
+    let previous = state.features.get::<FindState>().step;
+    if step == previous {
+        return;
+    }
+
+    *state.features.get_mut::<FindState>() = FindState {
+        step,
+        ..FindState::default()
+    };
+    if previous.is_none() {
+        state.preferences.inspector_open = true;
+        (state.location.open_broker, state.location.open_group) = (None, None);
+    }
+    state.select(SelectedItem::Nothing);
+    state.go_to(step.map_or(ViewKey::Start, |_| ViewKey::Flow));
+}
+
+/// Draws the panel, if such a task is open.
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let Some(active) = open_task(view.state) else {
+        return;
+    };
+    let theme = ColorTheme::of(ui);
+    let (run, phase) = (active.run.clone(), active.shown_phase);
+    let has_code = panel::is_code_step(active) && run.lesson().code.programs().next().is_some();
+
+    let mut columns = match phase {
+        LessonPhase::Preparing => vec![column("Setting up…", theme.muted, "")],
+        LessonPhase::Answered => solution_columns(&run, theme),
+        _ => task_columns(view.state, &run, theme),
+    };
+    if phase == LessonPhase::Answered && !active.is_last_step() {
+        // What Apache Kafka does is for the last step.
+        columns.truncate(1);
+    }
+
+    let margin = Margin::symmetric(space::M as i8, space::XS as i8);
+    Panel::top("find task")
+        .exact_size(stage_measures::FIND_PANEL_HEIGHT)
+        .resizable(false)
+        .frame(Frame::new().fill(theme.card).inner_margin(margin))
+        .show(ui, |ui| {
+            ui.spacing_mut().item_spacing.y = 0.0;
+            let row = vec2(ui.available_width(), size::CONTROL);
+            ui.allocate_ui_with_layout(row, Layout::right_to_left(Align::Center), |ui| {
+                draw_controls(ui, view, phase, has_code);
+                ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
+                    widgets::elided_label(ui, &run.lesson().title, theme::headline(), theme.text);
+                });
+            });
+
+            ui.add_space(space::XS);
+            draw_columns(ui, &columns);
+        });
+}
+
+fn task_columns(state: &UiState, run: &LessonRun, theme: &ColorTheme) -> Vec<IncidentColumn> {
+    let (step, steps) = (run.step(), run.lesson().steps.len());
+    let heading = format!("Your turn · step {} of {steps}", run.step_index() + 1);
+    let task = run.text(format!("{} {}", step.intro, step.task).trim());
+
+    // A second wrong answer may get the same reply, so the heading shows that it was checked.
+    let checked = state.features.get::<FindState>().checked.trim();
+    let reply = match run.refusal() {
+        Some(reply) if checked.is_empty() => column("Not yet", theme.warning, reply),
+        Some(reply) => column(format!("Not yet: “{checked}”"), theme.warning, reply),
+        // The explanation waits for the click guard, because it comes with other buttons.
+        None if run.phase() == LessonPhase::Answered => column("✓ Right", theme.ok, ""),
+        None => column(
+            "These are klar's ordinary views",
+            theme.muted,
+            "Find the answer below, and type it above. A wrong answer costs nothing, and gets you a hint.",
+        ),
+    };
+    vec![column(heading, theme.accent, task), reply]
+}
+
+/// Draws the controls from the right.
+fn draw_controls(ui: &mut Ui, view: &mut ViewContext<'_>, phase: LessonPhase, has_code: bool) {
+    let mut buttons = vec![
+        ("Leave", LessonInput::Leave),
+        ("Start over", LessonInput::StartOver),
+    ];
+    if phase == LessonPhase::Asking {
+        buttons.push(("Skip", LessonInput::Skip));
+    }
+    for (label, input) in buttons {
+        if widgets::button_if(ui, lesson_accepts(view, input), label, ONLY_IN_PRESENT).clicked() {
+            view.state.send_lesson_input(input);
+        }
+    }
+    ui.add_space(space::M);
+
+    if phase == LessonPhase::Asking {
+        draw_answer_field(ui, view);
+    } else if phase == LessonPhase::Answered {
+        let lessons = view.state.features.get::<LessonController>();
+        let label = panel::next_label(lessons, view.state.is_review_next());
+        let can_continue = lesson_accepts(view, LessonInput::Continue);
+        if widgets::primary_button_if(ui, can_continue, label).clicked() {
+            view.state.send_lesson_input(LessonInput::Continue);
+        }
+    }
+
+    ui.add_space(space::M);
+    if has_code && widgets::button(ui, "Show code").clicked() {
+        view.state.dialog = Some(DialogKind::LessonCode);
+    }
+    if lesson_accepts(view, LessonInput::Back) && widgets::link(ui, "← Previous").clicked() {
+        view.state.send_lesson_input(LessonInput::Back);
+    }
+}
+
+fn draw_answer_field(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let state = view.state.features.get_mut::<FindState>();
+    let can_check = view.present.is_none() && !state.typed.trim().is_empty();
+    let mut button = widgets::primary_button_if(ui, can_check, "Check");
+    if view.present.is_some() {
+        button = button.on_disabled_hover_text(ONLY_IN_PRESENT);
+    }
+
+    let width = stage_measures::ANSWER_FIELD_WIDTH;
+    let field = widgets::search_field(ui, &mut state.typed, FIELD_NAME, width);
+    let has_entered = field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter));
+    if has_entered {
+        // Without focus, the digits of the next answer would switch views.
+        field.request_focus();
+    }
+
+    if can_check && (has_entered || button.clicked()) {
+        state.checked = state.typed.chars().take(MAX_QUOTED_CHARS).collect();
+        let typed = state.typed.clone();
+        if let Some(run) = view.state.features.get_mut::<LessonController>().run_mut() {
+            run.submit(&typed);
+        }
+        ui.ctx().request_repaint();
+    }
+}

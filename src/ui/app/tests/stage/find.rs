@@ -1,0 +1,70 @@
+//! Takes the tasks in which the learner finds a value in the ordinary views.
+
+use egui::{Key, Modifiers};
+use egui_kittest::kittest::Queryable;
+use klar_app::context::state::ViewKey;
+use klar_lessons::LessonPhase;
+
+use super::LessonTaker;
+
+impl LessonTaker {
+    pub(super) fn type_into(&mut self, field: &str, text: &str) {
+        let window = &mut self.live.window;
+        window.get_by_label(field).focus();
+        window.step();
+        window.key_press_modifiers(Modifiers::COMMAND, Key::A);
+        window.step();
+        window.get_by_label(field).type_text(text);
+        window.step();
+    }
+
+    fn answer(&mut self, text: &str) {
+        self.type_into("Your answer", text);
+        self.live.window.key_press(Key::Enter);
+        self.live.window.run_steps(2);
+    }
+
+    /// Gives a wrong answer, which makes the lesson measure the right one, and then that.
+    pub(super) fn find_answer(&mut self) {
+        self.answer("no idea");
+        self.sees("Not yet: “no idea”");
+        self.save_screenshots("hint");
+
+        let run = &self.active().run;
+        let value = run.text(&run.step().find.as_ref().unwrap().value);
+        self.answer(&value);
+    }
+}
+
+#[test]
+fn a_lag_is_found_in_the_groups_view_while_the_task_stays_visible() {
+    let mut learner = LessonTaker::at("Groups");
+    for _ in 0..2 {
+        learner.take_step();
+        learner.click("Next");
+    }
+    learner.wait_for_phase(LessonPhase::Asking);
+    learner.click("← Previous");
+    learner.sees("All six.");
+    learner.click("Next");
+    learner.sees("Show code");
+    assert_eq!(learner.state().location.view, ViewKey::Flow);
+
+    learner.state().open_group("archive");
+    learner.sees("committed 3 of 17, lag 14");
+    learner.answer("21");
+    learner.sees("That is the lag of the whole group.");
+    learner.sees("where it is furthest behind?");
+    learner.check_legibility();
+
+    learner.type_into("Your answer", "14");
+    learner.click("Check");
+    learner.sees("14 records wait in cars-1.");
+    learner.sees("In Apache Kafka");
+    learner.check_legibility();
+
+    learner.click("Next experiment");
+    learner.sees("Consumers · 2 of 8");
+    assert!(learner.state().shows_stage());
+    learner.live.close();
+}

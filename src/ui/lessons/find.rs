@@ -1,0 +1,101 @@
+//! A task in which the learner finds a value in the ordinary views and types it: its format, its rules, and how an
+//! answer is compared.
+
+use std::collections::BTreeSet;
+
+use serde::Deserialize;
+
+use super::file::{Lesson, LessonAction, LessonStep};
+use super::incident::comparable_evidence;
+use super::validate::{LessonMistake, mistake};
+
+/// What the learner has to find. All texts may contain measured values.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct FindTask {
+    pub value: String,
+    /// The reply to an answer that is not in `wrong`.
+    pub hint: String,
+    #[serde(default)]
+    pub wrong: Vec<WrongAnswer>,
+}
+
+/// A likely mistake, such as the number in the next column.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct WrongAnswer {
+    pub value: String,
+    pub reply: String,
+}
+
+impl Lesson {
+    /// The users who act while the stage is shown. The others are for the learner to find.
+    pub fn stage_users(&self) -> BTreeSet<&str> {
+        let steps = self.steps.iter().filter(|step| step.find.is_none());
+        let actions = steps.flat_map(LessonStep::all_actions);
+        actions.filter_map(LessonAction::user).collect()
+    }
+}
+
+/// Checks a step's `find`, if it has one. `check_text` checks a text's placeholders.
+pub(super) fn check_step(
+    lesson: &Lesson,
+    step: &LessonStep,
+    check_text: impl Fn(&str) -> Result<(), LessonMistake>,
+) -> Result<(), LessonMistake> {
+    let Some(find) = &step.find else {
+        return Ok(());
+    };
+    if !step.is_task() || lesson.is_incident() {
+        return mistake("find", "only an experiment's task can have `find`");
+    }
+    if step.form.is_some() || !step.buttons.is_empty() {
+        return mistake("find", "a task with `find` has no `form` and no `button`");
+    }
+
+    let mut texts = vec![("value", &find.value), ("hint", &find.hint)];
+    for wrong in &find.wrong {
+        texts.extend([("value", &wrong.value), ("reply", &wrong.reply)]);
+    }
+    for (key, text) in texts {
+        if text.trim().is_empty() {
+            return mistake(&format!("{key} = \"{text}\""), format!("`{key}` is empty"));
+        }
+        check_text(text)?;
+    }
+    Ok(())
+}
+
+/// Whether the learner typed this value. Words around a number, and a label such as `User:`, do not matter.
+pub(super) fn is_same_answer(typed: &str, value: &str) -> bool {
+    let [typed, value] =
+        [typed, value].map(|text| comparable_evidence(text).replace('\u{2212}', "-"));
+    let unlabelled = typed.split_once(':').map_or(&*typed, |(_, rest)| rest);
+    let number = unlabelled.trim_matches(char::is_alphabetic);
+
+    typed == value || unlabelled == value || value.parse::<i64>().is_ok() && number == value
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_answer_may_be_typed_as_the_views_show_it() {
+        for (typed, value, is_same) in [
+            (" 14 ", "14", true),
+            ("Offset 14.", "14", true),
+            ("259200000 ms", "259,200,000", true),
+            ("-1", "\u{2212}1", true),
+            ("User:Cleo", "cleo", true),
+            ("\"oat\"", "oat", true),
+            ("-14", "14", false),
+            ("140", "14", false),
+            ("1.4", "14", false),
+            ("13 or 14", "14", false),
+            ("goat", "oat", false),
+        ] {
+            assert_eq!(is_same_answer(typed, value), is_same, "{typed}");
+        }
+    }
+}
