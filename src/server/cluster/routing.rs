@@ -10,6 +10,7 @@ use klar_model::{
     AuthorizerSettings, Command, ExportDecoding, Failure, Isolation, RecordSubjects,
     RegistryCommand, SearchSlot, SecurityCommand, ShareCommand, TrafficCommand,
 };
+use klar_start_file::StartConsumers;
 
 use super::brokers::BrokerCommand;
 use super::brokers::time_control::TimeCommand;
@@ -85,6 +86,8 @@ pub fn route(command: Command) -> RoutedCommand {
     let import = |plan, transaction| Transfer(TransferCommand::Import(Box::new(ImportRequest { plan, transaction, subjects: RecordSubjects::default() })));
     let export = |plan, isolation, decoding| Transfer(TransferCommand::Export(Box::new(ExportRequest::new(plan, isolation, decoding))));
     let consumers = |command| Client(ClientCommand::Consumer(command));
+    let consume = |plan, isolation, max_poll_interval_ms, members|
+        consumers(ConsumerCommand::Start(Box::new(StartConsumers { plan, isolation, max_poll_interval_ms, members, client_id_prefix: None }), None));
     let browser = |command| Client(ClientCommand::Browse(SearchSlot::Table, command));
     let brokers = |command| Local(LocalCommand::Broker(command));
     let pace = |command| Local(LocalCommand::Pace(command));
@@ -127,9 +130,9 @@ pub fn route(command: Command) -> RoutedCommand {
         C::EndTransaction { producer, how } => producers(ProducerCommand::EndTransaction(producer, how)),
         C::StopProducer { id } => producers(ProducerCommand::Stop(id)),
 
-        C::StartConsumer { plan, members } => consumers(ConsumerCommand::Start(plan, members, None)),
-        C::StartIsolated { plan, members } => consumers(ConsumerCommand::StartIsolated(plan, None, members, None)),
-        C::StartWithPollInterval { plan, members, max_poll_interval_ms: ms } => consumers(ConsumerCommand::StartIsolated(plan, Some(ms), members, None)),
+        C::StartConsumer { plan, members } => consume(plan, Default::default(), None, members),
+        C::StartIsolated { plan, members } => consume(plan.consumer, plan.isolation, None, members),
+        C::StartWithPollInterval { plan, members, max_poll_interval_ms: ms } => consume(plan.consumer, plan.isolation, Some(ms), members),
         C::PauseConsumer { id } => consumers(ConsumerCommand::Pause(id)),
         C::ResumeConsumer { id } => consumers(ConsumerCommand::Resume(id)),
         C::CrashConsumer { id } => consumers(ConsumerCommand::Crash(id)),
@@ -211,7 +214,7 @@ pub fn route(command: Command) -> RoutedCommand {
 }
 
 fn as_user(name: String, mut command: RoutedCommand) -> RoutedCommand {
-    use ConsumerCommand::{Start, StartIsolated, StartShare};
+    use ConsumerCommand::{Start, StartShare};
     if let Err(failure) = check_user_name(&name) {
         return RoutedCommand::Invalid(failure);
     }
@@ -220,9 +223,9 @@ fn as_user(name: String, mut command: RoutedCommand) -> RoutedCommand {
             &mut records.user
         }
         RoutedCommand::Encode(encoded) => &mut encoded.1.user,
-        RoutedCommand::Client(ClientCommand::Consumer(
-            Start(_, _, user) | StartIsolated(_, _, _, user) | StartShare(_, _, user),
-        )) => user,
+        RoutedCommand::Client(ClientCommand::Consumer(Start(_, user) | StartShare(_, _, user))) => {
+            user
+        }
         _ => return RoutedCommand::Invalid(cannot_act_as_user_failure()),
     };
     match user.replace(name) {

@@ -107,6 +107,8 @@ pub struct StartConsumers {
     pub plan: ConsumerPlan,
     pub isolation: Isolation,
     pub max_poll_interval_ms: Option<i32>,
+    /// What precedes a consumer's number in its client id, if not the default.
+    pub client_id_prefix: Option<String>,
     pub members: u32,
 }
 

@@ -350,9 +350,7 @@ pub fn producers<'a>(
 /// one by one.
 pub fn consumers(file: &StartFile, snapshot: &ClusterSnapshot) -> Vec<StartConsumers> {
     let alive = snapshot.consumers.iter().filter(|c| c.state.is_alive());
-    let mut existing: Vec<_> = alive
-        .map(|one| (&one.plan, one.isolation, one.max_poll_interval_ms))
-        .collect();
+    let mut existing: Vec<_> = alive.collect();
     let mut missing: Vec<StartConsumers> = Vec::new();
     for entry in &file.consumers {
         for IsolatedPlan {
@@ -361,13 +359,19 @@ pub fn consumers(file: &StartFile, snapshot: &ClusterSnapshot) -> Vec<StartConsu
         } in expand_members(entry)
         {
             let wanted = (&plan, isolation, entry.max_poll_interval_ms);
-            if let Some(at) = existing.iter().position(|one| *one == wanted) {
+            let prefix = entry.client_id_prefix.as_ref();
+            let found = existing.iter().position(|own| {
+                (&own.plan, own.isolation, own.max_poll_interval_ms) == wanted
+                    && prefix.is_none_or(|prefix| own.client_id == format!("{prefix}-{}", own.id))
+            });
+            if let Some(at) = found {
                 existing.swap_remove(at);
                 continue;
             }
             match missing.last_mut() {
                 Some(last)
                     if (&last.plan, last.isolation, last.max_poll_interval_ms) == wanted
+                        && last.client_id_prefix == entry.client_id_prefix
                         && !is_static(&plan) =>
                 {
                     last.members += 1;
@@ -375,7 +379,7 @@ pub fn consumers(file: &StartFile, snapshot: &ClusterSnapshot) -> Vec<StartConsu
                 _ => missing.push(StartConsumers {
                     plan,
                     members: 1,
-                    ..*entry
+                    ..entry.clone()
                 }),
             }
         }

@@ -520,6 +520,7 @@ fn file() -> impl Strategy<Value = StartFile> {
                         max_poll_interval_ms: (members > 2
                             && matches!(reads, ConsumerMode::Group(_)))
                         .then_some(4_000),
+                        client_id_prefix: (members == 2).then(|| "billing".to_owned()),
                         plan: ConsumerPlan { reads, rate },
                         isolation,
                         members,

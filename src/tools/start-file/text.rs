@@ -379,6 +379,7 @@ impl TomlWriter {
 
     fn consumers(&mut self, consumers: &StartConsumers) {
         self.begin_table("consumer");
+        self.put_text("client_id_prefix", consumers.client_id_prefix.as_deref());
         match &consumers.plan.reads {
             ConsumerMode::Group(member) => self.member(member),
             ConsumerMode::Standalone {

@@ -13,10 +13,11 @@ use klar_base::wall_clock::WallOffset;
 use klar_client::{AbortRequest, BrokerAddress, ClientMachine, GroupChange};
 use klar_files::RecordEncoders;
 use klar_model::{
-    AcknowledgeType, CommandId, ConsumerPlan, EndTransaction, IsolatedPlan, LabelRequest,
-    SearchSlot, ShareBehaviour, ShareConsumerPlan,
+    AcknowledgeType, CommandId, EndTransaction, LabelRequest, SearchSlot, ShareBehaviour,
+    ShareConsumerPlan,
 };
 use klar_runtime::administration_client_ids as client_ids;
+use klar_start_file::StartConsumers;
 
 use self::searches::ActiveSearch;
 use super::admin::groups::{GroupCommand, GroupCommands};
@@ -54,9 +55,7 @@ pub enum ProducerCommand {
 
 /// A plan comes with its number of members. The other numbers are consumer ids, as snapshots show them.
 pub enum ConsumerCommand {
-    Start(ConsumerPlan, u32, ActingUser),
-    /// The second field is `max.poll.interval.ms`.
-    StartIsolated(Box<IsolatedPlan>, Option<i32>, u32, ActingUser),
+    Start(Box<StartConsumers>, ActingUser),
     StartShare(ShareConsumerPlan, u32, ActingUser),
     Acknowledge(u64, AcknowledgeType),
     SetBehaviour(u64, ShareBehaviour),
@@ -206,10 +205,7 @@ impl CommandRunner {
         use ConsumerCommand as C;
         let consumers = &mut self.consumers;
         let clients: Vec<OwnClientId> = match command {
-            C::Start(plan, members, user) => consumers.start(now, id, plan, members, &user),
-            C::StartIsolated(plan, max_poll_interval_ms, members, user) => {
-                consumers.start_isolated(now, id, &plan, max_poll_interval_ms, members, &user)
-            }
+            C::Start(entry, user) => consumers.start(now, id, &entry, &user),
             C::StartShare(plan, members, user) => {
                 consumers.start_share(now, id, &plan, members, &user)
             }

@@ -14,9 +14,10 @@ use klar_base::ids::Time;
 use klar_client::{BrokerAddress, ClientConfig, ClientMachine};
 use klar_model::{
     AcknowledgeType, CommandId, CommandSuccess, ConsumerMode, ConsumerPlan, ConsumerState, Failure,
-    FailureKind, IsolatedPlan, Isolation, MAX_ENDED_CONSUMERS, MAX_RUNNING_CONSUMERS,
-    ShareBehaviour, ShareConsumerPlan, one_line,
+    FailureKind, MAX_ENDED_CONSUMERS, MAX_RUNNING_CONSUMERS, ShareBehaviour, ShareConsumerPlan,
+    one_line,
 };
+use klar_start_file::StartConsumers;
 use own_consumer::{OwnConsumer, OwnConsumerSnapshot, OwnConsumerSnapshots};
 use share_worker::ShareWorker;
 use worker::ConsumerWorker;
@@ -26,6 +27,8 @@ use super::connections::OwnClientId;
 use super::connections::client_config;
 use crate::brokers::member::BrokerView;
 use crate::command_result::CommandResult;
+
+pub const DEFAULT_CLIENT_ID_PREFIX: &str = "klar-consumer";
 
 /// All of klar's own consumers.
 pub struct RunningConsumers {
@@ -54,44 +57,36 @@ impl RunningConsumers {
         self.bootstrap = bootstrap;
     }
 
-    /// Starts `members` consumers with the same plan, either all or none, and returns their clients.
+    /// Starts consumers with the same plan, either all or none, and returns their clients.
     pub fn start(
         &mut self,
         now: Time,
         id: CommandId,
-        plan: ConsumerPlan,
-        members: u32,
+        entry: &StartConsumers,
         user: &ActingUser,
     ) -> Vec<OwnClientId> {
-        let plan = IsolatedPlan {
-            consumer: plan,
-            isolation: Isolation::default(),
-        };
-        self.start_isolated(now, id, &plan, None, members, user)
-    }
-
-    /// Like `start`, with an isolation level and a poll interval.
-    pub fn start_isolated(
-        &mut self,
-        now: Time,
-        id: CommandId,
-        plan: &IsolatedPlan,
-        max_poll_interval_ms: Option<i32>,
-        members: u32,
-        user: &ActingUser,
-    ) -> Vec<OwnClientId> {
-        let (isolation, plan) = (plan.isolation, &plan.consumer);
+        let (plan, members) = (&entry.plan, entry.members);
         let activity = match plan.group() {
             Some(group) => format!("joining group {}", one_line(group)),
             None => format!("reading {}", plan.subject()),
         };
-        self.start_members(id, members, &activity, |n, number, links| {
+        self.start_members(id, members, &activity, |n, number, mut links| {
+            if let Some(prefix) = &entry.client_id_prefix {
+                links.client_id = format!("{prefix}-{number}");
+            }
+
             let plan = match members {
                 1 => plan.clone(),
                 _ => with_instance_suffix(plan, n),
             };
-            let mut worker =
-                ConsumerWorker::new(now, number, plan, isolation, max_poll_interval_ms, links)?;
+            let mut worker = ConsumerWorker::new(
+                now,
+                number,
+                plan,
+                entry.isolation,
+                entry.max_poll_interval_ms,
+                links,
+            )?;
             worker.user.clone_from(user);
             Ok(OwnConsumer::Regular(Box::new(worker)))
         })
@@ -161,7 +156,10 @@ impl RunningConsumers {
         let mut workers = BTreeMap::new();
         for n in 1..=members {
             let number = self.last_id + u64::from(n);
-            let links = client_config(&self.bootstrap, &format!("klar-consumer-{number}"));
+            let links = client_config(
+                &self.bootstrap,
+                &format!("{DEFAULT_CLIENT_ID_PREFIX}-{number}"),
+            );
             workers.insert(number, create(n, number, links)?);
         }
         self.last_id += u64::from(members);
@@ -419,6 +417,16 @@ mod tests {
         RunningConsumers::new(vec![address.into()])
     }
 
+    fn entry(instance: Option<&str>, members: u32) -> StartConsumers {
+        StartConsumers {
+            plan: plan(instance),
+            isolation: Default::default(),
+            max_poll_interval_ms: None,
+            client_id_prefix: None,
+            members,
+        }
+    }
+
     fn plan(instance: Option<&str>) -> ConsumerPlan {
         ConsumerPlan {
             reads: ConsumerMode::Group(MemberPlan {
@@ -444,7 +452,7 @@ mod tests {
     #[test]
     fn static_members_get_distinct_instance_ids() {
         let mut consuming = consuming();
-        let clients = consuming.start(Time(0), CommandId(1), plan(Some("shop")), 2, &None);
+        let clients = consuming.start(Time(0), CommandId(1), &entry(Some("shop"), 2), &None);
         assert_eq!(
             clients,
             [OwnClientId::Consumer(1), OwnClientId::Consumer(2)]
@@ -461,7 +469,7 @@ mod tests {
             });
         assert_eq!(names.collect::<Vec<_>>(), ["shop-1", "shop-2"]);
         // A single member keeps its instance id unchanged, so that it rejoins as the same member.
-        consuming.start(Time(0), CommandId(2), plan(Some("shop-1")), 1, &None);
+        consuming.start(Time(0), CommandId(2), &entry(Some("shop-1"), 1), &None);
         let ConsumerMode::Group(member) = &consuming.snapshots().regular[2].plan.reads else {
             panic!("a member");
         };
@@ -474,13 +482,13 @@ mod tests {
         let all = MAX_RUNNING_CONSUMERS as u32;
         assert_eq!(
             consuming
-                .start(Time(0), CommandId(1), plan(None), all, &None)
+                .start(Time(0), CommandId(1), &entry(None, all), &None)
                 .len(),
             64
         );
         assert!(
             consuming
-                .start(Time(0), CommandId(2), plan(None), 1, &None)
+                .start(Time(0), CommandId(2), &entry(None, 1), &None)
                 .is_empty()
         );
         let refused = last(&consuming).as_ref().unwrap_err();
@@ -502,7 +510,7 @@ mod tests {
     #[test]
     fn a_group_that_was_never_reached_is_left_at_once() {
         let mut consuming = consuming();
-        consuming.start(Time(0), CommandId(1), plan(None), 1, &None);
+        consuming.start(Time(0), CommandId(1), &entry(None, 1), &None);
         assert!(consuming.stop(Time(1), CommandId(2), 1).is_some());
         let machine = consuming.machine(1).unwrap();
         while machine.poll_action(Time(1)).is_some() {}

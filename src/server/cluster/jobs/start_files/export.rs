@@ -22,6 +22,7 @@ use klar_start_file::{
 use super::read_records::{RecordsByPartition, read_spans, spans};
 use super::security;
 use super::share_groups::running_share_consumers;
+use crate::clients::consumers::DEFAULT_CLIENT_ID_PREFIX;
 use crate::jobs::JobContext;
 use crate::listeners::SETTINGS;
 
@@ -353,8 +354,13 @@ fn producers(snapshot: &ClusterSnapshot) -> Vec<StartProducer> {
 fn consumers(snapshot: &ClusterSnapshot) -> Vec<StartConsumers> {
     let mut all: Vec<StartConsumers> = Vec::new();
     for consumer in snapshot.consumers.iter().filter(|c| c.state.is_alive()) {
+        let prefix = consumer
+            .client_id
+            .strip_suffix(&format!("-{}", consumer.id));
+        let prefix = prefix.filter(|prefix| *prefix != DEFAULT_CLIENT_ID_PREFIX);
         let is_alike = |other: &&mut StartConsumers| {
             other.plan == consumer.plan
+                && other.client_id_prefix.as_deref() == prefix
                 && other.isolation == consumer.isolation
                 && other.max_poll_interval_ms == consumer.max_poll_interval_ms
         };
@@ -364,6 +370,7 @@ fn consumers(snapshot: &ClusterSnapshot) -> Vec<StartConsumers> {
                 plan: consumer.plan.clone(),
                 isolation: consumer.isolation,
                 max_poll_interval_ms: consumer.max_poll_interval_ms,
+                client_id_prefix: prefix.map(str::to_owned),
                 members: 1,
             }),
         }
