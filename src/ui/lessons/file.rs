@@ -39,6 +39,12 @@ pub struct Lesson {
     pub stage: LessonStage,
     #[serde(rename = "step")]
     pub steps: Vec<LessonStep>,
+    /// In an incident, the applications that the learner can open.
+    #[serde(default, rename = "application")]
+    pub applications: Vec<super::application::IncidentApplication>,
+    /// In an incident, the causes among which the learner chooses. Without any, the repair alone solves it.
+    #[serde(default, rename = "cause")]
+    pub causes: Vec<super::incident::IncidentCause>,
     #[serde(default)]
     pub code: LessonCode,
     /// The names of its topics and groups, which must not be in use already.
@@ -79,6 +85,8 @@ pub struct LessonStep {
     pub actions: Vec<LessonAction>,
     /// What the learner is to do. A step has either this or a question.
     pub task: String,
+    /// What the learner has to find in the ordinary views, if that is the task.
+    pub find: Option<super::find::FindTask>,
     /// In an incident, the hints that the learner can request one at a time.
     pub hints: Vec<String>,
     /// The form with which the learner sends records during a task, as it is filled in at first.
@@ -356,13 +364,19 @@ impl Lesson {
         std::iter::once(self.title.as_str()).chain(self.earlier_title.as_deref())
     }
 
-    /// `start`, and the start file of every `make` action.
+    /// `start`, and the start file of every `make` action and application.
     pub fn start_files(&self) -> impl Iterator<Item = &str> {
         let actions = self.steps.iter().flat_map(LessonStep::all_actions);
         let made = actions.filter_map(|action| match action {
             LessonAction::Make(text) => Some(text.as_str()),
             _ => None,
         });
-        std::iter::once(self.start.as_str()).chain(made)
+        let unstarted = self
+            .applications
+            .iter()
+            .filter_map(|application| application.start.as_deref());
+        std::iter::once(self.start.as_str())
+            .chain(made)
+            .chain(unstarted)
     }
 }

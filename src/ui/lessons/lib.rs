@@ -9,8 +9,11 @@
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod acls;
+mod application;
+mod application_output;
 mod facts;
 mod file;
+mod find;
 mod groups;
 mod incident;
 mod metric;
@@ -26,17 +29,22 @@ mod schemas;
 mod share_groups;
 mod stage;
 mod validate;
+mod view_values;
 
 pub use acls::AccessAttempt;
+pub use application::{ApplicationKind, ApplicationSetting, IncidentApplication};
+pub use application_output::{OutputKind, OutputLine};
 pub use facts::{LessonFact, LessonFacts};
 pub use file::{
     ButtonPlace, CONSOLE_TOOLS, Lesson, LessonAcl, LessonAction, LessonButton, LessonCode,
     LessonRecord, LessonRefusal, LessonStep,
 };
+pub use find::{FindTask, WrongAnswer};
 pub use groups::is_same_record;
+pub use incident::IncidentCause;
 pub use metric::{LessonMetric, LessonProbe};
 pub use producers::last_produce_error;
-pub use run::{LessonPhase, LessonRun, SendCommand};
+pub use run::{ApplicationState, LessonPhase, LessonRun, SendCommand};
 pub use stage::{LessonStage, StageDetail, StageLayout};
 pub use validate::{LessonFileError, MAX_GUESSES, MAX_LESSON_BYTES};
 

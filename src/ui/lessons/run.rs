@@ -4,6 +4,8 @@
 //! flight at a time. A failure stays until the user retries or leaves.
 
 mod clients;
+mod investigation;
+mod verdict;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,6 +18,8 @@ use klar_model::{
     RegistryCommand, SchemaSource, StartFrom,
 };
 
+pub use self::investigation::ApplicationState;
+use self::investigation::IncidentProgress;
 use super::acls::{AccessAttempt, LessonAcls};
 use super::facts::{LessonFact, LessonFacts};
 use super::file::{CLICKED, Lesson, LessonAction, LessonRecord, LessonStep};
@@ -50,6 +54,8 @@ pub struct LessonRun {
     phase: LessonPhase,
     facts: LessonFacts,
     guess: Option<usize>,
+    /// The reply to the last answer that the learner typed, if it was wrong.
+    reply: Option<String>,
     /// The remaining actions of this phase. The first may be in progress.
     pending_actions: VecDeque<LessonAction>,
     sent: Option<CommandId>,
@@ -57,6 +63,7 @@ pub struct LessonRun {
     changes: LessonChanges,
     schemas: LessonSchemas,
     acls: LessonAcls,
+    incident: IncidentProgress,
     processed_offsets: ProcessedOffsets,
     /// The command in flight only prepares the first pending action.
     is_preparing_action: bool,
@@ -98,11 +105,13 @@ impl LessonRun {
         let mut first = ClusterSnapshot::clone(snapshot);
         first.pace.paused = false;
         LessonRun {
+            incident: IncidentProgress::new(&lesson),
             lesson,
             step_index: 0,
             phase: LessonPhase::Preparing,
             facts: LessonFacts::default(),
             guess: None,
+            reply: None,
             pending_actions,
             sent: None,
             failure: None,
@@ -150,19 +159,6 @@ impl LessonRun {
     /// The failure that blocks the lesson, if any.
     pub fn failure(&self) -> Option<&Failure> {
         self.failure.as_ref()
-    }
-
-    /// Why the learner's attempt does not solve the task: the reason of the first refusal whose conditions hold.
-    pub fn refusal(&self) -> Option<String> {
-        if self.phase != LessonPhase::Asking {
-            return None;
-        }
-        self.step().refusals.iter().find_map(|refusal| {
-            let values = self.measure(&refusal.when)?;
-            let mut facts = self.facts.clone();
-            store_values(&mut facts, &refusal.when, values);
-            Some(facts.fill(&refusal.reason))
-        })
     }
 
     /// The schema that the lesson tried to register last, if the registry refused it.
@@ -283,7 +279,7 @@ impl LessonRun {
             return;
         }
         self.step_index += 1;
-        self.guess = None;
+        (self.guess, self.reply) = (None, None);
         self.acls.attempts.clear();
         self.before = Arc::clone(&self.latest);
         self.failure = None;
@@ -325,6 +321,7 @@ impl LessonRun {
         for group in &self.lesson.names {
             self.processed_offsets.record(group, &self.latest, snapshot);
         }
+        self.log_output(snapshot);
         self.latest = Arc::clone(snapshot);
         if !self.take_outcome() {
             return;
@@ -350,6 +347,7 @@ impl LessonRun {
             LessonPhase::Leaving => self.undo_next(send),
             LessonPhase::Left => {}
             _ if !self.pending_actions.is_empty() => self.do_next(send),
+            LessonPhase::Asking if self.incident.is_repaired => {}
             LessonPhase::Asking if self.step().is_task() => self.check_result(),
             // The values in a question may change while it is shown.
             LessonPhase::Preparing | LessonPhase::Asking => self.ask(),
@@ -377,8 +375,9 @@ impl LessonRun {
             return;
         }
         let until = self.step().until.clone();
-        if self.refusal().is_none() && self.evaluate_probes(&until) {
-            self.phase = LessonPhase::Answered;
+        let needs_answer = self.step().find.is_some();
+        if !needs_answer && self.refusal().is_none() && self.evaluate_probes(&until) {
+            self.complete_step();
         }
     }
 

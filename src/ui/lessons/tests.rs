@@ -37,9 +37,8 @@ fn steps_are_short() {
 fn every_experiment_ends_with_a_task_and_offers_code() {
     for lesson in lessons().iter().filter(|one| !one.is_incident()) {
         let tasks: Vec<bool> = lesson.steps.iter().map(LessonStep::is_task).collect();
-        let (last, questions) = tasks.split_last().unwrap();
         assert!(
-            *last && !questions.is_empty() && !questions.contains(&true),
+            tasks.is_sorted() && tasks.contains(&false) && tasks.contains(&true),
             "{}",
             lesson.title
         );
@@ -73,9 +72,73 @@ fn every_chapter_ends_with_an_incident() {
 #[test]
 fn an_incident_stops_only_its_own_consumers() {
     let text = include_str!("files/22-no-welcome.toml");
-    let text = text.replace("stop_consumers = \"welcome", "stop_consumers = \"payroll");
+    let text = text.replace(
+        "prepare = [",
+        "prepare = [{ stop_consumers = \"payroll\" }, ",
+    );
     let error = Lesson::parse(&text).unwrap_err();
     assert!(error.cause.contains("`payroll` is not a topic"), "{error}");
+}
+
+#[test]
+fn every_incident_has_applications_and_asks_for_its_cause() {
+    for lesson in lessons().iter().filter(|lesson| lesson.is_incident()) {
+        assert!(!lesson.applications.is_empty(), "{}", lesson.title);
+        assert!(lesson.steps[0].buttons.is_empty(), "{}", lesson.title);
+        assert_eq!(lesson.causes.len(), 4, "{}", lesson.title);
+    }
+}
+
+#[test]
+fn a_mistake_in_an_application_or_a_cause_is_reported_with_its_line() {
+    let example = include_str!("../../../docs/examples/incident.toml");
+    for (right, wrong, cause) in [
+        (
+            "name = \"printing\"",
+            "name = \"print\"",
+            "not a consumer's group",
+        ),
+        ("choices.members", "choices.topic", "not among the settings"),
+        ("[1, 2]", "[2, 3]", "lack the value"),
+        ("[1, 2]", "7", "needs a list"),
+        (
+            "[1, 2]",
+            "[1, { label = 'a', topic = 'pay' }]",
+            "may set only",
+        ),
+        ("\"broker {f}\"", "\"{g}\"", "has not been measured"),
+        ("\"broker {f}\"", "\" \"", "empty text"),
+    ] {
+        let text = example.replacen(right, wrong, 1);
+        let error = Lesson::parse(&text).unwrap_err();
+        assert!(error.cause.contains(cause), "{wrong}: {error}");
+        assert!(
+            text.lines().nth(error.line - 1).unwrap().contains(wrong),
+            "{wrong}: {error}"
+        );
+    }
+
+    let error = Lesson::parse(&format!("{example}[[application]]\nname = 'printing'")).unwrap_err();
+    assert!(error.cause.contains("more than once"), "{error}");
+    let error = Lesson::parse(&example.replace("evidence =", "#")).unwrap_err();
+    assert!(error.cause.contains("exactly one cause"), "{error}");
+}
+
+#[test]
+fn the_views_that_an_incident_needs_are_introduced_before_it() {
+    let views = "Topics Groups Traffic Cluster Timeline Security Schemas Config Transactions";
+    let mut introduced = String::new();
+
+    for lesson in lessons() {
+        for step in lesson.steps.iter().filter(|step| step.find.is_some()) {
+            introduced += &format!("{} {} {}", step.intro, step.task, step.explanation);
+        }
+
+        let hints = lesson.steps[0].hints.concat();
+        for view in views.split(' ').filter(|view| hints.contains(view)) {
+            assert!(introduced.contains(view), "{}: {view}", lesson.title);
+        }
+    }
 }
 
 #[test]
@@ -243,6 +306,6 @@ fn shortcuts_have_the_command_key_on_a_mac() {
     assert_eq!(validate::with_palette_keys(&course, false), course);
 
     let on_mac = validate::with_palette_keys(&course, true);
-    assert!(on_mac.contains("Thaw replication (⌘ K)"));
+    assert!(on_mac.contains("Resume replication (⌘ K)"));
     assert!(!on_mac.contains("Ctrl"));
 }

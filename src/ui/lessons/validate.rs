@@ -3,6 +3,8 @@
 //! A valid lesson names only values that it has measured, touches only its own topics and groups, and runs only commands
 //! that can be undone. The contents of its start files are checked by the cluster.
 
+mod step_shape;
+
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -14,14 +16,13 @@ use super::metric::{LessonMetric, LessonProbe};
 use super::probes::{parse_partition, parse_replica};
 use super::restore::LessonChanges;
 use super::share_groups::parse_share_record;
-use super::stage::StageLayout;
+use step_shape::{check_controls, check_step_kind};
 
 /// The size limit of a lesson's file.
 pub const MAX_LESSON_BYTES: usize = 256 * 1024;
 /// The most guesses that a question can have, since each has a shortcut.
 pub const MAX_GUESSES: usize = 4;
 const MAX_STEPS: usize = 20;
-const MAX_BUTTONS: usize = 4;
 /// The setting with which a share group writes to a topic.
 const DEAD_LETTER_SETTING: &str = "errors.deadletterqueue.topic.name";
 
@@ -77,10 +78,12 @@ fn toml_error(error: &toml::de::Error, text: &str, from: usize) -> LessonFileErr
     }
 }
 
-/// The positions of the steps in a lesson's file.
+/// The positions of the steps and applications in a lesson's file.
 #[derive(serde::Deserialize)]
 struct StepPositions {
     step: Vec<toml::Spanned<toml::Table>>,
+    #[serde(default)]
+    application: Vec<toml::Spanned<toml::Table>>,
 }
 
 impl Lesson {
@@ -103,7 +106,16 @@ impl Lesson {
             let checked = checker.check_step(step);
             checked.map_err(|mistake| mistake.locate(text, position.span().start))?;
         }
+        let checked = super::incident::check_story(&lesson, |text| checker.check_text(text));
+        checked.map_err(|mistake| mistake.locate(text, 0))?;
         lesson.is_disruptive = checker.is_disruptive;
+
+        let mut applications = lesson.applications.clone();
+        for (application, position) in applications.iter_mut().zip(&positions.application) {
+            let resolved = application.resolve(&lesson);
+            resolved.map_err(|mistake| mistake.locate(text, position.span().start))?;
+        }
+        lesson.applications = applications;
         Ok(lesson)
     }
 
@@ -132,6 +144,12 @@ impl Lesson {
         for start in lesson.start_files() {
             let line = line_at(&text, text.find(start).unwrap_or(0));
             check_start_file("\n".repeat(line - 1) + start)?;
+        }
+        for application in &lesson.applications {
+            for (key, start) in application.start_file_variants() {
+                let line = line_at(&text, text.find(&format!("{key} = [")).unwrap_or(0));
+                check_start_file("\n".repeat(line - 1) + &start)?;
+            }
         }
         lesson.path = Some(path.to_owned());
         Ok(lesson)
@@ -262,6 +280,7 @@ impl StepChecker<'_> {
         }
         self.check_refusals(step)?;
         self.check_probes(&step.until)?;
+        super::find::check_step(self.lesson, step, |text| self.check_text(text))?;
         self.check_text(&step.answer)?;
         self.check_text(&step.explanation)
     }
@@ -317,7 +336,7 @@ impl StepChecker<'_> {
         use LessonMetric::*;
         let (of, names) = (probe.of.as_str(), &self.lesson.names);
         let quote = format!("\"{of}\"");
-        if matches!(probe.metric, WrittenTo | Error | AllowEveryone)
+        if matches!(probe.metric, WrittenTo | DeniedUser | Error | AllowEveryone)
             && probe.at_least.or(probe.at_most).is_some()
         {
             return mistake(
@@ -331,26 +350,31 @@ impl StepChecker<'_> {
             .is_some_and(|(group, partition, _)| names.contains(group) && is_partition(partition));
         let is_known = match probe.metric {
             Brokers | NewSuperUsers | NewBroker | FencingDelayMs | RefusedSchemas => true,
-            Denials | DenyAcls | AllowEveryone if !self.lesson.needs_authorizer() => {
+            Denials | DeniedUser | DenyAcls | AllowEveryone if !self.lesson.needs_authorizer() => {
                 return mistake(
                     "metric",
                     "this metric needs an action with a `user`, or a `create_acl`",
                 );
             }
-            AllowEveryone | NewBrokerLinkFaults | ReplicationFrozen => true,
+            Controller | AllowEveryone | NewBrokerLinkFaults | ReplicationFrozen => true,
             Keyed | LastKeyed | LastKeyless | LastMisplaced | CommitMarkers | AbortMarkers => {
                 self.lesson.stage.draws_records_of(probe)
             }
             LastWriteAttempts | LastWriteCopies => self.lesson.stage.draws_writes_to(of),
             _ if of.contains('{') => true,
-            Producer | Acked | Error => self.lesson.producer_names.contains(of),
+            Producer | Acked | Error | ErrorCode => self.lesson.producer_names.contains(of),
             InjectionHits | Denials | DenyAcls | Holders | Unattended | Rejected | Partitions
             | Deleted | MinInsyncReplicas | Compacted | RetentionMs => names.contains(of),
             Holder => names.contains(of) || is_share_record,
             Deliveries => is_share_record,
+            DeniedUser => names.contains(of),
+            Setting | FieldDefault => of
+                .split_once(' ')
+                .is_some_and(|(topic, _)| names.contains(topic)),
+            LastStableOffset | AboveHighWatermark => is_partition(of),
             LogStart | LastOffset | KilledFollower => is_partition(of),
             MayRead => matches!(of.rsplit_once(' '), Some((_, topic)) if names.contains(topic)),
-            Owner | NewOwner => of
+            Owner | NewOwner | CommittedOffset | PartitionLag | Polled => of
                 .rsplit_once(' ')
                 .is_some_and(|(group, partition)| names.contains(group) && is_partition(partition)),
             Leads => parse_replica(of).is_some_and(|(_, partition)| is_partition(partition)),
@@ -482,89 +506,4 @@ impl StepChecker<'_> {
             Err(failure) => mistake(quote, failure.sentence()),
         }
     }
-}
-
-/// Checks that a step is either a complete question or a complete task.
-fn check_step_kind(step: &LessonStep) -> Result<(), LessonMistake> {
-    if step.is_task() != step.question.is_empty() {
-        return mistake("", "a step needs either a `question` or a `task`");
-    }
-    if step.answer.is_empty() {
-        return mistake("", "the step has no `answer`");
-    }
-    if step.is_task() {
-        if !step.guesses.is_empty() || !step.actions.is_empty() {
-            return mistake(
-                "task",
-                "a task has no `guesses` and no `do`; give it a `form` or a `button`",
-            );
-        }
-        if step.until.is_empty() {
-            return mistake(
-                "task",
-                "a task needs `until`, so that klar notices when it is done",
-            );
-        }
-        return Ok(());
-    }
-    if step.form.is_some() || !step.buttons.is_empty() {
-        return mistake("question", "only a task can have a `form` or a `button`");
-    }
-    let guesses = step.guesses.len();
-    if !(2..=MAX_GUESSES).contains(&guesses) {
-        return mistake(
-            "question",
-            format!("a question needs 2 to {MAX_GUESSES} `guesses`"),
-        );
-    }
-    if !(1..=guesses).contains(&step.right) {
-        let quote = if step.right == 0 {
-            "guesses"
-        } else {
-            "right ="
-        };
-        return mistake(
-            quote,
-            format!("`right` must be the number of the right guess, from 1 to {guesses}"),
-        );
-    }
-    Ok(())
-}
-
-/// Checks that the stage's layout has a place for each of a task's controls.
-fn check_controls(step: &LessonStep, layout: StageLayout) -> Result<(), LessonMistake> {
-    use StageLayout::{Assignment, Log, Replicas};
-    if layout != StageLayout::Views && step.buttons.len() > MAX_BUTTONS {
-        let cause = format!("a task has at most {MAX_BUTTONS} buttons");
-        return mistake("button", cause);
-    }
-    if step.form.is_some() && !matches!(layout, Log | Replicas) {
-        return mistake(
-            "form",
-            "only the layouts `log` and `replicas` can show a `form`",
-        );
-    }
-    for (nth, button) in step.buttons.iter().enumerate() {
-        let has_place = match button.on {
-            ButtonPlace::Task => continue,
-            ButtonPlace::Consumer => matches!(layout, Log | Assignment),
-            ButtonPlace::RunningBroker | ButtonPlace::StoppedBroker => layout == Replicas,
-        };
-        if !has_place {
-            return mistake(
-                &button.label,
-                "the stage's layout does not draw what this button is `on`",
-            );
-        }
-        if step.buttons[..nth]
-            .iter()
-            .any(|other| other.on == button.on)
-        {
-            return mistake(
-                &button.label,
-                "a consumer or a broker has space for only one button",
-            );
-        }
-    }
-    Ok(())
 }

@@ -58,15 +58,50 @@ impl IncidentFixture {
     fn unsolved_until(&mut self, holds: impl Fn(&ClusterSnapshot) -> bool) -> Arc<ClusterSnapshot> {
         until(&self.source, &mut self.run, |run, now| {
             assert_eq!(run.phase(), LessonPhase::Asking);
+            assert!(!run.awaits_cause());
             holds(now)
         })
     }
 
-    fn press(&mut self, label: &str) {
-        let buttons = &self.run.step().buttons;
-        let nth = buttons.iter().position(|one| one.label == label).unwrap();
-        assert!(self.run.can_press(nth));
-        self.run.press(nth, None);
+    fn application(&self, name: &str) -> usize {
+        let mut applications = self.run.lesson().applications.iter();
+        applications
+            .position(|application| application.name == name)
+            .unwrap()
+    }
+
+    /// Chooses a value for one of an application's settings, and restarts it.
+    fn change(&mut self, name: &str, label: &str, value: &str) {
+        let index = self.application(name);
+        let settings = &self.run.lesson().applications[index].settings;
+        let setting = settings
+            .iter()
+            .position(|setting| setting.label == label)
+            .unwrap();
+        let choice = settings[setting]
+            .choices
+            .iter()
+            .position(|choice| choice.label == value);
+
+        self.run.choose_setting(index, setting, choice.unwrap());
+        self.restart(name);
+    }
+
+    fn restart(&mut self, name: &str) {
+        assert!(self.run.can_control_applications());
+        self.run.restart_application(self.application(name));
+        self.finish_actions();
+    }
+
+    fn expect_output(&mut self, name: &str, text: &str) {
+        let index = self.application(name);
+        until(&self.source, &mut self.run, |run, _| {
+            let mut lines = run.application_state(index).output.iter();
+            lines.any(|line| line.text.contains(text))
+        });
+    }
+
+    fn finish_actions(&mut self) {
         until(&self.source, &mut self.run, |run, _| {
             !run.has_pending_actions()
         });
@@ -123,14 +158,29 @@ impl IncidentFixture {
         println!("expecting the refusal: {reason}");
         until(&self.source, &mut self.run, |run, _| {
             assert_eq!(run.phase(), LessonPhase::Asking);
+            assert!(!run.awaits_cause());
             run.refusal().is_some_and(|text| text.contains(reason))
         });
     }
 
-    fn expect_solved(mut self) {
-        until(&self.source, &mut self.run, |run, _| {
-            run.phase() == LessonPhase::Answered
-        });
+    /// Waits for the repair, and checks that only the first cause with this evidence then solves the incident.
+    fn expect_solved(mut self, evidence: &str) {
+        until(&self.source, &mut self.run, |run, _| run.awaits_cause());
+
+        for cause in 0..self.run.lesson().causes.len() {
+            let mut run = self.run.clone();
+            run.name_cause(cause, " ");
+            run.name_cause(cause, if cause == 0 { "1" } else { evidence });
+            assert!(run.awaits_cause() && run.cause_feedback().is_some());
+
+            // One mistake can be corrected, but not two.
+            let mut guessing = run.clone();
+            guessing.name_cause(cause, "0");
+            guessing.name_cause(0, evidence);
+            assert!(guessing.awaits_cause());
+            run.name_cause(0, evidence);
+            assert_eq!(run.phase(), LessonPhase::Answered);
+        }
         self.leave();
     }
 
@@ -144,7 +194,7 @@ impl IncidentFixture {
 #[test]
 fn a_consumer_that_gets_nothing() {
     let mut incident = IncidentFixture::begin("22-no-welcome");
-    incident.press("Set auto.offset.reset=earliest");
+    incident.change("welcome", "auto.offset.reset", "earliest");
     incident.expect_refusal("continues at its committed offset");
     let now = incident.unsolved_until(|now| {
         now.consumers
@@ -155,7 +205,55 @@ fn a_consumer_that_gets_nothing() {
     // The learner starts this consumer, and leaving must stop it all the same.
     let plan = now.consumers[0].plan.clone();
     incident.send(Command::StartConsumer { plan, members: 1 });
-    incident.expect_solved();
+    incident.expect_solved("at offset 6");
+}
+
+#[test]
+fn a_restart_keeps_the_settings_that_were_chosen_before() {
+    let mut incident = IncidentFixture::begin("22-no-welcome");
+    incident.run.name_cause(0, "6");
+    incident.change("welcome", "auto.offset.reset", "earliest");
+    incident.expect_output("welcome", "welcome-2 was assigned signups-0");
+
+    incident.run.stop_application(0);
+    incident.finish_actions();
+    incident.unsolved_until(|now| now.group("welcome").unwrap().state == "Empty");
+    let group = "welcome".to_owned();
+    incident.send(Command::DeleteGroup { group });
+
+    incident.restart("welcome");
+    incident.expect_output("welcome", "anna: anna@example.com");
+    incident.expect_solved("6");
+}
+
+#[test]
+fn a_client_id_prefix_is_checked_and_distinguishes_consumers() {
+    let cluster = Cluster::start(config_for("22-no-welcome"))
+        .unwrap()
+        .with_time_limit(TIMEOUT);
+    let apply = |prefix: &str| {
+        let text = format!(
+            "topic = [{{ name = 't' }}]\nconsumer = [{{ topic = 't', client_id_prefix = '{prefix}' }}]"
+        );
+        let from = klar_model::StartFrom::Text {
+            name: "test".into(),
+            text,
+        };
+        cluster.run(Command::ApplyStart { from }).is_ok()
+    };
+
+    assert_eq!(
+        ["", "broker", "a\tb", &"a".repeat(256)].map(apply),
+        [false; 4]
+    );
+    assert_eq!(["a", "a", "b"].map(apply), [true; 3]);
+    let now = cluster.snapshot().unwrap();
+    assert!(
+        now.consumers
+            .iter()
+            .map(|own| &own.client_id)
+            .eq(["a-1", "b-2"])
+    );
 }
 
 #[test]
@@ -193,17 +291,24 @@ fn deleting_the_data_is_no_repair() {
 #[test]
 fn a_hot_key() {
     let mut incident = IncidentFixture::begin("23-late-parcels");
-    incident.press("Run six consumers");
+    let now = incident.source.latest();
+    let partitions = now.topic("scans").unwrap().partitions.iter();
+    let busiest = partitions
+        .max_by_key(|partition| partition.log_end)
+        .unwrap()
+        .index;
+
+    incident.change("tracking", "Consumers", "6");
     incident.expect_refusal("More consumers do not help");
     incident.send(Command::AddPartitions {
         name: incident.topic(),
         total: 8,
     });
     incident.expect_refusal("more partitions");
-    incident.press("Send without a key");
+    incident.change("scanner", "Record key", "none");
     incident.expect_refusal("lose their order");
-    incident.press("Use the parcel as the key");
-    incident.expect_solved();
+    incident.change("scanner", "Record key", "parcel");
+    incident.expect_solved(&format!("scans-{busiest}"));
 }
 
 #[test]
@@ -217,10 +322,11 @@ fn a_rebalance_loop() {
         group.offsets.iter().all(|one| one.committed == Offset(0)),
         "{group:?}"
     );
-    incident.press("Raise session.timeout.ms");
+    incident.expect_output("thumbnails", "lost its partitions");
+    incident.change("thumbnails", "session.timeout.ms", "12000");
     incident.expect_refusal("heartbeats were never late");
-    incident.press("Lower max.poll.records");
-    incident.expect_solved();
+    incident.change("thumbnails", "max.poll.records", "5");
+    incident.expect_solved("8");
 }
 
 #[test]
@@ -229,8 +335,8 @@ fn a_longer_poll_interval_ends_the_loop_and_skipping_does_not() {
     incident.reset_offset("thumbnails", 80);
     incident.expect_refusal("skipped photos");
     incident.reset_offset("thumbnails", 0);
-    incident.press("Raise max.poll.interval.ms");
-    incident.expect_solved();
+    incident.change("thumbnails", "max.poll.interval.ms", "15000");
+    incident.expect_solved("8s");
 }
 
 #[test]
@@ -287,9 +393,10 @@ fn records_of_consumers_that_are_no_longer_listed_are_not_skipped() {
 #[test]
 fn rejected_writes() {
     let mut incident = IncidentFixture::begin("25-no-bookings");
-    incident.press("Send with acks=1");
+    incident.expect_output("reception", "NOT_ENOUGH_REPLICAS");
+    incident.change("reception", "acks", "1");
     incident.expect_refusal("Without `acks=all`");
-    incident.press("Send with acks=all");
+    incident.change("reception", "acks", "all");
     incident.set("min.insync.replicas", "1");
     incident.expect_refusal("Set it back to 2");
     incident.set("min.insync.replicas", "2");
@@ -301,7 +408,7 @@ fn rejected_writes() {
     incident.send(Command::RestartBroker {
         broker: dead.unwrap().id,
     });
-    incident.expect_solved();
+    incident.expect_solved("Send failed: NOT_ENOUGH_REPLICAS");
 }
 
 fn abort_interest() -> Command {
@@ -313,12 +420,12 @@ fn abort_interest() -> Command {
 #[test]
 fn a_consumer_behind_an_open_transaction() {
     let mut incident = IncidentFixture::begin("26-frozen-statements");
-    incident.press("Restart statements with read_uncommitted");
+    incident.change("statements", "isolation.level", "read_uncommitted");
     incident.expect_refusal("never completed");
-    incident.press("Restart statements with read_committed");
+    incident.change("statements", "isolation.level", "read_committed");
     incident.expect_refusal("waits just like the old one");
     incident.send(abort_interest());
-    incident.expect_solved();
+    incident.expect_solved("interest");
 }
 
 #[test]
@@ -352,13 +459,21 @@ fn the_open_transaction_is_replaced_before_it_times_out() {
     });
     incident.unsolved_until(|now| last_stable(now) > old);
     incident.send(abort_interest());
-    incident.expect_solved();
+    incident.expect_solved("klar-lesson-interest");
 }
 
 #[test]
 fn a_table_that_loses_keys() {
     let mut incident = IncidentFixture::begin("27-missing-prices");
-    incident.press("Publish all prices again");
+    let log_start = incident
+        .source
+        .latest()
+        .topic("pricelist")
+        .unwrap()
+        .partitions[0]
+        .log_start;
+    incident.restart("catalog");
+    incident.expect_output("till", "tea: 4 €");
     incident.expect_refusal("will vanish again");
     incident.set("retention.ms", "-1");
     incident.expect_refusal("grows forever");
@@ -367,7 +482,7 @@ fn a_table_that_loses_keys() {
     incident.set("cleanup.policy", "compact,delete");
     incident.expect_refusal("still in the policy");
     incident.set("cleanup.policy", "compact");
-    incident.expect_solved();
+    incident.expect_solved(&log_start.0.to_string());
 }
 
 #[test]
@@ -409,7 +524,9 @@ fn an_acl_that_denies_everybody() {
     incident.send(Command::Security(Box::new(SecurityCommand::DeleteAcls {
         acls,
     })));
-    incident.press("Run the job again");
+    incident.expect_output("payroll", "TOPIC_AUTHORIZATION_FAILED");
+    incident.restart("payroll");
+    incident.expect_output("payroll", "anna: 3100 €");
     assert!(incident.run.access_attempt("payroll").unwrap().is_allowed);
-    incident.expect_solved();
+    incident.expect_solved("User:*");
 }

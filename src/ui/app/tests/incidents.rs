@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use egui::accesskit::Role;
 use egui_kittest::kittest::{NodeT as _, Queryable};
-use klar_app::context::state::{SelectedItem, ThemeChoice, UiState, ViewKey};
+use klar_app::context::state::{SelectedItem, ThemeChoice, UiPreferences, UiState, ViewKey};
 use klar_app::features::lessons::state::{ALL_LESSONS, find};
 use klar_lessons::Lesson;
 use klar_model::{BrokerState, Command, StartFrom};
@@ -19,6 +19,7 @@ use crate::failover_story::LiveWindow;
 use crate::harness::{SIZES, a_second_later, save_screenshot, screen_text, themes_and_sizes};
 
 const EXAMPLE: &str = include_str!("../../../../docs/examples/incident.toml");
+const RELEASED: &str = include_str!("../../../../tests/released/bbb17db3/incident.toml");
 
 fn state(live: &mut LiveWindow) -> &mut UiState {
     live.window.state_mut().state_mut()
@@ -58,6 +59,18 @@ fn click(live: &mut LiveWindow, name: &str) {
 
 fn shows(live: &LiveWindow, text: &str) -> bool {
     screen_text(&live.window).contains(text)
+}
+
+fn answer(live: &mut LiveWindow, cause: &str, evidence: &str) {
+    click(live, cause);
+    live.window.get_by_label("Evidence").focus();
+    live.window.run_steps(2);
+    live.window.get_by_label("Evidence").type_text(evidence);
+    click(live, "Check my answer");
+}
+
+fn has_tick(preferences: &UiPreferences, number: &str) -> bool {
+    preferences.seen_and_passed(&[find(number).unwrap()]) == (1, 1)
 }
 
 /// Asks for the three hints of a built-in incident, and runs the check before each.
@@ -132,8 +145,89 @@ fn a_reset_of_the_running_group_solves_the_incident_of_a_late_start() {
     click(&mut live, "Reset offsets");
     click(&mut live, "Apply to 1 partition");
 
-    live.wait_for_text("had started after the six records");
     live.wait_for_text("Group welcome fetched from the new position");
+
+    click(&mut live, "Name the cause");
+    answer(&mut live, "Another group had taken the records.", "6");
+    live.wait_for_text("Reading removes nothing");
+    assert!(!has_tick(&state(&mut live).preferences, "22"));
+    save_screenshots(&mut live, "cause");
+
+    answer(&mut live, "The group began at the end of the log.", "6");
+    live.wait_for_text("had started after the six records");
+    assert!(has_tick(&state(&mut live).preferences, "22"));
+    live.close();
+}
+
+#[test]
+fn trying_every_control_repairs_an_incident_but_earns_no_tick() {
+    let lesson = find("23").unwrap();
+    let mut live = open(&lesson);
+    show_all_hints(&mut live, |_| {});
+    for application in lesson.applications.iter().rev() {
+        click(
+            &mut live,
+            &format!("Open the application {}", application.name),
+        );
+        for setting in &application.settings {
+            // In this order, the repair comes last.
+            for choice in setting.choices[1..].iter().rev() {
+                click(&mut live, setting.label);
+                click(&mut live, &choice.label);
+                click(&mut live, "Restart");
+            }
+        }
+        save_screenshots(&mut live, &application.name);
+    }
+
+    click(&mut live, "Name the cause");
+    for cause in &lesson.causes {
+        click(&mut live, &cause.text);
+        let check = live.window.get_by_label("Check my answer");
+        assert!(check.accesskit_node().is_disabled());
+    }
+    for guess in ["0", "1"] {
+        answer(&mut live, &lesson.causes[0].text, guess);
+    }
+    live.wait_for_text("No attempts are left");
+    save_screenshots(&mut live, "no-attempts");
+
+    click(&mut live, "Continue without the tick");
+    live.wait_until("the incident is left", |snapshot| {
+        snapshot.topic("scans").is_none()
+    });
+    assert!(!has_tick(&state(&mut live).preferences, "23"));
+    live.close();
+}
+
+#[test]
+fn an_application_opens_from_the_views_and_an_earlier_tick_stays() {
+    let lesson = find("22").unwrap();
+    let mut live = open(&lesson);
+    let saved = r#"[{"lesson": 22, "step": 0, "question": "", "is_right": true, "facts": {}}]"#;
+    state(&mut live).preferences.lesson_answers = serde_json::from_str(saved).unwrap();
+
+    let member = live.source.latest().group("welcome").unwrap().members[0].clone();
+    assert_eq!(member.client_id, "welcome-1");
+    for (view, selection) in [
+        (
+            ViewKey::Flow,
+            SelectedItem::Application("group:welcome".into()),
+        ),
+        (ViewKey::Cluster, SelectedItem::Group("welcome".into())),
+        (
+            ViewKey::Groups,
+            SelectedItem::Member("welcome".into(), member.id),
+        ),
+    ] {
+        state(&mut live).go_to(view);
+        state(&mut live).select(selection);
+        live.wait_for_text("welcome-1 started");
+        click(&mut live, "Show the inspector");
+        assert!(!shows(&live, "welcome-1 started"));
+    }
+
+    assert!(has_tick(&state(&mut live).preferences, "22"));
     live.close();
 }
 
@@ -146,6 +240,7 @@ fn a_consumers_inspector_gives_the_cause_away_only_after_the_last_hint() {
     });
     let id = live.source.latest().consumers[0].id;
     state(&mut live).select(SelectedItem::Consumer(id));
+    click(&mut live, "Show the inspector");
     let clue = "Reading from the start would return 6";
     show_all_hints(&mut live, |live| {
         assert!(!shows(live, clue));
@@ -165,8 +260,8 @@ fn the_last_hint_shows_the_problems_of_the_incidents_consumers() {
 }
 
 #[test]
-fn a_wrong_repair_is_refused_and_one_from_outside_the_panel_solves_it() {
-    let mut live = open_example();
+fn a_released_file_keeps_its_buttons_and_is_solved_by_the_repair_alone() {
+    let mut live = open(&Arc::new(Lesson::parse(RELEASED).unwrap()));
     assert_eq!(state(&mut live).location.view, ViewKey::Flow);
     live.wait_for_text("box-office");
     live.wait_for_text("printing");
@@ -224,9 +319,9 @@ fn starting_over_recovers_from_the_learners_own_consumer_and_a_deleted_topic() {
 fn mistakes_in_an_incident_are_reported() {
     let with_buttons =
         |more| EXAMPLE.to_owned() + &"[[step.button]]\nlabel = 'a'\ndo = []\n".repeat(more);
-    assert!(Lesson::parse(&with_buttons(5)).unwrap().is_incident());
+    assert!(Lesson::parse(&with_buttons(6)).unwrap().is_incident());
     for (text, cause) in [
-        (with_buttons(6), "at most 6 buttons"),
+        (with_buttons(7), "at most 6 buttons"),
         (EXAMPLE.replace("\"views\"", "\"log\""), "only the layout"),
         (EXAMPLE.replace("hints =", "# "), "1 to 5 `hints`"),
         (EXAMPLE.replace("hints = [", "hints = ['', "), "empty"),
@@ -258,6 +353,13 @@ fn every_incident_in_the_ordinary_views() {
             live.run_for(Duration::from_secs(1));
             save_screenshots(&mut live, &format!("{number}-{view:?}"));
             state(&mut live).show_next_hint();
+        }
+        for application in &lesson.applications {
+            click(
+                &mut live,
+                &format!("Open the application {}", application.name),
+            );
+            save_screenshots(&mut live, &format!("app-{number}-{}", application.name));
         }
         click(&mut live, "Leave");
         live.wait_until("an empty cluster", is_cluster_empty);

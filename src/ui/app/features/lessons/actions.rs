@@ -2,6 +2,8 @@
 
 use egui::Key;
 
+use super::incident::IncidentPage;
+use super::incident_pages;
 use super::state::{LessonController, LessonInput};
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
@@ -83,6 +85,20 @@ pub const ACTIONS: &[UiAction] = &[
         shortcut: None,
         is_enabled: |view| view.state.has_next_hint(),
         run: |view| view.state.show_next_hint(),
+    },
+    UiAction {
+        name: "Open the incident's next application",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| incident_pages::application_count(view.state) > 0,
+        run: |view| incident_pages::open_next_application(view.state),
+    },
+    UiAction {
+        name: "Name the incident's cause",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| incident_pages::awaits_cause(view.state),
+        run: |view| incident_pages::open(view.state, IncidentPage::Cause),
     },
     UiAction {
         name: "Go back to the experiment",

@@ -3,11 +3,11 @@
 //! The cluster lists its own clients after they have ended, so that users can read their results. Those of a lesson
 //! refer to topics that no longer exist, or to the next lesson's topics of the same name.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klar_lessons::{LessonPhase, LessonRun};
-use klar_model::ClusterSnapshot;
+use klar_model::{ClusterSnapshot, ConsumerSnapshot};
 use klar_query::consumers::AnyConsumer;
 use klar_query::internal_topics::changed_copy;
 
@@ -22,6 +22,8 @@ enum OwnClientId {
 pub struct LessonClientFilter {
     started: BTreeSet<OwnClientId>,
     hidden: BTreeSet<OwnClientId>,
+    /// The story's name for each client id of an incident's job, which has no group to be named after.
+    job_names: BTreeMap<String, String>,
     /// The last snapshot and its filtered copy.
     snapshot: Option<(Arc<ClusterSnapshot>, Arc<ClusterSnapshot>)>,
 }
@@ -44,6 +46,15 @@ impl LessonClientFilter {
             current.extend(made.producers.iter().copied().map(Producer));
             current.extend(made.consumers.iter().copied().map(Consumer));
         }
+        // A restarted application would be drawn twice.
+        if run.is_some_and(|run| !run.lesson().applications.is_empty()) {
+            for old in &snapshot.producers {
+                let mut all = snapshot.producers.iter();
+                if all.any(|new| new.id > old.id && new.plan.name == old.plan.name) {
+                    current.remove(&Producer(old.id));
+                }
+            }
+        }
         // A lesson that is being left needs its stopped consumers to recognise the dead members of its groups.
         let is_leaving = run.is_some_and(|run| run.phase() == LessonPhase::Leaving);
         let producers = snapshot
@@ -61,15 +72,45 @@ impl LessonClientFilter {
                 started.insert(id);
             }
         }
-        if hidden != self.hidden {
+        let job = |own: &ConsumerSnapshot| {
+            Some((own.client_id.clone(), run?.job_name(own.id)?.to_owned()))
+        };
+        let job_names = BTreeMap::from_iter(snapshot.consumers.iter().filter_map(job));
+        if hidden != self.hidden || job_names != self.job_names {
             self.snapshot = None;
         }
-        (self.started, self.hidden) = (started, hidden);
-        if self.hidden.is_empty() {
+        (self.started, self.hidden, self.job_names) = (started, hidden, job_names);
+        if self.hidden.is_empty() && self.job_names.is_empty() {
             return snapshot;
         }
+        self.filtered(&snapshot)
+    }
+
+    fn filtered(&mut self, snapshot: &Arc<ClusterSnapshot>) -> Arc<ClusterSnapshot> {
+        use OwnClientId::{Consumer, Producer};
         let is_shown = |id| !self.hidden.contains(&id);
-        changed_copy(&mut self.snapshot, &snapshot, |copy| {
+        changed_copy(&mut self.snapshot, snapshot, |copy| {
+            let connections = copy.connections.iter_mut().chain(&mut copy.gone);
+            let ids = connections
+                .filter(|connection| connection.own)
+                .map(|own| &mut own.client_id);
+            let denials = Arc::make_mut(&mut Arc::make_mut(&mut copy.security).denials).iter_mut();
+            let ids = ids.chain(denials.map(|denial| &mut denial.client_id));
+            for id in ids.chain(copy.consumers.iter_mut().map(|own| &mut own.client_id)) {
+                if let Some(name) = self.job_names.get(id) {
+                    id.clone_from(name);
+                }
+            }
+
+            for hidden in snapshot
+                .producers
+                .iter()
+                .filter(|producer| !is_shown(Producer(producer.id)))
+            {
+                let client_id = hidden.client_id();
+                copy.gone
+                    .retain(|closed| !closed.own || closed.client_id != client_id);
+            }
             copy.producers.retain(|one| is_shown(Producer(one.id)));
             copy.consumers.retain(|one| is_shown(Consumer(one.id)));
             copy.share_consumers

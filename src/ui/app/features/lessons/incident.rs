@@ -4,6 +4,7 @@
 
 use klar_lessons::LessonPhase;
 
+use super::find_panel;
 use super::state::{ActiveLesson, LessonController};
 use crate::context::state::{LessonStatus, SelectedItem, UiState};
 
@@ -13,8 +14,21 @@ pub struct IncidentState {
     pub requested_hints: usize,
     /// The index of the hint in the panel.
     pub shown_hint: Option<usize>,
-    /// The index of the button that the learner pressed last.
-    pub last_change: Option<usize>,
+    /// What the learner last did to an application.
+    pub last_change: Option<String>,
+    pub page: Option<IncidentPage>,
+    /// The selection for which `page` was chosen.
+    pub selection: SelectedItem,
+    /// The index of the cause that is chosen in the form, and the reply to its question.
+    pub cause: Option<usize>,
+    pub evidence: String,
+}
+
+/// What the side panel shows in place of the inspector.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum IncidentPage {
+    Application(usize),
+    Cause,
 }
 
 impl UiState {
@@ -79,10 +93,12 @@ impl UiState {
 
     /// Updates what other features know about the lesson. Call after each change of it.
     pub(super) fn publish_lesson_status(&mut self) {
+        find_panel::track(self);
         self.lesson = LessonStatus {
             is_visible: self.features.get::<LessonController>().visible().is_some(),
             is_running: self.features.get::<LessonController>().active().is_some(),
             is_incident_open: self.open_incident().is_some(),
+            is_in_views: self.open_incident().is_some() || find_panel::open_task(self).is_some(),
             hides_diagnosis: self.hides_diagnosis(),
         };
         self.fault_cards.is_hidden = self.lesson.hides_diagnosis;

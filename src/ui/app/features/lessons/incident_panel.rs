@@ -2,32 +2,36 @@
 //! the cause.
 
 use egui::{
-    Align, Button, Color32, Frame, Layout, Margin, Panel, Popup, Rect, ScrollArea, Ui, UiBuilder,
-    vec2,
+    Align, Button, Color32, Frame, Layout, Margin, Panel, Popup, Rect, Role, ScrollArea, Ui,
+    UiBuilder, WidgetInfo, vec2,
 };
 use klar_lessons::{LessonPhase, LessonRun};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{self as widgets, inline_code_paragraph};
 
 use super::actions::lesson_accepts;
-use super::incident::IncidentState;
-use super::incident_measures;
+use super::incident::{IncidentPage, IncidentState};
 use super::state::LessonInput;
+use super::{incident_measures, incident_pages};
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
 
 /// A shorter text gets a column as wide as one of this length.
 const MIN_COLUMN_CHARS: usize = 120;
-const ONLY_IN_PRESENT: &str = "Return to the present first";
+pub(super) const ONLY_IN_PRESENT: &str = "Return to the present first";
 
 /// One of the texts that stand side by side.
-struct IncidentColumn {
+pub(super) struct IncidentColumn {
     heading: String,
     color: Color32,
     text: String,
 }
 
-fn column(heading: impl Into<String>, color: Color32, text: impl Into<String>) -> IncidentColumn {
+pub(super) fn column(
+    heading: impl Into<String>,
+    color: Color32,
+    text: impl Into<String>,
+) -> IncidentColumn {
     IncidentColumn {
         heading: heading.into(),
         color,
@@ -42,6 +46,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     };
     let (theme, run) = (ColorTheme::of(ui), active.run.clone());
     let is_solved = active.shown_phase == LessonPhase::Answered;
+    incident_pages::follow_selection(view, &run);
+
     let columns = if is_solved {
         solution_columns(&run, theme)
     } else {
@@ -49,7 +55,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     };
     let margin = Margin::symmetric(space::M as i8, space::XS as i8);
     Panel::top("incident")
-        .exact_size(incident_measures::panel_height(ui.available_width()))
+        .exact_size(incident_measures::panel_height(ui.available_width()) + size::CONTROL)
         .frame(Frame::new().fill(theme.card).inner_margin(margin))
         .show(ui, |ui| {
             ui.spacing_mut().item_spacing.y = 0.0;
@@ -58,11 +64,21 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
                 draw_header(ui, view, &run, is_solved);
             });
             ui.add_space(space::XS);
-            draw_columns(ui, &columns);
+
+            let mut area = ui.available_rect_before_wrap();
+            if !run.lesson().applications.is_empty() {
+                let row;
+                (area, row) = area.split_top_bottom_at_y(area.bottom() - size::CONTROL);
+                let row = UiBuilder::new()
+                    .max_rect(row)
+                    .layout(Layout::left_to_right(Align::Center));
+                draw_applications(&mut ui.new_child(row), view, &run);
+            }
+            draw_columns(&mut ui.new_child(UiBuilder::new().max_rect(area)), &columns);
         });
 }
 
-fn solution_columns(run: &LessonRun, theme: &ColorTheme) -> Vec<IncidentColumn> {
+pub(super) fn solution_columns(run: &LessonRun, theme: &ColorTheme) -> Vec<IncidentColumn> {
     let (step, in_kafka) = (run.step(), &run.lesson().in_kafka);
     let cause = format!("✓ {}", run.text(&step.answer));
     let mut columns = vec![column(cause, theme.ok, run.text(&step.explanation))];
@@ -88,7 +104,15 @@ fn investigation_columns(
     }
     columns.extend(repair_status(view, run, theme));
     if columns.len() == 1 {
-        let text = "Find the cause in the views below, and repair it. klar notices when the system works again.";
+        let mut text = "Find the cause in the views below, and repair it.".to_owned();
+        if !run.lesson().applications.is_empty() {
+            text += " Click an application for its output and settings.";
+        }
+        text += if run.lesson().causes.is_empty() {
+            " klar notices when the system works again."
+        } else {
+            " Once the system works, klar asks what the cause was."
+        };
         columns.push(column("Your turn", theme.muted, text));
     }
     columns
@@ -105,6 +129,17 @@ fn repair_status(
         let text = "klar checks your repair when you return to the present.";
         return Some(column("You are looking at the past", theme.muted, text));
     }
+    if run.phase() == LessonPhase::Answered || run.awaits_cause() {
+        return Some(match run.cause_feedback().filter(|_| run.awaits_cause()) {
+            Some(feedback) => column("Repaired, but not explained", theme.warning, feedback),
+            None if run.awaits_cause() => column(
+                "The system works again",
+                theme.accent,
+                "Name the cause to earn the tick.",
+            ),
+            None => column("The system works again", theme.accent, ""),
+        });
+    }
     if view.snapshot.controller.is_some() && view.snapshot.topic(topic).is_none() {
         let text = format!("`{topic}` was deleted with its records. Start over creates it again.");
         return Some(column("Not solved", theme.warning, text));
@@ -117,12 +152,13 @@ fn repair_status(
     if let Some(reason) = run.refusal().filter(|_| !run.has_pending_actions()) {
         return Some(column("Not solved", theme.warning, reason));
     }
-    let button = run
-        .step()
-        .buttons
-        .get(view.state.features.get::<IncidentState>().last_change?)?;
+    let change = view
+        .state
+        .features
+        .get::<IncidentState>()
+        .last_change
+        .as_ref()?;
     if run.has_pending_actions() {
-        let change = run.text(&button.label);
         return Some(column("Applying your change…", theme.muted, change));
     }
     let text = "klar keeps checking whether the system works again.";
@@ -130,7 +166,7 @@ fn repair_status(
 }
 
 /// Divides the width by the lengths of the texts, so that they take about the same number of lines.
-fn draw_columns(ui: &mut Ui, columns: &[IncidentColumn]) {
+pub(super) fn draw_columns(ui: &mut Ui, columns: &[IncidentColumn]) {
     let weight = |one: &IncidentColumn| one.text.chars().count().max(MIN_COLUMN_CHARS) as f32;
     let area = ui.available_rect_before_wrap();
     let unit = (area.width() + space::L) / columns.iter().map(weight).sum::<f32>();
@@ -170,6 +206,7 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, run: &LessonRun, is_solv
         }
     } else {
         draw_change_menu(ui, view, run);
+        draw_cause_button(ui, view, run);
         draw_hint_buttons(ui, view);
     }
     ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
@@ -178,7 +215,39 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, run: &LessonRun, is_solv
     });
 }
 
-/// The task's buttons are in a menu, because their labels suggest causes.
+fn draw_cause_button(ui: &mut Ui, view: &mut ViewContext<'_>, run: &LessonRun) {
+    if run.lesson().causes.is_empty() {
+        return;
+    }
+
+    let button = widgets::primary_button_if(ui, run.awaits_cause(), "Name the cause");
+    if button
+        .on_disabled_hover_text("Repair the system first")
+        .clicked()
+    {
+        incident_pages::open(view.state, IncidentPage::Cause);
+    }
+}
+
+fn draw_applications(ui: &mut Ui, view: &mut ViewContext<'_>, run: &LessonRun) {
+    widgets::muted(ui, "Applications");
+    for (index, application) in run.lesson().applications.iter().enumerate() {
+        let page = IncidentPage::Application(index);
+        let is_shown = view.state.features.get::<IncidentState>().page == Some(page);
+        let button = widgets::small_choice(ui, is_shown, &application.name);
+
+        let name = format!("Open the application {}", application.name);
+        button.widget_info(|| WidgetInfo::selected(Role::Button, true, is_shown, &name));
+        if button
+            .on_hover_text("Show its output and settings")
+            .clicked()
+        {
+            incident_pages::open(view.state, page);
+        }
+    }
+}
+
+/// The buttons of a teacher's file are in a menu, because their labels suggest causes.
 fn draw_change_menu(ui: &mut Ui, view: &mut ViewContext<'_>, run: &LessonRun) {
     let buttons = &run.step().buttons;
     if buttons.is_empty() {
@@ -194,7 +263,8 @@ fn draw_change_menu(ui: &mut Ui, view: &mut ViewContext<'_>, run: &LessonRun) {
             let why_not = "This change does not apply at the moment";
             if entry.on_disabled_hover_text(why_not).clicked() {
                 view.state.send_lesson_input(input);
-                view.state.features.get_mut::<IncidentState>().last_change = Some(nth);
+                view.state.features.get_mut::<IncidentState>().last_change =
+                    Some(run.text(&button.label));
                 ui.close();
             }
         }

@@ -268,6 +268,10 @@ impl LessonController {
         self.active.as_ref()
     }
 
+    pub(super) fn run_mut(&mut self) -> Option<&mut LessonRun> {
+        self.active.as_mut().map(|active| &mut active.run)
+    }
+
     /// The lesson that starts once it has no obstacle.
     pub fn pending(&self) -> Option<&PendingLesson> {
         self.pending.as_ref()
@@ -446,8 +450,8 @@ impl UiState {
         self.playback = None;
         self.close_panels();
         self.close_record();
-        let is_incident = self.open_incident().is_some();
-        self.go_to(if is_incident {
+        let has_task = super::find_panel::open_task(self).is_some();
+        self.go_to(if has_task || self.open_incident().is_some() {
             ViewKey::Flow
         } else {
             ViewKey::Start
