@@ -1,5 +1,6 @@
 //! Measurements of consumer groups: assignments, progress, and records that were reread or skipped.
 
+use klar_base::event_cause::MemberRemoval;
 use klar_base::ids::Time;
 use klar_model::{
     ClusterSnapshot, ConsumedRecord, ConsumerSnapshot, ConsumerState, EventKind, GroupMember,
@@ -112,6 +113,23 @@ impl SnapshotPair<'_> {
     pub(super) fn new_owner(&self, subject: &str) -> Option<u64> {
         let before = owner(self.before, subject);
         self.owner(subject).filter(|now| Some(*now) != before)
+    }
+
+    pub(super) fn polled(&self, subject: &str) -> Option<u64> {
+        let owner = self.now.consumer(self.owner(subject)?)?;
+        Some(owner.records + owner.in_hand)
+    }
+
+    pub(super) fn poll_timeouts(&self, subject: &str) -> usize {
+        let removals = self.events().filter_map(|(_, kind)| match kind {
+            EventKind::GroupChanged {
+                group, from, cause, ..
+            } if group == subject && from == STABLE => MemberRemoval::parse(cause),
+            _ => None,
+        });
+        removals
+            .filter(|removal| *removal == MemberRemoval::PollTimeout)
+            .count()
     }
 
     /// Milliseconds from a member's crash until its partitions were reassigned.
