@@ -3,8 +3,9 @@
 //! A client rarely says why it rejected a certificate, so the text names every cause that the evidence leaves open.
 
 use crate::{
-    AccessDenial, AclBinding, ClusterSnapshot, ConnectionSnapshot, DenialCause,
-    ListenerRequirements, ListenerSnapshot, LoginFailure, SECOND_DIAL_TIMEOUT_MS, one_line,
+    ANONYMOUS_PRINCIPAL, AccessDenial, AclBinding, ClusterSnapshot, ConnectionSnapshot,
+    DenialCause, ListenerRequirements, ListenerSnapshot, LoginFailure, SECOND_DIAL_TIMEOUT_MS,
+    one_line,
 };
 
 /// Connections that begin or end within this many milliseconds of each other are taken to be of one program.
@@ -77,6 +78,15 @@ fn got_in(connection: &ConnectionSnapshot) -> bool {
         && (history.principal.is_some() || history.told.is_some() || !history.activity.is_empty())
 }
 
+/// Programs often share a host and their library's client id, so only the principal tells them apart.
+fn may_be_principal(connection: &ConnectionSnapshot, principal: &str) -> bool {
+    match &connection.contact.principal {
+        Some(logged_in) => logged_in == principal,
+        // Older recordings have no principals.
+        None => principal == ANONYMOUS_PRINCIPAL || connection.errors > 0,
+    }
+}
+
 /// The explanation and the remedy for the client's newest failed login, or else for a denial that still holds.
 pub(super) fn explain_refusal(
     connections: &[&ConnectionSnapshot],
@@ -96,6 +106,9 @@ pub(super) fn explain_refusal(
         denial.client_id == newest.client_id
             && denial.host == newest.host().trim_matches(['[', ']'])
             && denial.time >= started.plus_ms(-SECOND_DIAL_TIMEOUT_MS)
+            && connections
+                .iter()
+                .any(|connection| may_be_principal(connection, &denial.principal))
     };
     let security = &snapshot.security;
     let denials = security.denials.iter().filter(is_own_denial);

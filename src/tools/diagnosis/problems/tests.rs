@@ -590,6 +590,30 @@ fn a_denial_is_listed_once_while_the_acls_would_repeat_it() {
 }
 
 #[test]
+fn the_doctor_blames_a_client_only_for_denials_of_its_principal() {
+    for (login, denied, is_refused) in [
+        (Some("User:app"), "User:app", true),
+        (Some("User:app"), "User:ANONYMOUS", false),
+        (None, "User:app", false),
+    ] {
+        let mut snapshot = system("payments");
+        deny_reading(&mut snapshot, "rdkafka");
+        let security = Arc::make_mut(&mut snapshot.security);
+        Arc::make_mut(&mut security.denials)[0].principal = denied.into();
+        for connection in &mut snapshot.connections {
+            connection.contact.principal = login.map(str::to_owned);
+        }
+
+        let finding = snapshot.client_diagnoses(NOW)[0].finding;
+        assert_eq!(
+            finding == ClientFinding::Refused,
+            is_refused,
+            "{login:?}, {denied}"
+        );
+    }
+}
+
+#[test]
 fn a_rejected_connection_is_a_problem_and_an_idle_one_is_not() {
     let closed_because = |reason: CloseReason<'_>| {
         let mut snapshot = ClusterSnapshot {
