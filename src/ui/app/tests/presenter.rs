@@ -252,6 +252,20 @@ fn a_key_is_sent_as_typed_and_triggers_no_shortcut() {
 }
 
 #[test]
+fn no_made_up_value_is_sent_to_a_topic_with_a_schema() {
+    let fixture = Fixture::new(vec![fake_topic("orders", 3, 1_042, 50.0)]);
+    fixture.edit(|snapshot| snapshot.registry = Some(crate::schemas::registry().into()));
+    let mut window = present(&fixture, PROJECTORS[1], true);
+    window.get_by_label("Send a key").click();
+    window.run_steps(3);
+
+    send_keys(&mut window, &["kirk"]);
+    window.get_by_label_contains("This topic has a schema");
+    assert_eq!(fixture.commands(), []);
+    save_and_check(&mut window, "presenter-schema", true, PROJECTORS[1]);
+}
+
+#[test]
 fn only_an_acknowledged_record_enters_its_partition() {
     for (size, partitions, dark) in [
         (PROJECTORS[1], 10, true),

@@ -72,7 +72,11 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let mut page = std::mem::take(view.state.features.get_mut::<KeyPageState>());
     ui.horizontal(|ui| draw_header(ui, view, &mut page.topic));
 
-    if let Some(topic) = view.topic(&page.topic) {
+    let subjects = view.state.subjects.subjects_of(view.snapshot, &page.topic);
+    if !subjects.is_empty() {
+        let reason = "This topic has a schema, so its consumers could not read a made-up value. Choose Produce, or another topic.";
+        widgets::placeholder(ui, reason, None);
+    } else if let Some(topic) = view.topic(&page.topic) {
         let outbox = draw_form(ui, view, &mut page, &topic);
         let arrival = page.note_arrivals(topic.id, ui.input(|input| input.time));
         let records = page.records_of(topic.id);
@@ -204,7 +208,7 @@ fn draw_outcome(ui: &mut Ui, topic: &str, newest: Option<&TypedRecord>) {
         Some(record) if record.sent.failure().is_some() => (record.outcome(topic), theme.bad),
         Some(record) => (record.outcome(topic), theme.text),
         None => (
-            "The key decides the partition. Only records sent from here are drawn.".to_owned(),
+            r#"The value is a counter, such as {"audience":1}. Only records sent from here are drawn."#.to_owned(),
             theme.muted,
         ),
     };
