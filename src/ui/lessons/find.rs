@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 use serde::Deserialize;
 
 use super::file::{Lesson, LessonAction, LessonStep};
-use super::incident::comparable_evidence;
 use super::validate::{LessonMistake, mistake};
+
+const MAX_WRONG_ANSWERS: usize = 10;
 
 /// What the learner has to find. All texts may contain measured values.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -52,6 +53,12 @@ pub(super) fn check_step(
     if step.form.is_some() || !step.buttons.is_empty() {
         return mistake("find", "a task with `find` has no `form` and no `button`");
     }
+    if find.wrong.len() > MAX_WRONG_ANSWERS {
+        return mistake(
+            "wrong",
+            format!("`wrong` has at most {MAX_WRONG_ANSWERS} answers"),
+        );
+    }
 
     let mut texts = vec![("value", &find.value), ("hint", &find.hint)];
     for wrong in &find.wrong {
@@ -66,14 +73,49 @@ pub(super) fn check_step(
     Ok(())
 }
 
-/// Whether the learner typed this value. Words around a number, and a label such as `User:`, do not matter.
-pub(super) fn is_same_answer(typed: &str, value: &str) -> bool {
-    let [typed, value] =
-        [typed, value].map(|text| comparable_evidence(text).replace('\u{2212}', "-"));
-    let unlabelled = typed.split_once(':').map_or(&*typed, |(_, rest)| rest);
-    let number = unlabelled.trim_matches(char::is_alphabetic);
+/// Answers are compared without case, spaces, quotes, thousands separators and a final full stop.
+pub(super) fn normalized_answer(text: &str) -> String {
+    let is_separator = |letter: char| letter.is_whitespace() || "`'\"_,".contains(letter);
 
-    typed == value || unlabelled == value || value.parse::<i64>().is_ok() && number == value
+    let mut answer = String::new();
+    for word in text.split(is_separator) {
+        // "1 400" is one number, but "1 4" is two.
+        let digits = word.bytes().take_while(u8::is_ascii_digit).count();
+        if !matches!(digits, 0 | 3) && answer.ends_with(|letter: char| letter.is_ascii_digit()) {
+            answer.push(' ');
+        }
+        answer.push_str(word);
+    }
+    answer
+        .trim_end_matches('.')
+        .to_lowercase()
+        .replace('\u{2212}', "-")
+}
+
+/// Whether the learner typed this value. A label such as `User:` does not matter. Nor do words around a number,
+/// unless the value has a unit and the learner names another.
+pub(super) fn is_same_answer(typed: &str, value: &str) -> bool {
+    let [typed, value] = [typed, value].map(normalized_answer);
+    let unlabelled = typed.split_once(':').map_or(&*typed, |(_, rest)| rest);
+    if typed == value || unlabelled == value {
+        return true;
+    }
+
+    let (number, unit) = split_unit(&value);
+    let (typed_number, typed_unit) = split_unit(unlabelled.trim_start_matches(char::is_alphabetic));
+    let has_same_unit = unit.is_empty() || typed_unit.is_empty() || typed_unit == unit;
+    number.parse::<f64>().is_ok() && typed_number == number && has_same_unit
+}
+
+/// Splits off the trailing letters, and abbreviates units of time.
+fn split_unit(answer: &str) -> (&str, &str) {
+    let number = answer.trim_end_matches(char::is_alphabetic);
+    let unit = match &answer[number.len()..] {
+        "sec" | "secs" | "second" | "seconds" => "s",
+        "msec" | "millis" | "millisecond" | "milliseconds" => "ms",
+        other => other,
+    };
+    (number, unit)
 }
 
 #[cfg(test)]
@@ -89,6 +131,11 @@ mod tests {
             ("-1", "\u{2212}1", true),
             ("User:Cleo", "cleo", true),
             ("\"oat\"", "oat", true),
+            ("4 000", "4000 ms", true),
+            ("about 8 seconds", "8 s", true),
+            ("4000 s", "4000 ms", false),
+            ("1 4", "14", false),
+            ("1,4", "14", false),
             ("-14", "14", false),
             ("140", "14", false),
             ("1.4", "14", false),

@@ -1,6 +1,7 @@
 //! The rules for an incident: a lesson with one task, which the learner solves in the ordinary views.
 
 use super::file::{Lesson, LessonStep};
+use super::find::normalized_answer;
 use super::validate::{LessonMistake, mistake};
 
 const MAX_HINTS: usize = 5;
@@ -21,14 +22,6 @@ pub struct IncidentCause {
     pub evidence: Vec<String>,
     /// Follows a wrong answer: what speaks against this cause, or where its evidence is.
     pub feedback: String,
-}
-
-/// Evidence is compared without case, spaces, quotes, separators and a final full stop.
-pub(super) fn comparable_evidence(text: &str) -> String {
-    let is_ignored = |letter: char| letter.is_whitespace() || "`'\"_,".contains(letter);
-    text.replace(is_ignored, "")
-        .trim_end_matches('.')
-        .to_lowercase()
 }
 
 /// Checks the lists of applications and causes. `check_text` checks a text's placeholders.
@@ -71,7 +64,7 @@ pub(super) fn check_story(
             .into_iter()
             .chain(&cause.evidence)
         {
-            if comparable_evidence(text).is_empty() {
+            if normalized_answer(text).is_empty() {
                 return mistake(&format!("\"{text}\""), "a cause cannot have an empty text");
             }
             check_text(text)?;

@@ -150,7 +150,7 @@ pub fn rebalancing(step: &CompletedStep<'_>) {
         _ => {
             let interval_ms = alerts[3].max_poll_interval_ms.unwrap();
             let find = step.run.step().find.as_ref().unwrap();
-            assert_eq!(find.value, interval_ms.to_string());
+            assert_eq!(find.value, format!("{interval_ms} ms"));
         }
     }
 }

@@ -8,8 +8,7 @@ use super::{LessonPhase, LessonRun};
 use crate::application::{ApplicationKind, IncidentApplication};
 use crate::application_output::{OutputLine, OutputWriter};
 use crate::file::{Lesson, LessonAction};
-use crate::find::is_same_answer;
-use crate::incident::comparable_evidence;
+use crate::find::{is_same_answer, normalized_answer};
 
 /// How many answers about the cause one run takes.
 const MAX_CAUSE_ATTEMPTS: usize = 2;
@@ -186,7 +185,7 @@ impl LessonRun {
     pub fn can_name_cause(&self, evidence: &str) -> bool {
         self.awaits_cause()
             && self.cause_attempts_left() > 0
-            && !comparable_evidence(evidence).is_empty()
+            && !normalized_answer(evidence).is_empty()
     }
 
     /// Answers with the index of one of [`Lesson::causes`], and the reply to its question.

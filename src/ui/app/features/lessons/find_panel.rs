@@ -8,9 +8,7 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::actions::lesson_accepts;
-use super::incident_panel::{
-    IncidentColumn, ONLY_IN_PRESENT, column, draw_columns, solution_columns,
-};
+use super::incident_panel::{ONLY_IN_PRESENT, PanelColumn, column, draw_columns, solution_columns};
 use super::state::{ActiveLesson, LessonController, LessonInput};
 use super::{panel, stage_measures};
 use crate::context::ViewContext;
@@ -99,7 +97,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         });
 }
 
-fn task_columns(state: &UiState, run: &LessonRun, theme: &ColorTheme) -> Vec<IncidentColumn> {
+fn task_columns(state: &UiState, run: &LessonRun, theme: &ColorTheme) -> Vec<PanelColumn> {
     let (step, steps) = (run.step(), run.lesson().steps.len());
     let heading = format!("Your turn · step {} of {steps}", run.step_index() + 1);
     let task = run.text(format!("{} {}", step.intro, step.task).trim());

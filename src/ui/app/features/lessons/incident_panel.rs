@@ -21,7 +21,7 @@ const MIN_COLUMN_CHARS: usize = 120;
 pub(super) const ONLY_IN_PRESENT: &str = "Return to the present first";
 
 /// One of the texts that stand side by side.
-pub(super) struct IncidentColumn {
+pub(super) struct PanelColumn {
     heading: String,
     color: Color32,
     text: String,
@@ -31,8 +31,8 @@ pub(super) fn column(
     heading: impl Into<String>,
     color: Color32,
     text: impl Into<String>,
-) -> IncidentColumn {
-    IncidentColumn {
+) -> PanelColumn {
+    PanelColumn {
         heading: heading.into(),
         color,
         text: text.into(),
@@ -78,7 +78,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         });
 }
 
-pub(super) fn solution_columns(run: &LessonRun, theme: &ColorTheme) -> Vec<IncidentColumn> {
+pub(super) fn solution_columns(run: &LessonRun, theme: &ColorTheme) -> Vec<PanelColumn> {
     let (step, in_kafka) = (run.step(), &run.lesson().in_kafka);
     let cause = format!("✓ {}", run.text(&step.answer));
     let mut columns = vec![column(cause, theme.ok, run.text(&step.explanation))];
@@ -92,7 +92,7 @@ fn investigation_columns(
     view: &ViewContext<'_>,
     run: &LessonRun,
     theme: &ColorTheme,
-) -> Vec<IncidentColumn> {
+) -> Vec<PanelColumn> {
     let step = run.step();
     let complaint = run.text(format!("{} {}", step.intro, step.task).trim());
     let mut columns = vec![column("Complaint", theme.muted, complaint)];
@@ -123,7 +123,7 @@ fn repair_status(
     view: &ViewContext<'_>,
     run: &LessonRun,
     theme: &ColorTheme,
-) -> Option<IncidentColumn> {
+) -> Option<PanelColumn> {
     let topic = &run.lesson().stage.topic;
     if view.present.is_some() {
         let text = "klar checks your repair when you return to the present.";
@@ -166,8 +166,8 @@ fn repair_status(
 }
 
 /// Divides the width by the lengths of the texts, so that they take about the same number of lines.
-pub(super) fn draw_columns(ui: &mut Ui, columns: &[IncidentColumn]) {
-    let weight = |one: &IncidentColumn| one.text.chars().count().max(MIN_COLUMN_CHARS) as f32;
+pub(super) fn draw_columns(ui: &mut Ui, columns: &[PanelColumn]) {
+    let weight = |one: &PanelColumn| one.text.chars().count().max(MIN_COLUMN_CHARS) as f32;
     let area = ui.available_rect_before_wrap();
     let unit = (area.width() + space::L) / columns.iter().map(weight).sum::<f32>();
     let mut left = area.left();
