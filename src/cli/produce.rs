@@ -321,14 +321,7 @@ impl ProduceArguments {
                 records: vec![record],
             })),
         };
-        let command = klar_files::with_encoding(subjects, command);
-        match self.as_user.clone() {
-            Some(user) => Command::AsUser {
-                user,
-                run: Box::new(command),
-            },
-            None => command,
-        }
+        klar_files::with_encoding(subjects, command).with_user(self.as_user.as_deref())
     }
 
     fn import_plan(&self, file: &Path, reading: FileReadSettings) -> ImportPlan {

@@ -253,13 +253,7 @@ impl StartShareConsumersArguments {
         };
         let members = self.members;
         let start = Command::share(ShareCommand::StartConsumers { plan, members });
-        match self.as_user {
-            None => start,
-            Some(user) => Command::AsUser {
-                user,
-                run: Box::new(start),
-            },
-        }
+        start.with_user(self.as_user.as_deref())
     }
 }
 

@@ -376,6 +376,12 @@ pub enum Command {
         user: String,
         run: Box<Command>,
     },
+    /// Runs a command that starts consumers, and gives them the client ids `PREFIX-ID`. Share consumers have no prefix.
+    #[doc(hidden)]
+    WithClientIdPrefix {
+        prefix: String,
+        run: Box<Command>,
+    },
     /// Stops the whole program cleanly.
     Stop,
 }
@@ -384,6 +390,30 @@ impl Command {
     #[doc(hidden)]
     pub fn share(command: ShareCommand) -> Command {
         Command::Share(Box::new(command))
+    }
+
+    /// Wraps the command in [`Command::AsUser`], if there is a user.
+    #[doc(hidden)]
+    pub fn with_user(self, user: Option<&str>) -> Command {
+        match user {
+            Some(user) => Command::AsUser {
+                user: user.to_owned(),
+                run: Box::new(self),
+            },
+            None => self,
+        }
+    }
+
+    /// Wraps the command in [`Command::WithClientIdPrefix`], if there is a prefix.
+    #[doc(hidden)]
+    pub fn with_client_id_prefix(self, prefix: Option<&str>) -> Command {
+        match prefix {
+            Some(prefix) => Command::WithClientIdPrefix {
+                prefix: prefix.to_owned(),
+                run: Box::new(self),
+            },
+            None => self,
+        }
     }
 }
 

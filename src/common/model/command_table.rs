@@ -74,7 +74,7 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
         EndTransaction { .. } => (Writes, &[LessonScoped, Quiet]),
         StopProducer { .. } => (Reads, &[LessonScoped]),
         Encode { records, .. } => (Writes, row(records).1),
-        AsUser { run, .. } => (LocalOnly, row(run).1),
+        AsUser { run, .. } | WithClientIdPrefix { run, .. } => (LocalOnly, row(run).1),
 
         // A consumer takes partitions from the application whose group it joins.
         StartConsumer { .. } | StartIsolated { .. } | StartWithPollInterval { .. } => (Writes, &[Destructive]),

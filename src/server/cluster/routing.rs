@@ -9,6 +9,7 @@ use klar_files::RecordEncoders;
 use klar_model::{
     AuthorizerSettings, Command, ExportDecoding, Failure, Isolation, RecordSubjects,
     RegistryCommand, SearchSlot, SecurityCommand, ShareCommand, TrafficCommand,
+    check_client_id_prefix,
 };
 use klar_start_file::StartConsumers;
 
@@ -127,6 +128,7 @@ pub fn route(command: Command) -> RoutedCommand {
         C::StartTransactions(plan) => send(RecordSource::TransactionalPlan(plan)),
         C::Encode { subjects, records } => with_subjects(subjects, route(*records)),
         C::AsUser { user, run } => as_user(user, route(*run)),
+        C::WithClientIdPrefix { prefix, run } => with_client_id_prefix(prefix, route(*run)),
         C::EndTransaction { producer, how } => producers(ProducerCommand::EndTransaction(producer, how)),
         C::StopProducer { id } => producers(ProducerCommand::Stop(id)),
 
@@ -226,11 +228,37 @@ fn as_user(name: String, mut command: RoutedCommand) -> RoutedCommand {
         RoutedCommand::Client(ClientCommand::Consumer(Start(_, user) | StartShare(_, _, user))) => {
             user
         }
+        RoutedCommand::Invalid(_) => return command,
         _ => return RoutedCommand::Invalid(cannot_act_as_user_failure()),
     };
     match user.replace(name) {
         None => command,
         Some(_) => RoutedCommand::Invalid(cannot_act_as_user_failure()),
+    }
+}
+
+fn with_client_id_prefix(prefix: String, mut command: RoutedCommand) -> RoutedCommand {
+    let invalid = |what: String| {
+        RoutedCommand::Invalid(Failure {
+            name: "INVALID_CLIENT_ID_PREFIX".into(),
+            what,
+            what_to_do: "Give one prefix, such as billing, to a command that starts consumers"
+                .into(),
+        })
+    };
+    if let Err(what) = check_client_id_prefix(&prefix) {
+        return invalid(what);
+    }
+
+    match &mut command {
+        RoutedCommand::Client(ClientCommand::Consumer(ConsumerCommand::Start(entry, _)))
+            if entry.client_id_prefix.is_none() =>
+        {
+            entry.client_id_prefix = Some(prefix);
+            command
+        }
+        RoutedCommand::Invalid(_) => command,
+        _ => invalid("the inner command takes no client id prefix".into()),
     }
 }
 

@@ -234,8 +234,6 @@ impl RawProducer {
     }
 }
 
-const MAX_PREFIX_BYTES: usize = 255;
-
 impl RawConsumer {
     /// Returns the number of consumers in this entry, and its position in the text.
     pub(super) fn members(&self) -> (u32, Range<usize>) {
@@ -257,20 +255,11 @@ impl RawConsumer {
             }
             ms => ms.as_ref().map(|ms| *ms.get_ref()),
         };
-        let client_id_prefix = match self.client_id_prefix.take() {
-            Some(prefix) if !(1..=MAX_PREFIX_BYTES).contains(&prefix.get_ref().len()) => {
-                let why = format!("client_id_prefix must have 1 to {MAX_PREFIX_BYTES} bytes");
-                return Err(error_at(prefix.span(), why));
-            }
-            Some(prefix)
-                if prefix.get_ref().contains(char::is_control)
-                    || klar_model::is_broker_name(&format!("{}-1", prefix.get_ref())) =>
-            {
-                let why = "client_id_prefix cannot have control characters or be that of a broker";
-                return Err(error_at(prefix.span(), why));
-            }
-            prefix => prefix.map(Spanned::into_inner),
-        };
+        if let Some(prefix) = &self.client_id_prefix {
+            klar_model::check_client_id_prefix(prefix.get_ref())
+                .map_err(|why| error_at(prefix.span(), why))?;
+        }
+        let client_id_prefix = self.client_id_prefix.take().map(Spanned::into_inner);
 
         let reads = match self.group.take() {
             Some(group) => ConsumerMode::Group(self.member(group)?),

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_model::{
     AclAction, AclBinding, AclOperation, AclPatternType, AclResourceType, AuthorizerSettings,
     ClusterSnapshot, Command, CommandOutcome, ConsumerMode, ConsumerPlan, Failure, FailureKind,
-    ReadFrom, SecurityCommand,
+    ReadFrom, SecurityCommand, check_client_id_prefix,
 };
 
 use super::file::{Lesson, LessonAcl, LessonAction, LessonRecord, LessonStep};
@@ -135,7 +135,7 @@ impl LessonAcls {
         match (action, self.reader) {
             (LessonAction::Read { user }, None) => {
                 self.in_flight = Some(AclStep::StartReader);
-                Some(as_user(user, start_reader(lesson)))
+                Some(start_reader(lesson, user))
             }
             (LessonAction::Read { .. }, Some(_)) => None,
             // The learner has skipped a task in the middle of a read.
@@ -161,7 +161,7 @@ impl LessonAcls {
         let Some(user) = &record.user else {
             return produce;
         };
-        let command = as_user(user, produce);
+        let command = produce.with_user(Some(user));
         self.attempts.remove(user);
         self.in_flight = Some(AclStep::Send(record));
         command
@@ -271,24 +271,21 @@ fn delete_acls(acls: Vec<AclBinding>) -> Command {
     Command::Security(Box::new(SecurityCommand::DeleteAcls { acls }))
 }
 
-fn as_user(user: &str, run: Command) -> Command {
-    Command::AsUser {
-        user: user.to_owned(),
-        run: Box::new(run),
-    }
-}
-
 /// The consumer has no group, so that only the topic's ACLs decide.
-fn start_reader(lesson: &Lesson) -> Command {
+fn start_reader(lesson: &Lesson, user: &str) -> Command {
     let reads = ConsumerMode::Standalone {
         topic: lesson.stage.topic.clone(),
         partition: None,
         from: ReadFrom::Earliest,
     };
-    Command::StartConsumer {
+    let start = Command::StartConsumer {
         plan: ConsumerPlan { reads, rate: 0.0 },
         members: 1,
-    }
+    };
+
+    // The views name a consumer without a group after its client id. Not every user's name can be part of one.
+    let prefix = check_client_id_prefix(user).is_ok().then_some(user);
+    start.with_client_id_prefix(prefix).with_user(Some(user))
 }
 
 fn is_denial(failure: &Failure) -> bool {

@@ -35,8 +35,8 @@ pub(super) struct OutputWriter<'a> {
 }
 
 impl OutputWriter<'_> {
-    pub fn log_consumer(&mut self, consumer: &ConsumerSnapshot, name: &str) {
-        let before = self.previous.consumer(consumer.id);
+    pub fn log_consumer(&mut self, consumer: &ConsumerSnapshot) {
+        let (before, name) = (self.previous.consumer(consumer.id), &consumer.client_id);
         if before.is_none() {
             self.push(OutputKind::Status, format!("{name} started"));
         }

@@ -98,7 +98,7 @@ impl<'a> AnyConsumer<'a> {
         }
     }
 
-    /// The command that starts another consumer like it.
+    /// The command that starts another consumer like it, as the same user.
     pub fn restart_command(self) -> Command {
         match self {
             AnyConsumer::Regular(own) => {
@@ -107,11 +107,14 @@ impl<'a> AnyConsumer<'a> {
                     isolation: own.isolation,
                 };
                 plan.start_with_poll_interval(1, own.max_poll_interval_ms)
+                    .with_client_id_prefix(own.client_id_prefix())
+                    .with_user(own.user.as_deref())
             }
             AnyConsumer::Share(own) => Command::share(ShareCommand::StartConsumers {
                 plan: own.plan.clone(),
                 members: 1,
-            }),
+            })
+            .with_user(own.user.as_deref()),
         }
     }
 

@@ -161,11 +161,32 @@ pub const RECORDS_SHOWN: usize = 24;
 /// How many bytes of each key and value a [`ConsumedRecord`] holds.
 pub const CONSUMED_BYTES: usize = 96;
 
+/// A consumer's client id is a prefix, a hyphen and its id.
+pub const DEFAULT_CLIENT_ID_PREFIX: &str = "klar-consumer";
+const MAX_CLIENT_ID_PREFIX_BYTES: usize = 255;
+
+pub fn check_client_id_prefix(prefix: &str) -> Result<(), String> {
+    if !(1..=MAX_CLIENT_ID_PREFIX_BYTES).contains(&prefix.len()) {
+        return Err(format!(
+            "client_id_prefix must have 1 to {MAX_CLIENT_ID_PREFIX_BYTES} bytes"
+        ));
+    }
+    if prefix.contains(char::is_control) || crate::is_broker_name(&format!("{prefix}-1")) {
+        return Err(
+            "client_id_prefix cannot have control characters or be that of a broker".into(),
+        );
+    }
+    Ok(())
+}
+
 /// One of klar's own consumers.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ConsumerSnapshot {
     pub id: u64,
     pub client_id: String,
+    /// The user as whom it reads. `None` is klar itself, to which ACLs and quotas do not apply.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
     pub plan: ConsumerPlan,
     #[serde(default)]
     pub isolation: crate::Isolation,
@@ -189,6 +210,15 @@ pub struct ConsumerSnapshot {
     /// The most recently processed records, newest first.
     pub newest: Arc<Vec<ConsumedRecord>>,
     pub last_error: Option<Failure>,
+}
+
+impl ConsumerSnapshot {
+    /// The prefix of its client id, unless that is the default.
+    #[doc(hidden)]
+    pub fn client_id_prefix(&self) -> Option<&str> {
+        let prefix = self.client_id.strip_suffix(&format!("-{}", self.id));
+        prefix.filter(|prefix| *prefix != DEFAULT_CLIENT_ID_PREFIX)
+    }
 }
 
 /// The lifecycle state of a consumer.

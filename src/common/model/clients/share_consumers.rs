@@ -157,6 +157,9 @@ impl Default for ShareConsumerPlan {
 pub struct ShareConsumerSnapshot {
     pub id: u64,
     pub client_id: String,
+    /// The user as whom it reads. `None` is klar itself, to which ACLs and quotas do not apply.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
     pub member_id: String,
     /// Its behaviour is the current one.
     pub plan: ShareConsumerPlan,

@@ -20,6 +20,16 @@ fn produce() -> Command {
     })
 }
 
+fn consume() -> Command {
+    let reads = ConsumerMode::Standalone {
+        topic: "t".into(),
+        partition: None,
+        from: ReadFrom::Earliest,
+    };
+    let plan = ConsumerPlan { reads, rate: 0.0 };
+    Command::StartConsumer { plan, members: 1 }
+}
+
 /// The authorizer denies everything to everybody but `User:root`.
 fn set_authorizer(cluster: &Cluster, is_on: bool) {
     let settings = is_on.then(|| AuthorizerSettings {
@@ -47,13 +57,7 @@ fn a_user_is_denied_while_the_authorizer_is_on() -> Result<(), ClusterError> {
     );
     cluster.run(as_user("root", produce()))?;
     cluster.run(produce())?;
-    let reads = ConsumerMode::Standalone {
-        topic: "t".into(),
-        partition: None,
-        from: ReadFrom::Earliest,
-    };
-    let plan = ConsumerPlan { reads, rate: 0.0 };
-    cluster.run(as_user("ben", Command::StartConsumer { plan, members: 1 }))?;
+    cluster.run(as_user("ben", consume()))?;
     let denied = cluster.wait_until("the denial", |now| {
         now.consumers.iter().any(|one| one.last_error.is_some())
     })?;
@@ -63,6 +67,8 @@ fn a_user_is_denied_while_the_authorizer_is_on() -> Result<(), ClusterError> {
         "User:ben may not read this topic"
     );
     assert_eq!(consumer.records, 0);
+    assert_eq!(consumer.client_id, "klar-consumer-1");
+    assert_eq!(consumer.user.as_deref(), Some("ben"));
     set_authorizer(&cluster, false);
     cluster.run(as_user("ben", produce()))?;
     let events = cluster.snapshot()?.events.clone();
@@ -70,6 +76,27 @@ fn a_user_is_denied_while_the_authorizer_is_on() -> Result<(), ClusterError> {
         .iter()
         .filter(|event| matches!(event.kind, EventKind::SecurityChanged { .. }));
     assert_eq!(changes.count(), 2);
+    Ok(())
+}
+
+#[test]
+fn a_client_id_prefix_must_be_valid_and_for_a_consumer() -> Result<(), ClusterError> {
+    let cluster = Cluster::with_brokers(1)?;
+    for (run, prefix, expected) in [
+        (consume(), "", "1 to 255 bytes"),
+        (consume(), "broker", "that of a broker"),
+        (produce(), "a", "takes no client id prefix"),
+        (
+            consume().with_client_id_prefix(Some("b")),
+            "a",
+            "takes no client id prefix",
+        ),
+    ] {
+        let command = as_user("ben", run.with_client_id_prefix(Some(prefix)));
+        assert_fails(&cluster, command, expected);
+    }
+
+    assert!(cluster.snapshot()?.consumers.is_empty());
     Ok(())
 }
 

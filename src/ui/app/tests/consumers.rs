@@ -66,6 +66,7 @@ fn consumer(snapshot: &ClusterSnapshot, id: u64, state: ConsumerState) -> Consum
         isolation: Default::default(),
         id,
         client_id: format!("klar-consumer-{id}"),
+        user: None,
         plan: plan(),
         state,
         since: Time::from_ms(NOW_MS - 4_200),

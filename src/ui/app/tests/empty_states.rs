@@ -115,6 +115,7 @@ fn idle(change: impl Fn(&mut ConsumerSnapshot) + 'static) -> Fixture {
             isolation: Default::default(),
             id: 1,
             client_id: "klar-consumer-1".into(),
+            user: None,
             plan: ConsumerPlan {
                 reads: ConsumerMode::Group(MemberPlan {
                     group: "billing".into(),

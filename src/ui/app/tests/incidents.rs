@@ -11,6 +11,7 @@ use klar_app::context::state::{SelectedItem, ThemeChoice, UiPreferences, UiState
 use klar_app::features::lessons::state::{ALL_LESSONS, find};
 use klar_lessons::Lesson;
 use klar_model::{BrokerState, Command, StartFrom};
+use klar_query::consumers::AnyConsumer;
 use klar_query::scenes::is_cluster_empty;
 use klar_source::SnapshotSource as _;
 use klar_testing::steady_settings;
@@ -228,6 +229,53 @@ fn an_application_opens_from_the_views_and_an_earlier_tick_stays() {
     }
 
     assert!(has_tick(&state(&mut live).preferences, "22"));
+    live.close();
+}
+
+#[test]
+fn a_job_has_the_same_client_id_in_the_inspector_and_in_traffic() {
+    let mut live = open(&find("28").unwrap());
+    live.wait_for_text("Your turn");
+    live.wait_until("the job's denial", |snapshot| {
+        snapshot
+            .security
+            .denials
+            .iter()
+            .any(|denial| denial.client_id == "payroll-1")
+    });
+
+    state(&mut live).select(SelectedItem::Application("klar-consumer:1".into()));
+    live.wait_for_text("payroll-1 started");
+    click(&mut live, "Show the inspector");
+    click(&mut live, "Show its requests");
+
+    assert_eq!(state(&mut live).location.view, ViewKey::Traffic);
+    live.wait_for_text("TOPIC_AUTHORIZATION_FAILED");
+    live.close();
+}
+
+#[test]
+fn a_job_that_is_started_again_is_still_denied_and_ends_with_the_incident() {
+    let mut live = open(&find("28").unwrap());
+    live.wait_for_text("Your turn");
+    live.wait_until("the job", |snapshot| snapshot.consumer(1).is_some());
+
+    let snapshot = live.source.latest();
+    live.send(AnyConsumer::Regular(&snapshot.consumers[0]).restart_command());
+    live.wait_until("the second denial", |snapshot| {
+        snapshot
+            .consumer(2)
+            .is_some_and(|job| job.last_error.is_some())
+    });
+    let job = live.source.latest().consumer(2).unwrap().clone();
+    assert_eq!((&*job.client_id, job.records), ("payroll-2", 0));
+
+    click(&mut live, "Start over");
+    live.wait_for_window("only the new run's job", |window| {
+        let text = screen_text(window);
+        ["payroll-1", "payroll-2", "payroll-3"].map(|id| text.contains(id)) == [false, false, true]
+    });
+    assert!(!live.source.latest().consumer(2).unwrap().state.is_alive());
     live.close();
 }
 

@@ -1,7 +1,8 @@
 //! Finds and stops klar's own clients that were started during a lesson.
 
 use klar_model::{
-    ClusterSnapshot, Command, ConsumerSnapshot, ProducerSnapshot, ShareConsumerSnapshot,
+    ClusterSnapshot, Command, ConsumerMode, ConsumerSnapshot, ProducerSnapshot,
+    ShareConsumerSnapshot,
 };
 
 use super::{LessonRun, MAX_UNDO_COMMANDS, SendCommand};
@@ -25,14 +26,35 @@ impl LessonRun {
         snapshot: &'a ClusterSnapshot,
         group: &str,
     ) -> Vec<&'a ConsumerSnapshot> {
-        let last_before = self.first.consumers.iter().map(|one| one.id).max();
-        let new = snapshot
+        let mut consumers = self.new_consumers(snapshot);
+        consumers.retain(|consumer| consumer.plan.group() == Some(group));
+        consumers
+    }
+
+    /// The consumers that were started during the lesson to read the stage's topic as a user, oldest first.
+    pub fn user_consumers<'a>(&self, snapshot: &'a ClusterSnapshot) -> Vec<&'a ConsumerSnapshot> {
+        let mut consumers = self.new_consumers(snapshot);
+        consumers.retain(|consumer| match &consumer.plan.reads {
+            ConsumerMode::Standalone { topic, .. } => {
+                consumer.user.is_some() && *topic == self.lesson.stage.topic
+            }
+            ConsumerMode::Group(_) => false,
+        });
+        consumers
+    }
+
+    fn new_consumers<'a>(&self, snapshot: &'a ClusterSnapshot) -> Vec<&'a ConsumerSnapshot> {
+        let last_before = self
+            .first
             .consumers
             .iter()
-            .filter(|one| Some(one.id) > last_before);
-        let mut found: Vec<_> = new.filter(|one| one.plan.group() == Some(group)).collect();
-        found.sort_by_key(|one| one.id);
-        found
+            .map(|consumer| consumer.id)
+            .max();
+
+        let mut consumers = Vec::from_iter(&snapshot.consumers);
+        consumers.retain(|consumer| Some(consumer.id) > last_before);
+        consumers.sort_by_key(|consumer| consumer.id);
+        consumers
     }
 
     /// The share consumers of a group that were started during the lesson, oldest first.
@@ -75,6 +97,7 @@ impl LessonRun {
             .names
             .iter()
             .flat_map(|group| self.consumers(now, group))
+            .chain(self.user_consumers(now))
             .find(|one| {
                 can_stop(one.state) && !own.is_some_and(|made| made.consumers.contains(&one.id))
             });

@@ -20,8 +20,6 @@ pub struct ApplicationState {
     /// The choices at the last restart.
     pub applied: Vec<usize>,
     pub output: Vec<OutputLine>,
-    /// The ids of the listed consumers that have read as its user.
-    jobs: Vec<u64>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -61,21 +59,15 @@ impl LessonRun {
         snapshot: &'a ClusterSnapshot,
     ) -> Vec<&'a ConsumerSnapshot> {
         let IncidentApplication { name, kind, .. } = &self.lesson.applications[index];
-        let is_job = |consumer: &&ConsumerSnapshot| {
-            self.application_state(index).jobs.contains(&consumer.id)
-        };
         match kind {
             ApplicationKind::Consumer => self.consumers(snapshot, name),
-            ApplicationKind::UserJob => snapshot.consumers.iter().filter(is_job).collect(),
+            ApplicationKind::UserJob => {
+                let mut consumers = self.user_consumers(snapshot);
+                consumers.retain(|consumer| consumer.user.as_ref() == Some(name));
+                consumers
+            }
             ApplicationKind::Producer => Vec::new(),
         }
-    }
-
-    /// The application for which this consumer has read as a user.
-    pub fn job_name(&self, consumer: u64) -> Option<&str> {
-        let mut states = self.incident.applications.iter();
-        let index = states.position(|state| state.jobs.contains(&consumer))?;
-        Some(&self.lesson.applications[index].name)
     }
 
     /// The producer that played an application last.
@@ -127,22 +119,6 @@ impl LessonRun {
     /// Call this before `now` becomes the latest snapshot.
     pub(super) fn log_output(&mut self, now: &ClusterSnapshot) {
         for index in 0..self.lesson.applications.len() {
-            let name = &self.lesson.applications[index].name;
-            let jobs = &mut self.incident.applications[index].jobs;
-            jobs.retain(|id| now.consumer(*id).is_some());
-            if matches!(self.pending_actions.front(), Some(LessonAction::Read { user }) if user == name)
-            {
-                let standalone = now
-                    .consumers
-                    .iter()
-                    .filter(|own| own.plan.group().is_none());
-                jobs.extend(
-                    standalone
-                        .map(|own| own.id)
-                        .filter(|id| self.latest.consumer(*id).is_none()),
-                );
-            }
-
             let consumers = self.application_consumers(index, now);
             let producer = self.application_producer(index, now);
             let mut writer = OutputWriter {
@@ -152,10 +128,7 @@ impl LessonRun {
             };
 
             for consumer in consumers {
-                writer.log_consumer(
-                    consumer,
-                    consumer.plan.group().map_or(name, |_| &consumer.client_id),
-                );
+                writer.log_consumer(consumer);
             }
             if let Some(producer) = producer {
                 writer.log_producer(producer);

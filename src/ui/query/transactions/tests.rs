@@ -147,6 +147,7 @@ fn consumer(isolation: Isolation) -> ConsumerSnapshot {
     ConsumerSnapshot {
         id: 1,
         client_id: "ledger-1".into(),
+        user: None,
         plan: ConsumerPlan {
             reads: ConsumerMode::Standalone {
                 topic: "payments".into(),

@@ -13,9 +13,9 @@ use std::collections::{BTreeMap, VecDeque};
 use klar_base::ids::Time;
 use klar_client::{BrokerAddress, ClientConfig, ClientMachine};
 use klar_model::{
-    AcknowledgeType, CommandId, CommandSuccess, ConsumerMode, ConsumerPlan, ConsumerState, Failure,
-    FailureKind, MAX_ENDED_CONSUMERS, MAX_RUNNING_CONSUMERS, ShareBehaviour, ShareConsumerPlan,
-    one_line,
+    AcknowledgeType, CommandId, CommandSuccess, ConsumerMode, ConsumerPlan, ConsumerState,
+    DEFAULT_CLIENT_ID_PREFIX, Failure, FailureKind, MAX_ENDED_CONSUMERS, MAX_RUNNING_CONSUMERS,
+    ShareBehaviour, ShareConsumerPlan, one_line,
 };
 use klar_start_file::StartConsumers;
 use own_consumer::{OwnConsumer, OwnConsumerSnapshot, OwnConsumerSnapshots};
@@ -27,8 +27,6 @@ use super::connections::OwnClientId;
 use super::connections::client_config;
 use crate::brokers::member::BrokerView;
 use crate::command_result::CommandResult;
-
-pub const DEFAULT_CLIENT_ID_PREFIX: &str = "klar-consumer";
 
 /// All of klar's own consumers.
 pub struct RunningConsumers {

@@ -268,6 +268,7 @@ impl ShareWorker {
         ShareConsumerSnapshot {
             id: self.number,
             client_id: self.client_id.clone(),
+            user: self.user.clone(),
             member_id: self.consumer.member_id().to_owned(),
             plan: self.plan.clone(),
             state: self.state,

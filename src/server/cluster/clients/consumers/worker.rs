@@ -180,6 +180,7 @@ impl ConsumerWorker {
             max_poll_interval_ms: self.max_poll_interval_ms,
             id: self.number,
             client_id: self.client_id.clone(),
+            user: self.user.clone(),
             plan: self.plan.clone(),
             state: self.state,
             since: self.since,

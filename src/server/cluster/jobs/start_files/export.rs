@@ -22,7 +22,6 @@ use klar_start_file::{
 use super::read_records::{RecordsByPartition, read_spans, spans};
 use super::security;
 use super::share_groups::running_share_consumers;
-use crate::clients::consumers::DEFAULT_CLIENT_ID_PREFIX;
 use crate::jobs::JobContext;
 use crate::listeners::SETTINGS;
 
@@ -354,10 +353,7 @@ fn producers(snapshot: &ClusterSnapshot) -> Vec<StartProducer> {
 fn consumers(snapshot: &ClusterSnapshot) -> Vec<StartConsumers> {
     let mut all: Vec<StartConsumers> = Vec::new();
     for consumer in snapshot.consumers.iter().filter(|c| c.state.is_alive()) {
-        let prefix = consumer
-            .client_id
-            .strip_suffix(&format!("-{}", consumer.id));
-        let prefix = prefix.filter(|prefix| *prefix != DEFAULT_CLIENT_ID_PREFIX);
+        let prefix = consumer.client_id_prefix();
         let is_alike = |other: &&mut StartConsumers| {
             other.plan == consumer.plan
                 && other.client_id_prefix.as_deref() == prefix

@@ -82,6 +82,7 @@ fn an_own_consumer_that_stopped_at_a_denial_is_blocked_until_it_is_allowed() {
     snapshot.consumers.push(ConsumerSnapshot {
         id: 1,
         client_id: "job".into(),
+        user: None,
         plan: ConsumerPlan { reads, rate: 0.0 },
         isolation: Isolation::default(),
         state: ConsumerState::Stopped,

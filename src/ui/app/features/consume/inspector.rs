@@ -26,6 +26,9 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: u64) {
         facts.text("State", state_label(consumer.state));
         facts.mono("Since", &since);
         facts.text("Reads", &consumer.plan.subject());
+        if let Some(user) = &consumer.user {
+            facts.text("User", user);
+        }
         add_membership_facts(facts, consumer);
         add_partition_facts(facts, consumer);
         let processed = format::pluralize(consumer.records, "record");

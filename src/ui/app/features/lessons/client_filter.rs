@@ -3,11 +3,11 @@
 //! The cluster lists its own clients after they have ended, so that users can read their results. Those of a lesson
 //! refer to topics that no longer exist, or to the next lesson's topics of the same name.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use klar_lessons::{LessonPhase, LessonRun};
-use klar_model::{ClusterSnapshot, ConsumerSnapshot};
+use klar_model::ClusterSnapshot;
 use klar_query::consumers::AnyConsumer;
 use klar_query::internal_topics::changed_copy;
 
@@ -22,8 +22,6 @@ enum OwnClientId {
 pub struct LessonClientFilter {
     started: BTreeSet<OwnClientId>,
     hidden: BTreeSet<OwnClientId>,
-    /// The story's name for each client id of an incident's job, which has no group to be named after.
-    job_names: BTreeMap<String, String>,
     /// The last snapshot and its filtered copy.
     snapshot: Option<(Arc<ClusterSnapshot>, Arc<ClusterSnapshot>)>,
 }
@@ -46,6 +44,9 @@ impl LessonClientFilter {
             current.extend(made.producers.iter().copied().map(Producer));
             current.extend(made.consumers.iter().copied().map(Consumer));
         }
+        let user_consumers = run.iter().flat_map(|run| run.user_consumers(&snapshot));
+        current.extend(user_consumers.map(|consumer| Consumer(consumer.id)));
+
         // A restarted application would be drawn twice.
         if run.is_some_and(|run| !run.lesson().applications.is_empty()) {
             for old in &snapshot.producers {
@@ -55,6 +56,7 @@ impl LessonClientFilter {
                 }
             }
         }
+
         // A lesson that is being left needs its stopped consumers to recognise the dead members of its groups.
         let is_leaving = run.is_some_and(|run| run.phase() == LessonPhase::Leaving);
         let producers = snapshot
@@ -72,15 +74,12 @@ impl LessonClientFilter {
                 started.insert(id);
             }
         }
-        let job = |own: &ConsumerSnapshot| {
-            Some((own.client_id.clone(), run?.job_name(own.id)?.to_owned()))
-        };
-        let job_names = BTreeMap::from_iter(snapshot.consumers.iter().filter_map(job));
-        if hidden != self.hidden || job_names != self.job_names {
+
+        if hidden != self.hidden {
             self.snapshot = None;
         }
-        (self.started, self.hidden, self.job_names) = (started, hidden, job_names);
-        if self.hidden.is_empty() && self.job_names.is_empty() {
+        (self.started, self.hidden) = (started, hidden);
+        if self.hidden.is_empty() {
             return snapshot;
         }
         self.filtered(&snapshot)
@@ -90,27 +89,20 @@ impl LessonClientFilter {
         use OwnClientId::{Consumer, Producer};
         let is_shown = |id| !self.hidden.contains(&id);
         changed_copy(&mut self.snapshot, snapshot, |copy| {
-            let connections = copy.connections.iter_mut().chain(&mut copy.gone);
-            let ids = connections
-                .filter(|connection| connection.own)
-                .map(|own| &mut own.client_id);
-            let denials = Arc::make_mut(&mut Arc::make_mut(&mut copy.security).denials).iter_mut();
-            let ids = ids.chain(denials.map(|denial| &mut denial.client_id));
-            for id in ids.chain(copy.consumers.iter_mut().map(|own| &mut own.client_id)) {
-                if let Some(name) = self.job_names.get(id) {
-                    id.clone_from(name);
-                }
-            }
-
-            for hidden in snapshot
+            // A closed connection without its client would be drawn as another application.
+            let producers = snapshot
                 .producers
                 .iter()
-                .filter(|producer| !is_shown(Producer(producer.id)))
-            {
-                let client_id = hidden.client_id();
+                .map(|producer| (Producer(producer.id), producer.client_id()));
+            let consumers = snapshot
+                .consumers
+                .iter()
+                .map(|consumer| (Consumer(consumer.id), consumer.client_id.clone()));
+            for (_, client_id) in producers.chain(consumers).filter(|(id, _)| !is_shown(*id)) {
                 copy.gone
                     .retain(|closed| !closed.own || closed.client_id != client_id);
             }
+
             copy.producers.retain(|one| is_shown(Producer(one.id)));
             copy.consumers.retain(|one| is_shown(Consumer(one.id)));
             copy.share_consumers

@@ -68,27 +68,29 @@ pub(super) fn follow_selection(view: &mut ViewContext<'_>, run: &LessonRun) {
 
 fn selected_name(view: &ViewContext<'_>) -> Option<String> {
     let producer_name = |id: &u64| Some(view.snapshot.producer(*id)?.plan.name.clone());
+    let consumer_name = |id: &u64| {
+        let consumer = view.snapshot.consumer(*id)?;
+        Some(
+            consumer
+                .plan
+                .group()
+                .or(consumer.user.as_deref())?
+                .to_owned(),
+        )
+    };
+
     match &view.state.location.selection {
         // A group's page is about what the coordinator knows.
         SelectedItem::Group(_) if view.state.location.view == ViewKey::Groups => None,
         SelectedItem::Group(group) | SelectedItem::Member(group, _) => Some(group.clone()),
         SelectedItem::Producer(id) => producer_name(id),
-        SelectedItem::Consumer(id) => {
-            let consumer = view.snapshot.consumer(*id)?;
-            Some(
-                consumer
-                    .plan
-                    .group()
-                    .unwrap_or(&consumer.client_id)
-                    .to_owned(),
-            )
-        }
+        SelectedItem::Consumer(id) => consumer_name(id),
         SelectedItem::Application(id) => {
             let graph = view.flow();
             let node = &graph.applications[graph.application_index(id)?];
-            node.own_producers
-                .first()
-                .map_or(Some(node.name.clone()), producer_name)
+            let producer = node.own_producers.first().and_then(producer_name);
+            let consumer = node.own_consumers.first().and_then(consumer_name);
+            producer.or(consumer).or_else(|| Some(node.name.clone()))
         }
         _ => None,
     }

@@ -288,6 +288,7 @@ fn consumer(id: u64, behaviour: ShareBehaviour, holds: i64) -> ShareConsumerSnap
     ShareConsumerSnapshot {
         id,
         client_id: format!("klar-consumer-{id}"),
+        user: None,
         member_id: format!("own-{id}"),
         plan: plan(behaviour),
         state: ConsumerState::Running,
