@@ -679,6 +679,9 @@ impl ProducerSnapshot {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ProducerSnapshot {
     pub id: u64,
+    /// The user as whom it writes. `None` is klar itself, to which ACLs and quotas do not apply.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
     pub plan: ProducerPlan,
     pub running: bool,
     pub sent: u64,

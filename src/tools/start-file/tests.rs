@@ -227,6 +227,7 @@ fn a_producer_that_has_sent_everything_starts_again_once_that_was_removed() {
             subjects: None,
             transactional: None,
             id: 7,
+            user: None,
             plan: file.producers[0].plan.clone(),
             running: false,
             sent: 3,

@@ -101,6 +101,26 @@ fn a_client_id_prefix_must_be_valid_and_for_a_consumer() -> Result<(), ClusterEr
 }
 
 #[test]
+fn an_export_warns_that_its_clients_lose_their_user() -> Result<(), ClusterError> {
+    let cluster = Cluster::with_brokers(1)?;
+    cluster.run(produce())?;
+    cluster.run(as_user("ben", consume()))?;
+    cluster.wait_until("the consumer", |now| !now.consumers.is_empty())?;
+
+    let export = cluster.run(Command::ExportStart {
+        file: None,
+        records: 0,
+        replace: false,
+    })?;
+    let text = export.text.unwrap();
+    assert!(
+        text.contains("User:ben will start without a user"),
+        "{text}"
+    );
+    Ok(())
+}
+
+#[test]
 fn paused_and_restarted_brokers_get_the_authorizer() -> Result<(), ClusterError> {
     let cluster = Cluster::with_brokers(1)?;
     let broker = klar_base::ids::BrokerId(1);

@@ -64,6 +64,7 @@ fn producer(acks: Acks) -> ProducerSnapshot {
         subjects: None,
         transactional: None,
         id: 1,
+        user: None,
         plan,
         running: true,
         sent: 0,

@@ -26,6 +26,7 @@ fn producer() -> ProducerSnapshot {
     ProducerSnapshot {
         subjects: None,
         id: 3,
+        user: None,
         plan: ProducerPlan {
             name: "shop-3".into(),
             topic: "orders".into(),

@@ -259,6 +259,7 @@ fn counting_down(state: BrokerState) -> Fixture {
         snapshot.producers = vec![ProducerSnapshot {
             subjects: None,
             id: 1,
+            user: None,
             plan: orders_gen(),
             running: true,
             sent: 103,

@@ -72,6 +72,7 @@ fn producer(snapshot: &ClusterSnapshot, id: u64, name: &str) -> ProducerSnapshot
         subjects: None,
         transactional: None,
         id,
+        user: None,
         plan: ProducerPlan {
             name: name.into(),
             topic: "cars".into(),

@@ -501,6 +501,7 @@ pub fn failing_producer() -> ProducerSnapshot {
         subjects: None,
         transactional: None,
         id: 1,
+        user: None,
         plan: ProducerPlan {
             name: "orders-gen".into(),
             topic: "orders".into(),

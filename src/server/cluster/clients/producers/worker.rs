@@ -288,6 +288,7 @@ impl ProducerWorker {
                 .as_ref()
                 .map(ProducerTransactions::snapshot),
             id: self.number,
+            user: self.user.clone(),
             plan: self.plan.clone(),
             running: !self.is_finished(),
             sent: self.sent,

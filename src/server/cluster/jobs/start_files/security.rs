@@ -2,6 +2,8 @@
 //!
 //! Each command succeeds only once the brokers have applied it, so the steps that follow can rely on it.
 
+use std::collections::BTreeSet;
+
 use klar_model::amounts::pluralize;
 use klar_model::{
     AclBinding, AuthorizerSettings, ClusterSnapshot, Command, QuotaEntity, SaslUser,
@@ -228,6 +230,27 @@ pub fn exported(security: &SecuritySnapshot) -> StartSecurity {
     }
 }
 
+/// The users of klar's own running clients. A start file has no key for them.
+fn acting_users(snapshot: &ClusterSnapshot) -> BTreeSet<&str> {
+    let producers = snapshot
+        .producers
+        .iter()
+        .map(|own| (own.running, &own.user));
+    let consumers = snapshot
+        .consumers
+        .iter()
+        .map(|own| (own.state.is_alive(), &own.user));
+    let share_consumers = snapshot
+        .share_consumers
+        .iter()
+        .map(|own| (own.state.is_alive(), &own.user));
+
+    let clients = producers.chain(consumers).chain(share_consumers);
+    clients
+        .filter_map(|(is_running, user)| user.as_deref().filter(|_| is_running))
+        .collect()
+}
+
 /// Comment lines about what an export leaves out.
 pub fn export_comments(snapshot: &ClusterSnapshot) -> String {
     let mut comments = String::new();
@@ -237,6 +260,14 @@ pub fn export_comments(snapshot: &ClusterSnapshot) -> String {
         comments +=
             &format!("# Passwords cannot be exported. Add a [[user]] for each of: {users}\n");
     }
+
+    for user in acting_users(snapshot) {
+        let user = one_line(user);
+        comments += &format!(
+            "# The clients that run as User:{user} will start without a user, so ACLs and quotas will not apply to them.\n"
+        );
+    }
+
     let security = &snapshot.security;
     if security.authorizer.is_none() && !security.acls.is_empty() {
         let acls = pluralize(security.acls.len() as u64, "ACL");
