@@ -200,6 +200,7 @@ pub enum LessonMetric {
     LastStableOffset,
     /// The records that a partition's leader has, but consumers cannot read yet.
     AboveHighWatermark,
+    LeaderEpoch,
     /// The broker that is the active controller.
     Controller,
     /// Like `Error`, as the number in the response.

@@ -110,8 +110,8 @@ impl<'a> SnapshotPair<'a> {
             Denials => number(self.denials(subject)),
             DenyAcls => number(self.deny_acls(subject)),
             AllowEveryone => self.allow_everyone(),
-            CommittedOffset | PartitionLag | LastStableOffset | AboveHighWatermark | Controller
-            | ErrorCode | Setting | FieldDefault | DeniedUser => {
+            CommittedOffset | PartitionLag | LastStableOffset | AboveHighWatermark
+            | LeaderEpoch | Controller | ErrorCode | Setting | FieldDefault | DeniedUser => {
                 self.measure_view_value(metric, subject)
             }
             Consumers | NewConsumers | SlowConsumers | CommittingConsumers

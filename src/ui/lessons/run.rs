@@ -192,6 +192,12 @@ impl LessonRun {
             runs(was) && !is_back && !self.changes.wants_down(broker.id)
         };
         let needs_brokers = match self.phase {
+            // The learner can look at the views as they are, also after killing a broker there.
+            LessonPhase::Preparing
+                if self.step().find.is_some() && self.step().measure.is_empty() =>
+            {
+                false
+            }
             LessonPhase::Preparing => self.pending_actions.is_empty(),
             // During a task, the learner may take brokers down.
             LessonPhase::Asking => !self.step().is_task(),

@@ -131,7 +131,7 @@ fn the_views_that_an_incident_needs_are_introduced_before_it() {
 
     for lesson in lessons() {
         for step in lesson.steps.iter().filter(|step| step.find.is_some()) {
-            introduced += &format!("{} {} {}", step.intro, step.task, step.explanation);
+            introduced += &step.task;
         }
 
         let hints = lesson.steps[0].hints.concat();

@@ -19,6 +19,7 @@ impl<'a> SnapshotPair<'a> {
             PartitionLag => number(self.group_lag(of)?.lag()?),
             LastStableOffset => number(partition()?.last_stable.0),
             AboveHighWatermark => number(partition()?.log_end - partition()?.high_watermark),
+            LeaderEpoch => number(partition()?.leader_epoch.0),
             Controller => number(self.now.controller?.0),
             ErrorCode => {
                 let name = last_produce_error(self.now, self.producer(of)?)?;
