@@ -279,7 +279,7 @@ impl App {
             .features
             .get::<LessonController>()
             .active()
-            .map(|active| &active.run);
+            .map(|active| &*active.run);
         self.lesson_clients.apply(snapshot, run)
     }
 

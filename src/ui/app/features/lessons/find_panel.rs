@@ -2,6 +2,8 @@
 //!
 //! It is not in the side panel, because the learner needs the inspector and the reader there.
 
+use std::sync::Arc;
+
 use egui::{Align, Frame, Key, Layout, Margin, Panel, Ui, vec2};
 use klar_lessons::{LessonPhase, LessonRun};
 use klar_widgets as widgets;
@@ -64,7 +66,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         return;
     };
     let theme = ColorTheme::of(ui);
-    let (run, phase) = (active.run.clone(), active.shown_phase);
+    let (run, phase) = (Arc::clone(&active.run), active.shown_phase);
     let has_code = panel::is_code_step(active) && run.lesson().code.programs().next().is_some();
 
     let mut columns = match phase {

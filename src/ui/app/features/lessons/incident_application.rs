@@ -26,7 +26,9 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, run: &LessonRun, index: usi
         ui.spacing_mut().item_spacing.y = space::XS / 2.0;
         for (nth, setting) in application.settings.iter().enumerate() {
             let chosen = draw_setting(ui, setting, state.chosen[nth]);
-            if let Some(run) = view.state.features.get_mut::<LessonController>().run_mut() {
+            if chosen != state.chosen[nth]
+                && let Some(run) = view.state.features.get_mut::<LessonController>().run_mut()
+            {
                 run.choose_setting(index, nth, chosen);
             }
         }
@@ -119,17 +121,18 @@ fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, run: &LessonRun, index:
         );
     }
 
+    if !stops && !starts {
+        return;
+    }
     let Some(run) = view.state.features.get_mut::<LessonController>().run_mut() else {
         return;
     };
     let change = if stops {
         run.stop_application(index);
         "Stop"
-    } else if starts {
+    } else {
         run.restart_application(index);
         start
-    } else {
-        return;
     };
     view.state.features.get_mut::<IncidentState>().last_change =
         Some(format!("{change} `{}`", application.name));

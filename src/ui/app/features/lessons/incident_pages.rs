@@ -2,6 +2,8 @@
 //!
 //! A page stays until the selection changes, so that it outlasts the clients which a restart replaces.
 
+use std::sync::Arc;
+
 use egui::{Align, Key, Layout, ScrollArea, Ui};
 use klar_base::ids::murmur2;
 use klar_lessons::LessonRun;
@@ -101,7 +103,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let (Some(page), Some(active)) = (page, view.state.open_incident()) else {
         return;
     };
-    let run = active.run.clone();
+    let run = Arc::clone(&active.run);
     let title = match page {
         IncidentPage::Application(index) => run.lesson().applications[index].name.as_str(),
         IncidentPage::Cause => "What was the cause?",

@@ -1,6 +1,8 @@
 //! The panel above the ordinary views during an incident: the complaint, a hint, the verdict on a repair, and in the end
 //! the cause.
 
+use std::sync::Arc;
+
 use egui::{
     Align, Button, Color32, Frame, Layout, Margin, Panel, Popup, Rect, Role, ScrollArea, Ui,
     UiBuilder, WidgetInfo, vec2,
@@ -44,7 +46,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let Some(active) = view.state.open_incident() else {
         return;
     };
-    let (theme, run) = (ColorTheme::of(ui), active.run.clone());
+    let (theme, run) = (ColorTheme::of(ui), Arc::clone(&active.run));
     let is_solved = active.shown_phase == LessonPhase::Answered;
     incident_pages::follow_selection(view, &run);
 

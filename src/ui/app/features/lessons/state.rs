@@ -95,7 +95,8 @@ pub fn place_in_chapter(lesson: &Arc<Lesson>) -> Option<String> {
 /// A lesson that has started.
 #[derive(Debug, Clone)]
 pub struct ActiveLesson {
-    pub run: LessonRun,
+    /// Panels share it while they draw, because they also change the rest of the state.
+    pub run: Arc<LessonRun>,
     /// The phase that the panel shows. A change within a second of a click is delayed, so that nothing moves under the
     /// pointer.
     pub shown_phase: LessonPhase,
@@ -147,7 +148,7 @@ impl ActiveLesson {
     fn begin(lesson: Arc<Lesson>, snapshot: &Arc<ClusterSnapshot>) -> ActiveLesson {
         ActiveLesson {
             form: lesson.steps[0].form.clone().unwrap_or_default(),
-            run: LessonRun::begin(lesson, snapshot),
+            run: Arc::new(LessonRun::begin(lesson, snapshot)),
             shown_phase: LessonPhase::Preparing,
             memory: StageMemory::default(),
             earlier_steps: Vec::new(),
@@ -188,6 +189,10 @@ impl ActiveLesson {
         }
     }
 
+    fn run_mut(&mut self) -> &mut LessonRun {
+        Arc::make_mut(&mut self.run)
+    }
+
     /// Passes input to the run. The shown phase changes at once, because by the next frame the run may be further than
     /// the panel may show.
     fn handle_input(&mut self, input: LessonInput) {
@@ -195,16 +200,22 @@ impl ActiveLesson {
         match input {
             LessonInput::Back => return self.steps_back = steps_back + 1,
             LessonInput::Continue if steps_back > 0 => return self.steps_back = steps_back - 1,
-            LessonInput::Guess(nth) => self.run.guess(self.transcript().guess_order()[nth]),
-            LessonInput::Press(nth, clicked) => return self.run.press(nth, clicked),
-            LessonInput::SendRecord => return self.run.send_record(self.form.clone()),
+            LessonInput::Guess(nth) => {
+                let guess = self.transcript().guess_order()[nth];
+                self.run_mut().guess(guess);
+            }
+            LessonInput::Press(nth, clicked) => return self.run_mut().press(nth, clicked),
+            LessonInput::SendRecord => {
+                let record = self.form.clone();
+                return self.run_mut().send_record(record);
+            }
             LessonInput::Continue | LessonInput::Skip => {
                 self.earlier_steps.push(self.transcript());
-                self.run.next_step();
+                self.run_mut().next_step();
             }
-            LessonInput::TryAgain => return self.run.try_again(),
-            LessonInput::StartOver => self.run.start_over(),
-            LessonInput::Leave => self.run.leave(),
+            LessonInput::TryAgain => return self.run_mut().try_again(),
+            LessonInput::StartOver => self.run_mut().start_over(),
+            LessonInput::Leave => self.run_mut().leave(),
             LessonInput::StartAnyway | LessonInput::StartElsewhere => return,
             LessonInput::DeleteAndStart => return,
         }
@@ -219,7 +230,7 @@ impl ActiveLesson {
         send: SendCommand<'_>,
     ) {
         let was_leaving = self.is_leaving();
-        self.run.advance(snapshot, send);
+        self.run_mut().advance(snapshot, send);
         let phase = self.run.phase();
         let is_idle = matches!(
             phase,
@@ -269,7 +280,7 @@ impl LessonController {
     }
 
     pub(super) fn run_mut(&mut self) -> Option<&mut LessonRun> {
-        self.active.as_mut().map(|active| &mut active.run)
+        self.active.as_mut().map(ActiveLesson::run_mut)
     }
 
     /// The lesson that starts once it has no obstacle.
@@ -284,7 +295,7 @@ impl LessonController {
 
     /// Checks whether the lesson waits for something that cannot happen.
     fn find_stall(&self, snapshot: &ClusterSnapshot) -> Option<LessonStall> {
-        let run = self.active.as_ref().map(|active| &active.run);
+        let run = self.active.as_ref().map(|active| &*active.run);
         let missing = run.and_then(LessonRun::missing_broker);
         let waits = match (run, &self.pending) {
             (Some(run), _) => {
@@ -438,7 +449,7 @@ impl UiState {
             if Arc::ptr_eq(active.run.lesson(), lesson) && !active.is_leaving() {
                 return;
             }
-            active.run.leave();
+            active.run_mut().leave();
         }
         self.features.get_mut::<LessonController>().pending =
             Some(PendingLesson::new(Arc::clone(lesson)));
@@ -513,7 +524,7 @@ impl UiState {
             if client_took_topic(&active.run, snapshot) {
                 leftovers.topics.remove(&active.run.lesson().stage.topic);
                 lessons.pending = Some(PendingLesson::new(Arc::clone(active.run.lesson())));
-                active.run.leave();
+                active.run_mut().leave();
             }
             active.observe(snapshot, is_guarded, send);
             if active.is_leaving() {
