@@ -298,7 +298,7 @@ impl<'a> GroupReading<'a> {
             FallingBehind => {
                 let behind =
                     explanations::falling_behind(list, self.group, worst, waiting(verdicts));
-                let title = format!("Falls behind in partition {}", worst.lag.partition);
+                let title = format!("Lag grows in partition {}", worst.lag.partition);
                 let slow = StepReport::new(MoveOn, Slow, &title, detail);
                 list.push(
                     StepReport {

@@ -466,7 +466,9 @@ fn draw_last_result(ui: &mut Ui, view: &mut ViewContext<'_>) {
                 consumers.any(|one| one.id() == *id && one.state().is_alive())
             };
             if done.consumers.iter().all(alive) {
-                widgets::paragraph(ui, &done.sentence);
+                // The outcome's sentence says that they are joining, which is true only for a moment.
+                let started = format::pluralize(done.consumers.len() as u64, "consumer");
+                widgets::paragraph(ui, &format!("Started {started}."));
             }
         }
         Some(Some(Err(failure))) => {

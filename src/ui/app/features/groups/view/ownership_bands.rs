@@ -1,7 +1,7 @@
 //! Partition ownership over time: one band per partition, running left to right like the timeline, hatched where it had
 //! no owner. Marks show the group's rebalances. The resolution is the window's sampling interval, about a second.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use egui::{
     Align2, Color32, CornerRadius, Painter, Rect, Role, ScrollArea, Sense, Shape, Stroke, Ui,
@@ -10,7 +10,7 @@ use egui::{
 use klar_base::ids::{PartitionIndex, Time};
 use klar_model::{ClusterSnapshot, GroupSnapshot};
 use klar_query::format;
-use klar_query::groups::{member_id_suffix, member_names};
+use klar_query::groups::{distinct_member_names, member_id_suffix, member_names};
 use klar_query::history::{OwnershipSpan, RebalanceRecord};
 use klar_widgets::theme::{self, ColorTheme, group, radius, size, space};
 use klar_widgets::{PARTITION_SUFFIX, elided, name_column_width, small, small_term};
@@ -58,19 +58,16 @@ impl MemberStyles {
         let shown = member_names(group);
         let ids = group.members.iter().map(|member| member.id.clone());
         let mut names: BTreeMap<String, String> = ids.zip(shown).collect();
-        for member_id in owned.filter_map(|one| one.member.as_ref()) {
-            if !names.contains_key(member_id) {
-                // A member id begins with the client id.
-                let client = member_id
-                    .get(..member_id.len().saturating_sub(37))
-                    .unwrap_or("");
-                let name = match client {
-                    "" => format!("…{}", member_id_suffix(member_id)),
-                    client => client.to_owned(),
-                };
-                names.insert(member_id.clone(), format!("{name} (left)"));
-            }
-        }
+
+        let owners = owned.filter_map(|span| span.member.as_deref());
+        let departed: BTreeSet<_> = owners.filter(|id| !names.contains_key(*id)).collect();
+        names.extend(
+            departed
+                .iter()
+                .map(|id| (*id).to_owned())
+                .zip(departed_names(&departed)),
+        );
+
         let colors = names.keys().cloned().zip(theme.keys.into_iter().cycle());
         MemberStyles {
             colors: colors.collect(),
@@ -81,6 +78,26 @@ impl MemberStyles {
     fn name(&self, id: &str) -> &str {
         self.names.get(id).map_or("", String::as_str)
     }
+}
+
+/// Names members that have left, of which only the ids are known.
+fn departed_names(member_ids: &BTreeSet<&str>) -> Vec<String> {
+    /// A classic member id is the client id, followed by a hyphen and a UUID.
+    const SUFFIX_BYTES: usize = 37;
+
+    let clients = member_ids.iter().map(|id| {
+        (
+            id.get(..id.len().saturating_sub(SUFFIX_BYTES))
+                .unwrap_or(""),
+            *id,
+        )
+    });
+    let names = distinct_member_names(clients.clone());
+    let labels = clients.zip(names).map(|((client, id), name)| match client {
+        "" => format!("…{} (left)", member_id_suffix(id)),
+        _ => format!("{name} (left)"),
+    });
+    labels.collect()
 }
 
 /// Draws the bands, at most `height` points high.
@@ -295,4 +312,28 @@ fn draw_legend(ui: &mut Ui, theme: &ColorTheme, members: &MemberStyles) {
         small_term(ui, "rebalance");
     });
     ui.add_space(space::XS);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn departed_members_with_one_client_id_have_distinct_names() {
+        let ids = BTreeSet::from([
+            "fast-00000000-0000-0000-0000-00000000aaaa",
+            "slow-00000000-0000-0000-0000-00000000bbbb",
+            "slow-00000000-0000-0000-0000-00000000cccc",
+            "withoutClientId0dddd",
+        ]);
+        assert_eq!(
+            departed_names(&ids),
+            [
+                "fast (left)",
+                "slow …bbbb (left)",
+                "slow …cccc (left)",
+                "…dddd (left)"
+            ]
+        );
+    }
 }
