@@ -173,9 +173,10 @@ fn wrong_labels_in_page(prose: &str) -> Vec<String> {
 
 /// Lessons have no markup, so a label is a capitalised phrase after a word such as "press" or "under".
 fn wrong_labels_in_lesson(prose: &str, own_labels: &[String]) -> Vec<String> {
-    let lead_in =
-        pattern!(r"(?-u:\b)(?i:press|click|choose|open|select|apply|in|under) (?:the |its )?[A-Z]");
-    let phrase = pattern!(r#"^([^.,;:?!("`\n]+)(?:\(((?:Ctrl |Shift )?.)\))?"#);
+    let lead_in = pattern!(
+        r"(?-u:\b)(?i:press|click|choose|open|select|apply|in|under|then) (?:the |its )?[“\x22]?[A-Z]"
+    );
+    let phrase = pattern!(r#"^([^.,;:?!("”`\n]+)(?:\(((?:Ctrl |Shift )?.)\))?"#);
 
     let mut mistakes = Vec::new();
     for start in lead_in.find_iter(prose) {
@@ -254,6 +255,8 @@ fn wrong_names_in_a_lesson_are_found() {
         ),
         ("reason = 'Choose @ (Ctrl K).'", "Power cut", "Cancel"),
         ("reason = 'Press Start @.'", "over", "afresh"),
+        ("reason = 'Press “Start @”.'", "over", "afresh"),
+        ("task = 'Click Topics, then @.'", "Config", "Tuning"),
         ("hints = ['Open `a` in @.']", "Groups", "Teams"),
         (
             "task = 'Click Mend.'\nbutton = [{ label = '@' }]",
