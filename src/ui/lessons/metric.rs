@@ -200,7 +200,8 @@ pub enum LessonMetric {
     LastStableOffset,
     /// The records that a partition's leader has, but consumers cannot read yet.
     AboveHighWatermark,
-    LeaderEpoch,
+    /// The leader epoch in which the newest leader of a partition was elected. A reassignment may have raised it since.
+    ElectionEpoch,
     /// The broker that is the active controller.
     Controller,
     /// Like `Error`, as the number in the response.

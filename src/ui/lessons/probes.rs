@@ -111,7 +111,7 @@ impl<'a> SnapshotPair<'a> {
             DenyAcls => number(self.deny_acls(subject)),
             AllowEveryone => self.allow_everyone(),
             CommittedOffset | PartitionLag | LastStableOffset | AboveHighWatermark
-            | LeaderEpoch | Controller | ErrorCode | Setting | FieldDefault | DeniedUser => {
+            | ElectionEpoch | Controller | ErrorCode | Setting | FieldDefault | DeniedUser => {
                 self.measure_view_value(metric, subject)
             }
             Consumers | NewConsumers | SlowConsumers | CommittingConsumers
@@ -148,6 +148,19 @@ impl<'a> SnapshotPair<'a> {
             Rejected => number(self.rejected(subject)?),
             _ => None,
         }
+    }
+
+    /// The partition in the earlier snapshot, unless its topic has been replaced since. That is common after starting
+    /// over, because a snapshot can report the removal while it still lists the old topic.
+    pub(super) fn partition_before(
+        &self,
+        topic: &str,
+        index: PartitionIndex,
+    ) -> Option<&'a PartitionSnapshot> {
+        let is_same_topic = self.before.topic(topic)?.id == self.now.topic(topic)?.id;
+        self.before
+            .partition(topic, index)
+            .filter(|_| is_same_topic)
     }
 
     fn held_records(&self, subject: &str) -> Option<LessonFact> {
@@ -243,7 +256,7 @@ impl<'a> SnapshotPair<'a> {
     fn grown(&self, subject: &str) -> impl Iterator<Item = (PartitionIndex, i64)> {
         partitions(self.now, subject)
             .map(|(topic, now)| {
-                let before = self.before.partition(topic, now.index);
+                let before = self.partition_before(topic, now.index);
                 let before = before.map_or(0, |before| before.high_watermark.0.max(0));
                 (now.index, now.high_watermark.0 - before)
             })

@@ -62,7 +62,7 @@ impl SnapshotPair<'_> {
     fn new_records(&self, subject: &str) -> Option<Vec<WrittenRecord>> {
         let mut records = Vec::new();
         for (topic, now) in partitions(self.now, subject) {
-            let before = self.before.partition(topic, now.index);
+            let before = self.partition_before(topic, now.index);
             let new = before.map_or(Offset(0), |one| one.high_watermark)..now.high_watermark;
             if new.is_empty() {
                 continue;

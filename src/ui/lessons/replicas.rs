@@ -52,7 +52,7 @@ impl SnapshotPair<'_> {
     /// Records appended on the leaders since the step began, committed or not.
     pub(super) fn appended(&self, subject: &str) -> i64 {
         let grown = partitions(self.now, subject).map(|(topic, now)| {
-            let before = self.before.partition(topic, now.index);
+            let before = self.partition_before(topic, now.index);
             (now.log_end.0 - before.map_or(0, |before| before.log_end.0)).max(0)
         });
         grown.sum()
@@ -94,7 +94,7 @@ impl SnapshotPair<'_> {
                 // The new leader has not learned of its election yet.
                 return None;
             }
-            let led = self.before.partition(topic, now.index)?.leader;
+            let led = self.partition_before(topic, now.index)?.leader;
             let led = led.filter(|led| Some(*led) != now.leader);
             let old = led.and_then(|led| now.replica(led));
             let dead = old.filter(|old| old.state == ReplicaState::Offline);

@@ -192,7 +192,7 @@ impl LessonRun {
             runs(was) && !is_back && !self.changes.wants_down(broker.id)
         };
         let needs_brokers = match self.phase {
-            // The learner can look at the views as they are, also after killing a broker there.
+            // A task that only reads the views does not need every broker.
             LessonPhase::Preparing
                 if self.step().find.is_some() && self.step().measure.is_empty() =>
             {
@@ -530,12 +530,13 @@ impl LessonRun {
         } else if self.latest.pace.paused && self.has_resources() {
             // Nothing can be removed while time is paused.
             return;
+        } else if let Some(command) = self.stop_learners_client() {
+            // This comes first, so that a denied client does not get through once the ACLs are gone.
+            Some(command)
         } else if let Some(command) =
             self.acls
                 .next_restore_command(&self.lesson, &self.first, &self.latest)
         {
-            Some(command)
-        } else if let Some(command) = self.stop_learners_client() {
             Some(command)
         } else if self.removals < MAX_REMOVAL_ATTEMPTS && self.has_resources() {
             Some(Command::RemoveMade {

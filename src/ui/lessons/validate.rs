@@ -371,7 +371,7 @@ impl StepChecker<'_> {
             Setting | FieldDefault => of
                 .split_once(' ')
                 .is_some_and(|(topic, _)| names.contains(topic)),
-            LastStableOffset | AboveHighWatermark | LeaderEpoch => is_partition(of),
+            LastStableOffset | AboveHighWatermark | ElectionEpoch => is_partition(of),
             LogStart | LastOffset | KilledFollower => is_partition(of),
             MayRead => matches!(of.rsplit_once(' '), Some((_, topic)) if names.contains(topic)),
             Owner | NewOwner | CommittedOffset | PartitionLag | Polled => of

@@ -1,6 +1,6 @@
 //! Measurements of values that the ordinary views show and no stage does, for tasks with `find`.
 
-use klar_model::{AclResourceType, GroupLag};
+use klar_model::{AclResourceType, EventKind, GroupLag};
 
 use super::facts::LessonFact;
 use super::metric::LessonMetric;
@@ -19,7 +19,7 @@ impl<'a> SnapshotPair<'a> {
             PartitionLag => number(self.group_lag(of)?.lag()?),
             LastStableOffset => number(partition()?.last_stable.0),
             AboveHighWatermark => number(partition()?.log_end - partition()?.high_watermark),
-            LeaderEpoch => number(partition()?.leader_epoch.0),
+            ElectionEpoch => self.election_epoch(of),
             Controller => number(self.now.controller?.0),
             ErrorCode => {
                 let name = last_produce_error(self.now, self.producer(of)?)?;
@@ -41,6 +41,24 @@ impl<'a> SnapshotPair<'a> {
 
         let mut lags = self.now.group(group)?.lags(self.now).into_iter();
         lags.find(|lag| (lag.topic, lag.partition) == partition)
+    }
+
+    fn election_epoch(&self, subject: &str) -> Option<LessonFact> {
+        let wanted = parse_partition(subject)?;
+        self.now
+            .events
+            .iter()
+            .rev()
+            .find_map(|event| match &event.kind {
+                EventKind::LeaderElected {
+                    topic,
+                    partition,
+                    to: Some(_),
+                    epoch,
+                    ..
+                } if (topic.as_str(), *partition) == wanted => number(epoch.0),
+                _ => None,
+            })
     }
 
     /// `subject` has the form `cars segment.ms`.

@@ -272,6 +272,21 @@ fn leaving_waits_for_a_consumer_that_is_still_stopping() {
 }
 
 #[test]
+fn a_run_starts_from_a_snapshot_that_still_lists_the_last_runs_topic() {
+    let mut incident = IncidentFixture::begin("28-no-wages");
+    let old_topics = incident.source.latest().topics.clone();
+    leave(&incident.source, &mut incident.run, &incident.first);
+
+    let mut stale = ClusterSnapshot::clone(&incident.source.latest());
+    stale.topics = old_topics;
+    incident.run = LessonRun::begin(Arc::clone(incident.run.lesson()), &Arc::new(stale));
+    until(&incident.source, &mut incident.run, |run, _| {
+        run.phase() == LessonPhase::Asking
+    });
+    incident.leave();
+}
+
+#[test]
 fn deleting_the_data_is_no_repair() {
     let name = || "signups".to_owned();
     for command in [

@@ -32,7 +32,10 @@ impl LessonRun {
     }
 
     /// The consumers that were started during the lesson to read the stage's topic as a user, oldest first.
-    pub fn user_consumers<'a>(&self, snapshot: &'a ClusterSnapshot) -> Vec<&'a ConsumerSnapshot> {
+    pub fn consumers_with_user<'a>(
+        &self,
+        snapshot: &'a ClusterSnapshot,
+    ) -> Vec<&'a ConsumerSnapshot> {
         let mut consumers = self.new_consumers(snapshot);
         consumers.retain(|consumer| match &consumer.plan.reads {
             ConsumerMode::Standalone { topic, .. } => {
@@ -97,7 +100,7 @@ impl LessonRun {
             .names
             .iter()
             .flat_map(|group| self.consumers(now, group))
-            .chain(self.user_consumers(now))
+            .chain(self.consumers_with_user(now))
             .find(|one| {
                 can_stop(one.state) && !own.is_some_and(|made| made.consumers.contains(&one.id))
             });

@@ -62,7 +62,7 @@ impl LessonRun {
         match kind {
             ApplicationKind::Consumer => self.consumers(snapshot, name),
             ApplicationKind::UserJob => {
-                let mut consumers = self.user_consumers(snapshot);
+                let mut consumers = self.consumers_with_user(snapshot);
                 consumers.retain(|consumer| consumer.user.as_ref() == Some(name));
                 consumers
             }

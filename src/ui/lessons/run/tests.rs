@@ -84,6 +84,18 @@ fn a_question_waits_for_a_broker_that_somebody_else_took_down() {
 }
 
 #[test]
+fn a_task_in_the_views_opens_while_a_broker_is_down() {
+    use BrokerState::{Killed, Running};
+    let text = KILLS.split("[[step]]").next().unwrap().to_owned()
+        + "[[step]]\ntask = 'Find it.'\nanswer = 'Found.'\nfind = { value = '1', hint = 'Look.' }";
+    let lesson = Arc::new(Lesson::parse(&text).unwrap());
+
+    let mut run = LessonRun::begin(lesson, &cluster(&[Running, Running]));
+    see(&mut run, &[Running, Killed]);
+    assert_eq!(run.phase(), LessonPhase::Asking);
+}
+
+#[test]
 fn a_paused_moment_is_held_until_the_guess() {
     let text = KILLS.replacen(
         "[[step]]",

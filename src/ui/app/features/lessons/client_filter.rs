@@ -44,8 +44,10 @@ impl LessonClientFilter {
             current.extend(made.producers.iter().copied().map(Producer));
             current.extend(made.consumers.iter().copied().map(Consumer));
         }
-        let user_consumers = run.iter().flat_map(|run| run.user_consumers(&snapshot));
-        current.extend(user_consumers.map(|consumer| Consumer(consumer.id)));
+        let jobs = run
+            .iter()
+            .flat_map(|run| run.consumers_with_user(&snapshot));
+        current.extend(jobs.map(|consumer| Consumer(consumer.id)));
 
         // A restarted application would be drawn twice.
         if run.is_some_and(|run| !run.lesson().applications.is_empty()) {
