@@ -258,7 +258,7 @@ fn with_client_id_prefix(prefix: String, mut command: RoutedCommand) -> RoutedCo
             command
         }
         RoutedCommand::Invalid(_) => command,
-        _ => invalid("the inner command takes no client id prefix".into()),
+        _ => invalid("the inner command takes no client id prefix, or already has one".into()),
     }
 }
 

@@ -161,7 +161,7 @@ pub const RECORDS_SHOWN: usize = 24;
 /// How many bytes of each key and value a [`ConsumedRecord`] holds.
 pub const CONSUMED_BYTES: usize = 96;
 
-/// A consumer's client id is a prefix, a hyphen and its id.
+/// A consumer's client id is a prefix, a hyphen and its number.
 pub const DEFAULT_CLIENT_ID_PREFIX: &str = "klar-consumer";
 const MAX_CLIENT_ID_PREFIX_BYTES: usize = 255;
 

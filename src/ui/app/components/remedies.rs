@@ -2,7 +2,7 @@
 
 use klar_model::{Command, ConsumerMode, ConsumerSnapshot, ReadFrom};
 use klar_query::any_group::AnyGroup;
-use klar_query::consumers::start_command;
+use klar_query::consumers::AnyConsumer;
 use klar_query::empty_state::EmptyStateRemedy;
 
 use crate::context::ViewContext;
@@ -69,15 +69,15 @@ pub fn apply(view: &mut ViewContext<'_>, help: &EmptyStateRemedy) -> bool {
 /// Makes a consumer read from the first record. For a group member this opens the offset reset, for which the members
 /// must leave first. A standalone consumer is replaced by a new one.
 pub fn read_from_the_start(view: &mut ViewContext<'_>, consumer: &ConsumerSnapshot) {
-    let mut plan = consumer.plan.clone();
-    match &mut plan.reads {
+    let mut replacement = consumer.clone();
+    match &mut replacement.plan.reads {
         ConsumerMode::Group(member) => view
             .state
             .navigate(NavigationTarget::ResetOffsetsToStart(member.group.clone())),
         ConsumerMode::Standalone { from, .. } => {
             *from = ReadFrom::Earliest;
             view.send(Command::StopConsumer { id: consumer.id });
-            view.send(start_command(plan, consumer.isolation, 1));
+            view.send(AnyConsumer::Regular(&replacement).restart_command());
         }
     }
 }

@@ -194,6 +194,36 @@ fn a_consumer_that_reads_nothing_says_why() {
 }
 
 #[test]
+fn reading_from_the_start_keeps_a_consumers_user_and_prefix() {
+    let plan = |from| ConsumerPlan {
+        reads: ConsumerMode::Standalone {
+            topic: "orders".into(),
+            partition: None,
+            from,
+        },
+        rate: 0.0,
+    };
+    let fixture = idle(move |consumer| {
+        consumer.plan = plan(ReadFrom::Latest);
+        consumer.client_id = "audit-1".into();
+        consumer.user = Some("ben".into());
+    });
+
+    let mut window = running(&fixture);
+    window.get_by_label("Read from the start").click();
+    window.run();
+
+    let start = Command::StartConsumer {
+        plan: plan(ReadFrom::Earliest),
+        members: 1,
+    };
+    let start = start
+        .with_client_id_prefix(Some("audit"))
+        .with_user(Some("ben"));
+    assert_eq!(fixture.commands(), [Command::StopConsumer { id: 1 }, start]);
+}
+
+#[test]
 fn a_read_committed_consumer_says_which_transaction_it_waits_for() {
     let fixture = idle(|one| {
         one.isolation = Isolation::ReadCommitted;

@@ -27,7 +27,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: u64) {
         facts.mono("Since", &since);
         facts.text("Reads", &consumer.plan.subject());
         if let Some(user) = &consumer.user {
-            facts.text("User", user);
+            facts.text("Principal", &format!("User:{}", klar_model::one_line(user)));
         }
         add_membership_facts(facts, consumer);
         add_partition_facts(facts, consumer);

@@ -24,6 +24,9 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: u64) {
     let theme = ColorTheme::of(ui);
     widgets::property_list(ui, |facts| {
         facts.text("Topic", &producer.plan.topic);
+        if let Some(user) = &producer.user {
+            facts.text("Principal", &format!("User:{}", klar_model::one_line(user)));
+        }
         let subjects = producer
             .subjects
             .iter()

@@ -103,6 +103,9 @@ pub fn draw_consumer(ui: &mut Ui, view: &mut ViewContext<'_>, own: &ShareConsume
     widgets::property_list(ui, |facts| {
         facts.text("State", consumers::state_label(own.state));
         facts.text("Group", &own.plan.group);
+        if let Some(user) = &own.user {
+            facts.text("Principal", &format!("User:{}", klar_model::one_line(user)));
+        }
         match member {
             Some(member) => add_assignment(facts, &member.assigned),
             None => facts.text("Reads", &own.plan.topics.join(", ")),
