@@ -141,7 +141,8 @@ impl GroupLagHistory {
         }
         let is_there = |name: &String| AnyGroup::find(snapshot, name).is_some();
         if self.groups.len() > AnyGroup::count(snapshot) {
-            self.groups.retain(|name, _| is_there(name));
+            self.groups
+                .retain(|name, kept| is_there(name) || kept.is_about_to_appear(now));
         }
     }
 
@@ -384,6 +385,14 @@ impl GroupLagHistory {
 }
 
 impl TrackedGroup {
+    /// The events of a group's first rebalance can arrive before a snapshot lists the group.
+    fn is_about_to_appear(&self, now: Time) -> bool {
+        let has_just_joined = |rebalance: &RebalanceRecord| {
+            rebalance.members > 0 && now.since_us(rebalance.started_at) < SAMPLE_INTERVAL_US
+        };
+        self.last_sampled_at.is_none() && self.rebalances.back().is_some_and(has_just_joined)
+    }
+
     fn as_of(&self, time: Time) -> TrackedGroup {
         let rebalances = self.rebalances.iter().filter(|one| one.started_at <= time);
         let rebalances = rebalances.map(|one| RebalanceRecord {
@@ -488,4 +497,40 @@ fn assignment_hash(group: &GroupSnapshot) -> u64 {
         }
     }
     hasher.finish()
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_model::ClusterEvent;
+
+    use super::*;
+
+    #[test]
+    fn a_first_rebalance_waits_briefly_for_its_group_to_be_listed() {
+        let kind = EventKind::GroupChanged {
+            group: "billing".into(),
+            from: "Empty".into(),
+            to: "PreparingRebalance".into(),
+            generation: 0,
+            members: 1,
+            cause: "a member joined".into(),
+        };
+        let event = ClusterEvent {
+            number: 1,
+            time: Time(0),
+            broker: None,
+            kind,
+        };
+        let snapshot = ClusterSnapshot {
+            events: vec![event.into()],
+            event_number: 1,
+            ..ClusterSnapshot::default()
+        };
+
+        let mut history = GroupLagHistory::default();
+        for (now_ms, kept) in [(20, 1), (2_000, 0)] {
+            history.observe(Time::from_ms(now_ms), &snapshot);
+            assert_eq!(history.rebalances("billing").count(), kept);
+        }
+    }
 }

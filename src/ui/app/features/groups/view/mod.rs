@@ -7,6 +7,7 @@ mod assignment;
 mod list;
 mod matrix;
 mod matrix_layout;
+mod member_styles;
 mod offsets;
 mod ownership_bands;
 mod page;

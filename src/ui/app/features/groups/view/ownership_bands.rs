@@ -1,7 +1,7 @@
 //! Partition ownership over time: one band per partition, running left to right like the timeline, hatched where it had
 //! no owner. Marks show the group's rebalances. The resolution is the window's sampling interval, about a second.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use egui::{
     Align2, Color32, CornerRadius, Painter, Rect, Role, ScrollArea, Sense, Shape, Stroke, Ui,
@@ -10,17 +10,19 @@ use egui::{
 use klar_base::ids::{PartitionIndex, Time};
 use klar_model::{ClusterSnapshot, GroupSnapshot};
 use klar_query::format;
-use klar_query::groups::{distinct_member_names, member_id_suffix, member_names};
 use klar_query::history::{OwnershipSpan, RebalanceRecord};
 use klar_widgets::theme::{self, ColorTheme, group, radius, size, space};
 use klar_widgets::{PARTITION_SUFFIX, elided, name_column_width, small, small_term};
 
+use super::member_styles::MemberStyles;
 use crate::context::ViewContext;
 use crate::context::replay::{axis_label, timeline_span_us};
 
 /// The least width of the partition names in points, and the share of the view that longer ones may take.
 const NAME_MIN_WIDTH: f32 = 132.0;
 const NAME_MAX_SHARE: f32 = 0.4;
+/// The least distance between two times on the axis, in points.
+const MIN_TIME_LABEL_PITCH: f32 = 100.0;
 
 /// Maps the time range that is shown to x coordinates.
 struct BandTimeAxis<'a> {
@@ -41,63 +43,6 @@ impl BandTimeAxis<'_> {
     fn start(&self) -> Time {
         Time(self.now.0 - self.span_us)
     }
-}
-
-/// The display name and colour of each member, including those that have left.
-struct MemberStyles {
-    names: BTreeMap<String, String>,
-    colors: BTreeMap<String, Color32>,
-}
-
-impl MemberStyles {
-    fn new<'a>(
-        group: &GroupSnapshot,
-        theme: &ColorTheme,
-        owned: impl Iterator<Item = &'a OwnershipSpan>,
-    ) -> MemberStyles {
-        let shown = member_names(group);
-        let ids = group.members.iter().map(|member| member.id.clone());
-        let mut names: BTreeMap<String, String> = ids.zip(shown).collect();
-
-        let owners = owned.filter_map(|span| span.member.as_deref());
-        let departed: BTreeSet<_> = owners.filter(|id| !names.contains_key(*id)).collect();
-        names.extend(
-            departed
-                .iter()
-                .map(|id| (*id).to_owned())
-                .zip(departed_names(&departed)),
-        );
-
-        let colors = names.keys().cloned().zip(theme.keys.into_iter().cycle());
-        MemberStyles {
-            colors: colors.collect(),
-            names,
-        }
-    }
-
-    fn name(&self, id: &str) -> &str {
-        self.names.get(id).map_or("", String::as_str)
-    }
-}
-
-/// Names members that have left, of which only the ids are known.
-fn departed_names(member_ids: &BTreeSet<&str>) -> Vec<String> {
-    /// A classic member id is the client id, followed by a hyphen and a UUID.
-    const SUFFIX_BYTES: usize = 37;
-
-    let clients = member_ids.iter().map(|id| {
-        (
-            id.get(..id.len().saturating_sub(SUFFIX_BYTES))
-                .unwrap_or(""),
-            *id,
-        )
-    });
-    let names = distinct_member_names(clients.clone());
-    let labels = clients.zip(names).map(|((client, id), name)| match client {
-        "" => format!("…{} (left)", member_id_suffix(id)),
-        _ => format!("{name} (left)"),
-    });
-    labels.collect()
 }
 
 /// Draws the bands, at most `height` points high.
@@ -126,7 +71,7 @@ pub fn draw(
         left: ui.max_rect().left() + name_width,
         width: ui.available_width() - name_width - space::S,
     };
-    draw_legend(ui, theme, &members);
+    ui.scope(|ui| draw_legend(ui, theme, &members));
     let high = group::BAND_PITCH * bands.len() as f32;
     let top = ui.cursor().top();
     let height = height - group::BAND_PITCH * 2.0;
@@ -155,7 +100,7 @@ fn draw_partition_row(
     ui: &mut Ui,
     theme: &ColorTheme,
     axis: &BandTimeAxis<'_>,
-    members: &MemberStyles,
+    members: &MemberStyles<'_>,
     (topic, partition, owned): (&str, PartitionIndex, &VecDeque<OwnershipSpan>),
     y: f32,
 ) {
@@ -200,24 +145,26 @@ fn draw_partition_row(
 fn draw_owner_span(
     ui: &Ui,
     theme: &ColorTheme,
-    members: &MemberStyles,
+    members: &MemberStyles<'_>,
     one: &OwnershipSpan,
     rect: Rect,
 ) -> String {
     let painter = ui.painter();
-    let corner = CornerRadius::same(radius::SMALL);
     let Some(id) = &one.member else {
         hatch(painter, rect, theme.bad);
         return "unassigned".to_owned();
     };
-    let color = members.colors.get(id).copied().unwrap_or(theme.key_null);
-    painter.rect_filled(rect, corner, theme.heat_fill(color));
-    let edge = Rect::from_min_max(rect.min, pos2(rect.left() + 3.0, rect.bottom()));
-    painter.rect_filled(edge.intersect(rect), corner, color);
+    fill_band(
+        painter,
+        theme,
+        rect,
+        members.color(id).unwrap_or(theme.key_null),
+    );
+
+    // A part of a name would tell no members apart. The legend and the tooltip have all of it.
     let name = members.name(id);
-    let room = rect.width() - space::S;
-    if room > space::XL {
-        let galley = elided(ui, name, theme::small(), theme.text, room);
+    let galley = painter.layout_no_wrap(name.to_owned(), theme::small(), theme.text);
+    if galley.size().x + space::S <= rect.width() {
         let at = pos2(
             rect.left() + space::S,
             rect.center().y - galley.size().y / 2.0,
@@ -225,6 +172,13 @@ fn draw_owner_span(
         painter.galley(at, galley, theme.text);
     }
     name.to_owned()
+}
+
+fn fill_band(painter: &Painter, theme: &ColorTheme, rect: Rect, color: Color32) {
+    let corner = CornerRadius::same(radius::SMALL);
+    painter.rect_filled(rect, corner, theme.heat_fill(color));
+    let edge = Rect::from_min_max(rect.min, pos2(rect.left() + 3.0, rect.bottom()));
+    painter.rect_filled(edge.intersect(rect), corner, color);
 }
 
 /// Hatches a rectangle, which marks a time without an owner.
@@ -261,17 +215,17 @@ fn draw_rebalance_marks(
 }
 
 fn draw_time_labels(ui: &mut Ui, theme: &ColorTheme, axis: &BandTimeAxis<'_>) {
-    const PARTS: i64 = 4;
+    let parts = ((axis.width / MIN_TIME_LABEL_PITCH) as i64).clamp(1, 4);
     let (rect, _) = ui.allocate_exact_size(
         vec2(ui.available_width(), group::BAND_PITCH),
         Sense::hover(),
     );
-    for part in 0..=PARTS {
-        let time = Time(axis.start().0 + axis.span_us * part / PARTS);
+    for part in 0..=parts {
+        let time = Time(axis.start().0 + axis.span_us * part / parts);
         let caption = axis_label(axis.snapshot.wall_time_at(time), axis.span_us);
         let align = match part {
             0 => Align2::LEFT_TOP,
-            PARTS => Align2::RIGHT_TOP,
+            _ if part == parts => Align2::RIGHT_TOP,
             _ => Align2::CENTER_TOP,
         };
         let at = pos2(axis.x(time), rect.top());
@@ -280,31 +234,26 @@ fn draw_time_labels(ui: &mut Ui, theme: &ColorTheme, axis: &BandTimeAxis<'_>) {
     }
 }
 
-fn draw_legend(ui: &mut Ui, theme: &ColorTheme, members: &MemberStyles) {
-    const MAX_LEGEND_MEMBERS: usize = 10;
+fn draw_legend(ui: &mut Ui, theme: &ColorTheme, members: &MemberStyles<'_>) {
+    ui.spacing_mut().interact_size.y = 0.0;
     ui.horizontal_wrapped(|ui| {
-        ui.spacing_mut().item_spacing.x = space::XS;
-        ui.spacing_mut().interact_size.y = 0.0;
-        let mark = |ui: &mut Ui| {
-            let (rect, _) = ui.allocate_exact_size(vec2(space::L, space::M), Sense::hover());
-            rect
-        };
-        for (id, name) in members.names.iter().take(MAX_LEGEND_MEMBERS) {
-            let rect = mark(ui);
-            let color = members.colors.get(id).copied().unwrap_or(theme.key_null);
-            let corner = CornerRadius::same(radius::SMALL);
-            ui.painter()
-                .rect_filled(rect, corner, theme.heat_fill(color));
-            let edge = Rect::from_min_max(rect.min, pos2(rect.left() + 3.0, rect.bottom()));
-            ui.painter().rect_filled(edge, corner, color);
+        ui.spacing_mut().item_spacing = vec2(space::XS, space::XS);
+
+        let others = format::pluralize(members.uncolored_count() as u64, "other member");
+        let others = (members.uncolored_count() > 0).then_some((others.as_str(), theme.key_null));
+        for (name, color) in members.legend().chain(others) {
+            let rect = allocate_mark(ui, name);
+            fill_band(ui.painter(), theme, rect, color);
             small(ui, name);
             ui.add_space(space::S);
         }
-        let rect = mark(ui);
+
+        let rect = allocate_mark(ui, "unassigned");
         hatch(ui.painter(), rect, theme.bad);
         small(ui, "unassigned");
         ui.add_space(space::S);
-        let rect = mark(ui);
+
+        let rect = allocate_mark(ui, "rebalance");
         let line = [rect.center_top(), rect.center_bottom()];
         let stroke = Stroke::new(size::LINE, theme.warning);
         ui.painter()
@@ -314,26 +263,14 @@ fn draw_legend(ui: &mut Ui, theme: &ColorTheme, members: &MemberStyles) {
     ui.add_space(space::XS);
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn departed_members_with_one_client_id_have_distinct_names() {
-        let ids = BTreeSet::from([
-            "fast-00000000-0000-0000-0000-00000000aaaa",
-            "slow-00000000-0000-0000-0000-00000000bbbb",
-            "slow-00000000-0000-0000-0000-00000000cccc",
-            "withoutClientId0dddd",
-        ]);
-        assert_eq!(
-            departed_names(&ids),
-            [
-                "fast (left)",
-                "slow …bbbb (left)",
-                "slow …cccc (left)",
-                "…dddd (left)"
-            ]
-        );
+/// Makes room for a mark of the legend, on a new row if its label would not fit beside it.
+fn allocate_mark(ui: &mut Ui, label: &str) -> Rect {
+    let mark = vec2(space::L, space::M);
+    let label = ui
+        .painter()
+        .layout_no_wrap(label.to_owned(), theme::small(), Color32::PLACEHOLDER);
+    if mark.x + space::M + label.size().x > ui.available_size_before_wrap().x {
+        ui.end_row();
     }
+    ui.allocate_exact_size(mark, Sense::hover()).0
 }
