@@ -257,7 +257,17 @@ impl<'a> ConsumerChecklist<'a> {
     }
 
     pub fn has_received_nothing(&self) -> bool {
-        self.edge.is_some_and(|edge| edge.records == Some(0))
+        self.edge.is_some_and(|edge| edge.records == Some(0)) && !self.has_own_consumer_read()
+    }
+
+    /// The edge counts the records of connections, and klar's own consumers leave none behind when they stop.
+    fn has_own_consumer_read(&self) -> bool {
+        let ids = self.survey.graph.applications[self.application]
+            .own_consumers
+            .iter();
+        let consumers = ids.filter_map(|id| self.survey.search.snapshot.consumer(*id));
+        let mut records = consumers.flat_map(|consumer| consumer.newest.iter());
+        records.any(|record| self.topic.is_some_and(|topic| *record.topic == *topic))
     }
 
     fn is_recent(&self, time: Option<Time>) -> bool {

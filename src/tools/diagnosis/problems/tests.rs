@@ -112,6 +112,28 @@ fn system(subscribed: &str) -> ClusterSnapshot {
     }
 }
 
+/// One of klar's own consumers, with the client id `job`.
+fn stopped_consumer(reads: ConsumerMode) -> ConsumerSnapshot {
+    ConsumerSnapshot {
+        id: 1,
+        client_id: "job".into(),
+        user: None,
+        plan: ConsumerPlan { reads, rate: 0.0 },
+        isolation: Isolation::default(),
+        state: ConsumerState::Stopped,
+        since: NOW,
+        member: None,
+        partitions: Vec::new(),
+        partition_count: 0,
+        max_poll_interval_ms: None,
+        in_hand: 0,
+        records: 0,
+        bytes: 0,
+        newest: Arc::default(),
+        last_error: None,
+    }
+}
+
 fn group(snapshot: &mut ClusterSnapshot) -> &mut GroupSnapshot {
     Arc::make_mut(&mut snapshot.groups[0])
 }

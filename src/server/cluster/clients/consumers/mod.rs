@@ -66,7 +66,7 @@ impl RunningConsumers {
         let (plan, members) = (&entry.plan, entry.members);
         let activity = match plan.group() {
             Some(group) => format!("joining group {}", one_line(group)),
-            None => format!("reading {}", plan.subject()),
+            None => format!("starting to read {}", plan.subject()),
         };
         self.start_members(id, members, &activity, |n, number, mut links| {
             if let Some(prefix) = &entry.client_id_prefix {

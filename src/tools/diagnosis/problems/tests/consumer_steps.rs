@@ -689,3 +689,39 @@ fn an_application_that_does_not_rejoin_after_a_reset_is_a_problem_while_it_runs(
     end(&mut snapshot.connections[0], ago(1), "");
     assert_healthy(&snapshot);
 }
+
+#[test]
+fn a_group_has_received_what_its_stopped_own_consumer_read() {
+    let mut snapshot = system("payments");
+    commit(&mut snapshot, 50);
+    snapshot.connections[0]
+        .contact
+        .activity
+        .on_fetched(ago(1), &"payments".into(), 0);
+    snapshot.consumers = vec![stopped_consumer(ConsumerMode::Group(MemberPlan {
+        group: "billing".into(),
+        subscription: TopicSubscription::Topics(vec!["payments".into()]),
+        protocol: MemberProtocol::Consumer { assignor: None },
+        instance: None,
+        reset: AutoOffsetReset::Earliest,
+        commit: CommitWhen::After,
+        max_poll_records: 10,
+    }))];
+
+    for (topic, label) in [
+        ("refunds", "has received nothing"),
+        ("payments", "nothing to read"),
+    ] {
+        snapshot.consumers[0].newest = Arc::new(vec![ConsumedRecord {
+            topic: topic.into(),
+            partition: PartitionIndex(0),
+            offset: Offset(49),
+            timestamp_ms: 0,
+            key: None,
+            key_hash: None,
+            value: None,
+        }]);
+        let health = HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
+        assert_eq!(health.progress[0].label, label);
+    }
+}

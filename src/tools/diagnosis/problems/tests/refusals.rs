@@ -79,24 +79,7 @@ fn an_own_consumer_that_stopped_at_a_denial_is_blocked_until_it_is_allowed() {
         partition: None,
         from: ReadFrom::Earliest,
     };
-    snapshot.consumers.push(ConsumerSnapshot {
-        id: 1,
-        client_id: "job".into(),
-        user: None,
-        plan: ConsumerPlan { reads, rate: 0.0 },
-        isolation: Isolation::default(),
-        state: ConsumerState::Stopped,
-        since: NOW,
-        member: None,
-        partitions: Vec::new(),
-        partition_count: 0,
-        max_poll_interval_ms: None,
-        in_hand: 0,
-        records: 0,
-        bytes: 0,
-        newest: Arc::default(),
-        last_error: None,
-    });
+    snapshot.consumers.push(stopped_consumer(reads));
     deny_reading(&mut snapshot, "job");
 
     let scope = DiagnosisScope::ExternalAndOwnConsumers;

@@ -185,8 +185,11 @@ fn group_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
     let known = AnyGroup::find(view.snapshot, form.group.trim());
     if let Some(group) = known {
         let members = group.member_count() as u64;
-        let text = format!("It already has {}.", format::pluralize(members, "member"));
-        widgets::small(ui, &text);
+        let text = format!(
+            "It has {}. What klar's member reads counts as read for the whole group.",
+            format::pluralize(members, "member")
+        );
+        widgets::small_wrapped(ui, &text);
     }
 }
 
