@@ -190,6 +190,8 @@ pub enum LessonMetric {
     /// 1 if a user may read a topic (`ana wages`), and otherwise 0. `*` stands for a user whom no ACL names, and
     /// `!ana` for any other user whom an ACL names.
     MayRead,
+    /// The records that the newest of klar's own consumers that ran as a user has read from a topic (`ana wages`).
+    ReadByUser,
     /// How many super users were newly added.
     NewSuperUsers,
 

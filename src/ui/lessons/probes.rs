@@ -117,7 +117,7 @@ impl<'a> SnapshotPair<'a> {
             Consumers | NewConsumers | SlowConsumers | CommittingConsumers
             | UncommittedConsumers | RecentKeys | Producers | KeylessProducers
             | WeakAcksProducers | Partitions | Deleted | MinInsyncReplicas | Compacted
-            | RetentionMs | TransactionIdleMs | MayRead | NewSuperUsers => {
+            | RetentionMs | TransactionIdleMs | MayRead | ReadByUser | NewSuperUsers => {
                 self.measure_repair(metric, subject)
             }
         }

@@ -42,6 +42,7 @@ impl SnapshotPair<'_> {
             RetentionMs => number(self.retention_ms(of)?),
             TransactionIdleMs => number(self.transaction_idle_ms(of)?),
             MayRead => number(self.may_read(of)?),
+            ReadByUser => number(self.read_by_user(of)?),
             NewSuperUsers => number(self.new_super_users()),
             _ => unreachable!("{metric:?} is not a repair metric"),
         }
@@ -76,6 +77,18 @@ impl SnapshotPair<'_> {
         let records = members.flat_map(|one| one.newest.iter());
         let keys: BTreeSet<u32> = records.filter_map(|record| record.key_hash).collect();
         keys.len()
+    }
+
+    fn read_by_user(&self, subject: &str) -> Option<u64> {
+        let (user, topic) = subject.rsplit_once(' ')?;
+        let consumers = self.now.consumers.iter().filter(|consumer| {
+            consumer.user.as_deref() == Some(user) && consumer.plan.subject() == topic
+        });
+        Some(
+            consumers
+                .max_by_key(|consumer| consumer.id)
+                .map_or(0, |newest| newest.records),
+        )
     }
 
     fn deleted(&self, topic: &str) -> Option<u64> {

@@ -373,7 +373,9 @@ impl StepChecker<'_> {
                 .is_some_and(|(topic, _)| names.contains(topic)),
             LastStableOffset | AboveHighWatermark | ElectionEpoch => is_partition(of),
             LogStart | LastOffset | KilledFollower => is_partition(of),
-            MayRead => matches!(of.rsplit_once(' '), Some((_, topic)) if names.contains(topic)),
+            MayRead | ReadByUser => {
+                matches!(of.rsplit_once(' '), Some((_, topic)) if names.contains(topic))
+            }
             Owner | NewOwner | CommittedOffset | PartitionLag | Polled => of
                 .rsplit_once(' ')
                 .is_some_and(|(group, partition)| names.contains(group) && is_partition(partition)),

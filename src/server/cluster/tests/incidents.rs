@@ -540,6 +540,7 @@ fn an_acl_that_denies_everybody() {
         acls,
     })));
     incident.expect_output("payroll", "TOPIC_AUTHORIZATION_FAILED");
+    incident.expect_refusal("has not read anything yet");
     incident.restart("payroll");
     incident.expect_output("payroll", "anna: 3100 €");
     assert!(incident.run.access_attempt("payroll").unwrap().is_allowed);

@@ -310,7 +310,10 @@ impl UiState {
             self.close_panels();
             self.presenter.marked_answer = 0;
             if self.features.get::<LessonController>().visible().is_some() {
-                self.show_lesson();
+                // An incident, or a task in the views, is visible in whichever view is open.
+                if !self.lesson.is_in_views {
+                    self.show_lesson();
+                }
             } else if self.location.view == ViewKey::Start {
                 self.go_to(ViewKey::Cluster);
             }

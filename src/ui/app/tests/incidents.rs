@@ -10,9 +10,10 @@ use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::context::state::{SelectedItem, ThemeChoice, UiPreferences, UiState, ViewKey};
 use klar_app::features::lessons::state::{ALL_LESSONS, find};
 use klar_lessons::Lesson;
-use klar_model::{BrokerState, Command, StartFrom};
+use klar_model::{BrokerState, Command, SecurityCommand, StartFrom};
 use klar_query::consumers::AnyConsumer;
 use klar_query::scenes::is_cluster_empty;
+use klar_query::undo::UndoOffer;
 use klar_source::SnapshotSource as _;
 use klar_testing::steady_settings;
 
@@ -276,6 +277,38 @@ fn a_job_that_is_started_again_is_still_denied_and_ends_with_the_incident() {
         ["payroll-1", "payroll-2", "payroll-3"].map(|id| text.contains(id)) == [false, false, true]
     });
     assert!(!live.source.latest().consumer(2).unwrap().state.is_alive());
+    live.close();
+}
+
+#[test]
+fn presenter_mode_keeps_the_view_in_an_incident() {
+    let mut live = open(&find("28").unwrap());
+    live.wait_for_text("Your turn");
+
+    state(&mut live).go_to(ViewKey::Traffic);
+    state(&mut live).toggle_presenter_mode();
+    live.wait_for_text("Complaint");
+    assert_eq!(state(&mut live).location.view, ViewKey::Traffic);
+    live.close();
+}
+
+#[test]
+fn leaving_withdraws_the_offer_to_undo_a_repair() {
+    let mut live = open(&find("28").unwrap());
+    live.wait_for_text("Your turn");
+    let snapshot = live.source.latest();
+    let acls = snapshot.security.acls.to_vec();
+    state(&mut live).undo = Some(UndoOffer {
+        description: "Deleted the ACLs".into(),
+        command: Command::Security(Box::new(SecurityCommand::CreateAcls { acls })),
+        expires_at: snapshot.wall_time().plus_ms(3_600_000),
+        reset_rows: Vec::new(),
+    });
+    live.wait_for_text("Deleted the ACLs");
+
+    click(&mut live, "Leave");
+    live.wait_until("an empty cluster", is_cluster_empty);
+    assert!(state(&mut live).undo.is_none());
     live.close();
 }
 

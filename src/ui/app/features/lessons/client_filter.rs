@@ -3,7 +3,7 @@
 //! The cluster lists its own clients after they have ended, so that users can read their results. Those of a lesson
 //! refer to topics that no longer exist, or to the next lesson's topics of the same name.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klar_lessons::{LessonPhase, LessonRun};
@@ -44,10 +44,13 @@ impl LessonClientFilter {
             current.extend(made.producers.iter().copied().map(Producer));
             current.extend(made.consumers.iter().copied().map(Consumer));
         }
+
+        // Of the consumers that have read as one user, only the newest is current.
         let jobs = run
             .iter()
             .flat_map(|run| run.consumers_with_user(&snapshot));
-        current.extend(jobs.map(|consumer| Consumer(consumer.id)));
+        let newest_jobs = BTreeMap::from_iter(jobs.map(|job| (&job.user, job.id)));
+        current.extend(newest_jobs.into_values().map(Consumer));
 
         // A restarted application would be drawn twice.
         if run.is_some_and(|run| !run.lesson().applications.is_empty()) {
@@ -91,20 +94,15 @@ impl LessonClientFilter {
         use OwnClientId::{Consumer, Producer};
         let is_shown = |id| !self.hidden.contains(&id);
         changed_copy(&mut self.snapshot, snapshot, |copy| {
-            // A closed connection without its client would be drawn as another application.
-            let producers = snapshot
+            for hidden in snapshot
                 .producers
                 .iter()
-                .map(|producer| (Producer(producer.id), producer.client_id()));
-            let consumers = snapshot
-                .consumers
-                .iter()
-                .map(|consumer| (Consumer(consumer.id), consumer.client_id.clone()));
-            for (_, client_id) in producers.chain(consumers).filter(|(id, _)| !is_shown(*id)) {
+                .filter(|producer| !is_shown(Producer(producer.id)))
+            {
+                let client_id = hidden.client_id();
                 copy.gone
                     .retain(|closed| !closed.own || closed.client_id != client_id);
             }
-
             copy.producers.retain(|one| is_shown(Producer(one.id)));
             copy.consumers.retain(|one| is_shown(Consumer(one.id)));
             copy.share_consumers

@@ -10,8 +10,9 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::actions::lesson_accepts;
+use super::active_lesson::ActiveLesson;
 use super::incident_panel::{ONLY_IN_PRESENT, PanelColumn, column, draw_columns, solution_columns};
-use super::state::{ActiveLesson, LessonController, LessonInput};
+use super::state::{LessonController, LessonInput};
 use super::{panel, stage_measures};
 use crate::context::ViewContext;
 use crate::context::state::{DialogKind, SelectedItem, UiState, ViewKey};

@@ -4,8 +4,9 @@
 
 use klar_lessons::LessonPhase;
 
+use super::active_lesson::ActiveLesson;
 use super::find_panel;
-use super::state::{ActiveLesson, LessonController};
+use super::state::LessonController;
 use crate::context::state::{LessonStatus, SelectedItem, UiState};
 
 #[derive(Debug, Clone, Default)]

@@ -164,7 +164,7 @@ fn repair_status(
         return Some(column("Applying your change…", theme.muted, change));
     }
     let text = "klar keeps checking whether the system works again.";
-    Some(column("Changed, but not solved so far", theme.muted, text))
+    Some(column("Not solved so far", theme.muted, text))
 }
 
 /// Divides the width by the lengths of the texts, so that they take about the same number of lines.

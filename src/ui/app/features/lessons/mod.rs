@@ -1,6 +1,7 @@
 //! The course: experiments on their stage, incidents and reviews.
 
 pub mod actions;
+pub mod active_lesson;
 pub mod client_filter;
 pub mod code_dialog;
 mod conflicts;

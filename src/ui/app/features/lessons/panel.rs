@@ -9,8 +9,9 @@ use klar_model::{Command, Failure, FailureKind};
 use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 use klar_widgets::{self as widgets, inline_code_paragraph};
 
+use super::active_lesson::ActiveLesson;
 use super::query::LessonStall;
-use super::state::{ActiveLesson, LessonController, LessonInput, PendingLesson, next_in_course};
+use super::state::{LessonController, LessonInput, PendingLesson, next_in_course};
 use super::step;
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;

@@ -9,12 +9,11 @@ use klar_base::wall_clock::WallTime;
 use klar_lessons::{Lesson, LessonPhase, LessonRecord, LessonRun, SendCommand, StageLayout};
 use klar_model::{ClusterSnapshot, Command};
 
+use super::active_lesson::ActiveLesson;
 use super::conflicts::client_took_topic;
 use super::leftovers::{ConfirmedDeletions, MAX_CLEANUP_ATTEMPTS};
 use super::query::{LessonObstacle, LessonStall, lacks_brokers};
 use super::review::ChapterReview;
-use super::stage_memory::StageMemory;
-use super::transcript::StepTranscript;
 use crate::context::sent_command::SentCommand;
 use crate::context::state::saved_lessons::LessonLeftovers;
 use crate::context::state::{UiState, ViewKey};
@@ -92,22 +91,6 @@ pub fn place_in_chapter(lesson: &Arc<Lesson>) -> Option<String> {
     ))
 }
 
-/// A lesson that has started.
-#[derive(Debug, Clone)]
-pub struct ActiveLesson {
-    /// Panels share it while they draw, because they also change the rest of the state.
-    pub run: Arc<LessonRun>,
-    /// The phase that the panel shows. A change within a second of a click is delayed, so that nothing moves under the
-    /// pointer.
-    pub shown_phase: LessonPhase,
-    pub memory: StageMemory,
-    /// What is typed in the task's form.
-    pub form: LessonRecord,
-    pub earlier_steps: Vec<StepTranscript>,
-    /// How far the learner has gone back to read an earlier step. The run stays at the current one.
-    pub steps_back: usize,
-}
-
 /// A lesson that was requested and has not started.
 #[derive(Debug, Clone)]
 pub struct PendingLesson {
@@ -142,112 +125,6 @@ pub struct LessonController {
     selection_may_be_stale: bool,
     /// A lesson has run in this window.
     has_run: bool,
-}
-
-impl ActiveLesson {
-    fn begin(lesson: Arc<Lesson>, snapshot: &Arc<ClusterSnapshot>) -> ActiveLesson {
-        ActiveLesson {
-            form: lesson.steps[0].form.clone().unwrap_or_default(),
-            run: Arc::new(LessonRun::begin(lesson, snapshot)),
-            shown_phase: LessonPhase::Preparing,
-            memory: StageMemory::default(),
-            earlier_steps: Vec::new(),
-            steps_back: 0,
-        }
-    }
-
-    pub fn is_last_step(&self) -> bool {
-        self.shown_step_index() + 1 == self.run.lesson().steps.len()
-    }
-
-    /// Whether the lesson's changes are being rolled back or have been.
-    pub fn is_leaving(&self) -> bool {
-        matches!(self.run.phase(), LessonPhase::Leaving | LessonPhase::Left)
-    }
-
-    fn accepts(&self, input: LessonInput) -> bool {
-        let is_asking = self.shown_phase == LessonPhase::Asking && self.steps_back == 0;
-        match input {
-            LessonInput::Back => self.shown_step_index() > 0 && !self.is_leaving(),
-            LessonInput::Continue if self.reread_step().is_some() => true,
-            LessonInput::Guess(nth) => {
-                is_asking
-                    && self.run.missing_broker().is_none()
-                    && nth < self.run.step().guesses.len()
-            }
-            LessonInput::Press(nth, _) => self.run.can_press(nth),
-            LessonInput::SendRecord => self.run.is_hands_on(),
-            LessonInput::Continue => {
-                self.shown_phase == LessonPhase::Answered && !self.is_leaving()
-            }
-            LessonInput::Skip => is_asking && self.run.is_hands_on(),
-            LessonInput::TryAgain => self.run.failure().is_some() && !self.run.is_hands_on(),
-            LessonInput::StartOver => !self.is_leaving(),
-            LessonInput::Leave => !self.is_leaving() || self.run.will_start_over(),
-            LessonInput::StartAnyway | LessonInput::StartElsewhere => false,
-            LessonInput::DeleteAndStart => false,
-        }
-    }
-
-    fn run_mut(&mut self) -> &mut LessonRun {
-        Arc::make_mut(&mut self.run)
-    }
-
-    /// Passes input to the run. The shown phase changes at once, because by the next frame the run may be further than
-    /// the panel may show.
-    fn handle_input(&mut self, input: LessonInput) {
-        let steps_back = std::mem::take(&mut self.steps_back);
-        match input {
-            LessonInput::Back => return self.steps_back = steps_back + 1,
-            LessonInput::Continue if steps_back > 0 => return self.steps_back = steps_back - 1,
-            LessonInput::Guess(nth) => {
-                let guess = self.transcript().guess_order()[nth];
-                self.run_mut().guess(guess);
-            }
-            LessonInput::Press(nth, clicked) => return self.run_mut().press(nth, clicked),
-            LessonInput::SendRecord => {
-                let record = self.form.clone();
-                return self.run_mut().send_record(record);
-            }
-            LessonInput::Continue | LessonInput::Skip => {
-                self.earlier_steps.push(self.transcript());
-                self.run_mut().next_step();
-            }
-            LessonInput::TryAgain => return self.run_mut().try_again(),
-            LessonInput::StartOver => self.run_mut().start_over(),
-            LessonInput::Leave => self.run_mut().leave(),
-            LessonInput::StartAnyway | LessonInput::StartElsewhere => return,
-            LessonInput::DeleteAndStart => return,
-        }
-        self.shown_phase = self.run.phase();
-        self.form = self.run.step().form.clone().unwrap_or_default();
-    }
-
-    fn observe(
-        &mut self,
-        snapshot: &Arc<ClusterSnapshot>,
-        is_guarded: bool,
-        send: SendCommand<'_>,
-    ) {
-        let was_leaving = self.is_leaving();
-        self.run_mut().advance(snapshot, send);
-        let phase = self.run.phase();
-        let is_idle = matches!(
-            phase,
-            LessonPhase::Asking | LessonPhase::Answered | LessonPhase::Left
-        );
-        if !is_guarded || !is_idle {
-            self.shown_phase = phase;
-        }
-        if was_leaving {
-            // The lesson may start over.
-            (self.earlier_steps, self.steps_back) = (Vec::new(), 0);
-            self.memory = StageMemory::default();
-            self.form = self.run.step().form.clone().unwrap_or_default();
-        } else {
-            self.memory.observe(&self.run, snapshot);
-        }
-    }
 }
 
 impl PendingLesson {
@@ -525,6 +402,10 @@ impl UiState {
                 leftovers.topics.remove(&active.run.lesson().stage.topic);
                 lessons.pending = Some(PendingLesson::new(Arc::clone(active.run.lesson())));
                 active.run_mut().leave();
+            }
+            if active.run.phase() == LessonPhase::Leaving {
+                // An undo would bring back a part of the lesson after its cleanup.
+                self.undo = None;
             }
             active.observe(snapshot, is_guarded, send);
             if active.is_leaving() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use klar_base::ids::murmur2;
 use klar_lessons::{Lesson, LessonFacts, LessonPhase, LessonStep};
 
-use super::state::ActiveLesson;
+use super::active_lesson::ActiveLesson;
 
 /// One step with its measured values and the learner's guess.
 #[derive(Debug, Clone)]
