@@ -7,7 +7,6 @@
 mod disk_problems;
 mod health;
 mod propagation;
-mod replies;
 mod shutdown;
 mod snapshots;
 mod updates;
@@ -47,7 +46,7 @@ use super::jobs::group_resets::GroupResets;
 use super::jobs::recording::ClusterRecorder;
 use super::jobs::start_files::StartFileRunner;
 use super::jobs::transfers::{RunningTransfers, TransferCommand};
-use super::link::{ClusterRequest, stopping_failure};
+use super::link::{ClusterRequest, CommandReply, stopping_failure};
 use super::registry_host::RegistryHost;
 use super::routing::{LocalCommand, RoutedCommand, route};
 use super::signals;
@@ -292,7 +291,6 @@ impl ClusterLoop {
             }
             ClusterRequest::Run(command, reply) => self.run_with_reply(command, reply, false),
             ClusterRequest::RunStep(command, reply) => self.run_with_reply(command, reply, true),
-            ClusterRequest::StartConsumers(entry, reply) => self.start_consumers(entry, reply),
             ClusterRequest::Focus(focus) => self.set_focus(OWN_WINDOW, focus),
             ClusterRequest::Viewer(viewer, request) => self.on_viewer_request(viewer, request),
             // klar's own brokers report everything.
@@ -532,6 +530,11 @@ impl ClusterLoop {
             self.event_log.push_outcome(outcome);
         }
         self.publisher.mark_changed();
+    }
+
+    fn run_with_reply(&mut self, command: Command, reply: CommandReply, is_step: bool) {
+        let id = self.waiters.register(reply, is_step);
+        self.run_command(id, command);
     }
 
     /// Begins to stop all brokers. The loop ends with the last one's report, or immediately if none is running.

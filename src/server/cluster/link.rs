@@ -256,8 +256,6 @@ pub enum ClusterRequest {
     Run(Command, CommandReply),
     /// Like `Run`, for one step of a larger command. Only the larger command's outcome appears in snapshots.
     RunStep(Command, CommandReply),
-    /// Like `RunStep`, for a start file's consumers, whose client ids no command can set.
-    StartConsumers(Box<klar_start_file::StartConsumers>, CommandReply),
     Focus(SnapshotFocus),
     Viewer(u64, ViewerRequest),
     Traffic(TracerUpdate),

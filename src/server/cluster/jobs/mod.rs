@@ -17,7 +17,6 @@ use std::time::Duration;
 
 use klar_files::RecordEncoders;
 use klar_model::{ClusterSnapshot, Command, CommandSuccess, Failure, RecordSubjects};
-use klar_start_file::StartConsumers;
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -99,13 +98,6 @@ impl JobContext {
             let outcome = await_reply(&self.requests, oldest).await;
             results.push(outcome.unwrap_or_else(|| Err(stopping_failure())));
         }
-    }
-
-    /// Starts the consumers of a start file's entry.
-    pub async fn start_consumers(&self, entry: StartConsumers) -> Result<CommandSuccess, Failure> {
-        let request = |reply| ClusterRequest::StartConsumers(Box::new(entry), reply);
-        let result = call(&self.requests, request).await;
-        result.unwrap_or_else(|| Err(stopping_failure()))
     }
 
     /// Looks up the schemas of these subjects.

@@ -293,7 +293,6 @@ impl RemoteLoop {
             ClusterRequest::Stop { .. } => self.close(now),
             // These come from start files, `klar ctl` and signals, which belong to klar's own cluster.
             ClusterRequest::Files(_, reply) => drop(reply.send(Err(local_only_failure()))),
-            ClusterRequest::StartConsumers(_, reply) => drop(reply.send(Err(local_only_failure()))),
             ClusterRequest::Read(.., reply) => drop(reply.send(Err(local_only_failure()))),
             ClusterRequest::StartFileJobFinished(..)
             | ClusterRequest::BrokerQueues(_)

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use klar_base::ids::PartitionIndex;
 use klar_files::import::{TopicLimits, skipped_note};
 use klar_model::{
-    ClusterSnapshot, Command, CommandSuccess, Failure, FailureKind, ReplicaState, TopicSnapshot,
+    ClusterSnapshot, Command, CommandSuccess, Failure, FailureKind, IsolatedPlan, ReplicaState,
+    TopicSnapshot,
 };
 use klar_start_file::plan::{self, ApplyStep};
 use klar_start_file::{StartFile, missing_rules};
@@ -343,7 +344,14 @@ async fn start_clients(
             Some(group) => format!("{} × consumer of group {group}", missing.members),
             None => format!("consumer of {}", missing.plan.subject()),
         };
-        let started = context.start_consumers(missing);
+        let plan = IsolatedPlan {
+            consumer: missing.plan,
+            isolation: missing.isolation,
+        };
+        let start = plan
+            .start_with_poll_interval(missing.members, missing.max_poll_interval_ms)
+            .with_client_id_prefix(missing.client_id_prefix.as_deref());
+        let started = context.run(start);
         if let Some(done) = report.record(&subject, "started", started.await) {
             report.created.consumers.extend(done.consumers);
         }
