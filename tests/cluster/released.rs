@@ -105,6 +105,16 @@ fn three_brokers_of_bbb17db3_open_whole() {
     opens_whole("bbb17db3/three-brokers");
 }
 
+#[test]
+fn one_broker_of_c0413407_opens_whole() {
+    opens_whole("c0413407/one-broker");
+}
+
+#[test]
+fn three_brokers_of_c0413407_open_whole() {
+    opens_whole("c0413407/three-brokers");
+}
+
 /// The log has the registrations of four brokers and the removal of the last one, as records 0 and 1.
 #[test]
 fn brokers_under_kafkas_record_numbers_are_kept() {
@@ -146,6 +156,11 @@ fn schemas_security_and_share_groups_of_cfde7d26_are_kept() {
 #[test]
 fn schemas_security_and_share_groups_of_bbb17db3_are_kept() {
     expect_schemas_security_and_share_groups("bbb17db3");
+}
+
+#[test]
+fn schemas_security_and_share_groups_of_c0413407_are_kept() {
+    expect_schemas_security_and_share_groups("c0413407");
 }
 
 /// The directories hold what `later.toml` creates, and the share consumer has accepted all five jobs.
@@ -247,6 +262,20 @@ fn a_secure_directory_of_cfde7d26_admits_its_clients() {
     if ("2026-12-28".."2034-12-24").contains(&today.as_str()) {
         log_in(&old_config);
     }
+}
+
+/// kcat wrote and read four records, and then broker 2 was killed.
+#[test]
+fn the_recording_of_a_failover_by_c0413407_opens_whole() {
+    let recording = SnapshotRecording::open(&released("c0413407/failover.klar")).unwrap();
+    assert_eq!((recording.len(), recording.damage()), (18, None));
+    assert!(recording.first_fault().is_some());
+    assert_eq!(recording.appendix().records.len(), 4);
+
+    let last = recording.snapshot(17).unwrap();
+    let (_, page) = last.traffic.as_ref().unwrap().view.as_ref().unwrap();
+    assert_eq!(page.requests.len(), 28);
+    assert_eq!(last.groups[0].group, "billing");
 }
 
 #[test]
@@ -644,6 +673,11 @@ fn commands_of_cfde7d26_keep_their_output() {
 #[test]
 fn commands_of_bbb17db3_keep_their_output() {
     assert_output_is_compatible("bbb17db3", &["start.toml", "records.csv", "later.toml"]);
+}
+
+#[test]
+fn commands_of_c0413407_keep_their_output() {
+    assert_output_is_compatible("c0413407", &["start.toml", "records.csv", "later.toml"]);
 }
 
 /// Runs a release's commands in a data directory that has these of its files. `{other}` is another cluster's address.

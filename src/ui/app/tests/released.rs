@@ -7,6 +7,7 @@ use klar_app::SavedClusters;
 use klar_app::context::state::{ThemeChoice, UiPreferences};
 use klar_app::desktop::settings::SettingsFile;
 use klar_app::features::lessons::state::ALL_LESSONS;
+use klar_app::features::saved;
 use klar_model::FormatChoice;
 use klar_widgets::theme;
 use serde_json::Value;
@@ -54,6 +55,16 @@ fn answers_formats_and_colours_that_bbb17db3_saved_are_kept() {
     assert_eq!(preferences.lesson_answers.len(), 1);
     assert_eq!(preferences.topic_formats[0].formats.key, FormatChoice::Long);
     assert!(preferences.topics["orders"].colours.is_some());
+}
+
+#[test]
+fn the_location_and_the_saved_entries_of_c0413407_are_kept() {
+    assert_eq!(read_whole("c0413407").locations.len(), 1);
+
+    let path = settings_of("c0413407").with_file_name("klar-saved.json");
+    let stored: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    let entries = saved::file::read(&path).unwrap();
+    assert_eq!(serde_json::to_value(entries).unwrap(), stored["saved"]);
 }
 
 #[test]
