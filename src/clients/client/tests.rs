@@ -342,6 +342,7 @@ impl MockCluster {
             throttle_time_ms: self.throttle_ms,
             ..Default::default()
         };
+        let (max_bytes, mut bytes) = (request.max_bytes as usize, 0);
         for topic in request.topics {
             let name = self.name_of(topic.topic.clone(), topic.topic_id);
             let mut partitions = Vec::new();
@@ -365,7 +366,9 @@ impl MockCluster {
                     let last = BatchHeader::parse(b).unwrap().last_offset().0;
                     (asked.fetch_offset..limit).contains(&last)
                 };
-                let next = log.iter().find(wanted).filter(|_| in_range);
+                let fits = |batch: &&Vec<u8>| bytes == 0 || bytes + batch.len() <= max_bytes;
+                let next = log.iter().find(wanted).filter(|_| in_range).filter(fits);
+                bytes += next.map_or(0, Vec::len);
                 partitions.push(fetch::PartitionData {
                     partition_index: asked.partition,
                     error_code: match (known, in_range) {

@@ -35,7 +35,8 @@ pub struct VisitCounts {
 impl FetchedRecords {
     /// Splits off the first `max` records, counting control records. Returns them with an upper bound of their number.
     /// The remainder is empty when `from` has reached `next`.
-    pub(crate) fn split_off_first(&mut self, max: usize) -> (FetchedRecords, usize) {
+    #[doc(hidden)]
+    pub fn split_off_first(&mut self, max: usize) -> (FetchedRecords, usize) {
         let (end, records) = self.end_of(max);
         let first = FetchedRecords {
             next: end,
@@ -57,6 +58,7 @@ impl FetchedRecords {
                 end = Some(record.offset + 1);
             }
             seen += 1;
+            seen <= max
         });
         match (counted, end) {
             (Ok(_), Some(end)) if seen > max => (end, max),
@@ -82,6 +84,7 @@ impl FetchedRecords {
                 visited.records += 1;
                 visit(record);
             }
+            true
         })?;
         Ok(visited)
     }
@@ -94,20 +97,32 @@ impl FetchedRecords {
         enough_bytes: u64,
         mut visit: impl FnMut(&RecordView<'_>),
     ) -> Result<(), BatchError> {
+        self.visit_while(enough_bytes, |record| {
+            visit(record);
+            true
+        })
+    }
+
+    /// As [`FetchedRecords::visit_next`], but also stops before the first record for which `take` returns false.
+    #[doc(hidden)]
+    pub fn visit_while(
+        &mut self,
+        enough_bytes: u64,
+        mut take: impl FnMut(&RecordView<'_>) -> bool,
+    ) -> Result<(), BatchError> {
         self.from = self.visit_all(MAX_DECOMPRESSED_BYTES, enough_bytes, |record, control| {
-            if !control {
-                visit(record);
-            }
+            control || take(record)
         })?;
         Ok(())
     }
 
-    /// Visits every record that is not aborted, with a flag for control records. Returns the offset where it stopped.
+    /// Visits the records that are not aborted, with a flag for control records, until `visit` returns false. Returns
+    /// the offset where it stopped.
     fn visit_all(
         &self,
         limit: usize,
         enough_bytes: u64,
-        mut visit: impl FnMut(&RecordView<'_>, bool),
+        mut visit: impl FnMut(&RecordView<'_>, bool) -> bool,
     ) -> Result<Offset, BatchError> {
         let mut bytes = 0;
         let mut aborted = AbortedBatchFilter::new(&self.aborted);
@@ -134,8 +149,8 @@ impl FetchedRecords {
                 if record.offset >= self.next {
                     return Ok(self.next);
                 }
-                if record.offset >= self.from {
-                    visit(&record, control);
+                if record.offset >= self.from && !visit(&record, control) {
+                    return Ok(record.offset);
                 }
             }
             bytes += records.uncompressed_bytes(batch.body().len());

@@ -1,12 +1,16 @@
 //! The consumer: reads manually assigned partitions from an offset, a timestamp or either end of the log. It does not
 //! use groups.
 //!
-//! Each partition has at most one fetched chunk waiting to be taken, so a slow caller costs bounded memory. A
-//! partition's chunks arrive in order, with no gaps except those in the log. By default, records of open and aborted
+//! Each partition has at most one fetched chunk waiting to be taken, and nothing is fetched while the waiting chunks
+//! fill their `budget`, so a slow caller costs bounded memory. The partitions take turns if a response cannot hold all.
+//! A partition's chunks arrive in order, with no gaps except those in the log. By default, records of open and aborted
 //! transactions are returned like any other. With read_committed, the consumer returns nothing aborted and nothing at
 //! or after the last stable offset.
 
 pub mod aborted;
+pub mod budget;
+#[cfg(test)]
+pub(crate) mod budget_tests;
 mod fetched;
 mod requests;
 
@@ -27,7 +31,8 @@ pub struct ConsumerConfig {
     pub links: ClientConfig,
     /// How long the broker may wait for new records, milliseconds.
     pub max_wait_ms: i32,
-    /// The most bytes in one fetch response. The first batch is returned whole, whatever its size.
+    /// The most bytes in one fetch response. The first batch is returned whole, whatever its size. The responses of
+    /// all brokers together are limited to 16 MiB, or to this if it is more.
     pub max_bytes: i32,
     /// The most bytes for one partition in a fetch response.
     pub partition_max_bytes: i32,
@@ -120,6 +125,14 @@ pub struct Consumer {
     sent: BTreeMap<ClientRequestId, ConsumerRequest>,
     throttles: BrokerThrottles,
     events: VecDeque<ConsumerEvent>,
+    /// The size of the batches in `events`.
+    queued_bytes: usize,
+    /// The size of the batches that a group member has taken and still holds.
+    pub(super) held_bytes: usize,
+    /// The chunks received so far.
+    chunks: u64,
+    /// The largest batch of the newest chunk, as an estimate for partitions that have had no chunk.
+    batch_bytes: usize,
     next_number: u64,
     last_step: Time,
 }
@@ -136,6 +149,11 @@ struct AssignedPartition {
     not_before: Option<Time>,
     /// Distinguishes responses for an earlier position from those for this one.
     seek_id: u64,
+    /// The number of its last chunk. The partition that has waited longest is the first of a fetch.
+    last_chunk: u64,
+    /// The largest batch of its last chunk.
+    batch_bytes: Option<usize>,
+    wanted_bytes: Option<usize>,
 }
 
 /// A pending offset lookup, for the caller or to find where an assignment starts.
@@ -177,6 +195,10 @@ impl Consumer {
             sent: BTreeMap::new(),
             throttles: BrokerThrottles::default(),
             events: VecDeque::new(),
+            queued_bytes: 0,
+            held_bytes: 0,
+            chunks: 0,
+            batch_bytes: 0,
             next_number: 0,
             last_step: Time(i64::MIN),
         }
@@ -191,9 +213,10 @@ impl Consumer {
 
     /// Starts reading a partition, or seeks in it. Fetched records that have not been taken are dropped.
     pub fn assign(&mut self, now: Time, topic: &str, partition: PartitionIndex, start: OffsetSpec) {
+        let key = (topic.to_owned(), partition);
+        let batch_bytes = self.assigned.get(&key).and_then(|old| old.batch_bytes);
         self.unassign(topic, partition);
         self.links.want_topic(now, topic);
-        let key = (topic.to_owned(), partition);
         let seek_id = self.next_id();
         let position = match start {
             OffsetSpec::Offset(offset) => Some(offset),
@@ -213,6 +236,9 @@ impl Consumer {
                 in_flight: false,
                 not_before: None,
                 seek_id,
+                last_chunk: 0,
+                batch_bytes,
+                wanted_bytes: None,
             },
         );
     }
@@ -224,8 +250,11 @@ impl Consumer {
         self.lookups
             .retain(|q| q.partition != key || matches!(q.origin, LookupOrigin::Caller(_)));
         self.events.retain(|event| match event {
-            ConsumerEvent::Records(records) => {
-                (records.topic.as_str(), records.partition) != (topic, partition)
+            ConsumerEvent::Records(records)
+                if records.partition == partition && records.topic == topic =>
+            {
+                self.queued_bytes -= records.batches.len();
+                false
             }
             _ => true,
         });
@@ -235,6 +264,14 @@ impl Consumer {
     pub fn pause(&mut self, topic: &str, partition: PartitionIndex, paused: bool) {
         if let Some(assigned) = self.assigned.get_mut(&(topic.to_owned(), partition)) {
             assigned.paused = paused;
+        }
+    }
+
+    /// Fetches only about this much of a partition at a time, for a caller that holds a chunk of every partition.
+    #[doc(hidden)]
+    pub fn limit_chunks(&mut self, topic: &str, partition: PartitionIndex, bytes: usize) {
+        if let Some(assigned) = self.assigned.get_mut(&(topic.to_owned(), partition)) {
+            assigned.wanted_bytes = Some(bytes);
         }
     }
 
@@ -263,6 +300,7 @@ impl Consumer {
     pub fn poll_event(&mut self) -> Option<ConsumerEvent> {
         let event = self.events.pop_front()?;
         if let ConsumerEvent::Records(records) = &event {
+            self.queued_bytes -= records.batches.len();
             let key = (records.topic.clone(), records.partition);
             if let Some(assigned) = self.assigned.get_mut(&key) {
                 assigned.has_queued_records = false;

@@ -16,7 +16,7 @@ use klar_protocol::{ApiKey, ErrorCode, WireWriter};
 
 use super::{
     Consumer, ConsumerEvent, ConsumerRequest, FetchedRecords, LookupOrigin, OffsetLookup,
-    OffsetSpec, PartitionKey, UNKNOWN_TOPIC_TIMEOUT_MS, aborted,
+    OffsetSpec, PartitionKey, UNKNOWN_TOPIC_TIMEOUT_MS, aborted, budget,
 };
 use crate::connections::{ClientRequestId, ClientResponse};
 use crate::{ClientError, TopicView};
@@ -143,6 +143,10 @@ impl Consumer {
 
     /// Sends a fetch to each leader that has fetchable partitions, one request per leader at a time.
     pub(super) fn send_fetches(&mut self, now: Time) {
+        if self.queued_bytes + self.held_bytes >= budget::WAITING_BYTES {
+            return;
+        }
+
         let mut by_leader: BTreeMap<BrokerId, Vec<(PartitionKey, u64, Offset)>> = BTreeMap::new();
         let mut leaderless = false;
         for (key, assigned) in &self.assigned {
@@ -186,14 +190,18 @@ impl Consumer {
             }
             return;
         };
+        let brokers = self.links.cluster.brokers.len().min(self.assigned.len());
         let mut request = FetchRequest {
             max_wait_ms: self.config.max_wait_ms,
             min_bytes: 1,
-            max_bytes: self.config.max_bytes,
+            max_bytes: budget::response_bytes(self.config.max_bytes, brokers),
             isolation_level: isolation_level_code(self.isolation),
             ..FetchRequest::default()
         };
-        for (key, _, position) in &keys {
+        // A broker fills its response in the order of the request (KIP-74).
+        let mut in_turn: Vec<_> = keys.iter().collect();
+        in_turn.sort_by_cached_key(|(key, ..)| self.assigned[key].last_chunk);
+        for (key, _, position) in in_turn {
             let topic_id = self.links.cluster.topic_id(&key.0);
             if topic_id == TopicId::ZERO {
                 version = version.min(LAST_VERSION_WITH_NAMES);
@@ -201,7 +209,7 @@ impl Consumer {
             let partition = FetchPartition {
                 partition: key.1.0,
                 fetch_offset: position.0,
-                partition_max_bytes: self.config.partition_max_bytes,
+                partition_max_bytes: self.partition_max_bytes(key),
                 ..FetchPartition::default()
             };
             match request.topics.iter_mut().find(|t| t.topic == key.0) {
@@ -236,6 +244,18 @@ impl Consumer {
                 },
             );
         }
+    }
+
+    fn partition_max_bytes(&self, key: &PartitionKey) -> i32 {
+        let (assigned, configured) = (&self.assigned[key], self.config.partition_max_bytes);
+        let Some(wanted) = assigned.wanted_bytes else {
+            return configured;
+        };
+
+        // A batch above the limit arrives only as the first of a response, which would cost a round trip for each.
+        let batch = assigned.batch_bytes.unwrap_or(self.batch_bytes);
+        let bytes = wanted.max(batch + batch / 2);
+        i32::try_from(bytes).map_or(configured, |bytes| bytes.min(configured))
     }
 
     pub(super) fn dispatch_response(&mut self, now: Time, answer: ClientResponse) {
@@ -440,6 +460,12 @@ impl Consumer {
                 };
                 assigned.position = Some(next);
                 assigned.has_queued_records = true;
+                let whole = batches(&records).map_while(Result::ok);
+                self.batch_bytes = whole.map(|batch| batch.bytes().len()).max().unwrap_or(0);
+                self.chunks += 1;
+                (assigned.last_chunk, assigned.batch_bytes) = (self.chunks, Some(self.batch_bytes));
+                self.queued_bytes += records.len();
+
                 let (topic, partition) = key;
                 self.events
                     .push_back(ConsumerEvent::Records(FetchedRecords {
@@ -449,18 +475,14 @@ impl Consumer {
                         next,
                         high_watermark: assigned.high_watermark,
                         log_start: assigned.log_start,
-                        batches: records,
+                        // A slice would keep the whole response in memory.
+                        batches: Bytes::copy_from_slice(&records),
                         aborted: listed.into(),
                     }));
             }
             Err(BatchError::Magic(format @ (0 | 1))) => {
-                let (topic, partition) = &key;
-                let why = format!(
-                    "{topic}-{partition} has records in format {format} (Kafka 0.10 or older) at or after offset \
-                     {from}, and klar reads only format 2"
-                );
-                let code = ErrorCode::UnsupportedForMessageFormat.code();
-                self.fail(key, None, ClientError::broker(code, Some(why)));
+                let error = old_format_error(&key, format, from);
+                self.fail(key, None, error);
             }
             Err(error) => self.fail(key, None, ClientError::Malformed(error.to_string())),
         }
@@ -479,6 +501,14 @@ impl Consumer {
             self.lookup_start(now, key, start, seek, from);
         }
     }
+}
+
+fn old_format_error((topic, partition): &PartitionKey, format: i8, from: Offset) -> ClientError {
+    let why = format!(
+        "{topic}-{partition} has records in format {format} (Kafka 0.10 or older) at or after offset {from}, and klar \
+         reads only format 2"
+    );
+    ClientError::broker(ErrorCode::UnsupportedForMessageFormat.code(), Some(why))
 }
 
 /// Kafka's number for an isolation level.

@@ -1,7 +1,7 @@
 //! The partitions that a member owns: fetching them, returning their records and revoking them.
 //!
-//! At most one chunk of records is buffered per partition, and nothing more is fetched meanwhile, so a slow caller
-//! costs bounded memory.
+//! At most one chunk of records is buffered per partition, and the chunks count against the inner consumer's budget, so
+//! a slow caller costs bounded memory.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,6 +12,7 @@ use super::commits::StagedRecords;
 use super::events::{GroupEvent, GroupEventQueue};
 use super::{CommitPolicy, GroupConsumer, GroupConsumerConfig, MAX_OWNED, MemberState};
 use crate::connections::ClientRequestId;
+use crate::consumer::budget::WAITING_BYTES;
 use crate::consumer::{FetchedRecords, OffsetSpec, PartitionKey};
 use crate::{ClientError, Consumer, ConsumerEvent};
 
@@ -170,6 +171,8 @@ impl OwnedPartitions {
         if let Some(owned) = self.owned.get(key) {
             let held = owned.paused || owned.buffered.is_some() || revoking;
             self.fetcher.pause(&key.0, key.1, held);
+            let share = WAITING_BYTES / 2 / self.owned.len();
+            self.fetcher.limit_chunks(&key.0, key.1, share);
         }
     }
 
@@ -187,8 +190,32 @@ impl OwnedPartitions {
             }
         }
         self.retry_failed_partitions(now);
+        if self.buffered_bytes() >= WAITING_BYTES {
+            self.drop_paused_chunks(now);
+        }
+        self.fetcher.held_bytes = self.buffered_bytes();
+
         if self.busy_since.is_none() && self.is_busy() {
             self.busy_since = Some(now);
+        }
+    }
+
+    fn buffered_bytes(&self) -> usize {
+        let chunks = self.owned.values().flat_map(|owned| &owned.buffered);
+        chunks.map(|chunk| chunk.batches.len()).sum()
+    }
+
+    /// Makes room for the other partitions. A paused one is fetched again when it is resumed.
+    fn drop_paused_chunks(&mut self, now: Time) {
+        for ((topic, partition), owned) in &mut self.owned {
+            if owned.paused
+                && owned.phase == ReadPhase::Reading
+                && let Some(chunk) = owned.buffered.take()
+            {
+                let start = OffsetSpec::Offset(chunk.from);
+                self.fetcher.assign(now, topic, *partition, start);
+                self.fetcher.pause(topic, *partition, true);
+            }
         }
     }
 

@@ -5,12 +5,16 @@
 
 use klar_base::ids::Offset;
 use klar_protocol::messages::share_fetch::AcquiredRecords;
-use klar_protocol::records::{BatchError, MAX_DECOMPRESSED_BYTES, OwnedRecord, batches};
+use klar_protocol::records::{
+    BatchError, MAX_DECOMPRESSED_BYTES, OwnedRecord, RecordView, batches,
+};
 
 /// How many records and bytes one response may still add.
 pub(super) struct DeliveryBudget {
     pub records: usize,
     pub bytes: usize,
+    /// If set, a record is copied without its headers, and with at most this much of its value.
+    pub value_prefix_bytes: Option<usize>,
 }
 
 /// What one partition of a response has for the consumer. Ranges are inclusive.
@@ -71,6 +75,23 @@ pub(super) fn read_acquired(
     contents
 }
 
+/// Returns a copy and its size.
+fn copy_record(record: &RecordView<'_>, value_prefix_bytes: Option<usize>) -> (OwnedRecord, usize) {
+    let Some(prefix_bytes) = value_prefix_bytes else {
+        return (record.to_owned(), record.bytes);
+    };
+
+    let prefix = |value: &[u8]| value[..value.len().min(prefix_bytes)].to_vec();
+    let copy = OwnedRecord {
+        offset: record.offset,
+        timestamp_ms: record.timestamp_ms,
+        key: record.key.map(<[u8]>::to_vec),
+        value: record.value.map(prefix),
+        headers: Vec::new(),
+    };
+    (copy, record.key.map_or(0, <[u8]>::len) + prefix_bytes)
+}
+
 /// Copies the acquired records in ascending order. No acquired offset below `read_to` has any other record.
 fn copy_records(
     bytes: &[u8],
@@ -103,8 +124,9 @@ fn copy_records(
                     return Ok(());
                 }
                 budget.records -= 1;
-                budget.bytes = budget.bytes.saturating_sub(record.bytes);
-                into.push((record.to_owned(), range.delivery_count));
+                let (copy, bytes) = copy_record(&record, budget.value_prefix_bytes);
+                budget.bytes = budget.bytes.saturating_sub(bytes);
+                into.push((copy, range.delivery_count));
                 *read_to = record.offset + 1;
             }
         }

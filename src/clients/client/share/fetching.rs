@@ -217,6 +217,7 @@ impl ShareConsumer {
         let mut budget = DeliveryBudget {
             records: MAX_HELD_RECORDS.saturating_sub(self.held_count()),
             bytes: MAX_DELIVERED_BYTES,
+            value_prefix_bytes: self.value_prefix_bytes,
         };
         let mut records = Vec::new();
         for (partition, data) in response.acquired {

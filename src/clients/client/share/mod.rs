@@ -42,6 +42,7 @@ pub struct ShareConsumer {
     sessions: BTreeMap<BrokerId, LeaderSession>,
     events: VecDeque<ShareEvent>,
     wants_records: bool,
+    value_prefix_bytes: Option<usize>,
     /// The leader that got the last fetch. The one after it is asked first.
     last_fetched: Option<BrokerId>,
     /// The fetches that brought nothing since the last records.
@@ -73,6 +74,7 @@ impl ShareConsumer {
             sessions: BTreeMap::new(),
             events: VecDeque::new(),
             wants_records: false,
+            value_prefix_bytes: None,
             last_fetched: None,
             empty_fetches: 0,
             delivered: 0,
@@ -82,6 +84,14 @@ impl ShareConsumer {
             final_state: None,
             last_step: Time(i64::MIN),
         })
+    }
+
+    /// Delivers only the beginning of each value and no headers. A caller that shows no more saves their memory.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_value_prefixes(mut self, bytes: usize) -> ShareConsumer {
+        self.value_prefix_bytes = Some(bytes);
+        self
     }
 
     /// Asks for records. The consumer fetches until it has queued a [`ShareEvent::Records`]. Fetches that are then in

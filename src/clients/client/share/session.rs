@@ -24,6 +24,7 @@ use super::config::ShareConsumerConfig;
 use super::events::{AcknowledgeOutcome, ShareEvent};
 use super::membership::TopicIdPartition;
 use crate::connections::{ClientRequestId, ClientResponse, ConnectionPool};
+use crate::consumer::budget::{IN_FLIGHT_BYTES, response_bytes};
 use crate::find_coordinator::backoff_ms;
 use crate::{ClientError, LinkId};
 
@@ -33,8 +34,8 @@ const OPENING: i32 = 0;
 const CLOSING: i32 = -1;
 /// The first version of ShareAcknowledge that can renew a lock (KIP-1222).
 const FIRST_RENEWING_VERSION: i16 = 2;
-/// `fetch.max.bytes`.
-const MAX_FETCH_BYTES: i32 = 50 * 1024 * 1024;
+/// `fetch.max.bytes`, for all leaders together.
+const MAX_FETCH_BYTES: i32 = IN_FLIGHT_BYTES as i32;
 
 #[derive(Default)]
 pub(super) struct LeaderSession {
@@ -110,7 +111,7 @@ impl LeaderSession {
             share_session_epoch: self.epoch,
             max_wait_ms,
             min_bytes: 1,
-            max_bytes: MAX_FETCH_BYTES,
+            max_bytes: response_bytes(MAX_FETCH_BYTES, context.links.cluster.brokers.len()),
             max_records,
             batch_size: max_records,
             share_acquire_mode: config.acquire_mode as i8,

@@ -1,87 +1,235 @@
-//! Merges the records of several partitions into one sequence.
+//! Merges the records of several partitions into one sequence, within a memory budget.
 //!
 //! The records of a partition stay in the order of their offsets. The partition whose next record has the earliest
-//! timestamp comes first, so the result is in time order if each partition is.
+//! timestamp comes first, so the result is in time order if each partition is. For that, the merge needs only the
+//! timestamp of each partition's next record: a record that exceeds its partition's allowance is added once it is due.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use klar_base::ids::{Offset, PartitionIndex};
+use klar_client::RecordView;
+use klar_client::budget::DECODED_BYTES;
 use klar_files::FileRecord;
+
+use super::topic_reader::file_record;
+
+/// The most that one step adds to a partition.
+pub const MAX_STEP_BYTES: usize = 8 * 1024 * 1024;
+/// A partition's allowance is at most this many times what it has output since its last step.
+const MAX_ALLOWANCE_GROWTH: usize = 8;
+/// What the allocator adds to a key and a value together.
+const ALLOCATION_BYTES: usize = 48;
+/// What a header takes besides its name and value.
+const HEADER_BYTES: usize = 96;
 
 /// A k-way merge of the buffered records of several partitions.
 #[derive(Debug, Default)]
 pub struct PartitionMerger {
-    buffered: BTreeMap<PartitionIndex, VecDeque<(Offset, FileRecord)>>,
-    /// The timestamp of each partition's next record.
-    next: BinaryHeap<Reverse<(i64, PartitionIndex)>>,
-    /// The partitions that have more records, but none buffered.
-    awaited: BTreeSet<PartitionIndex>,
-    unfinished: BTreeSet<PartitionIndex>,
+    queues: BTreeMap<PartitionIndex, PartitionQueue>,
+    /// The timestamp of each partition's next record, if it is known.
+    next: BTreeSet<(i64, PartitionIndex)>,
+    /// The partitions that may have more records, of which nothing is known.
+    unknown: BTreeSet<PartitionIndex>,
+    bytes: usize,
+    output_bytes: u64,
+}
+
+#[derive(Debug, Default)]
+struct PartitionQueue {
+    records: VecDeque<MergedRecord>,
+    /// The timestamp of the record that follows `records`, if it is known.
+    following_ms: Option<i64>,
+    bytes: usize,
+    /// The next step is wanted in advance once `bytes` has fallen to this.
+    refill_at_bytes: Option<usize>,
+    /// The values of `bytes` and of the merge's `output_bytes` after the last step.
+    after_step: (usize, u64),
+    is_finished: bool,
+}
+
+#[derive(Debug)]
+struct MergedRecord {
+    offset: Offset,
+    record: FileRecord,
+    bytes: usize,
+}
+
+/// Collects the next records of one partition, as far as its allowance reaches.
+#[derive(Debug, Default)]
+pub struct MergeStep {
+    records: Vec<MergedRecord>,
+    bytes: usize,
+    allowance_bytes: usize,
+    /// Whether the partition's next record is the next of all, so that it is taken whatever its size.
+    is_due: bool,
+    /// The timestamp and size of the record that did not fit.
+    refused: Option<(i64, usize)>,
+}
+
+impl MergeStep {
+    /// Returns false if there is no room for the record, which ends the step.
+    pub fn offer(&mut self, partition: PartitionIndex, record: &RecordView<'_>) -> bool {
+        let overhead = ALLOCATION_BYTES + record.headers().len() * HEADER_BYTES;
+        let bytes = size_of::<MergedRecord>() + record.bytes + overhead;
+        if self.bytes + bytes > self.allowance_bytes && !(self.is_due && self.records.is_empty()) {
+            self.refused = Some((record.timestamp_ms, bytes));
+            return false;
+        }
+
+        self.bytes += bytes;
+        self.records.push(MergedRecord {
+            offset: record.offset,
+            record: file_record(partition, record),
+            bytes,
+        });
+        true
+    }
+}
+
+impl PartitionQueue {
+    fn next_ms(&self) -> Option<i64> {
+        let first = self.records.front();
+        first.map_or(self.following_ms, |first| Some(timestamp_of(&first.record)))
+    }
 }
 
 impl PartitionMerger {
     /// Registers a partition whose records will follow.
     pub fn register(&mut self, partition: PartitionIndex) {
-        self.awaited.insert(partition);
-        self.unfinished.insert(partition);
+        self.change(partition, |queue| queue.is_finished = false);
+    }
+
+    /// How much the partition's next step may add. Half of the budget is shared equally. A partition that makes up
+    /// more of the output gets more while there is room, because each step has to decompress its batch from the start.
+    pub fn allowance_bytes(&self, partition: PartitionIndex) -> usize {
+        let Some(queue) = self.queues.get(&partition) else {
+            return 0;
+        };
+
+        let own = queue.after_step.0 - queue.bytes;
+        let all = (self.output_bytes - queue.after_step.1).max(1);
+        let by_output = (DECODED_BYTES as u64 / 2 * own as u64 / all) as usize;
+        let room = DECODED_BYTES.saturating_sub(self.bytes) / 2;
+        let larger = by_output.min(own.saturating_mul(MAX_ALLOWANCE_GROWTH));
+
+        let equal = DECODED_BYTES / 2 / self.queues.len();
+        equal.max(larger.min(room)).min(MAX_STEP_BYTES)
+    }
+
+    /// Whether the merge waits for the partition's next records, or soon will.
+    pub fn wants_step(&self, partition: PartitionIndex) -> bool {
+        self.queues.get(&partition).is_some_and(|queue| {
+            queue.refill_at_bytes.is_some_and(|at| queue.bytes <= at)
+                || queue.next_ms().is_none()
+                || queue.records.is_empty() && self.due() == Some(partition)
+        })
+    }
+
+    pub fn begin_step(&self, partition: PartitionIndex) -> MergeStep {
+        MergeStep {
+            allowance_bytes: self.allowance_bytes(partition),
+            is_due: self.due() == Some(partition) && !self.is_ready(),
+            ..MergeStep::default()
+        }
     }
 
     /// Adds the next records of a partition.
-    pub fn add(&mut self, partition: PartitionIndex, records: Vec<(Offset, FileRecord)>) {
-        let Some((_, first)) = records.first() else {
-            return;
-        };
-        let waiting = self.buffered.entry(partition).or_default();
-        if waiting.is_empty() {
-            self.next.push(Reverse((timestamp_of(first), partition)));
-        }
-        waiting.extend(records);
-        self.awaited.remove(&partition);
+    pub fn add(&mut self, partition: PartitionIndex, step: MergeStep) {
+        self.bytes += step.bytes;
+        let output_bytes = self.output_bytes;
+        self.change(partition, |queue| {
+            queue.following_ms = step.refused.map(|(timestamp_ms, _)| timestamp_ms);
+            match step.refused {
+                // Another step would refuse it again.
+                Some((_, bytes)) if bytes > step.allowance_bytes => queue.refill_at_bytes = None,
+                _ if step.records.is_empty() => {}
+                _ => queue.refill_at_bytes = Some(step.bytes.min(step.allowance_bytes) / 2),
+            }
+
+            if !step.records.is_empty() {
+                queue.records.reserve_exact(step.records.len());
+                queue.records.extend(step.records);
+                queue.bytes += step.bytes;
+                queue.after_step = (queue.bytes, output_bytes);
+            }
+            queue.records.shrink_to_fit();
+        });
     }
 
     /// No more records of this partition will come.
     pub fn finish(&mut self, partition: PartitionIndex) {
-        self.awaited.remove(&partition);
-        self.unfinished.remove(&partition);
+        self.change(partition, |queue| {
+            (queue.is_finished, queue.following_ms) = (true, None);
+        });
     }
 
-    /// Returns the next record. Returns `None` at the end, and while an awaited partition may still have an earlier
-    /// record.
+    /// Returns the next record. Returns `None` at the end, and while it waits for a partition.
     pub fn next(&mut self) -> Option<(Offset, FileRecord)> {
-        if !self.awaited.is_empty() {
-            return None;
-        }
-        let Reverse((_, partition)) = self.next.pop()?;
-        let waiting = self.buffered.get_mut(&partition)?;
-        let record = waiting.pop_front();
-        match waiting.front() {
-            Some((_, next)) => self.next.push(Reverse((timestamp_of(next), partition))),
-            None if self.unfinished.contains(&partition) => {
-                self.awaited.insert(partition);
-            }
-            None => {}
-        }
-        record
+        let taken = self.change(self.due()?, |queue| {
+            let taken = queue.records.pop_front()?;
+            queue.bytes -= taken.bytes;
+            Some(taken)
+        })?;
+        self.bytes -= taken.bytes;
+        self.output_bytes += taken.bytes as u64;
+        Some((taken.offset, taken.record))
     }
 
-    /// The number of buffered records of a partition.
-    pub fn buffered_count(&self, partition: PartitionIndex) -> usize {
-        self.buffered.get(&partition).map_or(0, VecDeque::len)
+    /// An estimate of the memory of the buffered records.
+    pub fn buffered_bytes(&self) -> usize {
+        self.bytes
     }
 
     /// Whether [`PartitionMerger::next`] has a record.
     pub fn is_ready(&self) -> bool {
-        self.awaited.is_empty() && !self.next.is_empty()
+        self.due()
+            .is_some_and(|due| !self.queues[&due].records.is_empty())
     }
 
     /// The partitions whose next records the merge is waiting for.
     pub fn awaited(&self) -> impl Iterator<Item = PartitionIndex> {
-        self.awaited.iter().copied()
+        let due = self.due().filter(|_| !self.is_ready());
+        self.unknown.iter().copied().chain(due)
+    }
+
+    pub fn first_awaited(&self) -> Option<PartitionIndex> {
+        self.awaited().next()
     }
 
     pub fn is_finished(&self) -> bool {
-        self.unfinished.is_empty() && self.next.is_empty()
+        self.queues.is_empty()
+    }
+
+    /// The partition of the next record, if that is certain.
+    fn due(&self) -> Option<PartitionIndex> {
+        let (_, partition) = self.next.first().filter(|_| self.unknown.is_empty())?;
+        Some(*partition)
+    }
+
+    /// Changes a partition's queue, and keeps `next` and `unknown` up to date.
+    fn change<T>(
+        &mut self,
+        partition: PartitionIndex,
+        change: impl FnOnce(&mut PartitionQueue) -> T,
+    ) -> T {
+        let queue = self.queues.entry(partition).or_default();
+        let before = queue.next_ms();
+        let result = change(queue);
+        let after = queue.next_ms();
+        if before == after && after.is_some() {
+            return result;
+        }
+
+        match before {
+            Some(timestamp_ms) => self.next.remove(&(timestamp_ms, partition)),
+            None => self.unknown.remove(&partition),
+        };
+        match after {
+            Some(timestamp_ms) => _ = self.next.insert((timestamp_ms, partition)),
+            None if queue.is_finished => _ = self.queues.remove(&partition),
+            None => _ = self.unknown.insert(partition),
+        }
+        result
     }
 }
 
@@ -91,17 +239,34 @@ fn timestamp_of(record: &FileRecord) -> i64 {
 
 #[cfg(test)]
 mod tests {
+    use klar_protocol::records::{BatchBuilder, BatchView};
+
     use super::*;
 
-    fn records(from: i64, times: &[i64]) -> Vec<(Offset, FileRecord)> {
-        let record = |(offset, time): (i64, &i64)| {
-            let record = FileRecord {
-                timestamp_ms: Some(*time),
-                ..FileRecord::default()
-            };
-            (Offset(offset), record)
-        };
-        (from..).zip(times).map(record).collect()
+    const A: PartitionIndex = PartitionIndex(0);
+    const B: PartitionIndex = PartitionIndex(1);
+
+    /// Offers records with these timestamps in one step. Returns how many it took.
+    fn add(
+        merge: &mut PartitionMerger,
+        partition: PartitionIndex,
+        times: &[i64],
+        value_bytes: usize,
+    ) -> usize {
+        let mut batch = BatchBuilder::new();
+        for time in times {
+            batch.push(*time, None, Some(&vec![0; value_bytes][..]), &[]);
+        }
+        let batch = batch.build().unwrap();
+        let mut records = BatchView::first(&batch).unwrap().records(0).unwrap();
+
+        let mut step = merge.begin_step(partition);
+        while let Some(record) = records.next_record().unwrap()
+            && step.offer(partition, &record)
+        {}
+        let count = step.records.len();
+        merge.add(partition, step);
+        count
     }
 
     fn taken(merge: &mut PartitionMerger) -> Vec<i64> {
@@ -111,19 +276,39 @@ mod tests {
 
     #[test]
     fn records_are_merged_by_timestamp_and_wait_for_every_partition() {
-        let (a, b) = (PartitionIndex(0), PartitionIndex(1));
         let mut merge = PartitionMerger::default();
-        merge.register(a);
-        merge.register(b);
-        merge.add(a, records(0, &[1, 4, 2, 9]));
+        merge.register(A);
+        merge.register(B);
+        add(&mut merge, A, &[1, 4, 2, 9], 1);
         assert_eq!(taken(&mut merge), [0; 0]);
-        merge.add(b, records(0, &[3]));
+        add(&mut merge, B, &[3], 1);
         // A partition's own order is kept: 2 comes after 4.
         assert_eq!(taken(&mut merge), [1, 3]);
-        merge.finish(b);
+        merge.finish(B);
         assert_eq!(taken(&mut merge), [4, 2, 9]);
         assert!(!merge.is_finished());
-        merge.finish(a);
+        merge.finish(A);
         assert!(merge.is_finished());
+    }
+
+    #[test]
+    fn a_record_above_the_allowance_is_taken_only_when_it_is_due() {
+        let mut merge = PartitionMerger::default();
+        merge.register(A);
+        merge.register(B);
+        assert_eq!(add(&mut merge, A, &[2], MAX_STEP_BYTES), 0);
+        add(&mut merge, B, &[1, 3], 1);
+        merge.finish(B);
+        assert!(!merge.wants_step(A));
+
+        assert_eq!(taken(&mut merge), [1]);
+        assert!(merge.wants_step(A) && merge.awaited().eq([A]));
+        assert_eq!(add(&mut merge, A, &[2, 4], MAX_STEP_BYTES), 1);
+        assert_eq!(taken(&mut merge), [2, 3]);
+
+        // The record at 4 is deleted before it is read again.
+        merge.finish(A);
+        assert!(merge.is_finished());
+        assert_eq!(merge.buffered_bytes(), 0);
     }
 }

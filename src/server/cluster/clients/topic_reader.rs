@@ -1,33 +1,29 @@
 //! The records of a topic's ranges as one filtered sequence, for exports and copies.
 //!
-//! It prefetches a chunk of each partition, and `merge` puts the records in order. A chunk is decompressed a few
-//! batches at a time, as its records are taken, because it may expand to thousands of times its size.
+//! It prefetches a chunk of each partition, and `merge` puts the records in order. A chunk is decompressed in steps, as
+//! the merge has room, because it may expand to thousands of times its size. Its rest waits for the next step, or is
+//! fetched again if the waiting chunks fill their budget.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
 use klar_base::word_lists::join_at_most;
+use klar_client::budget::WAITING_BYTES;
 use klar_client::{
     ClientError, Consumer, ConsumerConfig, FetchedRecords, OffsetSpec, RecordView, TopicView,
 };
 use klar_decode::RecordInput;
 use klar_files::FileRecord;
-use klar_model::{ExportEnd, ExportPlan, Failure, Isolation, LatestPerKey};
+use klar_model::{ExportEnd, ExportPlan, Failure, Isolation, LatestPerKey, NamedPartition};
 use klar_protocol::records::batches;
 
 use super::decoding::{RangeFilter, UndecidedRecords};
-use super::merge::PartitionMerger;
+use super::merge::{MAX_STEP_BYTES, PartitionMerger};
 use crate::clients::driver::ClientDriver;
 use crate::clients::range_reader::{RangeChunk, RangeEvent, RangeReader};
 use crate::link::TransferProgress;
 
-/// The total size of the prefetched records of all partitions, as the brokers store them.
-const PREFETCH_BYTES: usize = 4 * 1024 * 1024;
-/// The minimum and maximum size of one partition's chunk.
-const CHUNK_BYTES: (usize, usize) = (64 * 1024, 1024 * 1024);
-/// One step decompresses at most this many times the chunk size, plus one batch.
-const STEP_EXPANSION: u64 = 8;
 /// A partition that sends nothing for this long counts as unreadable.
 const READ_TIMEOUT_MS: i64 = 60_000;
 /// The most partitions that an error names.
@@ -45,8 +41,6 @@ pub struct TopicRangeReader {
     producer: Option<ProducerId>,
     producer_spans: PartitionSpans,
     merge: PartitionMerger,
-    /// Bytes of one partition's records that are decompressed in one step.
-    step_bytes: u64,
     /// The number of offsets read so far.
     offsets_read: u64,
     total_offsets: u64,
@@ -56,11 +50,19 @@ pub struct TopicRangeReader {
 /// The read state of one partition.
 #[derive(Default)]
 struct PartitionRead {
-    /// The number of records that the last step decompressed.
-    last_step_records: usize,
+    end: Offset,
     /// The partition's chunks that are not handled yet, oldest first.
     backlog: VecDeque<RangeChunk>,
-    is_paused: bool,
+    is_fetching: bool,
+    /// The size of its last chunk, unless a part of that had to be dropped.
+    chunk_bytes: usize,
+}
+
+impl PartitionRead {
+    fn backlog_bytes(&self) -> usize {
+        let fetched = self.backlog.iter().flat_map(|chunk| &chunk.records);
+        fetched.map(|fetched| fetched.batches.len()).sum()
+    }
 }
 
 impl TopicRangeReader {
@@ -70,12 +72,7 @@ impl TopicRangeReader {
         (topic, spans): (&str, PartitionSpans),
         isolation: Isolation,
     ) -> TopicRangeReader {
-        let share = PREFETCH_BYTES / spans.len().max(1);
-        let share = share.clamp(CHUNK_BYTES.0, CHUNK_BYTES.1);
-        let consumer = Consumer::new(ConsumerConfig {
-            partition_max_bytes: i32::try_from(share).unwrap_or(i32::MAX),
-            ..ConsumerConfig::new(driver.client_config(client_id))
-        });
+        let consumer = Consumer::new(ConsumerConfig::new(driver.client_config(client_id)));
         let mut source = TopicRangeReader {
             reader: RangeReader::new(consumer.with_isolation(isolation)),
             matcher: None,
@@ -85,7 +82,6 @@ impl TopicRangeReader {
             producer_spans: PartitionSpans::new(),
             spans: BTreeMap::new(),
             merge: PartitionMerger::default(),
-            step_bytes: share as u64 * STEP_EXPANSION,
             offsets_read: 0,
             total_offsets: 0,
             deleted: 0,
@@ -128,11 +124,9 @@ impl TopicRangeReader {
     }
 
     fn start_partition(&mut self, partition: PartitionIndex, next: Offset, end: Offset) {
-        let place = (self.topic.clone(), partition);
-        self.reader.read(self.driver.now(), place, next..end);
+        self.fetch_later((self.topic.clone(), partition), next..end);
         self.merge.register(partition);
         self.total_offsets += span_length(next, end);
-        self.spans.insert(partition, PartitionRead::default());
     }
 
     /// Waits until [`TopicRangeReader::next`] has a record, and passes the number of offsets read to `on_progress`
@@ -141,9 +135,10 @@ impl TopicRangeReader {
         // The timeout starts now, because the caller may have been slow, as with `klar ctl consume | less`.
         let mut last_activity = self.driver.now();
         loop {
+            let mut arrived = Vec::new();
             while let Some(event) = self.reader.poll() {
                 last_activity = self.driver.now();
-                self.enqueue_event(event)?;
+                arrived.extend(self.enqueue_event(event)?);
             }
             self.handle_backlogs()?;
             while let Some(matcher) = self.matcher.as_mut().filter(|one| one.is_waiting()) {
@@ -152,6 +147,7 @@ impl TopicRangeReader {
                 self.handle_backlogs()?;
             }
             on_progress(self.offsets_read);
+            self.drop_excess(&arrived);
             self.apply_backpressure();
             if self.merge.is_finished() {
                 return Ok(false);
@@ -187,6 +183,11 @@ impl TopicRangeReader {
         }
     }
 
+    /// The memory of the batches and records that wait to be returned.
+    pub fn buffered_bytes(&self) -> usize {
+        self.backlog_bytes() + self.merge.buffered_bytes()
+    }
+
     /// Records that were deleted before they could be read.
     pub fn deleted(&self) -> u64 {
         self.deleted
@@ -197,19 +198,26 @@ impl TopicRangeReader {
         matcher.map(|one| one.undecided.clone()).unwrap_or_default()
     }
 
-    fn enqueue_event(&mut self, event: RangeEvent) -> Result<(), Failure> {
+    /// Returns the partition that got a chunk.
+    fn enqueue_event(&mut self, event: RangeEvent) -> Result<Option<PartitionIndex>, Failure> {
         let mut chunk = match event {
             RangeEvent::Chunk(chunk) => chunk,
             RangeEvent::Failed(_, error) => return Err(error.to_failure()),
-            RangeEvent::Found(..) => return Ok(()),
+            RangeEvent::Found(..) => return Ok(None),
         };
+        let mut chunk_bytes = 0;
         if let Some(fetched) = &mut chunk.records {
+            chunk_bytes = fetched.batches.len();
             self.drop_other_producers(fetched);
         }
-        if let Some(span) = self.spans.get_mut(&chunk.topic_partition.1) {
+        let partition = chunk.topic_partition.1;
+        if let Some(span) = self.spans.get_mut(&partition) {
             span.backlog.push_back(chunk);
+            // The next fetch needs a new size, even if it follows at once.
+            (span.is_fetching, span.chunk_bytes) = (false, chunk_bytes);
+            self.reader.consumer.pause(&self.topic, partition, true);
         }
-        Ok(())
+        Ok(Some(partition))
     }
 
     /// Handles each partition's chunks until enough of its records wait in the merge, or a schema is missing.
@@ -220,15 +228,28 @@ impl TopicRangeReader {
             .filter(|(_, span)| !span.backlog.is_empty());
         let behind: Vec<PartitionIndex> = behind.map(|(partition, _)| *partition).collect();
         for partition in behind {
-            while let Some(span) = self.spans.get_mut(&partition)
-                && self.merge.buffered_count(partition) <= span.last_step_records / 2
-                && !self.matcher.as_ref().is_some_and(RangeFilter::is_waiting)
-                && let Some(chunk) = span.backlog.pop_front()
-            {
-                self.handle(chunk)?;
-            }
+            self.handle_backlog(partition)?;
         }
+
+        // These steps may have made the record of an earlier partition due.
+        while let Some(partition) = self.merge.first_awaited()
+            && self.handle_backlog(partition)?
+        {}
         Ok(())
+    }
+
+    /// Returns whether there was anything to do.
+    fn handle_backlog(&mut self, partition: PartitionIndex) -> Result<bool, Failure> {
+        let mut has_handled = false;
+        while self.merge.wants_step(partition)
+            && !self.matcher.as_ref().is_some_and(RangeFilter::is_waiting)
+            && let Some(span) = self.spans.get_mut(&partition)
+            && let Some(chunk) = span.backlog.pop_front()
+        {
+            self.handle(chunk)?;
+            has_handled = true;
+        }
+        Ok(has_handled)
     }
 
     /// Handles the first batches of a chunk. The rest goes back to the backlog.
@@ -281,24 +302,25 @@ impl TopicRangeReader {
         }
 
         let partition = fetched.partition;
-        let (mut found, mut unread) = (Vec::new(), fetched.from);
+        let (mut step, mut unread) = (self.merge.begin_step(partition), fetched.from);
         let mut first_undecided = None;
-        let visited = fetched.visit_next(self.step_bytes, |record| {
+        let visited = fetched.visit_while(MAX_STEP_BYTES as u64, |record| {
             unread = record.offset + 1;
             if let Some(latest) = &self.latest
                 && (record.value.is_none()
                     || !latest.is_latest(partition, record.offset, record.key))
             {
-                return;
+                return true;
             }
             let matches = self.matcher.as_mut().map_or(Some(true), |matcher| {
                 matcher.matches(&RecordInput::from_view(partition, record))
             });
             match matches {
-                Some(true) => found.push((record.offset, file_record(partition, record))),
+                Some(true) => return step.offer(partition, record),
                 Some(false) => {}
                 None => first_undecided = first_undecided.or(Some(record.offset)),
             }
+            true
         });
         visited.map_err(|error| Failure {
             name: error.failure_name().into(),
@@ -308,20 +330,52 @@ impl TopicRangeReader {
             ),
             what_to_do: "Export the records before and after them separately".into(),
         })?;
-        self.spans.entry(partition).or_default().last_step_records = found.len();
-        self.merge.add(partition, found);
+        self.merge.add(partition, step);
         fetched.from = first_undecided.unwrap_or(fetched.from);
         Ok(fetched.from)
     }
 
-    /// Fetches a partition only once half of its last step is consumed, which keeps the buffers small.
+    /// Drops the rest of the chunks that have just arrived, as far as they exceed the budget. It is fetched again later.
+    fn drop_excess(&mut self, arrived: &[PartitionIndex]) {
+        let mut bytes = self.backlog_bytes();
+        for partition in arrived {
+            if bytes > WAITING_BYTES
+                && let Some(span) = self.spans.get_mut(partition)
+                && span.backlog_bytes() < bytes
+                && let Some(first) = span.backlog.front()
+            {
+                let (place, rest) = (first.topic_partition.clone(), first.offsets.start..span.end);
+                bytes -= span.backlog_bytes();
+                span.backlog.clear();
+                self.fetch_later(place, rest);
+            }
+        }
+    }
+
+    fn backlog_bytes(&self) -> usize {
+        self.spans.values().map(PartitionRead::backlog_bytes).sum()
+    }
+
+    /// Starts a range that is paused until the merge wants its records.
+    fn fetch_later(&mut self, place: NamedPartition, offsets: Range<Offset>) {
+        let partition = place.1;
+        let span = self.spans.entry(partition).or_default();
+        (span.end, span.is_fetching, span.chunk_bytes) = (offsets.end, false, 0);
+        self.reader.read(self.driver.now(), place, offsets);
+        self.reader.consumer.pause(&self.topic, partition, true);
+    }
+
+    /// Fetches a partition only when the merge wants its records, at first only about as many as it will take. The chunks
+    /// grow while there is room for them.
     fn apply_backpressure(&mut self) {
+        let consumer = &mut self.reader.consumer;
         for (partition, span) in &mut self.spans {
-            let is_full = self.merge.buffered_count(*partition) > span.last_step_records / 2
-                || !span.backlog.is_empty();
-            if is_full != span.is_paused {
-                span.is_paused = is_full;
-                self.reader.consumer.pause(&self.topic, *partition, is_full);
+            let is_wanted = span.backlog.is_empty() && self.merge.wants_step(*partition);
+            if is_wanted != span.is_fetching {
+                span.is_fetching = is_wanted;
+                consumer.pause(&self.topic, *partition, !is_wanted);
+                let bytes = self.merge.allowance_bytes(*partition);
+                consumer.limit_chunks(&self.topic, *partition, bytes.max(2 * span.chunk_bytes));
             }
         }
     }

@@ -15,6 +15,7 @@ mod lesson_answers;
 mod lesson_tasks;
 mod lessons;
 mod lessons_abandoned;
+mod read_budget;
 mod record_labels;
 mod record_search;
 mod record_selection;

@@ -4,6 +4,8 @@ use klar_protocol::{ApiKey, ErrorCode};
 
 use super::super::*;
 use super::harness::GroupHarness;
+use crate::consumer::budget::{IN_FLIGHT_BYTES, WAITING_BYTES};
+use crate::consumer::budget_tests::{PARTITIONS, large_cluster};
 use crate::tests::{FIRST_PORT, MockCluster, client_config, fill};
 
 fn config() -> GroupConsumerConfig {
@@ -439,6 +441,38 @@ fn a_leader_that_learns_of_more_partitions_has_the_group_rebalance() {
     stage.until("one has all", |s| s.owned(0).len() == 4);
     stage.cluster.add_partitions("t", 2);
     stage.until("it has the new ones", |s| s.owned(0).len() == 6);
+}
+
+#[test]
+fn a_member_buffers_only_its_budget_and_paused_partitions_leave_room() {
+    let mut stage = GroupHarness::new(large_cluster());
+    stage.add(config());
+    stage.members[0].polls = false;
+    stage.until("the budget is full", |stage| {
+        stage.member(0).partitions.fetcher.held_bytes >= WAITING_BYTES
+    });
+    stage.for_ms(1_000);
+
+    let owned = stage.member(0).partitions.owned.values();
+    let chunks: Vec<_> = owned.filter_map(|owned| owned.buffered.clone()).collect();
+    let bytes: usize = chunks.iter().map(|chunk| chunk.batches.len()).sum();
+    assert!(bytes <= WAITING_BYTES + IN_FLIGHT_BYTES);
+
+    for chunk in &chunks {
+        stage.member(0).pause("t", chunk.partition);
+    }
+    stage.members[0].polls = true;
+    stage.until("the other partitions are read", |stage| {
+        stage.members[0].records.len() == 2 * (PARTITIONS - chunks.len())
+    });
+
+    for chunk in &chunks {
+        stage.member(0).resume("t", chunk.partition);
+    }
+    stage.until("all are read", |stage| {
+        stage.members[0].records.len() == 2 * PARTITIONS
+    });
+    all_read_once(&stage, 2 * PARTITIONS);
 }
 
 fn cooperative() -> GroupConsumerConfig {

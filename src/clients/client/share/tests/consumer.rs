@@ -403,6 +403,7 @@ fn what_cannot_be_read_is_never_taken_for_a_gap() {
     ];
     for (bytes, records, first_unread, error) in cases {
         let mut budget = DeliveryBudget {
+            value_prefix_bytes: None,
             records,
             bytes: 1_000,
         };

@@ -413,39 +413,34 @@ impl RecordBrowser {
         };
         scan.on_high_watermark(fetched.high_watermark);
         let free_rows = self.rows.free_rows();
-        let (mut found, mut stopped_at) = (Vec::new(), None);
+        let mut found = Vec::new();
         let (begun, mut deadline, mut is_full) = (Instant::now(), None, false);
-        let visited = fetched.visit_next(STEP_BYTES, |record| {
-            if stopped_at.is_some() {
-                return;
-            }
+        let visited = fetched.visit_while(STEP_BYTES, |record| {
             // A forward search stops after its last row and later resumes right after it.
             is_full = is_forward && found.len() == free_rows;
             // A step that resumes inside a large batch has to decompress it again, and gets as much time for records.
             let time = Instant::now();
             if is_full || time > *deadline.get_or_insert_with(|| time + STEP_TIME.max(time - begun))
             {
-                stopped_at = Some(record.offset);
-                return;
+                return false;
             }
             let input = RecordInput::from_view(partition, record);
-            match self.selector.check(&mut self.matcher, &self.topic, &input) {
+            let place = (self.topic.as_str(), &*scan);
+            match self.selector.check(&mut self.matcher, place, &input) {
                 Ok(row) => {
                     found.extend(row);
-                    self.scanned += 1;
+                    self.scanned += u64::from(!scan.is_read_again(record.offset));
                     scan.record_timestamp(record.timestamp_ms);
                 }
-                Err(SchemaNeeded(lookup)) => {
-                    (stopped_at, self.needed_schema) = (Some(record.offset), Some(lookup))
-                }
+                Err(SchemaNeeded(lookup)) => self.needed_schema = Some(lookup),
             }
+            self.needed_schema.is_none()
         });
 
-        let unscanned = stopped_at.unwrap_or(fetched.from)..fetched.next;
-        fetched.from = self.advance_scan(now, partition, unscanned);
+        fetched.from = self.advance_scan(now, partition, fetched.from..fetched.next);
         self.rows
             .add(found, self.start(), self.all_topics.is_some());
-        if let (Err(error), None) = (visited, stopped_at) {
+        if let Err(error) = visited {
             return self.fail(now, unreadable_batch_failure(partition, from, error));
         }
         if is_full {
@@ -492,15 +487,19 @@ impl RecordBrowser {
     }
 
     /// Starts the next window in the partitions whose older records may come next; initially that is all of them. A
-    /// partition that already holds a screenful of older rows waits, which bounds the number of held rows.
+    /// partition that already holds enough older rows waits. The windows share what the held rows leave of the budget.
     fn next_windows(&mut self) -> bool {
         let bound = self.newest_unread_ms();
+        let full = self.rows.full_partitions(self.scans.len());
         let mut started = false;
         for (partition, scan) in &mut self.scans {
-            if !self.rows.holds_page_of(*partition) || scan.oldest_ms() >= bound {
+            if !full.contains(partition) || scan.oldest_ms() >= bound {
                 started |= scan.next_window();
             }
         }
+
+        let windows = self.scans.values().filter(|scan| !scan.is_at_end());
+        self.selector.window_bytes = self.rows.window_bytes(windows.count());
         started
     }
 

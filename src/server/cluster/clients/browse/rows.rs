@@ -1,10 +1,11 @@
 //! The matches of a search, in the order in which they are shown.
 
 use std::cmp::Reverse;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex};
+use klar_client::budget::DECODED_BYTES;
 use klar_model::{BrowseFrom, BrowseRow, FieldNode, MAX_BROWSE_ROWS, MAX_KEY_VERSIONS, ROW_BYTES};
 
 #[derive(Default)]
@@ -61,9 +62,23 @@ impl MatchedRows {
         self.limit.saturating_sub(self.shown.len())
     }
 
-    pub fn holds_page_of(&self, partition: PartitionIndex) -> bool {
-        let held = self.held.iter().filter(|row| row.partition == partition);
-        held.count() >= self.page_size
+    /// The partitions whose held rows fill a page, or their share of the budget.
+    pub fn full_partitions(&self, partition_count: usize) -> BTreeSet<PartitionIndex> {
+        let mut held = BTreeMap::<PartitionIndex, (usize, usize)>::new();
+        for row in &self.held {
+            let (rows, bytes) = held.entry(row.partition).or_default();
+            (*rows, *bytes) = (*rows + 1, *bytes + row_bytes(row));
+        }
+
+        let share = DECODED_BYTES / 2 / partition_count.max(1);
+        held.retain(|_, (rows, bytes)| *rows >= self.page_size || *bytes >= share);
+        held.into_keys().collect()
+    }
+
+    /// The memory for the rows of each of these windows of a backward search.
+    pub fn window_bytes(&self, windows: usize) -> usize {
+        let held: usize = self.held.iter().map(|row| row_bytes(row)).sum();
+        DECODED_BYTES.saturating_sub(held) / 2 / windows.max(1)
     }
 
     pub fn add(&mut self, found: Vec<Arc<BrowseRow>>, start: BrowseFrom, is_all_topics: bool) {

@@ -1,7 +1,8 @@
 //! A search's position in one partition, and which offsets it reads next.
 //!
 //! A forward scan goes from its start to where the log ended when the search began; a live tail has no end. A backward
-//! scan goes in windows from the end to the log start, and reads each window forward.
+//! scan goes in windows from the end to the log start, and reads each window forward. If a window has more rows than
+//! there is room for, its older part is given back, and read again with the next window.
 
 use klar_base::ids::Offset;
 
@@ -25,6 +26,12 @@ pub struct PartitionScan {
     offsets_scanned: i64,
     /// The timestamp of the oldest record read.
     oldest_ms: i64,
+    /// Its value when the current window began.
+    oldest_before_window_ms: i64,
+    /// The records from here on have been read by an earlier window.
+    read_from: Offset,
+    /// The start of the current window.
+    window_start: Offset,
 }
 
 impl PartitionScan {
@@ -40,6 +47,9 @@ impl PartitionScan {
             window_size: 0,
             offsets_scanned: 0,
             oldest_ms: i64::MAX,
+            oldest_before_window_ms: i64::MAX,
+            read_from: Offset(i64::MAX),
+            window_start: Offset(i64::MAX),
         }
     }
 
@@ -91,7 +101,27 @@ impl PartitionScan {
         self.next = Offset((end.0 - self.window_size).max(self.low.0));
         self.until = end;
         self.window_size = (self.window_size * 2).min(MAX_WINDOW);
+        self.oldest_before_window_ms = self.oldest_ms;
+        self.read_from = self.read_from.min(self.window_start);
+        self.window_start = self.next;
         true
+    }
+
+    /// Leaves the part of a finished window before `kept_from` to the next windows. `oldest_ms` is that of the rest.
+    pub fn give_back(&mut self, kept_from: Offset, oldest_ms: i64) {
+        self.offsets_scanned = self.high - kept_from;
+        self.window_size = (2 * (self.until - kept_from)).min(MAX_WINDOW);
+        self.oldest_ms = self.oldest_before_window_ms.min(oldest_ms);
+    }
+
+    /// Whether nothing that was given back remains to be read again.
+    pub fn is_caught_up(&self) -> bool {
+        self.high + -self.offsets_scanned <= self.read_from.min(self.window_start)
+    }
+
+    /// Whether a record of the current window was read before and given back, so that it must not be counted again.
+    pub fn is_read_again(&self, offset: Offset) -> bool {
+        offset >= self.read_from
     }
 
     /// Everything before `to` has been read.
@@ -150,6 +180,20 @@ mod tests {
             seen.windows(2).all(|pair| pair[1].1 == pair[0].0),
             "{seen:?}"
         );
+    }
+
+    #[test]
+    fn what_is_given_back_is_read_again() {
+        let mut scan = PartitionScan::backward(Offset(0), Offset(50));
+        assert!(scan.next_window() && !scan.is_read_again(Offset(0)));
+        scan.record_timestamp(0);
+        scan.advance(Offset(50));
+        scan.give_back(Offset(40), 400);
+        assert!(!scan.is_complete());
+        assert_eq!(scan.oldest_ms(), 400);
+
+        assert!(scan.next_window() && scan.is_read_again(Offset(20)));
+        assert_eq!((scan.next, scan.until), (Offset(20), Offset(40)));
     }
 
     #[test]

@@ -22,12 +22,44 @@ use super::scan::PartitionScan;
 /// The listed records of one topic, each with its index in the list.
 type ListedOffsets = BTreeMap<PartitionIndex, BTreeMap<Offset, usize>>;
 
+/// The rows of a partition's current window.
+#[derive(Default)]
+struct WindowRows {
+    rows: BTreeMap<Offset, Arc<BrowseRow>>,
+    bytes: usize,
+    /// The latest records of their keys that the filter could not decode.
+    undecodable: BTreeSet<Offset>,
+    /// The rows before this offset were dropped for lack of room.
+    kept_from: Option<Offset>,
+}
+
+impl WindowRows {
+    /// Adds a row, and drops the oldest ones beyond `max_bytes`. The newest row always stays.
+    fn push(&mut self, row: Arc<BrowseRow>, max_bytes: usize) {
+        self.bytes += row_bytes(&row);
+        self.rows.insert(row.offset, row);
+        while self.bytes > max_bytes
+            && self.rows.len() > 1
+            && let Some((offset, dropped)) = self.rows.pop_first()
+        {
+            self.bytes -= row_bytes(&dropped);
+            self.kept_from = Some(offset + 1);
+        }
+    }
+
+    fn remove(&mut self, offset: Offset) {
+        let removed = self.rows.remove(&offset);
+        self.bytes -= removed.map_or(0, |row| row_bytes(&row));
+    }
+}
+
 #[derive(Default)]
 pub struct RecordSelector {
     pub selection: RecordSelection,
     pub is_over_limit: bool,
-    /// The rows of each partition's current window. `None` is a record that the filter could not decode.
-    unconfirmed: BTreeMap<PartitionIndex, BTreeMap<Offset, Option<Arc<BrowseRow>>>>,
+    /// The memory for the rows of one window of a backward search.
+    pub window_bytes: usize,
+    unconfirmed: BTreeMap<PartitionIndex, WindowRows>,
     latest: LatestPerKey,
     keyless: u64,
     /// Versions take two scans: back from the record, and then forward. This is the one that does not run.
@@ -106,18 +138,25 @@ impl RecordSelector {
     pub fn check(
         &mut self,
         matcher: &mut RecordMatcher,
-        topic: &str,
+        (topic, scan): (&str, &PartitionScan),
         record: &RecordInput<'_>,
     ) -> Result<Option<Arc<BrowseRow>>, SchemaNeeded> {
         let (partition, offset) = (record.partition, record.offset);
+        let counts = (matcher.undecodable, self.keyless);
         match &self.selection {
-            RecordSelection::All => return matcher.check(record),
+            RecordSelection::All if !scan.is_backward() => return matcher.check(record),
+            RecordSelection::All => {
+                if let Some(row) = matcher.check(record)? {
+                    let window = self.unconfirmed.entry(partition).or_default();
+                    window.push(row, self.window_bytes);
+                }
+            }
             RecordSelection::LatestPerKey => self.check_latest(matcher, record)?,
             RecordSelection::Versions { around, key } if record.key == Some(key) => {
                 let mut bytes_left = MAX_VERSION_BYTES;
                 let row = matcher.make_row(record, Some(&mut bytes_left))?;
-                let window = self.unconfirmed.entry(partition).or_default();
-                window.insert(offset, Some(row));
+                let window = &mut self.unconfirmed.entry(partition).or_default().rows;
+                window.insert(offset, row);
 
                 // There is room for the record itself, and for one version that shows that the limit is exceeded.
                 if window.len() > MAX_KEY_VERSIONS + 2 {
@@ -132,9 +171,13 @@ impl RecordSelector {
                 let row = matcher.make_row(record, Some(&mut self.listed_bytes_left))?;
                 self.is_over_limit |= row.whole.is_none();
                 let window = self.unconfirmed.entry(partition).or_default();
-                window.insert(offset, Some(row));
+                window.rows.insert(offset, row);
             }
             RecordSelection::Versions { .. } | RecordSelection::Listed(_) => {}
+        }
+
+        if scan.is_read_again(offset) {
+            (matcher.undecodable, self.keyless) = counts;
         }
         Ok(None)
     }
@@ -154,15 +197,17 @@ impl RecordSelector {
         };
 
         let window = self.unconfirmed.entry(record.partition).or_default();
-        if let Some(None) = replaces.and_then(|offset| window.remove(&offset)) {
-            matcher.undecodable -= 1;
+        if let Some(offset) = replaces {
+            window.remove(offset);
+            matcher.undecodable -= u64::from(window.undecodable.remove(&offset));
         }
 
         if record.value.is_some() {
             let undecodable = matcher.undecodable;
-            let row = matcher.check(record)?;
-            if row.is_some() || matcher.undecodable > undecodable {
-                window.insert(record.offset, row);
+            if let Some(row) = matcher.check(record)? {
+                window.push(row, self.window_bytes);
+            } else if matcher.undecodable > undecodable {
+                window.undecodable.insert(record.offset);
             }
         }
         Ok(())
@@ -181,12 +226,16 @@ impl RecordSelector {
         }
 
         let window = self.unconfirmed.remove(&partition).unwrap_or_default();
-        let confirmed = window.into_values().flatten();
+        if let Some(kept_from) = window.kept_from {
+            let oldest_ms = window.rows.values().map(|row| row.timestamp_ms).min();
+            scan.give_back(kept_from, oldest_ms.unwrap_or(i64::MAX));
+        }
+
+        let confirmed = window.rows.into_values();
         match &self.selection {
-            RecordSelection::All => {}
-            RecordSelection::LatestPerKey => {
+            RecordSelection::All | RecordSelection::LatestPerKey => {
                 rows.add(confirmed.collect(), BrowseFrom::Newest, false);
-                if self.is_over_limit {
+                if self.is_over_limit && scan.is_caught_up() {
                     scan.skip_rest();
                 }
             }
@@ -223,8 +272,9 @@ impl RecordSelector {
     }
 
     pub fn row_bytes(&self) -> usize {
-        let rows = self.unconfirmed.values().flat_map(BTreeMap::values);
-        rows.flatten().map(|row| row_bytes(row)).sum()
+        let windows = self.unconfirmed.values();
+        let rows = windows.flat_map(|window| window.rows.values());
+        rows.map(|row| row_bytes(row)).sum()
     }
 
     /// Says what the rows lack. `final_rows` is their number once the search is complete.

@@ -25,6 +25,8 @@ const HEARTBEAT_MS: i32 = 3_000;
 const MIN_HEARTBEATS_PER_SESSION: i32 = 3;
 /// The delay before an unreadable partition is retried.
 const RETRY_BACKOFF_MS: i64 = 1_000;
+/// The most records in one poll of a standalone consumer. A compressed chunk can have millions.
+const MAX_STANDALONE_POLL_RECORDS: usize = 50_000;
 
 /// Where records come from.
 pub enum ConsumerInput {
@@ -93,9 +95,7 @@ impl ConsumerInput {
     pub fn poll_records(&mut self, now: Time) -> Vec<FetchedRecords> {
         match self {
             ConsumerInput::Member(member) => member.poll(now),
-            ConsumerInput::Standalone(standalone) => {
-                standalone.buffered.take().into_iter().collect()
-            }
+            ConsumerInput::Standalone(standalone) => standalone.poll().into_iter().collect(),
         }
     }
 
@@ -378,6 +378,13 @@ impl StandaloneConsumer {
         {
             self.buffered = None;
         }
+    }
+
+    fn poll(&mut self) -> Option<FetchedRecords> {
+        let mut rest = self.buffered.take()?;
+        let (first, _) = rest.split_off_first(MAX_STANDALONE_POLL_RECORDS);
+        self.buffered = (rest.from < rest.next).then_some(rest);
+        Some(first)
     }
 
     fn set_paused(&mut self, now: Time, paused: bool) {

@@ -94,8 +94,9 @@ impl ShareWorker {
         config.topics.clone_from(&plan.topics);
         config.max_poll_records = plan.max_poll_records;
         config.acquire_mode = ShareAcquireMode::RecordLimit;
+        let consumer = ShareConsumer::new(config).map_err(|error| error.to_failure())?;
         Ok(ShareWorker {
-            consumer: ShareConsumer::new(config).map_err(|error| error.to_failure())?,
+            consumer: consumer.with_value_prefixes(CONSUMED_BYTES),
             user: None,
             number,
             client_id,
