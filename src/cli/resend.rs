@@ -1,19 +1,28 @@
 //! `klar ctl resend`: sends dead letters back to their origins, or any records to a topic.
 
+use std::io::{IsTerminal as _, stderr, stdout};
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
 
 use clap::{ArgGroup, Args};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_cluster::control::{ControlRequest, SocketRequest};
-use klar_model::{Command, CopyPartitioner, Isolation, RecordSelection, ResendRequest};
+use klar_model::{
+    Command, CommandSuccess, CopyPartitioner, Isolation, RecordSelection, ResendRequest, one_line,
+};
 use serde_json::json;
 
 use super::consume::{RecordRangeArguments, parse_isolation, parse_partition_index};
-use super::control::{CtlError, fetch_snapshot};
+use super::control::{CtlError, confirm_on_terminal, fetch_snapshot};
 use super::decoding::explain_older_klar;
 use super::print::{self, comma_separated, counted, labelled};
 use super::produce::parse_enum;
-use super::transfer;
+use super::{interrupt, transfer};
+
+/// How often Ctrl-C is checked while the question waits for its answer.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("target").args(["to_origin", "to"]).required(true)))]
@@ -26,8 +35,14 @@ pub struct ResendArguments {
     #[arg(long, value_name = "TOPIC")]
     to: Option<String>,
     /// How --to places keys: murmur2 as the Java client does, or crc32 as librdkafka does [default: murmur2]
-    #[arg(long, value_name = "HASH", value_parser = parse_enum::<CopyPartitioner>, conflicts_with = "to_origin")]
+    #[arg(long, value_name = "HASH", value_parser = parse_enum::<CopyPartitioner>)]
     partition_by: Option<CopyPartitioner>,
+    /// Keep the failure headers of dead letters, so that they can be sent back from the topic of --to later
+    #[arg(long)]
+    keep_headers: bool,
+    /// Do not ask on a terminal before a resend that has warnings
+    #[arg(long)]
+    yes: bool,
     /// Check the records and list their targets, but send nothing
     #[arg(long)]
     dry_run: bool,
@@ -50,8 +65,8 @@ pub fn run(dir: &Path, arguments: ResendArguments) -> Result<(), CtlError> {
     let latest = range
         .latest_per_key
         .then_some(RecordSelection::LatestPerKey);
-    let command = Command::Resend(Box::new(ResendRequest {
-        dry_run: arguments.dry_run,
+    let request = ResendRequest {
+        keep_headers: arguments.keep_headers,
         partition_by: arguments.partition_by,
         spans: arguments.offsets,
         decoding: range.decoding(false),
@@ -60,14 +75,14 @@ pub fn run(dir: &Path, arguments: ResendArguments) -> Result<(), CtlError> {
         last: range.last,
         limit: arguments.limit,
         ..ResendRequest::preview(std::process::id().into(), range.plan(), arguments.to)
-    }));
+    };
 
     let snapshot = fetch_snapshot(dir)?;
-    let request = SocketRequest::Public(ControlRequest::Run {
-        command: command.clone(),
-    });
-    let done = transfer::await_outcome(dir, request, &command);
-    let done = done.map_err(|error| explain_older_klar(error, "resend"))?;
+    let done = if arguments.dry_run {
+        run_preview(dir, &request)?
+    } else {
+        warn_and_send(dir, &request, arguments.yes)?
+    };
     let preview = done.resend.unwrap_or_default();
 
     if print::is_json() {
@@ -81,7 +96,15 @@ pub fn run(dir: &Path, arguments: ResendArguments) -> Result<(), CtlError> {
         }));
     }
 
-    print::print_line(&done.sentence)?;
+    // A terminal already shows the warnings with which the sentence ends.
+    let is_warned = !arguments.dry_run && stdout().is_terminal() && stderr().is_terminal();
+    let result = done.sentence.strip_suffix(&preview.warnings.join(" "));
+    print::print_line(
+        result
+            .filter(|_| is_warned)
+            .unwrap_or(&done.sentence)
+            .trim_end(),
+    )?;
     let rows = preview.targets.iter().map(|(topic, target)| {
         vec![
             topic.clone(),
@@ -93,6 +116,77 @@ pub fn run(dir: &Path, arguments: ResendArguments) -> Result<(), CtlError> {
     });
     let headings = ["target", "records", "partitions", "failed in", "read by"];
     print::print_section(None, &headings, rows)
+}
+
+fn run_job(dir: &Path, request: ResendRequest) -> Result<CommandSuccess, CtlError> {
+    let command = Command::Resend(Box::new(request));
+    let request = SocketRequest::Public(ControlRequest::Run {
+        command: command.clone(),
+    });
+    transfer::await_outcome(dir, request, &command)
+        .map_err(|error| explain_older_klar(error, "resend"))
+}
+
+fn run_preview(dir: &Path, request: &ResendRequest) -> Result<CommandSuccess, CtlError> {
+    let done = run_job(dir, request.clone())?;
+    if request.keep_headers
+        && !done
+            .resend
+            .as_ref()
+            .is_some_and(|preview| preview.keeps_headers)
+    {
+        let what = "the running klar is older than this program and does not support --keep-headers; restart it with this version";
+        return Err(CtlError::Usage(what.into()));
+    }
+    Ok(done)
+}
+
+/// Prints the warnings of a dry run, and then sends exactly the records that it found.
+fn warn_and_send(
+    dir: &Path,
+    request: &ResendRequest,
+    yes: bool,
+) -> Result<CommandSuccess, CtlError> {
+    let interrupted = interrupt::listen().map_err(CtlError::NoResponse)?;
+    let checked = run_preview(dir, request)?;
+    let preview = checked.resend.clone().unwrap_or_default();
+    for warning in &preview.warnings {
+        eprintln!("klar: warning: {}", one_line(warning));
+    }
+    if preview.records == 0 {
+        return Ok(checked);
+    }
+
+    confirm(yes || preview.warnings.is_empty(), &interrupted)?;
+    let mut done = run_job(dir, request.confirmed(&preview))?;
+
+    // The second run reads only what is sent, so it does not know what the first one left out.
+    let repeated = done.resend.take().unwrap_or_default().warnings.join(" ");
+    let result = done
+        .sentence
+        .strip_suffix(&repeated)
+        .unwrap_or(&done.sentence);
+    let sentence = format!("{} {}", result.trim_end(), preview.warnings.join(" "));
+    (done.sentence, done.resend) = (sentence.trim_end().to_owned(), Some(preview));
+    Ok(done)
+}
+
+/// Asks on another thread, because Ctrl-C is caught by now and would not end the question.
+fn confirm(yes: bool, interrupted: &AtomicBool) -> Result<(), CtlError> {
+    let (sender, answer) = mpsc::channel();
+    std::thread::spawn(move || {
+        sender.send(confirm_on_terminal("klar: Send the records?", yes).is_ok())
+    });
+
+    loop {
+        match answer.recv_timeout(POLL_INTERVAL) {
+            _ if interrupted.load(Ordering::Relaxed) => break,
+            Ok(true) => return Ok(()),
+            Err(RecvTimeoutError::Timeout) => {}
+            Ok(false) | Err(RecvTimeoutError::Disconnected) => break,
+        }
+    }
+    Err(CtlError::Usage("nothing was sent".into()))
 }
 
 fn parse_span(text: &str) -> Result<(PartitionIndex, (Offset, Offset)), String> {

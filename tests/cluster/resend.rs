@@ -5,8 +5,12 @@ use std::process::{Output, Stdio};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_connection::ClusterAccess;
 use klar_model::*;
+use klar_protocol::ApiKey;
+use klar_protocol::messages::fetch::FetchResponse;
+use klar_protocol::records::batches;
 use serde_json::{Value, json};
 
+use crate::client::{Client, fetch_request};
 use crate::program::{Klar, command, eventually};
 use crate::remote::watcher::Watcher;
 
@@ -50,6 +54,15 @@ fn letter(value: &str, topic: &str, partition: &str) -> ProduceOne {
     record(value, &headers)
 }
 
+fn streams_letter() -> ProduceOne {
+    let headers = [
+        ("__streams.errors.topic", "orders"),
+        ("__streams.errors.partition", "1"),
+        ("__streams.errors.offset", "7"),
+    ];
+    record("v", &headers)
+}
+
 /// Writes the values 0 to 3, which come from the two partitions of `orders` in turn.
 fn write_letters(klar: &Klar) {
     for (value, partition) in [("0", "0"), ("1", "1"), ("2", "0"), ("3", "1")] {
@@ -91,7 +104,8 @@ fn a_dead_letter_returns_with_its_bytes_and_without_failure_headers() {
 
     assert_eq!(
         ctl(&klar, "resend dlt --to-origin --dry-run"),
-        "1 record of dlt would be sent to orders.\norders\t1 record\tpartitions 1\tfailed in billing\tread by audit\n"
+        "1 record of dlt would be sent to orders. For 1 dead letter, there is no value, so the copy is a tombstone, which deletes \
+         its key in a compacted topic; check that the original was one.\norders\t1 record\tpartitions 1\tfailed in billing\tread by audit\n"
     );
     ctl(&klar, "resend dlt --to-origin");
 
@@ -112,6 +126,8 @@ fn one_bad_record_or_target_stops_a_resend_before_it_writes() {
     ctl(&klar, "topics create table --config cleanup.policy=compact");
     ctl(&klar, "topics create small --config max.message.bytes=100");
     let large = String::from_iter('!'..='~');
+    let unread_value = record("", &[("kafka_dlt-original-topic", "orders"), ("springDeserializerExceptionValue", "x")]);
+    let unread_value = ProduceOne { key: Some("k".into()), value: None, ..unread_value };
 
     for (bad, expected) in [
         (record("v", &[]), "dlt-0, offset 1: the record has no dead-letter headers"),
@@ -124,7 +140,9 @@ fn one_bad_record_or_target_stops_a_resend_before_it_writes() {
         (letter("v", "__consumer_offsets", "0"), "is an internal topic"),
         (letter("v", "table", "0"), "no key, and table is compacted"),
         (letter(&large, "small", "0"), "max.message.bytes of small"),
-        (ProduceOne { value: None, ..letter("", "orders", "0") }, "did not copy the key and value"),
+        (ProduceOne { value: None, ..letter("", "orders", "0") }, "neither key nor value"),
+        (ProduceOne { value: None, ..streams_letter() }, "neither key nor value; its original is at orders-1, offset 7"),
+        (unread_value, "lacks the value that could not be deserialized"),
     ] {
         run(&klar, Command::Produce(letter("good", "orders", "0")));
         run(&klar, Command::Produce(bad));
@@ -134,6 +152,89 @@ fn one_bad_record_or_target_stops_a_resend_before_it_writes() {
     assert_fails(klar.ctl(&["resend", "dlt", "--to", "missing"]), "Nothing was sent");
     assert_eq!(values(&klar, "orders"), ["", ""]);
     assert!(!ctl(&klar, "topics list").contains("missing"));
+}
+
+#[test]
+fn parked_dead_letters_return_and_ordinary_records_keep_every_header() {
+    let klar = start();
+    ctl(&klar, "topics create parked");
+    write_letters(&klar);
+    assert!(!ctl(&klar, "resend dlt --to parked --keep-headers").contains("For "));
+    ctl(&klar, "resend parked --to-origin");
+    assert_eq!(values(&klar, "orders"), ["02", "13"]);
+    assert!(!ctl(&klar, "consume orders").contains("__dlq"));
+
+    ctl(
+        &klar,
+        "produce dlt --value v --header x-original-timestamp=5",
+    );
+    ctl(&klar, "resend dlt --to parked --last 1");
+    assert!(ctl(&klar, "consume parked --last 1").contains("x-original-timestamp"));
+}
+
+#[test]
+#[rustfmt::skip]
+fn an_ambiguous_or_final_resend_warns_before_it_writes() {
+    let klar = start();
+    ctl(&klar, "topics create other");
+    // The warnings must be there although the write never succeeds.
+    ctl(&klar, "inject --api Produce --topic orders --error TOPIC_AUTHORIZATION_FAILED");
+    ctl(&klar, "inject --api Produce --topic other --error TOPIC_AUTHORIZATION_FAILED");
+    let mut twice = streams_letter();
+    twice.headers.extend(letter("", "other", "0").headers);
+    let karafka = record("v", &[("original_topic", "orders"), ("original_partition", "1"), ("original_attempts", "2")]);
+
+    for (letters, options, expected) in [
+        (vec![streams_letter()], "--to other", "For 1 dead letter, the copy in other loses its failure headers"),
+        (vec![streams_letter()], "--to orders", "another partition of orders"),
+        (vec![streams_letter()], "--to-origin --keep-headers", "returns with its failure headers"),
+        (vec![streams_letter(); 3], "--to-origin", "For 2 dead letters, an earlier one has the same original"),
+        (vec![twice], "--to-origin", "goes to other, which a share group names, and not to orders"),
+        (vec![streams_letter(), letter("v", "other", "0")], "--to-origin", "go to 2 topics: orders and other."),
+        (vec![record("v", &[("topic_poisoned", "orders")])], "--to-origin", "the headers name no partition"),
+        (vec![ProduceOne { key: Some("1".into()), ..karafka }], "--to-origin", "has replaced the key"),
+        (vec![ProduceOne { key: Some("k".into()), value: None, ..streams_letter() }], "--to-origin", "is a tombstone"),
+    ] {
+        for letter in letters {
+            run(&klar, Command::Produce(letter));
+        }
+        let line = format!("resend dlt {options} --json");
+        let output = klar.ctl(&Vec::from_iter(line.split(' ')));
+        assert!(output.stderr.starts_with(b"klar: warning: "), "{expected}");
+        assert_fails(output, expected);
+
+        let preview: Value = ctl(&klar, &format!("{line} --dry-run")).parse().unwrap();
+        assert!(preview["warnings"].to_string().contains(expected), "{preview}");
+        ctl(&klar, "topics empty dlt");
+    }
+}
+
+#[test]
+fn only_a_record_that_would_not_fit_is_compressed() {
+    let klar = start();
+    ctl(&klar, "topics alter orders --config max.message.bytes=2000");
+    run(&klar, Command::Produce(letter("small", "orders", "0")));
+    run(
+        &klar,
+        Command::Produce(letter(&"x".repeat(9_000), "orders", "1")),
+    );
+    ctl(&klar, "resend dlt --to-origin");
+
+    let mut client = Client::connect(&klar.ready.bootstrap).unwrap();
+    for (partition, codec) in [(0, "none"), (1, "zstd")] {
+        let request = fetch_request("orders", partition, 0);
+        let response = client.call(ApiKey::Fetch, 12, |writer| {
+            request.encode(writer, 12).unwrap()
+        });
+        let response = FetchResponse::decode(&mut response.unwrap(), 12).unwrap();
+        let bytes = response.responses[0].partitions[0]
+            .records
+            .clone()
+            .unwrap()
+            .joined();
+        let batch = batches(&bytes).next().unwrap().unwrap();
+        assert_eq!(batch.header().codec().unwrap().to_string(), codec);
+    }
 }
 
 #[test]

@@ -6,7 +6,7 @@ use klar_base::ids::Time;
 use serde::{Deserialize, Serialize};
 
 use super::known_headers::{
-    FAMILIES, HeaderRole, Occurrence, SHARE_GROUP, binary_header_number, failure_role,
+    FAMILIES, HeaderRole, OLD_KARAFKA, Occurrence, SHARE_GROUP, binary_header_number, failure_role,
 };
 
 const MAX_TOPIC_NAME_BYTES: usize = 249;
@@ -27,7 +27,44 @@ pub struct DeadLetter<'a> {
     pub stack_trace: Option<&'a str>,
     /// The number of failed attempts.
     pub attempts: Option<i64>,
+    /// Another topic that the headers name, because the record has failed before or in another framework.
+    pub other_topic: Option<&'a str>,
+    /// Whether a header for the partition is there, even an invalid one.
+    pub has_partition_header: bool,
+    pub failure_headers: FailureHeaderSet,
+    had_value: bool,
 }
+
+/// The headers of the frameworks in which a record has failed. Other frameworks' names are the application's own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct FailureHeaderSet([bool; FAMILIES.len()]);
+
+impl FailureHeaderSet {
+    fn of(known: &[KnownHeader<'_>]) -> FailureHeaderSet {
+        FailureHeaderSet(std::array::from_fn(|index| {
+            let has_any = |roles: &[HeaderRole]| {
+                let mut headers = known.iter();
+                headers.any(|(family, role, ..)| *family == index && roles.contains(role))
+            };
+            let evidence = FAMILIES[index].evidence;
+            has_any(&[HeaderRole::Topic, HeaderRole::Exception])
+                && (evidence.is_empty() || has_any(evidence))
+        }))
+    }
+
+    /// The header that holds the original's key does not count, because nothing else has that key.
+    pub fn contains(self, name: &[u8]) -> bool {
+        let framework = |family: usize| FAMILIES[family].framework;
+        failure_role(name).is_some_and(|(family, role)| {
+            let mut failed = (0..FAMILIES.len()).filter(|index| self.0[*index]);
+            role != HeaderRole::Key && failed.any(|index| framework(index) == framework(family))
+        })
+    }
+}
+
+/// The position of its family, its role, its name and its value.
+type KnownHeader<'a> = (usize, HeaderRole, &'a [u8], Option<&'a [u8]>);
+type OwnedHeader = (Vec<u8>, Option<Vec<u8>>);
 
 /// What a snapshot keeps of a dead letter.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,7 +94,13 @@ impl<'a> DeadLetter<'a> {
         let known = headers.into_iter().filter_map(|(name, value)| {
             failure_role(name).map(|(family, role)| (family, role, name, value))
         });
-        let known: Vec<_> = known.collect();
+        let mut known: Vec<KnownHeader<'a>> = known.collect();
+        if known.is_empty() {
+            return None;
+        }
+        let had_value = known.iter().any(|(_, role, ..)| *role == Role::UnreadValue);
+        let failure_headers = FailureHeaderSet::of(&known);
+        known.retain(|(family, ..)| failure_headers.0[*family]);
         let (index, ..) = known
             .iter()
             .rfind(|(_, role, ..)| matches!(role, Role::Topic | Role::Exception))?;
@@ -83,9 +126,13 @@ impl<'a> DeadLetter<'a> {
         };
 
         let (origin, latest) = (family.origin, family.latest_failure);
+        let topic = header(Role::Topic, origin).and_then(|(_, bytes)| legal_topic_name(bytes));
+        let with_role = |wanted| known.iter().filter(move |(_, role, ..)| *role == wanted);
+        let mut topics =
+            with_role(Role::Topic).filter_map(|(.., value)| legal_topic_name((*value)?));
         let mut letter = DeadLetter {
             framework: family.framework,
-            topic: header(Role::Topic, origin).and_then(|(_, bytes)| legal_topic_name(bytes)),
+            topic,
             partition: number(Role::Partition, origin).and_then(|index| index.try_into().ok()),
             offset: number(Role::Offset, origin),
             group: text(Role::Group, origin),
@@ -95,6 +142,10 @@ impl<'a> DeadLetter<'a> {
             attempts: number(Role::Attempts, Occurrence::Last)
                 .and_then(|count| count.checked_add(family.attempts_correction))
                 .filter(|count| *count > 0),
+            other_topic: topics.find(|other| Some(*other) != topic),
+            has_partition_header: with_role(Role::Partition).any(|(family, ..)| family == index),
+            failure_headers,
+            had_value,
         };
         letter.unwrap_cause(text(Role::Cause, latest));
         Some(letter)
@@ -108,9 +159,51 @@ impl<'a> DeadLetter<'a> {
         )
     }
 
-    /// Whether a framework adds this header when a record fails.
-    pub fn is_failure_header(name: &[u8]) -> bool {
-        failure_role(name).is_some()
+    /// Turns a dead letter into the record that failed: it loses its failure headers, and regains a key that the
+    /// framework has moved into a header. Any other record stays as it is.
+    pub fn restore_original(key: &mut Option<Vec<u8>>, headers: &mut Vec<OwnedHeader>) {
+        let Some(letter) = DeadLetter::from_headers(headers) else {
+            return;
+        };
+        let (failure_headers, is_replaced) = (
+            letter.failure_headers,
+            letter.has_replaced_key(key.as_deref()),
+        );
+
+        let holds_key =
+            |(name, _): &OwnedHeader| matches!(failure_role(name), Some((_, HeaderRole::Key)));
+        if is_replaced && let Some(index) = headers.iter().rposition(holds_key) {
+            // Karafka writes a null key as an empty text.
+            *key = headers.remove(index).1.filter(|key| !key.is_empty());
+        }
+        headers.retain(|(name, _)| !failure_headers.contains(name));
+    }
+
+    /// Whether the dead letter's key is the framework's, and not the original's.
+    pub fn has_replaced_key(&self, key: Option<&[u8]>) -> bool {
+        let is_key = |partition: i32| key == Some(partition.to_string().as_bytes());
+        self.framework == OLD_KARAFKA && self.partition.is_some_and(is_key)
+    }
+
+    /// Why a dead letter cannot stand in for its original, and where that is.
+    pub fn missing_contents(&self, has_key: bool, has_value: bool) -> Option<String> {
+        let what = match (has_key, has_value) {
+            (false, false) => "the dead letter has neither key nor value",
+            (true, false) if self.had_value => {
+                "the dead letter lacks the value that could not be deserialized"
+            }
+            _ => return None,
+        };
+
+        Some(match (self.topic, self.partition, self.offset) {
+            (Some(topic), Some(partition), Some(offset)) => {
+                format!("{what}; its original is at {topic}-{partition}, offset {offset}")
+            }
+            (Some(topic), ..) => {
+                format!("{what}; its original is in {topic}, at an unknown offset")
+            }
+            (None, ..) => format!("{what}, and its headers do not locate the original"),
+        })
     }
 
     /// Such a dead letter has a key and value only with `errors.deadletterqueue.copy.record.enable`.
@@ -181,7 +274,7 @@ mod tests {
         let headers = headers.replace('~', prefix);
         let headers = headers.split('|').map(|header| {
             let (name, value) = header.split_once('=').unwrap();
-            assert!(DeadLetter::is_failure_header(name.as_bytes()), "{name}");
+            assert!(failure_role(name.as_bytes()).is_some(), "{name}");
             (name.as_bytes(), Some(value.as_bytes()))
         });
         let letter = DeadLetter::parse(headers).unwrap();
@@ -283,6 +376,47 @@ mod tests {
             (None, "€".repeat(66))
         );
         assert_eq!(DeadLetter::from_headers(&headers[..2]), None);
-        assert!(!DeadLetter::is_failure_header(&headers[0].0));
+    }
+
+    #[test]
+    fn micronaut_watermill_and_karafka_are_recognised() {
+        let micronaut = "~exception-class=a.Bad|~exception-message=why|~original-topic=t|~original-partition=2|~original-offset=7";
+        assert_eq!(parsed("micronaut-kafka-", micronaut), "t - Bad why 2 7 -");
+        assert_eq!(
+            parsed("_poisoned", "reason~=why|topic~=t|handler~=h"),
+            "t - - why - - -"
+        );
+        for prefix in ["source_", "original_"] {
+            let karafka = "~topic=t|~partition=2|~offset=7|~consumer_group=g|~attempts=3";
+            assert_eq!(parsed(prefix, karafka), "t g - - 2 7 3");
+        }
+    }
+
+    #[test]
+    fn only_the_frameworks_in_which_a_record_failed_lose_their_headers() {
+        let split = |text: &str| {
+            let pairs = text.split('|').filter_map(|header| header.split_once('='));
+            Vec::from_iter(pairs.map(|(name, value)| (name.into(), Some(value.into()))))
+        };
+        let ordinary = "x-original-timestamp=5|x-original-topic=t|source_topic=t|source_partition=0|original_key=k";
+        let twice = format!(
+            "topic_poisoned=a|{ordinary}|__connect.errors.topic=b|__connect.errors.stage=s"
+        );
+        let karafka = "original_topic=t|original_partition=2|original_attempts=1|original_key=";
+
+        for (headers, expected_key, kept) in [
+            (ordinary, Some("2"), ordinary),
+            (&twice, Some("2"), ordinary),
+            (&format!("{karafka}k|a=b"), Some("k"), "a=b"),
+            (karafka, None, ""),
+        ] {
+            let (mut key, mut headers) = (Some(b"2".to_vec()), split(headers));
+            DeadLetter::restore_original(&mut key, &mut headers);
+            assert_eq!((key, headers), (expected_key.map(Vec::from), split(kept)));
+        }
+
+        let headers = split(&twice);
+        let letter = DeadLetter::from_headers(&headers).unwrap();
+        assert_eq!((letter.topic, letter.other_topic), (Some("b"), Some("a")));
     }
 }

@@ -6,7 +6,8 @@ use std::ops::{Range, RangeInclusive};
 
 use HeaderEncoding::{BigInteger, Int, Long, Text};
 use HeaderRole::{
-    Attempts, Cause, Exception, Group, Message, Offset, Other, Partition, StackTrace, Topic,
+    Attempts, Cause, Exception, Group, Key, Message, Offset, Other, Partition, StackTrace, Topic,
+    UnreadValue,
 };
 use Occurrence::{First, Last};
 
@@ -22,6 +23,10 @@ pub(crate) enum HeaderRole {
     Message,
     StackTrace,
     Attempts,
+    /// The original's key, where the framework gives the dead letter another.
+    Key,
+    /// Written only if the original had a value, which could not be deserialized.
+    UnreadValue,
     Other,
 }
 
@@ -49,16 +54,20 @@ pub(crate) struct HeaderFamily {
     pub latest_failure: Occurrence,
     /// What to add to the counter to get the number of failed attempts.
     pub attempts_correction: i64,
+    /// If ordinary records have the family's names too, a dead letter also has one of these.
+    pub evidence: &'static [HeaderRole],
     headers: &'static [(&'static str, HeaderRole, HeaderEncoding)],
 }
 
 pub(crate) const SHARE_GROUP: &str = "a share group";
+pub(crate) const OLD_KARAFKA: &str = "Karafka Pro 2.4";
 
 const USUAL: HeaderFamily = HeaderFamily {
     framework: "",
     origin: Last,
     latest_failure: Last,
     attempts_correction: 0,
+    evidence: &[],
     headers: &[],
 };
 
@@ -99,13 +108,14 @@ pub(crate) const FAMILIES: &[HeaderFamily] = &[
             ("retry_topic-backoff-timestamp", Other, BigInteger),
             ("retry_topic-original-timestamp", Other, BigInteger),
             ("springDeserializerExceptionKey", Other, Text),
-            ("springDeserializerExceptionValue", Other, Text),
+            ("springDeserializerExceptionValue", UnreadValue, Text),
         ],
         ..USUAL
     },
     // KafkaMessageChannelBinder 4.2.0.
     HeaderFamily {
         framework: "Spring Cloud Stream",
+        evidence: &[Partition, Offset, Exception, Message, StackTrace],
         headers: &[
             ("x-original-topic", Topic, Text),
             ("x-original-partition", Partition, Int),
@@ -167,7 +177,7 @@ pub(crate) const FAMILIES: &[HeaderFamily] = &[
             ("deserialization-failure-topic", Other, Text),
             ("deserialization-failure-data", Other, Text),
             ("deserialization-failure-key-data", Other, Text),
-            ("deserialization-failure-value-data", Other, Text),
+            ("deserialization-failure-value-data", UnreadValue, Text),
             ("deserialization-failure-deserializer", Other, Text),
             ("deserialization-failure-dlq", Other, Text),
         ],
@@ -189,6 +199,59 @@ pub(crate) const FAMILIES: &[HeaderFamily] = &[
             ("delayed-retry-count", Attempts, Text),
             ("delayed-retry-original-timestamp", Other, Text),
             ("delayed-retry-first-processing-timestamp", Other, Text),
+        ],
+        ..USUAL
+    },
+    // ConsumerState of micronaut-kafka, and the tests of its retry topics.
+    HeaderFamily {
+        framework: "Micronaut",
+        headers: &[
+            ("micronaut-kafka-original-topic", Topic, Text),
+            ("micronaut-kafka-original-partition", Partition, Text),
+            ("micronaut-kafka-original-offset", Offset, Text),
+            ("micronaut-kafka-exception-class", Exception, Text),
+            ("micronaut-kafka-exception-message", Message, Text),
+            ("micronaut-kafka-retry-attempt", Other, Text),
+            ("micronaut-kafka-retry-due-timestamp", Other, Text),
+        ],
+        ..USUAL
+    },
+    // The PoisonQueue middleware 1.5.1. It knows no partitions or offsets.
+    HeaderFamily {
+        framework: "Watermill",
+        headers: &[
+            ("topic_poisoned", Topic, Text),
+            ("reason_poisoned", Message, Text),
+            ("handler_poisoned", Other, Text),
+            ("subscriber_poisoned", Other, Text),
+        ],
+        ..USUAL
+    },
+    // Dlq::Default 2.6.1. Records that Karafka pipes to another topic have the first four headers too.
+    HeaderFamily {
+        framework: "Karafka Pro",
+        evidence: &[Attempts],
+        headers: &[
+            ("source_topic", Topic, Text),
+            ("source_partition", Partition, Text),
+            ("source_offset", Offset, Text),
+            ("source_consumer_group", Group, Text),
+            ("source_attempts", Attempts, Text),
+            ("source_trace_id", Other, Text),
+        ],
+        ..USUAL
+    },
+    // Dlq::Default 2.4.18, which replaces the key by the number of the partition.
+    HeaderFamily {
+        framework: OLD_KARAFKA,
+        evidence: &[Attempts],
+        headers: &[
+            ("original_topic", Topic, Text),
+            ("original_partition", Partition, Text),
+            ("original_offset", Offset, Text),
+            ("original_consumer_group", Group, Text),
+            ("original_attempts", Attempts, Text),
+            ("original_key", Key, Text),
         ],
         ..USUAL
     },

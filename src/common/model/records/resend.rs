@@ -23,6 +23,9 @@ pub struct ResendRequest {
     pub to: Option<String>,
     /// How keys are placed in `to`; the default is Java's. Records without a key stay together by source partition.
     pub partition_by: Option<CopyPartitioner>,
+    /// Leaves a dead letter as it is, so that it can be sent back from `to` later.
+    #[serde(default)]
+    pub keep_headers: bool,
     /// The topic, its range and the text to find. The file's fields are ignored.
     pub source: ExportPlan,
     /// Replaces the range of `source`.
@@ -44,6 +47,7 @@ impl ResendRequest {
             dry_run: true,
             to,
             partition_by: None,
+            keep_headers: false,
             source,
             spans: None,
             decoding: ExportDecoding::default(),
@@ -76,6 +80,9 @@ pub struct ResendPreview {
     pub warnings: Vec<String>,
     pub spans: ResendSpans,
     pub digest: String,
+    /// Repeats [`ResendRequest::keep_headers`], which an older klar ignores.
+    #[serde(default)]
+    pub keeps_headers: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

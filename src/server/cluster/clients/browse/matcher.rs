@@ -36,6 +36,7 @@ pub struct RecordMatcher {
     mode: SearchMode,
     filter: RecordFilter,
     pub decoder: RecordDecoder,
+    topic: String,
     /// The topic that rows name, in a search of all topics.
     row_topic: Option<Arc<str>>,
     /// The memory of the rows, including those that were dropped since the owner last set it.
@@ -71,6 +72,7 @@ impl RecordMatcher {
             mode,
             filter,
             decoder: RecordDecoder::new(&query.topic, TopicFormats::default()),
+            topic: query.topic.clone(),
             row_topic: None,
             row_bytes: 0,
             undecodable: 0,
@@ -85,6 +87,7 @@ impl RecordMatcher {
     pub fn set_topic(&mut self, topic: &str, formats: TopicFormats, name_in_rows: bool) {
         self.decoder = RecordDecoder::new(topic, formats);
         self.first_failed_lookup = None;
+        topic.clone_into(&mut self.topic);
         self.row_topic = name_in_rows.then(|| topic.into());
     }
 
@@ -179,7 +182,9 @@ impl RecordMatcher {
             headers: u32::try_from(record.headers.iter().count()).unwrap_or(u32::MAX),
             key_hash: record.key.map(murmur2),
             event_headers: klar_model::event_headers(record.headers.iter()),
+            // A record that was sent back with its headers is no dead letter of its own topic.
             dead_letter: klar_model::DeadLetter::parse(record.headers.iter())
+                .filter(|letter| letter.topic != Some(self.topic.as_str()))
                 .map(|letter| Box::new(letter.summary())),
         };
         self.row_bytes += row_bytes(&row);

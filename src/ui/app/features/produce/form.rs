@@ -311,6 +311,7 @@ impl ProduceForm {
             },
             key: self.key.clone(),
             header_count: self.headers.len(),
+            withheld_headers: Vec::new(),
             stored_key: copy.subjects.key.as_ref().and(stored.key).map(Arc::new),
             stored_value: copy.subjects.value.as_ref().and(stored.value).map(Arc::new),
             subjects: copy.subjects,
@@ -350,6 +351,7 @@ impl ProduceForm {
             return;
         }
 
+        self.redirect_failure_headers(topic);
         topic.clone_into(&mut self.topic);
         self.is_topic_edited = true;
         self.settings.partition = PartitionBy::Automatic;

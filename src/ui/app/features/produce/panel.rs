@@ -215,6 +215,7 @@ fn draw_form(
         });
     }
 
+    form.draw_withheld_headers(ui);
     if form
         .original
         .as_ref()

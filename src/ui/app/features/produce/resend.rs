@@ -5,11 +5,14 @@
 
 use std::sync::Arc;
 
+use egui::Ui;
 use klar_base::ids::{PartitionIndex, Time};
 use klar_decode::schema_id_header;
-use klar_model::{ProduceOne, RecordPart, RecordSubjects};
+use klar_model::{DeadLetter, ProduceOne, RecordPart, RecordSubjects};
+use klar_query::format;
+use klar_widgets as widgets;
 
-use super::form::{BytesField, FieldEncoding, ProduceForm, ProduceMode};
+use super::form::{BytesField, FieldEncoding, HeaderInput, ProduceForm, ProduceMode};
 
 /// The record that the form was filled from.
 #[derive(Debug, Clone, PartialEq)]
@@ -22,9 +25,55 @@ pub struct OriginalRecord {
     /// The encoded bytes of a key or value that is shown as JSON.
     pub stored_key: Option<Arc<Vec<u8>>>,
     pub stored_value: Option<Arc<Vec<u8>>>,
+    /// A dead letter's failure headers, while the copy is addressed to another topic.
+    pub withheld_headers: Vec<HeaderInput>,
 }
 
 impl ProduceForm {
+    /// Failure headers stay behind when a copy leaves its topic, or it would look like a dead letter in the next one.
+    pub(super) fn redirect_failure_headers(&mut self, next_topic: &str) {
+        let Some(original) = &mut self.original else {
+            return;
+        };
+
+        if next_topic == original.topic {
+            self.headers.append(&mut original.withheld_headers);
+        } else if self.topic == original.topic {
+            let bytes = |field: &BytesField| field.bytes("Header").ok().flatten();
+            let name = |row: &HeaderInput| bytes(&row.key).unwrap_or_default();
+            let headers = Vec::from_iter(
+                self.headers
+                    .iter()
+                    .map(|row| (name(row), bytes(&row.value))),
+            );
+            let letter = DeadLetter::from_headers(&headers);
+            let failure = letter
+                .map(|letter| letter.failure_headers)
+                .unwrap_or_default();
+
+            let withheld = self
+                .headers
+                .extract_if(.., |row| failure.contains(&name(row)));
+            original.withheld_headers.extend(withheld);
+        }
+    }
+
+    pub(super) fn draw_withheld_headers(&mut self, ui: &mut Ui) {
+        let original = self.original.as_mut();
+        let Some(original) = original.filter(|original| !original.withheld_headers.is_empty())
+        else {
+            return;
+        };
+
+        let headers = format::pluralize(original.withheld_headers.len() as u64, "failure header");
+        ui.horizontal_wrapped(|ui| {
+            widgets::muted(ui, &format!("Sent without {headers}."));
+            if widgets::link(ui, "Keep the failure headers").clicked() {
+                self.headers.append(&mut original.withheld_headers);
+            }
+        });
+    }
+
     /// The key's stored bytes, while neither its JSON nor its subject has changed.
     pub(super) fn stored_key(&self) -> Option<&[u8]> {
         let original = self.original_unless_expanded(self.key.template_text())?;

@@ -16,6 +16,7 @@ pub mod reader;
 pub mod resend;
 pub mod row_actions;
 mod row_selection;
+mod send_back;
 pub mod state;
 pub mod tab;
 mod table;

@@ -131,6 +131,103 @@ fn the_inspector_says_why_a_record_failed_and_opens_the_root_cause() {
     assert!(window.output().shapes.iter().any(is_cause));
 }
 
+/// Writes a record with a trace header and these others into partition 0.
+fn write_letter(cluster: &Cluster, topic: &str, contents: Option<&str>, headers: &[(&str, &str)]) {
+    let headers = [("trace", "9f2c")].iter().chain(headers);
+    let mut record = ProduceOne {
+        topic: topic.into(),
+        key: contents.map(Vec::from),
+        value: contents.map(Vec::from),
+        headers: headers
+            .map(|&(name, value)| (name.into(), Some(value.into())))
+            .collect(),
+        ..ProduceOne::default()
+    };
+    record.settings.partition = klar_model::PartitionBy::Fixed(PartitionIndex(0));
+    cluster.run(Command::Produce(record)).unwrap();
+}
+
+fn select_record(window: &mut Window, topic: &str, partition: i32, offset: i64) {
+    state(window).close_panels();
+    state(window).open_tab(topic, TopicTab::Records);
+    state(window).select(SelectedItem::Record(
+        topic.into(),
+        PartitionIndex(partition),
+        Offset(offset),
+    ));
+    settle_on_text(window, "Edit a copy");
+    a_second_later(window);
+}
+
+#[test]
+fn an_edited_dead_letter_returns_to_its_origin_as_an_ordinary_record() {
+    let cluster = Cluster::with_brokers(1).unwrap();
+    for (topic, partitions) in [("orders", 3), ("failed", 1), ("orders.DLT", 1)] {
+        cluster.create_topic(topic, partitions).unwrap();
+    }
+    let streams = [
+        ("__streams.errors.topic", "orders"),
+        ("__streams.errors.partition", "2"),
+        ("__streams.errors.offset", "7"),
+    ];
+    write_letter(&cluster, "failed", Some("abc"), &streams);
+    write_letter(&cluster, "failed", None, &streams);
+    write_letter(&cluster, "orders.DLT", Some("plain"), &[]);
+    let source = PinnedSource::on_cluster(&cluster);
+    let window = &mut source.open_window(source.app().with_frozen_clock(), SIZES[0]);
+
+    select_record(window, "failed", 0, 1);
+    settle_on_text(
+        window,
+        "neither key nor value; its original is at orders-2, offset 7",
+    );
+    assert!(
+        window
+            .get_by_label("Edit and send back")
+            .accesskit_node()
+            .is_disabled()
+    );
+
+    select_record(window, "failed", 0, 0);
+    click(window, "Edit and send back");
+    settle_on_text(window, "to partition 2 · 1 header");
+    click(window, "Send to orders");
+    settle_on_text(window, "Written to orders-2 at offset 0.");
+
+    // Any other way to another topic leaves the failure headers behind, too.
+    select_record(window, "failed", 0, 0);
+    click(window, "Edit a copy");
+    settle_on_text(window, "4 headers");
+    type_over(window, "Topic", "orders");
+    settle_on_text(window, "Sent without 3 failure headers.");
+    type_over(window, "Topic", "failed");
+    settle_on_text(window, "4 headers");
+
+    select_record(window, "orders.DLT", 0, 0);
+    click(window, "Edit and send back");
+    settle_on_text(window, "Send to orders");
+}
+
+#[test]
+fn a_topic_does_not_offer_to_send_records_back_to_itself() {
+    let cluster = Cluster::with_brokers(1).unwrap();
+    cluster.create_topic("orders", 1).unwrap();
+    write_letter(
+        &cluster,
+        "orders",
+        Some("abc"),
+        &[("topic_poisoned", "orders")],
+    );
+    let source = PinnedSource::on_cluster(&cluster);
+    let window = &mut source.open_window(source.app().with_frozen_clock(), SIZES[0]);
+
+    select_record(window, "orders", 0, 0);
+    settle_on_text(window, "1 record · ");
+    for text in ["Edit and send back", "Send 1 back", "failed with"] {
+        assert!(!shows(window, text), "{text}");
+    }
+}
+
 #[test]
 fn the_mark_ends_and_a_missing_original_is_explained() {
     let cluster = cluster_with_dead_letters();

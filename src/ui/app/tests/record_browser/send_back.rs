@@ -29,7 +29,7 @@ pub fn previews(commands: &[Command]) -> impl Iterator<Item = CommandOutcome> {
 }
 
 fn preview_of(request: &ResendRequest) -> ResendPreview {
-    let topic = request.to.clone().unwrap_or("orders".into());
+    let topic = request.to.clone().unwrap_or("payments".into());
     let target = ResendTarget {
         records: 2,
         partitions: [0, 2].map(PartitionIndex).into(),
@@ -52,7 +52,7 @@ fn edit_letters(fixture: &Fixture, change: impl Fn(&mut ClusterSnapshot) + 'stat
             .flat_map(|browse| &mut Arc::make_mut(browse).rows)
         {
             Arc::make_mut(row).dead_letter = Some(Box::new(DeadLetterSummary {
-                origin: Some("orders".into()),
+                origin: Some("payments".into()),
                 failed_with: "NoPrice".into(),
             }));
         }
@@ -61,7 +61,14 @@ fn edit_letters(fixture: &Fixture, change: impl Fn(&mut ClusterSnapshot) + 'stat
 }
 
 fn letters() -> Fixture {
-    let fixture = Fixture::shop().with_groups(crate::groups::shop_groups);
+    let fixture = Fixture::shop().with_groups(|snapshot| {
+        crate::groups::shop_groups(snapshot);
+        for group in &mut snapshot.groups {
+            for member in &mut Arc::make_mut(group).members {
+                member.subscribed.push("payments".into());
+            }
+        }
+    });
     edit_letters(&fixture, |_| {});
     fixture
 }
@@ -177,10 +184,10 @@ fn selected_rows_are_previewed_beside_the_reader_and_sent_once() {
         click(&mut window, "Compare");
         save_and_check(&mut window, "send-back-bar", dark, size);
 
-        click(&mut window, "Send 2 back to orders…");
-        window.get_by_label("2 records to orders, partitions 0 and 2");
+        click(&mut window, "Send 2 back to payments…");
+        window.get_by_label("2 records to payments, partitions 0 and 2");
         window.get_by_label("billing will try them again.");
-        window.get_by_label("audit will read them too, as new records.");
+        window.get_by_label("audit and nightly-reports will read them too, as new records.");
         save_and_check(&mut window, "send-back-preview", dark, size);
 
         let send = window.get_by_label("Send").rect().center();
@@ -261,6 +268,20 @@ fn another_target_needs_another_preview_which_closing_cancels() {
         fixture.commands().pop(),
         Some(Command::CancelTransfer { id: 7 })
     );
+}
+
+#[test]
+fn dead_letters_can_be_parked_with_their_headers() {
+    let fixture = letters();
+    let mut window = open_records(&fixture);
+    click(&mut window, "Send to…");
+    type_over(&mut window, "Topic to write to", "payments");
+    settle_on_text(&mut window, "lose any failure headers");
+
+    click(&mut window, "Keep the failure headers");
+    settle_on_text(&mut window, "values, headers and order");
+    click(&mut window, "Send");
+    assert!(requests(&fixture, false)[0].keep_headers);
 }
 
 #[test]

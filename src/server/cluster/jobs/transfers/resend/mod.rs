@@ -3,6 +3,7 @@
 //! `checking` reads the range once, has `targets` vet each record, and lists the offsets. `sending` reads them again and
 //! writes them. So a bad record stops the job before the first write, and records that arrive meanwhile are never sent.
 
+mod cautions;
 mod checking;
 mod sending;
 mod targets;
@@ -31,7 +32,9 @@ pub async fn resend(
 ) -> TransferResult {
     let mut resender = None;
     let work = async {
-        let checked = CheckedResend::read(context, request, reporter).await?;
+        let mut checked = CheckedResend::read(context, request, reporter).await?;
+        checked.preview.keeps_headers = request.keep_headers;
+        checked.router.cautions.add_warnings(&mut checked.preview);
         if request.dry_run || checked.preview.records == 0 {
             return Ok(checked.preview);
         }

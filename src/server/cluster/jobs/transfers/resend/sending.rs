@@ -7,7 +7,7 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_client::{ClientError, ProducerRecord, record_bytes};
 use klar_files::FileRecord;
 use klar_model::amounts::{count, pluralize};
-use klar_model::{Failure, NamedPartition, ResendPreview, ResendSpans};
+use klar_model::{Compression, Failure, NamedPartition, ResendPreview, ResendSpans};
 use klar_protocol::ErrorCode;
 use tokio::time::timeout;
 
@@ -59,10 +59,11 @@ impl<'a> RecordResender<'a> {
             tokio::time::sleep(RETRY_BACKOFF).await;
         };
 
+        // Some services refuse compressed batches, so only a record that does not fit otherwise is compressed.
         let driver = context.driver().await?.in_cluster_time();
         Ok(RecordResender {
             checked,
-            writer: StampedBatchWriter::new(driver, CLIENT_ID, identity, None),
+            writer: StampedBatchWriter::new(driver, CLIENT_ID, identity, Some(Compression::None)),
             round: BTreeMap::new(),
             round_bytes: 0,
             round_records: 0,

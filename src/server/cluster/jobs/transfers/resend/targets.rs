@@ -10,6 +10,7 @@ use klar_model::amounts::{bytes, pluralize};
 use klar_model::{CopyPartitioner, DeadLetter, Failure, ResendRequest, SCHEMAS_TOPIC};
 use klar_protocol::ErrorCode;
 
+use super::cautions::ResendCautions;
 use super::{CLIENT_ID, refusal};
 use crate::clients::{AdminConnection, BatchLimit, CallTimeout};
 use crate::jobs::JobContext;
@@ -31,6 +32,7 @@ pub struct ResendRouter<'a> {
     pub admin: AdminConnection,
     /// Each is looked up once, so both passes place a record alike.
     pub topics: BTreeMap<String, TargetTopic>,
+    pub cautions: ResendCautions,
 }
 
 impl<'a> ResendRouter<'a> {
@@ -44,6 +46,7 @@ impl<'a> ResendRouter<'a> {
             request,
             admin: context.admin_connection(CLIENT_ID, timeout).await?,
             topics: BTreeMap::new(),
+            cautions: ResendCautions::default(),
         };
 
         if let Some(name) = &request.to {
@@ -72,49 +75,62 @@ impl<'a> ResendRouter<'a> {
         &mut self,
         record: FileRecord,
     ) -> Result<(ProducerRecord, Option<String>), Failure> {
+        let request = self.request;
         let letter = DeadLetter::from_headers(&record.headers);
-        let is_empty = record.key.is_none() && record.value.is_none();
-        if is_empty && letter.is_some_and(|letter| letter.is_from_share_group()) {
-            let what = "the share group did not copy the key and value into this dead letter";
-            let what_to_do = "Send the original record, and set errors.deadletterqueue.copy.record.enable for later ones";
-            return Err(refusal(what.into(), what_to_do));
+        let group = letter.and_then(|letter| letter.group).map(str::to_owned);
+        let (mut key, mut headers) = (record.key.clone(), record.headers.clone());
+        if !request.keep_headers {
+            DeadLetter::restore_original(&mut key, &mut headers);
         }
 
-        let (name, partition) = match &self.request.to {
-            Some(name) => (name.as_str(), self.partition_in(name, &record)),
+        // A dead letter that is only parked stays one, so it needs no contents.
+        let is_parked = |letter: &DeadLetter<'_>| {
+            request.keep_headers && request.to.is_some() && request.to.as_deref() != letter.topic
+        };
+        if let Some(letter) = letter.filter(|letter| !is_parked(letter)) {
+            check_contents(&letter, key.is_some(), record.value.is_some())?;
+        }
+
+        let (name, partition) = match &request.to {
+            Some(name) => (name.as_str(), None),
             None => origin(letter)?,
         };
         let target = self.topic(name).await?;
-        let group = letter.and_then(|letter| letter.group).map(str::to_owned);
+        let source = record.partition.unwrap_or_default();
+        let partition =
+            partition.unwrap_or_else(|| self.partition_in(name, key.as_deref(), source));
+        if let Some(letter) = &letter {
+            self.cautions
+                .add(request, (letter, &record), (name, partition));
+        }
 
-        let mut record = ProducerRecord {
+        let record = ProducerRecord {
             topic: name.to_owned(),
             partition: Some(partition),
-            key: record.key,
+            key,
             value: record.value,
-            headers: record.headers,
+            headers,
             timestamp_ms: None,
         };
-        record
-            .headers
-            .retain(|(name, _)| !DeadLetter::is_failure_header(name));
         target.check(&record)?;
         Ok((record, group))
     }
 
-    fn partition_in(&self, topic: &str, record: &FileRecord) -> PartitionIndex {
+    fn partition_in(
+        &self,
+        topic: &str,
+        key: Option<&[u8]>,
+        source: PartitionIndex,
+    ) -> PartitionIndex {
         let count = self.topics[topic].partitions;
         let partitioner = self
             .request
             .partition_by
             .unwrap_or(CopyPartitioner::Murmur2);
-        let key = record.key.as_ref();
         let hashed = key.and_then(|key| partitioner.partition(key, count));
 
         // Clients choose at random here, which would lose the records' order.
-        hashed.unwrap_or(PartitionIndex(
-            record.partition.unwrap_or_default().0 % count,
-        ))
+        hashed.unwrap_or(PartitionIndex(source.0 % count))
     }
 
     async fn topic(&mut self, name: &str) -> Result<TargetTopic, Failure> {
@@ -187,11 +203,26 @@ impl TargetTopic {
     }
 }
 
-fn origin(letter: Option<DeadLetter<'_>>) -> Result<(&str, PartitionIndex), Failure> {
-    let what = match letter.map(|letter| (letter.framework, letter.topic, letter.partition)) {
-        Some((_, Some(topic), Some(partition))) => return Ok((topic, PartitionIndex(partition))),
-        Some((framework, None, _)) => format!("its {framework} headers name no valid topic"),
-        Some((framework, _, None)) => format!("its {framework} headers name no valid partition"),
+fn check_contents(letter: &DeadLetter<'_>, has_key: bool, has_value: bool) -> Result<(), Failure> {
+    let Some(what) = letter.missing_contents(has_key, has_value) else {
+        return Ok(());
+    };
+
+    let mut what_to_do = "Leave the record out, and send the original instead".to_owned();
+    if letter.is_from_share_group() {
+        what_to_do += ". Set errors.deadletterqueue.copy.record.enable for later dead letters";
+    }
+    Err(refusal(what, &what_to_do))
+}
+
+/// The partition is `None` if the framework does not record it.
+fn origin(letter: Option<DeadLetter<'_>>) -> Result<(&str, Option<PartitionIndex>), Failure> {
+    let what = match letter.map(|letter| (letter, letter.topic, letter.partition)) {
+        Some((letter, Some(_), None)) if letter.has_partition_header => {
+            format!("its {} headers name no valid partition", letter.framework)
+        }
+        Some((_, Some(topic), partition)) => return Ok((topic, partition.map(PartitionIndex))),
+        Some((letter, None, _)) => format!("its {} headers name no valid topic", letter.framework),
         None => "the record has no dead-letter headers".to_owned(),
     };
     Err(refusal(what, SEND_ELSEWHERE))

@@ -13,6 +13,7 @@ use crate::context::shortcut::KeyShortcut;
 use crate::context::state::{NavigationTarget, TopicTab};
 use crate::features::records::field_menu::MAX_FILTER_VALUE_BYTES;
 use crate::features::records::loaded_record::LoadedRecord;
+use crate::features::records::send_back;
 use crate::features::records::state::RecordsRequest;
 
 const GROUP: &str = "Reader";
@@ -21,6 +22,7 @@ const GROUP: &str = "Reader";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RecordAction {
     Edit,
+    SendBack,
     Save,
     CopyValue,
     CopyPath,
@@ -94,6 +96,12 @@ pub const ACTIONS: &[UiAction] = &[
         |view| is_reading(view) && view.shows_produce_controls(),
         request_edit,
     ),
+    without_shortcut(
+        GROUP,
+        send_back::EDIT_AND_SEND_BACK,
+        |view| is_reading(view) && send_back::is_offered(view),
+        |view| RecordAction::SendBack.request(view),
+    ),
     with_shortcut(
         GROUP,
         "Save this record",
@@ -155,7 +163,10 @@ impl RecordAction {
     }
 
     pub fn needs_whole_record(self) -> bool {
-        matches!(self, Self::Edit | Self::Save | Self::CopyValue)
+        matches!(
+            self,
+            Self::Edit | Self::SendBack | Self::Save | Self::CopyValue
+        )
     }
 
     pub fn run(
@@ -167,8 +178,9 @@ impl RecordAction {
     ) {
         let topic = &record.detail.topic;
         match (self, path) {
-            (Self::Edit | Self::Save, _) if !record.is_produced() => {}
+            (Self::Edit | Self::SendBack | Self::Save, _) if !record.is_produced() => {}
             (Self::Edit, path) => record.edit(view, path.as_ref()),
+            (Self::SendBack, path) => send_back::edit(view, record, path.as_ref()),
             (Self::Save, _) => view
                 .state
                 .navigate(NavigationTarget::SaveRecord(record.editable_copy())),

@@ -5,6 +5,7 @@ use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use egui::{ScrollArea, Ui};
 use klar_base::ids::TopicId;
 use klar_model::{Command, ResendPreview, ResendRequest};
+use klar_query::dead_letters::has_dead_letters;
 use klar_widgets as widgets;
 use klar_widgets::status_line::progress_bar;
 use klar_widgets::theme::{size, space};
@@ -30,6 +31,9 @@ pub struct ResendDialog {
     /// As typed; `None` sends records back.
     target: Option<String>,
     focuses_target: bool,
+    keeps_headers: bool,
+    /// Whether the choice about failure headers is offered.
+    has_dead_letters: bool,
     dry_run: Option<ResendDryRun>,
     /// A dry run can be cancelled only once a snapshot lists it.
     abandoned: Vec<ResendDryRun>,
@@ -54,6 +58,24 @@ fn topic_identity(view: &ViewContext<'_>, topic: &str) -> Option<(String, TopicI
     ))
 }
 
+fn has_failure_headers(view: &ViewContext<'_>, topic: &str) -> bool {
+    let searches = view
+        .snapshot
+        .browse
+        .iter()
+        .filter(|search| search.query.topic == topic);
+    let mut rows = searches.flat_map(|search| &search.rows);
+    rows.any(|row| row.dead_letter.is_some())
+        || view
+            .topic(topic)
+            .is_some_and(|topic| has_dead_letters(&topic))
+}
+
+/// Whether *Send back* has found records that are already in the topic that their headers name.
+fn returns_to_source(request: &ResendRequest, preview: &ResendPreview) -> bool {
+    request.to.is_none() && preview.targets.contains_key(&request.source.topic)
+}
+
 impl ResendDialog {
     pub fn on_open(&mut self, view: &mut ViewContext<'_>, topic: &str) {
         let browser = view.state.features.get_mut::<RecordBrowserState>();
@@ -65,6 +87,8 @@ impl ResendDialog {
         self.abandon_dry_run();
         self.source = topic_identity(view, topic);
         self.target = self.choices[0].to.clone();
+        self.keeps_headers = self.choices[0].keep_headers;
+        self.has_dead_letters = has_failure_headers(view, topic);
         (self.chosen, self.focuses_target) = (0, true);
     }
 
@@ -98,10 +122,10 @@ impl ResendDialog {
     }
 
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str) {
-        let before = (self.chosen, self.target.clone());
+        let before = (self.chosen, self.target.clone(), self.keeps_headers);
         self.draw_form(ui, view, topic);
         let blocker = self.blocker(view, topic);
-        if blocker.is_some() || before != (self.chosen, self.target.clone()) {
+        if blocker.is_some() || before != (self.chosen, self.target.clone(), self.keeps_headers) {
             self.abandon_dry_run();
         }
 
@@ -159,6 +183,11 @@ impl ResendDialog {
                     topic_drop_down(ui, view.snapshot, target);
                 });
             });
+            if self.has_dead_letters {
+                facts.field("Headers", |ui| {
+                    ui.checkbox(&mut self.keeps_headers, "Keep the failure headers");
+                });
+            }
         });
     }
 
@@ -179,6 +208,7 @@ impl ResendDialog {
             // Other windows may be attached to the same cluster.
             token: RandomState::new().build_hasher().finish(),
             to: self.target.as_ref().map(|name| name.trim().to_owned()),
+            keep_headers: self.keeps_headers,
             ..self.choices[self.chosen].clone()
         };
 
@@ -195,7 +225,13 @@ impl ResendDialog {
             return;
         };
 
-        if let Some(found) = run.preview() {
+        if run
+            .preview()
+            .is_some_and(|found| returns_to_source(&run.request, found))
+        {
+            let text = "The headers of some records name this very topic, so there is nowhere to send them back to. Select other rows.";
+            widgets::paragraph(ui, text);
+        } else if let Some(found) = run.preview() {
             preview::draw(ui, view, &run.request, found);
         } else if let Some(failure) = run.sent.failure() {
             show_failure(ui, failure);
@@ -215,7 +251,10 @@ impl ResendDialog {
     fn draw_buttons(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         let run = self.dry_run.as_ref();
         let found = run
-            .and_then(ResendDryRun::preview)
+            .and_then(|run| {
+                run.preview()
+                    .filter(|found| !returns_to_source(&run.request, found))
+            })
             .filter(|found| found.records > 0);
 
         // With a count in its text, the button would grow into the place of Cancel.

@@ -83,7 +83,11 @@ pub fn draw(
         });
     }
 
-    let note = "The copies keep their keys, values and order, and lose any failure headers. Nothing is deleted.";
+    let note = if request.keep_headers {
+        "The copies keep their keys, values, headers and order. Nothing is deleted."
+    } else {
+        "The copies keep their keys, values and order, and lose any failure headers. Nothing is deleted."
+    };
     widgets::small_wrapped(ui, note);
     if request.to.is_some() {
         widgets::small_wrapped(

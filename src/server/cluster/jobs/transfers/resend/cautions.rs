@@ -1,0 +1,138 @@
+//! Counts the dead letters whose resend is ambiguous or cannot be undone, for the warnings of the preview.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+
+use klar_base::ids::PartitionIndex;
+use klar_base::word_lists::join_at_most;
+use klar_files::FileRecord;
+use klar_model::amounts::pluralize;
+use klar_model::{DeadLetter, ResendPreview, ResendRequest};
+
+use super::MAX_NAMED_TARGETS;
+
+/// A second dead letter of a later original is not noticed.
+const MAX_REMEMBERED_ORIGINALS: usize = 200_000;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum LetterCaution {
+    LosesOrigin,
+    ReturnsWithHeaders,
+    SeveralOrigins,
+    UnknownPartition,
+    LeavesPartition,
+    ReplacedKey,
+    Tombstone,
+    SameOriginal,
+}
+
+#[derive(Default)]
+pub struct ResendCautions {
+    /// How many dead letters each applies to, and its text for the first of them.
+    found: BTreeMap<LetterCaution, (u64, String)>,
+    originals: BTreeSet<u64>,
+}
+
+impl ResendCautions {
+    /// Notes a dead letter, which goes to this topic and partition.
+    pub fn add(
+        &mut self,
+        request: &ResendRequest,
+        (letter, record): (&DeadLetter<'_>, &FileRecord),
+        (topic, partition): (&str, PartitionIndex),
+    ) {
+        use LetterCaution::*;
+
+        let is_return = letter.topic == Some(topic);
+        let is_restored = !request.keep_headers;
+        let is_moved = letter.partition.is_some_and(|origin| origin != partition.0);
+        let has_key_header = || {
+            record
+                .headers
+                .iter()
+                .any(|(name, _)| name == b"original_key")
+        };
+        let has_lost_key = letter.has_replaced_key(record.key.as_deref()) && !has_key_header();
+
+        for (applies, caution) in [
+            (is_restored && !is_return, LosesOrigin),
+            (!is_restored && is_return, ReturnsWithHeaders),
+            (
+                request.to.is_none() && letter.other_topic.is_some(),
+                SeveralOrigins,
+            ),
+            (is_return && letter.partition.is_none(), UnknownPartition),
+            (is_return && is_moved, LeavesPartition),
+            (is_restored && has_lost_key, ReplacedKey),
+            (
+                (is_restored || is_return) && record.value.is_none(),
+                Tombstone,
+            ),
+            (is_return && self.is_repeated(letter), SameOriginal),
+        ] {
+            if applies {
+                let first = || (0, caution.text(letter, topic));
+                self.found.entry(caution).or_insert_with(first).0 += 1;
+            }
+        }
+    }
+
+    fn is_repeated(&mut self, letter: &DeadLetter<'_>) -> bool {
+        let Some(original) = letter.topic.zip(letter.partition).zip(letter.offset) else {
+            return false;
+        };
+
+        let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(original);
+        let is_repeated = self.originals.contains(&hash);
+        if self.originals.len() < MAX_REMEMBERED_ORIGINALS {
+            self.originals.insert(hash);
+        }
+        is_repeated
+    }
+
+    pub fn add_warnings(&self, preview: &mut ResendPreview) {
+        for (count, text) in self.found.values() {
+            let letters = pluralize(*count, "dead letter");
+            preview.warnings.push(format!("For {letters}, {text}."));
+        }
+
+        if preview.targets.len() > 1 {
+            let names = Vec::from_iter(preview.targets.keys());
+            let (count, names) = (names.len(), join_at_most(&names, MAX_NAMED_TARGETS));
+            preview
+                .warnings
+                .push(format!("The records go to {count} topics: {names}."));
+        }
+    }
+}
+
+impl LetterCaution {
+    fn text(self, letter: &DeadLetter<'_>, topic: &str) -> String {
+        match self {
+            Self::LosesOrigin => format!(
+                "the copy in {topic} loses its failure headers, so it cannot be sent back from there; keep the headers (--keep-headers) to park it"
+            ),
+            Self::ReturnsWithHeaders => {
+                "the copy returns with its failure headers, so it looks as if it had failed again".into()
+            }
+            Self::SeveralOrigins => format!(
+                "the headers name several origins: the first such record goes to {topic}, which {} names, and not to {}",
+                letter.framework,
+                letter.other_topic.unwrap_or_default()
+            ),
+            Self::UnknownPartition => {
+                "the headers name no partition, so the copy may go to another one than the original".into()
+            }
+            Self::LeavesPartition => format!(
+                "the copy goes to another partition of {topic} than the original; sending it back (--to-origin) keeps the partition"
+            ),
+            Self::ReplacedKey => "the framework has replaced the key, and the original's key is unknown".into(),
+            Self::Tombstone => {
+                "there is no value, so the copy is a tombstone, which deletes its key in a compacted topic; check that the original was one".into()
+            }
+            Self::SameOriginal => {
+                "an earlier one has the same original, so that record is sent back more than once".into()
+            }
+        }
+    }
+}
