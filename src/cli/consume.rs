@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args, ValueEnum, value_parser};
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_base::typed_time::parse_time;
 use klar_cluster::control::{
     ControlRequest, ExportRequest, ReceivedControlResponse, SocketRequest,
 };
@@ -20,6 +19,7 @@ use super::decoding::{explain_older_klar, parse_filter, parse_record_format};
 use super::print::{self, EscapingWriter};
 use super::produce::parse_enum;
 use super::start_files::absolute;
+use super::time_options::parse_timestamp;
 use super::transfer;
 
 /// Spreadsheets expect this at the start of a file; it is removed from printed output.
@@ -39,14 +39,14 @@ pub struct RecordRangeArguments {
     /// Begin at this offset [default: the log start]
     #[arg(long, value_name = "OFFSET")]
     from_offset: Option<i64>,
-    /// Begin with the first record of this time or later, such as now, 10m, "10 min ago", 14:05, "2026-01-31 12:00" (both local), 2026-01-31T12:00:00Z or milliseconds since the Unix epoch
-    #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
+    /// Begin with the first record of this time or later, such as now, -10m, yesterday, 14:05, "2026-01-31 12:00" (all local), 2026-01-31T12:00:00Z, or seconds or milliseconds since the Unix epoch
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp, allow_hyphen_values = true)]
     from_time: Option<i64>,
     /// End before this offset [default: the high watermark]
     #[arg(long, value_name = "OFFSET")]
     until_offset: Option<i64>,
     /// End before the first record of this time or later
-    #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp, allow_hyphen_values = true)]
     until_time: Option<i64>,
     /// Only the newest N matching records, of all partitions together
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(..=MAX_LAST_RECORDS))]
@@ -351,61 +351,9 @@ pub fn parse_isolation(text: &str) -> Result<Isolation, String> {
     parse_enum(text).map_err(|_| "write read_uncommitted or read_committed".to_owned())
 }
 
-/// Parses a time into milliseconds since the Unix epoch. A time without a zone is taken as local time.
-pub fn parse_timestamp(text: &str) -> Result<i64, &'static str> {
-    parse_time(text, &jiff::Zoned::now())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// Checks the options that take a point in time, and lists them.
-    fn check_time_options(command: &clap::Command, found: &mut Vec<String>) {
-        for option in command.get_arguments() {
-            let name = option.get_long().unwrap_or_default();
-            if !["time", "time-ms", "timestamp", "since"]
-                .iter()
-                .any(|end| name.ends_with(end))
-            {
-                continue;
-            }
-
-            let value = clap::Arg::new("time").value_parser(option.get_value_parser().clone());
-            let alone = clap::Command::new("klar").arg(value);
-            for text in ["now", "10m", "10 min ago", "1700000000000", "soon"] {
-                let parsed = alone.clone().try_get_matches_from(["klar", text]);
-                assert_eq!(parsed.is_ok(), text != "soon", "--{name} {text}");
-            }
-            found.push(format!("{} --{name}", command.get_name()));
-        }
-
-        for below in command.get_subcommands() {
-            check_time_options(below, found);
-        }
-    }
-
-    #[test]
-    fn every_time_option_takes_relative_times() {
-        let mut found = Vec::new();
-        check_time_options(&crate::cli::grammar(), &mut found);
-
-        found.sort();
-        assert_eq!(
-            found,
-            [
-                "consume --from-time",
-                "consume --until-time",
-                "copy --from-time",
-                "copy --until-time",
-                "produce --timestamp",
-                "resend --from-time",
-                "resend --until-time",
-                "reset --to-time-ms",
-                "reset --to-time-ms"
-            ]
-        );
-    }
 
     #[test]
     fn isolation_levels_are_named_as_kafka_names_them() {

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::{ArgGroup, Args, value_parser};
-use klar_base::typed_time::parse_age_ms;
+use klar_base::typed_time::ParsedTime;
 use klar_base::wall_clock::WallTime;
 use klar_connection::{ClientConfigError, ClusterAccess, RegistryAccess};
 use klar_copy::{CopyEndpoint, CopyHandle, CopyRequest, plan_copy};
@@ -20,13 +20,13 @@ use klar_model::{
     CopyTopic, Failure, FieldChange, FieldRule, MAX_LAST_RECORDS, RecordField, one_line,
 };
 
-use super::consume::parse_timestamp;
 use super::control::{CtlError, fetch_snapshot, is_affirmed};
 use super::decoding::parse_filter;
 use super::interrupt;
 use super::options::GlobalOptions;
 use super::print::{print_json, print_line};
 use super::produce::parse_enum;
+use super::time_options::parse_time_option;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
@@ -67,11 +67,11 @@ pub struct CopyArguments {
     #[arg(long, conflicts_with = "groups")]
     all_groups: bool,
     /// Begin with the first record of this time or later, such as 10m or "2026-01-31 12:00"
-    #[arg(long, value_name = "TIME", value_parser = parse_time_bound)]
-    from_time: Option<TimeBound>,
+    #[arg(long, value_name = "TIME", value_parser = parse_time_option, allow_hyphen_values = true)]
+    from_time: Option<ParsedTime>,
     /// End before the first record of this time or later
-    #[arg(long, value_name = "TIME", value_parser = parse_time_bound)]
-    until_time: Option<TimeBound>,
+    #[arg(long, value_name = "TIME", value_parser = parse_time_option, allow_hyphen_values = true)]
+    until_time: Option<ParsedTime>,
     /// Only records that contain this text, ignoring case
     #[arg(long, value_name = "TEXT")]
     find: Option<String>,
@@ -126,17 +126,6 @@ pub struct CopyArguments {
     /// Print the plan, the progress and the result as JSON lines
     #[arg(long)]
     json: bool,
-}
-
-#[derive(Debug, Clone, Copy)]
-struct TimeBound {
-    ms: i64,
-    is_relative: bool,
-}
-
-fn parse_time_bound(text: &str) -> Result<TimeBound, &'static str> {
-    let is_relative = parse_age_ms(text).is_some();
-    parse_timestamp(text).map(|ms| TimeBound { ms, is_relative })
 }
 
 /// What a command needs in place of its relative times to resume a copy, because they would mean another range by then.

@@ -15,7 +15,6 @@ use klar_model::{
 use klar_start_file::parse_duration_ms;
 use serde_json::{Value, json};
 
-use super::consume::parse_timestamp;
 use super::control::{
     CtlError, execute, execute_and_print, fetch_snapshot, parse_topic_partition,
     require_confirmation,
@@ -23,6 +22,7 @@ use super::control::{
 use super::print::{
     counted, is_json, labelled, print_as_json, print_line, print_section, print_table,
 };
+use super::time_options::parse_timestamp;
 
 pub const DRY_RUN: &str = "Nothing was changed: this was a dry run.";
 
@@ -91,8 +91,8 @@ struct ResetTargetArguments {
     /// To the high watermark
     #[arg(long)]
     to_latest: bool,
-    /// To the first record with this timestamp or a later one, such as 10m, 14:05 or milliseconds since the Unix epoch
-    #[arg(long, visible_alias = "to-time", value_name = "TIME", value_parser = parse_timestamp)]
+    /// To the first record with this timestamp or a later one, such as -10m, 14:05, or seconds or milliseconds since the Unix epoch
+    #[arg(long, visible_alias = "to-time", value_name = "TIME", value_parser = parse_timestamp, allow_hyphen_values = true)]
     to_time_ms: Option<i64>,
     /// By this many offsets, forwards or backwards: `--shift-by -100`
     #[arg(long, value_name = "OFFSETS", allow_negative_numbers = true)]

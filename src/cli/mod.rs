@@ -50,6 +50,7 @@ mod start_files;
 mod status;
 mod stream;
 mod summary;
+mod time_options;
 mod tools;
 mod topics;
 mod traffic;
@@ -109,6 +110,9 @@ struct CliArguments {
     subcommand_names: Vec<String>,
     #[arg(skip)]
     is_ctl_json: bool,
+    /// What was assumed about times and durations, such as the unit of a bare number.
+    #[arg(skip)]
+    time_assumptions: Vec<String>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -239,6 +243,11 @@ impl CliArguments {
         arguments.subcommand_names = nested.map(|(name, _)| name.to_owned()).collect();
         let ctl = matches.subcommand_matches("ctl");
         arguments.is_ctl_json = ctl.is_some_and(|ctl| ctl.get_flag("json"));
+        if let Some("ctl" | "copy") = matches.subcommand_name() {
+            let now = jiff::Zoned::now();
+            arguments.time_assumptions =
+                time_options::assumptions(&derived_grammar(), &matches, &now);
+        }
         if arguments.replay.is_some() && arguments.command.is_some() {
             let why = "--replay opens a window and cannot be used with a subcommand";
             return Err(derived_grammar().error(ErrorKind::ArgumentConflict, why));
@@ -346,6 +355,9 @@ pub fn main() -> ExitCode {
     }
     let arguments = CliArguments::parse_and_validate(&line)
         .unwrap_or_else(|error| usage_errors::exit(&error, &line));
+    for assumption in &arguments.time_assumptions {
+        eprintln!("{}", klar_model::one_line(assumption));
+    }
     // The brokers' messages would bury the lines of a check.
     let is_check = matches!(arguments.command, Some(CliCommand::Check(_)));
     write_logs_to_stderr(if is_check { "klar=error" } else { "klar=info" });

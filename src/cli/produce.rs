@@ -25,11 +25,12 @@ use klar_os::make_private_dir;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::consume::{parse_partition_index, parse_timestamp};
+use super::consume::parse_partition_index;
 use super::control::{CtlError, execute_and_print, parse_timeout_ms};
 use super::decoding::explain_older_klar;
 use super::options::parse_setting;
 use super::start_files::absolute;
+use super::time_options::parse_timestamp;
 use super::transfer;
 
 #[derive(Debug, Args)]
@@ -42,8 +43,8 @@ pub struct ProduceArguments {
     /// The record's value; without it the record is a tombstone
     #[arg(long, allow_hyphen_values = true)]
     value: Option<String>,
-    /// The record's timestamp, such as "10 min ago", 14:05 or milliseconds since the Unix epoch
-    #[arg(long, value_name = "TIME", value_parser = parse_timestamp, allow_negative_numbers = true)]
+    /// The record's timestamp, such as "10 min ago", 14:05, or seconds or milliseconds since the Unix epoch
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp, allow_hyphen_values = true)]
     timestamp: Option<i64>,
     /// A header of the record; may be repeated
     #[arg(long = "header", value_name = "KEY=VALUE", value_parser = parse_setting)]
@@ -380,6 +381,7 @@ impl FileParsingArguments {
             .sample(&shown, &file.beginning, file.is_whole);
         let mut sample = sample.map_err(|wrong| failed(wrong.to_string()))?;
         sample.name_header_option("--header-row no");
+        sample.name_time_option("--time-column");
 
         if self.value_column.is_none()
             && let Some(note) = sample.unwrapping_note()

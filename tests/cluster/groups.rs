@@ -15,6 +15,25 @@ fn with_records(dir: &std::path::Path) -> Klar {
 }
 
 #[test]
+fn a_time_in_seconds_does_not_rewind_a_group_to_1970() {
+    let dir = fresh_dir();
+    let klar = with_records(dir.path());
+    let reset = |time: &str| {
+        let reset = ["groups", "reset", "billing", "--topic", "orders"];
+        let output = klar.ctl(&[&reset[..], &["--dry-run", "--to-time", time]].concat());
+        [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap())
+    };
+
+    let [table, notes] = reset("1700000002.5");
+    assert!(table.contains("becomes 3"), "{table}");
+    assert!(notes.contains("seconds since 1970: 2023-11-1"), "{notes}");
+
+    let [table, notes] = reset("-10m");
+    assert!(table.contains("becomes 5"), "{table}");
+    assert!(!notes.contains("read as"), "{notes}");
+}
+
+#[test]
 fn a_group_is_made_moved_described_and_deleted() {
     let dir = fresh_dir();
     let klar = with_records(dir.path());

@@ -1,163 +1,331 @@
-//! The one parser of times that a user types: in the window, on the command line and in start files.
+//! The one parser of points in time: for options, the window's fields, filters, start files and imported files.
 //!
-//! Timestamps inside imported files follow other rules, such as a unit that is guessed from a number's size;
-//! `klar-files` reads those.
+//! Text that has two meanings is an error, or its result carries a [`TimeAssumption`] that the caller shows to the user.
 
-use std::ops::RangeInclusive;
+mod components;
+#[cfg(test)]
+mod tests;
 
-use jiff::civil::{Date, DateTime, Time as TimeOfDay};
+use std::ops::Range;
+
+use jiff::civil::DateTime;
+use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
 use jiff::{Timestamp, Zoned};
 
+pub use self::components::TimeComponents;
+use self::components::{WrittenZone, is_compact_date};
 use crate::ids::Time;
 use crate::typed_amounts::{MILLISECOND_NS, parse_plain_duration_ns};
 
 /// The error message for text that is not a time.
 pub const INVALID_TIME: &str =
-    "Not a valid time. Use now, 10m, 14:05, 2026-11-22 14:05 or ms since 1970.";
+    "Not a valid time. Use now, -10m, 14:05, 2026-11-22 14:05 or a number since 1970.";
 
-/// The years of a date that is not in ISO 8601 form. The limit keeps `26-11-22` from being read as a date in the first
-/// century.
-const LENIENT_YEARS: RangeInclusive<i16> = 1970..=9998;
+/// The years 1980 to 2099. A number outside them is more likely a year, a duration or a count than a time.
+pub const PLAUSIBLE_MS: Range<i64> = 315_532_800_000..4_102_444_800_000;
 
-/// Parses a time into milliseconds since the Unix epoch.
-///
-/// A time without an offset is in the time zone of `now`, and a time of day alone is on the date of `now`. A local time
-/// that occurs twice means the earlier one, and one that the clock skips is moved forward by the length of the gap.
-///
-/// # Errors
-/// Returns [`INVALID_TIME`] if the text is in none of the accepted forms.
-pub fn parse_time(text: &str, now: &Zoned) -> Result<i64, &'static str> {
-    let text = text.trim();
-    if let Ok(ms) = text.parse() {
-        return Ok(ms);
-    }
-    if let Some(age_ms) = parse_age_ms(text) {
-        // Kafka gives negative timestamps other meanings, such as the log end.
-        let ms = now.timestamp().as_millisecond().checked_sub(age_ms);
-        return ms.filter(|ms| *ms >= 0).ok_or(INVALID_TIME);
-    }
-    if let Ok(timestamp) = text.parse::<Timestamp>() {
-        return Ok(timestamp.as_millisecond());
-    }
-    // klar writes times up to the end of the year 9999, a day later than jiff's timestamps reach.
-    if let Some(time) = Time::from_iso(text) {
-        return Ok(time.as_ms());
-    }
-    let local = text.parse().ok().or_else(|| lenient(text, now.date()));
-    let timestamp = local.and_then(|local| now.time_zone().to_timestamp(local).ok());
-    timestamp.map(Timestamp::as_millisecond).ok_or(INVALID_TIME)
+/// The smallest numbers that are read in each unit. As seconds, milliseconds and nanoseconds they are a day in 1973.
+const MIN_EPOCH_SECONDS: u64 = 100_000_000;
+const MIN_EPOCH_MS: u64 = 100_000_000_000;
+/// The end of the year 9999 is a common way to write "never", so it is still milliseconds.
+const MIN_EPOCH_US: u64 = 253_402_300_800_000;
+const MIN_EPOCH_NS: u64 = 100_000_000_000_000_000;
+
+/// A duration of more than 30 years, such as `1769857200s`, was probably meant to count from 1970.
+const MAX_USUAL_AGE_MS: i64 = 30 * 365 * 86_400_000;
+
+const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
+
+/// Abbreviations with one usual meaning, and their offsets in hours. `BST`, `CST` and `IST` each have several.
+const ZONE_ABBREVIATIONS: &[(i8, &[&str])] = &[
+    (-8, &["pst"]),
+    (-7, &["pdt", "mst"]),
+    (-6, &["mdt"]),
+    (-5, &["est"]),
+    (-4, &["edt"]),
+    (0, &["wet"]),
+    (1, &["cet", "west"]),
+    (2, &["cest", "eet"]),
+    (3, &["eest", "msk"]),
+    (8, &["hkt", "sgt"]),
+    (9, &["jst", "kst"]),
+    (10, &["aest"]),
+    (11, &["aedt"]),
+    (12, &["nzst"]),
+    (13, &["nzdt"]),
+];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TimeParseError {
+    NotATime,
+    IncompleteDate,
+    NoSuchDate,
+    AmbiguousOrder,
+    UnknownZone,
 }
 
-/// How far a relative time such as `now`, `10m` or `10 min ago` lies in the past. `None` for any other text.
-pub fn parse_age_ms(text: &str) -> Option<i64> {
-    let text = text.trim().to_ascii_lowercase();
-    if text == "now" {
-        return Some(0);
-    }
-
-    // Both `+10m` and `14:05:00` are valid durations, but neither means one that has passed.
-    if text.contains(['+', ':']) {
-        return None;
-    }
-    let age_ns = parse_plain_duration_ns(text.strip_suffix(" ago").unwrap_or(&text))?;
-    i64::try_from(age_ns / MILLISECOND_NS).ok()
-}
-
-/// Parses a date, a time of day or both, with or without leading zeros.
-fn lenient(text: &str, today: Date) -> Option<DateTime> {
-    let (date, time) = match text.split_once([' ', 'T']) {
-        Some((date, time)) => (lenient_date(date)?, lenient_time_of_day(time.trim())?),
-        None if text.contains(':') => (today, lenient_time_of_day(text)?),
-        None => (lenient_date(text)?, TimeOfDay::midnight()),
-    };
-    Some(date.to_datetime(time))
-}
-
-fn lenient_date(text: &str) -> Option<Date> {
-    let date = Date::strptime("%Y-%m-%d", text).ok();
-    date.filter(|date| LENIENT_YEARS.contains(&date.year()))
-}
-
-fn lenient_time_of_day(text: &str) -> Option<TimeOfDay> {
-    let text = text.replace(',', ".");
-    let mut forms = ["%H:%M:%S%.f", "%H:%M"].into_iter();
-    forms.find_map(|form| TimeOfDay::strptime(form, &text).ok())
-}
-
-#[cfg(test)]
-mod tests {
-    use jiff::tz::TimeZone;
-
-    use super::*;
-
-    #[test]
-    fn every_accepted_form_has_its_value_and_other_text_is_refused() {
-        // It is 00:37:05.413 on 22 November in Berlin, and still the day before in UTC.
-        const NOW: i64 = 1_795_304_225_413;
-        // This is 2026-01-31T12:00:00Z, or 13:00 in Berlin.
-        const NOON: i64 = 1_769_860_800_000;
-        let berlin = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
-        let now = Timestamp::from_millisecond(NOW).unwrap().to_zoned(berlin);
-        for (text, expected) in [
-            // A whole number is milliseconds, even if it looks like a date.
-            ("1769860800000", Some(NOON)),
-            ("0", Some(0)),
-            ("-1", Some(-1)),
-            ("20260131", Some(20_260_131)),
-            // An offset overrides the local time zone.
-            ("2026-01-31T12:00:00Z", Some(NOON)),
-            ("2026-01-31T12:00:00.250Z", Some(NOON + 250)),
-            ("2026-01-31 12:00z", Some(NOON)),
-            ("20260131T120000Z", Some(NOON)),
-            ("2026-01-31T07:00:00-05:00", Some(NOON)),
-            ("2026-01-31T21:00+09:00[Asia/Tokyo]", Some(NOON)),
-            ("1969-12-31T23:59:59.999Z", Some(-1)),
-            ("9999-12-31T23:59:59.999Z", Some(253_402_300_799_999)),
-            // These are local dates and times.
-            ("2026-01-31 13:00", Some(NOON)),
-            ("2026-01-31T13", Some(NOON)),
-            (" 2026-1-31  13:0 ", Some(NOON)),
-            ("2026-11-22 00:37:05.413", Some(NOW)),
-            ("2026-11-22T00:37:05,413", Some(NOW)),
-            ("2026-01-31", Some(NOON - 13 * 3_600_000)),
-            ("2026-1-31", Some(NOON - 13 * 3_600_000)),
-            ("2000-02-29", Some(951_778_800_000)),
-            ("1970-01-01", Some(-3_600_000)),
-            ("1969-12-31", Some(-90_000_000)),
-            // The clock skips the first of these (01:30Z) and shows the second twice (00:30Z).
-            ("2026-03-29 02:30", Some(1_774_747_800_000)),
-            ("2026-10-25 02:30", Some(1_792_888_200_000)),
-            // A time of day is on the local date.
-            ("00:37:05.413", Some(NOW)),
-            ("00:37:05.4", Some(NOW - 13)),
-            ("0:37:05,4", Some(NOW - 13)),
-            ("00:37:05", Some(NOW - 413)),
-            ("00:37", Some(NOW - 5_413)),
-            // A duration lies in the past.
-            (" Now ", Some(NOW)),
-            ("10m", Some(NOW - 600_000)),
-            ("10 min ago", Some(NOW - 600_000)),
-            ("1h30m", Some(NOW - 5_400_000)),
-            ("2 days ago", Some(NOW - 172_800_000)),
-            // These are not times.
-            ("+10m", None),
-            ("-10m ago", None),
-            ("10 ago", None),
-            ("9999 weeks", None),
-            ("1e30s", None),
-            ("25:00:00", None),
-            ("2001-02-29", None),
-            ("26-11-22", None),
-            ("24:00", None),
-            ("12:60", None),
-            ("12:00:00:00", None),
-            ("9223372036854775808", None),
-            ("noon", None),
-            ("yesterday", None),
-            ("", None),
-        ] {
-            let expected = expected.ok_or(INVALID_TIME);
-            assert_eq!(parse_time(text, &now), expected, "{text}");
+impl TimeParseError {
+    /// The message for a time that the user typed.
+    pub fn message(self) -> &'static str {
+        match self {
+            Self::NotATime => INVALID_TIME,
+            Self::IncompleteDate => "The date is incomplete. Write it as 2026-11-22 14:05.",
+            Self::NoSuchDate => "That day or time of day does not exist.",
+            Self::AmbiguousOrder => "The day or the month could be first. Write it as 2026-11-22.",
+            Self::UnknownZone => {
+                "The time zone is unknown or ambiguous. Use UTC, +01:00 or Europe/Berlin."
+            }
         }
     }
+}
+
+/// What the parser decided where the text alone does not say.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TimeAssumption {
+    /// A number that is too small for any other unit, and so is a time around 1 January 1970.
+    SmallNumber,
+    Seconds,
+    Milliseconds,
+    Microseconds,
+    Nanoseconds,
+    /// A number such as `20260131` or `20260131120000`.
+    CompactDate,
+    /// Only a whole column shows that its numbers are a spreadsheet's days, so the caller decides this.
+    SpreadsheetSerial,
+    StartOfDay,
+    TwoDigitYear,
+    ZoneOffset,
+    /// The clock skips this time when daylight saving time begins.
+    SkippedTime,
+    /// The clock shows this time twice when daylight saving time ends.
+    RepeatedTime,
+    /// `1M` is a month in Grafana and Elasticsearch.
+    Minutes,
+    LongAge,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ParsedTime {
+    /// Milliseconds since the Unix epoch.
+    pub ms: i64,
+    /// Whether the same text would mean another time later.
+    pub is_relative: bool,
+    pub assumption: Option<TimeAssumption>,
+}
+
+impl ParsedTime {
+    fn fixed(ms: i64, assumption: Option<TimeAssumption>) -> ParsedTime {
+        ParsedTime {
+            ms,
+            is_relative: false,
+            assumption,
+        }
+    }
+
+    /// What was assumed, as the words after "read as": `seconds since 1970: 2026-01-31 12:00:00 +01:00.`
+    pub fn explanation(&self, zone: &TimeZone) -> Option<String> {
+        use TimeAssumption as Assumed;
+
+        let use_offset = " To choose, add an offset such as +01:00.";
+        let (reading, advice) = match self.assumption? {
+            Assumed::SmallNumber if !matches!(self.ms, -1 | 0) => (
+                "milliseconds since 1970",
+                " For a year or a duration, write 2026-01-01 or 10m.",
+            ),
+            Assumed::SmallNumber | Assumed::Milliseconds => ("milliseconds since 1970", ""),
+            Assumed::Seconds => ("seconds since 1970", ""),
+            Assumed::Microseconds => ("microseconds since 1970", ""),
+            Assumed::Nanoseconds => ("nanoseconds since 1970", ""),
+            Assumed::CompactDate => ("a date", ""),
+            Assumed::SpreadsheetSerial => ("a spreadsheet's days since 1900", ""),
+            Assumed::StartOfDay => ("the start of that day", ""),
+            Assumed::TwoDigitYear => ("a date that ends with its year", ""),
+            Assumed::ZoneOffset => ("a time with a zone", ""),
+            Assumed::SkippedTime => ("a later time, because the clock skips it", use_offset),
+            Assumed::RepeatedTime => ("the first of two such times on that day", use_offset),
+            Assumed::Minutes => ("minutes, not months", ""),
+            Assumed::LongAge => ("a duration", " For a time since 1970, leave out the unit."),
+        };
+
+        let date = match Timestamp::from_millisecond(self.ms) {
+            Ok(moment) => {
+                let local = moment.to_zoned(zone.clone());
+                let date = local.strftime("%Y-%m-%d %H:%M:%S%.f %:z").to_string();
+                date.replace("+00:00", "UTC")
+            }
+            Err(_) => Time::from_ms(self.ms).iso().to_string(),
+        };
+        Some(format!("{reading}: {date}.{advice}"))
+    }
+}
+
+/// Parses times, with the facts that their text leaves out.
+#[derive(Debug, Clone)]
+pub struct TimeParser {
+    /// The zone of a time that names none.
+    pub zone: TimeZone,
+    /// The order in `01/02/2026`. Without it, such a date is an error.
+    pub is_day_first: Option<bool>,
+    /// Without it, `10m`, `yesterday` and `14:05` are errors.
+    pub now: Option<Timestamp>,
+}
+
+/// Parses a time that a user typed at the moment `now`, and in its time zone.
+///
+/// # Errors
+/// Returns the message for the user.
+pub fn parse_time(text: &str, now: &Zoned) -> Result<ParsedTime, &'static str> {
+    let parser = TimeParser {
+        now: Some(now.timestamp()),
+        ..TimeParser::in_zone(now.time_zone().clone())
+    };
+    parser.parse(text).map_err(TimeParseError::message)
+}
+
+/// Whether text is a bare number, with or without a sign and a fraction.
+pub fn is_bare_number(text: &str) -> bool {
+    let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
+    let mut parts = unsigned.splitn(2, ['.', ',']);
+    unsigned.starts_with(|c: char| c.is_ascii_digit())
+        && parts.all(|part| part.bytes().all(|byte| byte.is_ascii_digit()))
+}
+
+impl TimeParser {
+    pub fn in_zone(zone: TimeZone) -> TimeParser {
+        TimeParser {
+            zone,
+            is_day_first: None,
+            now: None,
+        }
+    }
+
+    /// # Errors
+    /// The text is in none of the accepted forms, or has several meanings.
+    pub fn parse(&self, text: &str) -> Result<ParsedTime, TimeParseError> {
+        let text = text.trim();
+        // `Time::iso` writes this form for a time that has no date.
+        if let Some(Ok(ms)) = text.strip_prefix("ms ").map(str::parse) {
+            return Ok(ParsedTime::fixed(ms, None));
+        }
+
+        if is_compact_date(text) {
+            let (date, clock) = text.split_at(8);
+            let written = TimeComponents::parse(&format!("{date} {clock:0<6}"))?;
+            let ms = self.resolve(&written)?.ms;
+            return Ok(ParsedTime::fixed(ms, Some(TimeAssumption::CompactDate)));
+        }
+        if is_bare_number(text) {
+            return since_epoch(text).ok_or(TimeParseError::NotATime);
+        }
+
+        match self.now.and_then(|now| relative_to(now, text)) {
+            Some(time) => Ok(time),
+            None => self.resolve(&TimeComponents::parse(text)?),
+        }
+    }
+
+    fn resolve(&self, written: &TimeComponents) -> Result<ParsedTime, TimeParseError> {
+        let zone = match &written.zone {
+            Some(WrittenZone::Known(zone)) => zone,
+            Some(WrittenZone::Abbreviation(_)) | None => &self.zone,
+        };
+        let today = self.now.map(|now| zone.to_datetime(now).date());
+        let local = written.to_local(today, self.is_day_first)?;
+
+        let (offset, of_zone) = match &written.zone {
+            Some(WrittenZone::Abbreviation(name)) => abbreviated_offset(name, zone, local)?,
+            _ => match zone.to_ambiguous_timestamp(local).offset() {
+                AmbiguousOffset::Unambiguous { offset } => (offset, None),
+                AmbiguousOffset::Gap { before, .. } => (before, Some(TimeAssumption::SkippedTime)),
+                AmbiguousOffset::Fold { before, .. } => {
+                    (before, Some(TimeAssumption::RepeatedTime))
+                }
+            },
+        };
+
+        // klar writes times up to the end of the year 9999, a day later than jiff's timestamps reach.
+        let ns = local.duration_since(EPOCH).as_nanos();
+        let ms = (ns - i128::from(offset.seconds()) * 1_000 * MILLISECOND_NS) / MILLISECOND_NS;
+        Ok(ParsedTime {
+            ms: i64::try_from(ms).map_err(|_| TimeParseError::NoSuchDate)?,
+            is_relative: !written.has_year(),
+            assumption: of_zone.or(written.assumption()),
+        })
+    }
+}
+
+/// The offset that an abbreviation stands for. What the user's own zone is called at that time comes first.
+fn abbreviated_offset(
+    name: &str,
+    own_zone: &TimeZone,
+    local: DateTime,
+) -> Result<(Offset, Option<TimeAssumption>), TimeParseError> {
+    let candidates = own_zone.to_ambiguous_timestamp(local);
+    let moments = [candidates.earlier(), candidates.later()];
+    let own = moments.into_iter().flatten().find_map(|moment| {
+        let info = own_zone.to_offset_info(moment);
+        let is_named = info.abbreviation().eq_ignore_ascii_case(name);
+        is_named.then(|| info.offset())
+    });
+
+    let mut usual = ZONE_ABBREVIATIONS.iter();
+    let usual = usual.find(|(_, names)| names.contains(&name));
+    let offset = own.or(usual.map(|(hours, _)| Offset::constant(*hours)));
+    let offset = offset.ok_or(TimeParseError::UnknownZone)?;
+    Ok((offset, Some(TimeAssumption::ZoneOffset)))
+}
+
+/// Seconds, milliseconds, microseconds or nanoseconds since 1970, which their size tells apart.
+fn since_epoch(text: &str) -> Option<ParsedTime> {
+    let (whole, fraction) = text.split_once(['.', ',']).unwrap_or((text, ""));
+    let number: i64 = whole.parse().ok()?;
+
+    let (ms, unit) = match number.unsigned_abs() {
+        0..MIN_EPOCH_SECONDS if fraction.is_empty() => (number, TimeAssumption::SmallNumber),
+        0..MIN_EPOCH_SECONDS => return None,
+        MIN_EPOCH_SECONDS..MIN_EPOCH_MS => {
+            let ms: i64 = format!("{fraction:0<3}")[..3].parse().ok()?;
+            let ms = number * 1_000 + ms * number.signum();
+            (ms, TimeAssumption::Seconds)
+        }
+        MIN_EPOCH_MS..MIN_EPOCH_US => (number, TimeAssumption::Milliseconds),
+        MIN_EPOCH_US..MIN_EPOCH_NS => (number.div_euclid(1_000), TimeAssumption::Microseconds),
+        _ => (number.div_euclid(1_000_000), TimeAssumption::Nanoseconds),
+    };
+    Some(ParsedTime::fixed(ms, Some(unit)))
+}
+
+/// Parses `now`, `10m`, `10 min ago`, `-10m`, `now-1h` and `now+1h`.
+fn relative_to(now: Timestamp, text: &str) -> Option<ParsedTime> {
+    let lower = text.to_lowercase().replace('\u{2212}', "-");
+    let (sign, duration) = match lower.strip_prefix("now").map(str::trim_start) {
+        Some("") => (0, "0s"),
+        Some(rest) if rest.starts_with('+') => (1, &rest[1..]),
+        Some(rest) => (-1, rest.strip_prefix('-')?),
+        None => {
+            let unsigned = lower.strip_prefix('-').or(lower.strip_suffix(" ago"));
+            (-1, unsigned.unwrap_or(&lower))
+        }
+    };
+
+    // Both `+10m` and `14:05:00` are valid durations, but neither means one that has passed.
+    if duration.contains(['+', ':']) {
+        return None;
+    }
+    let duration_ms = i64::try_from(parse_plain_duration_ns(duration)? / MILLISECOND_NS).ok()?;
+    let ms = now.as_millisecond().checked_add(sign * duration_ms)?;
+
+    let mut units = text.split(|c: char| !c.is_alphabetic());
+    let assumption = if duration_ms > MAX_USUAL_AGE_MS {
+        Some(TimeAssumption::LongAge)
+    } else {
+        let is_capital = units.any(|unit| unit == "M") && !text.contains("PT");
+        is_capital.then_some(TimeAssumption::Minutes)
+    };
+    // Kafka gives negative timestamps other meanings, such as the log end.
+    (ms >= 0).then_some(ParsedTime {
+        ms,
+        is_relative: true,
+        assumption,
+    })
 }

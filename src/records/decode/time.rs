@@ -5,7 +5,9 @@ use std::ops::RangeInclusive;
 use jiff::SignedDuration;
 use jiff::civil::{DateTime, Time};
 use jiff::fmt::temporal::Pieces;
+use jiff::tz::TimeZone;
 use klar_base::typed_amounts::parse_duration_ns;
+use klar_base::typed_time::{PLAUSIBLE_MS, TimeAssumption, TimeParser, is_bare_number};
 
 pub const MICROSECOND_NANOS: i64 = 1_000;
 pub const MILLISECOND_NANOS: i64 = 1_000_000;
@@ -64,6 +66,18 @@ pub fn parse_instant(text: &str) -> Option<i128> {
     let offset_seconds = offset.map_or(0, |offset| offset.seconds());
     let nanos = civil.duration_since(EPOCH).as_nanos() - join_seconds(offset_seconds.into(), 0);
     CALENDAR_NANOS.contains(&nanos).then_some(nanos)
+}
+
+/// Parses a time in a filter, which keeps the nanoseconds of RFC 3339. A filter has no clock, and cannot explain what
+/// it assumed, so it refuses relative times, years of two digits and numbers that are unlikely times.
+pub fn parse_filter_time(text: &str) -> Option<i128> {
+    parse_instant(text).or_else(|| {
+        let time = TimeParser::in_zone(TimeZone::UTC).parse(text).ok()?;
+        let is_doubtful = time.assumption == Some(TimeAssumption::TwoDigitYear)
+            || (is_bare_number(text.trim()) && !PLAUSIBLE_MS.contains(&time.ms));
+        let nanos = i128::from(time.ms) * i128::from(MILLISECOND_NANOS);
+        (!is_doubtful && CALENDAR_NANOS.contains(&nanos)).then_some(nanos)
+    })
 }
 
 pub fn parse_time_of_day(text: &str) -> Option<i128> {

@@ -1,13 +1,20 @@
 //! Detects each column's role in a record from its name and its first fields.
 
+use klar_base::typed_time::is_bare_number;
 use klar_model::{ColumnUse, FileReadSettings, ImportColumn};
 
 use super::dumps::DumpFormat;
 use super::mapping::ColumnMapping;
 use super::names::TimeFields;
 use super::numbers::{self, NumberFormat};
-use super::times::{self, DateParser};
-use super::{RecordFormatError, names};
+use super::time_columns::{self, DateParser, NumericTimes};
+use super::{RecordFormatError, excerpt, names};
+
+/// How the note about an unused time column begins, and how it ends if the column could be used.
+pub const TIME_OF_SENDING: &str = "Records get the time of sending";
+pub const CHOOSE_AS_TIMESTAMP: &str = "To use it, choose it as the timestamp.";
+/// The most unused time columns that the note names.
+const MAX_NAMED_TIME_COLUMNS: usize = 4;
 
 /// The columns of a sample, or the members of its objects, with all their fields as text.
 pub struct SampledColumns<'a> {
@@ -28,7 +35,9 @@ impl SampledColumns<'_> {
         notes: &mut Vec<String>,
     ) -> Result<ColumnMapping, RecordFormatError> {
         let mut dates = DateParser::new(reading.date_order, reading.time_zone.as_deref())?;
-        dates.counts_ms = self.dump.is_some();
+        if self.dump.is_some() {
+            dates.numbers = NumericTimes::Milliseconds;
+        }
         let mut columns = self.detect(&dates);
         let chosen = reading.columns.take().unwrap_or_default();
         notes.extend(self.note_on_dump(&columns, &chosen));
@@ -43,7 +52,7 @@ impl SampledColumns<'_> {
         let times = of_use(ColumnUse::Timestamp);
         if dates.order.is_none() {
             for at in &times {
-                let order = times::find_order(self.fields[*at].iter().copied());
+                let order = time_columns::find_order(self.fields[*at].iter().copied());
                 let locate = |error: RecordFormatError| {
                     let line = self.lines[error.line as usize];
                     error.at(line).in_column(&self.names[*at])
@@ -57,12 +66,13 @@ impl SampledColumns<'_> {
                 .filter_map(|field| numbers::decimal_mark_of(field));
             numbers.decimal_mark = numbers.decimal_mark.or_else(|| marks.next());
         }
-        if let Some(at) = times.first() {
-            let name = &columns[*at].name;
-            notes.push(format!(
-                "Column `{name}` is used as the timestamp, which retention is based on."
-            ));
+        if self.dump.is_none() && times.iter().any(|at| self.has_serials(*at)) {
+            dates.numbers = NumericTimes::Serials;
         }
+        notes.extend(match times[..] {
+            [] => self.note_on_unused_times(&dates),
+            _ => Some(self.note_on_timestamps(&times, &dates)),
+        });
         let mut mapping = ColumnMapping::new(&columns, dates.clone(), numbers)?;
         mapping.dump = self.dump;
         reading.date_order = dates.order;
@@ -80,12 +90,11 @@ impl SampledColumns<'_> {
                 .collect();
         }
         // In the record format of start files, `timestamp` is always the timestamp, however small it is.
-        let is_record = self.is_json
-            && self.names.iter().any(|name| name == "key")
-            && self.names.iter().all(|name| names::is_native_member(name));
+        let is_record = self.has_record_format();
         let times = |at: usize| {
             let mut fields = self.fields[at].iter().filter(|field| !field.is_empty());
-            if fields.clone().all(|field| dates.is_plausible(field)) {
+            let are_dates = names::suggests_dates(&self.names[at]) && self.has_serials(at);
+            if are_dates || fields.clone().all(|field| dates.is_plausible(field)) {
                 TimeFields::AllTimes
             } else if !is_record && fields.any(|field| dates.is_implausible(field)) {
                 TimeFields::Implausible
@@ -96,6 +105,81 @@ impl SampledColumns<'_> {
         let mut columns = names::infer_roles(&self.names, times);
         self.add_time_of_day_column(&mut columns);
         columns
+    }
+
+    fn has_record_format(&self) -> bool {
+        self.is_json
+            && self.names.iter().any(|name| name == "key")
+            && self.names.iter().all(|name| names::is_native_member(name))
+    }
+
+    /// Whether a column has fields that are not empty, and all of those pass the test.
+    fn holds_only(&self, at: usize, is: impl Fn(&str) -> bool) -> bool {
+        let mut fields = self.fields[at].iter().filter(|field| !field.is_empty());
+        fields.clone().next().is_some() && fields.all(|field| is(field))
+    }
+
+    fn has_serials(&self, at: usize) -> bool {
+        !self.has_record_format() && self.holds_only(at, time_columns::is_serial)
+    }
+
+    /// Says which columns are the timestamp, and what was assumed in reading them.
+    fn note_on_timestamps(&self, times: &[usize], dates: &DateParser) -> String {
+        let name = &self.names[times[0]];
+        let text_in = |row: usize| {
+            let parts: Vec<&str> = times.iter().map(|at| self.fields[*at][row]).collect();
+            parts.join(" ").trim().to_owned()
+        };
+        let texts: Vec<String> = (0..self.lines.len()).map(text_in).collect();
+
+        let mut sentences = vec![format!(
+            "Column `{name}` is used as the timestamp, which retention is based on."
+        )];
+        sentences.extend(texts.iter().find_map(|text| dates.assumption_note(text)));
+        sentences.extend(texts.iter().find_map(|text| dates.zone_note(text)));
+        if let Some(row) = texts.iter().position(String::is_empty) {
+            let line = self.lines[row];
+            sentences.push(format!(
+                "Where it is empty, as in line {line}, a record gets the time of sending."
+            ));
+        }
+        sentences.join(" ")
+    }
+
+    /// Names the columns that look like times although none is the timestamp.
+    fn note_on_unused_times(&self, dates: &DateParser) -> Option<String> {
+        let is_date = |field: &str| !is_bare_number(field.trim()) && dates.is_plausible(field);
+        let is_time_like = |at: &usize| {
+            let mut fields = self.fields[*at].iter();
+            let has_digits = fields.any(|field| field.contains(|c: char| c.is_ascii_digit()));
+            has_digits && (names::suggests_times(&self.names[*at]) || self.holds_only(*at, is_date))
+        };
+        let unused = (0..self.names.len()).filter(is_time_like);
+        let unused: Vec<usize> = unused.take(MAX_NAMED_TIME_COLUMNS).collect();
+        let (first, others) = unused.split_first()?;
+
+        let name = |at: &usize| format!("`{}`", excerpt(&self.names[*at]));
+        let mut note = format!("{TIME_OF_SENDING}, not that in column {}", name(first));
+        note.extend(others.iter().map(|at| format!(" or {}", name(at))));
+
+        let mut rows = self.fields[*first].iter().zip(&self.lines);
+        let unreadable = rows.find(|(field, _)| !field.is_empty() && !dates.is_plausible(field));
+        let Some((field, line)) = unreadable else {
+            return Some(format!("{note}. {CHOOSE_AS_TIMESTAMP}"));
+        };
+        let (why, remedy) = match dates.parse(field) {
+            _ if self.has_serials(*first) => (
+                "may be a spreadsheet's date".to_owned(),
+                CHOOSE_AS_TIMESTAMP,
+            ),
+            Ok(_) => ("is an unlikely time".to_owned(), CHOOSE_AS_TIMESTAMP),
+            Err(error) => (error.why, ""),
+        };
+        let note = format!(
+            "{note}: `{}` in line {line} {why}. {remedy}",
+            excerpt(field)
+        );
+        Some(note.trim_end().to_owned())
     }
 
     /// A note that the file is read as a dump, which is the only reason to ignore a column by default.
@@ -122,19 +206,15 @@ impl SampledColumns<'_> {
 
     /// Marks a time-of-day column that complements a date column.
     fn add_time_of_day_column(&self, columns: &mut [ImportColumn]) {
-        let is_all = |at: usize, is: fn(&str) -> bool| {
-            let mut fields = self.fields[at].iter().filter(|field| !field.is_empty());
-            fields.clone().next().is_some() && fields.all(|field| is(field))
-        };
         let has_day = columns
             .iter()
             .position(|column| column.is == ColumnUse::Timestamp);
-        if !has_day.is_some_and(|at| is_all(at, times::is_date_only)) {
+        if !has_day.is_some_and(|at| self.holds_only(at, time_columns::is_date_only)) {
             return;
         }
         let is_clock = |at: usize| {
             names::role_for_name(&self.names[at]) == Some(ColumnUse::Timestamp)
-                && is_all(at, times::is_time_only)
+                && self.holds_only(at, time_columns::is_time_only)
         };
         if let Some(at) = (0..columns.len()).find(|at| is_clock(*at)) {
             columns[at].is = ColumnUse::Timestamp;

@@ -31,7 +31,7 @@ mod sample;
 mod schema_file;
 mod stored_as;
 mod table_layout;
-mod times;
+mod time_columns;
 mod typed_table;
 mod unwrapping;
 mod writer;
@@ -56,6 +56,7 @@ pub use options::{
 pub use reader::RecordReader;
 pub use sample::{FormatSample, sample};
 pub use schema_file::read_schema_file;
+pub use time_columns::exact_timestamp_note;
 pub use writer::{DecodedPayload, RecordWriter, is_export_line};
 
 /// Bytes of a file's beginning that [`sample`] needs; the whole file if it is shorter.

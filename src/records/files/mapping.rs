@@ -10,7 +10,7 @@ use klar_model::{ColumnUse, ImportColumn};
 use super::dumps::DumpFormat;
 use super::field_columns::{self, NestedField};
 use super::numbers::NumberFormat;
-use super::times::DateParser;
+use super::time_columns::DateParser;
 use super::{FileRecord, RecordFormatError, json, names};
 
 /// The roles that at most one column can have. A timestamp may be split into date and time columns.
@@ -171,11 +171,7 @@ impl ColumnMapping {
                 .map(|(name, is)| MappedColumn::new(name, is, true))
                 .into(),
             has_value: true,
-            dates: DateParser {
-                order: None,
-                zone: jiff::tz::TimeZone::UTC,
-                counts_ms: true,
-            },
+            dates: DateParser::EXACT,
             numbers: NumberFormat {
                 decimal_mark: None,
                 assumes_decimal_point: true,

@@ -81,6 +81,25 @@ pub fn role_for_name(name: &str) -> Option<ColumnUse> {
     found.map(|(_, role)| *role)
 }
 
+/// Whether a name suggests times, as `order_date`, `eventTime` and `updated_at` do.
+pub fn suggests_times(name: &str) -> bool {
+    let plain = normalize(name);
+    let endings = ["time", "timestamp", "timems", "timestampms", "zeit"];
+    suggests_dates(name)
+        || TIMES.contains(&&*plain)
+        || endings.iter().any(|ending| plain.ends_with(ending))
+        || ["_ts", "_at", "At"].iter().any(|end| name.ends_with(end))
+}
+
+/// Whether a name suggests calendar dates. A `time` may as well be a duration.
+pub fn suggests_dates(name: &str) -> bool {
+    let lower = name.to_lowercase();
+    let mut words = lower.split(|c: char| !c.is_alphanumeric());
+    matches!(&*normalize(name), "datetime" | "createdat")
+        || name.ends_with("Date")
+        || words.any(|word| word == "date" || word.ends_with("datum"))
+}
+
 /// Whether a header column holds all headers of a record, as JSON.
 pub fn has_all_headers(name: &str) -> bool {
     HEADERS.contains(&&*normalize(name))

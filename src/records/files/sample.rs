@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use encoding_rs::{Encoding, UTF_8, X_USER_DEFINED};
 use klar_model::{ColumnUse, FileFormat, FileReadSettings, ImportColumn};
 
-use super::columns::SampledColumns;
+use super::columns::{CHOOSE_AS_TIMESTAMP, SampledColumns};
 use super::csv_rows::DelimitedRow;
 use super::dumps::{self, DumpFormat};
 use super::encoding::{self, StreamDecoder};
@@ -48,6 +48,14 @@ impl FormatSample {
         let mut notes = self.notes.iter_mut();
         if let Some(note) = notes.find(|note| note.ends_with(table_layout::READ_AS_NAMES)) {
             *note += &format!(" If it is a record, use {option}.");
+        }
+    }
+
+    /// Extends the note about an unused time column with the caller's option that chooses it.
+    pub fn name_time_option(&mut self, option: &str) {
+        let mut notes = self.notes.iter_mut();
+        if let Some(note) = notes.find(|note| note.ends_with(CHOOSE_AS_TIMESTAMP)) {
+            note.insert_str(note.len() - 1, &format!(" with {option}"));
         }
     }
 }

@@ -9,7 +9,7 @@ use klar_schema::{CellType, SchemaColumn};
 
 use super::field_columns::nest;
 use super::numbers::{NumberFormat, decimal_mark_of};
-use super::times::{DateParser, find_order};
+use super::time_columns::{DateParser, find_order};
 use super::{FileRecord, RecordFormatError, json, names};
 
 /// How many records show how a table writes numbers and dates.

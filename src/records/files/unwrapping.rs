@@ -2,6 +2,7 @@
 
 use klar_model::{ColumnUse, DateOrder, FileFormat, FileReadSettings, ImportColumn};
 
+use super::columns::TIME_OF_SENDING;
 use super::reader::RecordParser;
 use super::sample::detect_settings;
 use super::{
@@ -45,6 +46,10 @@ impl FileReadOptions {
         {
             mapping.keeps_objects = true;
         }
+        // The caller asked for events that are sent now.
+        found
+            .notes
+            .retain(|note| !note.starts_with(TIME_OF_SENDING));
         Ok(Some(PreparedReader {
             reader: RecordReader::with_parser(found.encoding, found.parser),
             notes: found.notes,

@@ -7,7 +7,7 @@ use std::ops::Range;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_base::typed_time::parse_time;
+use klar_base::typed_time::{ParsedTime, TimeAssumption, parse_time};
 use klar_model::{
     Acks, AutoOffsetReset, ClassicAssignor, Command, CommitWhen, Compression, ConsumerMode,
     ConsumerPlan, Isolation, MemberPlan, MemberProtocol, PartitionBy, ProducerPlan,
@@ -275,6 +275,19 @@ impl RawConsumer {
     }
 
     /// The entry's position in the text, if it is known.
+    /// What was assumed about `from`, or that a number which looks like a time is an offset.
+    pub(super) fn note_on_start(&self) -> Option<String> {
+        let text = self.from.as_ref()?.get_ref().0.trim();
+        let time = parse_utc_time(text).ok()?;
+        if text.parse::<i64>().is_err() {
+            let explanation = time.explanation(&TimeZone::UTC)?;
+            return Some(format!("from = {text:?} is read as {explanation}"));
+        }
+        (time.assumption != Some(TimeAssumption::SmallNumber)).then(|| {
+            format!("from = {text} is an offset. For a time, write it as \"2026-01-31 12:00\".")
+        })
+    }
+
     fn span(&self) -> Range<usize> {
         let topic = self.topic.as_ref().map(Spanned::span);
         let rest =
@@ -403,11 +416,12 @@ fn parse_read_from(text: &str) -> Result<ReadFrom, String> {
         "latest" => ReadFrom::Latest,
         other => match other.trim().parse() {
             Ok(offset) => ReadFrom::Offset(Offset(offset)),
-            // A start file must mean the same on every machine, so its local time is UTC, as for its records.
-            Err(_) => ReadFrom::TimeMs(parse_time(
-                other,
-                &Timestamp::now().to_zoned(TimeZone::UTC),
-            )?),
+            Err(_) => ReadFrom::TimeMs(parse_utc_time(other)?.ms),
         },
     })
+}
+
+/// A start file must mean the same on every machine, so its local time is UTC, as for its records.
+fn parse_utc_time(text: &str) -> Result<ParsedTime, &'static str> {
+    parse_time(text, &Timestamp::now().to_zoned(TimeZone::UTC))
 }

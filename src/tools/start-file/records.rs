@@ -158,12 +158,17 @@ impl<'a> RecordsLoader<'a> {
         value: &[Spanned<DeValue<'_>>],
     ) -> Result<Vec<FileRecord>, StartFileError> {
         let (mut records, mut line, mut counted) = (Vec::new(), 1, 0);
+        let mut on_time = None;
         for one in value {
             let span = one.span();
             let between = self.text.get(counted..span.start).unwrap_or_default();
             line += between.matches('\n').count() as u64;
             counted = counted.max(span.start);
             let record = to_json(one.get_ref()).and_then(|json| {
+                if on_time.is_none() {
+                    let note = klar_files::exact_timestamp_note(&json);
+                    on_time = note.map(|note| format!("line {line}: {note}"));
+                }
                 let record = exact_record(json, line);
                 record
                     .map_err(|wrong| klar_files::RecordFormatError { line: 0, ..wrong }.to_string())
@@ -171,6 +176,7 @@ impl<'a> RecordsLoader<'a> {
             let record = record.and_then(|record| self.charge(1, 0).map(|()| record));
             records.push(record.map_err(|message| StartFileError { span, message })?);
         }
+        self.notes.extend(on_time);
         Ok(records)
     }
 
@@ -298,6 +304,7 @@ fn prepare_reader(
 
     let mut sample = options.sample(&name, &file.beginning, file.is_whole)?;
     sample.name_header_option("header_row = false");
+    sample.name_time_option("time_column");
     if whole_objects {
         sample.notes.extend(sample.unwrapping_note());
     }

@@ -195,8 +195,12 @@ fn exact_conversion(
         }
         ("timestamp", Text(text)) => {
             let invalid = || expected(&format!("a timestamp such as {EXAMPLE_INSTANT:?}"));
-            time::parse_instant(text).map(Timestamp).ok_or_else(invalid)
+            time::parse_filter_time(text)
+                .map(Timestamp)
+                .ok_or_else(invalid)
         }
+        // The library takes any other number as seconds.
+        ("timestamp", Number(digits)) => Ok(Timestamp(time::parse_filter_time(digits)?)),
         ("duration", Text(text)) => {
             let invalid = || expected("a duration such as \"1h30m\"");
             time::parse_duration(text).map(Duration).ok_or_else(invalid)

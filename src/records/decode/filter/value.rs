@@ -226,7 +226,7 @@ impl<'a> FilterValue<'a> {
         }
     }
 
-    /// `None` for values without a common order. JSON has timestamps and durations only as strings, so those convert.
+    /// `None` for values without a common order. JSON has times only as strings and numbers, so those convert.
     pub fn order(&self, other: &FilterValue<'_>) -> Option<Ordering> {
         use FilterValue::{Bool, Duration, Number, Text, Timestamp};
         Some(match (self, other) {
@@ -235,9 +235,13 @@ impl<'a> FilterValue<'a> {
             (Timestamp(left), Timestamp(right)) | (Duration(left), Duration(right)) => {
                 left.cmp(right)
             }
-            (Timestamp(left), Text(right)) => left.cmp(&time::parse_instant(right)?),
+            (Timestamp(left), Text(right) | Number(right)) => {
+                left.cmp(&time::parse_filter_time(right)?)
+            }
             (Duration(left), Text(right)) => left.cmp(&time::parse_duration(right)?),
-            (Text(_), Timestamp(_) | Duration(_)) => other.order(self)?.reverse(),
+            (Text(_), Timestamp(_) | Duration(_)) | (Number(_), Timestamp(_)) => {
+                other.order(self)?.reverse()
+            }
             _ => self.as_bytes()?.cmp(other.as_bytes()?),
         })
     }

@@ -349,15 +349,7 @@ fn dates_are_read_as_people_write_them() {
 
 #[test]
 fn invalid_time_is_an_error_with_a_value_column_and_a_member_without() {
-    for text in [
-        "45992",
-        "2026-02-30",
-        "soon",
-        "1.5",
-        "24:00",
-        "12:00",
-        "13/13/2026",
-    ] {
+    for text in ["2026-02-30", "soon", "1.5", "24:00", "12:00", "13/13/2026"] {
         let sample = sampled("r.csv", format!("key,value,time\na,b,{text}\n"));
         let wrong = sample.error.expect(text).to_string();
         let expected = format!("line 2, column time: `{text}` ");

@@ -1,0 +1,126 @@
+//! What all options that take a time or a duration have in common. They are recognized by the name of their value.
+
+use clap::parser::ValueSource;
+use clap::{Arg, ArgMatches, Command};
+use jiff::Zoned;
+use klar_base::typed_time::{ParsedTime, parse_time};
+
+/// A bare number of milliseconds below this one may have been meant as seconds.
+const MIN_USUAL_MS: u64 = 1_000;
+
+/// Parses a time. One without a zone is local time.
+pub fn parse_time_option(text: &str) -> Result<ParsedTime, &'static str> {
+    parse_time(text, &Zoned::now())
+}
+
+/// Parses a time into milliseconds since the Unix epoch.
+pub fn parse_timestamp(text: &str) -> Result<i64, &'static str> {
+    parse_time_option(text).map(|time| time.ms)
+}
+
+fn value_name(option: &Arg) -> &str {
+    let first = option.get_value_names().and_then(|names| names.first());
+    first.map_or("", |name| name.as_str())
+}
+
+/// A line for each option on this command line whose value needed an assumption, such as the unit of a number.
+pub fn assumptions(command: &Command, matches: &ArgMatches, now: &Zoned) -> Vec<String> {
+    let explain = |option: &Arg| {
+        let (id, name) = (option.get_id().as_str(), option.get_long()?);
+        let unit =
+            Some(value_name(option)).filter(|unit| ["TIME", "MS", "MINUTES"].contains(unit))?;
+        if matches.value_source(id) != Some(ValueSource::CommandLine) {
+            return None;
+        }
+
+        let text = matches.get_raw(id)?.next()?.to_str()?;
+        let reading = match (unit, text.parse::<u64>()) {
+            ("TIME", _) => parse_time(text, now).ok()?.explanation(now.time_zone())?,
+            ("MS", Ok(1..MIN_USUAL_MS)) if !name.ends_with("-ms") => {
+                format!("milliseconds. For seconds, write {text}s.")
+            }
+            ("MINUTES", Ok(1..)) => format!("minutes. For seconds, write {text}s."),
+            _ => return None,
+        };
+        Some(format!("klar: {text} for --{name} is read as {reading}"))
+    };
+
+    let mut lines: Vec<String> = command.get_arguments().filter_map(explain).collect();
+    if let Some((name, matches)) = matches.subcommand()
+        && let Some(command) = command.find_subcommand(name)
+    {
+        lines.extend(assumptions(command, matches, now));
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::grammar;
+
+    /// Checks the options that take a point in time, and lists them.
+    fn check_time_options(command: &Command, found: &mut Vec<String>) {
+        for option in command.get_arguments() {
+            let name = option.get_long().unwrap_or_default();
+            let endings = ["time", "time-ms", "timestamp", "since"];
+            if !endings.iter().any(|end| name.ends_with(end)) {
+                continue;
+            }
+
+            assert_eq!(value_name(option), "TIME", "--{name}");
+            assert!(option.is_allow_hyphen_values_set(), "--{name}");
+            let value = Arg::new("time").value_parser(option.get_value_parser().clone());
+            let alone = Command::new("klar").arg(value);
+            for text in ["now-1h", "10m", "2:05 PM", "1700000000.5", "soon"] {
+                let parsed = alone.clone().try_get_matches_from(["klar", text]);
+                assert_eq!(parsed.is_ok(), text != "soon", "--{name} {text}");
+            }
+            found.push(format!("{} --{name}", command.get_name()));
+        }
+
+        for below in command.get_subcommands() {
+            check_time_options(below, found);
+        }
+    }
+
+    #[test]
+    fn every_time_option_takes_relative_times() {
+        let mut found = Vec::new();
+        check_time_options(&grammar(), &mut found);
+
+        found.sort();
+        assert_eq!(
+            found,
+            [
+                "consume --from-time",
+                "consume --until-time",
+                "copy --from-time",
+                "copy --until-time",
+                "produce --timestamp",
+                "resend --from-time",
+                "resend --until-time",
+                "reset --to-time-ms",
+                "reset --to-time-ms"
+            ]
+        );
+    }
+
+    #[test]
+    fn a_bare_number_is_explained() {
+        let now = jiff::Timestamp::MAX.to_zoned(jiff::tz::TimeZone::UTC);
+        let explained = |line: &str| {
+            let matches = grammar().try_get_matches_from(line.split(' ')).unwrap();
+            assumptions(&grammar(), &matches, &now).concat()
+        };
+
+        assert_eq!(
+            explained("klar ctl resend a --to b --from-time 1769860800 --until-time -10m"),
+            "klar: 1769860800 for --from-time is read as seconds since 1970: 2026-01-31 12:00:00 UTC."
+        );
+        assert_eq!(
+            explained("klar ctl produce a --value v --transactional-id t --transaction-timeout 30"),
+            "klar: 30 for --transaction-timeout is read as milliseconds. For seconds, write 30s."
+        );
+    }
+}

@@ -1,0 +1,255 @@
+//! Times in the columns of a file. [`TimeParser`] reads each of them; this module adds what only a whole column can
+//! show, such as the date order and spreadsheet serial numbers, and words the notes and errors.
+
+use std::borrow::Cow;
+use std::ops::Range;
+
+use jiff::SignedDuration;
+use jiff::civil::DateTime;
+use jiff::tz::TimeZone;
+use klar_base::typed_time::{
+    PLAUSIBLE_MS, ParsedTime, TimeAssumption, TimeComponents, TimeParseError, TimeParser,
+    is_bare_number,
+};
+use klar_model::DateOrder;
+
+use super::{RecordFormatError, excerpt, json};
+
+const USE_ISO_HINT: &str = "write it as 2026-01-31T12:00:00Z";
+
+/// Day 0 of Excel, LibreOffice and Google Sheets.
+const SERIAL_EPOCH: DateTime = DateTime::constant(1899, 12, 30, 0, 0, 0, 0);
+/// The serial numbers of the years 1954 to 2119. As milliseconds, they would be the first minutes of 1970.
+const SERIAL_DAYS: Range<f64> = 20_000.0..80_000.0;
+/// A serial number with fewer decimals is not exact to the millisecond.
+const MIN_SERIAL_DECIMALS_FOR_MS: usize = 8;
+
+/// What a bare number in a time column means.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NumericTimes {
+    /// Its size decides the unit, as in a typed time.
+    BySize,
+    /// Likewise, but one that may be a spreadsheet's serial number is an error.
+    BySizeExceptSerials,
+    /// A spreadsheet's count of days.
+    Serials,
+    /// Milliseconds, as in the dumps of Kafka tools.
+    Milliseconds,
+}
+
+/// Parses the times of one file.
+#[derive(Debug, Clone)]
+pub struct DateParser {
+    pub order: Option<DateOrder>,
+    pub zone: TimeZone,
+    pub numbers: NumericTimes,
+}
+
+impl DateParser {
+    /// The parser of the records in start files.
+    pub const EXACT: DateParser = DateParser {
+        order: None,
+        zone: TimeZone::UTC,
+        numbers: NumericTimes::BySize,
+    };
+
+    /// `zone` is a name such as `Europe/Berlin`.
+    pub fn new(
+        order: Option<DateOrder>,
+        zone: Option<&str>,
+    ) -> Result<DateParser, RecordFormatError> {
+        let zone = match zone {
+            None | Some("UTC") => TimeZone::UTC,
+            Some(name) => TimeZone::get(name).map_err(|_| {
+                let remedy = "use a name such as Europe/Berlin or UTC";
+                RecordFormatError::new(name, "is not a time zone", remedy)
+            })?,
+        };
+        Ok(DateParser {
+            order,
+            zone,
+            numbers: NumericTimes::BySizeExceptSerials,
+        })
+    }
+
+    /// Milliseconds since the Unix epoch.
+    pub fn parse(&self, text: &str) -> Result<i64, RecordFormatError> {
+        self.read(text).map(|time| time.ms)
+    }
+
+    fn read(&self, text: &str) -> Result<ParsedTime, RecordFormatError> {
+        let text = text.trim();
+        let written = match self.numbers {
+            NumericTimes::Milliseconds if text.parse::<i64>().is_ok() => {
+                Cow::Owned(format!("ms {text}"))
+            }
+            NumericTimes::Serials => serial_as_date(text).map_or(Cow::Borrowed(text), Cow::Owned),
+            NumericTimes::BySizeExceptSerials if is_serial(text) => {
+                let why = "is not a time, but may be a spreadsheet date serial number";
+                let remedy = "format the column as a date there, and save the file again";
+                return Err(RecordFormatError::new(text, why, remedy));
+            }
+            _ => Cow::Borrowed(text),
+        };
+
+        let parser = TimeParser {
+            is_day_first: self.order.map(|order| order == DateOrder::DayFirst),
+            ..TimeParser::in_zone(self.zone.clone())
+        };
+        parser.parse(&written).map_err(|why| error_for(text, why))
+    }
+
+    /// Whether the text is a number that is more likely something else than a time, such as `2019` or an order number
+    /// such as `202401311200`.
+    pub fn is_implausible(&self, text: &str) -> bool {
+        let text = text.trim();
+        is_bare_number(text)
+            && self.read(text).is_ok_and(|time| match time.assumption {
+                Some(TimeAssumption::CompactDate) => text.len() > "20260131".len(),
+                _ => !PLAUSIBLE_MS.contains(&time.ms),
+            })
+    }
+
+    /// Whether the text is a plausible time in either date order.
+    pub fn is_plausible(&self, text: &str) -> bool {
+        let reads = |order| {
+            let order = Some(order);
+            let dates = DateParser {
+                order,
+                ..self.clone()
+            };
+            dates.parse(text).is_ok()
+        };
+        !self.is_implausible(text) && (reads(DateOrder::DayFirst) || reads(DateOrder::MonthFirst))
+    }
+
+    /// A sentence about what was assumed in reading this text, if anything was.
+    pub fn assumption_note(&self, text: &str) -> Option<String> {
+        let mut time = self.read(text).ok()?;
+        if self.numbers == NumericTimes::Serials && is_serial(text) {
+            time.assumption = Some(TimeAssumption::SpreadsheetSerial);
+        }
+        let explanation = time.explanation(&self.zone)?;
+        Some(format!("`{}` is read as {explanation}", excerpt(text)))
+    }
+
+    /// A sentence about the zone in which this text is read, unless it has its own.
+    pub fn zone_note(&self, text: &str) -> Option<String> {
+        let is_local = match self.numbers {
+            NumericTimes::Serials => true,
+            _ => components(text).is_some_and(|written| written.has_year() && !written.has_zone()),
+        };
+        is_local.then(|| match self.zone.iana_name() {
+            None | Some("UTC") => "Times without a zone are read as UTC.".to_owned(),
+            Some(name) => format!(
+                "Times without a zone are read in {name}; where its clock changes, a repeated time \
+                 is the earlier one and a skipped time moves forward."
+            ),
+        })
+    }
+}
+
+/// What was assumed about the `timestamp` of a start file's record, which is given as JSON.
+pub fn exact_timestamp_note(record: &str) -> Option<String> {
+    let record = record.trim();
+    let is_object = record.starts_with('{') && json::check(record, 0).is_ok();
+    let member = is_object.then(|| json::member(record, "timestamp"))??;
+    let text = String::from_utf8(json::payload(member)?).ok()?;
+    let note = DateParser::EXACT.assumption_note(&text)?;
+    Some(format!("The timestamp {note}"))
+}
+
+fn error_for(text: &str, error: TimeParseError) -> RecordFormatError {
+    let (why, remedy) = match error {
+        TimeParseError::NotATime => ("is not a time", USE_ISO_HINT),
+        TimeParseError::IncompleteDate => ("is not a complete date", USE_ISO_HINT),
+        TimeParseError::NoSuchDate => ("names a day or time that does not exist", USE_ISO_HINT),
+        TimeParseError::AmbiguousOrder => (
+            "can be read with the day first or with the month first",
+            "choose the date order",
+        ),
+        TimeParseError::UnknownZone => (
+            "has an unknown or ambiguous time zone",
+            "choose the file's time zone, or write an offset such as +01:00",
+        ),
+    };
+    RecordFormatError::new(text, why, remedy)
+}
+
+fn components(text: &str) -> Option<TimeComponents> {
+    TimeComponents::parse(text.trim()).ok()
+}
+
+fn serial_days(text: &str) -> Option<f64> {
+    let days = is_bare_number(text).then(|| text.replace(',', ".").parse::<f64>().ok())?;
+    days.filter(|days| SERIAL_DAYS.contains(days))
+}
+
+/// Whether text may be a date as a spreadsheet stores it, such as `46053` or `46053.5`.
+pub fn is_serial(text: &str) -> bool {
+    serial_days(text.trim()).is_some()
+}
+
+/// The local date and time of a serial number. The time of day may follow it, from a column of its own.
+fn serial_as_date(text: &str) -> Option<String> {
+    let (serial, clock) = text.split_once(' ').unwrap_or((text, ""));
+    let decimals = serial.split(['.', ',']).nth(1).map_or(0, str::len);
+    let step_ms: f64 = match decimals {
+        0..MIN_SERIAL_DECIMALS_FOR_MS => 1_000.0,
+        _ => 1.0,
+    };
+
+    let ms = (serial_days(serial)? * 86_400_000.0 / step_ms).round() * step_ms;
+    let local = SERIAL_EPOCH.checked_add(SignedDuration::from_millis(ms as i64));
+    let local = local.ok()?;
+    Some(match clock {
+        "" => local.to_string(),
+        clock => format!("{} {clock}", local.date()),
+    })
+}
+
+/// Detects whether day or month comes first in dates such as 23/12/2026, from all dates of a sample. Returns `None` if
+/// there are no such dates.
+///
+/// Fails if the dates are ambiguous or contradict each other. The error's line is the date's index among them.
+pub fn find_order<'a>(
+    texts: impl Iterator<Item = &'a str>,
+) -> Result<Option<DateOrder>, RecordFormatError> {
+    let (mut found, mut open) = (None, None);
+    for (at, text) in (0..).zip(texts) {
+        let Some((first, second)) = components(text).and_then(|written| written.ambiguous_pair)
+        else {
+            continue;
+        };
+        let order = match (first > 12, second > 12) {
+            (true, _) => DateOrder::DayFirst,
+            (_, true) => DateOrder::MonthFirst,
+            _ => {
+                let ambiguous = || error_for(text, TimeParseError::AmbiguousOrder).at(at);
+                open = open.or((first != second).then(ambiguous));
+                continue;
+            }
+        };
+        if found.is_some_and(|found| found != order) {
+            let why = "orders day and month differently from the earlier rows";
+            return Err(RecordFormatError::new(text, why, USE_ISO_HINT).at(at));
+        }
+        found = Some(order);
+    }
+    match (found, open) {
+        (None, Some(open)) => Err(open),
+        (found, _) => Ok(found),
+    }
+}
+
+/// Whether text is a date without a time of day.
+pub fn is_date_only(text: &str) -> bool {
+    let is_whole_day = serial_days(text.trim()).is_some_and(|days| days.fract() == 0.0);
+    is_whole_day
+        || components(text).is_some_and(|written| written.has_year() && !written.has_time_of_day())
+}
+
+/// Whether text is a time of day without a date.
+pub fn is_time_only(text: &str) -> bool {
+    components(text).is_some_and(|written| !written.has_year() && written.has_time_of_day())
+}
