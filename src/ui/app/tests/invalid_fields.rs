@@ -225,7 +225,13 @@ fn wait_until_enabled<State>(window: &mut Harness<'_, State>, button: &str) {
 
 fn spoil<State>(window: &mut Harness<'_, State>, button: &str, field: &str, valid: &str) {
     if TIME_FIELDS.contains(&field) {
-        for text in ["now", "10m", "10 min ago", "soon", valid] {
+        replace_text(window, field, "1769860800");
+        let mut hints =
+            window.query_all_by_label_contains("Read as seconds since 1970: 2026-01-31");
+        assert!(hints.next().is_some(), "{field}");
+        drop(hints);
+
+        for text in ["now", "-10m", "10 min ago", "yesterday", "soon", valid] {
             replace_text(window, field, text);
             let is_refused = window
                 .query_all_by_label_contains(INVALID_TIME)

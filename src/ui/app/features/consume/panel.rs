@@ -8,6 +8,7 @@ use klar_model::{AutoOffsetReset, ClassicAssignor, Isolation};
 use klar_query::any_group::AnyGroup;
 use klar_query::consumers::{AnyConsumer, isolation_description};
 use klar_query::format;
+use klar_query::time::field_hint;
 use klar_widgets as widgets;
 use klar_widgets::drop_down::combo;
 use klar_widgets::theme::{self, ColorTheme, size, space};
@@ -119,7 +120,7 @@ fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm) {
             topic_field(ui, view, form);
             widgets::divider(ui);
             labeled_row(ui, "Partition", |ui| partition_field(ui, form));
-            start_position_fields(ui, form);
+            start_position_fields(ui, form, view.wall_time().as_ms());
             hint(ui, "Reads without a group and commits no offsets.");
         }
     }
@@ -401,7 +402,7 @@ fn partition_field(ui: &mut Ui, form: &mut ConsumeForm) {
     number_field(ui, &mut form.partition, "Partition number", "empty: all");
 }
 
-fn start_position_fields(ui: &mut Ui, form: &mut ConsumeForm) {
+fn start_position_fields(ui: &mut Ui, form: &mut ConsumeForm, now_ms: i64) {
     let all = [
         (ConsumeFrom::Earliest, "earliest"),
         (ConsumeFrom::Latest, "latest"),
@@ -418,6 +419,11 @@ fn start_position_fields(ui: &mut Ui, form: &mut ConsumeForm) {
         let width = ui.available_width() - space::S;
         widgets::text_field(ui, text, name, width);
     });
+    if form.from == ConsumeFrom::Time
+        && let Some(reading) = field_hint(&form.time, now_ms)
+    {
+        hint(ui, &reading);
+    }
 }
 
 fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm) {

@@ -131,7 +131,7 @@ impl OffsetResetForm {
         self.time_entered = is_used.then(|| (self.time.clone(), self.entered_at(now)));
     }
 
-    fn entered_at(&self, now: WallTime) -> WallTime {
+    pub fn entered_at(&self, now: WallTime) -> WallTime {
         match &self.time_entered {
             Some((text, at)) if *text == self.time => *at,
             _ => now,

@@ -14,6 +14,7 @@ use klar_model::{
 };
 use klar_query::any_group::AnyGroup;
 use klar_query::share_groups::group_with_offsets;
+use klar_query::time::{exact_number, field_hint};
 use klar_query::{format, reported};
 use klar_widgets as widgets;
 use klar_widgets::input::click_guard;
@@ -169,6 +170,11 @@ fn draw_fields(
     let (now, before) = (view.wall_time(), (form.strategy, form.topic.clone()));
     draw_target_fields(ui, view, form);
     form.pin_time(now);
+    if form.strategy == ResetStrategy::Time
+        && let Some(reading) = field_hint(&form.time, form.entered_at(now).as_ms())
+    {
+        widgets::small_wrapped(ui, &reading);
+    }
     if let Some(note) = target_note(form.target(now, view.snapshot), rows) {
         widgets::small_wrapped(ui, note);
     }
@@ -516,10 +522,7 @@ fn ctl_arguments(
     let (option, value) = match form.strategy {
         ResetStrategy::Earliest => ("--to-earliest", None),
         ResetStrategy::Latest => ("--to-latest", None),
-        ResetStrategy::Time => (
-            "--to-time-ms",
-            form.time_ms(now).ok().map(|ms| ms.to_string()),
-        ),
+        ResetStrategy::Time => ("--to-time-ms", form.time_ms(now).ok().map(exact_number)),
         ResetStrategy::Shift => ("--shift-by", Some(form.shift.trim().to_owned())),
         ResetStrategy::Exact => ("--to-offset", Some(form.exact.trim().to_owned())),
         ResetStrategy::Copy => ("--from-group", Some(form.source_group.clone())),

@@ -5,6 +5,7 @@ use egui::{Align, Layout, Popup, PopupCloseBehavior, ScrollArea, Ui};
 use klar_model::{BrowseQuery, LatestPerKey, TopicSnapshot};
 use klar_query::record_columns::FieldCatalog;
 use klar_query::record_search::{BrowseStart, RecordSearchOptions, example_filters};
+use klar_query::time::field_hint;
 use klar_widgets::filter_box::coloured_filter;
 use klar_widgets::theme::records::{COLUMNS_MENU_WIDTH, HELP_WIDTH, MENU_WIDTH};
 use klar_widgets::theme::{ColorTheme, size, space};
@@ -72,7 +73,12 @@ pub fn draw_start(ui: &mut Ui, chosen: &mut RecordSearchOptions) {
 }
 
 /// Draws a line with the start's field and the chosen partition, if there is either.
-pub fn draw_range(ui: &mut Ui, chosen: &mut RecordSearchOptions, problem: Option<&str>) {
+pub fn draw_range(
+    ui: &mut Ui,
+    chosen: &mut RecordSearchOptions,
+    problem: Option<&str>,
+    now_ms: i64,
+) {
     let has_field =
         !chosen.latest_per_key && matches!(chosen.start, BrowseStart::Offset | BrowseStart::Time);
     if !has_field && chosen.partition.is_none() {
@@ -85,6 +91,9 @@ pub fn draw_range(ui: &mut Ui, chosen: &mut RecordSearchOptions, problem: Option
         } else if has_field {
             muted(ui, "From");
             text_field(ui, &mut chosen.time, "Time", size::FIELD_TIME);
+            if let Some(reading) = field_hint(&chosen.time, now_ms) {
+                widgets::small_wrapped(ui, &reading);
+            }
         }
         if let Some(index) = chosen.partition {
             muted(ui, &format!("Partition {index} only"));

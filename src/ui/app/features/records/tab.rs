@@ -186,7 +186,7 @@ impl TopicRecords {
             self.searched_up_to = None;
         }
         self.follow_changes(view, topic);
-        controls::draw_range(ui, &mut chosen, problem);
+        controls::draw_range(ui, &mut chosen, problem, now_ms);
         let results = self.search.results();
         if let Some(results) = &results {
             self.table.observe(results);

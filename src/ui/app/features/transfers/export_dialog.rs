@@ -4,6 +4,7 @@ use egui::{ComboBox, Label, RichText, Role, Ui, WidgetInfo};
 use klar_base::wall_clock::WallTime;
 use klar_model::{BrowseQuery, ExportPlan, TopicSnapshot, one_line};
 use klar_query::record_count::offsets_as_records;
+use klar_query::time::field_hint;
 use klar_query::{format, reported};
 use klar_widgets as widgets;
 use klar_widgets::theme::{ColorTheme, size, space};
@@ -93,10 +94,20 @@ impl ExportRecordsDialog {
                 });
             }
             facts.field("From", |ui| {
-                draw_bound(ui, &mut self.form.from, ["Log start", "From"])
+                draw_bound(
+                    ui,
+                    &mut self.form.from,
+                    ["Log start", "From"],
+                    view.wall_time(),
+                )
             });
             facts.field("Until", |ui| {
-                draw_bound(ui, &mut self.form.until, ["Log end", "Until"])
+                draw_bound(
+                    ui,
+                    &mut self.form.until,
+                    ["Log end", "Until"],
+                    view.wall_time(),
+                )
             });
             facts.field("Filter", |ui| draw_filter(ui, &mut self.form));
             facts.field("Format", |ui| {
@@ -238,7 +249,7 @@ fn draw_partition_choice(ui: &mut Ui, topic: &TopicSnapshot, form: &mut ExportFo
 }
 
 /// Draws one bound of the range: the log's start or end, an offset or a time.
-fn draw_bound(ui: &mut Ui, end: &mut RangeBoundInput, [of_log, name]: [&str; 2]) {
+fn draw_bound(ui: &mut Ui, end: &mut RangeBoundInput, [of_log, name]: [&str; 2], now: WallTime) {
     ui.horizontal(|ui| {
         let kinds = [
             (RangeBoundKind::Log, of_log),
@@ -264,6 +275,11 @@ fn draw_bound(ui: &mut Ui, end: &mut RangeBoundInput, [of_log, name]: [&str; 2])
             }
         }
     });
+    if end.kind == RangeBoundKind::Time
+        && let Some(reading) = field_hint(&end.time, now.as_ms())
+    {
+        widgets::small_wrapped(ui, &reading);
+    }
 }
 
 /// Draws the filter, and where to look for a text or a regex.

@@ -8,9 +8,8 @@ use klar_model::{
     BrowseFrom, BrowseQuery, ClusterSnapshot, Command, ExportDecoding, ExportEnd, ExportPlan,
     FileFormat, Isolation, TopicSnapshot,
 };
-use klar_query::format::{self, TimestampMs};
 use klar_query::record_search::{INVALID_OFFSET_HINT, parse_offset};
-use klar_query::time::parse_time;
+use klar_query::time::{exact_date, parse_time};
 
 /// An export file format with its file extension.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -124,7 +123,7 @@ impl ExportForm {
             },
             BrowseFrom::TimeMs(ms) => RangeBoundInput {
                 kind: RangeBoundKind::Time,
-                time: format::date_time(TimestampMs(ms)),
+                time: exact_date(ms),
                 ..RangeBoundInput::default()
             },
         };

@@ -180,6 +180,8 @@ fn a_relative_start_time_moves_only_with_a_new_search() {
     let mut window = open_records(&fixture);
     click(&mut window, "Start: Newest");
     click(&mut window, "From time");
+    type_over(&mut window, "Time", "1769860800");
+    window.get_by_label_contains("Read as seconds since 1970: 2026-01-31");
     type_over(&mut window, "Time", "10m");
     let sent = searches(&fixture);
 

@@ -3,6 +3,7 @@
 use egui::{ScrollArea, Ui};
 use klar_model::{Compression, one_line};
 use klar_query::format;
+use klar_query::time::field_hint;
 use klar_widgets as widgets;
 use klar_widgets::theme::{size, space};
 
@@ -113,7 +114,12 @@ fn draw_compression_choice(ui: &mut Ui, chosen: &mut Option<Compression>) {
     widgets::choices(ui, chosen, &choices);
 }
 
-pub fn draw_slice_form(ui: &mut Ui, form: &mut SliceForm, codec: &mut Option<Compression>) {
+pub fn draw_slice_form(
+    ui: &mut Ui,
+    form: &mut SliceForm,
+    codec: &mut Option<Compression>,
+    now_ms: i64,
+) {
     ui.add_space(space::XS);
     widgets::property_list(ui, |facts| {
         for (label, text, name, help) in [
@@ -148,6 +154,11 @@ pub fn draw_slice_form(ui: &mut Ui, form: &mut SliceForm, codec: &mut Option<Com
                     widgets::text_field(ui, text, name, size::FILTER);
                     widgets::small(ui, help);
                 });
+                if name.ends_with(" time")
+                    && let Some(reading) = field_hint(text, now_ms)
+                {
+                    widgets::small_wrapped(ui, &reading);
+                }
             });
         }
         facts.field("On the target", |ui| {

@@ -135,7 +135,8 @@ impl CopyDialogs {
                     ui,
                     &format!("Copy records from {} to the local cluster", one_line(topic)),
                 );
-                fields::draw_slice_form(ui, &mut self.slice_form, &mut self.compression);
+                let now_ms = view.wall_time().as_ms();
+                fields::draw_slice_form(ui, &mut self.slice_form, &mut self.compression, now_ms);
                 let filter = self.filter_check.check(&self.slice_form.filter);
                 (
                     filter.and(self.slice_form.plan(view.wall_time().as_ms())),
