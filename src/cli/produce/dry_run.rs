@@ -146,6 +146,19 @@ fn column_use_label(is: ColumnUse) -> &'static str {
     }
 }
 
+fn shown_key(key: &[u8]) -> String {
+    match str::from_utf8(key) {
+        Ok(text) => shortened(&klar_model::key_text(text, false)),
+        Err(_) => {
+            let digits = key
+                .iter()
+                .take(MAX_PREVIEW_CHARS)
+                .map(|byte| format!("{byte:02x}"));
+            shortened(&format!("0x{}", String::from_iter(digits)))
+        }
+    }
+}
+
 fn record_line(record: &FileRecord) -> String {
     let text = |bytes: &Option<Vec<u8>>| match bytes {
         Some(bytes) => shortened(&String::from_utf8_lossy(bytes)),
@@ -154,7 +167,10 @@ fn record_line(record: &FileRecord) -> String {
     let mut line = format!(
         "line {}\tkey {}\tvalue {}",
         record.line,
-        text(&record.key),
+        record
+            .key
+            .as_deref()
+            .map_or_else(|| "null".to_owned(), shown_key),
         text(&record.value)
     );
     if let Some(ms) = record.timestamp_ms {

@@ -382,6 +382,9 @@ pub enum Command {
         prefix: String,
         run: Box<Command>,
     },
+    /// Gives up a record of [`Command::Produce`] that is still waiting.
+    #[doc(hidden)]
+    CancelSend(super::CancelSendRequest),
     /// Stops the whole program cleanly.
     Stop,
 }

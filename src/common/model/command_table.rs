@@ -68,6 +68,7 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
         DeleteGroup { .. } | AbortTransaction { .. } | AbortHanging { .. } => (Writes, &[Destructive]),
 
         Produce(_) => (Writes, &[LessonScoped, Repeatable]),
+        CancelSend(_) => (Reads, &[Quiet, Repeatable]),
         StartProducer(_) => (Writes, &[]),
         // A transactional producer fences the application that has its id.
         ProduceTransaction(_) | StartTransactions(_) => (Writes, &[Destructive]),

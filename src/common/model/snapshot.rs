@@ -81,6 +81,10 @@ pub struct ClusterSnapshot {
     #[doc(hidden)]
     pub side_searches: std::collections::BTreeMap<super::SearchSlot, Arc<BrowseSnapshot>>,
     pub producers: Vec<ProducerSnapshot>,
+    /// The single records that klar's own producer has not delivered yet.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub waiting_sends: Vec<super::WaitingSend>,
     pub consumers: Vec<super::ConsumerSnapshot>,
     /// Topics in their undo period, with the time at which they will be deleted.
     pub deleting: Vec<(String, Time)>,

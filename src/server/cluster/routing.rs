@@ -130,6 +130,7 @@ pub fn route(command: Command) -> RoutedCommand {
         C::AsUser { user, run } => as_user(user, route(*run)),
         C::WithClientIdPrefix { prefix, run } => with_client_id_prefix(prefix, route(*run)),
         C::EndTransaction { producer, how } => producers(ProducerCommand::EndTransaction(producer, how)),
+        C::CancelSend(request) => producers(ProducerCommand::Cancel(request.fingerprint)),
         C::StopProducer { id } => producers(ProducerCommand::Stop(id)),
 
         C::StartConsumer { plan, members } => consume(plan, Default::default(), None, members),

@@ -57,6 +57,7 @@ use self::desktop::settings::SettingsFile;
 use self::features::copying::state::CopyList;
 use self::features::lessons::client_filter::LessonClientFilter;
 use self::features::lessons::state::{LessonController, LessonInput};
+use self::features::produce::edit_file::UnsentEditFile;
 use self::features::saved::state::SavedList;
 use self::features::traffic::state::TrafficViewState;
 use self::features::transfers;
@@ -87,6 +88,8 @@ pub struct App {
     views: Vec<Box<dyn MainView>>,
     dialogs: dialogs::DialogHost,
     settings: SettingsFile,
+    /// `None` while unsent edits exist only in memory.
+    edit_file: Option<UnsentEditFile>,
     location_keeper: LocationKeeper,
     other_instances: ChildInstances,
     sent_focus: SnapshotFocus,
@@ -130,6 +133,7 @@ impl App {
             views: views::all(),
             dialogs: dialogs::DialogHost::default(),
             settings,
+            edit_file: None,
             location_keeper: LocationKeeper::default(),
             other_instances: ChildInstances::default(),
             sent_focus: SnapshotFocus::default(),
@@ -344,6 +348,7 @@ impl App {
         self.send_traffic_query();
         self.location_keeper.observe(&mut self.state, &snapshot);
         self.settings.update(&self.state.preferences);
+        self.store_unsent_edits(&ctx);
         self.schedule_repaint(&ctx, wall);
         self.schedule_lock_repaint(&ctx, &snapshot);
     }
@@ -401,6 +406,7 @@ impl App {
         }
         self.notices.observe(wall, snapshot);
         shell::routing::observe(&mut self.state, wall, snapshot);
+        features::produce::pending::observe(&mut self.state, &mut self.notices, wall, snapshot);
         self.state
             .send_topic_formats(snapshot, |command| self.source.send(command));
         self.state.fault_cards.observe(snapshot);
@@ -421,6 +427,7 @@ impl App {
 
     /// Rolls back a lesson's changes and writes unsaved preferences. Call when the window closes.
     pub fn close(&mut self) {
+        self.flush_unsent_edits();
         let snapshot = self.source.latest();
         let is_reachable = self.is_live && !self.state.is_detached();
         if !is_reachable || !SourceProfile::of(&snapshot).controls_brokers {

@@ -6,11 +6,12 @@ use klar_base::ids::murmur2;
 use klar_decode::literal_filter;
 use klar_model::{
     BrowseFrom, BrowseQuery, BrowseRow, DecodedPart, FieldValue, MAX_BROWSE_ROWS, RecordDetail,
+    VISIBLE_SPACE,
 };
 
 use crate::key_colours::RecordKey;
 use crate::record_fields::short_text;
-use crate::record_text::{hex_preview, preview};
+use crate::record_text::{hex_preview, key_preview};
 
 /// Of a longer key or id, only this many characters are searched for and shown.
 const MAX_ID_CHARS: usize = 200;
@@ -44,10 +45,19 @@ impl FollowedId {
         let is_text = |start: &&str| {
             start.len() <= klar_model::KEY_BYTES
                 && !start.starts_with("0x")
-                && !start.contains('\\')
+                && !start.contains(['\\', VISIBLE_SPACE])
+                && !start.starts_with("\" ")
         };
+        let unquoted = key
+            .name
+            .strip_prefix('"')
+            .and_then(|name| name.strip_suffix('"'));
+        let unquoted = unquoted.unwrap_or_default().replace(VISIBLE_SPACE, " ");
         let filter = match key.name.strip_suffix('…').filter(is_text) {
             _ if murmur2(key.name.as_bytes()) == key.hash => Some(word_filter(&key.name, true)),
+            _ if !unquoted.is_empty() && murmur2(unquoted.as_bytes()) == key.hash => {
+                Some(word_filter(&unquoted, true))
+            }
             start => start.map(|start| word_filter(start, false)),
         };
         FollowedId {
@@ -76,8 +86,8 @@ impl FollowedId {
                 .then(|| literal_filter(&hex_preview(bytes, record.key_len, usize::MAX))),
         };
         let label = match longest.filter(|_| nodes.len() == 1) {
-            Some(text) => short_text(text, MAX_ID_CHARS),
-            None => preview(bytes, record.key_len, MAX_ID_CHARS),
+            Some(text) => key_preview(text.as_bytes(), text.len() as u64, MAX_ID_CHARS),
+            None => key_preview(bytes, record.key_len, MAX_ID_CHARS),
         };
         FollowedId {
             label,

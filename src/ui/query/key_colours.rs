@@ -16,7 +16,7 @@ use klar_model::{
     RecordLabel, RecordLane, count_keys,
 };
 
-use crate::record_text::preview;
+use crate::record_text::key_preview;
 use crate::value_colours::{HUES, ValuePalette, ValueRepetition, min_occurrences, value_name};
 
 /// Keys of this length or more are taken for generated ids, such as UUIDs, until they repeat.
@@ -47,13 +47,7 @@ impl RecordKey {
     /// Builds it from the first bytes of a key of `len` bytes.
     fn from_prefix(hash: u32, start: &[u8], len: u64) -> RecordKey {
         let start = &start[..start.len().min(KEY_BYTES)];
-        let name = preview(start, len, MAX_NAME_CHARS);
-        // Quote an empty or blank key, which would otherwise be invisible.
-        let name = if name.trim().is_empty() {
-            format!("\"{name}\"")
-        } else {
-            name
-        };
+        let name = key_preview(start, len, MAX_NAME_CHARS);
         RecordKey { hash, name }
     }
 }
@@ -157,7 +151,7 @@ impl KeyPalette {
         let names = self.names.get(topic)?;
         let index = names.binary_search_by_key(&hash, |(hash, _)| *hash).ok()?;
         let text = &names[index].1;
-        let name = preview(text.as_bytes(), text.len() as u64, MAX_NAME_CHARS);
+        let name = key_preview(text.as_bytes(), text.len() as u64, MAX_NAME_CHARS);
         Some(RecordKey { hash, name })
     }
 

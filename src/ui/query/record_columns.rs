@@ -11,7 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::dead_letters::failure_text;
 use crate::record_envelope::{RecordEnvelope, inside, path_of};
-use crate::record_fields::{offset_text, schema_text, short_text, value_text};
+use crate::record_fields::{
+    key_encoding, offset_text, schema_text, short_text, value_text, whole_key_text,
+};
 
 /// The number of rows from which columns and their widths are chosen.
 const SAMPLED_ROWS: usize = 50;
@@ -140,8 +142,10 @@ pub struct FieldCatalog {
     /// The number of sampled rows with a decoded value, and of those in which it is an object.
     decoded_rows: usize,
     object_rows: usize,
-    /// An upper bound for the width of the sampled keys. It is close for JSON objects.
     key_chars: usize,
+    /// The encoding of the first key, and the room for naming encodings if another key's differs.
+    key_encoding: Option<String>,
+    mixed_encoding_chars: usize,
     offset_chars: usize,
     schema_chars: usize,
     failure_chars: usize,
@@ -178,11 +182,11 @@ impl FieldCatalog {
                     .or_insert(FieldSummary::EMPTY);
                 summary.add(&FieldValue::Text(value.clone()), row, true);
             }
-            catalog.key_chars = catalog.key_chars.max(match row.key.as_deref() {
-                Some(json @ [b'{', b'"', .., b'}']) => json.len(),
-                Some(_) => usize::MAX,
-                None => 0,
-            });
+            if let Some(key) = &row.key {
+                let decoded = row.decoded.as_ref().and_then(|one| one.key.as_ref());
+                let text = whole_key_text((key, row.key_len), decoded, MAX_FIELD_CHARS);
+                catalog.key_chars = catalog.key_chars.max(text.chars().count());
+            }
             catalog.offset_chars = catalog.offset_chars.max(offset_text(row).len());
             let failure = failure_text(row).unwrap_or_default();
             catalog.failure_chars = catalog.failure_chars.max(failure.chars().count());
@@ -254,7 +258,21 @@ impl FieldCatalog {
             .map(|(path, summary)| (path, &summary.example))
     }
 
+    /// Whether the keys are encoded in several ways, so that two which read the same may differ.
+    pub fn has_mixed_keys(&self) -> bool {
+        self.mixed_encoding_chars > 0
+    }
+
     fn visit(&mut self, row: &BrowseRow, is_sampled: bool) {
+        // In a search of all topics, the topic explains the difference.
+        if let Some(encoding) = key_encoding(row).filter(|_| row.topic.is_none()) {
+            let first = self.key_encoding.get_or_insert_with(|| encoding.clone());
+            if *first != encoding {
+                let chars = first.len().max(encoding.len()) + " ()".len();
+                self.mixed_encoding_chars = self.mixed_encoding_chars.max(chars);
+            }
+        }
+
         for part in [RecordPart::Key, RecordPart::Value] {
             let decoded = row.decoded.as_ref().and_then(|record| record.part(part));
             if let Some(Ok(tree)) = decoded.map(|decoded| &decoded.fields) {
@@ -516,11 +534,8 @@ impl FieldCatalog {
             RecordColumn::Size => ("1023 KiB".len() as f32, false),
             RecordColumn::Field(path) if path.steps.is_empty() => match path.part {
                 RecordPart::Key => {
-                    let chars = self.summary(path).map_or(0, |summary| summary.chars);
-                    (
-                        chars.min(self.key_chars).max("null".len()) as f32 + KEY_MARK_CHARS + 0.5,
-                        true,
-                    )
+                    let chars = (self.key_chars + self.mixed_encoding_chars).min(MAX_FIELD_CHARS);
+                    (chars.max("null".len()) as f32 + KEY_MARK_CHARS + 0.5, true)
                 }
                 RecordPart::Value => (MAX_FIELD_CHARS as f32, true),
             },

@@ -9,7 +9,7 @@ use klar_decode::node_json;
 use klar_model::{BrowseRow, DecodedPart, FieldTree, FieldValue, RecordFormat, RecordPart};
 
 use crate::format;
-use crate::record_text::{SyntaxStyle, hex_preview, preview};
+use crate::record_text::{SyntaxStyle, hex_preview, key_preview, preview};
 
 /// An object with more nodes than this starts folded.
 const MAX_UNFOLDED_NODES: u32 = 50;
@@ -74,6 +74,44 @@ pub fn cell_text(tree: &FieldTree, index: usize, max_chars: usize) -> String {
         value if is_container(value) => short_text(&node_json(tree, index, false), max_chars),
         value => value_text(value, max_chars),
     }
+}
+
+/// A whole key on one line. Text and JSON are shown as they are stored, because their spelling is part of the key.
+pub fn whole_key_text(
+    (start, total_len): (&[u8], u64),
+    decoded: Option<&DecodedPart>,
+    max_chars: usize,
+) -> String {
+    let is_text = |key: &&DecodedPart| is_stored_as_text(key) && !start.contains(&0);
+    let tree = decoded
+        .filter(|key| !is_text(key))
+        .and_then(|key| key.fields.as_ref().ok());
+    match tree.filter(|tree| !tree.nodes.is_empty()) {
+        Some(tree) => key_field_text(tree, 0, max_chars),
+        None => key_preview(start, total_len, max_chars),
+    }
+}
+
+/// Like [`cell_text`], for a node of a key.
+pub fn key_field_text(tree: &FieldTree, index: usize, max_chars: usize) -> String {
+    match &tree.nodes[index].value {
+        FieldValue::Text(text) => key_preview(text.as_bytes(), text.len() as u64, max_chars),
+        _ => cell_text(tree, index, max_chars),
+    }
+}
+
+/// How a key is encoded. Keys that read the same are different if this differs, such as 9 as text and as a long.
+pub fn key_encoding(row: &BrowseRow) -> Option<String> {
+    const BINARY_UUID_BYTES: u64 = 16;
+
+    let key = row.decoded.as_ref()?.key.as_ref()?;
+    Some(match (key.schema_id, key.format) {
+        (Some(id), _) => format!("schema {id}"),
+        (_, RecordFormat::Uuid) if row.key_len == BINARY_UUID_BYTES => "binary".to_owned(),
+        (_, RecordFormat::Json | RecordFormat::Text | RecordFormat::Uuid) => "text".to_owned(),
+        (_, RecordFormat::Bytes) => return None,
+        (_, format) => format.label().to_owned(),
+    })
 }
 
 /// A node for the clipboard: text as it is, and everything else as in JSON, without quotes around a single value.

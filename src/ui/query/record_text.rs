@@ -4,7 +4,7 @@
 
 use std::fmt::Write as _;
 
-use klar_model::is_hidden;
+use klar_model::{is_hidden, key_text};
 
 /// The syntax style of a span of text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -64,6 +64,30 @@ pub fn preview(bytes: &[u8], total_len: u64, limit: usize) -> String {
         line.push('…');
     }
     line
+}
+
+/// Like [`preview`], for a key: different keys look different, unless both are truncated.
+pub fn key_preview(bytes: &[u8], total_len: u64, limit: usize) -> String {
+    let is_partial = (bytes.len() as u64) < total_len;
+    let text = match std::str::from_utf8(bytes) {
+        Ok(text) => text,
+        Err(error) if error.error_len().is_none() && is_partial => {
+            std::str::from_utf8(&bytes[..error.valid_up_to()]).unwrap_or("")
+        }
+        Err(_) => return hex_preview(bytes, total_len, limit),
+    };
+
+    // An escape takes the room of several characters.
+    let mut length = 0;
+    let end = text.char_indices().find_map(|(at, c)| {
+        let is_full = length >= limit;
+        length += if is_hidden(c) { escape(c).len() } else { 1 };
+        is_full.then_some(at)
+    });
+    key_text(
+        &text[..end.unwrap_or(text.len())],
+        is_partial || end.is_some(),
+    )
 }
 
 /// Like [`preview`], but always in hex digits.

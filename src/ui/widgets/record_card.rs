@@ -7,7 +7,7 @@ use klar_model::{
     CONSUMED_BYTES, CellKind, ConsumedRecord, RecordCell, RecordLane, TransactionOutcome,
 };
 use klar_query::key_colours::{KeyPalette, KeyShade};
-use klar_query::record_text::preview;
+use klar_query::record_text::{key_preview, preview};
 
 use crate::elided;
 use crate::lane::paint::key_color;
@@ -70,9 +70,10 @@ impl RecordCard {
         let known = lane.preview(cell.offset);
         let key = match (cell.key_hash, known) {
             (None, _) => NO_KEY.to_owned(),
-            (Some(hash), Some(known)) => keys
-                .decoded_key(&lane.topic, hash)
-                .map_or_else(|| label(&known.key, known.key_len.into()), |key| key.name),
+            (Some(hash), Some(known)) => keys.decoded_key(&lane.topic, hash).map_or_else(
+                || key_preview(&known.key, known.key_len.into(), MAX_LABEL_CHARS),
+                |key| key.name,
+            ),
             (Some(hash), None) => keys.name_in_lane(lane, hash).unwrap_or_default(),
         };
         let value = match known {
@@ -96,18 +97,22 @@ impl RecordCard {
 
     /// The card of a record that one of klar's own consumers received.
     pub fn of_consumed(record: &ConsumedRecord, keys: &KeyPalette) -> RecordCard {
-        let text = |bytes: &Option<Vec<u8>>, null: &str| match bytes {
-            // Bytes that fill the limit may be only the beginning.
-            Some(bytes) if bytes.len() == CONSUMED_BYTES => label(bytes, u64::MAX),
-            Some(bytes) => label(bytes, bytes.len() as u64),
-            None => null.to_owned(),
+        // Bytes that fill the limit may be only the beginning.
+        let len = |bytes: &[u8]| match bytes.len() {
+            CONSUMED_BYTES => u64::MAX,
+            len => len as u64,
         };
+        let stored_key = || match &record.key {
+            Some(key) => key_preview(key, len(key), MAX_LABEL_CHARS),
+            None => NO_KEY.to_owned(),
+        };
+        let value = record.value.as_deref();
         let decoded = record
             .key_hash
             .and_then(|hash| keys.decoded_key(&record.topic, hash));
         RecordCard {
-            key: decoded.map_or_else(|| text(&record.key, NO_KEY), |key| key.name),
-            value: text(&record.value, NO_VALUE),
+            key: decoded.map_or_else(stored_key, |key| key.name),
+            value: value.map_or_else(|| NO_VALUE.to_owned(), |value| label(value, len(value))),
             shade: keys.shade_of(
                 &record.topic,
                 (record.partition, record.offset),
@@ -221,7 +226,7 @@ pub fn dashed_outline(ui: &Ui, rect: Rect, color: Color32) {
         .extend(Shape::dashed_line(&corners, stroke, dash, dash));
 }
 
-/// The first bytes of a key or value of `len` bytes, as one line of text.
+/// The first bytes of a value of `len` bytes, as one line of text.
 fn label(start: &[u8], len: u64) -> String {
     match len {
         0 => "\"\"".to_owned(),

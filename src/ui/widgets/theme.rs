@@ -19,7 +19,7 @@ use egui::{
     TextStyle, Vec2, Visuals,
 };
 
-use crate::input::{click_guard, edit_order};
+use crate::input::{click_guard, edit_order, line_paste};
 
 /// The colours of one theme.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -554,6 +554,7 @@ pub fn install(ctx: &egui::Context) {
     // In this order, the guard sees a delayed click only once.
     ctx.add_plugin(edit_order::EditOrder::default());
     ctx.add_plugin(click_guard::ClickGuard::default());
+    ctx.add_plugin(line_paste::LinePaste);
     ctx.add_plugin(crate::bidi::DisplayOrder);
 }
 

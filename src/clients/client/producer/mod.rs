@@ -6,6 +6,7 @@
 //! [`DeliveryReport`].
 
 mod batch;
+mod cancel;
 mod coordinators;
 mod queue;
 mod requests;
@@ -23,6 +24,7 @@ use thiserror::Error;
 
 pub use self::batch::SequenceStamp;
 use self::batch::{ProducerBatch, header_slices};
+pub use self::cancel::{CancelledRecords, DeliveryObstacle};
 use self::queue::PartitionBatchQueue;
 use self::transactions::TransactionManager;
 pub use self::transactions::{
@@ -160,7 +162,8 @@ pub struct Producer {
     transactions: Option<Box<TransactionManager>>,
     sent: BTreeMap<ClientRequestId, (BrokerId, Vec<SentBatch>)>,
     throttles: BrokerThrottles,
-    deliveries: VecDeque<DeliveryReport>,
+    /// Each with whether an attempt had an unknown outcome.
+    deliveries: VecDeque<(DeliveryReport, bool)>,
     buffered_bytes: usize,
     next_id: u64,
     next_ticket: u64,
@@ -273,6 +276,12 @@ impl Producer {
 
     /// Takes the next delivery report.
     pub fn poll_delivery(&mut self) -> Option<DeliveryReport> {
+        Some(self.deliveries.pop_front()?.0)
+    }
+
+    /// Takes the next delivery report, and whether an attempt with an unknown outcome may have stored its records.
+    #[doc(hidden)]
+    pub fn poll_delivery_and_doubt(&mut self) -> Option<(DeliveryReport, bool)> {
         self.deliveries.pop_front()
     }
 
@@ -371,14 +380,15 @@ impl Producer {
     ) {
         self.fail_transaction(&error);
         self.buffered_bytes -= record_bytes(&record);
-        self.deliveries.push_back(DeliveryReport {
+        let report = DeliveryReport {
             topic: record.topic,
             partition: record.partition,
             records: vec![id],
             at_fault: None,
             outcome: Err(error),
             latency_us: now.since_us(since),
-        });
+        };
+        self.deliveries.push_back((report, false));
     }
 
     fn finish(
@@ -394,14 +404,15 @@ impl Producer {
             self.has_uncertain_failure |= batch.maybe_stored;
         }
         self.buffered_bytes -= batch.buffered;
-        self.deliveries.push_back(DeliveryReport {
+        let report = DeliveryReport {
             topic: topic.to_owned(),
             partition: Some(partition),
             at_fault: batch.at_fault.and_then(|at| batch.ids.get(at).copied()),
             records: batch.ids,
             outcome,
             latency_us: now.since_us(batch.created),
-        });
+        };
+        self.deliveries.push_back((report, batch.maybe_stored));
     }
 
     /// Batches the records whose partitions have become known, and fails those for topics that do not exist.

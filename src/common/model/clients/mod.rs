@@ -12,3 +12,4 @@ pub(crate) mod refusals;
 pub(crate) mod share_consumers;
 pub(crate) mod share_groups;
 pub(crate) mod transactions;
+pub(crate) mod waiting_sends;

@@ -5,3 +5,4 @@ pub(crate) mod escape;
 pub(crate) mod event_lines;
 pub(crate) mod event_phrases;
 mod event_text;
+pub(crate) mod key_text;

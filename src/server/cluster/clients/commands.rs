@@ -49,6 +49,8 @@ pub enum ClientCommand {
 /// The numbers are producer ids, as snapshots show them.
 pub enum ProducerCommand {
     Send(Box<RecordsToSend>, RecordEncoders),
+    /// Gives up the single record with this fingerprint.
+    Cancel(u32),
     EndTransaction(u64, EndTransaction),
     Stop(u64),
 }
@@ -80,6 +82,7 @@ impl ClientCommand {
             self,
             ClientCommand::Consumer(Pause(_) | Resume(_) | Crash(_) | Stop(_) | SetBehaviour(..))
                 | ClientCommand::Label(_)
+                | ClientCommand::Producer(ProducerCommand::Cancel(_))
                 | ClientCommand::Browse(_, BrowseCommand::Pause | BrowseCommand::Stop)
                 | ClientCommand::Producer(ProducerCommand::EndTransaction(
                     _,
@@ -196,6 +199,7 @@ impl CommandRunner {
         let started = match command {
             C::Send(records, encoders) => producers.send(now, id, *records, encoders),
             C::EndTransaction(producer, how) => producers.end_transaction(now, id, producer, how),
+            C::Cancel(fingerprint) => producers.cancel(now, id, fingerprint),
             C::Stop(producer) => producers.stop(now, id, producer),
         };
         self.pump_started(now, started);
@@ -339,6 +343,7 @@ impl CommandRunner {
             browse: searches.remove(&SearchSlot::Table),
             side_searches: searches,
             producers: self.producers.snapshots(),
+            waiting_sends: self.producers.waiting_sends(),
             consumers: consumers.regular,
             share_consumers: consumers.share,
             deleting: self

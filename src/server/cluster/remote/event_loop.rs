@@ -404,6 +404,7 @@ impl RemoteLoop {
             browse: extras.browse,
             side_searches: extras.side_searches,
             producers: extras.producers,
+            waiting_sends: extras.waiting_sends,
             consumers: extras.consumers,
             share_consumers: extras.share_consumers,
             transfers: self.transfers.snapshots(),

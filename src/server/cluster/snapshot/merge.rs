@@ -14,7 +14,7 @@ use klar_model::{
     InFlightRequest, InjectionSnapshot, LinkSnapshot, ListenerSnapshot, OUTCOMES_KEPT,
     PaceSnapshot, ProducerSnapshot, QuorumSnapshot, SearchSlot, SecuritySnapshot,
     ShareConsumerSnapshot, SnapshotFocus, TopicSnapshot, TrafficSnapshot, TransactionSnapshot,
-    TransferSnapshot,
+    TransferSnapshot, WaitingSend,
 };
 
 use super::merge_topics::{MergedTopics, leader_of, merge_lanes, most_advanced, pick_from_leader};
@@ -35,6 +35,7 @@ pub struct SnapshotExtras {
     pub browse: Option<Arc<BrowseSnapshot>>,
     pub side_searches: BTreeMap<SearchSlot, Arc<BrowseSnapshot>>,
     pub producers: Vec<ProducerSnapshot>,
+    pub waiting_sends: Vec<WaitingSend>,
     pub consumers: Vec<ConsumerSnapshot>,
     pub share_consumers: Vec<ShareConsumerSnapshot>,
     pub deleting: Vec<(String, Time)>,
@@ -122,6 +123,7 @@ pub fn merge_snapshots(
         browse: extras.browse,
         side_searches: extras.side_searches,
         producers: extras.producers,
+        waiting_sends: extras.waiting_sends,
         consumers: extras.consumers,
         share_consumers: extras.share_consumers,
         deleting: extras.deleting,

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod as_user;
+mod cancelled_sends;
 mod check_support;
 mod embedded;
 mod health_memory;

@@ -10,6 +10,7 @@ mod problems;
 pub mod record_copy;
 mod registry;
 mod remote;
+pub mod repeated_writes;
 pub mod replay;
 pub mod sent_command;
 pub mod shortcut;
@@ -23,7 +24,7 @@ use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
 use klar_model::{
     ClusterSnapshot, Command, CommandId, CommandProperty, ConnectionSnapshot, ConsumerSnapshot,
-    ProducerSnapshot, SnapshotFocus, TopicSnapshot, VisibleRows, shell_word,
+    Failure, ProducerSnapshot, SnapshotFocus, TopicSnapshot, VisibleRows, shell_word,
 };
 use klar_query::format;
 use klar_query::history::request_animations::RequestAnimations;
@@ -131,6 +132,12 @@ impl ViewContext<'_> {
         if let Some(id) = self.duplicate_of(&command) {
             return Some(id);
         }
+        if let Some(why) = repeated_writes::unfinished_twin(self.snapshot, &command) {
+            let failure = Failure::new("Not started again", why, "Wait for it, or cancel it.");
+            self.notices.show_failure(self.wall, &failure);
+            return None;
+        }
+
         let id = self.queue(command);
         match id {
             Some(id) => self.notices.await_outcome(id, verbosity),
@@ -148,7 +155,7 @@ impl ViewContext<'_> {
     }
 
     /// Shows why a command was not accepted.
-    fn notify_not_sent(&mut self) {
+    pub(crate) fn notify_not_sent(&mut self) {
         match self.present {
             Some(present) => self
                 .notices

@@ -184,6 +184,7 @@ pub fn run_with_quit_handler(
     app.state_mut().data_dir = options.data_dir;
     app.set_remote_journal_dir(options.remote_journal_dir);
     app.set_saved_file(options.saved_file);
+    app.restore_unsent_edits();
     if options.pending_command.is_some() || options.lesson.is_some() {
         app.skip_stored_location();
     }

@@ -21,6 +21,7 @@ pub mod routing;
 mod side_panels;
 mod time_controls;
 mod topbar;
+mod unsent_edits;
 pub mod views;
 
 use egui::{CentralPanel, Frame, Margin, Panel, Rect, Stroke, StrokeKind, Ui, Vec2, vec2};

@@ -40,6 +40,7 @@ fn click(window: &mut Window, label: &str) {
 
 /// The value that `Ctrl Enter` sends, if it sends one.
 fn send(window: &mut Window, fixture: &Fixture) -> Option<Vec<u8>> {
+    crate::sending::acknowledge(window, fixture);
     let before = fixture.commands().len();
     press(window, Modifiers::COMMAND, Key::Enter);
     match &fixture.commands()[before..] {

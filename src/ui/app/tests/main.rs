@@ -70,6 +70,7 @@ mod resend;
 mod schemas;
 mod screenshots;
 mod security;
+mod sending;
 mod share_groups;
 mod shell;
 mod shop;

@@ -229,6 +229,7 @@ fn a_tombstone_is_sent_from_the_panel() {
 
 /// Clicks *Send to orders*, and returns the record that was sent.
 fn send(window: &mut Window, fixture: &Fixture) -> ProduceOne {
+    crate::sending::acknowledge(window, fixture);
     window.get_by_label("Send to orders").click();
     window.run();
     match fixture.commands().pop() {

@@ -227,7 +227,11 @@ fn a_key_is_sent_as_typed_and_triggers_no_shortcut() {
     let mut window = present(&fixture, PROJECTORS[1], true);
     window.state_mut().state_mut().open_topic("payments");
     window.input_mut().events.extend(typed("p"));
-    send_keys(&mut window, &["", "kirk 2.", "", " {n} "]);
+    // The key is repeated only once its record has been acknowledged.
+    send_keys(&mut window, &["", "kirk 2.", ""]);
+    assert_eq!(fixture.commands().len(), 2);
+    crate::sending::acknowledge(&mut window, &fixture);
+    send_keys(&mut window, &["", " {n} "]);
 
     let keys = fixture.commands().into_iter().map(|command| match command {
         Command::Produce(record) if record.topic == "payments" => record.key,

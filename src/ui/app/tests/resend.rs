@@ -25,6 +25,7 @@ fn edit_record_of(window: &mut Window, topic: &str) {
 }
 
 fn send_to(window: &mut Window, fixture: &Fixture, topic: &str) -> ProduceOne {
+    crate::sending::acknowledge(window, fixture);
     let before = fixture.commands().len();
     click(window, &format!("Send to {topic}"));
     match &fixture.commands()[before..] {

@@ -6,7 +6,7 @@ use klar_model::{CellKind, PartitionSnapshot, TopicSnapshot};
 use super::{ExampleContext, GlossaryEntry};
 use crate::format::{self, TimestampMs};
 use crate::groups::transactional_id_label;
-use crate::record_text::preview;
+use crate::record_text::key_preview;
 use crate::transactions::blocking_transaction;
 
 const MAX_PREVIEW_CHARS: usize = 40;
@@ -42,7 +42,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
             };
             Some(format!(
                 "{place} has the key {}",
-                preview(key, record.key_len, MAX_PREVIEW_CHARS)
+                key_preview(key, record.key_len, MAX_PREVIEW_CHARS)
             ))
         },
     },

@@ -5,4 +5,5 @@ pub mod edit_order;
 pub mod enter_key;
 pub mod file_drop;
 pub mod key_press;
+pub mod line_paste;
 pub mod type_ahead;

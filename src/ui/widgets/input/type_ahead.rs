@@ -31,7 +31,8 @@ pub fn hold(ctx: &Context, first: usize, replaces_text: bool) {
 
 /// Puts the held events before this frame's own. Call before anything reads the keyboard.
 pub fn deliver(ctx: &Context) {
-    if let Some(held) = ctx.data_mut(|data| data.remove_temp::<Vec<Event>>(held_id())) {
+    if let Some(mut held) = ctx.data_mut(|data| data.remove_temp::<Vec<Event>>(held_id())) {
+        super::line_paste::trim_pastes(ctx, &mut held);
         ctx.input_mut(|input| drop(input.events.splice(..0, held)));
     }
 }

@@ -3,24 +3,25 @@
 //! Each plan has a separate client, so the broker sees what the user set up. A plan that cannot keep its rate falls
 //! behind by at most [`MAX_BACKLOG_MS`], then sends as fast as records are acknowledged.
 
+mod singles;
 mod transactions;
 mod worker;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_base::ids::{PartitionIndex, Time};
 use klar_base::wall_clock::WallOffset;
 use klar_client::{
-    BrokerAddress, ClientConfig, ClientMachine, DeliveryReport, Producer, ProducerConfig,
-    ProducerRecord, SendId,
+    BrokerAddress, ClientConfig, ClientMachine, Producer, ProducerConfig, ProducerRecord,
 };
 use klar_files::RecordEncoders;
 use klar_files::import::MAX_SENT_RECORD_BYTES;
 use klar_model::{
-    CommandId, CommandSuccess, EndTransaction, Failure, FailureKind, OneTransaction, PartitionBy,
-    ProduceOne, ProducerPlan, ProducerSettings, ProducerSnapshot, TransactionalPlan, one_line,
-    producer_client_id,
+    CommandId, CommandSuccess, EndTransaction, Failure, FailureKind, MAX_WAITING_SENDS,
+    OneTransaction, PartitionBy, ProduceOne, ProducerPlan, ProducerSettings, ProducerSnapshot,
+    TransactionalPlan, WaitingSend, one_line, producer_client_id,
 };
+use singles::{SingleRecordProducer, UndeliveredRecord};
 use worker::ProducerWorker;
 
 use super::as_user::{ActingUser, explain_denial};
@@ -64,15 +65,6 @@ pub struct RunningProducers {
     pub wall_offset: WallOffset,
     pub results: Vec<CommandResult>,
     closed_clients: Vec<OwnClientId>,
-}
-
-/// A client that sends records one by one.
-struct SingleRecordProducer {
-    number: u64,
-    settings: ProducerSettings,
-    user: ActingUser,
-    machine: Producer,
-    waiting: BTreeMap<SendId, CommandId>,
 }
 
 impl RunningProducers {
@@ -131,6 +123,11 @@ impl RunningProducers {
         user: ActingUser,
         encoders: &RecordEncoders,
     ) -> Option<OwnClientId> {
+        let undelivered = UndeliveredRecord {
+            command: id,
+            topic: one.topic.clone(),
+            fingerprint: one.fingerprint(),
+        };
         let encoded = encoders.encode(&mut one.key, &mut one.value, &mut one.headers);
         let index = match encoded.and_then(|()| self.single_for(&one.settings, user)) {
             Ok(index) => index,
@@ -145,7 +142,7 @@ impl RunningProducers {
         single.machine.invalidate_metadata(&record.topic);
         match single.machine.send(now, record) {
             Ok(sent) => {
-                single.waiting.insert(sent, id);
+                single.waiting.insert(sent, undelivered);
             }
             Err(error) => {
                 let failure = not_sent_failure(&error.to_string());
@@ -283,6 +280,27 @@ impl RunningProducers {
         Some(OwnClientId::Producer(producer))
     }
 
+    /// Gives up a single record. If it no longer waits, its own command has the result already.
+    pub fn cancel(&mut self, now: Time, id: CommandId, fingerprint: u32) -> Option<OwnClientId> {
+        let mut singles = self.singles.iter_mut();
+        let cancelled =
+            singles.find_map(|single| Some((single.number, single.cancel(now, fingerprint)?)));
+        let Some((number, results)) = cancelled else {
+            let result = CommandResult::done(id, "The record no longer waits.");
+            self.results.push(result);
+            return None;
+        };
+
+        self.results.extend(results);
+        self.results.push(CommandResult::done(id, "Cancelled."));
+        Some(OwnClientId::Single(number))
+    }
+
+    pub fn waiting_sends(&self) -> Vec<WaitingSend> {
+        let listed = self.singles.iter().flat_map(|single| &single.listed);
+        listed.take(MAX_WAITING_SENDS).cloned().collect()
+    }
+
     pub fn stop_all(&mut self, now: Time) {
         for plan in self.workers.values_mut() {
             plan.close(now);
@@ -411,27 +429,15 @@ impl RunningProducers {
                 ..config
             }),
             waiting: BTreeMap::new(),
+            listed: Vec::new(),
         });
         Ok(self.singles.len() - 1)
     }
 
     fn step_single(&mut self, number: u64) -> bool {
-        let Some(single) = self.singles.iter_mut().find(|s| s.number == number) else {
-            return false;
-        };
-        let mut any = false;
-        while let Some(delivery) = single.machine.poll_delivery() {
-            any = true;
-            for (at, sent) in delivery.records.iter().enumerate() {
-                if let Some(id) = single.waiting.remove(sent) {
-                    self.results
-                        .push(explained(&single.user, delivery_result(id, &delivery, at)));
-                }
-            }
-            // The client lives on, and would create the topic again with its next metadata request after a deletion.
-            single.machine.invalidate_metadata(&delivery.topic);
-        }
-        any
+        let mut singles = self.singles.iter_mut();
+        let single = singles.find(|single| single.number == number);
+        single.is_some_and(|single| single.step(&mut self.results))
     }
 
     fn step_worker(&mut self, now: Time, number: u64) -> bool {
@@ -487,29 +493,4 @@ pub fn not_sent_failure(why: &str) -> Failure {
 fn explained(user: &ActingUser, CommandResult { id, result }: CommandResult) -> CommandResult {
     let result = result.map_err(|failure| explain_denial(user, WRITE_TO, failure));
     CommandResult { id, result }
-}
-
-fn delivery_result(id: CommandId, delivery: &DeliveryReport, at: usize) -> CommandResult {
-    let first = match &delivery.outcome {
-        Ok(first) => *first,
-        Err(error) => return CommandResult::failed(id, error.to_failure()),
-    };
-    let (topic, Some(partition)) = (&delivery.topic, delivery.partition) else {
-        return CommandResult::done(id, "Sent.");
-    };
-    if first == Offset::NONE {
-        let sentence =
-            format!("Sent to {topic}-{partition}. With acks=0 there is no acknowledgement.");
-        return CommandResult::done(id, sentence);
-    }
-    let offset = first + i64::try_from(at).unwrap_or(0);
-    let done = CommandSuccess {
-        sentence: format!("Written to {topic}-{partition} at offset {offset}."),
-        produced: Some((topic.clone(), partition, offset)),
-        ..CommandSuccess::default()
-    };
-    CommandResult {
-        id,
-        result: Ok(done),
-    }
 }

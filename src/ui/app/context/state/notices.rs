@@ -48,6 +48,8 @@ pub struct NoticeQueue {
     /// The notice about taken ports was already shown.
     ports_notified: bool,
     queue_full: bool,
+    /// The newest outcome of the last snapshot.
+    last_outcome: Option<CommandId>,
 }
 
 /// Which outcomes of a command become a notice.
@@ -205,7 +207,11 @@ impl NoticeQueue {
 
     /// A window that was not drawn for a while may find only outcomes newer than one it awaits.
     fn check_missed_outcomes(&mut self, now: WallTime, snapshot: &ClusterSnapshot) {
-        if snapshot.outcomes.len() < OUTCOMES_KEPT {
+        // While the snapshots overlap, an old command without an outcome is still running.
+        let newest = snapshot.outcomes.last().map(|outcome| outcome.id);
+        let seen = std::mem::replace(&mut self.last_outcome, newest);
+        let overlaps = snapshot.outcomes.iter().any(|one| Some(one.id) == seen);
+        if overlaps || snapshot.outcomes.len() < OUTCOMES_KEPT {
             return;
         }
         let Some(oldest) = snapshot.outcomes.iter().map(|outcome| outcome.id).min() else {

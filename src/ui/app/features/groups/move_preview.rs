@@ -82,13 +82,11 @@ fn draw_record(ui: &mut Ui, view: &mut ViewContext<'_>, at: &RecordAddress) {
             return;
         }
 
-        for (name, bytes, length) in [
-            ("key", &record.key, record.key_len),
-            ("value", &record.value, record.value_len),
-        ] {
-            let text = bytes
-                .as_ref()
-                .map(|bytes| record_text::preview(bytes, length, MAX_PREVIEW_CHARS));
+        let (key, value) = (record.key.as_deref(), record.value.as_deref());
+        let key = key.map(|key| record_text::key_preview(key, record.key_len, MAX_PREVIEW_CHARS));
+        let value =
+            value.map(|value| record_text::preview(value, record.value_len, MAX_PREVIEW_CHARS));
+        for (name, text) in [("key", key), ("value", value)] {
             let line = format!("{name:5} {}", text.as_deref().unwrap_or("null"));
             widgets::elided_label(ui, &line, theme::mono_small(), colors.muted);
         }

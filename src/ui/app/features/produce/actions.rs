@@ -3,6 +3,7 @@
 use klar_model::{Command, EndTransaction, PathStep};
 use klar_query::json_format::range_of_path;
 
+use super::pending::cancel_commands;
 use super::state::{EditorRequest, ProducePanelState};
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
@@ -20,6 +21,17 @@ pub const ACTIONS: &[UiAction] = &[
     editor_action("Format the edited value", None, |view| {
         request(view, EditorRequest::Format);
     }),
+    UiAction {
+        name: "Cancel the records that wait to be sent",
+        group: "Clients",
+        shortcut: None,
+        is_enabled: |view| !cancel_commands(view).is_empty(),
+        run: |view| {
+            for command in cancel_commands(view) {
+                view.send(command);
+            }
+        },
+    },
     producer_action("Commit this producer's transaction", |view| {
         end_selected(view, EndTransaction::Commit);
     }),

@@ -1,7 +1,9 @@
 //! Parts of the produce form: its columns, the key, and the choice of how a text becomes bytes.
 
 use egui::{Event, RichText, TextEdit, Ui};
+use klar_model::key_text;
 use klar_query::format;
+use klar_query::record_fields::short_text;
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, space};
 
@@ -9,6 +11,8 @@ use super::form::{BytesField, FieldEncoding, HEX_CHARS_PER_BYTE, MAX_EDITABLE_BY
 
 /// The room beside the key for its size, or for what an empty key means.
 const KEY_NOTE_WIDTH: f32 = 104.0;
+
+const MAX_NOTE_CHARS: usize = 120;
 
 /// From this width on, the form has two columns.
 const TWO_COLUMNS_WIDTH: f32 = 520.0;
@@ -75,12 +79,27 @@ pub fn draw_key(ui: &mut Ui, field: &mut BytesField, takes_focus: bool) {
             draw_byte_count(ui, field)
         }
     });
+    draw_exact_text(ui, "The key", field);
     if field.text.len() >= limit {
         let most = format::bytes(MAX_EDITABLE_BYTES as u64);
         widgets::small(
             ui,
             &format!("You can type up to {most} here. Paste a longer key in one piece."),
         );
+    }
+}
+
+/// Spells out a text with characters that its field does not show, such as a space at its end.
+pub fn draw_exact_text(ui: &mut Ui, name: &str, field: &BytesField) {
+    let Some(text) = field.template_text().filter(|text| !text.is_empty()) else {
+        return;
+    };
+
+    let exact = key_text(text, false);
+    if exact != text {
+        let note = format!("{name} is the text {}", short_text(&exact, MAX_NOTE_CHARS));
+        let note = RichText::new(note).font(theme::mono_small());
+        ui.add(egui::Label::new(note.color(ColorTheme::of(ui).warning)).wrap());
     }
 }
 

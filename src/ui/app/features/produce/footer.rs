@@ -8,12 +8,13 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme};
 
 use super::form::{FieldEncoding, ProduceForm, ProduceMode};
-use super::state::{EditStatus, EditorRequest, ProducePanelState};
+use super::pending::{self, PendingSend};
+use super::state::{EditorRequest, ProducePanelState};
 use super::value_check::describe_error;
 use super::{open_transaction, schema_fields};
 use crate::context::ViewContext;
 use crate::context::record_copy::RecordCopy;
-use crate::context::sent_command::SentCommand;
+use crate::context::repeated_writes::unfinished_twin;
 use crate::context::shortcut::SEND_KEYS;
 use crate::context::state::{NavigationTarget, SelectedItem};
 
@@ -28,7 +29,12 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut ProducePanelSta
     if !panel.form.edits_copy() && !is_cramped {
         draw_running_producers(ui, view);
     }
+    pending::draw(ui, view, panel);
     draw_last_result(ui, view);
+    if panel.may_be_written && view.state.produce_sent.is_none() {
+        let text = "This edit was sent before, and may have been written.";
+        widgets::colored_paragraph(ui, text, ColorTheme::of(ui).warning);
+    }
     draw_buttons(ui, view, panel);
 }
 
@@ -58,6 +64,10 @@ fn blocker(view: &ViewContext<'_>, panel: &ProducePanelState) -> Option<String> 
         .or_else(|| schema_fields::check(view, form).err())
         .or_else(|| panel.editor.verdict.as_ref()?.refusal.clone())
         .or_else(|| syntax_warning(panel).filter(|_| needs_json))
+        .or_else(|| {
+            let start = (form.mode == ProduceMode::AtRate).then(|| form.command());
+            unfinished_twin(view.snapshot, &start?.ok()?).map(str::to_owned)
+        })
 }
 
 fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut ProducePanelState) {
@@ -67,6 +77,7 @@ fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut ProducePane
         ui.add(Label::new(RichText::new(one_line(problem)).color(color)).wrap());
     }
 
+    let can_send = blocker.is_none() && !panel.is_sending();
     let form = &mut panel.form;
     if form.value.encoding != FieldEncoding::Null {
         ui.horizontal(|ui| panel.editor.draw_summary(ui, form));
@@ -82,7 +93,7 @@ fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut ProducePane
     }
 
     ui.horizontal_wrapped(|ui| {
-        let send = widgets::primary_name_button_if(ui, blocker.is_none(), &send_label(form));
+        let send = widgets::primary_name_button_if(ui, can_send, &send_label(form));
         if send
             .on_hover_text(SEND_KEYS.label(ui.ctx().os().is_mac()))
             .clicked()
@@ -119,15 +130,12 @@ pub fn run_request(view: &mut ViewContext<'_>, panel: &mut ProducePanelState) {
                 .notices
                 .show_failure(view.wall, &Failure::new("Not saved", why, "")),
         },
+        EditorRequest::Send if panel.is_sending() => {}
         EditorRequest::Send
             if blocker(view, panel).is_none()
                 && let Ok(command) = encoded_command(view, &panel.form) =>
         {
-            panel.form.sent_count += u64::from(panel.form.mode == ProduceMode::Once);
-            if panel.status == EditStatus::Unsent {
-                panel.status = EditStatus::Sending;
-            }
-            send(view, command);
+            send(view, panel, command);
         }
         EditorRequest::Send => panel.editor.text_view.reveal_error(),
     }
@@ -194,11 +202,20 @@ fn expand_placeholders(
         .collect()
 }
 
-fn send(view: &mut ViewContext<'_>, command: Command) {
-    view.state.produce_sent = view.send_quietly(command).map(SentCommand::new);
-    if view.state.produce_sent.is_none() && !view.is_awaiting_confirmation() {
-        view.notices.notify_queue_full();
-    }
+fn send(view: &mut ViewContext<'_>, panel: &mut ProducePanelState, command: Command) {
+    let sent = PendingSend::send(view, panel.pending.len(), &panel.form.topic, command);
+    view.state.produce_sent = sent.as_ref().map(|send| send.sent.clone());
+    let Some(mut send) = sent else {
+        return;
+    };
+
+    panel.form.sent_count += u64::from(panel.form.mode == ProduceMode::Once);
+    panel.may_be_written = false;
+    (send.form, send.is_edit) = (
+        Some(panel.form.clone()),
+        std::mem::take(&mut panel.is_edited),
+    );
+    panel.pending.push(send);
 }
 
 /// Shows the result of the last send from this panel, with a link to the record.
@@ -207,9 +224,7 @@ fn draw_last_result(ui: &mut Ui, view: &mut ViewContext<'_>) {
         return;
     };
     match sent.result {
-        None => {
-            widgets::muted(ui, "Sending…");
-        }
+        None => {}
         Some(Ok(done)) => {
             widgets::paragraph(ui, &result_text(view, &done));
             if let Some((topic, partition, offset)) = done.produced

@@ -10,6 +10,7 @@ use klar_model::{
 };
 use klar_query::time::parse_time;
 use klar_query::typed_number::parse_within;
+use serde::{Deserialize, Serialize};
 
 use super::resend::{OriginalRecord, has_placeholders};
 use super::transaction_form::TransactionsForm;
@@ -29,7 +30,8 @@ pub const MAX_HEADER_ROWS: usize = 64;
 pub const HEX_CHARS_PER_BYTE: usize = 3;
 
 /// How a field's text becomes bytes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum FieldEncoding {
     #[default]
     Text,
@@ -40,7 +42,8 @@ pub enum FieldEncoding {
 }
 
 /// A key, or a part of a header, as typed.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct BytesField {
     pub text: String,
     pub encoding: FieldEncoding,
@@ -51,14 +54,15 @@ pub struct BytesField {
 }
 
 /// A header as typed.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct HeaderInput {
     pub key: BytesField,
     pub value: BytesField,
 }
 
 /// One record, or a stream of them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum ProduceMode {
     #[default]
     Once,

@@ -2,6 +2,7 @@
 
 pub mod actions;
 mod destination;
+pub mod edit_file;
 mod editor;
 mod field;
 mod footer;
@@ -10,6 +11,7 @@ pub mod inspector;
 pub mod key_page;
 mod open_transaction;
 pub mod panel;
+pub mod pending;
 mod resend;
 mod schema_fields;
 pub mod state;

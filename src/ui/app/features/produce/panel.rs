@@ -13,7 +13,7 @@ use super::editor::MIN_TEXT_HEIGHT;
 use super::form::{
     BytesField, FieldEncoding, HeaderInput, MAX_HEADER_ROWS, ProduceForm, ProduceMode,
 };
-use super::state::{EditStatus, MAX_UNSENT_EDITS, ProducePanelState};
+use super::state::{MAX_UNSENT_EDITS, ProducePanelState};
 use super::templates::{PLACEHOLDERS, TEMPLATES};
 use super::{destination, field, footer, schema_fields, transaction_fields};
 use crate::components::forms::compression::COMPRESSIONS;
@@ -43,7 +43,6 @@ fn is_expanded(state: &UiState, panel: &ProducePanelState) -> bool {
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     // The state is taken out while it is drawn, so that the rest of the context can still be borrowed.
     let mut panel = std::mem::take(view.state.features.get_mut::<ProducePanelState>());
-    panel.observe(view.state.produce_sent.as_ref());
     let reveals_destination = draw_title(ui, view, &mut panel);
     if reveals_destination {
         widgets::set_fold_open(ui.ctx(), HEADERS_FOLD, true);
@@ -79,7 +78,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     if *form != before {
         if (&form.key, &form.value, &form.headers) != (&before.key, &before.value, &before.headers)
         {
-            panel.status = EditStatus::Unsent;
+            panel.is_edited = true;
         }
         // Neither the last result nor a request that waits for the check applies to the changed form.
         view.state.produce_sent.take_if(|sent| !sent.is_pending());
@@ -126,8 +125,12 @@ fn draw_unsent_edit(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut Produce
     let Some(newest) = panel.unsent_edits.last() else {
         return;
     };
-    let topic = one_line(&newest.topic);
+    let topic = one_line(&newest.form.topic);
     let text = match panel.unsent_edits.len() {
+        1 if newest.may_be_written => format!("An edit for {topic} may have been written."),
+        _ if panel.unsent_edits.iter().any(|edit| edit.may_be_written) => {
+            format!("Several edits were not acknowledged, the last for {topic}.")
+        }
         1 => format!("An edit for {topic} was not sent."),
         MAX_UNSENT_EDITS => {
             format!("{MAX_UNSENT_EDITS} edits were not sent. One more replaces the oldest.")
@@ -138,11 +141,10 @@ fn draw_unsent_edit(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut Produce
     ui.horizontal_wrapped(|ui| {
         widgets::colored_paragraph(ui, &text, ColorTheme::of(ui).warning);
         if widgets::link(ui, "Restore").clicked()
-            && let Some(form) = panel.unsent_edits.pop()
+            && let Some(edit) = panel.unsent_edits.pop()
         {
-            panel.set_aside(None);
+            panel.restore(edit);
             view.state.produce_sent.take_if(|sent| !sent.is_pending());
-            (panel.form, panel.status) = (form, EditStatus::Unsent);
             (panel.wants_focus, panel.request) = (true, None);
         }
         if widgets::link(ui, "Discard").clicked() {
@@ -333,6 +335,11 @@ fn header_fields(ui: &mut Ui, form: &mut ProduceForm) {
                 removed = Some(index);
             }
         });
+        field::draw_exact_text(ui, "The name", &row.key);
+        // A copied stack trace is no slip.
+        if !row.value.text.contains('\n') {
+            field::draw_exact_text(ui, "The value", &row.value);
+        }
     }
     if let Some(index) = removed {
         form.headers.remove(index);

@@ -2,8 +2,8 @@
 
 use super::editor::ValueEditor;
 use super::form::{ProduceForm, ProduceMode};
+use super::pending::PendingSend;
 use crate::context::record_copy::RecordCopy;
-use crate::context::sent_command::SentCommand;
 use crate::context::state::{FormPanel, UiState};
 
 /// The most unsent edits that are kept after other records have replaced them in the panel.
@@ -17,13 +17,12 @@ pub(super) enum EditorRequest {
     Format,
 }
 
-/// Whether the cluster has what the user typed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) enum EditStatus {
-    #[default]
-    Clean,
-    Unsent,
-    Sending,
+/// An edit that the cluster has not acknowledged.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct UnsentEdit {
+    pub form: ProduceForm,
+    /// It was sent, and the outcome is unknown.
+    pub may_be_written: bool,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -36,9 +35,14 @@ pub struct ProducePanelState {
     pub(super) request: Option<EditorRequest>,
     /// Whether the request is from an earlier frame, and waits for the check of a large value.
     pub(super) is_request_waiting: bool,
-    pub(super) status: EditStatus,
+    /// Whether the form has an edit that is neither written nor on its way.
+    pub(super) is_edited: bool,
+    /// Whether an attempt to send that edit had an unknown outcome.
+    pub(super) may_be_written: bool,
     /// Oldest first.
-    pub(super) unsent_edits: Vec<ProduceForm>,
+    pub(super) pending: Vec<PendingSend>,
+    /// Oldest first.
+    pub(super) unsent_edits: Vec<UnsentEdit>,
     /// Whether the user has expanded or shrunk the panel since it was opened.
     pub(super) is_expanded: Option<bool>,
     /// The height of the form without the value's text, when it was last drawn.
@@ -46,37 +50,74 @@ pub struct ProducePanelState {
 }
 
 impl ProducePanelState {
-    pub(super) fn observe(&mut self, sent: Option<&SentCommand>) {
-        if self.is_written(sent) {
-            self.status = EditStatus::Clean;
-        }
-    }
+    /// Every edit that would be lost with the window, oldest first. The form's own is the last.
+    pub(super) fn all_edits(&self) -> Vec<UnsentEdit> {
+        let edit = |form: &ProduceForm, may_be_written| UnsentEdit {
+            // The clock is no part of an edit.
+            form: ProduceForm {
+                now_ms: 0,
+                ..form.clone()
+            },
+            may_be_written,
+        };
 
-    fn is_written(&self, sent: Option<&SentCommand>) -> bool {
-        self.status == EditStatus::Sending
-            && sent.is_some_and(|sent| matches!(sent.result, Some(Ok(_))))
+        let sent = self.pending.iter().filter(|send| send.is_edit);
+        let sent = sent.filter_map(|send| Some(edit(send.form.as_ref()?, true)));
+        let own = self
+            .is_edited
+            .then(|| edit(&self.form, self.may_be_written));
+        self.unsent_edits
+            .iter()
+            .cloned()
+            .chain(sent)
+            .chain(own)
+            .collect()
     }
 
     /// The topic of the newest edit that the cluster does not have.
-    pub(crate) fn unsent_topic(&self, sent: Option<&SentCommand>) -> Option<&str> {
-        let is_unsent = self.status != EditStatus::Clean && !self.is_written(sent);
-        let form = is_unsent
-            .then_some(&self.form)
-            .or(self.unsent_edits.last())?;
+    pub(crate) fn unsent_topic(&self) -> Option<&str> {
+        let own = self.is_edited.then_some(&self.form);
+        let form = own.or(self.unsent_edits.last().map(|edit| &edit.form))?;
         Some(&form.topic)
     }
 
+    /// The topic of the newest send that has no result yet.
+    pub(crate) fn pending_topic(&self) -> Option<&str> {
+        Some(&self.pending.last()?.topic)
+    }
+
+    /// Whether the form's record has been sent and has no result yet.
+    pub(super) fn is_sending(&self) -> bool {
+        self.pending
+            .iter()
+            .any(|send| send.has_record_of(&self.form))
+    }
+
+    pub(super) fn keep(&mut self, edit: UnsentEdit) {
+        if self.unsent_edits.len() == MAX_UNSENT_EDITS {
+            self.unsent_edits.remove(0);
+        }
+        self.unsent_edits.push(edit);
+    }
+
     /// Prepares for another record in the form, and keeps the present one if it has an unsent edit.
-    pub(super) fn set_aside(&mut self, sent: Option<&SentCommand>) {
-        self.observe(sent);
+    fn set_aside(&mut self) {
         self.editor = ValueEditor::default();
 
-        if std::mem::take(&mut self.status) != EditStatus::Clean {
-            if self.unsent_edits.len() == MAX_UNSENT_EDITS {
-                self.unsent_edits.remove(0);
-            }
-            self.unsent_edits.push(self.form.clone());
+        let may_be_written = std::mem::take(&mut self.may_be_written);
+        if std::mem::take(&mut self.is_edited) {
+            let form = self.form.clone();
+            self.keep(UnsentEdit {
+                form,
+                may_be_written,
+            });
         }
+    }
+
+    /// Puts an edit back into the form.
+    pub(super) fn restore(&mut self, edit: UnsentEdit) {
+        self.set_aside();
+        (self.form, self.is_edited, self.may_be_written) = (edit.form, true, edit.may_be_written);
     }
 }
 
@@ -97,10 +138,7 @@ impl UiState {
     /// Opens the produce panel on this topic, with what is typed in it.
     pub fn produce_into(&mut self, topic: &str) {
         if self.produce_form().topic != topic {
-            self.features
-                .get_mut::<ProducePanelState>()
-                .set_aside(self.produce_sent.as_ref());
-            // The outcome is that of another topic. One that is still awaited may be a failure.
+            self.features.get_mut::<ProducePanelState>().set_aside();
             self.produce_sent.take_if(|sent| !sent.is_pending());
         }
 
@@ -131,7 +169,8 @@ impl UiState {
     /// Opens the produce panel on a copy of a record, or on a saved one.
     pub fn open_produce_copy(&mut self, copy: RecordCopy) {
         let panel = self.features.get_mut::<ProducePanelState>();
-        panel.set_aside(self.produce_sent.take().as_ref());
+        self.produce_sent.take_if(|sent| !sent.is_pending());
+        panel.set_aside();
         panel.form.load_record(copy);
         self.show_produce_panel();
     }

@@ -2,6 +2,7 @@
 
 use klar_model::{ProducerPlan, TransactionalPlan};
 use klar_query::typed_number::parse_number;
+use serde::{Deserialize, Serialize};
 
 /// The longest configurable transaction duration: one day.
 const MAX_DURATION_MS: u64 = 86_400_000;
@@ -16,7 +17,8 @@ pub const ABORT_RATIOS: [(u32, &str); 5] = [
 ];
 
 /// How a transaction ends.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum TransactionEndMode {
     /// The producer commits or aborts it after some time.
     #[default]
@@ -25,7 +27,8 @@ pub enum TransactionEndMode {
     Manual,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct TransactionsForm {
     pub enabled: bool,
     /// `transactional.id`; empty uses the producer's name.

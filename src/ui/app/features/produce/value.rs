@@ -85,6 +85,11 @@ impl ValueField {
         is_same.then_some(&loaded.bytes)
     }
 
+    /// The bytes that the value was loaded from, whether or not it has been edited.
+    pub fn loaded_bytes(&self) -> Option<&[u8]> {
+        Some(&self.loaded.as_ref()?.bytes)
+    }
+
     pub fn was_json(&self) -> bool {
         self.loaded.as_ref().is_some_and(|loaded| loaded.is_json)
     }

@@ -7,7 +7,10 @@ use klar_query::format::{self, TimestampMs};
 use klar_query::key_colours::{KeyPalette, KeyShade, TopicColouring, value_shade};
 use klar_query::record_columns::{PlacedColumn, RecordColumn};
 use klar_query::record_envelope::{deleted_field, event_header, inside, shown_field};
-use klar_query::record_fields::{cell_text, is_container, offset_text, schema_text, short_text};
+use klar_query::record_fields::{
+    cell_text, is_container, key_encoding, key_field_text, offset_text, schema_text, short_text,
+    whole_key_text,
+};
 use klar_query::record_text::preview;
 use klar_query::value_colours::label_of_row;
 use klar_widgets::TableCell;
@@ -42,6 +45,8 @@ pub struct RowFormatter<'a> {
     pub filter: Option<&'a RecordFilter>,
     pub searches_keys: bool,
     pub searches_values: bool,
+    /// Whether the keys have several encodings, which the cells then name.
+    pub has_mixed_keys: bool,
     pub keys: &'a KeyPalette,
     pub theme: &'static ColorTheme,
     pub format_time: fn(TimestampMs) -> String,
@@ -120,13 +125,22 @@ impl RowFormatter<'_> {
             RecordPart::Value => (&row.value, row.value_len, self.searches_values),
         };
         let found = row.decoded.as_ref().and_then(|record| record.find(path));
+        let is_key = path.part == RecordPart::Key && path.steps.is_empty();
         let cell = match (found.or_else(|| deleted_field(row, path)), bytes) {
+            (_, Some(key)) if is_key => {
+                let text = self.key_text(row, key);
+                self.highlighted(text, path, is_searched, width_chars)
+                    .color(ink)
+            }
             (Some((tree, index)), _) => {
                 let value = &tree.nodes[index].value;
                 let is_quiet = found.is_none()
                     || *value == FieldValue::Null
                     || index > 0 && is_container(value);
-                let mut text = cell_text(tree, index, MAX_SEARCHED_CHARS);
+                let mut text = match path.part {
+                    RecordPart::Key => key_field_text(tree, index, MAX_SEARCHED_CHARS),
+                    RecordPart::Value => cell_text(tree, index, MAX_SEARCHED_CHARS),
+                };
                 if inside(&path.steps, "type").is_some() {
                     text = end_of_dotted_name(text, width_chars);
                 }
@@ -137,7 +151,6 @@ impl RowFormatter<'_> {
             (None, Some(bytes)) => TableCell::mono(preview(bytes, len, MAX_CELL_CHARS)).color(ink),
             (None, None) => TableCell::mono("null").color(self.theme.muted),
         };
-        let is_key = path.part == RecordPart::Key && path.steps.is_empty();
         let swatch = match self.keys.colouring(self.topic) {
             _ if self.keys.followed().is_some() => is_key.then_some(shade),
             TopicColouring::Keys | TopicColouring::NoKeys => is_key.then_some(shade),
@@ -150,6 +163,15 @@ impl RowFormatter<'_> {
             }
         };
         cell.text_with_swatch(swatch.map(|shade| paint::key_color(shade, self.theme)))
+    }
+
+    fn key_text(&self, row: &BrowseRow, key: &[u8]) -> String {
+        let decoded = row.decoded.as_ref().and_then(|record| record.key.as_ref());
+        let text = whole_key_text((key, row.key_len), decoded, MAX_SEARCHED_CHARS);
+        match key_encoding(row).filter(|own| self.has_mixed_keys && own != "text") {
+            Some(encoding) => format!("{text} ({encoding})"),
+            None => text,
+        }
     }
 
     /// Highlights a field that an expression reads, or what a text or regex matches in it.

@@ -8,14 +8,14 @@ use egui::{Context, CornerRadius, Frame, Id, Key, Label, Margin, Modifiers, Rich
 use klar_decode::{HeaderValue, RecordDecoder, RecordInput, SchemaNeeded};
 use klar_model::{
     DETAIL_BYTES, DecodedPart, FieldTree, FieldTreeLimit, FieldValue, FocusedRecordFields,
-    RecordDetail, RecordFormat, RecordPart,
+    RecordDetail, RecordFormat, RecordPart, VISIBLE_SPACE,
 };
 use klar_query::format;
 use klar_query::record_fields::{
     is_stored_as_text, short_text, style_of, subject_text, tree_rows, value_text,
 };
 use klar_query::record_text::{
-    SyntaxStyle, hex_bytes_per_row, hex_preview, hex_row, hex_row_count, preview,
+    SyntaxStyle, hex_bytes_per_row, hex_preview, hex_row, hex_row_count, key_preview, preview,
 };
 use klar_widgets::field_row::{FieldRow, field_row};
 use klar_widgets::theme::records::{TEXT_LINE, TREE_ROW};
@@ -189,9 +189,16 @@ pub fn draw_key(ui: &mut Ui, view: &mut ViewContext<'_>, record: InspectedRecord
     if decoded.schema_id.is_some() || tree.is_none_or(|tree| tree.nodes.len() > 1) {
         draw_format_line(ui, view, decoded, record.detail.key_len);
     }
-    match tree {
-        Some(tree) => draw_tree(ui, view, record, RecordPart::Key, tree),
-        None => _ = widgets::mono(ui, &preview(bytes, record.detail.key_len, MAX_ROW_CHARS)),
+
+    // A tree shows neither the spelling of JSON nor the kind of a space, and both are part of the key.
+    let stored = key_preview(bytes, record.detail.key_len, MAX_ROW_CHARS);
+    let is_text_with_escapes =
+        decoded.format == RecordFormat::Text && stored.contains(['\\', VISIBLE_SPACE]);
+    if tree.is_none() || decoded.format == RecordFormat::Json || is_text_with_escapes {
+        widgets::elided_label(ui, &stored, theme::mono(), ColorTheme::of(ui).text);
+    }
+    if let Some(tree) = tree {
+        draw_tree(ui, view, record, RecordPart::Key, tree);
     }
 }
 

@@ -283,6 +283,7 @@ impl RecordTable {
             filter: self.filter.as_ref(),
             searches_keys: results.query.in_key,
             searches_values: results.query.in_value,
+            has_mixed_keys: self.fields.has_mixed_keys(),
             keys: &view.state.key_palette,
             theme: ColorTheme::of(ui),
             format_time,

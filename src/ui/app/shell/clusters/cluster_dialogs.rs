@@ -3,7 +3,7 @@
 
 use egui::{Context, Ui, ViewportCommand};
 use klar_connection::ClusterAccess;
-use klar_model::{Failure, one_line};
+use klar_model::Failure;
 use klar_widgets::input::file_drop;
 use klar_widgets::theme::size;
 
@@ -23,7 +23,7 @@ pub enum ClusterDialog {
     Form(Box<ConnectionForm>),
     Forget(String),
     Close(String),
-    /// Closing the window would lose an edit for this topic.
+    /// Closing the window would lose what this text names.
     Quit(String),
 }
 
@@ -130,12 +130,8 @@ impl MainWindow {
                     return Some(ClusterDialog::List);
                 }
             }
-            ClusterDialog::Quit(topic) => {
-                let consequence = format!(
-                    "An edit for {} was not sent. Closing discards all edits that are neither sent nor saved.",
-                    one_line(topic)
-                );
-                match list::confirm(ui, "Close", "window", "the window", &consequence) {
+            ClusterDialog::Quit(consequence) => {
+                match list::confirm(ui, "Close", "window", "the window", consequence) {
                     // The dialog stays open, so that `request_close` accepts this request.
                     Some(true) => ui.ctx().send_viewport_cmd(ViewportCommand::Close),
                     Some(false) => return None,

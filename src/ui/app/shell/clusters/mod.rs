@@ -68,22 +68,15 @@ impl ClusterTabState {
         (self.cluster.confirmed_registry.as_deref() == Some(url)).then_some(url)
     }
 
-    fn unsent_topic(&self) -> Option<&str> {
-        let state = &self.app.state;
-        state
-            .features
-            .get::<ProducePanelState>()
-            .unsent_topic(state.produce_sent.as_ref())
-    }
-
     fn is_busy(&self) -> bool {
         let snapshot = self.app.source.latest();
+        let panel = self.app.state.features.get::<ProducePanelState>();
         let mut transfers = snapshot.transfers.iter();
         transfers.any(|one| one.state == TransferState::Running)
             || !snapshot.producers.is_empty()
             || !snapshot.consumers.is_empty()
             || !snapshot.share_consumers.is_empty()
-            || self.unsent_topic().is_some()
+            || panel.unsent_topic().or(panel.pending_topic()).is_some()
     }
 }
 
@@ -192,16 +185,20 @@ impl MainWindow {
         }
     }
 
-    /// Returns whether the window may close. If that would lose an edit it asks, and accepts a second request meanwhile.
+    /// Returns whether the window may close. If that would lose an edit or a result it asks, and accepts a second request meanwhile.
     pub fn request_close(&mut self) -> bool {
         if matches!(self.dialog, Some(ClusterDialog::Quit(_))) || !self.tabs[OWN_TAB].app.is_live {
             return true;
         }
-        let Some(topic) = self.tabs.iter().find_map(ClusterTabState::unsent_topic) else {
+        let Some(warning) = self
+            .tabs
+            .iter_mut()
+            .find_map(|tab| tab.app.closing_warning())
+        else {
             return true;
         };
 
-        self.set_dialog(Some(ClusterDialog::Quit(topic.to_owned())));
+        self.set_dialog(Some(ClusterDialog::Quit(warning)));
         false
     }
 

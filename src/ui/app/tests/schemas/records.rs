@@ -40,6 +40,7 @@ fn the_topics_subject_is_preselected_and_a_mismatch_is_named() {
     let (subjects, records) = last_encoded(&fixture);
     assert_eq!(subjects, value_subject(latest_of("orders-value".into())));
     assert!(matches!(records, Command::Produce(one) if one.key.is_none()));
+    crate::sending::acknowledge(&mut window, &fixture);
     click(&mut window, "Send to orders");
     assert_eq!(fixture.commands()[0], fixture.commands()[1]);
 
@@ -83,6 +84,7 @@ fn a_protobuf_message_or_no_schema_can_be_chosen() {
     click(&mut window, "Send to payments");
     let message = last_encoded(&fixture).0.value.unwrap().message;
     assert_eq!(message.as_deref(), Some("Refund"));
+    crate::sending::acknowledge(&mut window, &fixture);
     choose(&mut window, "Value subject", "No schema");
     click(&mut window, "Send to payments");
     assert!(matches!(
@@ -103,6 +105,7 @@ fn a_loaded_record_is_encoded_only_if_it_is_json_for_a_subject() {
         open_produce(state, record.clone())
     });
     click(&mut window, "Send to orders");
+    crate::sending::acknowledge(&mut window, &fixture);
     let subjects = value_subject(SubjectChoice {
         version: Some(1),
         ..latest_of("orders-value".into())

@@ -14,6 +14,8 @@ use klar_widgets::input::type_ahead;
 use klar_widgets::theme::{self, ColorTheme, presenter as measure, space};
 
 use self::state::{KeyPageState, TypedRecord};
+use super::pending::{self, PendingSend};
+use super::state::ProducePanelState;
 use crate::components::topic_drop_down::topic_entries;
 use crate::context::ViewContext;
 use crate::context::shortcut_scope::ShortcutScope;
@@ -80,7 +82,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         let outbox = draw_form(ui, view, &mut page, &topic);
         let arrival = page.note_arrivals(topic.id, ui.input(|input| input.time));
         let records = page.records_of(topic.id);
-        draw_outcome(ui, &topic.name, records.last().copied());
+        draw_outcome(ui, view, &topic.name, &records);
         rows::draw(ui, view, &topic, &records, outbox, arrival);
     } else if widgets::placeholder(
         ui,
@@ -135,6 +137,11 @@ fn draw_form(
     }
     let is_entered = !is_covered && ui.memory(|memory| memory.has_focus(id)) && take_enter(ui);
 
+    let repeat = page.pending_repeat(topic.id);
+    let can_send = repeat
+        .and_then(|id| pending::find(view.state, id))
+        .is_none();
+
     let font = FontId::new(measure::KEY_FONT, theme::semibold_family());
     let hint = RichText::new("Type a key")
         .font(font.clone())
@@ -152,15 +159,14 @@ fn draw_form(
             .align(Align2::LEFT_CENTER);
         ui.add_sized(measure::KEY_FIELD, field)
             .accessible_name("Key to send");
-        widgets::primary_button(ui, "Send")
+        widgets::primary_button_if(ui, can_send, "Send")
             .on_hover_text("Enter")
             .clicked()
     });
 
     if is_entered || row.inner {
-        match view.send_quietly(Command::Produce(page.next_record())) {
-            Some(command) => page.remember(topic, command),
-            None => view.notices.notify_queue_full(),
+        if can_send {
+            send(view, page, topic);
         }
         focus_and_select(ui, id, &page.key);
     }
@@ -170,6 +176,16 @@ fn draw_form(
         row.right() + space::L..=ui.max_rect().right(),
         row.y_range(),
     )
+}
+
+fn send(view: &mut ViewContext<'_>, page: &mut KeyPageState, topic: &TopicSnapshot) {
+    let pending_count = view.state.features.get::<ProducePanelState>().pending.len();
+    let command = Command::Produce(page.next_record());
+    if let Some(send) = PendingSend::send(view, pending_count, &topic.name, command) {
+        page.remember(topic, send.sent.id);
+        let panel = view.state.features.get_mut::<ProducePanelState>();
+        panel.pending.push(send);
+    }
 }
 
 /// Selects the key, so that `Enter` sends it again and typing replaces it.
@@ -202,24 +218,34 @@ fn take_enter(ui: &Ui) -> bool {
     position.is_some()
 }
 
-fn draw_outcome(ui: &mut Ui, topic: &str, newest: Option<&TypedRecord>) {
+/// Describes the newest record. While it waits, this also says why, and offers to cancel it.
+fn draw_outcome(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str, records: &[&TypedRecord]) {
     let theme = ColorTheme::of(ui);
-    let (text, color) = match newest {
-        Some(record) if record.sent.failure().is_some() => (record.outcome(topic), theme.bad),
-        Some(record) => (record.outcome(topic), theme.text),
-        None => (
+    let newest = records.last();
+    let send = newest.and_then(|record| pending::find(view.state, record.sent.id));
+    let reason = send.as_ref().and_then(|send| send.reason(view));
+    let (text, color) = match (newest, reason) {
+        (Some(record), Some(reason)) => (format!("{}: {reason}", record.label()), theme.text),
+        (Some(record), _) if record.sent.failure().is_some() => (record.outcome(topic), theme.bad),
+        (Some(record), _) => (record.outcome(topic), theme.text),
+        (None, _) => (
             r#"The value is a counter, such as {"audience":1}. Only records sent from here are drawn."#.to_owned(),
             theme.muted,
         ),
     };
 
     let room = vec2(ui.available_width(), measure::OUTCOME);
-    let mut galley = widgets::elided(ui, &text, theme::title(), color, room.x);
-    if galley.elided {
-        galley = widgets::elided_to_two_lines(ui, &text, theme::heading(), color, room.x);
-    }
     ui.allocate_ui_with_layout(room, Layout::left_to_right(Align::Center), |ui| {
         ui.set_min_size(room);
+        if let Some(send) = send {
+            send.draw_cancel(ui, view);
+        }
+
+        let width = ui.available_width();
+        let mut galley = widgets::elided(ui, &text, theme::title(), color, width);
+        if galley.elided {
+            galley = widgets::elided_to_two_lines(ui, &text, theme::heading(), color, width);
+        }
         ui.label(galley);
     });
 }

@@ -38,7 +38,6 @@ impl TypedRecord {
     pub fn label(&self) -> String {
         match self.key.as_str() {
             "" => "no key".to_owned(),
-            key if key.trim() != key => RecordKey::from_bytes(format!("\"{key}\"").as_bytes()).name,
             key => RecordKey::from_bytes(key.as_bytes()).name,
         }
     }
@@ -46,8 +45,7 @@ impl TypedRecord {
     pub fn outcome(&self, topic: &str) -> String {
         let subject = match self.key.as_str() {
             "" => "A record without a key".to_owned(),
-            // The label of a key with outer spaces has quotes already.
-            key if key.trim() != key => self.label(),
+            _ if self.label().starts_with('"') => self.label(),
             _ => format!("\"{}\"", self.label()),
         };
         if let Some(failure) = self.sent.failure() {
@@ -70,7 +68,7 @@ impl TypedRecord {
 
 #[derive(Debug, Clone, Default)]
 pub struct KeyPageState {
-    pub(super) topic: String,
+    pub(crate) topic: String,
     pub(super) key: String,
     /// The view and the open topic that the page covers. Going elsewhere closes it.
     pub(super) covered: (ViewKey, Option<String>),
@@ -96,7 +94,14 @@ impl KeyPageState {
         self.records.extend(completed);
     }
 
-    /// The record for what is typed. Its value is numbered, so that a repeated key is not taken for a double click.
+    /// The record with the typed key that has no result yet.
+    pub(super) fn pending_repeat(&self, topic: TopicId) -> Option<CommandId> {
+        let mut same = self.records.iter().filter(|record| record.key == self.key);
+        let pending = same.find(|record| record.topic == topic && record.sent.is_pending());
+        Some(pending?.sent.id)
+    }
+
+    /// The record for what is typed, with a numbered value.
     pub(super) fn next_record(&self) -> ProduceOne {
         let mut record = ProduceOne {
             topic: self.topic.clone(),

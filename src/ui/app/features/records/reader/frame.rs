@@ -1,10 +1,9 @@
 //! The lines above and below the reader's text: what the record is, the path at the caret, and the buttons.
 
 use egui::{Button, Frame, Label, Panel, RichText, Role, Sides, Ui, WidgetInfo};
-use klar_model::{FieldPath, RecordAddress, RecordPart};
+use klar_model::{DecodedPart, FieldPath, RecordAddress, RecordPart};
 use klar_query::format::{self, TimestampMs};
-use klar_query::record_fields::{cell_text, short_text, subject_text};
-use klar_query::record_text::preview;
+use klar_query::record_fields::{short_text, subject_text, whole_key_text};
 use klar_widgets as widgets;
 use klar_widgets::text_view::TextView;
 use klar_widgets::theme::records::READER_WITH_HINT;
@@ -33,19 +32,16 @@ pub fn position_text(address: &RecordAddress) -> String {
 }
 
 fn key_text(record: &LoadedRecord<'_>) -> String {
-    let tree = record
-        .fields
-        .record
-        .key
-        .as_ref()
-        .and_then(|key| key.fields.as_ref().ok());
-    match (tree, &record.detail.key) {
-        (_, None) => "no key".to_owned(),
-        (Some(tree), _) if (1..=MAX_TITLE_NODES).contains(&tree.nodes.len()) => {
-            cell_text(tree, 0, MAX_ROW_CHARS)
-        }
-        (_, Some(bytes)) => preview(bytes, record.detail.key_len, MAX_ROW_CHARS),
-    }
+    let Some(bytes) = &record.detail.key else {
+        return "no key".to_owned();
+    };
+
+    let is_short = |key: &&DecodedPart| {
+        let tree = key.fields.as_ref();
+        tree.is_ok_and(|tree| tree.nodes.len() <= MAX_TITLE_NODES)
+    };
+    let decoded = record.fields.record.key.as_ref().filter(is_short);
+    whole_key_text((bytes, record.detail.key_len), decoded, MAX_ROW_CHARS)
 }
 
 pub fn draw_header(

@@ -133,6 +133,7 @@ impl SchemaEditor {
 
     fn draw_text(&mut self, ui: &mut Ui, text: &mut String) {
         let id = Id::unique("schema text");
+        widgets::input::line_paste::keep_line_ends(ui.ctx(), id);
         let is_long = text.len() > MAX_TYPED_SCHEMA_BYTES;
         take_long_paste(ui, id, text, is_long);
         if text.len() <= MAX_TYPED_SCHEMA_BYTES {

@@ -5,7 +5,7 @@ use klar_base::ids::partition_for_key;
 use klar_decode::HeaderValue;
 use klar_files::{FileRecord, FormatSample};
 use klar_query::format::{self, TimestampMs};
-use klar_query::record_text::preview;
+use klar_query::record_text::{key_preview, preview};
 use klar_widgets::theme::ColorTheme;
 use klar_widgets::{DataTable, TableCell, TableColumn};
 
@@ -70,7 +70,10 @@ fn draw_row(ui: &mut Ui, columns: &[TableColumn], record: &FileRecord, partition
     let cells = [
         partition,
         time,
-        or_else(&record.key, "null"),
+        match &record.key {
+            Some(key) => TableCell::mono(key_preview(key, key.len() as u64, MAX_CELL_CHARS)),
+            None => TableCell::mono("null").color(muted),
+        },
         or_else(&record.value, "∅ tombstone"),
         TableCell::mono(headers),
     ];

@@ -1,0 +1,117 @@
+//! Why a record has not been delivered yet, and how to give it up.
+
+use klar_base::ids::{BrokerId, PartitionIndex, Time};
+
+use super::batch::ProducerBatch;
+use super::{Producer, ProducerIdState, SendId, record_bytes};
+
+/// What an undelivered record waits for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DeliveryObstacle {
+    /// The topic's partitions are not known.
+    Metadata,
+    NoLeader(PartitionIndex),
+    /// An attempt has failed with this error, and the producer tries again.
+    Retrying(PartitionIndex, String),
+    ProducerId,
+    /// The leader has not been reached, or earlier records go first.
+    Queued(PartitionIndex, BrokerId),
+    Acknowledgement(PartitionIndex, BrokerId),
+}
+
+/// Records that the producer has given up. They get no delivery report.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CancelledRecords {
+    pub records: Vec<SendId>,
+    /// Set if an attempt may have written them, or may still do so.
+    pub uncertain_partition: Option<PartitionIndex>,
+}
+
+impl Producer {
+    /// `None` once the record has a delivery report.
+    #[doc(hidden)]
+    pub fn obstacle(&self, id: SendId) -> Option<DeliveryObstacle> {
+        let has_record = |batch: &&ProducerBatch| batch.ids.contains(&id);
+        let in_flight = self.sent.values().find_map(|(broker, batches)| {
+            let sent = batches.iter().find(|sent| has_record(&&sent.batch))?;
+            Some((&sent.topic, sent.partition, &sent.batch, Some(*broker)))
+        });
+        let queued = || {
+            self.topics.iter().find_map(|(topic, queues)| {
+                queues.iter().find_map(|(partition, queue)| {
+                    let batch = queue.ready.iter().chain(&queue.open).find(has_record)?;
+                    Some((topic, *partition, batch, None))
+                })
+            })
+        };
+        let Some((topic, partition, batch, sent_to)) = in_flight.or_else(queued) else {
+            let is_waiting = self.unpartitioned.iter().any(|pending| pending.id == id);
+            return is_waiting.then_some(DeliveryObstacle::Metadata);
+        };
+
+        let lacks_id = matches!(
+            self.id_state,
+            ProducerIdState::Missing { .. } | ProducerIdState::Requested(_)
+        );
+        let leader = sent_to.or(self.links.cluster.leader(topic, partition));
+        Some(match leader {
+            None => DeliveryObstacle::NoLeader(partition),
+            Some(_) if !batch.last_error.is_empty() => {
+                DeliveryObstacle::Retrying(partition, batch.last_error.clone())
+            }
+            Some(leader) if sent_to.is_some() => {
+                DeliveryObstacle::Acknowledgement(partition, leader)
+            }
+            Some(_) if lacks_id => DeliveryObstacle::ProducerId,
+            Some(leader) => DeliveryObstacle::Queued(partition, leader),
+        })
+    }
+
+    /// Gives up a record together with the rest of its batch. It is not for transactional producers.
+    #[doc(hidden)]
+    pub fn cancel(&mut self, now: Time, id: SendId) -> Option<CancelledRecords> {
+        if let Some(index) = self.unpartitioned.iter().position(|one| one.id == id) {
+            self.buffered_bytes -= record_bytes(&self.unpartitioned.remove(index)?.record);
+            return Some(CancelledRecords {
+                records: vec![id],
+                uncertain_partition: None,
+            });
+        }
+
+        let (partition, batch) = self.take_in_flight(id).or_else(|| self.take_queued(id))?;
+        if batch.stamp.is_some() {
+            // The next sequence is unknown, so the producer id is of no more use.
+            self.id_state = self.id_state.invalidated(now);
+        }
+        self.buffered_bytes -= batch.buffered;
+        Some(CancelledRecords {
+            uncertain_partition: batch.maybe_stored.then_some(partition),
+            records: batch.ids,
+        })
+    }
+
+    /// The request cannot be called back. Its response is ignored.
+    fn take_in_flight(&mut self, id: SendId) -> Option<(PartitionIndex, ProducerBatch)> {
+        let mut sent = self.sent.values_mut().find_map(|(_, batches)| {
+            let index = batches.iter().position(|one| one.batch.ids.contains(&id))?;
+            Some(batches.remove(index))
+        })?;
+        self.sent.retain(|_, (_, batches)| !batches.is_empty());
+
+        let queues = self.topics.entry(sent.topic).or_default();
+        queues.entry(sent.partition).or_default().in_flight = false;
+        sent.batch.maybe_stored = true;
+        Some((sent.partition, sent.batch))
+    }
+
+    fn take_queued(&mut self, id: SendId) -> Option<(PartitionIndex, ProducerBatch)> {
+        let mut queues = self.topics.values_mut().flatten();
+        queues.find_map(|(partition, queue)| {
+            let batch = match queue.ready.iter().position(|one| one.ids.contains(&id)) {
+                Some(index) => queue.ready.remove(index),
+                None => queue.open.take_if(|open| open.ids.contains(&id)),
+            };
+            Some((*partition, batch?))
+        })
+    }
+}

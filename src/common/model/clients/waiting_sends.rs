@@ -1,0 +1,55 @@
+//! Single records that klar's own producer has not delivered yet.
+//!
+//! They are known by a fingerprint of their content, because an attached window numbers its commands itself.
+
+use klar_base::ids::murmur2;
+use serde::{Deserialize, Serialize};
+
+use crate::{Command, ProduceOne};
+
+/// The most records that a snapshot lists as waiting.
+pub const MAX_WAITING_SENDS: usize = 64;
+
+/// Every failure that leaves open whether its record is in the log contains these words.
+pub const MAY_HAVE_BEEN_WRITTEN: &str = "may have been written";
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct WaitingSend {
+    pub fingerprint: u32,
+    /// A sentence on what the record waits for.
+    pub reason: String,
+}
+
+impl WaitingSend {
+    pub fn new(fingerprint: u32, reason: String) -> WaitingSend {
+        WaitingSend {
+            fingerprint,
+            reason,
+        }
+    }
+
+    pub fn cancel_command(&self) -> Command {
+        Command::CancelSend(CancelSendRequest {
+            fingerprint: self.fingerprint,
+        })
+    }
+}
+
+/// Gives up the oldest waiting record with this fingerprint. That record's command reports whether it was written.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CancelSendRequest {
+    pub fingerprint: u32,
+}
+
+impl ProduceOne {
+    /// A hash of the topic, key and value, before a schema encodes them.
+    #[doc(hidden)]
+    pub fn fingerprint(&self) -> u32 {
+        let hash = |bytes: &Option<Vec<u8>>| bytes.as_deref().map_or(0, murmur2);
+        murmur2(self.topic.as_bytes())
+            ^ hash(&self.key).rotate_left(11)
+            ^ hash(&self.value).rotate_left(22)
+    }
+}

@@ -1,0 +1,78 @@
+//! A record that waits says why, and its command reports after a cancellation whether it may have been written.
+
+use klar_base::ids::PartitionIndex;
+use klar_cluster::Cluster;
+use klar_model::*;
+
+use crate::steady::steady_cluster;
+
+fn record(value: &str) -> Command {
+    let mut record = ProduceOne {
+        topic: "a".into(),
+        value: Some(value.into()),
+        ..ProduceOne::default()
+    };
+    record.settings.idempotence = true;
+    Command::Produce(record)
+}
+
+/// Sends a record, cancels it once it waits for this reason, and returns its failure.
+fn cancel_when(cluster: &Cluster, reason: &str) -> Failure {
+    std::thread::scope(|scope| {
+        let sending = scope.spawn(|| cluster.link.run(record("cancelled")));
+        let waits = |snapshot: &ClusterSnapshot| {
+            let mut waiting = snapshot.waiting_sends.iter();
+            waiting.any(|send| send.reason.contains(reason))
+        };
+        let snapshot = cluster.wait_until(reason, waits).unwrap();
+        cluster
+            .run(snapshot.waiting_sends[0].cancel_command())
+            .unwrap();
+        sending.join().unwrap().unwrap_err()
+    })
+}
+
+fn next_offset(cluster: &Cluster) -> i64 {
+    cluster.run(record("next")).unwrap().produced.unwrap().2.0
+}
+
+#[test]
+fn a_record_that_is_cancelled_before_it_leaves_is_never_written() {
+    let cluster = steady_cluster(3);
+    let create = Command::CreateTopic {
+        name: "a".into(),
+        partitions: 1,
+        replication_factor: 1,
+        configs: Vec::new(),
+    };
+    cluster.run(create).unwrap();
+    let leader = |snapshot: &ClusterSnapshot| snapshot.partition("a", PartitionIndex(0))?.leader;
+    let snapshot = cluster.wait_until("a has a leader", |snapshot| leader(snapshot).is_some());
+    let broker = leader(&snapshot.unwrap()).unwrap();
+    cluster.run(Command::StopBroker { broker }).unwrap();
+
+    let failure = cancel_when(&cluster, "Waiting for a-0 to get a leader.");
+    assert_eq!(failure.sentence(), "Nothing was written to a.");
+
+    cluster.run(Command::RestartBroker { broker }).unwrap();
+    assert_eq!(next_offset(&cluster), 0);
+}
+
+#[test]
+fn a_record_that_is_cancelled_in_flight_is_reported_and_hides_no_later_one() {
+    let cluster = steady_cluster(3);
+    cluster.create_topic("a", 1).unwrap();
+    assert_eq!(next_offset(&cluster), 0);
+    cluster.run(Command::FreezeReplication).unwrap();
+
+    let failure = cancel_when(&cluster, "to acknowledge the write to a-0");
+    assert!(failure.what.contains("may have been written to a-0"));
+
+    let is_appended = |snapshot: &ClusterSnapshot| {
+        let partition = snapshot.partition("a", PartitionIndex(0));
+        partition.is_some_and(|partition| partition.log_end.0 == 2)
+    };
+    cluster.wait_until("it is appended", is_appended).unwrap();
+    cluster.run(Command::ThawReplication).unwrap();
+    assert_eq!(next_offset(&cluster), 2);
+}

@@ -1,0 +1,31 @@
+//! Recognises a job that would write the same records as one that is still at work.
+
+use klar_model::{ClusterSnapshot, Command, ProducerPlan, TransferDirection, TransferState};
+
+/// Why the command must wait, if it repeats an import, a resend or the start of a producer.
+pub fn unfinished_twin(snapshot: &ClusterSnapshot, command: &Command) -> Option<&'static str> {
+    let mut writing = snapshot.transfers.iter().filter(|transfer| {
+        transfer.state == TransferState::Running
+            && transfer.way == TransferDirection::Import
+            && !transfer.is_dry_run()
+    });
+    // Beside a producer whose records arrive, a second one is intended.
+    let is_waiting = |plan: &ProducerPlan| {
+        let mut producers = snapshot.producers.iter();
+        producers.any(|one| one.running && one.acked + one.failed == 0 && one.plan == *plan)
+    };
+    let producer_waits = "The same producer is waiting for its first acknowledgement.";
+
+    match command {
+        Command::Encode { records, .. } => unfinished_twin(snapshot, records),
+        Command::StartProducer(plan) => is_waiting(plan).then_some(producer_waits),
+        Command::StartTransactions(plan) => is_waiting(&plan.producer).then_some(producer_waits),
+        Command::ImportRecords(plan) => writing
+            .any(|one| one.topic == plan.topic && one.file == plan.file.display().to_string())
+            .then_some("This file is still being imported into this topic."),
+        Command::Resend(request) if !request.dry_run => writing
+            .any(|one| one.resend.is_some() && one.topic == request.source.topic)
+            .then_some("Records of this topic are still being resent."),
+        _ => None,
+    }
+}

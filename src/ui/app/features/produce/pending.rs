@@ -1,0 +1,248 @@
+//! The sends that have no result yet, from the panel and from the presenter's page.
+//!
+//! While one waits, the same record cannot be sent again. Its result is always reported: where it was sent from if that
+//! still shows the record, and otherwise in a notice.
+
+use egui::{ScrollArea, Ui};
+use klar_base::wall_clock::WallTime;
+use klar_model::{
+    ClusterSnapshot, Command, CommandId, EventSeverity, Failure, MAX_WAITING_SENDS,
+    MAY_HAVE_BEEN_WRITTEN, ProduceOne, WaitingSend, one_line,
+};
+use klar_query::key_colours::RecordKey;
+use klar_widgets as widgets;
+
+use super::form::ProduceForm;
+use super::key_page;
+use super::state::{ProducePanelState, UnsentEdit};
+use crate::context::ViewContext;
+use crate::context::sent_command::SentCommand;
+use crate::context::state::notices::{CornerNotice, NoticeQueue};
+use crate::context::state::{FormPanel, UiState};
+
+/// The height, in points, beyond which the list of sends scrolls.
+const LIST_HEIGHT: f32 = 136.0;
+
+#[derive(Debug, Clone)]
+pub(super) struct PendingSend {
+    pub sent: SentCommand,
+    pub topic: String,
+    /// `None` for the start of a producer.
+    fingerprint: Option<u32>,
+    /// How a sentence refers to it, such as `the record with key bike-17`.
+    subject: String,
+    /// `None` if it was sent from the presenter's page.
+    pub form: Option<ProduceForm>,
+    /// Whether the form had an edit that exists nowhere else.
+    pub is_edit: bool,
+}
+
+/// The record of a command that sends a single one.
+fn single_record(command: &Command) -> Option<&ProduceOne> {
+    match command {
+        Command::Produce(record) => Some(record),
+        Command::Encode { records, .. } => single_record(records),
+        _ => None,
+    }
+}
+
+impl PendingSend {
+    /// Sends the command, unless too many are waiting or it must be confirmed first.
+    pub fn send(
+        view: &mut ViewContext<'_>,
+        pending_count: usize,
+        topic: &str,
+        command: Command,
+    ) -> Option<PendingSend> {
+        let record = single_record(&command);
+        let fingerprint = record.map(ProduceOne::fingerprint);
+        let subject = match record.map(|record| record.key.as_deref()) {
+            None => "the new producer".to_owned(),
+            Some(None) => "the record without a key".to_owned(),
+            Some(Some(key)) => format!("the record with key {}", RecordKey::from_bytes(key).name),
+        };
+
+        let has_room = pending_count < MAX_WAITING_SENDS;
+        let Some(id) = has_room.then(|| view.send_quietly(command)).flatten() else {
+            view.notify_not_sent();
+            return None;
+        };
+        Some(PendingSend {
+            sent: SentCommand::new(id),
+            topic: topic.to_owned(),
+            fingerprint,
+            subject,
+            form: None,
+            is_edit: false,
+        })
+    }
+
+    /// Other settings do not make it another record, because both copies would end up in the topic.
+    pub fn has_record_of(&self, form: &ProduceForm) -> bool {
+        self.form.as_ref().is_some_and(|sent| {
+            (&sent.topic, sent.mode, &sent.key, &sent.headers)
+                == (&form.topic, form.mode, &form.key, &form.headers)
+                && (&sent.value.text, sent.value.encoding)
+                    == (&form.value.text, form.value.encoding)
+        })
+    }
+
+    fn waiting<'a>(&self, snapshot: &'a ClusterSnapshot) -> Option<&'a WaitingSend> {
+        let mut all = snapshot.waiting_sends.iter();
+        all.find(|waiting| Some(waiting.fingerprint) == self.fingerprint)
+    }
+
+    /// Why it waits, once the cluster has reported that.
+    pub fn reason(&self, view: &ViewContext<'_>) -> Option<String> {
+        if view.state.is_detached() {
+            return Some(format!(
+                "The window has lost its cluster. The record {MAY_HAVE_BEEN_WRITTEN}."
+            ));
+        }
+
+        let paused = view
+            .snapshot
+            .pace
+            .paused
+            .then_some("The cluster is paused.");
+        let reason = self.waiting(view.snapshot).map(|one| one.reason.as_str());
+        let sentences = Vec::from_iter(paused.into_iter().chain(reason));
+        (!sentences.is_empty()).then(|| one_line(&sentences.join(" ")).into_owned())
+    }
+
+    /// Draws *Cancel*, once the record has reached the producer.
+    pub fn draw_cancel(&self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        if let Some(command) = self.waiting(view.snapshot).map(WaitingSend::cancel_command)
+            && widgets::button(ui, "Cancel").clicked()
+        {
+            view.send(command);
+        }
+    }
+
+    fn observe(&mut self, snapshot: &ClusterSnapshot) {
+        self.sent.observe(snapshot);
+        if self.sent.is_missed(snapshot) && self.waiting(snapshot).is_none() {
+            let what = format!("The record {MAY_HAVE_BEEN_WRITTEN}");
+            let advice = "Look for it in the topic before you send it again";
+            self.sent.result = Some(Err(Failure::new("The result was missed", what, advice)));
+        }
+    }
+
+    /// A failure stays until it is closed, because the user has turned to something else.
+    fn notify(&self, notices: &mut NoticeQueue, now: WallTime) {
+        let about = format!("This is {} for {}.", self.subject, one_line(&self.topic));
+        let (severity, title, text) = match &self.sent.result {
+            None => return,
+            Some(Ok(success)) => (EventSeverity::Good, success.sentence.clone(), about),
+            Some(Err(failure)) => {
+                let text = format!("{about} {}", failure.sentence());
+                (EventSeverity::Bad, failure.name.clone(), text)
+            }
+        };
+
+        notices.show(CornerNotice {
+            severity,
+            title,
+            text,
+            since: now,
+        });
+        if severity == EventSeverity::Bad {
+            notices.keep_newest();
+        }
+    }
+}
+
+/// Picks up the results, also while the panel is closed. Call once per frame.
+pub fn observe(
+    state: &mut UiState,
+    notices: &mut NoticeQueue,
+    now: WallTime,
+    snapshot: &ClusterSnapshot,
+) {
+    let shows_panel = state.form_panel == Some(FormPanel::Produce) && state.shows_form_panel();
+    let shows_page = key_page::is_open(state);
+    let page_topic = state
+        .features
+        .get::<key_page::state::KeyPageState>()
+        .topic
+        .clone();
+    let panel = state.features.get_mut::<ProducePanelState>();
+
+    for mut send in std::mem::take(&mut panel.pending) {
+        send.observe(snapshot);
+        if send.sent.is_pending() {
+            panel.pending.push(send);
+            continue;
+        }
+
+        let is_in_form = send.has_record_of(&panel.form);
+        let newest = state
+            .produce_sent
+            .as_mut()
+            .filter(|newest| newest.id == send.sent.id);
+        let is_shown = match send.form {
+            Some(_) => shows_panel && is_in_form && newest.is_some(),
+            None => shows_page && send.topic == page_topic,
+        };
+        if let Some(newest) = newest {
+            newest.clone_from(&send.sent);
+        }
+        if !is_shown {
+            send.notify(notices, now);
+        }
+
+        // An edit that the cluster has not taken is unsent again.
+        if let Some(failure) = send.sent.failure().filter(|_| send.is_edit) {
+            let may_be_written = failure.what.contains(MAY_HAVE_BEEN_WRITTEN);
+            match send.form.filter(|_| !is_in_form) {
+                Some(form) => panel.keep(UnsentEdit {
+                    form,
+                    may_be_written,
+                }),
+                None => (panel.is_edited, panel.may_be_written) = (true, may_be_written),
+            }
+        }
+    }
+}
+
+/// Draws every send with its reason and *Cancel*.
+pub(super) fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &ProducePanelState) {
+    if panel.pending.is_empty() {
+        return;
+    }
+
+    let list = ScrollArea::vertical().id_salt("pending sends");
+    list.max_height(LIST_HEIGHT).show(ui, |ui| {
+        for send in panel.pending.iter().rev() {
+            let label = if send.has_record_of(&panel.form) {
+                "Sending…".to_owned()
+            } else {
+                format!("Sending {} to {}…", send.subject, one_line(&send.topic))
+            };
+            ui.horizontal_wrapped(|ui| {
+                widgets::muted(ui, &label);
+                send.draw_cancel(ui, view);
+            });
+            if let Some(reason) = send.reason(view) {
+                widgets::paragraph(ui, &reason);
+            }
+        }
+    });
+}
+
+/// The commands that cancel this window's waiting records.
+pub(super) fn cancel_commands(view: &ViewContext<'_>) -> Vec<Command> {
+    let pending = view
+        .state
+        .features
+        .get::<ProducePanelState>()
+        .pending
+        .iter();
+    let waiting = pending.filter_map(|send| send.waiting(view.snapshot));
+    waiting.map(WaitingSend::cancel_command).collect()
+}
+
+pub(super) fn find(state: &UiState, id: CommandId) -> Option<PendingSend> {
+    let mut pending = state.features.get::<ProducePanelState>().pending.iter();
+    pending.find(|send| send.sent.id == id).cloned()
+}

@@ -1,0 +1,289 @@
+//! One action writes once and exactly what is shown, and an unsent edit survives a restart.
+
+use std::path::Path;
+
+use egui::{Event, Key, Modifiers};
+use egui_kittest::kittest::Queryable as _;
+use klar_app::App;
+use klar_app::context::repeated_writes::unfinished_twin;
+use klar_model::*;
+
+use crate::fixture::Fixture;
+use crate::harness::*;
+
+/// Lets every command that was sent so far succeed.
+pub fn acknowledge(window: &mut Window, fixture: &Fixture) {
+    let count = fixture.commands().len() as u64;
+    fixture.edit(move |snapshot| {
+        let outcome = |id| CommandOutcome {
+            id: CommandId(id),
+            result: Ok(CommandSuccess::default()),
+        };
+        snapshot.outcomes = (1..=count).map(outcome).collect();
+    });
+    window.run_steps(3);
+}
+
+fn complete(window: &mut Window, fixture: &Fixture, id: u64, result: Result<&str, Failure>) {
+    let result = result.map(|sentence| CommandSuccess {
+        sentence: sentence.into(),
+        ..CommandSuccess::default()
+    });
+    let outcome = CommandOutcome {
+        id: CommandId(id),
+        result,
+    };
+    fixture.edit(move |snapshot| snapshot.outcomes.push(outcome.clone()));
+    window.run();
+}
+
+fn press_send(window: &mut Window) {
+    window.key_press_modifiers(Modifiers::COMMAND, Key::Enter);
+    window.run();
+}
+
+fn records(fixture: &Fixture) -> Vec<ProduceOne> {
+    let record = |command| match command {
+        Command::Produce(record) => Some(record),
+        _ => None,
+    };
+    fixture.commands().into_iter().filter_map(record).collect()
+}
+
+fn open_form(fixture: &Fixture) -> Window {
+    open(fixture, SIZES[0], true, |state| {
+        state.produce_into("orders")
+    })
+}
+
+#[test]
+fn a_waiting_record_says_why_and_is_cancelled_instead_of_sent_again() {
+    let fixture = Fixture::shop();
+    let mut window = open_form(&fixture);
+    type_over(&mut window, "Record key", "order-{n}");
+    press_send(&mut window);
+
+    let reason = "Waiting for orders-0 to get a leader.";
+    let waiting = WaitingSend::new(records(&fixture)[0].fingerprint(), reason.into());
+    let cancel = waiting.cancel_command();
+    fixture.edit(move |snapshot| snapshot.waiting_sends = vec![waiting.clone()]);
+    a_second_later(&mut window);
+    window.get_by_label(reason);
+
+    // An edit that is taken back makes no other record.
+    type_over(&mut window, "Record key", "other");
+    type_over(&mut window, "Record key", "order-{n}");
+    press_send(&mut window);
+    window.get_by_label("Send to orders").click();
+    window.run();
+    assert_eq!(records(&fixture).len(), 1);
+
+    window.get_by_label("Cancel").click();
+    window.run();
+    assert_eq!(fixture.commands().pop(), Some(cancel));
+    let failure = Failure::new("Cancelled", "Nothing was written to orders", "");
+    complete(&mut window, &fixture, 1, Err(failure));
+    window.get_by_label("Nothing was written to orders.");
+    press_send(&mut window);
+    assert_eq!(records(&fixture).len(), 2);
+}
+
+#[test]
+fn every_result_is_reported_after_the_form_has_moved_on() {
+    let fixture = Fixture::shop();
+    let mut window = open_form(&fixture);
+    for key in ["a", "b", "c"] {
+        type_over(&mut window, "Record key", key);
+        press_send(&mut window);
+    }
+    window.state_mut().state_mut().produce_into("payments");
+    window.run();
+    assert!(window.query_by_label("Restore").is_none());
+    window.state_mut().state_mut().close_panels();
+
+    let failure = Failure::new("timed out", "The record may have been written", "");
+    complete(&mut window, &fixture, 1, Ok("Written at 7."));
+    complete(&mut window, &fixture, 2, Ok("Written at 8."));
+    complete(&mut window, &fixture, 3, Err(failure));
+    let notices = window.state_mut().notices_mut().shown().iter();
+    assert_eq!(
+        Vec::from_iter(notices.map(|notice| format!("{} {}", notice.title, notice.text))),
+        [
+            "Written at 7. This is the record with key a for orders.",
+            "Written at 8. This is the record with key b for orders.",
+            "timed out This is the record with key c for orders. The record may have been written.",
+        ]
+    );
+
+    window.state_mut().state_mut().produce_into("payments");
+    window.run();
+    window.get_by_label("An edit for orders may have been written.");
+}
+
+#[test]
+fn a_file_is_not_imported_again_while_its_import_runs() {
+    let import = |topic: &str| {
+        Command::ImportRecords(ImportPlan {
+            topic: topic.into(),
+            file: "a.csv".into(),
+            ..ImportPlan::default()
+        })
+    };
+    let mut snapshot = Fixture::shop().at(0);
+    let transfer = serde_json::json!({
+        "id": 1, "way": TransferDirection::Import, "topic": "orders", "file": "a.csv", "since": 0,
+        "records": 0, "done": 0, "of": 9, "state": TransferState::Running,
+    });
+    snapshot.transfers = vec![serde_json::from_value(transfer).unwrap()];
+
+    assert!(unfinished_twin(&snapshot, &import("orders")).is_some());
+    assert_eq!(unfinished_twin(&snapshot, &import("payments")), None);
+}
+
+#[test]
+fn a_pasted_line_end_reaches_only_the_value() {
+    let fixture = Fixture::shop();
+    let mut window = open_form(&fixture);
+    window.get_by_label("Add header").click_accesskit();
+    window.run();
+    for (field, text) in [
+        ("Record key", "customer-9 \r\n"),
+        ("Header 1 key", "\ntrace\n"),
+        ("Header 1 value", "9f\n"),
+        ("Record value", "text\n"),
+    ] {
+        window.get_by_label(field).focus();
+        window.run();
+        window.event(Event::Paste(text.into()));
+        window.run();
+    }
+    window.get_by_label(r#"The key is the text "customer-9 ""#);
+    press_send(&mut window);
+
+    let sent = records(&fixture).remove(0);
+    assert_eq!(sent.key.unwrap(), b"customer-9 ");
+    assert_eq!(sent.headers, [("trace".into(), Some("9f".into()))]);
+    assert_eq!(sent.value.unwrap(), b"text\n");
+}
+
+#[test]
+fn different_keys_look_different_in_the_table() {
+    let cluster = klar_cluster::Cluster::start(klar_cluster::ClusterConfig {
+        brokers: Some(1),
+        durability: Durability::Memory,
+        settings: klar_testing::steady_settings(),
+        ..klar_cluster::ClusterConfig::default()
+    });
+    let cluster = cluster.unwrap().with_time_limit(klar_testing::TIMEOUT);
+    cluster.create_topic("keys", 1).unwrap();
+    let keys: [(&[u8], &str); 6] = [
+        (br#"{"id":9}"#, r#"{"id":9}"#),
+        (br#"{"id": 9}"#, r#"{"id": 9}"#),
+        (br#"{"id":9} "#, r#""{"id":9} ""#),
+        (b"null", r#""null""#),
+        (b"a  b", "\"a␣␣b\""),
+        (&9_i64.to_be_bytes(), "9 (long)"),
+    ];
+    for (key, _) in keys {
+        let record = ProduceOne {
+            topic: "keys".into(),
+            key: Some(key.into()),
+            value: Some("v".into()),
+            ..ProduceOne::default()
+        };
+        cluster.run(Command::Produce(record)).unwrap();
+    }
+
+    let source = crate::pinned_source::PinnedSource::on_cluster(&cluster);
+    let mut window = source.open_window(source.app(), SIZES[0]);
+    let records = klar_app::context::state::TopicTab::Records;
+    window.state_mut().state_mut().open_tab("keys", records);
+    for (_, shown) in keys {
+        step_until_text(&mut window, shown);
+    }
+}
+
+fn open_in(fixture: &Fixture, dir: &Path) -> Window {
+    let mut app = App::new(Box::new(fixture.clone()), None).with_frozen_clock();
+    app.state_mut().data_dir = Some(dir.to_owned());
+    app.restore_unsent_edits();
+    app.state_mut().produce_into("orders");
+
+    let mut window = window_on(app, SIZES[0], true);
+    window.run();
+    window
+}
+
+fn lasting_shop() -> Fixture {
+    let fixture = Fixture::shop();
+    fixture.edit(|snapshot| snapshot.data_dir = Some("data".into()));
+    fixture
+}
+
+/// Edits the key of a copy whose value is shown differently from how it is stored, and closes the window.
+fn edit_and_close(fixture: &Fixture, dir: &Path) -> Option<String> {
+    let mut window = open_in(fixture, dir);
+    let copy = ProduceOne {
+        topic: "orders".into(),
+        key: Some("old".into()),
+        value: Some(br#"{"total": 737.50}"#.into()),
+        headers: vec![("trace".into(), None)],
+        ..ProduceOne::default()
+    };
+    open_produce(window.state_mut().state_mut(), copy);
+    window.run();
+    type_over(&mut window, "Record key", "edited");
+
+    let warning = window.state_mut().closing_warning();
+    window.state_mut().close();
+    warning
+}
+
+fn assert_restored_until_written(dir: &Path) {
+    let fixture = lasting_shop();
+    let mut window = open_in(&fixture, dir);
+    settle_on_text(&mut window, "sent unchanged");
+    press_send(&mut window);
+    let sent = records(&fixture).remove(0);
+    assert_eq!(sent.key.unwrap(), b"edited");
+    assert_eq!(sent.value.unwrap(), br#"{"total": 737.50}"#);
+    assert_eq!(sent.headers, [("trace".into(), None)]);
+
+    // Without a result, the next start warns of a duplicate.
+    assert!(window.state_mut().closing_warning().is_some());
+    open_in(&lasting_shop(), dir).get_by_label_contains("may have been written");
+
+    acknowledge(&mut window, &fixture);
+    window.state_mut().close();
+    assert!(!dir.join("unsent-edits.json").exists());
+}
+
+#[test]
+fn an_unsent_edit_survives_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    assert_eq!(edit_and_close(&lasting_shop(), dir.path()), None);
+    assert_restored_until_written(dir.path());
+}
+
+#[test]
+fn edits_of_version_1_are_read() {
+    let dir = tempfile::tempdir().unwrap();
+    let frozen = include_bytes!("../../../../tests/released/unsent-edits-1/unsent-edits.json");
+    std::fs::write(dir.path().join("unsent-edits.json"), frozen).unwrap();
+    assert_restored_until_written(dir.path());
+}
+
+#[test]
+fn a_temporary_cluster_stores_no_edit_and_a_foreign_file_is_left_alone() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("unsent-edits.json");
+    let temporary = Fixture::shop();
+    temporary.edit(|snapshot| snapshot.data_dir = None);
+    assert!(edit_and_close(&temporary, dir.path()).is_some());
+    assert!(!path.exists());
+
+    let newer = r#"{"version":2,"edits":[]}"#;
+    std::fs::write(&path, newer).unwrap();
+    assert!(edit_and_close(&lasting_shop(), dir.path()).is_some());
+    assert_eq!(std::fs::read_to_string(path).unwrap(), newer);
+}
