@@ -11,8 +11,10 @@ use klar_cluster::control::{
 use klar_files::{NamedFileFormat, parse_file_format};
 use klar_model::{
     Command, ExportDecoding, ExportEnd, ExportPlan, FileFormat, FormatChoice, Isolation,
-    MAX_LAST_RECORDS, TopicFormats, one_line,
+    MAX_LAST_RECORDS, ReadOmission, TopicFormats, one_line, plain_json,
 };
+use serde::Deserialize;
+use serde_json::json;
 
 use super::control::{CtlError, next_line, parse_response, send_request};
 use super::decoding::{explain_older_klar, parse_filter, parse_record_format};
@@ -175,6 +177,7 @@ pub fn run(dir: &Path, arguments: ConsumeArguments) -> Result<(), CtlError> {
             last,
             latest_per_key,
             writes_file: !is_printed,
+            streams_omissions: true,
         };
         return run_export(dir, export, is_json);
     }
@@ -297,6 +300,23 @@ fn plan(arguments: ConsumeArguments, file: PathBuf) -> ExportPlan {
     }
 }
 
+/// A response that only a followed topic causes.
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum StreamedOmission {
+    LeftOut(ReadOmission),
+}
+
+/// Standard output has only records, so this goes to standard error, also as JSON.
+fn report(sentence: &str, left_out: &[ReadOmission]) {
+    if print::is_json() && !left_out.is_empty() {
+        let outcome = json!({"sentence": sentence, "left_out": left_out});
+        eprintln!("{}", plain_json(&outcome.to_string()));
+    } else {
+        eprintln!("{}", one_line(sentence));
+    }
+}
+
 /// Prints records as they come.
 fn print(dir: &Path, request: &SocketRequest, is_json: bool) -> Result<(), CtlError> {
     let stdout = io::stdout().lock();
@@ -306,7 +326,7 @@ fn print(dir: &Path, request: &SocketRequest, is_json: bool) -> Result<(), CtlEr
         (true, true) => Box::new(EscapingWriter::json(stdout)),
         (true, false) => Box::new(EscapingWriter::new(stdout)),
     };
-    let may_leave_out = match request {
+    let is_narrowed = match request {
         SocketRequest::Consume { export } | SocketRequest::ConsumeLatest { export } => {
             export.latest_per_key || export.decoding != ExportDecoding::default()
         }
@@ -315,6 +335,11 @@ fn print(dir: &Path, request: &SocketRequest, is_json: bool) -> Result<(), CtlEr
     let mut response = send_request(dir, request)?;
     loop {
         let line = next_line(&mut response)?;
+        if let Ok(StreamedOmission::LeftOut(omission)) = parse_response(&line) {
+            report(&omission.sentence, std::slice::from_ref(&omission));
+            continue;
+        }
+
         match parse_response(&line)? {
             ReceivedControlResponse::Text(text) => {
                 let text = text.trim_start_matches(BYTE_ORDER_MARK);
@@ -326,9 +351,9 @@ fn print(dir: &Path, request: &SocketRequest, is_json: bool) -> Result<(), CtlEr
                 }
             }
             ReceivedControlResponse::Done(done) => {
-                // The outcome counts the records that were left out, so it is printed to logs too.
-                if io::stderr().is_terminal() || may_leave_out {
-                    eprintln!("{}", one_line(&done.sentence));
+                // Logs get the outcome if it may say more than the number of records.
+                if io::stderr().is_terminal() || is_narrowed || !done.left_out.is_empty() {
+                    report(&done.sentence, &done.left_out);
                 }
                 return Ok(());
             }

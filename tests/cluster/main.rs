@@ -29,6 +29,7 @@ mod lesson_option;
 mod listeners;
 mod live;
 mod many_connections;
+mod omissions;
 mod other_protocols;
 mod packages;
 mod power_loss;

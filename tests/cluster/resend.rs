@@ -102,9 +102,14 @@ fn a_dead_letter_returns_with_its_bytes_and_without_failure_headers() {
     let group = "audit".into();
     run(&klar, Command::CommitOffsets { group, offsets });
 
+    let preview = crate::program::eventually("the transaction has ended", || {
+        Some(ctl(&klar, "resend dlt --to-origin --dry-run"))
+            .filter(|text| !text.contains("is open"))
+    });
     assert_eq!(
-        ctl(&klar, "resend dlt --to-origin --dry-run"),
-        "1 record of dlt would be sent to orders. For 1 dead letter, there is no value, so the copy is a tombstone, which deletes \
+        preview,
+        "1 record of dlt would be sent to orders. Left out 1 record of aborted transactions. \
+         For 1 dead letter, there is no value, so the copy is a tombstone, which deletes \
          its key in a compacted topic; check that the original was one.\norders\t1 record\tpartitions 1\tfailed in billing\tread by audit\n"
     );
     ctl(&klar, "resend dlt --to-origin");

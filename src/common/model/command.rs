@@ -585,6 +585,10 @@ pub struct CommandSuccess {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub traffic: Option<Arc<TrafficPage>>,
+    /// What an export has left out. The sentence says it too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub left_out: Vec<super::ReadOmission>,
 }
 
 /// An error as it is shown to the user: its name, what happened and what to do.

@@ -71,6 +71,7 @@ pub use records::fields::*;
 pub use records::known_headers::binary_header_number;
 pub use records::labels::*;
 pub use records::latest_per_key::*;
+pub use records::omissions::*;
 pub use records::resend::*;
 pub use records::schemas::*;
 pub use records::selection::*;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use klar_base::ids::BrokerId;
 use klar_model::{
     BrokerFiles, ClusterSnapshot, Command, CommandSuccess, ExportDecoding, ExportPlan, Failure,
-    FailureKind, Isolation,
+    FailureKind, Isolation, ReadOmission,
 };
 use klar_os::{LocalAcceptor, LocalListener, LocalStream, local_paths, with_path};
 use klar_source::attached::protocol::StreamRequest;
@@ -87,6 +87,7 @@ enum ControlResponse {
     Snapshot(Arc<ClusterSnapshot>),
     Files(BrokerFiles),
     Text(String),
+    LeftOut(ReadOmission),
     Done(CommandSuccess),
     Failed(Failure),
 }
@@ -350,9 +351,14 @@ async fn send_records(
     let (texts, mut written) = mpsc::channel(TEXT_QUEUE_CAPACITY);
     let read = ClusterRequest::Read(Box::new(export), texts, reply);
     let _ = requests.send(read).await;
-    while let Some(text) = written.recv().await {
-        let text = String::from_utf8_lossy(&text).into_owned();
-        write_line(writer, &ControlResponse::Text(text)).await?;
+    while let Some(output) = written.recv().await {
+        let response = match output {
+            link::ExportOutput::Text(text) => {
+                ControlResponse::Text(String::from_utf8_lossy(&text).into_owned())
+            }
+            link::ExportOutput::LeftOut(omission) => ControlResponse::LeftOut(omission),
+        };
+        write_line(writer, &response).await?;
     }
     Ok(to_response(outcome.await))
 }

@@ -33,7 +33,7 @@ use super::brokers::{BrokerCommand, BrokerSupervisor, BrokerUpdate};
 use super::client_processes::ClientProcesses;
 use super::clients::admin::placement::PlacementStep;
 use super::clients::admin::topics::TopicCommand;
-use super::clients::browse::{SearchPlan, TopicQueue};
+use super::clients::browse::SearchPlan;
 use super::clients::commands::{BrowseCommand, ClientCommand, CommandRunner};
 use super::clients::connections::{ClientConnections, ConnectionEvent};
 use super::clients::registry_client::SchemaService;
@@ -359,9 +359,9 @@ impl ClusterLoop {
         let result = match route(command) {
             RoutedCommand::Client(command) => return self.run_on_clients(id, command),
             RoutedCommand::Search(slot, request) => {
-                let all_topics =
-                    TopicQueue::for_query(&request.query, || self.build_snapshot().into());
-                let plan = SearchPlan::decoded(request, self.schemas.formats(), all_topics);
+                let formats = Arc::clone(self.schemas.formats());
+                let plan =
+                    SearchPlan::for_request(request, &formats, || self.build_snapshot().into());
                 let start = BrowseCommand::Start(plan);
                 return self.run_on_clients(id, ClientCommand::Browse(slot, start));
             }

@@ -17,8 +17,8 @@ use klar_model::{
     AclBinding, AuthorizerSettings, BrokerFiles, CheckStatus, ClientProcess, ClusterSnapshot,
     Command, CommandId, CommandSuccess, CompatibilityLevel, CreatedResources, EventKind,
     ExportDecoding, ExportPlan, Failure, FailureKind, GroupReset, Isolation, OddRecord,
-    QuotaEntity, RegistrySnapshot, ResolvedSchema, SnapshotFocus, StartFrom, SubjectSnapshot,
-    TrafficSnapshot, VisibleRows,
+    QuotaEntity, ReadOmission, RegistrySnapshot, ResolvedSchema, SnapshotFocus, StartFrom,
+    SubjectSnapshot, TrafficSnapshot, VisibleRows,
 };
 use klar_registry::{RegistryClient, RegistryClientError};
 use klar_runtime::{
@@ -107,6 +107,15 @@ pub struct ExportRequest {
     /// A control client wants the plan's file instead of the text.
     #[serde(default)]
     pub writes_file: bool,
+    /// The control client understands [`ExportOutput::LeftOut`].
+    #[serde(default)]
+    pub streams_omissions: bool,
+}
+
+/// What an export sends to a control client before its result.
+pub enum ExportOutput {
+    Text(Vec<u8>),
+    LeftOut(ReadOmission),
 }
 
 impl ExportRequest {
@@ -120,6 +129,7 @@ impl ExportRequest {
             last: None,
             latest_per_key: false,
             writes_file: false,
+            streams_omissions: false,
         }
     }
 }
@@ -277,7 +287,7 @@ pub enum ClusterRequest {
     /// A start-file job has finished.
     StartFileJobFinished(CommandId, Box<StartFileJobResult>),
     /// Streams records as text, chunk by chunk, and then replies with the result.
-    Read(Box<ExportRequest>, mpsc::Sender<Vec<u8>>, CommandReply),
+    Read(Box<ExportRequest>, mpsc::Sender<ExportOutput>, CommandReply),
     /// The encoders for the producer command that has waited longest.
     EncodersFound(Result<RecordEncoders, Failure>),
     /// An update from the transfer with this id.

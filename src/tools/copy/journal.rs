@@ -10,7 +10,7 @@ use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use klar_base::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicId};
-use klar_cluster::clients::{PartitionSpans, span_length};
+use klar_cluster::clients::{NewestRecordCutoff, PartitionSpans, span_length};
 use klar_files::RuleOutcome;
 use klar_model::{
     CopyPlan, CopyProgress, Failure, FieldRule, FieldRuleReport, RecordField, RecordPart,
@@ -62,6 +62,14 @@ pub struct JournalTopic {
     pub deferred: Vec<(String, Option<String>)>,
     /// The source deleted records before the copy reached them.
     pub lost_records: bool,
+    /// With `--last`, the oldest record to copy.
+    #[serde(default)]
+    pub cutoff: NewestRecordCutoff,
+    /// Whether the cutoff has left out records.
+    #[serde(default)]
+    pub skipped_older: bool,
+    #[serde(default)]
+    pub skipped_aborted: bool,
     pub lanes: BTreeMap<PartitionIndex, JournalPartition>,
     #[serde(default)]
     pub schemas: Vec<JournalSchema>,

@@ -184,12 +184,12 @@ async fn plan_topic(
         ..TopicForecast::default()
     };
     let readable = async {
-        let spans = slicing::select_spans(job, &source, &mut forecast).await?;
+        let (spans, cutoff) = slicing::select_spans(job, &source, &mut forecast).await?;
         preflight::check_record_format(job, &forecast.topic.from, &spans).await?;
-        Ok::<_, Failure>(spans)
+        Ok::<_, Failure>((spans, cutoff))
     };
-    let spans = match readable.await {
-        Ok(spans) => spans,
+    let (spans, cutoff) = match readable.await {
+        Ok(selected) => selected,
         Err(failure) => {
             obstacles.push(preflight::old_format_obstacle(failure)?);
             return Ok(None);
@@ -201,6 +201,9 @@ async fn plan_topic(
         target_id: None,
         deferred: Vec::new(),
         lost_records: false,
+        cutoff,
+        skipped_older: false,
+        skipped_aborted: false,
         lanes: Default::default(),
         schemas: Vec::new(),
         renamed: Default::default(),

@@ -111,6 +111,9 @@ async fn first_without_key(
     let mut records = job.read_slice(topic.source_name(), topic.spans(|entry| Some(entry.span)));
     while job.source.wait_for_records(&mut records, show).await? {
         while let Some((offset, record)) = records.next() {
+            if !topic.cutoff.admits(offset, &record) {
+                continue;
+            }
             let partition = record.partition.unwrap_or_default();
             // A record that the copy leaves out needs no key.
             if record.key.is_none()

@@ -137,6 +137,14 @@ async fn uncopied_warnings(job: &CopyJob<'_>, topic: &JournalTopic) -> Vec<Strin
             "The source deleted records of {name} before they were copied."
         ));
     }
+    if topic.skipped_aborted {
+        warnings.push(format!(
+            "The records of aborted transactions in {name} were not copied."
+        ));
+    }
+    if topic.skipped_older {
+        warnings.push(format!("Records of {name} with older timestamps, written among or after the newest, were not copied."));
+    }
     if job.request.plan.slice != Default::default() {
         return warnings;
     }

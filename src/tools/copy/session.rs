@@ -172,7 +172,7 @@ impl CopySession {
             ..ExportPlan::default()
         };
         let spans = find_spans(&mut self.driver(), CLIENT_ID, &range, isolation).await;
-        spans.map_err(|failure| with_location(&self.endpoint.name, failure))
+        spans.map_err(|failure| self.locate(failure))
     }
 
     /// Returns each partition's range from the log start offset to the high watermark.
@@ -202,6 +202,11 @@ impl CopySession {
         TopicDecoder::new(topic, TopicFormats::default(), self.schemas())
     }
 
+    /// Adds this cluster's name to a failure.
+    pub fn locate(&self, failure: Failure) -> Failure {
+        with_location(&self.endpoint.name, failure)
+    }
+
     /// Calls [`TopicRangeReader::wait`] and adds this cluster's name to a failure.
     pub async fn wait_for_records(
         &self,
@@ -209,7 +214,7 @@ impl CopySession {
         on_progress: impl Fn(u64),
     ) -> Result<bool, Failure> {
         let has_more = records.wait(on_progress).await;
-        has_more.map_err(|failure| with_location(&self.endpoint.name, failure))
+        has_more.map_err(|failure| self.locate(failure))
     }
 }
 

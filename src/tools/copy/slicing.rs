@@ -6,15 +6,18 @@ use klar_base::ids::BrokerId;
 use klar_client::RawRequest;
 use klar_client::admin_requests::describe_log_dirs;
 use klar_cluster::clients::{
-    NewestRecordSearch, PartitionSpans, RangeFilter, TopicRangeReader, span_length,
+    ClientDriver, NewestRecordCutoff, NewestRecordSearch, NewestRecords, PartitionSpans,
+    RangeFilter, RangeLookups, TopicRangeReader, span_length,
 };
-use klar_model::amounts::{count, pluralize};
-use klar_model::{CopyState, Failure, Isolation, MAX_LAST_RECORDS, TopicForecast};
+use klar_model::amounts::count;
+use klar_model::{
+    CopyState, ExportEnd, ExportPlan, Failure, Isolation, MAX_LAST_RECORDS, TopicForecast,
+};
 use klar_protocol::ApiKey;
 use klar_protocol::messages::describe_log_dirs::DescribeLogDirsResponse;
 use klar_protocol::messages::metadata::MetadataResponseTopic;
 
-use super::session::CopySession;
+use super::session::{CLIENT_ID, CopySession};
 use super::{CopyJob, failure};
 
 impl CopyJob<'_> {
@@ -33,36 +36,46 @@ pub fn count_offsets(spans: &PartitionSpans) -> u64 {
         .sum()
 }
 
-/// The source offsets to copy. Fills in the forecast's amounts.
+/// The source offsets to copy, and the oldest record to take from them. Fills in the forecast's amounts.
 pub async fn select_spans(
     job: &mut CopyJob<'_>,
     topic: &MetadataResponseTopic,
     forecast: &mut TopicForecast,
-) -> Result<PartitionSpans, Failure> {
+) -> Result<(PartitionSpans, NewestRecordCutoff), Failure> {
     let (name, slice) = (&forecast.topic.from, &job.request.plan.slice);
-    // High watermarks first: a last stable offset that is still below them proves an open transaction.
     let logs = job.source.log_ranges(name).await?;
-    let times = [slice.from_ms, slice.until_ms];
-    let mut spans = job
-        .source
-        .spans(name, times, Isolation::ReadCommitted)
-        .await?;
-    let ends = spans.values().zip(logs.values());
-    let unstable: u64 = ends.map(|(span, log)| span_length(span.1, log.1)).sum();
-    if unstable > 0 && slice.until_ms.is_none() {
-        forecast.warnings.push(format!(
-            "A transaction is open. The copy ends before it and leaves out up to {}.",
-            pluralize(unstable, "record")
-        ));
-    }
-    forecast.records = match slice.last {
-        Some(limit) => keep_newest(job, name, &mut spans, limit).await?,
-        None => count_offsets(&spans),
+    let end = |ms: Option<i64>| ms.map_or(ExportEnd::Log, ExportEnd::TimeMs);
+    let plan = ExportPlan {
+        topic: name.clone(),
+        from: end(slice.from_ms),
+        until: end(slice.until_ms),
+        ..ExportPlan::default()
     };
+    let source = &job.source;
+    let lookups = RangeLookups {
+        new_driver: async || Ok::<_, Failure>(source.driver()),
+        client_id: CLIENT_ID,
+        plan: &plan,
+        isolation: Isolation::ReadCommitted,
+    };
+    let resolved = lookups.resolve().await;
+    let (mut spans, mut left_out) = resolved.map_err(|failure| source.locate(failure))?;
+
+    let mut cutoff = NewestRecordCutoff::default();
+    forecast.records = count_offsets(&spans);
+    if let Some(limit) = slice.last {
+        let newest = keep_newest(job, &lookups, &mut spans, limit).await?;
+        (forecast.records, cutoff) = (newest.count, newest.cutoff);
+        left_out.extend(newest.left_out);
+    }
+    forecast
+        .warnings
+        .extend(left_out.into_iter().map(|omission| omission.sentence));
+
     let share = forecast.records as f64 / count_offsets(&logs).max(1) as f64;
     let bytes = log_bytes(&mut job.source, topic).await;
     forecast.bytes = bytes.map(|bytes| (bytes as f64 * share) as u64);
-    Ok(spans)
+    Ok((spans, cutoff))
 }
 
 /// The size of the leaders' logs, if every leader reports it.
@@ -93,13 +106,13 @@ async fn log_bytes(source: &mut CopySession, topic: &MetadataResponseTopic) -> O
     Some(bytes)
 }
 
-/// Shortens the spans to their `limit` newest records, and returns how many there are.
+/// Shortens the spans to their `limit` newest records.
 async fn keep_newest(
     job: &CopyJob<'_>,
-    topic: &str,
+    lookups: &RangeLookups<'_, impl AsyncFn() -> Result<ClientDriver, Failure>>,
     spans: &mut PartitionSpans,
     limit: u64,
-) -> Result<u64, Failure> {
+) -> Result<NewestRecords, Failure> {
     if limit > MAX_LAST_RECORDS {
         let what = format!(
             "at most the last {} records can be chosen",
@@ -108,8 +121,9 @@ async fn keep_newest(
         return Err(failure("CANNOT_COPY", what, "Choose a time range"));
     }
 
-    let (mut search, mut looked_at) = (NewestRecordSearch::new(spans, limit), 0);
-    while let Some(step) = search.next_step() {
+    let locate = |failure| job.source.locate(failure);
+    let (mut search, mut looked_at) = (NewestRecordSearch::new(lookups, spans, limit), 0);
+    while let Some(step) = search.next_step().await.map_err(locate)? {
         let before = looked_at;
         looked_at += count_offsets(&step);
         let on_progress = |passed| {
@@ -118,7 +132,7 @@ async fn keep_newest(
             })
         };
 
-        let mut records = job.read_slice(topic, step);
+        let mut records = job.read_slice(&lookups.plan.topic, step);
         while job
             .source
             .wait_for_records(&mut records, on_progress)
@@ -129,5 +143,5 @@ async fn keep_newest(
             }
         }
     }
-    Ok(search.shorten(spans))
+    search.shorten(spans).await.map_err(locate)
 }

@@ -134,6 +134,9 @@ async fn try_topic(
         .await?
     {
         while let Some((offset, record)) = records.next() {
+            if !topic.cutoff.admits(offset, &record) {
+                continue;
+            }
             let partition = record.partition.unwrap_or_default();
             match masker.apply(&mut decoder, offset, record).await? {
                 Ok(masked) => {
@@ -174,10 +177,11 @@ async fn try_topic(
     }
     if !plan.slice.filter.is_empty() {
         limit_forecast(&mut topic.forecast, tried);
+        let undecided = records.undecided().omissions().into_iter();
         topic
             .forecast
             .warnings
-            .extend(records.undecided().sentences());
+            .extend(undecided.map(|omission| omission.sentence));
     }
     Ok(search)
 }

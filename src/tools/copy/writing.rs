@@ -185,11 +185,16 @@ impl TopicCopyWriter<'_> {
                 .wait_for_records(&mut records, on_progress)
                 .await?;
             self.topic().lost_records |= records.deleted() > 0;
+            self.topic().skipped_aborted |= records.aborted() > 0;
             if !has_more {
                 break;
             }
             while let Some((offset, record)) = records.next() {
-                self.process_record(offset, record).await?;
+                if self.topic().cutoff.admits(offset, &record) {
+                    self.process_record(offset, record).await?;
+                } else {
+                    self.topic().skipped_older = true;
+                }
             }
         }
         self.send_round().await?;

@@ -1,5 +1,6 @@
 //! A fetched chunk of a partition's log: whole batches, not yet decoded.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -114,6 +115,23 @@ impl FetchedRecords {
             control || take(record)
         })?;
         Ok(())
+    }
+
+    /// The records that read_committed skips, in the batches that end among these offsets.
+    #[doc(hidden)]
+    pub fn aborted_records(&self, offsets: Range<Offset>) -> u64 {
+        if self.aborted.is_empty() {
+            return 0;
+        }
+
+        let (mut aborted, mut records) = (AbortedBatchFilter::new(&self.aborted), 0);
+        for batch in batches(&self.batches).map_while(Result::ok) {
+            let header = batch.header();
+            if aborted.is_aborted(header) && offsets.contains(&header.last_offset()) {
+                records += u64::try_from(header.record_count).unwrap_or(0);
+            }
+        }
+        records
     }
 
     /// Visits the records that are not aborted, with a flag for control records, until `visit` returns false. Returns

@@ -15,8 +15,9 @@ use klar_decode::{
     RecordInput, SchemaLookup, SchemaNeeded,
 };
 use klar_files::{FileRecord, read_schema_file};
-use klar_model::amounts::pluralize;
-use klar_model::{Failure, FailureKind, ResolvedSchema, SchemaQuery, TopicFormats};
+use klar_model::{
+    Failure, FailureKind, OmissionReason, ReadOmission, ResolvedSchema, SchemaQuery, TopicFormats,
+};
 use klar_registry::{FetchedReferences, RegistryClient, RegistryClientError, describe_query};
 use tokio::sync::mpsc;
 
@@ -278,24 +279,18 @@ impl RangeFilter {
 }
 
 impl UndecidedRecords {
-    pub fn sentences(&self) -> Vec<String> {
-        let mut sentences = Vec::new();
-        if self.undecodable > 0 {
-            let records = pluralize(self.undecodable, "record");
-            sentences.push(format!(
-                "The filter leaves out {records} that cannot be decoded."
-            ));
-        }
-        if self.failed > 0 {
-            let (records, first) = (
-                pluralize(self.failed, "record"),
-                self.first_failure.trim_end_matches('.'),
-            );
-            sentences.push(format!(
+    pub fn omissions(&self) -> Vec<ReadOmission> {
+        let undecodable =
+            ReadOmission::counted(OmissionReason::Undecodable, self.undecodable, |records| {
+                format!("The filter leaves out {records} that cannot be decoded.")
+            });
+        let first = self.first_failure.trim_end_matches('.');
+        let failed = ReadOmission::counted(OmissionReason::FilterFailed, self.failed, |records| {
+            format!(
                 "The filter leaves out {records} on which the expression failed, first in {first}."
-            ));
-        }
-        sentences
+            )
+        });
+        undecodable.into_iter().chain(failed).collect()
     }
 }
 

@@ -19,6 +19,7 @@ mod labels;
 mod merge;
 mod newest_records;
 pub(crate) mod producers;
+mod range_omissions;
 pub(crate) mod range_reader;
 pub(crate) mod registry_client;
 pub(crate) mod topic_reader;
@@ -28,5 +29,8 @@ pub use self::admin::groups::group_failure;
 pub use self::batch_writer::{BatchLimit, StampedBatchWriter};
 pub use self::decoding::{RangeFilter, SchemaFinder, TopicDecoder, filter_failure, record_input};
 pub use self::driver::ClientDriver;
-pub use self::newest_records::{NewestRecordSearch, split_off_ends};
+pub use self::newest_records::{
+    NewestRecordCutoff, NewestRecordSearch, NewestRecords, split_off_ends,
+};
+pub use self::range_omissions::RangeLookups;
 pub use self::topic_reader::{PartitionSpans, TopicRangeReader, find_spans, span_length};

@@ -45,6 +45,7 @@ pub struct TopicRangeReader {
     offsets_read: u64,
     total_offsets: u64,
     deleted: u64,
+    aborted: u64,
 }
 
 /// The read state of one partition.
@@ -85,6 +86,7 @@ impl TopicRangeReader {
             offsets_read: 0,
             total_offsets: 0,
             deleted: 0,
+            aborted: 0,
             driver,
         };
         source.add_spans(spans);
@@ -193,6 +195,11 @@ impl TopicRangeReader {
         self.deleted
     }
 
+    /// Records of aborted transactions that read_committed has skipped.
+    pub fn aborted(&self) -> u64 {
+        self.aborted
+    }
+
     pub fn undecided(&self) -> UndecidedRecords {
         let matcher = self.matcher.as_ref();
         matcher.map(|one| one.undecided.clone()).unwrap_or_default()
@@ -256,7 +263,11 @@ impl TopicRangeReader {
     fn handle(&mut self, mut chunk: RangeChunk) -> Result<(), Failure> {
         let (partition, Range { start, end }) = (chunk.topic_partition.1, chunk.offsets.clone());
         let reached = match &mut chunk.records {
-            Some(fetched) => self.decode_step(fetched)?,
+            Some(fetched) => {
+                let reached = self.decode_step(fetched)?;
+                self.aborted += fetched.aborted_records(start..reached);
+                reached
+            }
             None => {
                 self.deleted += span_length(start, end);
                 end

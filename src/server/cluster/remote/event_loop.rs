@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use super::RemoteClusterConfig;
 use super::lock::{WriteLock, local_only_failure};
-use crate::clients::browse::{SearchPlan, TopicQueue};
+use crate::clients::browse::SearchPlan;
 use crate::clients::commands::{BrowseCommand, ClientCommand, CommandRunner};
 use crate::clients::connections::{
     ClientConnections, ConnectionEvent, EVENT_QUEUE_CAPACITY, LinkEvent, OwnClientId, deliver_event,
@@ -330,8 +330,8 @@ impl RemoteLoop {
                 None
             }
             RoutedCommand::Search(slot, request) => {
-                let all_topics = TopicQueue::for_query(&request.query, || self.snapshot(now));
-                let plan = SearchPlan::decoded(request, self.schemas.formats(), all_topics);
+                let formats = Arc::clone(self.schemas.formats());
+                let plan = SearchPlan::for_request(request, &formats, || self.snapshot(now));
                 let start = BrowseCommand::Start(plan);
                 self.commands
                     .run(now, id, ClientCommand::Browse(slot, start));

@@ -22,6 +22,7 @@ mod record_search;
 mod record_selection;
 mod recorded_traffic;
 mod registry;
+mod search_omissions;
 mod secured_registry;
 mod share_groups;
 mod start_file_schemas;

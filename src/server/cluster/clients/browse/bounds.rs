@@ -10,9 +10,12 @@ use klar_model::BrowseFrom;
 use super::missing::{FETCH_TIMEOUT_MS, LOOKUP_TIMEOUT_MS};
 use super::scan::PartitionScan;
 use super::{BrowsePhase, RecordBrowser};
+use crate::clients::span_length;
 
 /// How long to wait for a topic that does not exist yet.
 const TOPIC_TIMEOUT_MS: i64 = 3_000;
+/// How often a live tail looks for new partitions.
+const NEW_PARTITIONS_INTERVAL_MS: i64 = 3_000;
 
 impl RecordBrowser {
     /// When the search stops waiting for the responses of its phase.
@@ -43,6 +46,7 @@ impl RecordBrowser {
 
         let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
         let listed = self.selector.listed_partitions(&self.topic);
+        self.partition_count = count;
         self.unbounded = listed.unwrap_or_else(|| match self.query.partition {
             Some(partition) => [partition].into(),
             None => (0..count).map(PartitionIndex).collect(),
@@ -64,7 +68,7 @@ impl RecordBrowser {
         true
     }
 
-    /// Looks up the offsets of the partitions that have no scan.
+    /// Looks up the offsets of the partitions that have no scan, or whose order is being checked.
     pub(super) fn find_bounds(&mut self, now: Time) {
         self.phase = BrowsePhase::FindBounds;
         self.next_step_at = Some(now);
@@ -79,6 +83,7 @@ impl RecordBrowser {
             BrowseFrom::TimeMs(ms) => OffsetSpec::TimeMs(ms),
             BrowseFrom::LiveTail => self.tail_start,
         };
+        let start = self.order_lookup().unwrap_or(start);
         for partition in &self.unbounded {
             let place = (self.topic.clone(), *partition);
             self.reader.look_up(now, place, start..OffsetSpec::Latest);
@@ -92,6 +97,14 @@ impl RecordBrowser {
         partition: PartitionIndex,
         Range { start, end }: Range<Offset>,
     ) {
+        self.unbounded.remove(&partition);
+        if self.on_order_lookup(partition, start) {
+            return self.read_if_bounded(now);
+        }
+
+        if let BrowseFrom::Offset(offset) = self.start() {
+            self.deleted_offsets += span_length(offset.max(Offset::ZERO), start);
+        }
         let selected = self.selector.first_scan(&self.topic, partition, start..end);
         let scan = selected.unwrap_or_else(|| match self.start() {
             BrowseFrom::Newest => PartitionScan::backward(start, end),
@@ -99,7 +112,6 @@ impl RecordBrowser {
             BrowseFrom::LiveTail => PartitionScan::tail(start),
             BrowseFrom::Earliest | BrowseFrom::TimeMs(_) => PartitionScan::forward(start, end),
         });
-        self.unbounded.remove(&partition);
         self.scans.insert(partition, scan);
         self.read_if_bounded(now);
     }
@@ -108,6 +120,10 @@ impl RecordBrowser {
     fn read_if_bounded(&mut self, now: Time) {
         if self.unbounded.is_empty() && self.phase == BrowsePhase::FindBounds {
             self.phase = BrowsePhase::Reading;
+            if self.finish_order_check(now) {
+                return;
+            }
+
             self.next_windows();
             self.assign(now);
             self.complete_if_done(now);
@@ -141,6 +157,32 @@ impl RecordBrowser {
         true
     }
 
+    /// Makes a live tail read the partitions that its topic has gained. Returns whether there were any.
+    pub(super) fn add_new_partitions(&mut self, now: Time) -> bool {
+        let is_tail = self.start() == BrowseFrom::LiveTail && self.query.partition.is_none();
+        if !is_tail || self.phase != BrowsePhase::Reading {
+            return false;
+        }
+        if now >= self.next_metadata_at {
+            self.next_metadata_at = now.plus_ms(NEW_PARTITIONS_INTERVAL_MS);
+            self.reader.consumer.refresh_metadata(now);
+        }
+
+        let topic = self.reader.consumer.cluster().topics.get(&self.topic);
+        let count = topic.map_or(0, |topic| topic.partitions.len());
+        let new = self.partition_count..i32::try_from(count).unwrap_or(i32::MAX);
+        if new.is_empty() {
+            return false;
+        }
+
+        self.partition_count = new.end;
+        let from_start = |index| (PartitionIndex(index), PartitionScan::tail(Offset::ZERO));
+        self.scans.extend(new.map(from_start));
+        self.stop_reading();
+        self.assign(now);
+        true
+    }
+
     /// Adds partitions that have returned, if the search can read them now. Returns whether it did.
     pub(super) fn add_returned(&mut self, now: Time) -> bool {
         let is_backward = self.start() == BrowseFrom::Newest;
@@ -170,9 +212,6 @@ impl RecordBrowser {
                 Some(scan) => _ = self.scans.insert(partition, scan),
                 None => _ = self.unbounded.insert(partition),
             }
-        }
-        if is_backward {
-            self.rows.begin_merging();
         }
 
         // Producers may have found the new leader first.

@@ -9,6 +9,8 @@ mod bounds;
 mod kept;
 mod matcher;
 mod missing;
+mod omissions;
+mod order;
 mod plan;
 mod rows;
 mod scan;
@@ -30,14 +32,16 @@ use klar_model::{
 use klar_protocol::records::BatchError;
 use matcher::RecordMatcher;
 use missing::MissingPartitions;
+use order::OrderCheck;
 pub use plan::{SearchPlan, SearchRequest};
 use rows::MatchedRows;
 use scan::PartitionScan;
 use selector::RecordSelector;
-pub use topic_queue::TopicQueue;
+use topic_queue::TopicQueue;
 
 use crate::clients::range_reader::{RangeChunk, RangeEvent, RangeReader};
 use crate::clients::registry_client::{SchemaResult, TopicKeys};
+use crate::clients::span_length;
 
 /// A step ends with the batch in which it has scanned this many bytes of records.
 const STEP_BYTES: u64 = 256 * 1024;
@@ -71,6 +75,12 @@ pub struct RecordBrowser {
     /// The partitions whose offsets are being looked up.
     unbounded: BTreeSet<PartitionIndex>,
     missing: MissingPartitions,
+    order: OrderCheck,
+    /// The partitions that the topic is known to have, and when a live tail asks for more.
+    partition_count: i32,
+    next_metadata_at: Time,
+    deleted_offsets: u64,
+    held_back: u64,
     rows: MatchedRows,
     scanned: u64,
     bytes_scanned: u64,
@@ -122,6 +132,11 @@ impl RecordBrowser {
             scans: BTreeMap::new(),
             unbounded: BTreeSet::new(),
             missing: MissingPartitions::default(),
+            order: OrderCheck::default(),
+            partition_count: 0,
+            next_metadata_at: now,
+            deleted_offsets: 0,
+            held_back: plan.held_back,
             scanned: 0,
             bytes_scanned: 0,
             next_step_at: None,
@@ -167,7 +182,10 @@ impl RecordBrowser {
                 selection: self.selector.selection.clone(),
                 resume: false,
             };
-            SearchPlan::decoded(Box::new(request), formats, None)
+            SearchPlan {
+                held_back: self.held_back,
+                ..SearchPlan::decoded(Box::new(request), formats, None)
+            }
         })
     }
 
@@ -289,7 +307,8 @@ impl RecordBrowser {
         };
 
         let has_returned = self.missing.probe(now, &mut self.reader);
-        let has_progressed = self.add_returned(now) || has_progressed;
+        let has_progressed =
+            self.add_returned(now) || self.add_new_partitions(now) || has_progressed;
         if has_progressed {
             self.waiting_since = now;
         }
@@ -318,11 +337,10 @@ impl RecordBrowser {
             + self
                 .reading_since
                 .map_or(Duration::ZERO, |since| since.elapsed());
-        let final_rows = (self.phase == BrowsePhase::Complete).then_some(self.rows.shown.len());
 
         Arc::new(BrowseSnapshot {
             selection: self.selector.selection.clone(),
-            left_out: self.selector.left_out(final_rows),
+            left_out: self.left_out(),
             is_over_limit: self.selector.is_over_limit,
             query: self.query.clone(),
             rows: self.rows.shown.iter().cloned().collect(),
@@ -379,6 +397,7 @@ impl RecordBrowser {
                 }
                 RangeEvent::Chunk(deleted) => {
                     let end = deleted.offsets.end;
+                    self.deleted_offsets += span_length(deleted.offsets.start, end);
                     self.advance_scan(now, deleted.topic_partition.1, end..end);
                     self.on_progress(now);
                 }
@@ -478,7 +497,9 @@ impl RecordBrowser {
     /// Begins the next windows, or completes the search, when every partition is at the end of its window.
     fn on_progress(&mut self, now: Time) {
         if self.scans.values().all(PartitionScan::is_at_end) {
-            self.show_held();
+            if !self.show_held(now) {
+                return;
+            }
             if self.phase == BrowsePhase::Reading && self.next_windows() {
                 self.assign(now);
             }
@@ -503,7 +524,7 @@ impl RecordBrowser {
         started
     }
 
-    /// The latest timestamp that an unread record can have, assuming that timestamps increase within a partition.
+    /// The latest timestamp that an unread record can have, if timestamps rise within a partition. See `order`.
     fn newest_unread_ms(&self) -> i64 {
         let unread = self.scans.values().filter(|scan| !scan.is_complete());
         unread
@@ -523,18 +544,20 @@ impl RecordBrowser {
                 return self.assign(now);
             }
 
-            self.show_held();
-            if self.phase == BrowsePhase::Reading {
+            if self.show_held(now) {
                 self.finish_topic(now);
             }
         }
     }
 
     /// Shows held rows, newest first, as far as the limit allows and no partition may have newer ones.
-    fn show_held(&mut self) {
-        if !self.rows.show_held(self.newest_unread_ms()) {
-            self.halt(BrowsePhase::LimitReached);
+    /// Returns false if the page is full.
+    fn show_held(&mut self, now: Time) -> bool {
+        let has_room = self.rows.show_held(self.newest_unread_ms());
+        if !has_room && self.phase == BrowsePhase::Reading {
+            self.check_order(now);
         }
+        has_room
     }
 
     /// A search of all topics goes on with the next one.

@@ -3,14 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use klar_base::ids::Offset;
 use klar_client::{ClientConfig, Consumer, ConsumerConfig};
 use klar_model::{
-    BrowseFrom, BrowseQuery, Failure, Isolation, MAX_BROWSE_ROWS, RecordSelection, TopicFormats,
+    BrowseFrom, BrowseQuery, ClusterSnapshot, Failure, Isolation, MAX_BROWSE_ROWS, RecordSelection,
+    TopicFormats,
 };
 
 use super::matcher::SearchMode;
 use super::topic_queue::TopicQueue;
 use crate::clients::range_reader::RangeReader;
+use crate::clients::span_length;
 
 /// A fetch beyond the end of a range is parked for this long, and delays the next request to that broker.
 const BOUNDED_FETCH_WAIT_MS: i32 = 5;
@@ -64,6 +67,8 @@ pub struct SearchPlan {
     pub(super) formats: Arc<BTreeMap<String, TopicFormats>>,
     /// `None` searches only the query's topic.
     pub(super) all_topics: Option<Box<TopicQueue>>,
+    /// The offsets that open transactions held back when a search by key began.
+    pub(super) held_back: u64,
 }
 
 impl SearchPlan {
@@ -73,10 +78,38 @@ impl SearchPlan {
             mode: SearchMode::RawBytes,
             formats: Arc::default(),
             all_topics: None,
+            held_back: 0,
         }
     }
 
-    pub fn decoded(
+    /// A query without a topic searches all topics. A snapshot is built only for that, and for a search by key.
+    pub fn for_request(
+        request: Box<SearchRequest>,
+        formats: &Arc<BTreeMap<String, TopicFormats>>,
+        build_snapshot: impl FnOnce() -> Arc<ClusterSnapshot>,
+    ) -> SearchPlan {
+        if request.query.topic.is_empty() {
+            let all_topics = TopicQueue::of_all_topics(&build_snapshot());
+            return SearchPlan::decoded(request, formats, Some(all_topics));
+        }
+
+        let mut plan = SearchPlan::decoded(request, formats, None);
+        let query = &plan.request.query;
+        if plan.is_by_key()
+            && let Some(topic) = build_snapshot().topic(&query.topic)
+        {
+            let logs = topic.partitions.iter();
+            let logs = logs.filter(|log| query.partition.is_none_or(|only| only == log.index));
+            // A remote cluster may not have reported the last stable offset.
+            let known = logs.filter(|log| log.last_stable >= Offset::ZERO);
+            plan.held_back = known
+                .map(|log| span_length(log.last_stable, log.high_watermark))
+                .sum();
+        }
+        plan
+    }
+
+    pub(super) fn decoded(
         request: Box<SearchRequest>,
         formats: &Arc<BTreeMap<String, TopicFormats>>,
         all_topics: Option<TopicQueue>,
@@ -90,6 +123,7 @@ impl SearchPlan {
             mode: SearchMode::Decoded,
             formats: Arc::clone(formats),
             all_topics: all_topics.map(Box::new),
+            held_back: 0,
         }
     }
 

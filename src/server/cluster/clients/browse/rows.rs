@@ -6,7 +6,14 @@ use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_client::budget::DECODED_BYTES;
-use klar_model::{BrowseFrom, BrowseRow, FieldNode, MAX_BROWSE_ROWS, MAX_KEY_VERSIONS, ROW_BYTES};
+use klar_model::amounts::count;
+use klar_model::{
+    BrowseFrom, BrowseRow, FieldNode, MAX_BROWSE_ROWS, MAX_KEY_VERSIONS, OmissionReason, ROW_BYTES,
+    ReadOmission,
+};
+
+/// The held rows of a search that reads past old records to reach newer ones. The rest is for its next windows.
+const MAX_HELD_BYTES: usize = DECODED_BYTES / 4 * 3;
 
 #[derive(Default)]
 pub struct MatchedRows {
@@ -15,8 +22,10 @@ pub struct MatchedRows {
     held: VecDeque<Arc<BrowseRow>>,
     page_size: usize,
     limit: usize,
-    /// Whether a partition has joined late, so that its rows belong between those that are shown.
-    is_merging: bool,
+    /// Whether rows that were shown had to make room for later ones.
+    has_dropped_shown: bool,
+    /// The number of held rows that were dropped, and their latest timestamp.
+    dropped_held: Option<(u64, i64)>,
 }
 
 fn newest_first(row: &Arc<BrowseRow>) -> (Reverse<(i64, Offset)>, PartitionIndex) {
@@ -53,7 +62,7 @@ impl MatchedRows {
     pub fn add_page(&mut self) {
         if self.limit + self.page_size > MAX_BROWSE_ROWS {
             self.shown.clear();
-            self.limit = 0;
+            (self.limit, self.has_dropped_shown) = (0, true);
         }
         self.limit += self.page_size;
     }
@@ -89,6 +98,7 @@ impl MatchedRows {
                 for row in found {
                     self.shown.push_front(row);
                 }
+                self.has_dropped_shown |= self.shown.len() > MAX_BROWSE_ROWS;
                 self.shown.truncate(MAX_BROWSE_ROWS);
             }
             _ if is_all_topics && !found.is_empty() => {
@@ -124,21 +134,50 @@ impl MatchedRows {
         rows.map(|row| row_bytes(row)).sum()
     }
 
-    /// Prepares a backward search for rows that are newer than the shown ones.
-    pub fn begin_merging(&mut self) {
-        self.is_merging = true;
-        self.shown.make_contiguous().sort_by_key(newest_first);
+    /// Keeps the newest held rows that fit into their budget. Call it after [`MatchedRows::show_held`].
+    pub fn drop_oldest_held(&mut self) {
+        let mut bytes = 0;
+        let fitting = self.held.iter().take_while(|row| {
+            bytes += row_bytes(row);
+            bytes <= MAX_HELD_BYTES
+        });
+
+        for row in self.held.split_off(fitting.count()) {
+            let (rows, latest_ms) = self.dropped_held.get_or_insert((0, i64::MIN));
+            (*rows, *latest_ms) = (*rows + 1, row.timestamp_ms.max(*latest_ms));
+        }
+    }
+
+    /// Dropped rows that were held are reported once the list has reached their time, or its end.
+    pub fn omissions(&self, is_complete: bool) -> impl Iterator<Item = ReadOmission> {
+        let shown = self.has_dropped_shown.then(|| {
+            let limit = count(MAX_BROWSE_ROWS as u64);
+            let sentence =
+                format!("Earlier matches are no longer listed: the limit is {limit} rows.");
+            ReadOmission::new(OmissionReason::Limit, sentence)
+        });
+
+        let is_reached = |latest_ms| {
+            self.shown
+                .back()
+                .is_some_and(|last| last.timestamp_ms <= latest_ms)
+        };
+        let held = self
+            .dropped_held
+            .filter(|(_, latest_ms)| is_complete || is_reached(*latest_ms));
+        let held = held.and_then(|(rows, _)| {
+            ReadOmission::counted(OmissionReason::TimestampOrder, rows, |records| {
+                format!("Left out {records} with old timestamps at late offsets. Start at an offset to see them.")
+            })
+        });
+        shown.into_iter().chain(held)
     }
 
     /// Shows the held rows from `oldest_ms` on, newest first. Returns false if the limit keeps some of them back.
     pub fn show_held(&mut self, oldest_ms: i64) -> bool {
         self.held.make_contiguous().sort_by_key(newest_first);
         while let Some(row) = self.held.pop_front_if(|row| row.timestamp_ms >= oldest_ms) {
-            let position = if self.is_merging {
-                sorted_position(&self.shown, &row)
-            } else {
-                self.shown.len()
-            };
+            let position = sorted_position(&self.shown, &row);
             if position == self.limit {
                 self.held.push_front(row);
                 return false;

@@ -114,9 +114,14 @@ impl PartitionScan {
         self.oldest_ms = self.oldest_before_window_ms.min(oldest_ms);
     }
 
+    /// The end of the offsets that a backward scan has yet to read. Call it between windows.
+    pub fn unread_end(&self) -> Offset {
+        self.high + -self.offsets_scanned
+    }
+
     /// Whether nothing that was given back remains to be read again.
     pub fn is_caught_up(&self) -> bool {
-        self.high + -self.offsets_scanned <= self.read_from.min(self.window_start)
+        self.unread_end() <= self.read_from.min(self.window_start)
     }
 
     /// Whether a record of the current window was read before and given back, so that it must not be counted again.

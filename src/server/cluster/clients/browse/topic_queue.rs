@@ -1,12 +1,9 @@
 //! The topics that a search of all topics has yet to read, and those that it could not read.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use klar_model::amounts::pluralize;
-use klar_model::{
-    BrowseQuery, ClusterSnapshot, Failure, MAX_LISTED_RECORDS, RecordAddress, SCHEMAS_TOPIC,
-};
+use klar_model::{ClusterSnapshot, Failure, MAX_LISTED_RECORDS, RecordAddress, SCHEMAS_TOPIC};
 
 /// Topics are read one after the other, which keeps the load on a remote cluster low.
 #[derive(Default)]
@@ -20,15 +17,6 @@ pub struct TopicQueue {
 }
 
 impl TopicQueue {
-    /// A query without a topic searches all topics. Others need no queue, so no snapshot is built for them.
-    pub fn for_query(
-        query: &BrowseQuery,
-        build_snapshot: impl FnOnce() -> Arc<ClusterSnapshot>,
-    ) -> Option<TopicQueue> {
-        let searches_all = query.topic.is_empty();
-        searches_all.then(|| TopicQueue::of_all_topics(&build_snapshot()))
-    }
-
     pub(super) fn of_records(records: &[RecordAddress]) -> TopicQueue {
         let records = records.iter().take(MAX_LISTED_RECORDS);
         let topics: BTreeSet<_> = records.map(|record| &record.topic).collect();
@@ -39,7 +27,7 @@ impl TopicQueue {
     }
 
     /// Queues every topic that is not internal. Small topics come first, so that results appear early.
-    fn of_all_topics(snapshot: &ClusterSnapshot) -> TopicQueue {
+    pub(super) fn of_all_topics(snapshot: &ClusterSnapshot) -> TopicQueue {
         let topics = snapshot
             .topics
             .iter()

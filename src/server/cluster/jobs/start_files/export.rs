@@ -1,6 +1,6 @@
 //! Exports a running cluster as a start file. Applying it to an empty cluster gives the same cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
@@ -10,8 +10,8 @@ use klar_broker::security_configs::is_security_config;
 use klar_files::{FileRecord, RecordWriter};
 use klar_model::amounts::pluralize;
 use klar_model::{
-    ClusterSnapshot, CommandSuccess, Failure, FileFormat, GroupSnapshot, Isolation, SCHEMAS_TOPIC,
-    ShareGroupSnapshot, StartFrom, TopicSnapshot,
+    ClusterSnapshot, CommandSuccess, Failure, FileFormat, GroupSnapshot, Isolation, ReadOmission,
+    SCHEMAS_TOPIC, ShareGroupSnapshot, StartFrom, TopicSnapshot, one_line,
 };
 use klar_os::AtomicFile;
 use klar_start_file::{
@@ -19,6 +19,7 @@ use klar_start_file::{
     StartShareGroup, StartTopic, armed_rules, describe_registry, keeps_ids, move_to_files, plan,
 };
 
+use super::export_omissions::{listed, undescribed, unsaved_records};
 use super::read_records::{RecordsByPartition, read_spans, spans};
 use super::security;
 use super::share_groups::running_share_consumers;
@@ -59,9 +60,11 @@ pub async fn export(
         .topics
         .iter()
         .filter(|topic| is_exported(topic, &snapshot));
-    let mut exported = RecordsByPartition::new();
+    let (mut exported, mut left_out) = (RecordsByPartition::new(), Vec::new());
     if with_records {
         let max_records = u64::from(request.records);
+        let saved = Vec::from_iter(topics.clone().map(|topic| &**topic));
+        left_out = unsaved_records(&snapshot, &saved, max_records);
         let all = topics.clone().flat_map(|topic| spans(topic, max_records));
         exported = read_spans(
             context.driver().await?,
@@ -76,9 +79,10 @@ pub async fn export(
         .as_deref()
         .is_some_and(|on| !keeps_ids(on));
     let warning = changes_ids.then_some(CHANGED_IDS_WARNING);
-    let comments = security::export_comments(&snapshot);
+    let comments = add_omissions(&snapshot, &file, &mut left_out);
     let Some(path) = request.file else {
-        return Ok(as_text(comments + &file.to_toml(&BTreeMap::new()), warning));
+        let text = comments + &file.to_toml(&BTreeMap::new());
+        return Ok(as_text(text, warning).with_omissions(left_out));
     };
     let mut records: BTreeMap<String, String> = BTreeMap::new();
     let stem = path.file_stem().unwrap_or_default().to_string_lossy();
@@ -107,10 +111,36 @@ pub async fn export(
     let refusal = refusal_warning(&StartFrom::File(path));
     let warnings = warning.into_iter().chain(refusal.as_deref());
     sentence.extend(warnings.map(|warning| format!(" {warning}")));
-    Ok(CommandSuccess {
+    let done = CommandSuccess {
         sentence,
         ..CommandSuccess::default()
-    })
+    };
+    Ok(done.with_omissions(left_out))
+}
+
+/// Adds what the file cannot describe. Returns all omissions as comments, for those who get only the file.
+fn add_omissions(
+    snapshot: &ClusterSnapshot,
+    file: &StartFile,
+    left_out: &mut Vec<ReadOmission>,
+) -> String {
+    let all_settings = snapshot.brokers.iter().flat_map(|broker| &broker.settings);
+    let differing = all_settings.filter(|(name, _, is_default)| {
+        !is_default && is_exported_setting(name) && !file.settings.contains_key(name)
+    });
+    let differing = BTreeSet::from_iter(differing.map(|(name, ..)| name.clone()));
+
+    left_out.extend(security::export_omissions(snapshot));
+    left_out.extend(undescribed(snapshot, file));
+    left_out.extend(listed(
+        &Vec::from_iter(differing),
+        "the settings in which the brokers differ",
+    ));
+
+    let comment = |omission: &ReadOmission| {
+        format!("# {}\n", one_line(omission.sentence.trim_end_matches('.')))
+    };
+    left_out.iter().map(comment).collect()
 }
 
 /// Only the text is printed, so the warnings are comments in it.
@@ -232,8 +262,7 @@ fn describe(snapshot: &ClusterSnapshot, exported: &RecordsByPartition) -> StartF
     }
 }
 
-/// Returns the broker configs that are set to the same value on all brokers. It omits those that klar's own options
-/// determine, and the listener settings of this machine.
+/// Returns the broker configs that are set to the same value on all brokers.
 fn settings(snapshot: &ClusterSnapshot) -> BTreeMap<String, String> {
     let Some(first) = snapshot.brokers.first() else {
         return BTreeMap::new();
@@ -243,15 +272,18 @@ fn settings(snapshot: &ClusterSnapshot) -> BTreeMap<String, String> {
         let mut others = snapshot.brokers.iter();
         others.all(|broker| broker.settings.contains(setting))
     });
-    let effective = on_all.filter(|(name, ..)| {
-        let is_about_listeners = SETTINGS.contains(&name.as_str()) || is_security_config(name);
-        ignored_with_reasons([name.as_str()]).is_empty()
-            && !is_about_listeners
-            && !AUTHORIZER_SETTINGS.contains(&name.as_str())
-    });
+    let effective = on_all.filter(|(name, ..)| is_exported_setting(name));
     effective
         .map(|(name, value, _)| (name.clone(), value.clone()))
         .collect()
+}
+
+/// An export omits the settings that klar's own options determine, and the listener settings of this machine.
+fn is_exported_setting(name: &str) -> bool {
+    let is_about_listeners = SETTINGS.contains(&name) || is_security_config(name);
+    ignored_with_reasons([name]).is_empty()
+        && !is_about_listeners
+        && !AUTHORIZER_SETTINGS.contains(&name)
 }
 
 fn described_topic(topic: &TopicSnapshot) -> StartTopic {

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 
 use klar_model::amounts::pluralize;
 use klar_model::{
-    AclBinding, AuthorizerSettings, ClusterSnapshot, Command, QuotaEntity, SaslUser,
-    SecurityCommand, SecuritySnapshot, one_line, quota_entity_text,
+    AclBinding, AuthorizerSettings, ClusterSnapshot, Command, OmissionReason, QuotaEntity,
+    ReadOmission, SaslUser, SecurityCommand, SecuritySnapshot, one_line, quota_entity_text,
 };
 use klar_start_file::{StartAuthorizer, StartSecurity};
 
@@ -252,26 +252,29 @@ fn acting_users(snapshot: &ClusterSnapshot) -> BTreeSet<&str> {
 }
 
 /// Comment lines about what an export leaves out.
-pub fn export_comments(snapshot: &ClusterSnapshot) -> String {
-    let mut comments = String::new();
+pub fn export_omissions(snapshot: &ClusterSnapshot) -> Vec<ReadOmission> {
+    let mut sentences = Vec::new();
     let users: Vec<_> = added_users(snapshot).map(|name| one_line(name)).collect();
     if !users.is_empty() {
         let users = users.join(", ");
-        comments +=
-            &format!("# Passwords cannot be exported. Add a [[user]] for each of: {users}\n");
+        sentences.push(format!(
+            "Passwords cannot be exported. Add a [[user]] for each of: {users}."
+        ));
     }
 
     for user in acting_users(snapshot) {
         let user = one_line(user);
-        comments += &format!(
-            "# The clients that run as User:{user} will start without a user, so ACLs and quotas will not apply to them.\n"
-        );
+        sentences.push(format!(
+            "The clients that run as User:{user} will start without a user, so ACLs and quotas will not apply to them."
+        ));
     }
 
     let security = &snapshot.security;
     if security.authorizer.is_none() && !security.acls.is_empty() {
         let acls = pluralize(security.acls.len() as u64, "ACL");
-        comments += &format!("# Left out, because the authorizer is off: {acls}\n");
+        sentences.push(format!("Left out, because the authorizer is off: {acls}."));
     }
-    comments
+
+    let omission = |sentence| ReadOmission::new(OmissionReason::NotInStartFile, sentence);
+    sentences.into_iter().map(omission).collect()
 }

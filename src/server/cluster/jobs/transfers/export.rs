@@ -9,21 +9,21 @@ use klar_decode::{FilterKind, RecordEncoder, RecordFilter, SchemaLookup, SearchS
 use klar_files::{DecodedPayload, FileRecord, RecordWriter};
 use klar_model::amounts::pluralize;
 use klar_model::{
-    CommandSuccess, ExportPlan, Failure, FileFormat, FormatChoice, RecordPart, SchemaQuery,
+    CommandSuccess, ExportPlan, Failure, FileFormat, FormatChoice, ReadOmission, RecordPart,
+    SchemaQuery,
 };
 use klar_os::AtomicFile;
 use tokio::sync::mpsc;
 
 use super::follow::FollowedTopic;
-use super::narrowing::{find_latest, keep_newest};
+use super::narrowing::SelectedRecords;
 use super::{CancelSignal, ProgressReporter, cancelled_failure};
 use crate::clients::decoding::{
-    RangeFilter, SchemaFinder, TopicDecoder, UndecidedRecords, filter_failure, record_input,
+    RangeFilter, SchemaFinder, TopicDecoder, filter_failure, record_input,
 };
 use crate::clients::key_sampling::sample_keys;
-use crate::clients::topic_reader::{PartitionSpans, TopicRangeReader, find_spans};
 use crate::jobs::JobContext;
-use crate::link::{ExportRequest, TransferProgress, TransferResult};
+use crate::link::{ExportOutput, ExportRequest, TransferProgress, TransferResult};
 
 const CLIENT_ID: &str = "klar-export";
 /// Bytes written at a time.
@@ -33,7 +33,7 @@ const WRITE_BYTES: usize = 512 * 1024;
 pub enum ExportSink {
     File,
     /// A client of the control socket. The plan's file is ignored.
-    ControlClient(mpsc::Sender<Vec<u8>>),
+    ControlClient(mpsc::Sender<ExportOutput>),
 }
 
 pub async fn export(
@@ -101,7 +101,7 @@ async fn write_file(
 async fn stream_to_client(
     context: &JobContext,
     request: &ExportRequest,
-    client: mpsc::Sender<Vec<u8>>,
+    client: mpsc::Sender<ExportOutput>,
     reporter: &mut ProgressReporter<'_>,
 ) -> Result<CommandSuccess, Failure> {
     let streamed = async {
@@ -112,9 +112,15 @@ async fn stream_to_client(
             has_more = export
                 .next_text(context, request, &mut text, reporter)
                 .await?;
+
+            // A disconnect in the meantime is detected below.
             if !text.is_empty() {
-                // A disconnect in the meantime is detected below.
-                let _ = client.send(std::mem::take(&mut text)).await;
+                let _ = client
+                    .send(ExportOutput::Text(std::mem::take(&mut text)))
+                    .await;
+            }
+            for omission in export.take_new_omissions(request) {
+                let _ = client.send(ExportOutput::LeftOut(omission)).await;
             }
         }
         Ok(export.success_result(&request.plan, "read"))
@@ -130,8 +136,9 @@ async fn stream_to_client(
 }
 
 struct RunningExport {
-    source: TopicRangeReader,
+    selected: SelectedRecords,
     followed: Option<FollowedTopic>,
+    is_caught_up: bool,
     writer: RecordWriter,
     /// `None` writes the stored bytes.
     decoder: Option<TopicDecoder>,
@@ -139,10 +146,6 @@ struct RunningExport {
     records: u64,
     /// Records that were written with the bytes of their key or value.
     undecodable: u64,
-    /// Records that `--latest-per-key` left out because they have no key.
-    keyless: u64,
-    /// What the search for the last records could not filter. Reading them again would count some of it twice.
-    searched: Option<UndecidedRecords>,
     /// The first line that an import would change. It fails a file, but not printed lines, which released scripts read.
     inexact_line: Option<Failure>,
 }
@@ -155,32 +158,21 @@ impl RunningExport {
         (format, separator): (FileFormat, char),
         reporter: &mut ProgressReporter<'_>,
     ) -> Result<RunningExport, Failure> {
-        let (plan, isolation, decoding) = (&request.plan, request.isolation, &request.decoding);
+        let (plan, decoding) = (&request.plan, &request.decoding);
         let (filter, filter_kind, for_output) = open_filter(context, request).await?;
 
-        let mut driver = context.driver().await?.in_cluster_time();
-        let mut spans = find_spans(&mut driver, CLIENT_ID, plan, isolation).await?;
+        let selected = SelectedRecords::open(
+            (context, CLIENT_ID),
+            (request, filter),
+            |_, _| Ok(()),
+            reporter,
+        )
+        .await?;
         let followed = if request.follow {
-            Some(FollowedTopic::after(context, &plan.topic, &spans).await?)
+            Some(FollowedTopic::after(context, &plan.topic, &selected.spans).await?)
         } else {
             None
         };
-
-        let nothing_yet = (plan.topic.as_str(), PartitionSpans::new());
-        let mut source = TopicRangeReader::new(driver, CLIENT_ID, nothing_yet, isolation);
-        let mut keyless = 0;
-        if request.latest_per_key {
-            let latest;
-            (latest, keyless) = find_latest(&mut source, &spans, reporter).await?;
-            source = source.only_latest(latest);
-        }
-
-        source = source.matching(filter);
-        if let Some(count) = request.last {
-            keep_newest(&mut source, &mut spans, count, reporter).await?;
-        }
-        let searched = (request.last.is_some() && !request.follow).then(|| source.undecided());
-        source.add_spans(spans);
 
         let new_writer = if decoding.decode {
             RecordWriter::decoded
@@ -188,8 +180,9 @@ impl RunningExport {
             RecordWriter::new
         };
         Ok(RunningExport {
-            source,
+            selected,
             followed,
+            is_caught_up: false,
             writer: new_writer(
                 plan.format.unwrap_or(format),
                 plan.separator.unwrap_or(separator),
@@ -198,8 +191,6 @@ impl RunningExport {
             filter_kind,
             records: 0,
             undecodable: 0,
-            keyless,
-            searched,
             inexact_line: None,
         })
     }
@@ -212,14 +203,20 @@ impl RunningExport {
         text: &mut Vec<u8>,
         reporter: &mut ProgressReporter<'_>,
     ) -> Result<bool, Failure> {
-        let progress = self.source.progress(self.records);
+        let progress = self.selected.source.progress(self.records);
         // A filter may read for a long time before it has anything to write.
         let on_progress = |done| reporter.update(TransferProgress { done, ..progress });
         let limit = request.limit.unwrap_or(u64::MAX);
-        if self.records == limit || !self.source.wait(on_progress).await? {
-            if let Some(followed) = self.followed.as_mut().filter(|_| self.records < limit) {
-                self.source
-                    .add_spans(followed.next_spans(context, request).await?);
+        if self.records == limit || !self.selected.source.wait(on_progress).await? {
+            if self.records == limit {
+                self.selected.stop_at_limit(limit);
+            } else if let Some(followed) = &mut self.followed {
+                // The caller reports what was left out before the wait begins.
+                self.is_caught_up = !self.is_caught_up;
+                if !self.is_caught_up {
+                    self.selected
+                        .follow(followed.next_spans(context, request).await?);
+                }
                 return Ok(true);
             }
             self.writer.finish(text);
@@ -227,7 +224,7 @@ impl RunningExport {
         }
         while text.len() < WRITE_BYTES
             && self.records < limit
-            && let Some((offset, record)) = self.source.next()
+            && let Some((offset, record)) = self.selected.next_ready()
         {
             self.records += 1;
             let Some(decoder) = &mut self.decoder else {
@@ -254,6 +251,16 @@ impl RunningExport {
         Ok(true)
     }
 
+    /// What a client that follows the topic has not been sent yet. Such an export may never have a result.
+    fn take_new_omissions(&mut self, request: &ExportRequest) -> Vec<ReadOmission> {
+        match &mut self.followed {
+            Some(followed) if request.streams_omissions => {
+                followed.take_new_omissions(self.selected.omissions())
+            }
+            _ => Vec::new(),
+        }
+    }
+
     fn success_result(&self, plan: &ExportPlan, what: &str) -> CommandSuccess {
         let records = pluralize(self.records, "record");
         let mut sentences = vec![format!("{records} of {} {what}.", plan.topic)];
@@ -266,29 +273,17 @@ impl RunningExport {
         if let Some(failure) = &self.inexact_line {
             sentences.push(format!("{}; --format jsonl keeps the bytes.", failure.what));
         }
-        if self.keyless > 0 {
-            let keyless = pluralize(self.keyless, "record");
-            sentences.push(format!(
-                "--latest-per-key leaves out {keyless} without a key."
-            ));
-        }
-        let undecided = self.source.undecided();
-        sentences.extend(self.searched.as_ref().unwrap_or(&undecided).sentences());
         if self.records == 0 && self.filter_kind == FilterKind::Text {
             let hint =
                 "The filter was searched for as text; an expression looks like value.total > 100.";
             sentences.push(hint.to_owned());
         }
-        if self.source.deleted() > 0 {
-            let deleted = pluralize(self.source.deleted(), "record");
-            sentences.push(format!(
-                "Retention deleted {deleted} before they were read."
-            ));
-        }
-        CommandSuccess {
+
+        let done = CommandSuccess {
             sentence: sentences.join(" "),
             ..CommandSuccess::default()
-        }
+        };
+        done.with_omissions(self.selected.omissions())
     }
 }
 

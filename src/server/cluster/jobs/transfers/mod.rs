@@ -27,7 +27,7 @@ pub use self::import::ImportTransactionConfig;
 use super::{JobContext, spawn_job};
 use crate::command_result::CommandResult;
 use crate::link::{
-    ClusterRequest, ExportRequest, TransferProgress, TransferResult, TransferUpdate,
+    ClusterRequest, ExportOutput, ExportRequest, TransferProgress, TransferResult, TransferUpdate,
 };
 
 const MAX_RUNNING: usize = 8;
@@ -160,7 +160,7 @@ impl RunningTransfers {
         now: Time,
         id: CommandId,
         export: Box<ExportRequest>,
-        client: mpsc::Sender<Vec<u8>>,
+        client: mpsc::Sender<ExportOutput>,
     ) -> Option<CommandResult> {
         let sink = if export.writes_file {
             ExportSink::File

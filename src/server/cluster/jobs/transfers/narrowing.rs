@@ -1,21 +1,181 @@
-//! The passes that precede an export or resend with `--latest-per-key` or `--last`.
+//! The records that an export or a resend reads, and an account of what it leaves out.
 //!
-//! They keep keys and offsets but no values, so the export reads the chosen records again.
+//! `--latest-per-key` and `--last` need passes of their own. These keep keys and offsets but no values, so the chosen
+//! records are read again.
 
 use klar_base::ids::Offset;
 use klar_files::FileRecord;
-use klar_model::{Failure, KeyVerdict, LatestPerKey, MAX_LAST_RECORDS};
+use klar_model::amounts::pluralize;
+use klar_model::{
+    Failure, KeyVerdict, LatestPerKey, MAX_LAST_RECORDS, OmissionReason, ReadOmission,
+};
 
 use super::ProgressReporter;
-use crate::clients::{NewestRecordSearch, PartitionSpans, TopicRangeReader};
-use crate::link::TransferProgress;
+use crate::clients::{
+    NewestRecordCutoff, NewestRecordSearch, PartitionSpans, RangeFilter, RangeLookups,
+    TopicRangeReader,
+};
+use crate::jobs::JobContext;
+use crate::link::{ExportRequest, TransferProgress};
 
-/// Finds each key's latest offset, and counts the records without a key. The source must not have a filter yet.
-pub async fn find_latest(
+pub struct SelectedRecords {
+    /// Records are taken with [`SelectedRecords::next_ready`].
+    pub source: TopicRangeReader,
+    pub spans: PartitionSpans,
+    /// What was known to be left out before the last pass.
+    left_out: Vec<ReadOmission>,
+    cutoff: NewestRecordCutoff,
+    /// Records that the cutoff did not admit.
+    older: u64,
+    /// Whether the filter's failures are in `left_out`. The last pass would count some of them again.
+    is_filter_reported: bool,
+    /// What the source had counted before the last pass.
+    deleted_before: u64,
+    aborted_before: u64,
+}
+
+impl SelectedRecords {
+    /// `narrow` may shorten the offsets of the request's range, and replace what they leave out.
+    pub async fn open(
+        (context, client_id): (&JobContext, &str),
+        (request, filter): (&ExportRequest, RangeFilter),
+        narrow: impl FnOnce(&mut PartitionSpans, &mut Vec<ReadOmission>) -> Result<(), Failure>,
+        reporter: &mut ProgressReporter<'_>,
+    ) -> Result<SelectedRecords, Failure> {
+        if request.last > Some(MAX_LAST_RECORDS) {
+            let what = format!("--last takes at most {MAX_LAST_RECORDS} records");
+            return Err(Failure::new("NOT_EXPORTED", what, "Use --from-time"));
+        }
+
+        let (plan, isolation) = (&request.plan, request.isolation);
+        let lookups = RangeLookups {
+            new_driver: async || Ok::<_, Failure>(context.driver().await?.in_cluster_time()),
+            client_id,
+            plan,
+            isolation,
+        };
+        let (mut spans, mut left_out) = lookups.resolve().await?;
+        narrow(&mut spans, &mut left_out)?;
+
+        let driver = context.driver().await?.in_cluster_time();
+        let nothing_yet = (plan.topic.as_str(), PartitionSpans::new());
+        let mut source = TopicRangeReader::new(driver, client_id, nothing_yet, isolation);
+        if request.latest_per_key {
+            let latest = find_latest(&mut source, &spans, &mut left_out, reporter).await?;
+            source = source.only_latest(latest);
+        }
+
+        source = source.matching(filter);
+        let mut cutoff = NewestRecordCutoff::default();
+        if let Some(count) = request.last {
+            let mut search = NewestRecordSearch::new(&lookups, &spans, count);
+            while let Some(step) = search.next_step().await? {
+                source.add_spans(step);
+                while let Some((offset, record)) = next_record(&mut source, reporter).await? {
+                    search.add(offset, &record);
+                }
+            }
+
+            let newest = search.shorten(&mut spans).await?;
+            cutoff = newest.cutoff;
+            left_out.extend(newest.left_out);
+        }
+
+        let is_filter_reported = request.last.is_some() && !request.follow;
+        if is_filter_reported {
+            left_out.extend(source.undecided().omissions());
+        }
+
+        source.add_spans(spans.clone());
+        Ok(SelectedRecords {
+            deleted_before: source.deleted(),
+            aborted_before: source.aborted(),
+            source,
+            spans,
+            left_out,
+            cutoff,
+            older: 0,
+            is_filter_reported,
+        })
+    }
+
+    /// Goes on with offsets that the topic has gained, whatever their timestamps.
+    pub fn follow(&mut self, spans: PartitionSpans) {
+        self.cutoff = NewestRecordCutoff::default();
+        self.source.add_spans(spans);
+    }
+
+    /// As [`TopicRangeReader::next`].
+    pub fn next_ready(&mut self) -> Option<(Offset, FileRecord)> {
+        loop {
+            let (offset, record) = self.source.next()?;
+            if self.cutoff.admits(offset, &record) {
+                return Some((offset, record));
+            }
+            self.older += 1;
+        }
+    }
+
+    /// Waits for the next record. `None` is the end.
+    pub async fn next_record(
+        &mut self,
+        reporter: &mut ProgressReporter<'_>,
+    ) -> Result<Option<(Offset, FileRecord)>, Failure> {
+        loop {
+            let next = self.next_ready();
+            if next.is_some() || !wait(&mut self.source, reporter).await? {
+                return Ok(next);
+            }
+        }
+    }
+
+    /// Call it when no more records are wanted. It reports the limit unless the range has ended, too.
+    pub fn stop_at_limit(&mut self, limit: u64) {
+        let progress = self.source.progress(limit);
+        if progress.done < progress.total || self.next_ready().is_some() {
+            let limit = pluralize(limit, "record");
+            let sentence = format!("Stopped at the limit of {limit}, before the end of the range.");
+            self.left_out
+                .push(ReadOmission::new(OmissionReason::Limit, sentence));
+        }
+    }
+
+    /// What was left out so far.
+    pub fn omissions(&self) -> Vec<ReadOmission> {
+        let mut left_out = self.left_out.clone();
+        if !self.is_filter_reported {
+            left_out.extend(self.source.undecided().omissions());
+        }
+
+        left_out.extend(ReadOmission::deleted(
+            self.source.deleted() - self.deleted_before,
+        ));
+        let aborted = self.source.aborted() - self.aborted_before;
+        left_out.extend(ReadOmission::counted(
+            OmissionReason::Aborted,
+            aborted,
+            |records| format!("Left out {records} of aborted transactions."),
+        ));
+        left_out.extend(ReadOmission::counted(
+            OmissionReason::TimestampOrder,
+            self.older,
+            |records| {
+                format!(
+                    "Left out {records} with older timestamps, written among or after the newest."
+                )
+            },
+        ));
+        left_out
+    }
+}
+
+/// Finds each key's latest offset. The source must not have a filter yet.
+async fn find_latest(
     source: &mut TopicRangeReader,
     spans: &PartitionSpans,
+    left_out: &mut Vec<ReadOmission>,
     reporter: &mut ProgressReporter<'_>,
-) -> Result<(LatestPerKey, u64), Failure> {
+) -> Result<LatestPerKey, Failure> {
     let (mut latest, mut keyless) = (LatestPerKey::default(), 0);
     source.add_spans(spans.clone());
 
@@ -37,44 +197,29 @@ pub async fn find_latest(
             }
         }
     }
-    Ok((latest, keyless))
+
+    left_out.extend(ReadOmission::without_key(keyless));
+    Ok(latest)
 }
 
-/// Shortens the spans to the newest `count` records that the source returns.
-pub async fn keep_newest(
-    source: &mut TopicRangeReader,
-    spans: &mut PartitionSpans,
-    count: u64,
-    reporter: &mut ProgressReporter<'_>,
-) -> Result<(), Failure> {
-    if count > MAX_LAST_RECORDS {
-        let what = format!("--last takes at most {MAX_LAST_RECORDS} records");
-        return Err(Failure::new("NOT_EXPORTED", what, "Use --from-time"));
-    }
-
-    let mut search = NewestRecordSearch::new(spans, count);
-    while let Some(step) = search.next_step() {
-        source.add_spans(step);
-        while let Some((offset, record)) = next_record(source, reporter).await? {
-            search.add(offset, &record);
-        }
-    }
-
-    search.shorten(spans);
-    Ok(())
-}
-
-pub async fn next_record(
+async fn next_record(
     source: &mut TopicRangeReader,
     reporter: &mut ProgressReporter<'_>,
 ) -> Result<Option<(Offset, FileRecord)>, Failure> {
-    if let Some(record) = source.next() {
-        return Ok(Some(record));
+    loop {
+        let next = source.next();
+        if next.is_some() || !wait(source, reporter).await? {
+            return Ok(next);
+        }
     }
+}
 
+async fn wait(
+    source: &mut TopicRangeReader,
+    reporter: &mut ProgressReporter<'_>,
+) -> Result<bool, Failure> {
     let progress = source.progress(0);
     source
         .wait(|done| reporter.update(TransferProgress { done, ..progress }))
-        .await?;
-    Ok(source.next())
+        .await
 }

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::wall_clock::WallTime;
 use klar_model::{
-    ClusterSnapshot, CommandId, ConsumerState, EventKind, EventSeverity, Failure, OUTCOMES_KEPT,
+    ClusterSnapshot, CommandId, CommandSuccess, ConsumerState, EventKind, EventSeverity, Failure,
+    OUTCOMES_KEPT,
 };
 use klar_query::consumers::AnyConsumer;
 
@@ -154,6 +155,20 @@ impl NoticeQueue {
         });
     }
 
+    /// Confirms a command, with a warning that stays longer if it has left something out.
+    pub fn show_success(&mut self, now: WallTime, done: &CommandSuccess) {
+        if done.left_out.is_empty() {
+            return self.confirm(now, done.sentence.clone());
+        }
+
+        self.show(CornerNotice {
+            severity: EventSeverity::Warning,
+            title: "Done, but not everything is included".into(),
+            text: done.sentence.clone(),
+            since: now,
+        });
+    }
+
     pub fn show_failure(&mut self, now: WallTime, failure: &Failure) {
         self.show(CornerNotice {
             severity: EventSeverity::Bad,
@@ -171,7 +186,7 @@ impl NoticeQueue {
             };
             match &outcome.result {
                 Ok(_) if policy == NoticePolicy::FailuresOnly => {}
-                Ok(done) => self.confirm(now, done.sentence.clone()),
+                Ok(done) => self.show_success(now, done),
                 Err(failure) => self.show_failure(now, failure),
             }
         }

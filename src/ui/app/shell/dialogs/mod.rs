@@ -169,7 +169,7 @@ impl DialogHost {
         let Some(Ok(done)) = sent.and_then(|sent| sent.result.clone()) else {
             return;
         };
-        view.notices.confirm(view.wall, done.sentence);
+        view.notices.show_success(view.wall, &done);
         view.state.dialog_sent = None;
         if self.last_dialog == Some(DialogKind::CreateTopic) {
             view.state.topic_to_open = Some(self.create.take_created());

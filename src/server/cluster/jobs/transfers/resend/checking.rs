@@ -6,15 +6,15 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_client::ProducerRecord;
 use klar_model::amounts::pluralize;
-use klar_model::{ExportEnd, Failure, RecordSelection, ResendPreview, ResendRequest};
+use klar_model::{ExportEnd, Failure, ReadOmission, RecordSelection, ResendPreview, ResendRequest};
 
 use super::targets::ResendRouter;
 use super::{CLIENT_ID, refusal};
-use crate::clients::{PartitionSpans, TopicRangeReader, find_spans};
+use crate::clients::{PartitionSpans, span_length};
 use crate::jobs::JobContext;
 use crate::jobs::transfers::ProgressReporter;
 use crate::jobs::transfers::export::open_filter;
-use crate::jobs::transfers::narrowing::{find_latest, keep_newest, next_record};
+use crate::jobs::transfers::narrowing::SelectedRecords;
 use crate::link::ExportRequest;
 
 const MAX_RESENT_RECORDS: u64 = 5_000_000;
@@ -56,12 +56,10 @@ impl<'a> CheckedResend<'a> {
             records: BTreeMap::new(),
             preview: ResendPreview::default(),
         };
-        let (mut source, spans) = checked.open(context, listed.as_ref(), reporter).await?;
-        // The search for the last records has counted these, and this pass would count some again.
-        let undecided = request.last.map(|_| source.undecided());
+        let mut selected = open(context, request, listed.as_ref(), reporter).await?;
 
         while request.limit != Some(checked.preview.records)
-            && let Some((offset, record)) = next_record(&mut source, reporter).await?
+            && let Some((offset, record)) = selected.next_record(reporter).await?
         {
             let place = (record.partition.unwrap_or_default(), offset);
             if listed.as_ref().is_none_or(|listed| listed.contains(&place)) {
@@ -70,7 +68,11 @@ impl<'a> CheckedResend<'a> {
             }
         }
 
-        checked.fix_offsets(&spans);
+        if request.limit == Some(checked.preview.records) {
+            selected.stop_at_limit(checked.preview.records);
+        }
+
+        checked.fix_offsets(&selected.spans);
         if request
             .digest
             .as_ref()
@@ -80,48 +82,13 @@ impl<'a> CheckedResend<'a> {
             return Err(Failure::new("RECORDS_CHANGED", what, "Preview them again"));
         }
 
-        let undecided = undecided.unwrap_or_else(|| source.undecided());
-        checked.preview.warnings.extend(undecided.sentences());
+        let left_out = selected.omissions().into_iter();
+        checked
+            .preview
+            .warnings
+            .extend(left_out.map(|omission| omission.sentence));
         checked.add_warnings(listed.map_or(0, |listed| listed.len() as u64));
         Ok(checked)
-    }
-
-    async fn open(
-        &mut self,
-        context: &JobContext,
-        listed: Option<&ListedOffsets>,
-        reporter: &mut ProgressReporter<'_>,
-    ) -> Result<(TopicRangeReader, PartitionSpans), Failure> {
-        let request = self.router.request;
-        let (topic, isolation) = (request.source.topic.as_str(), request.isolation);
-        let mut export =
-            ExportRequest::new(request.source.clone(), isolation, request.decoding.clone());
-        if request.spans.is_some() {
-            (export.plan.from, export.plan.until) = (ExportEnd::Log, ExportEnd::Log);
-        }
-        let (filter, ..) = open_filter(context, &export).await?;
-
-        let mut driver = context.driver().await?.in_cluster_time();
-        let found = find_spans(&mut driver, CLIENT_ID, &export.plan, isolation).await?;
-        let mut spans = narrow_spans(request, found, listed)?;
-
-        let nothing_yet = (topic, PartitionSpans::new());
-        let mut source = TopicRangeReader::new(driver, CLIENT_ID, nothing_yet, isolation);
-        if request.selection == RecordSelection::LatestPerKey {
-            let (latest, keyless) = find_latest(&mut source, &spans, reporter).await?;
-            source = source.only_latest(latest);
-            let warning = format!("Left out: {} without a key.", pluralize(keyless, "record"));
-            self.preview
-                .warnings
-                .extend((keyless > 0).then_some(warning));
-        }
-        source = source.matching(filter);
-        if let Some(count) = request.last {
-            keep_newest(&mut source, &mut spans, count, reporter).await?;
-        }
-
-        source.add_spans(spans.clone());
-        Ok((source, spans))
     }
 
     fn add(
@@ -194,6 +161,62 @@ impl<'a> CheckedResend<'a> {
             }
         }
     }
+}
+
+async fn open(
+    context: &JobContext,
+    request: &ResendRequest,
+    listed: Option<&ListedOffsets>,
+    reporter: &mut ProgressReporter<'_>,
+) -> Result<SelectedRecords, Failure> {
+    let mut export = ExportRequest {
+        last: request.last,
+        latest_per_key: request.selection == RecordSelection::LatestPerKey,
+        ..ExportRequest::new(
+            request.source.clone(),
+            request.isolation,
+            request.decoding.clone(),
+        )
+    };
+    if request.spans.is_some() {
+        (export.plan.from, export.plan.until) = (ExportEnd::Log, ExportEnd::Log);
+    }
+    let (filter, ..) = open_filter(context, &export).await?;
+
+    let narrow = |spans: &mut PartitionSpans, left_out: &mut Vec<ReadOmission>| {
+        let narrowed = narrow_spans(request, spans.clone(), listed)?;
+        if let Some(wanted) = &request.spans {
+            *left_out = unreadable_offsets(wanted, spans, left_out);
+        } else if listed.is_some() {
+            // The listed records that are missing get their own warning.
+            left_out.clear();
+        }
+
+        for (partition, span) in spans {
+            *span = narrowed.get(partition).copied().unwrap_or((span.1, span.1));
+        }
+        Ok(())
+    };
+    SelectedRecords::open((context, CLIENT_ID), (&export, filter), narrow, reporter).await
+}
+
+/// What is left out of the `wanted` offsets, given the `readable` ones and what is left out of the whole topic.
+fn unreadable_offsets(
+    wanted: &[(PartitionIndex, (Offset, Offset))],
+    readable: &PartitionSpans,
+    of_topic: &[ReadOmission],
+) -> Vec<ReadOmission> {
+    let (mut deleted, mut ends_early) = (0, false);
+    for (partition, (from, until)) in wanted {
+        let (start, end) = readable[partition];
+        deleted += span_length(*from, start.min(*until));
+        ends_early |= end < *until;
+    }
+
+    let open_transaction = of_topic.iter().filter(|_| ends_early).cloned();
+    open_transaction
+        .chain(ReadOmission::deleted(deleted))
+        .collect()
 }
 
 /// Covers a record's bytes and its target. It is compared only within one process.

@@ -248,7 +248,12 @@ impl<'a> RecordResender<'a> {
             let span =
                 |(partition, (from, until)): &(_, (_, _))| format!("{partition}:{from}-{until}");
             let offsets = Vec::from_iter(rest.iter().map(span)).join(",");
-            text += &format!(". Repeat the resend with --offsets {offsets} to send the rest");
+            text += &format!(". Repeat the resend with --offsets {offsets}");
+            // These offsets may enclose older records, which the original number would include now.
+            if self.checked.router.request.last.is_some() {
+                text += &format!(" and --last {}", total - records + repeated);
+            }
+            text += " to send the rest";
         }
         if uncertain + repeated > 0 {
             let twice = pluralize(uncertain + repeated, "record");

@@ -1,0 +1,260 @@
+//! Every reader says what it has left out, and `--last` finds the newest records in any order of timestamps.
+
+use std::io::{BufRead as _, BufReader};
+use std::process::Stdio;
+
+use serde_json::{Value, json};
+
+use crate::program::{Klar, LONGER_SESSION, command, eventually};
+
+const EPOCH_MS: i64 = 1_700_000_000_000;
+
+fn serve() -> Klar {
+    Klar::with(&["--ephemeral", "--port=0", "--brokers=1", LONGER_SESSION])
+}
+
+fn ctl(klar: &Klar, line: &str) -> String {
+    klar.ctl_ok(&Vec::from_iter(line.split(' ')))
+}
+
+/// Creates a topic with records in these partitions and at these seconds. Each value is the record's index.
+fn fill(klar: &Klar, topic: &str, partitions: i64, records: &[(i64, i64)]) {
+    let line = |(index, (partition, second)): (usize, &(i64, i64))| {
+        let timestamp = EPOCH_MS + second * 1_000;
+        let record = json!({"partition": partition, "key": "k", "value": index.to_string(), "timestamp": timestamp});
+        format!("{record}\n")
+    };
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("records.jsonl");
+    std::fs::write(
+        &file,
+        String::from_iter(records.iter().enumerate().map(line)),
+    )
+    .unwrap();
+
+    ctl(
+        klar,
+        &format!("topics create {topic} --partitions={partitions} --config=retention.ms=-1"),
+    );
+    klar.ctl_ok(&["produce", topic, "--file", file.to_str().unwrap()]);
+}
+
+/// Each omission's reason and number of records.
+fn reasons(outcome: &Value) -> Value {
+    let left_out = outcome["left_out"].as_array().into_iter().flatten();
+    Value::from_iter(left_out.map(|one| json!([one["reason"], one["records"]])))
+}
+
+/// The values that `consume` prints, sorted, and what it reports as left out.
+fn consume(klar: &Klar, options: &str) -> (Vec<usize>, Value) {
+    let line = format!("--json consume {options}");
+    let output = klar.ctl(&Vec::from_iter(line.split(' ')));
+    assert!(output.status.success(), "{output:?}");
+
+    let value = |line: &str| {
+        line.parse::<Value>().unwrap()["value"]
+            .as_str()
+            .unwrap()
+            .parse()
+            .unwrap()
+    };
+    let mut values: Vec<usize> = String::from_utf8_lossy(&output.stdout)
+        .lines()
+        .map(value)
+        .collect();
+    values.sort_unstable();
+    (
+        values,
+        reasons(&serde_json::from_slice(&output.stderr).unwrap_or_default()),
+    )
+}
+
+#[test]
+fn the_last_records_are_the_newest_in_any_order_of_timestamps() {
+    let klar = serve();
+    let orders: [fn(i64) -> i64; 5] = [
+        |n| if n == 599 { 0 } else { n },
+        |n| {
+            if n >= 300 && n % 3 == 1 {
+                0
+            } else {
+                n.min(310)
+            }
+        },
+        |n| if n == 4 { 9_000 } else { n },
+        |n| n * 7_919 % 101,
+        |n| 600 - n,
+    ];
+    for (nth, second) in orders.into_iter().enumerate() {
+        let records = Vec::from_iter((0..600).map(|n| (n % 3, second(n))));
+        fill(&klar, &format!("t{nth}"), 3, &records);
+
+        for last in [1, 10, 250] {
+            // The indexes are in the order of offset and partition, which decides between equal timestamps.
+            let mut newest = Vec::from_iter(0..records.len());
+            newest.sort_by_key(|index| std::cmp::Reverse((records[*index].1, *index)));
+            newest.truncate(last);
+            newest.sort_unstable();
+            assert_eq!(
+                consume(&klar, &format!("t{nth} --last={last}")).0,
+                newest,
+                "order {nth}"
+            );
+        }
+    }
+
+    let replayed = json!([["timestamp_order", 1]]);
+    assert_eq!(
+        consume(&klar, "t0 --last=3"),
+        (vec![596, 597, 598], replayed)
+    );
+    let by_offset = json!([["timestamp_order", null]]);
+    assert_eq!(
+        consume(&klar, "t0 --last=1 --partition=2"),
+        (vec![599], by_offset)
+    );
+
+    ctl(&klar, "topics create target");
+    let resent = ctl(
+        &klar,
+        "resend t0 --to=target --last=3 --partition-by=murmur2",
+    );
+    assert!(
+        resent.contains("Left out 1 record with older timestamps"),
+        "{resent}"
+    );
+    assert_eq!(consume(&klar, "target").0, [596, 597, 598]);
+}
+
+#[test]
+fn consume_says_what_it_leaves_out_and_is_otherwise_silent() {
+    let klar = serve();
+    fill(&klar, "t", 1, &[1, 2, 3, 9, 4].map(|second| (0, second)));
+    let at = |second: i64| EPOCH_MS + second * 1_000;
+    assert_eq!(klar.ctl(&["consume", "t"]).stderr, b"");
+    assert_eq!(
+        consume(&klar, "t --limit=5"),
+        (vec![0, 1, 2, 3, 4], json!([]))
+    );
+    assert_eq!(
+        consume(&klar, "t --limit=1"),
+        (vec![0], json!([["limit", null]]))
+    );
+    assert_eq!(
+        consume(
+            &klar,
+            &format!("t --from-time={} --until-time={}", at(3), at(5))
+        ),
+        (vec![2], json!([["timestamp_order", 1]]))
+    );
+
+    let empty = json!({"command": "empty_topic", "name": "t"});
+    klar.ctl_ok(&["run", &empty.to_string()]);
+    ctl(&klar, "produce t --key=k --value=5");
+    ctl(&klar, "produce t --key=k --value=6");
+    assert_eq!(
+        consume(&klar, "t --from-offset=1"),
+        (vec![5, 6], json!([["deleted", 4]]))
+    );
+    assert_eq!(
+        consume(&klar, &format!("t --from-time={}", at(0))).1,
+        json!([["deleted", null]])
+    );
+
+    ctl(&klar, "produce t --value=7 --transactional-id=x --end=open");
+    let open = json!([["open_transaction", 1]]);
+    assert_eq!(
+        consume(&klar, "t --isolation=read_committed"),
+        (vec![5, 6], open.clone())
+    );
+    assert_eq!(consume(&klar, "t --latest-per-key"), (vec![6], open));
+    let text = klar
+        .ctl(&["consume", "t", "--isolation=read_committed"])
+        .stderr;
+    assert_eq!(
+        text,
+        b"2 records of t read. A transaction is open, and holds back up to 1 record.\n"
+    );
+
+    ctl(&klar, "topics create target");
+    let resent = ctl(&klar, "resend t --to=target --limit=1 --dry-run");
+    assert!(
+        resent.contains("A transaction is open") && resent.contains("at the limit of 1 record"),
+        "{resent}"
+    );
+    let resent = ctl(&klar, "resend t --to=target --offsets=0:3-7 --dry-run");
+    assert!(
+        resent.contains("up to 2 records that the log no longer has"),
+        "{resent}"
+    );
+}
+
+#[test]
+fn follow_reports_omissions_while_it_runs() {
+    let klar = serve();
+    fill(&klar, "t", 1, &[(0, 1)]);
+    let mut consumer = command();
+    consumer.args(["ctl", "--data-dir", &klar.ready.data_dir]);
+    consumer.args([
+        "consume",
+        "t",
+        "--follow",
+        "--value-format=uuid",
+        "--where=value == 'a'",
+    ]);
+    let mut consumer = consumer.stderr(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(consumer.stderr.take().unwrap()).lines();
+
+    let undecodable = "The filter leaves out 1 record that cannot be decoded.";
+    assert_eq!(lines.next().unwrap().unwrap(), undecodable);
+    ctl(&klar, "kill 1");
+    assert_eq!(
+        lines.next().unwrap().unwrap(),
+        "Waiting for a leader of t-0."
+    );
+
+    consumer.kill().unwrap();
+    consumer.wait().unwrap();
+}
+
+#[test]
+fn an_export_names_the_group_whose_next_record_it_lacks() {
+    let klar = serve();
+    fill(
+        &klar,
+        "jobs",
+        2,
+        &Vec::from_iter((0..40).map(|n| (i64::from(n >= 30), n))),
+    );
+    ctl(&klar, "groups reset worker --topic=jobs --to-offset=9");
+    eventually("the snapshot has the group", || {
+        (klar.snapshot()["groups"][0]["offsets"].as_array()?.len() == 2).then_some(())
+    });
+
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("bug.toml");
+    let export = |records: &str| {
+        let line = [
+            "--json",
+            "export",
+            file.to_str().unwrap(),
+            "--replace",
+            "--records",
+            records,
+        ];
+        klar.ctl_ok(&line).parse::<Value>().unwrap()
+    };
+
+    let cut = export("8");
+    assert_eq!(
+        reasons(&cut),
+        json!([["group_position", 15], ["limit", 32]])
+    );
+    let warning = "Group worker reads jobs-0, offset 9 next, which is not saved, so it will skip up to 15 records; \
+                   save 28 records per topic to keep them";
+    assert!(cut["sentence"].as_str().unwrap().contains(warning), "{cut}");
+    assert!(std::fs::read_to_string(&file).unwrap().contains(warning));
+
+    assert_eq!(reasons(&export("28")), json!([["limit", 12]]));
+    assert_eq!(reasons(&export("40")), json!([]));
+}
