@@ -245,11 +245,21 @@ impl PartitionLeader {
 
     /// Applies the partition's new metadata within this leader epoch; another epoch needs another [`PartitionLeader`].
     /// New replicas need [`PartitionLeader::on_registrations`] before they can join.
-    pub fn on_metadata(&mut self, now: Time, assignment: LeaderAndIsrState<'_>) -> bool {
+    ///
+    /// `min_insync` must come from the same metadata, because the controller computed the ELR with it. A smaller ISR with
+    /// an earlier, lower value would commit records that the members of the ELR lack (H2).
+    pub fn on_metadata(
+        &mut self,
+        now: Time,
+        assignment: LeaderAndIsrState<'_>,
+        min_insync: usize,
+    ) -> bool {
         let ours = assignment.leader_epoch == self.leader_epoch;
         if !ours || assignment.partition_epoch <= self.partition_epoch {
             return false;
         }
+
+        self.config.min_insync = min_insync;
         self.set_replicas(now, assignment.replicas, assignment.isr);
         self.recovering = assignment.recovering;
         self.apply_confirmed_isr(now, assignment.partition_epoch, assignment.isr)

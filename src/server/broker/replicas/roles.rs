@@ -112,7 +112,7 @@ impl ReplicaManager {
         let mut moved = false;
         match (&mut partition.role, image.leader) {
             (PartitionRole::Leader(leader), Some(_)) if leads && same_epoch => {
-                moved = leader.on_metadata(now, assignment);
+                moved = leader.on_metadata(now, assignment, config.min_insync);
                 moved |= leader.on_registrations(now, |id| broker_registration(&node.image, id));
             }
             (PartitionRole::Follower(_), Some(_)) if !leads && same_epoch => {}

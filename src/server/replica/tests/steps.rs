@@ -151,7 +151,7 @@ fn e4_whoever_is_proposed_is_waited_for() {
     assert!(fetch(&mut leader, 3, 2, 15, 20));
     assert_eq!(leader.high_watermark(), Offset(15));
     let isr = [BrokerId(1), BrokerId(2)];
-    assert!(!leader.on_metadata(ms(4), assignment(8, &isr)));
+    assert!(!leader.on_metadata(ms(4), assignment(8, &isr), 1));
     assert!(!leader.is_proposing());
     // The response is late; the metadata has already brought the change.
     leader.on_proposal_outcome(ms(5), proposal.id, accepted(8, &[1, 2]));
@@ -187,6 +187,16 @@ fn e7_an_ambiguous_outcome_shrinks_nothing_until_metadata_does() {
     assert_eq!(leader.high_watermark(), Offset(20));
 }
 
+/// The follower is in the ELR, so it must have everything that is committed.
+#[test]
+fn an_isr_that_shrinks_as_the_minimum_rises_commits_nothing() {
+    let mut leader = leader(&ALL[..2], 10, 8, 1);
+    fetch(&mut leader, 1, 2, 8, 10);
+
+    assert!(!leader.on_metadata(ms(2), assignment(9, &ALL[..1]), 2));
+    assert_eq!(leader.high_watermark(), Offset(8));
+}
+
 #[test]
 fn a_leader_elected_uncleanly_reports_its_recovery_once() {
     let mut leader = leader(&ALL[..1], 10, 4, 1);
@@ -195,7 +205,7 @@ fn a_leader_elected_uncleanly_reports_its_recovery_once() {
         recovering: true,
         ..assignment(8, &ALL[..1])
     };
-    leader.on_metadata(ms(2), uncleanly);
+    leader.on_metadata(ms(2), uncleanly, 1);
     let proposal = leader
         .next_isr_proposal(ms(2))
         .expect("it has something to say");

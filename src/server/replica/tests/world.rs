@@ -785,7 +785,7 @@ impl ModelBroker {
         }
         match (&mut self.role, image.leader) {
             (ModelRole::Leader(leader), _) => {
-                leader.on_metadata(now, assignment);
+                leader.on_metadata(now, assignment, min_insync);
                 leader.on_registrations(now, registered);
             }
             (ModelRole::None, Some(id)) if id == self.id => {
