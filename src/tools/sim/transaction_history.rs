@@ -15,7 +15,8 @@ pub struct RecordedTransaction {
     /// Stands for its `transactional.id`.
     pub id: u32,
     pub era: u32,
-    /// Before this moment its coordinator does not abort it by itself.
+    pub began: Time,
+    /// Before this moment its coordinator does not abort it by itself, unless the wall clock jumps ahead.
     pub open_until: Time,
     pub commit_requested: bool,
     /// Whether it may have ended.
@@ -56,14 +57,21 @@ pub struct TransactionHistory {
 
 impl TransactionHistory {
     /// Records the start of a transaction and returns its index in [`TransactionHistory::all`].
-    pub fn begin(&mut self, (id, producer): (u32, u32), era: u32, open_until: Time) -> usize {
+    pub fn begin(
+        &mut self,
+        (id, producer): (u32, u32),
+        era: u32,
+        began: Time,
+        timeout_ms: i64,
+    ) -> usize {
         // A producer with the same id may end it at any moment, if that one began later or is still starting.
         let mut starting = self.starting.range((id, 0)..=(id, u32::MAX));
         let ended = self.newest.get(&id) != Some(&producer) || starting.next().is_some();
         self.all.push(RecordedTransaction {
             id,
             era,
-            open_until,
+            began,
+            open_until: began.plus_ms(timeout_ms),
             commit_requested: false,
             ended,
             committed: None,
@@ -131,10 +139,20 @@ impl TransactionHistory {
     }
 
     /// For each partition, the first offset of the oldest transaction that is certainly open.
-    pub fn first_open(&self, now: Time, era: u32) -> BTreeMap<SimPartitionId, Offset> {
+    ///
+    /// A new coordinator counts the timeout by the wall clock, as Apache Kafka does. `skipped_ms` returns how far that
+    /// clock has jumped ahead since a given time.
+    pub fn first_open(
+        &self,
+        now: Time,
+        era: u32,
+        skipped_ms: impl Fn(Time) -> i64,
+    ) -> BTreeMap<SimPartitionId, Offset> {
         let mut found = BTreeMap::new();
         let open = |entry: &&RecordedTransaction| {
-            entry.era == era && !entry.ended && now < entry.open_until
+            entry.era == era
+                && !entry.ended
+                && now.plus_ms(skipped_ms(entry.began)) < entry.open_until
         };
         for (partition, offset) in self.all.iter().filter(open).flat_map(|entry| &entry.first) {
             let first = found.entry(*partition).or_insert(*offset);

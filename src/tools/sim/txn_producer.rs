@@ -265,9 +265,10 @@ impl SimTxnProducer {
         if self.process.producer.begin().is_err() {
             return false;
         }
-        let open_until = context.now.plus_ms(self.plan.timeout_ms.into());
+        let timeout_ms = self.plan.timeout_ms.into();
         let (who, era) = ((self.plan.id, self.number), context.history.era);
-        self.open = Some(context.history.transactions.begin(who, era, open_until));
+        let transactions = &mut context.history.transactions;
+        self.open = Some(transactions.begin(who, era, context.now, timeout_ms));
         match self.plan.transforms {
             Some(group) => {
                 for value in inputs {

@@ -63,6 +63,16 @@ impl SimWallClock {
         current.map_or(WallOffset::ZERO, |(_, offset)| *offset)
     }
 
+    /// The sum of the jumps ahead in this period. A jump back does not cancel one, because a coordinator may have
+    /// loaded its transactions in between.
+    pub fn skipped_ms(&self, since: Time, until: Time) -> i64 {
+        let jumps = self.0.windows(2);
+        jumps
+            .filter(|pair| (since..=until).contains(&pair[1].0))
+            .map(|pair| (pair[1].1.as_ms() - pair[0].1.as_ms()).max(0))
+            .sum()
+    }
+
     /// The counter of each jump.
     pub fn jump_counters(&self) -> impl Iterator<Item = &'static str> {
         self.0.windows(2).map(|pair| {
