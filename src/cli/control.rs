@@ -9,7 +9,7 @@ use std::process::ExitCode;
 
 use klar_base::ids::BrokerId;
 use klar_cluster::control::{ControlRequest, ReceivedControlResponse};
-use klar_model::{Command, Failure, one_line};
+use klar_model::{Command, Failure, one_line, shell_word};
 use serde_json::json;
 
 pub use self::client::{
@@ -102,13 +102,29 @@ pub fn run(options: &GlobalOptions, ctl: CtlCommand) -> ExitCode {
                 // If stdout is unwritable, stderr and the exit status still report the error.
                 let _ = print_as_json(&error.json());
             }
-            eprintln!("klar: {}", one_line(&error.to_string()));
+            let message = with_data_dir(&error.to_string(), options.data_dir.as_deref());
+            eprintln!("klar: {}", one_line(&message));
             if let CtlError::WithSummary(_, lines) = &error {
                 eprintln!("  {}", lines.join("\n  "));
             }
             ExitCode::FAILURE
         }
     }
+}
+
+/// Adds the data directory to the commands that a message suggests, which would otherwise go to another cluster.
+fn with_data_dir(message: &str, dir: Option<&Path>) -> String {
+    const START: &str = "`klar ctl ";
+    let Some(dir) = dir else {
+        return message.to_owned();
+    };
+
+    let end = format!(" --data-dir {}`", shell_word(&dir.to_string_lossy()));
+    let mut parts = message.split(START);
+    let before = parts.next().unwrap_or_default().to_owned();
+    parts.fold(before, |text, part| {
+        text + START + &part.replacen('`', &end, 1)
+    })
 }
 
 fn dispatch(dir: &Path, ctl: CtlCommand) -> Result<(), CtlError> {

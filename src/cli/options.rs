@@ -84,6 +84,11 @@ pub struct StartRequest {
     pub extras: StartExtras,
     pub topics: Vec<InitialTopic>,
     pub scram_users: Vec<(String, UserPassword)>,
+    pub start_file_has_registry: bool,
+}
+
+pub fn default_data_dir() -> Option<PathBuf> {
+    directories::ProjectDirs::from("", "", "klar").map(|dirs| dirs.data_local_dir().to_path_buf())
 }
 
 impl GlobalOptions {
@@ -91,8 +96,7 @@ impl GlobalOptions {
     pub fn directory(&self) -> Result<PathBuf, String> {
         match &self.data_dir {
             Some(dir) => Ok(dir.clone()),
-            None => directories::ProjectDirs::from("", "", "klar")
-                .map(|dirs| dirs.data_local_dir().to_path_buf())
+            None => default_data_dir()
                 .ok_or_else(|| "this user has no data directory; name one with --data-dir".into()),
         }
     }
@@ -171,6 +175,7 @@ impl GlobalOptions {
             extras,
             topics: environment.topics,
             scram_users: environment.scram_users,
+            start_file_has_registry: file.registry.is_some(),
         })
     }
 

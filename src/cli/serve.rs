@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use klar_cluster::{Cluster, ClusterEnd, ClusterLink, PortChoice};
+use klar_cluster::{Cluster, ClusterEnd, ClusterLink, PortChoice, StartError};
 use klar_model::{Command, FailureKind, RegistryCommand, SecurityCommand, one_line};
 use serde::Serialize;
 
@@ -68,7 +68,7 @@ pub fn run_with(options: &GlobalOptions, arguments: &ServeArguments) -> ExitCode
             Ok(()) => serve_until_stopped(options, cluster),
             Err(error) => fail(&format!("cannot start a thread: {error}")),
         },
-        Err(error) => fail(&error),
+        Err(error) => fail(&error.to_string()),
     }
 }
 
@@ -122,9 +122,25 @@ fn run_and_log(cluster: &Cluster, command: Command) -> Result<bool, String> {
     }
 }
 
+/// Why the cluster that the options describe is not running.
+#[derive(Debug, thiserror::Error)]
+pub enum LaunchError {
+    #[error(transparent)]
+    Cluster(#[from] StartError),
+    /// The options are invalid, or what they ask for could not be created.
+    #[error("{0}")]
+    Setup(String),
+}
+
+impl From<String> for LaunchError {
+    fn from(sentence: String) -> LaunchError {
+        LaunchError::Setup(sentence)
+    }
+}
+
 /// Starts the cluster that the options describe. With a window, klar keeps running after a broker crash so that it can
 /// be inspected.
-pub fn start(options: &GlobalOptions, has_window: bool) -> Result<Cluster, String> {
+pub fn start(options: &GlobalOptions, has_window: bool) -> Result<Cluster, LaunchError> {
     start_on(options, has_window, PortChoice::LastUsed)
 }
 
@@ -133,12 +149,11 @@ pub fn start_on(
     options: &GlobalOptions,
     has_window: bool,
     ports: PortChoice,
-) -> Result<Cluster, String> {
+) -> Result<Cluster, LaunchError> {
     let mut request = options.start_request()?;
     request.config.stay_after_crash = has_window;
     let ports = options.port.map_or(ports, |_| PortChoice::Configured);
-    let started = Cluster::start_with(request.config, ports, &request.extras);
-    let cluster = started.map_err(|error| error.to_string())?;
+    let cluster = Cluster::start_with(request.config, ports, &request.extras)?;
     // Whoever reads the ready line may stop klar at once, so the signal handlers are installed first.
     cluster.stop_on_signals();
     listener_notices::print(&cluster.link.latest());
@@ -149,6 +164,9 @@ pub fn start_on(
     initial_topics::create(&cluster, request.topics)?;
     if let Some(port) = options.registry {
         run_and_log(&cluster, Command::Registry(RegistryCommand::Start { port }))?;
+    } else if !request.start_file_has_registry {
+        let any_port = options.port.filter(|port| *port == 0);
+        cluster.link.resume_registry(any_port);
     }
     Ok(cluster)
 }

@@ -2,15 +2,15 @@
 //! window on a remote cluster, a recording or a check.
 
 use std::io::Read as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use klar_app::{SavedClusters, WindowOpenError, WindowOptions, run_with_quit_handler};
 use klar_cluster::sources::LiveSource;
-use klar_cluster::{Cluster, PortChoice};
+use klar_cluster::{Cluster, PortChoice, StartError};
 use klar_connection::ConnectionProfile;
 use klar_copy::REMOTE_BACKEND;
 use klar_lessons::{Lesson, MAX_LESSON_BYTES};
@@ -19,9 +19,14 @@ use klar_source::recorded::RecordedSource;
 use klar_source::recording::SnapshotRecording;
 
 use super::options::GlobalOptions;
+use super::serve::LaunchError;
+use super::stream::is_running_on;
 use super::{attached_window, serve};
 
 const INTERRUPT_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How long a start waits for another klar that is starting or stopping on its data directory.
+const LOCKED_DIR_TIMEOUT: Duration = Duration::from_secs(30);
+const LOCKED_DIR_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long Cmd-Q holds the main thread. As after Ctrl-C, another thread ends the process once the cluster has stopped.
 const QUIT_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -123,16 +128,15 @@ pub fn run(
         lesson: lesson.clone(),
         ..WindowOptions::for_this_user(options.saved.as_deref())
     };
-    if let Some(dir) = attached_window::directory_to_attach(options) {
-        eprintln!("klar: attaching to the klar that is running on this data directory.");
-        let shown = attached_window::attach_with(&dir, window_options);
-        let shown = shown.inspect_err(|error| reporter.report(error));
-        return shown.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
-    }
-    let cluster = match serve::start(options, true) {
-        Ok(cluster) => cluster,
+    let cluster = match start_unless_running(options) {
+        Ok(DataDirCluster::Started(cluster)) => *cluster,
+        Ok(DataDirCluster::AlreadyRunning(dir)) => {
+            let shown = attach_instead(&dir, options, window_options);
+            let shown = shown.inspect_err(|error| reporter.report(error));
+            return shown.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+        }
         Err(error) => {
-            reporter.report(&error);
+            reporter.report(&error.to_string());
             return ExitCode::FAILURE;
         }
     };
@@ -160,6 +164,45 @@ pub fn run(
         }
     }
     serve::wait_for_exit(cluster)
+}
+
+/// The cluster on the data directory that the options name.
+enum DataDirCluster {
+    Started(Box<Cluster>),
+    AlreadyRunning(PathBuf),
+}
+
+/// Another klar holds the directory's lock for a while before and after it accepts windows, as after a double click. This
+/// waits until it either runs or has exited.
+fn start_unless_running(options: &GlobalOptions) -> Result<DataDirCluster, LaunchError> {
+    let dir = options.directory().ok().filter(|_| !options.ephemeral);
+    let deadline = Instant::now() + LOCKED_DIR_TIMEOUT;
+
+    loop {
+        if let Some(dir) = dir.clone().filter(|dir| is_running_on(dir)) {
+            return Ok(DataDirCluster::AlreadyRunning(dir));
+        }
+        match serve::start(options, true) {
+            Err(LaunchError::Cluster(StartError::InUse { .. })) if Instant::now() < deadline => {
+                std::thread::sleep(LOCKED_DIR_POLL_INTERVAL);
+            }
+            started => return Ok(DataDirCluster::Started(Box::new(started?))),
+        }
+    }
+}
+
+fn attach_instead(
+    dir: &Path,
+    options: &GlobalOptions,
+    mut window: WindowOptions,
+) -> Result<(), String> {
+    eprintln!("klar: attaching to the klar that is running on this data directory.");
+    window.notice = attached_window::ignored_options_notice(options);
+    if let Some(notice) = &window.notice {
+        eprintln!("klar: {}", notice.sentence());
+    }
+
+    attached_window::attach_with(dir, window)
 }
 
 /// Opens the window on another cluster, with klar's own beside it.
@@ -195,8 +238,8 @@ fn show_remote(options: &GlobalOptions, profile: ConnectionProfile) -> Result<Ex
     }
     window.connect = Some((other, access));
     window.remote_journal_dir = options.directory().ok().filter(|_| !options.ephemeral);
-    let cluster = start_local_cluster(options)?;
-    let shown = show(&cluster, options, window);
+    let (cluster, options) = start_local_cluster(options)?;
+    let shown = show(&cluster, &options, window);
     cluster.link.stop("the window was closed");
     let code = serve::wait_for_exit(cluster);
     shown.map(|()| code).map_err(|error| error.to_string())
@@ -204,14 +247,15 @@ fn show_remote(options: &GlobalOptions, profile: ConnectionProfile) -> Result<Ex
 
 /// Starts the local cluster so that it conflicts with nothing. It takes any free ports, because 9092 may belong to a
 /// Kafka that is restarting. Unless `--data-dir` names a directory it is temporary, so that another klar can start on
-/// the default one.
-fn start_local_cluster(options: &GlobalOptions) -> Result<Cluster, String> {
+/// the default one. Also returns the options that it was started with.
+fn start_local_cluster(options: &GlobalOptions) -> Result<(Cluster, GlobalOptions), String> {
     let mut options = options.clone();
     if options.data_dir.is_none() && !options.ephemeral {
         options.ephemeral = true;
         tracing::info!("this window's own cluster is temporary; --data-dir keeps it");
     }
-    serve::start_on(&options, true, PortChoice::Temporary)
+    let started = serve::start_on(&options, true, PortChoice::Temporary);
+    Ok((started.map_err(|error| error.to_string())?, options))
 }
 
 /// Returns when the window is closed.
@@ -227,6 +271,12 @@ fn show(
     window.pending_command = apply.and_then(|command| cluster.link.send(command));
     cluster.link.finish_startup();
     window.data_dir = Some(cluster.facts.dir.clone());
+    window.title = if options.ephemeral {
+        Some("Temporary cluster".into())
+    } else {
+        attached_window::title_for_data_dir(&cluster.facts.dir)
+    };
+
     let source = LiveSource::new(cluster.link.clone());
     let on_quit = || {
         cluster.link.stop("the application was quit");

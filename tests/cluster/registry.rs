@@ -2,6 +2,7 @@
 
 use std::net::TcpListener;
 
+use klar_storage::{RealDisk, SavedRegistryPort};
 use serde_json::json;
 
 use crate::http_call::{exchange, fetch, register, status_and_body};
@@ -28,12 +29,58 @@ fn schemas_and_used_ids_outlive_a_kill_of_the_program() {
 }
 
 #[test]
+fn the_registry_comes_back_as_it_was_left() {
+    let dir = fresh_dir();
+    let dir = dir.path().to_str().unwrap();
+    let arguments = ["--port", "0", "--brokers", "1", "--data-dir", dir];
+    let klar = Klar::with(&arguments);
+    klar.ctl_ok(&["registry", "on", "0"]);
+    register(klar.ctl_ok(&["registry"]).trim_end(), "orders");
+    klar.kill();
+
+    let klar = Klar::with(&arguments);
+    let url = klar.ready.registry.clone().unwrap();
+    assert_eq!(fetch(&url, "GET /subjects"), json!(["orders"]));
+    klar.ctl_ok(&["registry", "off"]);
+    klar.kill();
+
+    assert_eq!(Klar::with(&arguments).ready.registry, None);
+}
+
+#[test]
+fn a_remembered_registry_moves_if_its_port_is_taken() {
+    let other = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = other.local_addr().unwrap().port();
+    let dir = fresh_dir();
+    let saved = SavedRegistryPort(Some(port));
+    saved.save(&mut RealDisk::default(), dir.path()).unwrap();
+
+    let dir = dir.path().to_str().unwrap();
+    let klar = Klar::with(&["--port", "0", "--brokers", "1", "--data-dir", dir]);
+    let url = klar.ready.registry.clone().unwrap();
+    assert_ne!(url, format!("http://127.0.0.1:{port}"));
+    assert_eq!(fetch(&url, "GET /subjects"), json!([]));
+}
+
+#[test]
+fn the_frozen_registry_file_is_read() {
+    let sample = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/tests/released/registry-1/registry"
+    );
+    let printed = command().args(["dump", sample]).output().unwrap().stdout;
+    let printed = String::from_utf8(printed).unwrap();
+    assert_eq!(printed, "the schema registry is on, at port 8081\n");
+}
+
+#[test]
 fn the_registry_is_off_until_ctl_turns_it_on() {
     let klar = Klar::with(&["--port", "0", "--brokers", "1", "--ephemeral"]);
     assert_eq!(klar.ready.registry, None);
     assert_eq!(klar.snapshot()["topics"], json!([]));
     let refusal = || String::from_utf8(klar.ctl(&["registry"]).stderr).unwrap();
-    assert!(refusal().contains("klar ctl registry on"));
+    let advice = format!("`klar ctl registry on --data-dir {}`", klar.ready.data_dir);
+    assert!(refusal().contains(&advice), "{}", refusal());
     let started = klar.ctl_ok(&["registry", "on", "0"]);
     let url = klar.ctl_ok(&["registry"]).trim_end().to_owned();
     assert_eq!(started, format!("The schema registry listens on {url}.\n"));

@@ -123,12 +123,13 @@ impl ClusterLoop {
         job_requests: mpsc::Sender<ClusterRequest>,
     ) -> ClusterLoop {
         let clock = ClusterClock::following(brokers.subscribe_time_scale());
+        let kept_dir = facts.kept_dir.is_some().then(|| facts.dir.clone());
         let mut event_loop = ClusterLoop {
             facts,
             iteration_time: clock.now(),
             clock,
             commands: CommandRunner::new(brokers.addresses(), ClientConnections::new(events, None)),
-            registry: RegistryHost::new(job_requests.clone(), brokers.listener_plan()),
+            registry: RegistryHost::new(job_requests.clone(), brokers.listener_plan(), kept_dir),
             brokers,
             merged_topics: MergedTopics::default(),
             merged_security: MergedSecurity::default(),

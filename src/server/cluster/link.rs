@@ -198,6 +198,8 @@ pub struct RegistryHandover {
 
 /// A message for the host of klar's own schema registry.
 pub enum RegistryMessage {
+    /// Starts the registry if it was on when the data directory was last used. If its port is taken, this one is tried.
+    Resume(Option<u16>),
     /// The registry has loaded its schemas, or they have changed.
     Contents(Arc<RegistrySnapshot>),
     /// An application's request was refused, or has succeeded after that.
@@ -432,6 +434,15 @@ impl ClusterLink {
     #[doc(hidden)]
     pub fn record_event(&self, kind: EventKind) {
         self.try_send(ClusterRequest::Check(CheckRequest::Event(Box::new(kind))));
+    }
+
+    /// Starts the schema registry if it was left on, without waiting for its schemas. `fallback_port` is used like the
+    /// port of `RegistryCommand::Start`, if the registry's last port is taken.
+    #[doc(hidden)]
+    pub fn resume_registry(&self, fallback_port: Option<u16>) {
+        self.try_send(ClusterRequest::Registry(RegistryMessage::Resume(
+            fallback_port,
+        )));
     }
 
     /// Lets `klar ctl wait ready` succeed, once the queued start files are applied. Call it after `Cluster::start_with`.

@@ -19,7 +19,7 @@ use super::epochs::LeaderEpochCache;
 use super::format::{self, FieldReader, FormatError};
 use super::offset_index;
 use super::partition_metadata;
-use super::ports::SavedPorts;
+use super::ports::{SavedPorts, SavedRegistryPort};
 use super::producers::ProducerStateTable;
 use super::retention::offset_from_file_name;
 use super::roster::BrokerRoster;
@@ -79,6 +79,7 @@ pub fn dump(path: &Path, out: &mut dyn Write) -> Result<(), DumpError> {
             Some(format::MAGIC_IDENTITY) => dump_identity(&file, out)?,
             Some(format::MAGIC_ROSTER) => dump_roster(&file, out)?,
             Some(format::MAGIC_PORTS) => dump_ports(&file, out)?,
+            Some(format::MAGIC_REGISTRY) => dump_registry_port(&file, out)?,
             Some(format::MAGIC_ABORTED) => dump_aborted(&file, out)?,
             _ => {
                 return Err(DumpError::Unknown {
@@ -423,6 +424,14 @@ fn dump_ports(file: &[u8], out: &mut dyn Write) -> DumpResult {
             }
             Ok(Ok(()))
         }
+        Err(error) => Ok(Err(error)),
+    }
+}
+
+fn dump_registry_port(file: &[u8], out: &mut dyn Write) -> DumpResult {
+    match SavedRegistryPort::from_file(file).map(|saved| saved.0) {
+        Ok(Some(port)) => writeln!(out, "the schema registry is on, at port {port}").map(Ok),
+        Ok(None) => writeln!(out, "the schema registry is off").map(Ok),
         Err(error) => Ok(Err(error)),
     }
 }

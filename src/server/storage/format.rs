@@ -24,6 +24,7 @@ pub const MAGIC_ROSTER: &[u8; 8] = b"KLARROST";
 pub const MAGIC_CLEANED: &[u8; 8] = b"KLARCLEA";
 pub const MAGIC_MERGED: &[u8; 8] = b"KLARMERG";
 pub const MAGIC_PORTS: &[u8; 8] = b"KLARPORT";
+pub const MAGIC_REGISTRY: &[u8; 8] = b"KLARREGI";
 pub const MAGIC_ABORTED: &[u8; 8] = b"KLARABOR";
 
 /// The first version of every kind of file, and the newest of most.

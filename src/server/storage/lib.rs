@@ -73,7 +73,7 @@ pub use extent::{LogExtent, read_log_extent};
 pub use first_sequences::FirstSequence;
 pub use log::{Log, LogFault, LogNotice, LogOpenMode, LogState, RecoveryReport};
 pub use partition_metadata::read_topic_id;
-pub use ports::SavedPorts;
+pub use ports::{SavedPorts, SavedRegistryPort};
 pub use producers::{MarkerAppend, ProducerStateEntry, ProducerStateTable};
 pub use read::{IndexEntries, LocatedBatch};
 pub use retention::{delete_dir, delete_replica, set_aside, set_damaged_aside};

@@ -1,6 +1,7 @@
-//! The port on which each broker of a data directory last listened. A start that names no ports reuses them.
+//! The ports on which the brokers and the schema registry of a data directory last listened. A start that names no ports
+//! reuses them.
 //!
-//! The file is only a hint: a damaged or torn one counts as absent.
+//! The files are only hints: a damaged or torn one counts as absent.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -14,6 +15,7 @@ use super::format::{self, FieldReader, FormatError};
 use super::segment::ignore_if_damaged;
 
 const PORTS_FILE: &str = "ports";
+const REGISTRY_FILE: &str = "registry";
 
 /// Ports by broker.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -55,10 +57,52 @@ impl SavedPorts {
     }
 }
 
+/// The port of the schema registry, or `None` if it is off.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct SavedRegistryPort(pub Option<u16>);
+
+impl SavedRegistryPort {
+    /// # Errors
+    /// The file cannot be read, or a newer klar wrote it.
+    pub fn load(disk: &mut dyn Disk, root: &Path) -> Result<SavedRegistryPort, StorageError> {
+        let path = root.join(REGISTRY_FILE);
+        let bytes = read_file(disk, &path)?;
+        let opened = bytes.map(|bytes| SavedRegistryPort::from_file(&bytes));
+        Ok(ignore_if_damaged(opened, &path)?.unwrap_or_default())
+    }
+
+    pub fn save(self, disk: &mut dyn Disk, root: &Path) -> Result<(), StorageError> {
+        let body = u32::from(self.0.unwrap_or(0)).to_be_bytes();
+        let file = format::seal(format::MAGIC_REGISTRY, &body);
+        let path = root.join(REGISTRY_FILE);
+        replace_if_changed(disk, &path, &file, SyncMode::No)
+            .map_err(StorageError::io("write", &path))
+    }
+
+    pub(super) fn from_file(file: &[u8]) -> Result<SavedRegistryPort, FormatError> {
+        let mut fields = FieldReader::new(format::open(format::MAGIC_REGISTRY, file)?);
+        let port = u16::try_from(fields.u32()?).map_err(|_| FormatError::InvalidValue)?;
+        Ok(SavedRegistryPort((port != 0).then_some(port)))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::MemoryDisk;
+
+    #[test]
+    fn the_registry_is_off_unless_a_port_was_saved() {
+        let mut disk = MemoryDisk::default();
+        let root = Path::new("/d");
+        disk.create_dir_all(root).unwrap();
+        assert_eq!(SavedRegistryPort::load(&mut disk, root).unwrap().0, None);
+
+        for port in [Some(8081), None] {
+            SavedRegistryPort(port).save(&mut disk, root).unwrap();
+            assert_eq!(SavedRegistryPort::load(&mut disk, root).unwrap().0, port);
+        }
+    }
 
     #[test]
     fn ports_are_read_back_and_damaged_ones_count_as_none() {

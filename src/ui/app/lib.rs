@@ -165,7 +165,7 @@ impl App {
         self.state.features.get_mut::<SavedList>().path = path;
     }
 
-    /// Starts klar's schema registry if the user left it on. Call before the first frame.
+    /// Starts klar's schema registry if the user left it on in an earlier release. Call before the first frame.
     pub fn resume_registry(&mut self) {
         if self.state.preferences.schema_registry
             && self.is_live
@@ -175,6 +175,8 @@ impl App {
                 .send(Command::Registry(RegistryCommand::Start { port: None }))
         {
             self.notices.await_outcome(id, NoticePolicy::FailuresOnly);
+            // A data directory remembers it from now on.
+            self.state.preferences.schema_registry = self.source.latest().data_dir.is_none();
         }
     }
 

@@ -40,6 +40,9 @@ const MAX_VALUE_BYTES: usize = 16 * 1024;
 /// How long records are read, in case a leader does not respond.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
+const NO_HISTORY: &str = "It shows only the present moment. For the last minutes, choose \"Save the recording\" in the \
+    window's palette, or run klar without a window as `klar serve --record`.";
+
 /// The snapshots since the start or the last reset.
 #[derive(Default)]
 pub struct ClusterRecorder {
@@ -166,8 +169,7 @@ async fn collect(
         sentences.push(format!("The newest records of {unread} are missing."));
     }
     if !has_history {
-        sentences
-            .push("It shows only the present moment, because klar runs without --record.".into());
+        sentences.push(NO_HISTORY.into());
     }
     recording.set_appendix(appendix);
     let mut file = Vec::new();

@@ -1,4 +1,5 @@
-//! Hosts klar's own schema registry: starts and stops it, and keeps its contents for the snapshot.
+//! Hosts klar's own schema registry: starts and stops it, and keeps its contents for the snapshot. The data
+//! directory remembers whether it is on.
 //!
 //! The registry runs as a job on its own thread (`service`), and is an ordinary client of the brokers (`schema_log`).
 //! It listens on the brokers' addresses (`ports`), and is secured if they are (`login`).
@@ -11,6 +12,7 @@ mod schema_log;
 mod service;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
@@ -20,6 +22,7 @@ use klar_connection::TlsServer;
 use klar_model::{
     CommandId, Failure, ListenerSnapshot, RegistryRefusal, RegistrySnapshot, RegistryStatus,
 };
+use klar_storage::{RealDisk, SavedRegistryPort};
 use tokio::sync::mpsc;
 
 use self::login::RegistryProtection;
@@ -41,6 +44,8 @@ pub enum RegistrySwitch {
 
 /// Runs the commands that start and stop the registry, one after the other.
 pub struct RegistryHost {
+    /// The data directory, unless nothing in it outlives this run.
+    kept_dir: Option<PathBuf>,
     requests: mpsc::Sender<ClusterRequest>,
     /// The certificates of the brokers' listeners, by name.
     tls_servers: BTreeMap<String, Arc<TlsServer>>,
@@ -71,8 +76,13 @@ impl Drop for RunningRegistry {
 }
 
 impl RegistryHost {
-    pub fn new(requests: mpsc::Sender<ClusterRequest>, listeners: &ListenerPlan) -> RegistryHost {
+    pub fn new(
+        requests: mpsc::Sender<ClusterRequest>,
+        listeners: &ListenerPlan,
+        kept_dir: Option<PathBuf>,
+    ) -> RegistryHost {
         RegistryHost {
+            kept_dir,
             requests,
             tls_servers: listeners.tls_servers(),
             logins: listeners.logins(),
@@ -117,7 +127,8 @@ impl RegistryHost {
     ) -> Vec<CommandResult> {
         let mut results = Vec::new();
         match (message, &mut self.running) {
-            (_, None) => {}
+            (RegistryMessage::Resume(fallback_port), None) => self.resume(fallback_port, listeners),
+            (RegistryMessage::Resume(_), Some(_)) | (_, None) => {}
             (RegistryMessage::Contents(snapshot), Some(running)) => running.snapshot = snapshot,
             (RegistryMessage::Refusal(report), Some(_)) => {
                 refusals::record(&mut self.refusals, now, *report)
@@ -163,12 +174,41 @@ impl RegistryHost {
                     break;
                 }
                 (RegistrySwitch::Stop, None) => {
+                    self.save_port(None);
                     CommandResult::done(id, "The schema registry is off.")
                 }
             });
             self.commands.pop_front();
         }
         results
+    }
+
+    /// A failure is only logged, because the user has asked for the brokers. The next start tries again.
+    fn resume(&mut self, fallback_port: Option<u16>, listeners: &[ListenerSnapshot]) {
+        let Some(dir) = &self.kept_dir else {
+            return;
+        };
+        let saved = SavedRegistryPort::load(&mut RealDisk::default(), dir);
+        let saved = saved.inspect_err(|error| tracing::warn!("{error}"));
+        let Ok(SavedRegistryPort(Some(port))) = saved else {
+            return;
+        };
+
+        if self.spawn(Some(port), listeners).is_ok() {
+            return;
+        }
+        match self.spawn(fallback_port, listeners) {
+            Ok(()) => tracing::warn!("the schema registry has moved, because port {port} is taken"),
+            Err(failure) => tracing::warn!("the schema registry stays off: {}", failure.sentence()),
+        }
+    }
+
+    fn save_port(&self, port: Option<u16>) {
+        if let Some(dir) = &self.kept_dir
+            && let Err(error) = SavedRegistryPort(port).save(&mut RealDisk::default(), dir)
+        {
+            tracing::warn!("the next start will not know whether the registry is on: {error}");
+        }
     }
 
     fn spawn(&mut self, port: Option<u16>, listeners: &[ListenerSnapshot]) -> Result<(), Failure> {
@@ -186,6 +226,8 @@ impl RegistryHost {
         let mut listeners = listeners.to_vec();
         listeners.retain(|one| !(by_password && one.security.needs_client_certificate));
         let ports = ports::bind(&listeners, port, tls)?;
+        self.save_port(Some(ports.port));
+
         let snapshot = Arc::new(RegistrySnapshot {
             url: ports.url.clone(),
             open_addresses: ports.open_addresses.clone(),

@@ -12,6 +12,7 @@ use klar_runtime::{ListenSockets, ReservedPort, bind_port_range};
 use crate::brokers::member::connect_address;
 
 pub struct RegistryPorts {
+    pub port: u16,
     pub sockets: ListenSockets,
     pub hosts: AllowedHosts,
     /// Where programs on this machine reach the registry.
@@ -53,17 +54,16 @@ pub fn bind(
     let advertised = listeners
         .iter()
         .filter_map(|one| one.advertised_host.clone());
+    let first = first.expect("brokers have a listener");
     Ok(RegistryPorts {
+        port: first.port(),
         sockets,
         open_addresses,
         hosts: AllowedHosts {
             advertised: advertised.collect(),
             beyond_loopback: listeners.iter().any(|listener| listener.beyond_loopback),
         },
-        url: url(
-            connect_address(first.expect("brokers have a listener")),
-            tls,
-        ),
+        url: url(connect_address(first), tls),
     })
 }
 

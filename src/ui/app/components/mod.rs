@@ -23,6 +23,7 @@ pub mod progress_checklist;
 pub mod recent_events;
 pub mod record_search;
 pub mod registry_address;
+pub mod registry_switch;
 pub mod remedies;
 pub mod remote_connection;
 pub mod remote_facts;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use klar_connection::ClusterAccess;
-use klar_model::CommandId;
+use klar_model::{CommandId, Failure};
 use klar_os::{DesktopKeyring, ScreenPointer};
 use klar_source::SnapshotSource;
 use klar_source::recording::SnapshotRecording;
@@ -29,6 +29,10 @@ pub struct WindowOptions {
     pub saved_file: Option<PathBuf>,
     /// The data directory of klar's own cluster.
     pub data_dir: Option<PathBuf>,
+    /// What the title calls klar's own cluster, unless it is the default one.
+    pub title: Option<String>,
+    /// A warning about the start, which stays until it is closed.
+    pub notice: Option<Failure>,
     /// Where copies between two remote clusters keep their journals, if not in `data_dir`.
     pub remote_journal_dir: Option<PathBuf>,
     /// A command that was sent before the window opened, whose result the window reports.
@@ -197,6 +201,9 @@ pub fn run_with_quit_handler(
         (None, None) if options.lesson.is_none() => app.show_start_view_if_empty(),
         (None, None) => {}
     }
+    if let Some(notice) = &options.notice {
+        app.notices_mut().warn_until_closed(notice);
+    }
     app.resume_registry();
     if let Some(lesson) = &options.lesson {
         app.state_mut().begin_lesson(lesson);
@@ -210,6 +217,7 @@ pub fn run_with_quit_handler(
             fit_to_screen(native, size.into());
         }
         let mut window = MainWindow::new(app, saved, DesktopKeyring::DESKTOP, backend);
+        window.set_own_title(options.title);
         window.wake(&creation.egui_ctx, repaint_delay(creation.gl.as_deref()));
         if let Some((cluster, access)) = options.connect {
             window.open_initial(&creation.egui_ctx, cluster, access);

@@ -237,6 +237,9 @@ fn a_cluster_is_opened_saved_opened_again_and_forgotten() {
     user.wait_until(|_| SECRETS.lock().unwrap().is_empty());
     assert!(saved(home.path()).clusters.is_empty());
     assert_eq!(user.0.state().title(), "klar");
+
+    user.0.state_mut().set_own_title(Some("/srv/shop".into()));
+    user.wait_for_title("/srv/shop – klar");
 }
 
 #[test]

@@ -221,8 +221,7 @@ impl LeaderElection {
             }
             None if !self.unclean => {
                 let what = format!("no broker can lead {} without losing records", self.target);
-                let what_to_do =
-                    "Start a broker that has the records, or pass --unclean to accept the loss.";
+                let what_to_do = "Start a broker that has the records, or accept the loss with `klar ctl elect --unclean`.";
                 PlacementProgress::Failed(Failure::new("NOT_IN_SYNC", what, what_to_do))
             }
             leader => {

@@ -178,6 +178,17 @@ impl NoticeQueue {
         });
     }
 
+    /// Shows a warning that does not expire.
+    pub fn warn_until_closed(&mut self, warning: &Failure) {
+        self.show(CornerNotice {
+            severity: EventSeverity::Warning,
+            title: warning.name.clone(),
+            text: warning.sentence(),
+            since: WallTime(0),
+        });
+        self.keep_newest();
+    }
+
     /// Picks up outcomes from the snapshot and drops expired notices. Call once per frame.
     pub fn observe(&mut self, now: WallTime, snapshot: &ClusterSnapshot) {
         for outcome in &snapshot.outcomes {

@@ -58,7 +58,7 @@ pub struct UiPreferences {
     pub timeline_span_s: u32,
     /// A connection's line lights up instead of animating its requests.
     pub reduce_motion: bool,
-    /// Whether the window starts klar's schema registry when it opens.
+    /// Whether an earlier release left klar's schema registry on. The data directory takes this over.
     pub schema_registry: bool,
     /// Client language of the Connect card.
     pub snippet: String,

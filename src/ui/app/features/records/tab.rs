@@ -27,6 +27,7 @@ use super::table::RecordTable;
 use super::{clipboard, controls};
 use crate::components::record_search::{RecordSearch, draw_replay_notice};
 use crate::components::registry_address::draw_confirmation_request;
+use crate::components::registry_switch::{self, is_waiting_for_registry};
 use crate::components::remedies;
 use crate::components::transfer_offers::can_export;
 use crate::context::ViewContext;
@@ -55,6 +56,7 @@ struct TopicRecords {
     /// The last result of [`finished_send`].
     followed_send: Option<(CommandId, bool)>,
     were_all_rows_deleted: bool,
+    is_waiting_for_registry: bool,
     /// The typed start time, and the moment from which one such as `10m` counts back.
     start_time: Option<(String, i64)>,
 }
@@ -196,6 +198,7 @@ impl TopicRecords {
             .as_ref()
             .and_then(|results| ResendOffer::new(view, results, is_current));
 
+        self.offer_registry(ui, view);
         self.draw_status(ui, view, topic, &mut chosen);
         match results {
             Some(results) if results.rows.is_empty() => {
@@ -212,6 +215,23 @@ impl TopicRecords {
             let mut options = view.state.topic_options(&topic.name);
             options.records = chosen;
             view.state.set_topic_options(&topic.name, options);
+        }
+    }
+
+    /// Offers to turn the registry on if rows need it, and decodes them again once it is on.
+    fn offer_registry(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        if view.snapshot.registry.is_some() {
+            if std::mem::take(&mut self.is_waiting_for_registry) {
+                self.search.restart();
+                view.ctx.request_repaint();
+            }
+            return;
+        }
+
+        let mut parts = self.table.decoded_parts();
+        self.is_waiting_for_registry = parts.any(|part| is_waiting_for_registry(view, part));
+        if self.is_waiting_for_registry {
+            registry_switch::draw_offer(ui, view);
         }
     }
 

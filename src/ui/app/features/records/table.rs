@@ -77,6 +77,13 @@ impl RecordTable {
         parts.min_by_key(|part| part.fields.is_err())
     }
 
+    /// The keys and values of all rows.
+    pub fn decoded_parts(&self) -> impl Iterator<Item = &DecodedPart> {
+        let rows = self.results.iter().flat_map(|results| results.rows.iter());
+        let records = rows.filter_map(|row| row.decoded.as_ref());
+        records.flat_map(|record| record.key.iter().chain(&record.value))
+    }
+
     pub fn filter_kind(&self) -> Option<FilterKind> {
         self.filter.as_ref().map(RecordFilter::kind)
     }

@@ -6,6 +6,7 @@ use klar_model::{Command, RegistryCommand, RegistryStatus, SubjectSnapshot};
 
 use super::draft::SchemaDraft;
 use crate::components::registry_address::copy_address;
+use crate::components::registry_switch::{can_switch, switch_registry};
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, without_shortcut};
 use crate::context::state::{DialogKind, ViewKey};
@@ -64,23 +65,6 @@ fn open_subject<'a>(view: &ViewContext<'a>) -> Option<&'a Arc<SubjectSnapshot>> 
 
 fn can_change(view: &ViewContext<'_>) -> bool {
     view.abilities.change_topics && view.ready_registry().is_some()
-}
-
-/// Whether klar's own registry can be turned on and off.
-pub fn can_switch(view: &ViewContext<'_>) -> bool {
-    view.abilities.change_topics && view.profile().controls_registry
-}
-
-/// Starts or stops klar's own registry, now and whenever the window opens.
-pub fn switch_registry(view: &mut ViewContext<'_>, is_on: bool) {
-    let command = if is_on {
-        RegistryCommand::Start { port: None }
-    } else {
-        RegistryCommand::Stop
-    };
-    if view.send(Command::Registry(command)).is_some() {
-        view.state.preferences.schema_registry = is_on;
-    }
 }
 
 /// Whether there is a remote registry that klar may call.

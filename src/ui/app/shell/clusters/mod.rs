@@ -51,6 +51,8 @@ pub struct MainWindow {
     /// The longest time between an update and the frame that shows it.
     repaint_delay: Duration,
     title: String,
+    /// What the title calls klar's own cluster, unless it is the default one.
+    own_title: Option<String>,
 }
 
 struct ClusterTabState {
@@ -113,6 +115,7 @@ impl MainWindow {
             keyring_changes: passwords::KeyringChangeQueue::default(),
             repaint_delay: Duration::ZERO,
             title: "klar".into(),
+            own_title: None,
         }
     }
 
@@ -147,6 +150,10 @@ impl MainWindow {
         &mut self.tabs[self.shown].app
     }
 
+    pub fn set_own_title(&mut self, title: Option<String>) {
+        self.own_title = title;
+    }
+
     pub fn title(&self) -> &str {
         &self.title
     }
@@ -165,7 +172,7 @@ impl MainWindow {
         let open = self.open_clusters();
         let clicked = (open.len() > 1).then(|| tabs::draw(ui, &open)).flatten();
         tabs::draw_window_border(&ctx, ColorTheme::of(ui), &open[self.shown]);
-        let title = tabs::window_title(&open[self.shown]);
+        let title = tabs::window_title(&open[self.shown], self.own_title.as_deref());
         if title != self.title {
             ctx.send_viewport_cmd(ViewportCommand::Title(title.clone()));
             self.title = title;

@@ -117,11 +117,11 @@ pub fn draw_window_border(ctx: &Context, theme: &ColorTheme, shown: &OpenCluster
     }
 }
 
-pub fn window_title(shown: &OpenCluster) -> String {
-    if shown.is_local {
-        "klar".to_owned()
-    } else {
-        format!("{} – klar", label(shown))
+pub fn window_title(shown: &OpenCluster, own_title: Option<&str>) -> String {
+    match own_title {
+        _ if !shown.is_local => format!("{} – klar", label(shown)),
+        Some(own) => format!("{} – klar", one_line(own)),
+        None => "klar".to_owned(),
     }
 }
 

@@ -10,6 +10,35 @@ use crate::harness::settle_on_text;
 use crate::pinned_source::PinnedSource;
 
 #[test]
+fn records_that_need_the_registry_offer_to_turn_it_on() {
+    let cluster = Cluster::with_brokers(1).unwrap();
+    cluster.start_registry().unwrap();
+    let registered = cluster.run(Command::Registry(RegistryCommand::Register {
+        subject: "orders-value".into(),
+        schema: order_schema().bundle.root,
+    }));
+    let encoder = RecordEncoder::new(&registered.unwrap().schema.unwrap(), None).unwrap();
+    cluster.create_topic("orders", 1).unwrap();
+    let value = encoder.encode(order_json(0).as_bytes()).unwrap();
+    cluster.produce("orders", order_id(0), value).unwrap();
+    let stop = Command::Registry(RegistryCommand::Stop);
+    cluster.run(stop).unwrap();
+
+    let source = PinnedSource::on_cluster(&cluster);
+    let mut app = source.app().with_frozen_clock();
+    app.state_mut()
+        .go_to(klar_app::context::state::ViewKey::Topics);
+    let mut window = source.open_window(app, SIZES[0]);
+    settle_on_text(&mut window, "orders, 1, 1,");
+    state(&mut window).open_tab("orders", TopicTab::Records);
+    settle_on_text(&mut window, "Decoding needs the schema registry");
+
+    window.get_by_label("Turn it on").click_accesskit();
+    settle_on_text(&mut window, "value: Avro, orders-value v1");
+    assert!(window.query_by_label("Turn it on").is_none());
+}
+
+#[test]
 fn a_user_filters_avro_records_and_follows_one_through_all_topics() {
     let cluster = Cluster::with_brokers(1).unwrap();
     cluster.start_registry().unwrap();

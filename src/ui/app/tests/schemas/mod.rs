@@ -139,7 +139,7 @@ fn write_incompatible_version(window: &mut Window) {
 }
 
 #[test]
-fn the_switch_is_remembered_for_the_next_window() {
+fn the_registry_is_turned_on_and_off() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |_| {});
     window.key_press(Key::Num6);
@@ -149,17 +149,22 @@ fn the_switch_is_remembered_for_the_next_window() {
     let start = [RegistryCommand::Start { port: None }];
     assert_eq!(registry_commands(&fixture), start);
 
-    let next = Fixture::shop();
-    let mut app = App::new(Box::new(next.clone()), None);
-    app.state_mut().preferences = state(&mut window).preferences.clone();
-    app.resume_registry();
-    assert_eq!(registry_commands(&next), start);
-
     fixture.edit(|snapshot| snapshot.registry = Some(Arc::new(registry())));
     window.run();
     click(&mut window, "Turn off");
     assert_eq!(registry_commands(&fixture)[1..], [RegistryCommand::Stop]);
-    assert!(!state(&mut window).preferences.schema_registry);
+}
+
+#[test]
+fn the_data_directory_takes_over_the_switch_of_an_earlier_release() {
+    let fixture = Fixture::shop();
+    let mut app = App::new(Box::new(fixture.clone()), None);
+    app.state_mut().preferences.schema_registry = true;
+    app.resume_registry();
+
+    let start = [RegistryCommand::Start { port: None }];
+    assert_eq!(registry_commands(&fixture), start);
+    assert!(!app.state_mut().preferences.schema_registry);
 }
 
 #[test]

@@ -6,9 +6,10 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use crate::components::registry_address::{copy_address, draw_confirmation_request};
+use crate::components::registry_switch::{can_switch, switch_registry};
 use crate::context::ViewContext;
 use crate::context::state::ClusterListRequest;
-use crate::features::schemas::actions::{can_refresh, can_switch, refresh, switch_registry};
+use crate::features::schemas::actions::{can_refresh, refresh};
 
 const PURPOSE: &str = "A schema registry stores the Avro, Protobuf and JSON schemas of your records, so that \
 consumers and klar can decode them. It also rejects a new version of a schema that would break existing applications.";
