@@ -16,8 +16,8 @@ use klar_connection::{ClientConfigError, ClusterAccess, RegistryAccess};
 use klar_copy::{CopyEndpoint, CopyHandle, CopyRequest, plan_copy};
 use klar_model::amounts::pluralize;
 use klar_model::{
-    Compression, CopyForecast, CopyGroups, CopyPartitioner, CopyPlan, CopySlice, CopyState,
-    CopyTopic, Failure, FieldChange, FieldRule, MAX_LAST_RECORDS, RecordField, one_line,
+    Compression, CopyForecast, CopyGroups, CopyPlan, CopySlice, CopyState, CopyTopic, Failure,
+    FieldChange, FieldRule, KeyHashChoice, MAX_LAST_RECORDS, RecordField, one_line,
 };
 
 use super::control::{CtlError, fetch_snapshot, is_affirmed};
@@ -96,9 +96,9 @@ pub struct CopyArguments {
     /// Copy schema versions, and records without a schema, in which a rule matches nothing, instead of stopping
     #[arg(long)]
     allow_unmatched: bool,
-    /// Place records by their keys: murmur2 as the Java client does, or crc32 as librdkafka does [default: each keeps its partition]
-    #[arg(long, value_name = "HASH", value_parser = parse_enum::<CopyPartitioner>)]
-    partition_by: Option<CopyPartitioner>,
+    /// Place records by their keys: auto (as the target's keys are, or else the source's), murmur2 (Java), crc32 (librdkafka), fnv1a (sarama) or fnv1a-reference [default: each keeps its partition]
+    #[arg(long, value_name = "HASH")]
+    partition_by: Option<KeyHashChoice>,
     /// Append to topics that already have records on the target
     #[arg(long)]
     append: bool,

@@ -2,6 +2,7 @@
 
 mod dry_run;
 mod piped;
+mod placement;
 
 use std::fs::File;
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
@@ -11,6 +12,7 @@ use std::path::{Path, PathBuf};
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
 use klar_base::ids::PartitionIndex;
+use klar_cluster::control::{ControlRequest, SocketRequest};
 use klar_files::import::SampledFile;
 use klar_files::{
     ColumnOptions, FileReadOptions, FormatSample, NamedFileFormat, parse_file_format,
@@ -18,15 +20,16 @@ use klar_files::{
 };
 use klar_model::{
     Acks, ColumnUse, Command, Compression, DateOrder, EndTransaction, FileFormat, FileReadSettings,
-    ImportPlan, OneTransaction, PartitionBy, ProduceOne, ProducerSettings, RecordPart,
-    RecordSubjects, SubjectChoice, TRANSACTION_TIMEOUT_MS, one_line, shell_word,
+    ImportPlan, KeyHashChoice, OneTransaction, PartitionBy, ProduceOne, ProducerSettings,
+    RecordPart, RecordSubjects, SubjectChoice, TRANSACTION_TIMEOUT_MS, one_line, shell_word,
 };
 use klar_os::make_private_dir;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use self::placement::RecordPlacement;
 use super::consume::parse_partition_index;
-use super::control::{CtlError, execute_and_print, parse_timeout_ms};
+use super::control::{CtlError, execute, parse_timeout_ms};
 use super::decoding::explain_older_klar;
 use super::options::parse_setting;
 use super::start_files::absolute;
@@ -74,8 +77,13 @@ pub struct ProduceArguments {
     #[command(flatten)]
     reading: FileParsingArguments,
     /// Send to this partition, whatever the file says
-    #[arg(long, value_name = "P", value_parser = parse_partition_index, conflicts_with_all = ["key", "value"])]
+    #[arg(long, value_name = "P", value_parser = parse_partition_index)]
     partition: Option<PartitionIndex>,
+    /// How keys are placed: auto (as the topic's keys are), murmur2 (Java), crc32 (librdkafka), fnv1a (sarama) or fnv1a-reference [default: murmur2]
+    #[arg(long, value_name = "HASH", conflicts_with = "partition")]
+    partition_by: Option<KeyHashChoice>,
+    #[arg(skip)]
+    placement: RecordPlacement,
     /// none, gzip, snappy, lz4 or zstd
     #[arg(long, value_name = "CODEC", default_value = "none", value_parser = parse_enum::<Compression>, conflicts_with_all = ["key", "value"])]
     compression: Compression,
@@ -190,16 +198,17 @@ struct FileParsingArguments {
 
 pub fn run(dir: &Path, arguments: ProduceArguments) -> Result<(), CtlError> {
     let subjects = arguments.subjects.subjects(&arguments.topic)?;
-    if subjects == RecordSubjects::default() {
-        return produce(dir, arguments, subjects);
-    }
-    produce(dir, arguments, subjects)
-        .map_err(|error| explain_older_klar(error, "--key-subject and --value-subject"))
+    let newer_options = match arguments.partition_by {
+        Some(_) => "--partition-by",
+        None if subjects != RecordSubjects::default() => "--key-subject and --value-subject",
+        None => return produce(dir, arguments, subjects),
+    };
+    produce(dir, arguments, subjects).map_err(|error| explain_older_klar(error, newer_options))
 }
 
 fn produce(
     dir: &Path,
-    arguments: ProduceArguments,
+    mut arguments: ProduceArguments,
     subjects: RecordSubjects,
 ) -> Result<(), CtlError> {
     // This is checked by hand: with a conflict declared, clap would accept file options next to --key without a file.
@@ -210,6 +219,7 @@ fn produce(
                 let why = "with --key, --timestamp or --header, each line of standard input is a value, so options for files such as --format, --skip and --dry-run do not apply";
                 return Err(CtlError::Usage(why.into()));
             }
+            arguments.place_key(dir, &subjects)?;
             piped::run(dir, &arguments, &subjects)
         }
         Some(_) if has_record => {
@@ -236,7 +246,9 @@ fn produce(
                 );
             }
             let value = arguments.value.clone().map(String::into_bytes);
-            let result = execute_and_print(dir, arguments.record_command(value, subjects));
+            arguments.place_key(dir, &subjects)?;
+            let done = execute(dir, arguments.record_command(value, subjects));
+            let result = done.and_then(|done| arguments.placement.print_success(&done));
             match arguments.as_user {
                 Some(_) => result.map_err(|error| explain_older_klar(error, "--as-user")),
                 None => result,
@@ -259,6 +271,15 @@ fn buffer_error(error: io::Error) -> CtlError {
 }
 
 impl ProduceArguments {
+    /// Decides where `--key` goes. The bytes of a key that a schema encodes are not known here.
+    fn place_key(&mut self, dir: &Path, subjects: &RecordSubjects) -> Result<(), CtlError> {
+        if let Some(key) = &self.key {
+            let bytes = subjects.key.is_none().then_some(key.as_bytes());
+            self.placement = RecordPlacement::decide(dir, self, bytes)?;
+        }
+        Ok(())
+    }
+
     fn has_record_part(&self) -> bool {
         self.key.is_some()
             || self.value.is_some()
@@ -291,6 +312,7 @@ impl ProduceArguments {
             idempotence: self.acks == Acks::All,
             partition: self
                 .partition
+                .or(self.placement.partition)
                 .map_or(PartitionBy::Automatic, PartitionBy::Fixed),
         }
     }
@@ -322,7 +344,9 @@ impl ProduceArguments {
                 records: vec![record],
             })),
         };
-        klar_files::with_encoding(subjects, command).with_user(self.as_user.as_deref())
+        klar_files::with_encoding(subjects, command)
+            .with_key_hash(self.placement.hash)
+            .with_user(self.as_user.as_deref())
     }
 
     fn import_plan(&self, file: &Path, reading: FileReadSettings) -> ImportPlan {
@@ -345,22 +369,42 @@ impl ProduceArguments {
             },
             None => Command::ImportRecords(plan),
         };
-        klar_files::with_encoding(subjects, command)
+        klar_files::with_encoding(subjects, command).with_key_hash(self.placement.hash)
     }
 }
 
 fn import(
     dir: &Path,
     file: &Path,
-    arguments: ProduceArguments,
+    mut arguments: ProduceArguments,
     subjects: RecordSubjects,
 ) -> Result<(), CtlError> {
     let sample = arguments.reading.sample(file)?;
+    if arguments.partition_by.is_some() && sample.partitions > 0 {
+        let column = sample
+            .column_used_as(ColumnUse::Partition)
+            .unwrap_or("partition");
+        return Err(CtlError::Usage(format!(
+            "the file names its records' partitions; to place them by key instead, add --ignore-column {}",
+            shell_word(column)
+        )));
+    }
+    let is_hashed =
+        |record: &klar_files::FileRecord| record.key.is_some() && record.partition.is_none();
+    if arguments.partition_by.is_some() || sample.records.iter().any(is_hashed) {
+        arguments.placement = RecordPlacement::decide(dir, &arguments, None)?;
+    }
+
     let plan = arguments.import_plan(file, sample.reading.clone());
     if arguments.dry_run {
-        return dry_run::run(dir, &plan, &sample, &subjects);
+        return dry_run::run(dir, &plan, &sample, &subjects, &arguments.placement);
     }
-    transfer::run(dir, arguments.import_command(plan, subjects))?;
+    let command = arguments.import_command(plan, subjects);
+    let request = SocketRequest::Public(ControlRequest::Run {
+        command: command.clone(),
+    });
+    let done = transfer::await_outcome(dir, request, &command)?;
+    arguments.placement.print_success(&done)?;
     // Notes say, for example, that the first line was taken as a header row. The outcome already lists what was skipped
     // after the records.
     for note in &sample.notes {

@@ -10,7 +10,7 @@ use clap::{ArgGroup, Args};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_cluster::control::{ControlRequest, SocketRequest};
 use klar_model::{
-    Command, CommandSuccess, CopyPartitioner, Isolation, RecordSelection, ResendRequest, one_line,
+    Command, CommandSuccess, Isolation, KeyHashChoice, RecordSelection, ResendRequest, one_line,
 };
 use serde_json::json;
 
@@ -18,7 +18,6 @@ use super::consume::{RecordRangeArguments, parse_isolation, parse_partition_inde
 use super::control::{CtlError, confirm_on_terminal, fetch_snapshot};
 use super::decoding::explain_older_klar;
 use super::print::{self, comma_separated, counted, labelled};
-use super::produce::parse_enum;
 use super::{interrupt, transfer};
 
 /// How often Ctrl-C is checked while the question waits for its answer.
@@ -34,9 +33,9 @@ pub struct ResendArguments {
     /// Send all records to this topic, which must exist
     #[arg(long, value_name = "TOPIC")]
     to: Option<String>,
-    /// How --to places keys: murmur2 as the Java client does, or crc32 as librdkafka does [default: murmur2]
-    #[arg(long, value_name = "HASH", value_parser = parse_enum::<CopyPartitioner>)]
-    partition_by: Option<CopyPartitioner>,
+    /// How keys are placed: auto (as the target's keys are), murmur2 (Java), crc32 (librdkafka), fnv1a (sarama) or fnv1a-reference [default: murmur2 with --to; auto for a dead letter that names no partition]
+    #[arg(long, value_name = "HASH")]
+    partition_by: Option<KeyHashChoice>,
     /// Keep the failure headers of dead letters, so that they can be sent back from the topic of --to later
     #[arg(long)]
     keep_headers: bool,

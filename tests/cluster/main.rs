@@ -24,6 +24,7 @@ mod http_call;
 mod image_logins;
 mod interception;
 mod interrupted;
+mod key_placement;
 mod large_records;
 mod lesson_option;
 mod listeners;

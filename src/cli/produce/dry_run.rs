@@ -7,13 +7,14 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use klar_base::ids::Time;
+use klar_base::ids::{KeyHash, Time};
 use klar_decode::HeaderValue;
 use klar_files::import::{FileCheck, TopicLimits};
 use klar_files::{FileRecord, FormatSample, RecordEncoders};
 use klar_model::{ColumnUse, Failure, FileFormat, ImportPlan, RecordSubjects, one_line};
 use klar_runtime::ClusterClock;
 
+use super::placement::RecordPlacement;
 use crate::cli::control::{CtlError, execute, fetch_snapshot};
 use crate::cli::interrupt;
 use crate::cli::print::{is_json, print_as_json, print_line};
@@ -32,6 +33,7 @@ pub fn run(
     plan: &ImportPlan,
     sample: &FormatSample,
     subjects: &RecordSubjects,
+    placement: &RecordPlacement,
 ) -> Result<(), CtlError> {
     if !is_json() {
         preview(&plan.file, sample)?;
@@ -77,10 +79,14 @@ pub fn run(
     });
     clear_progress();
     let checked = checked.map_err(CtlError::Failed)?;
-    let (records, forecast) = (checked.records, checked.forecast(plan, &limits));
+    let (records, mut forecast) = (checked.records, checked.forecast(plan, &limits));
+    if placement.hash != KeyHash::default() {
+        forecast.push(format!("Keys would be placed by {}.", placement.hash));
+    }
     if is_json() {
         return print_as_json(&serde_json::json!({
             "records": records, "reading": sample.reading, "notes": sample.notes, "forecast": forecast,
+            "warnings": placement.warning.as_slice(),
         }));
     }
     for sentence in forecast {

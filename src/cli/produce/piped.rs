@@ -16,7 +16,6 @@ use klar_model::{CommandSuccess, Failure, FileFormat, FileReadSettings, RecordSu
 
 use super::{ProduceArguments, RecordTransactionEnd, SpooledStdin, buffer_error};
 use crate::cli::control::{CtlError, execute, fetch_snapshot};
-use crate::cli::print::print_success;
 
 const MAX_LINE_BYTES: usize = 16 * 1024 * 1024;
 const READ_BYTES: usize = 64 * 1024;
@@ -79,7 +78,7 @@ pub fn run(
             sender.send_batch(chunk, &chunks)?;
         }
     }
-    print_success(&CommandSuccess {
+    arguments.placement.print_success(&CommandSuccess {
         sentence: format!(
             "{} written to {}.",
             pluralize(sender.records, "record"),

@@ -1,18 +1,18 @@
 //! Which partition a record goes to.
 //!
-//! Keys go where the Java client's default partitioner puts them. Records without a key stay on one
+//! By default, keys go where the Java client's partitioner puts them. Records without a key stay on one
 //! partition until its batch is sent, then move to another (KIP-480): few large batches, evenly spread.
 
 use std::collections::BTreeMap;
 
-use klar_base::ids::PartitionIndex;
-use klar_protocol::records::partition_for_key;
+use klar_base::ids::{KeyHash, PartitionIndex};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
 /// Chooses partitions for one producer.
 #[derive(Debug)]
 pub struct Partitioner {
+    pub(crate) key_hash: KeyHash,
     random: SmallRng,
     sticky: BTreeMap<String, PartitionIndex>,
 }
@@ -20,6 +20,7 @@ pub struct Partitioner {
 impl Partitioner {
     pub fn new(seed: u64) -> Partitioner {
         Partitioner {
+            key_hash: KeyHash::default(),
             random: SmallRng::seed_from_u64(seed),
             sticky: BTreeMap::new(),
         }
@@ -28,8 +29,8 @@ impl Partitioner {
     /// Chooses the partition for a record with this key. `partitions` must be at least 1.
     pub fn choose(&mut self, topic: &str, key: Option<&[u8]>, partitions: i32) -> PartitionIndex {
         assert!(partitions > 0, "a topic has partitions");
-        if let Some(key) = key {
-            return partition_for_key(key, partitions);
+        if let Some(hashed) = key.and_then(|key| self.key_hash.partition(key, partitions)) {
+            return hashed;
         }
         match self.sticky.get(topic) {
             Some(partition) if partition.0 < partitions => *partition,

@@ -3,6 +3,7 @@
 //! Each is a newtype, so that an offset cannot be mistaken for a leader epoch. This module does no encoding and no I/O.
 
 mod iso;
+mod key_hash;
 mod librdkafka;
 mod murmur2;
 
@@ -10,6 +11,7 @@ use std::fmt;
 use std::ops::{Add, AddAssign, Sub};
 
 use base64::Engine as _;
+pub use key_hash::KeyHash;
 pub use librdkafka::partition_by_librdkafka;
 pub use murmur2::{murmur2, partition_for_key};
 use serde::{Deserialize, Serialize};

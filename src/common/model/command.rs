@@ -349,6 +349,12 @@ pub enum Command {
     /// Writes records of a topic to the origins in their dead-letter headers, or to one topic. It runs as a transfer.
     #[doc(hidden)]
     Resend(Box<super::ResendRequest>),
+    /// Reads a topic's newest keys, and infers the hash that placed them.
+    #[doc(hidden)]
+    SampleKeys(super::KeySampleRequest),
+    /// Runs a command that produces or imports records, and places their keys by another hash than murmur2.
+    #[doc(hidden)]
+    HashKeys(Box<super::HashKeysRequest>),
     /// Runs a command that produces or imports records, and encodes their JSON keys or values with registered schemas.
     #[doc(hidden)]
     Encode {
@@ -581,6 +587,10 @@ pub struct CommandSuccess {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub resend: Option<Arc<super::ResendPreview>>,
+    /// The result of [`Command::SampleKeys`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub key_placement: Option<Arc<super::KeyPlacement>>,
     /// The result of [`TrafficCommand::Read`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]

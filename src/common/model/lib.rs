@@ -68,6 +68,7 @@ pub use records::copying::*;
 pub use records::dead_letter::*;
 pub use records::decoding::*;
 pub use records::fields::*;
+pub use records::key_placement::*;
 pub use records::known_headers::binary_header_number;
 pub use records::labels::*;
 pub use records::latest_per_key::*;

@@ -3,7 +3,7 @@
 //! This is the only place that takes a command apart. Neither its `match` nor those of the parts have a wildcard, so a
 //! new command does not compile until something runs it.
 
-use klar_base::ids::BrokerId;
+use klar_base::ids::{BrokerId, KeyHash};
 use klar_client::{AbortRequest, AdminRequest, GroupChange};
 use klar_files::RecordEncoders;
 use klar_model::{
@@ -83,8 +83,8 @@ pub fn route(command: Command) -> RoutedCommand {
     let groups = |command| Client(ClientCommand::Group(command));
     let abort = |request| Client(ClientCommand::Abort(request));
     let producers = |command| Client(ClientCommand::Producer(command));
-    let send = |source| producers(ProducerCommand::Send(Box::new(RecordsToSend { source, user: None }), RecordEncoders::default()));
-    let import = |plan, transaction| Transfer(TransferCommand::Import(Box::new(ImportRequest { plan, transaction, subjects: RecordSubjects::default() })));
+    let send = |source| producers(ProducerCommand::Send(Box::new(RecordsToSend { source, key_hash: KeyHash::default(), user: None }), RecordEncoders::default()));
+    let import = |plan, transaction| Transfer(TransferCommand::Import(Box::new(ImportRequest { plan, transaction, key_hash: KeyHash::default(), subjects: RecordSubjects::default() })));
     let export = |plan, isolation, decoding| Transfer(TransferCommand::Export(Box::new(ExportRequest::new(plan, isolation, decoding))));
     let consumers = |command| Client(ClientCommand::Consumer(command));
     let consume = |plan, isolation, max_poll_interval_ms, members|
@@ -127,6 +127,8 @@ pub fn route(command: Command) -> RoutedCommand {
         C::StartProducer(plan) => send(RecordSource::Plan(plan)),
         C::StartTransactions(plan) => send(RecordSource::TransactionalPlan(plan)),
         C::Encode { subjects, records } => with_subjects(subjects, route(*records)),
+        C::HashKeys(request) => with_key_hash(request.hash, route(request.records)),
+        C::SampleKeys(request) => Schemas(SchemaCommand::SampleKeys(request.topic)),
         C::AsUser { user, run } => as_user(user, route(*run)),
         C::WithClientIdPrefix { prefix, run } => with_client_id_prefix(prefix, route(*run)),
         C::EndTransaction { producer, how } => producers(ProducerCommand::EndTransaction(producer, how)),
@@ -261,6 +263,25 @@ fn with_client_id_prefix(prefix: String, mut command: RoutedCommand) -> RoutedCo
         RoutedCommand::Invalid(_) => command,
         _ => invalid("the inner command takes no client id prefix, or already has one".into()),
     }
+}
+
+fn with_key_hash(hash: KeyHash, mut command: RoutedCommand) -> RoutedCommand {
+    match &mut command {
+        RoutedCommand::Client(ClientCommand::Producer(ProducerCommand::Send(records, _)))
+            if records.user.is_none() =>
+        {
+            records.key_hash = hash;
+        }
+        RoutedCommand::Encode(encoded) if encoded.1.user.is_none() => encoded.1.key_hash = hash,
+        RoutedCommand::Transfer(TransferCommand::Import(import)) => import.key_hash = hash,
+        RoutedCommand::Invalid(_) => {}
+        _ => {
+            let what = "only a command that produces or imports records takes a hash";
+            let what_to_do = "Send the inner command by itself";
+            return RoutedCommand::Invalid(Failure::new("NOTHING_TO_HASH", what, what_to_do));
+        }
+    }
+    command
 }
 
 fn with_subjects(subjects: RecordSubjects, records: RoutedCommand) -> RoutedCommand {

@@ -9,7 +9,7 @@ use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
-use klar_base::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicId};
+use klar_base::ids::{KeyHash, Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicId};
 use klar_cluster::clients::{NewestRecordCutoff, PartitionSpans, span_length};
 use klar_files::RuleOutcome;
 use klar_model::{
@@ -78,6 +78,9 @@ pub struct JournalTopic {
     /// The target's partitions, if records are placed by key. `lanes` then tracks only the reading of the source.
     #[serde(default)]
     pub by_key: Option<BTreeMap<PartitionIndex, JournalPartition>>,
+    /// The hash that `--partition-by auto` has found. A resumed copy must not infer another.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inferred_hash: Option<KeyHash>,
 }
 
 /// For each schema version that the plan has seen and each rule, the other paths of the rule's field.

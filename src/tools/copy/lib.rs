@@ -13,6 +13,7 @@ mod digest;
 mod groups;
 mod journal;
 mod masking;
+mod placement;
 mod planning;
 mod preflight;
 mod running;

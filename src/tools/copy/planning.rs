@@ -10,7 +10,7 @@ use klar_state::metadata::decide::is_internal;
 use ring::rand::{SecureRandom as _, SystemRandom};
 
 use super::journal::{CopyJournal, JournalFile, JournalPartition, JournalTopic, read_journals};
-use super::{CopyJob, failure, groups, preflight, settings, slicing, trial};
+use super::{CopyJob, failure, groups, placement, preflight, settings, slicing, trial};
 
 /// The maximum number of partitions in one copy, because the whole journal is rewritten for every round of batches.
 const MAX_PARTITIONS: usize = 10_000;
@@ -208,6 +208,7 @@ async fn plan_topic(
         schemas: Vec::new(),
         renamed: Default::default(),
         by_key: None,
+        inferred_hash: None,
     };
     for (partition, span) in spans {
         let entry: &mut JournalPartition = topic.lanes.entry(partition).or_default();
@@ -221,6 +222,7 @@ async fn plan_topic(
         preflight::check_compacted(job, &mut topic, obstacles).await?;
     }
     settings::warn_of_retention(job, &mut topic, &effective).await?;
+    placement::plan_hash(job, &mut topic, obstacles).await;
     Ok(Some(topic))
 }
 

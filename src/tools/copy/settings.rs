@@ -83,7 +83,7 @@ pub async fn check_existing_topic(
         (_, false) => obstacles.push(not_empty_obstacle(&location)),
     }
     let (has, needs) = (target.partitions.len() as u64, forecast.partitions);
-    let hint = "--partition-by murmur2 or crc32 places the records by key";
+    let hint = "--partition-by auto places the records by key";
     if plan.partition_by.is_some() {
         forecast.partitions = has;
     } else if has < needs {

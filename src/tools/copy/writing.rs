@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::journal::{CopyJournal, CopyPosition, JournalFile, JournalPartition, JournalTopic};
 use super::masking::RecordMasker;
+use super::placement::key_hash;
 use super::schemas::IdTranslation;
 use super::session::{CLIENT_ID, CopySession};
 use super::settings::{MAX_MESSAGE_BYTES, numeric_setting};
@@ -244,16 +245,17 @@ impl TopicCopyWriter<'_> {
     /// The partition for a record as it is sent; `None` if an earlier run has stored it there.
     fn target_of(&self, offset: Offset, record: &FileRecord) -> Option<PartitionIndex> {
         let source = record.partition.unwrap_or_default();
-        let Some(partitioner) = self.journal.plan.partition_by else {
+        let topic = &self.journal.topics[self.index];
+        let Some(hash) = key_hash(self.journal.plan.partition_by, topic) else {
             return Some(source);
         };
 
-        let targets = self.journal.topics[self.index].targets();
+        let targets = topic.targets();
         let count = targets.len() as i32;
         let hashed = record
             .key
             .as_ref()
-            .and_then(|key| partitioner.partition(key, count));
+            .and_then(|key| hash.partition(key, count));
         // Clients choose at random here, but every run must choose the same. This also keeps the records in order.
         let target = hashed.unwrap_or(PartitionIndex(source.0 % count));
 

@@ -1,7 +1,8 @@
 //! Tests copies that place records by their keys.
 
 use klar::ids::{partition_by_librdkafka, partition_for_key};
-use klar_model::{CopyPartitioner, FieldChange, FieldRule};
+use klar_base::ids::KeyHash;
+use klar_model::{FieldChange, FieldRule, KeyHashChoice};
 
 use super::*;
 
@@ -19,7 +20,7 @@ fn records_go_where_a_client_would_put_their_masked_keys() {
         &forecast(&request).topics[0].warnings.join(" "),
         "--partition-by",
     );
-    request.plan.partition_by = Some(CopyPartitioner::Crc32);
+    request.plan.partition_by = Some(KeyHashChoice::Hash(KeyHash::Crc32));
     assert_fails(&request, "group offsets cannot be translated");
 
     request.plan.groups = CopyGroups::None;
@@ -57,7 +58,7 @@ fn a_round_that_one_partition_refused_is_resumed_without_duplicates() {
     }
 
     let request = pair.request(|plan| {
-        plan.partition_by = Some(CopyPartitioner::Murmur2);
+        plan.partition_by = Some(KeyHashChoice::Hash(KeyHash::Murmur2));
         plan.rules = vec![FieldRule {
             field: "header.user".parse().unwrap(),
             change: FieldChange::Drop,
@@ -87,4 +88,40 @@ fn a_round_that_one_partition_refused_is_resumed_without_duplicates() {
         ),
         expected
     );
+}
+
+#[test]
+fn auto_gives_an_empty_target_the_hash_of_the_source() {
+    let pair = ClusterPair::new(3, &[]);
+    create(&pair.target, 5, &[]);
+    for record in numbered(0..20) {
+        let partition = KeyHash::Fnv1a.partition(record.1.as_bytes(), 3).unwrap();
+        pair.write(partition.0, [record]);
+    }
+
+    let request = pair.request(|plan| plan.partition_by = Some(KeyHashChoice::Auto));
+    assert_contains(
+        &forecast(&request).topics[0].warnings.join(" "),
+        "Keys are placed by FNV-1a.",
+    );
+    assert_contains(&complete(&request).sentence(), "20 records");
+    for record in pair.target.records("orders").unwrap() {
+        assert_eq!(
+            Some(record.partition),
+            KeyHash::Fnv1a.partition(&record.key.unwrap(), 5)
+        );
+    }
+
+    let appended = pair.request(|plan| plan.append = true);
+    let other_hash = pair.request(|plan| {
+        (plan.append, plan.partition_by) = (true, Some(KeyHashChoice::Hash(KeyHash::Crc32)));
+    });
+    for (request, is_warned) in [(appended, false), (other_hash, true)] {
+        let warnings = forecast(&request).topics[0].warnings.join(" ");
+        assert_eq!(
+            warnings.contains("may end up in two partitions"),
+            is_warned,
+            "{warnings}"
+        );
+    }
 }

@@ -194,6 +194,12 @@ enum ProducerIdState {
 }
 
 impl Producer {
+    /// Places the keys of the records that have no partition yet by this hash.
+    #[doc(hidden)]
+    pub fn set_key_hash(&mut self, hash: klar_base::ids::KeyHash) {
+        self.partitioner.key_hash = hash;
+    }
+
     pub fn new(config: ProducerConfig) -> Producer {
         let id_state = if config.idempotence {
             ProducerIdState::Missing {

@@ -1,12 +1,12 @@
 //! librdkafka's default partitioner (`consistent_random`), which hashes keys with CRC-32 instead of murmur2.
 
-use super::PartitionIndex;
+use super::{KeyHash, PartitionIndex};
 
 /// zlib's CRC-32 polynomial, bit-reversed.
 const POLYNOMIAL: u32 = 0xedb8_8320;
 
-/// Computes CRC-32 bit by bit, which is fast enough for a few short keys.
-fn crc32(bytes: &[u8]) -> u32 {
+/// Computes CRC-32 bit by bit, which is fast enough for keys.
+pub(super) fn crc32(bytes: &[u8]) -> u32 {
     let shifted = |crc: u32| match crc & 1 {
         0 => crc >> 1,
         _ => crc >> 1 ^ POLYNOMIAL,
@@ -18,9 +18,7 @@ fn crc32(bytes: &[u8]) -> u32 {
 /// The partition that librdkafka and the clients built on it choose for `key`. Returns `None` if there are no
 /// partitions, or for an empty key, which they spread like a null key.
 pub fn partition_by_librdkafka(key: &[u8], partitions: i32) -> Option<PartitionIndex> {
-    let partitions = u32::try_from(partitions).ok().filter(|count| *count > 0)?;
-    let place = (!key.is_empty()).then(|| crc32(key) % partitions)?;
-    i32::try_from(place).ok().map(PartitionIndex)
+    KeyHash::Crc32.partition(key, partitions)
 }
 
 #[cfg(test)]

@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
-use klar_base::ids::{PartitionIndex, partition_by_librdkafka, partition_for_key};
 use serde::{Deserialize, Serialize};
 
-use crate::Failure;
 use crate::amounts::{bytes, count, pluralize};
+use crate::{Failure, KeyHashChoice};
 
 /// The most that [`CopySlice::last`] may ask for.
 pub const MAX_LAST_RECORDS: u64 = 1_000_000;
@@ -34,28 +33,7 @@ pub struct CopyPlan {
     pub allow_unmatched: bool,
     /// `None` keeps each record's partition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub partition_by: Option<CopyPartitioner>,
-}
-
-/// The hash of a key that chooses its partition on the target.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-#[non_exhaustive]
-pub enum CopyPartitioner {
-    /// The default of the Java client.
-    Murmur2,
-    /// The default of librdkafka.
-    Crc32,
-}
-
-impl CopyPartitioner {
-    /// `None` for a key that the client does not hash.
-    pub fn partition(self, key: &[u8], partitions: i32) -> Option<PartitionIndex> {
-        match self {
-            CopyPartitioner::Murmur2 => Some(partition_for_key(key, partitions)),
-            CopyPartitioner::Crc32 => partition_by_librdkafka(key, partitions),
-        }
-    }
+    pub partition_by: Option<KeyHashChoice>,
 }
 
 impl CopyPlan {

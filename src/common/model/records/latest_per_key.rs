@@ -8,15 +8,22 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex};
 
+use crate::amounts::pluralize;
+
 /// The most keys that [`LatestPerKey`] tracks, including deleted ones.
 pub const MAX_LATEST_KEYS: usize = 1_000_000;
 /// The most bytes of those keys together.
 pub const MAX_LATEST_KEY_BYTES: usize = 64 * 1024 * 1024;
+/// The longest key that a message quotes.
+const MAX_NAMED_KEY_BYTES: usize = 64;
 
 /// The highest offset of each key. Beyond its limits it takes no new keys, and stays exact for those that it has.
 #[derive(Debug, Default)]
 pub struct LatestPerKey {
-    offsets: BTreeMap<PartitionIndex, BTreeMap<Box<[u8]>, Offset>>,
+    /// Each key in the partition in which it was seen first.
+    offsets: BTreeMap<Box<[u8]>, (PartitionIndex, Offset)>,
+    /// The other partitions of the keys that have several.
+    further_offsets: BTreeMap<Box<[u8]>, Vec<(PartitionIndex, Offset)>>,
     keys: usize,
     key_bytes: usize,
     is_over_limit: bool,
@@ -45,8 +52,11 @@ impl LatestPerKey {
             return KeyVerdict::NoKey;
         };
 
-        let offsets = self.offsets.entry(partition).or_default();
-        if let Some(latest) = offsets.get_mut(key) {
+        let first = self.offsets.get_mut(key);
+        let is_known = first.is_some();
+        let further = self.further_offsets.get_mut(key).into_iter().flatten();
+        let mut places = first.into_iter().chain(further);
+        if let Some((_, latest)) = places.find(|place| place.0 == partition) {
             if offset < *latest {
                 return KeyVerdict::Superseded;
             }
@@ -61,7 +71,12 @@ impl LatestPerKey {
             return KeyVerdict::OverLimit;
         }
 
-        offsets.insert(key.into(), offset);
+        if is_known {
+            let further = self.further_offsets.entry(key.into()).or_default();
+            further.push((partition, offset));
+        } else {
+            self.offsets.insert(key.into(), (partition, offset));
+        }
         self.keys += 1;
         self.key_bytes += key.len();
         KeyVerdict::Latest { replaces: None }
@@ -69,12 +84,40 @@ impl LatestPerKey {
 
     /// Whether this is the latest of the records that were offered with its key.
     pub fn is_latest(&self, partition: PartitionIndex, offset: Offset, key: Option<&[u8]>) -> bool {
-        key.and_then(|key| self.offsets.get(&partition)?.get(key)) == Some(&offset)
+        let place = (partition, offset);
+        key.is_some_and(|key| {
+            let further = self.further_offsets.get(key);
+            self.offsets.get(key) == Some(&place) || further.is_some_and(|all| all.contains(&place))
+        })
     }
 
     /// Whether a key was left out.
     pub fn is_over_limit(&self) -> bool {
         self.is_over_limit
+    }
+
+    /// Says that some keys lie in several partitions, if they do.
+    pub fn split_keys_note(&self) -> Option<String> {
+        let (key, further) = self.further_offsets.first_key_value()?;
+        let (first, second) = (self.offsets.get(key)?.0, further.first()?.0);
+        let name = match std::str::from_utf8(key) {
+            Ok(text) if text.len() <= MAX_NAMED_KEY_BYTES && !text.contains(char::is_control) => {
+                format!("the key {text:?}")
+            }
+            _ => "a key".to_owned(),
+        };
+
+        let (low, high) = (first.min(second), first.max(second));
+        let subject = match self.further_offsets.len() {
+            1 => "One key is in several partitions:".to_owned(),
+            keys => format!(
+                "{} are in several partitions. For example,",
+                pluralize(keys as u64, "key")
+            ),
+        };
+        Some(format!(
+            "{subject} {name} is in {low} and {high}. Each partition has its own latest record, and a tombstone deletes only there."
+        ))
     }
 
     /// An estimate of the memory in use.
@@ -85,7 +128,7 @@ impl LatestPerKey {
 
     /// The limits, for a message.
     pub fn limit_text() -> String {
-        let keys = crate::amounts::pluralize(MAX_LATEST_KEYS as u64, "key");
+        let keys = pluralize(MAX_LATEST_KEYS as u64, "key");
         format!("{keys} or {} MiB of keys", MAX_LATEST_KEY_BYTES >> 20)
     }
 }
@@ -94,6 +137,22 @@ impl LatestPerKey {
 mod tests {
     use super::KeyVerdict::*;
     use super::*;
+
+    #[test]
+    fn keys_in_several_partitions_are_named_and_counted() {
+        let mut table = LatestPerKey::default();
+        let mut note_after = |partition, key: &str| {
+            table.offer(PartitionIndex(partition), Offset(0), Some(key.as_bytes()));
+            table.split_keys_note().unwrap_or_default()
+        };
+
+        assert_eq!(
+            note_after(0, "a") + &note_after(0, "a") + &note_after(1, "b"),
+            ""
+        );
+        assert!(note_after(2, "a").contains(": the key \"a\" is in 0 and 2. "));
+        assert!(note_after(2, "b").starts_with("2 keys are in several partitions. "));
+    }
 
     #[test]
     fn known_keys_stay_exact_at_either_limit() {

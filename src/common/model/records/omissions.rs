@@ -18,6 +18,8 @@ pub enum OmissionReason {
     OpenTransaction,
     Aborted,
     NoKey,
+    /// A key is in several partitions, so it has no single latest record.
+    SplitKey,
     Undecodable,
     FilterFailed,
     /// The timestamps of a partition do not rise with its offsets.
@@ -74,6 +76,13 @@ impl ReadOmission {
         ReadOmission::counted(OmissionReason::OpenTransaction, offsets, |records| {
             format!("A transaction is open, and holds back up to {records}.")
         })
+    }
+
+    pub fn split_keys(latest: &crate::LatestPerKey) -> Option<ReadOmission> {
+        Some(ReadOmission::new(
+            OmissionReason::SplitKey,
+            latest.split_keys_note()?,
+        ))
     }
 
     pub fn without_key(records: u64) -> Option<ReadOmission> {

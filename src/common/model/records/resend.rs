@@ -6,7 +6,7 @@ use klar_base::ids::{Offset, PartitionIndex};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    ClusterSnapshot, CopyPartitioner, ExportDecoding, ExportPlan, Isolation, RecordSelection,
+    ClusterSnapshot, ExportDecoding, ExportPlan, Isolation, KeyHashChoice, RecordSelection,
     TopicPartitions, TransferSnapshot,
 };
 
@@ -22,7 +22,7 @@ pub struct ResendRequest {
     /// `None` sends each record to the partition that its dead-letter headers name.
     pub to: Option<String>,
     /// How keys are placed in `to`; the default is Java's. Records without a key stay together by source partition.
-    pub partition_by: Option<CopyPartitioner>,
+    pub partition_by: Option<KeyHashChoice>,
     /// Leaves a dead letter as it is, so that it can be sent back from `to` later.
     #[serde(default)]
     pub keep_headers: bool,

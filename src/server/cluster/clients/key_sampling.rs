@@ -1,13 +1,29 @@
-//! Reads the keys from which their format is guessed.
+//! Reads samples of a topic's keys: the first ones for their format, and the newest for the hash that placed them.
 
+use std::collections::BTreeSet;
+
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_client::{Consumer, ConsumerConfig, FetchedRecords, OffsetSpec};
 use klar_decode::KeySample;
-use klar_model::{ExportEnd, ExportPlan, Failure, Isolation};
+use klar_model::{
+    ExportEnd, ExportPlan, Failure, Isolation, KeyPlacement, MAX_SAMPLED_KEYS, SampleCoverage,
+    SampledKey,
+};
+use klar_protocol::ErrorCode;
 
 use crate::clients::driver::ClientDriver;
+use crate::clients::range_reader::{RangeEvent, RangeReader};
 use crate::clients::topic_reader::{TopicRangeReader, find_spans};
 
 /// The format of keys is guessed from the first records of this many partitions.
 const MAX_SAMPLED_PARTITIONS: usize = 8;
+/// The hash is inferred from the newest records of this many partitions.
+const MAX_PLACEMENT_PARTITIONS: usize = 256;
+/// The sample for the hash ends after so many bytes of keys and values.
+const MAX_PLACEMENT_BYTES: u64 = 16 * 1024 * 1024;
+const PLACEMENT_FETCH_BYTES: i32 = 128 * 1024;
+/// A write waits for the sample, so it ends when the brokers have been silent for this long.
+const PLACEMENT_TIMEOUT_MS: i64 = 3_000;
 
 /// Samples the first keys of the topic, so that the format of a key depends on neither range nor filter.
 pub async fn sample_keys(
@@ -34,4 +50,136 @@ pub async fn sample_keys(
         }
     }
     Ok(sample)
+}
+
+/// Infers a topic's hash from its newest records. Partitions that cannot be read are left out, and the result says so.
+pub async fn sample_placement(
+    mut driver: ClientDriver,
+    client_id: &str,
+    topic: &str,
+) -> KeyPlacement {
+    let consumer = Consumer::new(ConsumerConfig {
+        partition_max_bytes: PLACEMENT_FETCH_BYTES,
+        ..ConsumerConfig::new(driver.client_config(client_id))
+    });
+    let mut sampler = PlacementSampler {
+        reader: RangeReader::new(consumer),
+        topic,
+        partitions: 0,
+        unread: BTreeSet::new(),
+        keys: BTreeSet::new(),
+        bytes: 0,
+        coverage: SampleCoverage::Everything,
+        last_activity: driver.now(),
+    };
+
+    // This fetches the metadata, which names the other partitions.
+    sampler.look_up(driver.now(), PartitionIndex(0));
+    while !sampler.step(driver.now()) {
+        driver.next_event(&mut sampler.reader.consumer).await;
+    }
+    KeyPlacement::infer(
+        topic,
+        sampler.partitions as i32,
+        &sampler.keys,
+        sampler.coverage,
+    )
+}
+
+struct PlacementSampler<'a> {
+    reader: RangeReader,
+    topic: &'a str,
+    /// Zero until the metadata has arrived.
+    partitions: usize,
+    unread: BTreeSet<PartitionIndex>,
+    keys: BTreeSet<SampledKey>,
+    bytes: u64,
+    coverage: SampleCoverage,
+    last_activity: Time,
+}
+
+impl PlacementSampler<'_> {
+    fn look_up(&mut self, now: Time, partition: PartitionIndex) {
+        let whole_log = OffsetSpec::Earliest..OffsetSpec::Latest;
+        self.reader
+            .look_up(now, (self.topic.to_owned(), partition), whole_log);
+        self.unread.insert(partition);
+    }
+
+    /// Returns true when the sample is finished.
+    fn step(&mut self, now: Time) -> bool {
+        if self.partitions == 0
+            && let Some(known) = self.reader.consumer.cluster().topics.get(self.topic)
+        {
+            self.partitions = known.partitions.len();
+            if self.partitions == 1 || known.error == ErrorCode::UnknownTopicOrPartition.code() {
+                return true;
+            }
+            for partition in 1..self.partitions.min(MAX_PLACEMENT_PARTITIONS) {
+                self.look_up(now, PartitionIndex(partition as i32));
+            }
+        }
+
+        while let Some(event) = self.reader.poll() {
+            self.last_activity = now;
+            self.on_event(now, event);
+            if self.bytes >= MAX_PLACEMENT_BYTES {
+                self.coverage = self.coverage.max(SampleCoverage::NewestRecords);
+                return true;
+            }
+        }
+
+        let is_offline =
+            |partition: &PartitionIndex| self.reader.is_leaderless(self.topic, *partition);
+        let is_finished = self.unread.iter().all(is_offline)
+            || now >= self.last_activity.plus_ms(PLACEMENT_TIMEOUT_MS);
+        if is_finished && !self.unread.is_empty() {
+            self.coverage = SampleCoverage::Interrupted;
+        }
+        is_finished
+    }
+
+    fn on_event(&mut self, now: Time, event: RangeEvent) {
+        match event {
+            RangeEvent::Found(partition, log) => {
+                let share = MAX_SAMPLED_KEYS / self.partitions.clamp(1, MAX_PLACEMENT_PARTITIONS);
+                let newest = Offset(log.end.0 - share as i64).max(log.start)..log.end;
+                if newest.start > log.start || self.partitions > MAX_PLACEMENT_PARTITIONS {
+                    self.coverage = self.coverage.max(SampleCoverage::NewestRecords);
+                }
+                if newest.is_empty() {
+                    self.unread.remove(&partition);
+                }
+                self.reader
+                    .read(now, (self.topic.to_owned(), partition), newest);
+            }
+            RangeEvent::Chunk(chunk) => {
+                if chunk.is_last {
+                    self.unread.remove(&chunk.topic_partition.1);
+                }
+                if let Some(fetched) = chunk.records {
+                    self.add_keys(fetched);
+                }
+            }
+            RangeEvent::Failed(partition, _) => {
+                self.unread.remove(&partition);
+                self.coverage = SampleCoverage::Interrupted;
+            }
+        }
+    }
+
+    fn add_keys(&mut self, mut fetched: FetchedRecords) {
+        let (partition, bytes_left) = (fetched.partition, MAX_PLACEMENT_BYTES - self.bytes);
+        let visited = fetched.visit_next(bytes_left, |record| {
+            // A tombstone that has missed its key must not make that partition the key's.
+            if let Some(value) = record.value {
+                let key = record.key.unwrap_or_default();
+                self.bytes += (key.len() + value.len()) as u64;
+                self.keys.extend(SampledKey::new(key, partition));
+            }
+        });
+        if visited.is_err() {
+            self.coverage = SampleCoverage::Interrupted;
+        }
+    }
 }

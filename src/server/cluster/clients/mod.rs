@@ -29,6 +29,7 @@ pub use self::admin::groups::group_failure;
 pub use self::batch_writer::{BatchLimit, StampedBatchWriter};
 pub use self::decoding::{RangeFilter, SchemaFinder, TopicDecoder, filter_failure, record_input};
 pub use self::driver::ClientDriver;
+pub use self::key_sampling::sample_placement;
 pub use self::newest_records::{
     NewestRecordCutoff, NewestRecordSearch, NewestRecords, split_off_ends,
 };

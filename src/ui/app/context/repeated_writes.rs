@@ -17,6 +17,7 @@ pub fn unfinished_twin(snapshot: &ClusterSnapshot, command: &Command) -> Option<
     let producer_waits = "The same producer is waiting for its first acknowledgement.";
 
     match command {
+        Command::HashKeys(request) => unfinished_twin(snapshot, &request.records),
         Command::Encode { records, .. } => unfinished_twin(snapshot, records),
         Command::StartProducer(plan) => is_waiting(plan).then_some(producer_waits),
         Command::StartTransactions(plan) => is_waiting(&plan.producer).then_some(producer_waits),

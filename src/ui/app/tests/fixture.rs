@@ -43,6 +43,8 @@ struct FixtureState {
     commands: RefCell<Vec<Command>>,
     /// The queries of `TrafficCommand::Watch`, which is kept apart from the commands that a user causes.
     traffic_queries: RefCell<Vec<Option<TrafficQuery>>>,
+    /// The answers to `Command::SampleKeys`, which a user does not cause either. The topics' keys show no hash.
+    key_samples: RefCell<Vec<CommandOutcome>>,
     frozen: std::cell::Cell<bool>,
     has_full_history: std::cell::Cell<bool>,
     /// Adds the groups and their events to a snapshot.
@@ -64,6 +66,7 @@ impl Fixture {
                 visible_rows: RefCell::default(),
                 commands: RefCell::default(),
                 traffic_queries: RefCell::default(),
+                key_samples: RefCell::default(),
                 frozen: std::cell::Cell::default(),
                 has_full_history: std::cell::Cell::default(),
                 groups: RefCell::default(),
@@ -225,6 +228,29 @@ impl Fixture {
         (1e6 + rate * (seconds + wave - paused)) as u64
     }
 
+    fn sample_keys(&self, topic: &str) -> CommandId {
+        let count = self
+            .latest()
+            .topic(topic)
+            .map_or(0, |topic| topic.partitions.len() as i32);
+        let placement = KeyPlacement::infer(
+            topic,
+            count,
+            &Default::default(),
+            SampleCoverage::NewestRecords,
+        );
+        let result = Ok(CommandSuccess {
+            key_placement: Some(Arc::new(placement)),
+            ..CommandSuccess::default()
+        });
+
+        let mut samples = self.inner.key_samples.borrow_mut();
+        let id = CommandId(1_000_000 + samples.len() as u64);
+        samples.push(CommandOutcome { id, result });
+        self.inner.cached.take();
+        id
+    }
+
     fn snapshot(&self) -> ClusterSnapshot {
         let mut snapshot = self.at(self.inner.now_ms.get());
         add_focused_data(&mut snapshot, &self.inner.focus.borrow());
@@ -254,6 +280,9 @@ impl Fixture {
             .outcomes
             .extend(crate::record_browser::send_back::previews(&commands));
         (self.inner.edit.borrow())(&mut snapshot);
+        snapshot
+            .outcomes
+            .extend_from_slice(&self.inner.key_samples.borrow());
         if let Some(RecordLookup::Found(found)) = snapshot.record.as_deref()
             && snapshot.record_fields.is_none()
         {
@@ -311,6 +340,9 @@ impl SnapshotSource for Fixture {
                 self.inner.cached.take();
             }
             return Some(CommandId(0));
+        }
+        if let Command::SampleKeys(request) = &command {
+            return Some(self.sample_keys(&request.topic));
         }
         let mut commands = self.inner.commands.borrow_mut();
         commands.push(command);

@@ -43,6 +43,7 @@ mod images;
 mod incidents;
 mod injections;
 mod invalid_fields;
+mod key_placement;
 mod keyboards;
 mod keys;
 mod legibility;

@@ -62,6 +62,8 @@ pub struct RecordSelector {
     unconfirmed: BTreeMap<PartitionIndex, WindowRows>,
     latest: LatestPerKey,
     keyless: u64,
+    /// What `latest` had to say about keys in several partitions before it was dropped.
+    split_keys_note: Option<String>,
     /// Versions take two scans: back from the record, and then forward. This is the one that does not run.
     other_scan: Option<PartitionScan>,
     listed: BTreeMap<String, ListedOffsets>,
@@ -264,7 +266,8 @@ impl RecordSelector {
     }
 
     pub fn forget_keys(&mut self) {
-        self.latest = LatestPerKey::default();
+        let note = std::mem::take(&mut self.latest).split_keys_note();
+        self.split_keys_note = note.or(self.split_keys_note.take());
     }
 
     pub fn key_bytes(&self) -> usize {
@@ -300,6 +303,12 @@ impl RecordSelector {
             let records = pluralize(self.keyless, "record");
             sentences.push(format!("Left out {records} without a key."));
         }
+
+        sentences.extend(
+            self.latest
+                .split_keys_note()
+                .or(self.split_keys_note.clone()),
+        );
 
         let partitions = self.listed.values().flat_map(BTreeMap::values);
         let listed: usize = partitions.map(BTreeMap::len).sum();

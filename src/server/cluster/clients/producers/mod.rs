@@ -9,7 +9,7 @@ mod worker;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use klar_base::ids::{PartitionIndex, Time};
+use klar_base::ids::{KeyHash, PartitionIndex, Time};
 use klar_base::wall_clock::WallOffset;
 use klar_client::{
     BrokerAddress, ClientConfig, ClientMachine, Producer, ProducerConfig, ProducerRecord,
@@ -42,6 +42,7 @@ const WRITE_TO: &str = "write to";
 /// The records of a command, and who sends them.
 pub struct RecordsToSend {
     pub source: RecordSource,
+    pub key_hash: KeyHash,
     pub user: ActingUser,
 }
 
@@ -91,11 +92,17 @@ impl RunningProducers {
         &mut self,
         now: Time,
         id: CommandId,
-        RecordsToSend { source, user }: RecordsToSend,
+        RecordsToSend {
+            source,
+            key_hash,
+            user,
+        }: RecordsToSend,
         encoders: RecordEncoders,
     ) -> Option<OwnClientId> {
         let client = match source {
-            RecordSource::Single(one) => return self.produce(now, id, one, user, &encoders),
+            RecordSource::Single(one) => {
+                return self.produce(now, id, one, key_hash, user, &encoders);
+            }
             RecordSource::Transaction(one) => {
                 let create = |number, links| {
                     ProducerWorker::single_transaction(now, number, id, *one, links)
@@ -111,6 +118,7 @@ impl RunningProducers {
             && let Some(worker) = self.workers.get_mut(&number)
         {
             worker.user = user;
+            worker.machine.set_key_hash(key_hash);
         }
         client
     }
@@ -120,6 +128,7 @@ impl RunningProducers {
         now: Time,
         id: CommandId,
         mut one: ProduceOne,
+        key_hash: KeyHash,
         user: ActingUser,
         encoders: &RecordEncoders,
     ) -> Option<OwnClientId> {
@@ -129,7 +138,7 @@ impl RunningProducers {
             fingerprint: one.fingerprint(),
         };
         let encoded = encoders.encode(&mut one.key, &mut one.value, &mut one.headers);
-        let index = match encoded.and_then(|()| self.single_for(&one.settings, user)) {
+        let index = match encoded.and_then(|()| self.single_for(&one.settings, key_hash, user)) {
             Ok(index) => index,
             Err(failure) => {
                 self.results.push(CommandResult::failed(id, failure));
@@ -139,6 +148,7 @@ impl RunningProducers {
         let single = &mut self.singles[index];
         let record =
             to_producer_record(one).with_default_timestamp(self.wall_offset.wall_time(now));
+        single.machine.set_key_hash(key_hash);
         single.machine.invalidate_metadata(&record.topic);
         match single.machine.send(now, record) {
             Ok(sent) => {
@@ -391,6 +401,7 @@ impl RunningProducers {
     fn single_for(
         &mut self,
         settings: &ProducerSettings,
+        key_hash: KeyHash,
         user: ActingUser,
     ) -> Result<usize, Failure> {
         // The partition is chosen per record, so it does not distinguish clients.
@@ -401,7 +412,7 @@ impl RunningProducers {
         if let Some(index) = self
             .singles
             .iter()
-            .position(|s| s.settings == settings && s.user == user)
+            .position(|s| s.settings == settings && s.key_hash == key_hash && s.user == user)
         {
             return Ok(index);
         }
@@ -421,6 +432,7 @@ impl RunningProducers {
         self.singles.push_back(SingleRecordProducer {
             number,
             settings,
+            key_hash,
             user,
             machine: Producer::new(ProducerConfig {
                 linger_ms: 0,

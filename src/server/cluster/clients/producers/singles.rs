@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_base::ids::{KeyHash, Offset, PartitionIndex, Time};
 use klar_client::{ClientError, DeliveryObstacle, DeliveryReport, Producer, SendId};
 use klar_model::{
     CommandId, CommandSuccess, Failure, MAX_WAITING_SENDS, MAY_HAVE_BEEN_WRITTEN, ProducerSettings,
@@ -19,6 +19,7 @@ const CHECK_THE_TOPIC: &str = "Look for it in the topic before you send it again
 pub(super) struct SingleRecordProducer {
     pub number: u64,
     pub settings: ProducerSettings,
+    pub key_hash: KeyHash,
     pub user: ActingUser,
     pub machine: Producer,
     pub waiting: BTreeMap<SendId, UndeliveredRecord>,

@@ -17,11 +17,11 @@ use klar_broker::ConnectionIdentity;
 use klar_connection::RegistryAccess;
 use klar_decode::SchemaLookup;
 use klar_model::{
-    ClusterSnapshot, CommandId, ExportPlan, Failure, FailureKind, RegistryCommand,
+    ClusterSnapshot, CommandId, CommandSuccess, ExportPlan, Failure, FailureKind, RegistryCommand,
     RegistrySnapshot, TopicFormats,
 };
 use klar_registry::{RegistryClient, describe_query};
-use klar_runtime::connect_internally;
+use klar_runtime::{administration_client_ids, connect_internally};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 
@@ -31,7 +31,7 @@ pub use self::lookups::SchemaResult;
 use self::remote_registry::RemoteRegistry;
 pub use self::topic_keys::TopicKeys;
 use crate::clients::driver::ClientDriver;
-use crate::clients::key_sampling::sample_keys;
+use crate::clients::key_sampling::{sample_keys, sample_placement};
 use crate::command_result::CommandResult;
 use crate::link::{ClusterRequest, RegistryChange, SchemaUpdate, call};
 
@@ -39,11 +39,14 @@ use crate::link::{ClusterRequest, RegistryChange, SchemaUpdate, call};
 const MAX_TOPIC_FORMATS: usize = 10_000;
 /// The most commands that may wait for the registry at once.
 const MAX_RUNNING_COMMANDS: usize = 64;
+/// The most topics whose keys are sampled at once.
+const MAX_RUNNING_SAMPLES: usize = 64;
 const SAMPLING_CLIENT_ID: &str = "klar-export";
 
 pub enum SchemaCommand {
     Registry(RegistryCommand),
     SetTopicFormats(String, TopicFormats),
+    SampleKeys(String),
 }
 
 pub struct SchemaService {
@@ -54,6 +57,7 @@ pub struct SchemaService {
     focused: FocusedRecordDecoder,
     pub keys: TopicKeys,
     running_commands: usize,
+    running_samples: usize,
     /// Whether decoders must forget what they were given, because the registry or the formats have changed.
     decoders_are_stale: bool,
 }
@@ -88,6 +92,7 @@ impl SchemaService {
             focused: FocusedRecordDecoder::default(),
             keys: TopicKeys::default(),
             running_commands: 0,
+            running_samples: 0,
             decoders_are_stale: false,
         }
     }
@@ -123,6 +128,16 @@ impl SchemaService {
         let result = match command {
             SchemaCommand::SetTopicFormats(topic, formats) => {
                 Some(self.set_formats(id, topic, formats))
+            }
+            SchemaCommand::SampleKeys(_) if self.running_samples == MAX_RUNNING_SAMPLES => {
+                let what =
+                    format!("the keys of {MAX_RUNNING_SAMPLES} topics are already being read");
+                Some(Err(Failure::new("BUSY", what, "Try again")))
+            }
+            SchemaCommand::SampleKeys(topic) => {
+                self.running_samples += 1;
+                tokio::task::spawn_local(report_placement(self.requests.clone(), id, topic));
+                None
             }
             SchemaCommand::Registry(command) => {
                 self.start_registry_command(id, command).transpose()
@@ -216,6 +231,10 @@ impl SchemaService {
                 self.keys.sample(&topic).share_with(&mut sample);
                 None
             }
+            SchemaUpdate::PlacementSampled(result) => {
+                self.running_samples -= 1;
+                Some(result)
+            }
             SchemaUpdate::ClientNeeded(needed_by, reply) => {
                 // The job may have been cancelled.
                 let _ = reply.send(self.source.client(&needed_by));
@@ -287,6 +306,23 @@ async fn report_key_sample(requests: mpsc::Sender<ClusterRequest>, topic: String
         // This fails only if the cluster has stopped.
         let _ = requests.send(ClusterRequest::Schemas(update)).await;
     }
+}
+
+async fn report_placement(requests: mpsc::Sender<ClusterRequest>, id: CommandId, topic: String) {
+    let Some(connect_info) = call(&requests, ClusterRequest::ConnectInfo).await else {
+        return;
+    };
+    let driver = ClientDriver::new(connect_info);
+
+    let placement = sample_placement(driver, administration_client_ids::BROWSE, &topic).await;
+    let result = Ok(CommandSuccess {
+        sentence: placement.describe(),
+        key_placement: Some(Arc::new(placement)),
+        ..CommandSuccess::default()
+    });
+    let update = SchemaUpdate::PlacementSampled(CommandResult { id, result });
+    // This fails only if the cluster has stopped.
+    let _ = requests.send(ClusterRequest::Schemas(update)).await;
 }
 
 async fn connect_as_klar(registry: SocketAddr) -> std::io::Result<TcpStream> {

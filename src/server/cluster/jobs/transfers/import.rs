@@ -86,6 +86,7 @@ pub async fn import(
     };
     match opened {
         Ok((mut import, driver, chunks)) => {
+            import.producer.set_key_hash(request.key_hash);
             import.run(driver, chunks, reporter, cancelled).await;
             if let Some(ImportStopReason::EndOfFile(notes)) = &mut import.stop_reason {
                 notes.extend(retention_note(context, &plan.topic, import.oldest_ms).await);

@@ -52,6 +52,7 @@ pub struct ImportRequest {
     pub plan: ImportPlan,
     pub transaction: Option<ImportTransactionConfig>,
     pub subjects: RecordSubjects,
+    pub key_hash: klar_base::ids::KeyHash,
 }
 
 pub struct RunningTransfers {

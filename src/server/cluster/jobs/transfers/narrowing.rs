@@ -199,6 +199,7 @@ async fn find_latest(
     }
 
     left_out.extend(ReadOmission::without_key(keyless));
+    left_out.extend(ReadOmission::split_keys(&latest));
     Ok(latest)
 }
 

@@ -11,7 +11,7 @@ use super::form::{FieldEncoding, ProduceForm, ProduceMode};
 use super::pending::{self, PendingSend};
 use super::state::{EditorRequest, ProducePanelState};
 use super::value_check::describe_error;
-use super::{open_transaction, schema_fields};
+use super::{destination, open_transaction, schema_fields};
 use crate::context::ViewContext;
 use crate::context::record_copy::RecordCopy;
 use crate::context::repeated_writes::unfinished_twin;
@@ -60,12 +60,13 @@ fn blocker(view: &ViewContext<'_>, panel: &ProducePanelState) -> Option<String> 
         .map(str::to_owned)
         .or(form.check().err())
         .or(form.partition(partitions).err())
+        .or_else(|| destination::blocker(view, form))
         .or_else(|| expand_placeholders(view, form).err())
         .or_else(|| schema_fields::check(view, form).err())
         .or_else(|| panel.editor.verdict.as_ref()?.refusal.clone())
         .or_else(|| syntax_warning(panel).filter(|_| needs_json))
         .or_else(|| {
-            let start = (form.mode == ProduceMode::AtRate).then(|| form.command());
+            let start = (form.mode == ProduceMode::AtRate).then(|| encoded_command(view, form));
             unfinished_twin(view.snapshot, &start?.ok()?).map(str::to_owned)
         })
 }
@@ -113,9 +114,14 @@ fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut ProducePane
     });
 }
 
-/// Carries out what a button or shortcut has asked for, once the value is checked.
+/// Carries out what a button or shortcut has asked for, once the value is checked and the key's partition is known.
 pub fn run_request(view: &mut ViewContext<'_>, panel: &mut ProducePanelState) {
-    let Some(request) = panel.request.take_if(|_| panel.editor.verdict.is_some()) else {
+    let is_sampling =
+        destination::is_sampling(view, &panel.form) && view.read_only_reason().is_none();
+    let is_ready = |request: &mut EditorRequest| {
+        panel.editor.verdict.is_some() && !(is_sampling && *request == EditorRequest::Send)
+    };
+    let Some(request) = panel.request.take_if(is_ready) else {
         return;
     };
     view.ctx.request_repaint();
@@ -143,12 +149,20 @@ pub fn run_request(view: &mut ViewContext<'_>, panel: &mut ProducePanelState) {
 
 fn encoded_command(view: &ViewContext<'_>, form: &ProduceForm) -> Result<Command, String> {
     if form.mode == ProduceMode::AtRate {
-        return Ok(with_encoding(form.record_subjects(), form.command()?));
+        return destination::place(
+            view,
+            form,
+            with_encoding(form.record_subjects(), form.command()?),
+        );
     }
 
     let mut record = form.filled_record(&expand_placeholders(view, form)?)?;
     let subjects = form.restore_untouched(&mut record);
-    Ok(with_encoding(subjects, Command::Produce(record)))
+    destination::place(
+        view,
+        form,
+        with_encoding(subjects, Command::Produce(record)),
+    )
 }
 
 fn draft_copy(form: &ProduceForm) -> Result<RecordCopy, String> {

@@ -2,8 +2,7 @@
 
 use egui::style::ScrollAnimation;
 use egui::{ComboBox, Frame, Label, Panel, RichText, ScrollArea, Ui};
-use klar_base::ids::{PartitionIndex, partition_by_librdkafka, partition_for_key};
-use klar_model::{Acks, PartitionBy, RecordPart, TopicSnapshot, one_line};
+use klar_model::{Acks, RecordPart, TopicSnapshot, one_line};
 use klar_query::format::{self, TimestampMs};
 use klar_widgets as widgets;
 use klar_widgets::input::click_guard;
@@ -17,6 +16,7 @@ use super::state::{MAX_UNSENT_EDITS, ProducePanelState};
 use super::templates::{PLACEHOLDERS, TEMPLATES};
 use super::{destination, field, footer, schema_fields, transaction_fields};
 use crate::components::forms::compression::COMPRESSIONS;
+use crate::components::key_placement;
 use crate::components::topic_drop_down::topic_drop_down;
 use crate::context::ViewContext;
 use crate::context::shortcut_scope::ShortcutScope;
@@ -49,6 +49,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     }
     ui.scope(|ui| draw_unsent_edit(ui, view, &mut panel));
     update(view, &mut panel);
+    destination::request_sample(view, &panel.form);
     let before = panel.form.clone();
 
     // The buttons and the last result stay visible while the fields scroll.
@@ -228,14 +229,18 @@ fn draw_form(
     } else {
         header_fields(ui, form);
     }
+    let mut hash = key_placement::choice(view, &form.topic);
     let partition = |ui: &mut Ui, form: &mut ProduceForm| {
         widgets::property_list(ui, |facts| {
-            facts.field("Partition", |ui| partition_field(ui, view, form));
+            facts.field("Partition", |ui| {
+                destination::draw_field(ui, view, form, &mut hash)
+            });
         });
     };
     field::pair(ui, form, partition, |ui, form| {
         folded_settings(ui, view, form)
     });
+    key_placement::choose(view, &form.topic, hash);
 }
 
 /// Draws the rarely changed fields. They cannot be folded while one of them is set.
@@ -420,62 +425,6 @@ fn describe_acks(acks: Acks, topic: &TopicSnapshot) -> String {
     }
 }
 
-fn partition_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) {
-    let mut automatic = form.settings.partition == PartitionBy::Automatic;
-    if widgets::choices(ui, &mut automatic, &[(true, "auto"), (false, "fixed")]) {
-        form.settings.partition = if automatic {
-            PartitionBy::Automatic
-        } else {
-            // The number comes from the field.
-            PartitionBy::Fixed(PartitionIndex(0))
-        };
-    }
-    let count = view
-        .topic(&form.topic)
-        .map_or(0, |topic| topic.partitions.len() as i32);
-    if !automatic {
-        widgets::number_input(ui, &mut form.fixed_partition, "Fixed partition");
-        return;
-    }
-    widgets::small_wrapped(ui, &describe_target_partition(form, count));
-}
-
-const NO_KEY: &str = "No key: spread over the partitions.";
-
-/// Where the default partitioner puts what is typed, as far as that is known beforehand.
-fn describe_target_partition(form: &ProduceForm, partitions: i32) -> String {
-    if let Some(kept) = form.kept_partition() {
-        return format!("Stays in partition {kept} unless the key or topic changes.");
-    }
-
-    match form.key.encoding {
-        _ if form.key.is_blank() && !form.key.blank_is_empty_string => NO_KEY.to_owned(),
-        FieldEncoding::Null => NO_KEY.to_owned(),
-        _ if form.record_subjects().key.is_some() => "murmur2 of the encoded key".to_owned(),
-        _ if !form.literal_placeholders && form.key.text.contains('{') => {
-            format!("murmur2(key) mod {partitions}, for each key")
-        }
-        _ if partitions == 0 => "murmur2(key) mod partitions".to_owned(),
-        _ if form.key.oversized().is_some() => format!("murmur2(key) mod {partitions}"),
-        _ => match form.key.bytes("Key") {
-            Ok(Some(key)) => describe_partition_for_key(&key, partitions),
-            _ => String::new(),
-        },
-    }
-}
-
-/// Where Java's default partitioner puts a key, and librdkafka's, if that is elsewhere.
-fn describe_partition_for_key(key: &[u8], partitions: i32) -> String {
-    let java = partition_for_key(key, partitions);
-    let text = format!("murmur2(key) mod {partitions} = {java}");
-    match partition_by_librdkafka(key, partitions).filter(|place| *place != java) {
-        None => text,
-        Some(place) => format!(
-            "{text}. Clients built on librdkafka (Python, Go, C#) send it to {place} unless partitioner=murmur2_random is set."
-        ),
-    }
-}
-
 fn timestamp_field(ui: &mut Ui, form: &mut ProduceForm) {
     widgets::property_list(ui, |facts| {
         facts.field("Timestamp", |ui| {
@@ -507,21 +456,4 @@ fn rate_fields(ui: &mut Ui, form: &mut ProduceForm) {
             widgets::text_field(ui, &mut form.name, "Producer name", width);
         });
     });
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// murmur2 puts `abc` into 7 of 10, CRC-32 (0x352441c2 = 891568578) into 8.
-    #[test]
-    fn a_key_that_librdkafka_partitions_differently_gets_a_note() {
-        let text = describe_partition_for_key(b"abc", 10);
-        assert!(text.starts_with("murmur2(key) mod 10 = 7. "), "{text}");
-        assert!(text.contains("send it to 8 unless"), "{text}");
-        assert_eq!(
-            describe_partition_for_key(b"abc", 1),
-            "murmur2(key) mod 1 = 0"
-        );
-    }
 }

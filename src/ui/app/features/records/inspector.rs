@@ -1,6 +1,7 @@
 //! The inspector for a record: its contents, who wrote and read it, its batch and position on disk, and its actions.
 
 use egui::{RichText, Ui};
+use klar_base::ids::KeyHash;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{CellKind, RecordAddress, RecordDetail};
 use klar_query::format::{self, TimestampMs};
@@ -12,6 +13,7 @@ use klar_widgets::{self as widgets, header};
 use super::fields::{self, InspectedRecord};
 use super::loaded_record::{LoadedRecord, find_detail, selected_address};
 use super::{read_again, reader, written_by};
+use crate::components::key_placement;
 use crate::context::ViewContext;
 
 /// The most groups that are listed under "Read by".
@@ -203,16 +205,34 @@ fn partition_count(view: &ViewContext<'_>, topic: &str) -> usize {
     view.topic(topic).map_or(0, |topic| topic.partitions.len())
 }
 
+/// The longest key that is hashed in every frame.
+const MAX_HASHED_KEY_BYTES: usize = 16 * 1024;
+
 /// Describes the partition that the key's hash selects. The flag is false only if the record is in a different one.
-fn describe_partitioning(record: &RecordDetail, partitions: usize) -> (String, bool) {
-    match record.partition_by_key {
+fn describe_partitioning(
+    record: &RecordDetail,
+    partitions: usize,
+    hash: KeyHash,
+) -> (String, bool) {
+    // Of a key that the snapshot has cut, only the broker's result for murmur2 is known.
+    let (hash, by_key) = match record
+        .key
+        .as_ref()
+        .filter(|key| key.len() as u64 == record.key_len)
+    {
+        Some(key) if hash != KeyHash::Murmur2 && key.len() <= MAX_HASHED_KEY_BYTES => {
+            (hash, hash.partition(key, partitions as i32))
+        }
+        _ => (KeyHash::Murmur2, record.partition_by_key),
+    };
+    match by_key {
         None => ("no key: chosen by the producer".to_owned(), true),
         Some(by_key) if by_key == record.partition => {
-            (format!("murmur2(key) mod {partitions} = {by_key}"), true)
+            (format!("{hash}(key) mod {partitions} = {by_key}"), true)
         }
         Some(by_key) => (
             format!(
-                "murmur2(key) mod {partitions} = {by_key}, but it is in partition {}: the producer chose that, or \
+                "{hash}(key) mod {partitions} = {by_key}, but it is in partition {}: the producer chose that, or \
                  partitions were added later",
                 record.partition
             ),
@@ -236,11 +256,20 @@ fn producer_text(record: &RecordDetail) -> String {
     )
 }
 
-fn draw_batch_facts(ui: &mut Ui, view: &ViewContext<'_>, record: &RecordDetail) {
+fn draw_batch_facts(ui: &mut Ui, view: &mut ViewContext<'_>, record: &RecordDetail) {
+    if record.partition_by_key.is_some() {
+        key_placement::request_sample(view, &record.topic);
+    }
+    let hash = key_placement::placement(view, &record.topic).and_then(|sample| sample.hash());
+
     let theme = ColorTheme::of(ui);
     let batch = &record.batch;
     widgets::property_list(ui, |facts| {
-        match describe_partitioning(record, partition_count(view, &record.topic)) {
+        match describe_partitioning(
+            record,
+            partition_count(view, &record.topic),
+            hash.unwrap_or_default(),
+        ) {
             (text, true) => facts.custom("Partition by", |ui| {
                 let small = RichText::new(&text).font(theme::small()).color(theme.text);
                 ui.add(egui::Label::new(small).wrap().selectable(true));
@@ -386,13 +415,13 @@ mod tests {
     #[test]
     fn a_record_outside_its_keys_partition_is_flagged() {
         let mut one = record();
-        let (text, there) = describe_partitioning(&one, 3);
+        let (text, there) = describe_partitioning(&one, 3, KeyHash::Murmur2);
         assert!(there && text == "murmur2(key) mod 3 = 1");
         one.partition_by_key = Some(PartitionIndex(2));
-        let (text, there) = describe_partitioning(&one, 3);
+        let (text, there) = describe_partitioning(&one, 3, KeyHash::Murmur2);
         assert!(!there && text.starts_with("murmur2(key) mod 3 = 2, but it is in partition 1"));
         one.partition_by_key = None;
-        assert!(describe_partitioning(&one, 3).1);
+        assert!(describe_partitioning(&one, 3, KeyHash::Murmur2).1);
     }
 
     #[test]

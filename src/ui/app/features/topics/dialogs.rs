@@ -41,7 +41,7 @@ impl TopicDialogs {
         widgets::paragraph(
             ui,
             &format!(
-                "Most keys will move to another partition, because murmur2(key) mod {now} differs from mod {divisor}. \
+                "Most keys will move to another partition, because hash(key) mod {now} differs from mod {divisor}. \
                  A key's old and new records are then no longer in order. Partitions cannot be removed later."
             ),
         );

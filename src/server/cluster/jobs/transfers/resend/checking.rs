@@ -147,6 +147,9 @@ impl<'a> CheckedResend<'a> {
             preview.warnings.push(warning);
         }
 
+        preview
+            .warnings
+            .extend(self.router.placer.warnings.values().cloned());
         for name in preview.targets.keys() {
             let target = self.router.topics[name];
             let mut warn = |text| preview.warnings.push(format!("{name} {text}."));

@@ -5,6 +5,7 @@
 
 mod cautions;
 mod checking;
+mod placement;
 mod sending;
 mod targets;
 

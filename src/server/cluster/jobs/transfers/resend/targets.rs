@@ -7,10 +7,11 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_client::{AdminRequest, AdminResponse, ClientError, ProducerRecord, record_bytes};
 use klar_files::FileRecord;
 use klar_model::amounts::{bytes, pluralize};
-use klar_model::{CopyPartitioner, DeadLetter, Failure, ResendRequest, SCHEMAS_TOPIC};
+use klar_model::{DeadLetter, Failure, ResendRequest, SCHEMAS_TOPIC};
 use klar_protocol::ErrorCode;
 
 use super::cautions::ResendCautions;
+use super::placement::ResendKeyPlacer;
 use super::{CLIENT_ID, refusal};
 use crate::clients::{AdminConnection, BatchLimit, CallTimeout};
 use crate::jobs::JobContext;
@@ -33,6 +34,7 @@ pub struct ResendRouter<'a> {
     /// Each is looked up once, so both passes place a record alike.
     pub topics: BTreeMap<String, TargetTopic>,
     pub cautions: ResendCautions,
+    pub placer: ResendKeyPlacer,
 }
 
 impl<'a> ResendRouter<'a> {
@@ -47,6 +49,7 @@ impl<'a> ResendRouter<'a> {
             admin: context.admin_connection(CLIENT_ID, timeout).await?,
             topics: BTreeMap::new(),
             cautions: ResendCautions::default(),
+            placer: ResendKeyPlacer::new(context, request),
         };
 
         if let Some(name) = &request.to {
@@ -97,8 +100,16 @@ impl<'a> ResendRouter<'a> {
         };
         let target = self.topic(name).await?;
         let source = record.partition.unwrap_or_default();
-        let partition =
-            partition.unwrap_or_else(|| self.partition_in(name, key.as_deref(), source));
+        let partition = match partition {
+            None => {
+                self.placer
+                    .partition((name, target.partitions), key.as_deref())
+                    .await?
+            }
+            named => named,
+        };
+        // Clients choose at random without a key, which would lose the records' order.
+        let partition = partition.unwrap_or(PartitionIndex(source.0 % target.partitions));
         if let Some(letter) = &letter {
             self.cautions
                 .add(request, (letter, &record), (name, partition));
@@ -114,23 +125,6 @@ impl<'a> ResendRouter<'a> {
         };
         target.check(&record)?;
         Ok((record, group))
-    }
-
-    fn partition_in(
-        &self,
-        topic: &str,
-        key: Option<&[u8]>,
-        source: PartitionIndex,
-    ) -> PartitionIndex {
-        let count = self.topics[topic].partitions;
-        let partitioner = self
-            .request
-            .partition_by
-            .unwrap_or(CopyPartitioner::Murmur2);
-        let hashed = key.and_then(|key| partitioner.partition(key, count));
-
-        // Clients choose at random here, which would lose the records' order.
-        hashed.unwrap_or(PartitionIndex(source.0 % count))
     }
 
     async fn topic(&mut self, name: &str) -> Result<TargetTopic, Failure> {

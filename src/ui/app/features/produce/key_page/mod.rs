@@ -8,7 +8,7 @@ pub mod state;
 
 use egui::text::CCursorRange;
 use egui::{Align, Align2, Event, FontId, Id, Key, Layout, Rect, RichText, TextEdit, Ui, vec2};
-use klar_model::{Command, TopicSnapshot};
+use klar_model::{Command, KeyHashChoice, KeyRoute, PartitionBy, TopicSnapshot};
 use klar_widgets as widgets;
 use klar_widgets::input::type_ahead;
 use klar_widgets::theme::{self, ColorTheme, presenter as measure, space};
@@ -16,6 +16,7 @@ use klar_widgets::theme::{self, ColorTheme, presenter as measure, space};
 use self::state::{KeyPageState, TypedRecord};
 use super::pending::{self, PendingSend};
 use super::state::ProducePanelState;
+use crate::components::key_placement::{self, MissingRoute};
 use crate::components::topic_drop_down::topic_entries;
 use crate::context::ViewContext;
 use crate::context::shortcut_scope::ShortcutScope;
@@ -79,10 +80,12 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         let reason = "This topic has a schema, so its consumers could not read a made-up value. Choose Produce, or another topic.";
         widgets::placeholder(ui, reason, None);
     } else if let Some(topic) = view.topic(&page.topic) {
+        key_placement::request_sample(view, &topic.name);
         let outbox = draw_form(ui, view, &mut page, &topic);
         let arrival = page.note_arrivals(topic.id, ui.input(|input| input.time));
         let records = page.records_of(topic.id);
-        draw_outcome(ui, view, &topic.name, &records);
+        let obstacle = route(view, &page, &topic).err();
+        draw_outcome(ui, view, &topic.name, &records, obstacle);
         rows::draw(ui, view, &topic, &records, outbox, arrival);
     } else if widgets::placeholder(
         ui,
@@ -159,14 +162,14 @@ fn draw_form(
             .align(Align2::LEFT_CENTER);
         ui.add_sized(measure::KEY_FIELD, field)
             .accessible_name("Key to send");
-        widgets::primary_button_if(ui, can_send, "Send")
+        widgets::primary_button_if(ui, can_send && route(view, page, topic).is_ok(), "Send")
             .on_hover_text("Enter")
             .clicked()
     });
 
     if is_entered || row.inner {
-        if can_send {
-            send(view, page, topic);
+        if can_send && let Ok(route) = route(view, page, topic) {
+            send(view, page, topic, route);
         }
         focus_and_select(ui, id, &page.key);
     }
@@ -178,11 +181,47 @@ fn draw_form(
     )
 }
 
-fn send(view: &mut ViewContext<'_>, page: &mut KeyPageState, topic: &TopicSnapshot) {
+/// Where the typed key goes; `None` without one. The page shows what a hash does, so it prefers the hash to the
+/// partition that the key had before the topic grew.
+fn route(
+    view: &ViewContext<'_>,
+    page: &KeyPageState,
+    topic: &TopicSnapshot,
+) -> Result<Option<KeyRoute>, MissingRoute> {
+    if page.key.is_empty() {
+        return Ok(None);
+    }
+
+    let sample = key_placement::placement(view, &topic.name);
+    let inferred = sample.and_then(|sample| sample.hash());
+    match (
+        key_placement::choice(view, &topic.name),
+        inferred.or(page.last_hash(topic.id)),
+    ) {
+        (KeyHashChoice::Auto, Some(hash)) => Ok(Some(KeyRoute::Hash(hash))),
+        _ => key_placement::route(view, &topic.name, Some(page.key.as_bytes())).map(Some),
+    }
+}
+
+fn send(
+    view: &mut ViewContext<'_>,
+    page: &mut KeyPageState,
+    topic: &TopicSnapshot,
+    route: Option<KeyRoute>,
+) {
+    let (mut record, mut hash) = (page.next_record(), None);
+    match route {
+        Some(KeyRoute::Hash(by)) => hash = Some(by),
+        Some(KeyRoute::Seen(partition)) => {
+            record.settings.partition = PartitionBy::Fixed(partition)
+        }
+        None => {}
+    }
+
     let pending_count = view.state.features.get::<ProducePanelState>().pending.len();
-    let command = Command::Produce(page.next_record());
+    let command = Command::Produce(record).with_key_hash(hash.unwrap_or_default());
     if let Some(send) = PendingSend::send(view, pending_count, &topic.name, command) {
-        page.remember(topic, send.sent.id);
+        page.remember(topic, send.sent.id, hash);
         let panel = view.state.features.get_mut::<ProducePanelState>();
         panel.pending.push(send);
     }
@@ -219,12 +258,23 @@ fn take_enter(ui: &Ui) -> bool {
 }
 
 /// Describes the newest record. While it waits, this also says why, and offers to cancel it.
-fn draw_outcome(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str, records: &[&TypedRecord]) {
+fn draw_outcome(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    topic: &str,
+    records: &[&TypedRecord],
+    obstacle: Option<MissingRoute>,
+) {
     let theme = ColorTheme::of(ui);
     let newest = records.last();
     let send = newest.and_then(|record| pending::find(view.state, record.sent.id));
     let reason = send.as_ref().and_then(|send| send.reason(view));
     let (text, color) = match (newest, reason) {
+        _ if obstacle == Some(MissingRoute::Sampling) => (key_placement::SAMPLING_TEXT.to_owned(), theme.muted),
+        _ if obstacle.is_some() => {
+            let text = "The topic's keys do not show where this key belongs. Choose a hash in Produce.";
+            (text.to_owned(), theme.warning)
+        }
         (Some(record), Some(reason)) => (format!("{}: {reason}", record.label()), theme.text),
         (Some(record), _) if record.sent.failure().is_some() => (record.outcome(topic), theme.bad),
         (Some(record), _) => (record.outcome(topic), theme.text),

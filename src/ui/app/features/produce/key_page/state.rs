@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use klar_base::ids::{Offset, PartitionIndex, TopicId, partition_for_key};
+use klar_base::ids::{KeyHash, Offset, PartitionIndex, TopicId};
 use klar_model::{ClusterSnapshot, CommandId, ProduceOne, TopicSnapshot};
 use klar_query::format;
 use klar_query::key_colours::{KeyShade, RecordKey};
@@ -21,6 +21,8 @@ pub(super) struct TypedRecord {
     topic: TopicId,
     /// The topic's number of partitions when the record was sent.
     partition_count: i32,
+    /// `None` if no hash has placed it.
+    hash: Option<KeyHash>,
     pub shade: KeyShade,
     pub sent: SentCommand,
     /// When it was first drawn as written, in seconds on the window's clock.
@@ -58,8 +60,10 @@ impl TypedRecord {
         let (count, offset) = (self.partition_count, format::signed(offset.0));
         let written = format!("written to {topic}-{partition} at offset {offset}.");
         // The producer may have known another number of partitions than the window.
-        if !self.key.is_empty() && partition_for_key(self.key.as_bytes(), count) == partition {
-            format!("murmur2({subject}) mod {count} = {partition}: {written}")
+        if let Some(hash) = self.hash
+            && hash.partition(self.key.as_bytes(), count) == Some(partition)
+        {
+            format!("{hash}({subject}) mod {count} = {partition}: {written}")
         } else {
             format!("{subject} was {written}")
         }
@@ -114,7 +118,7 @@ impl KeyPageState {
     }
 
     /// Remembers that [`KeyPageState::next_record`] was sent as command `id`.
-    pub(super) fn remember(&mut self, topic: &TopicSnapshot, id: CommandId) {
+    pub(super) fn remember(&mut self, topic: &TopicSnapshot, id: CommandId, hash: Option<KeyHash>) {
         let shade = match self.records.iter().find(|record| record.key == self.key) {
             Some(earlier) => earlier.shade,
             None if self.key.is_empty() => KeyShade::Null,
@@ -133,6 +137,7 @@ impl KeyPageState {
             key: self.key.clone(),
             topic: topic.id,
             partition_count: topic.partitions.len().max(1) as i32,
+            hash,
             shade,
             sent: SentCommand::new(id),
             arrived_at: None,
@@ -151,6 +156,14 @@ impl KeyPageState {
             }
         }
         last
+    }
+
+    /// The hash with which the page has last sent to this topic.
+    pub(super) fn last_hash(&self, topic: TopicId) -> Option<KeyHash> {
+        self.records_of(topic)
+            .iter()
+            .rev()
+            .find_map(|record| record.hash)
     }
 
     pub(super) fn records_of(&self, topic: TopicId) -> Vec<&TypedRecord> {

@@ -4,7 +4,7 @@ use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 
 use egui::{ScrollArea, Ui};
 use klar_base::ids::TopicId;
-use klar_model::{Command, ResendPreview, ResendRequest};
+use klar_model::{Command, HASH_UNDECIDED, KeyHashChoice, ResendPreview, ResendRequest};
 use klar_query::dead_letters::has_dead_letters;
 use klar_widgets as widgets;
 use klar_widgets::status_line::progress_bar;
@@ -12,6 +12,7 @@ use klar_widgets::theme::{size, space};
 
 use super::{ResendAction, preview, whole_topic};
 use crate::components::dialog_buttons::show_failure;
+use crate::components::key_placement;
 use crate::components::topic_drop_down::topic_drop_down;
 use crate::components::transfer_offers::import_blocker;
 use crate::context::ViewContext;
@@ -31,6 +32,7 @@ pub struct ResendDialog {
     /// As typed; `None` sends records back.
     target: Option<String>,
     focuses_target: bool,
+    hash: KeyHashChoice,
     keeps_headers: bool,
     /// Whether the choice about failure headers is offered.
     has_dead_letters: bool,
@@ -87,6 +89,7 @@ impl ResendDialog {
         self.abandon_dry_run();
         self.source = topic_identity(view, topic);
         self.target = self.choices[0].to.clone();
+        self.hash = KeyHashChoice::Auto;
         self.keeps_headers = self.choices[0].keep_headers;
         self.has_dead_letters = has_failure_headers(view, topic);
         (self.chosen, self.focuses_target) = (0, true);
@@ -124,6 +127,7 @@ impl ResendDialog {
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str) {
         let before = (self.chosen, self.target.clone(), self.keeps_headers);
         self.draw_form(ui, view, topic);
+        self.draw_key_placement(ui, view);
         let blocker = self.blocker(view, topic);
         if blocker.is_some() || before != (self.chosen, self.target.clone(), self.keeps_headers) {
             self.abandon_dry_run();
@@ -191,6 +195,33 @@ impl ResendDialog {
         });
     }
 
+    /// A dead letter that is sent back needs a hash only if it names no partition, and its topic's keys do not decide.
+    fn draw_key_placement(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let before = self.hash;
+        let target = self.target.as_deref().map(str::trim);
+        let failure = self.dry_run.as_ref().and_then(|run| run.sent.failure());
+        let needs_hash = failure.is_some_and(|failure| failure.name == HASH_UNDECIDED);
+
+        if let Some(topic) = target.filter(|name| view.topic(name).is_some()) {
+            key_placement::request_sample(view, topic);
+            widgets::property_list(ui, |facts| {
+                facts.field("Keys", |ui| {
+                    key_placement::draw_for_any_key(ui, view, topic)
+                });
+            });
+            self.hash = key_placement::choice(view, topic);
+        } else if target.is_none() && (needs_hash || self.hash != KeyHashChoice::Auto) {
+            widgets::property_list(ui, |facts| {
+                facts.field("Keys", |ui| {
+                    key_placement::draw_hash_menu(ui, &mut self.hash)
+                });
+            });
+        }
+        if self.hash != before {
+            self.abandon_dry_run();
+        }
+    }
+
     /// Why there is nothing to preview.
     fn blocker(&self, view: &ViewContext<'_>, topic: &str) -> Option<&'static str> {
         import_blocker(view).or_else(|| match self.target.as_deref().map(str::trim) {
@@ -209,6 +240,7 @@ impl ResendDialog {
             token: RandomState::new().build_hasher().finish(),
             to: self.target.as_ref().map(|name| name.trim().to_owned()),
             keep_headers: self.keeps_headers,
+            partition_by: Some(self.hash),
             ..self.choices[self.chosen].clone()
         };
 

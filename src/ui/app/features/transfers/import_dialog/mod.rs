@@ -8,9 +8,10 @@ mod record_preview;
 use std::path::{Path, PathBuf};
 
 use egui::{Align, Event, Label, Layout, RichText, ScrollArea, Ui};
+use klar_base::ids::KeyHash;
 use klar_files::with_encoding;
 use klar_files::{FileRecord, FormatSample, RecordFormatError};
-use klar_model::{Command, FileReadSettings};
+use klar_model::{Command, FileReadSettings, KeyRoute};
 use klar_query::format;
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, space};
@@ -20,6 +21,7 @@ use super::import_form::ImportForm;
 use crate::components::dialog_buttons::{draw_command_failure, is_command_pending};
 use crate::components::file_field::{FileField, FilePurpose};
 use crate::components::forms::create_topic::MAX_PARTITIONS;
+use crate::components::key_placement::{self, MissingRoute};
 use crate::components::topic_drop_down::topic_drop_down;
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
@@ -47,6 +49,8 @@ pub struct ImportRecordsDialog {
     /// The last sample that could be read, so that the user can undo a column choice that fails.
     last_good_sample: Option<FormatSample>,
     encoding_check: encoding::SampleEncodingCheck,
+    /// The topic that the dialog creates, whose keys need no sample.
+    created_topic: String,
 }
 
 impl ImportRecordsDialog {
@@ -61,6 +65,7 @@ impl ImportRecordsDialog {
         } else {
             form
         };
+        self.created_topic.clear();
         self.file = file.map(FileField::new).unwrap_or_default();
         // The file may have changed since it was read.
         (
@@ -181,12 +186,44 @@ impl ImportRecordsDialog {
                 });
             });
         }
+        self.draw_key_placement(ui, view);
         let chrome_height = CHROME_HEIGHT + ui.cursor().top() - top;
         ui.add_space(space::S);
         self.draw_preview(ui, view, chrome_height);
         self.draw_buttons(ui, view);
         self.file.draw_hint(ui);
         draw_command_failure(ui, view);
+    }
+
+    /// Whether the partition of some records depends on the hash of their keys.
+    fn places_by_key(&self) -> bool {
+        let mut records = self
+            .last_good_sample
+            .iter()
+            .flat_map(|sample| &sample.records);
+        records.any(|record| record.key.is_some() && record.partition.is_none())
+    }
+
+    fn key_hash(&self, view: &ViewContext<'_>) -> Result<KeyHash, MissingRoute> {
+        match key_placement::route(view, &self.form.topic.name, None) {
+            Ok(KeyRoute::Hash(hash)) => Ok(hash),
+            Err(missing) if self.places_by_key() && self.created_topic != self.form.topic.name => {
+                Err(missing)
+            }
+            _ => Ok(KeyHash::default()),
+        }
+    }
+
+    fn draw_key_placement(&self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let topic = &self.form.topic.name;
+        key_placement::request_sample(view, topic);
+        if self.places_by_key() {
+            widgets::property_list(ui, |facts| {
+                facts.field("Keys", |ui| {
+                    key_placement::draw_for_any_key(ui, view, topic)
+                });
+            });
+        }
     }
 
     /// Draws the dialog's title and the file's size.
@@ -268,7 +305,7 @@ impl ImportRecordsDialog {
                     columns::draw(ui, &mut self.form, sample);
                     ui.add_space(space::S);
                     let partitions = self.form.partitions(view.snapshot);
-                    record_preview::draw(ui, sample, partitions);
+                    record_preview::draw(ui, sample, self.key_hash(view).ok().zip(partitions));
                     draw_retention_warning(ui, &mut self.form, sample, view);
                     for note in sample.notes.iter().chain(&sample.left_out) {
                         widgets::small_wrapped(ui, note);
@@ -288,6 +325,9 @@ impl ImportRecordsDialog {
                 let expiring =
                     sample.and_then(|sample| expiring_retention_ms(&self.form, sample, view));
                 let preparation = self.form.setup_command(view.snapshot, expiring.is_some());
+                if matches!(preparation, Some(Command::CreateTopic { .. })) {
+                    self.created_topic.clone_from(&self.form.topic.name);
+                }
                 match preparation {
                     Some(command) => view.send_from_dialog(command),
                     None => self.start_import(view),
@@ -318,6 +358,10 @@ impl ImportRecordsDialog {
         problem
             .or_else(|| self.form.validation_error(view.snapshot))
             .or_else(|| self.form.skip_count().err())
+            .or_else(|| match self.key_hash(view).err()? {
+                MissingRoute::Sampling => Some(key_placement::SAMPLING_TEXT.to_owned()),
+                MissingRoute::Undecided => Some("Choose a hash for the keys.".to_owned()),
+            })
     }
 
     /// Starts the import, once the topic is ready. The line above the view shows its progress.
@@ -335,8 +379,9 @@ impl ImportRecordsDialog {
         };
 
         let subjects = encoding::subjects(&self.form.subjects);
+        let hash = self.key_hash(view).unwrap_or_default();
         if view
-            .send(with_encoding(subjects, Command::ImportRecords(plan)))
+            .send(with_encoding(subjects, Command::ImportRecords(plan)).with_key_hash(hash))
             .is_some()
         {
             view.state.dialog = None;

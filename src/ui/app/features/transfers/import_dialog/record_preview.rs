@@ -1,7 +1,7 @@
 //! The preview of the first records that an import would produce.
 
 use egui::Ui;
-use klar_base::ids::partition_for_key;
+use klar_base::ids::KeyHash;
 use klar_decode::HeaderValue;
 use klar_files::{FileRecord, FormatSample};
 use klar_query::format::{self, TimestampMs};
@@ -21,8 +21,8 @@ const COLUMNS: [TableColumn; 5] = [
     TableColumn::fixed("headers", 120.0).hide_order(1),
 ];
 
-/// Draws the first records as they would arrive in a topic with this many partitions.
-pub fn draw(ui: &mut Ui, sample: &FormatSample, partitions: Option<i32>) {
+/// Draws the first records as they would arrive in a topic with this hash and this many partitions.
+pub fn draw(ui: &mut Ui, sample: &FormatSample, partitions: Option<(KeyHash, i32)>) {
     let has_headers = sample
         .records
         .iter()
@@ -41,7 +41,12 @@ pub fn draw(ui: &mut Ui, sample: &FormatSample, partitions: Option<i32>) {
     });
 }
 
-fn draw_row(ui: &mut Ui, columns: &[TableColumn], record: &FileRecord, partitions: Option<i32>) {
+fn draw_row(
+    ui: &mut Ui,
+    columns: &[TableColumn],
+    record: &FileRecord,
+    partitions: Option<(KeyHash, i32)>,
+) {
     let muted = ColorTheme::of(ui).muted;
     let text = |bytes: &[u8]| preview(bytes, bytes.len() as u64, MAX_CELL_CHARS);
     let or_else = |bytes: &Option<Vec<u8>>, none: &str| match bytes {
@@ -52,7 +57,7 @@ fn draw_row(ui: &mut Ui, columns: &[TableColumn], record: &FileRecord, partition
     let by_key = record.key.as_ref();
     let by_key = by_key
         .zip(partitions)
-        .map(|(key, count)| partition_for_key(key, count));
+        .and_then(|(key, (hash, count))| hash.partition(key, count));
     let partition = match (record.partition, by_key) {
         (Some(given), _) => TableCell::mono(given.to_string()),
         (None, Some(chosen)) => TableCell::mono(chosen.to_string()).color(muted),

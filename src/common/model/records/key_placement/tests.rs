@@ -1,0 +1,123 @@
+//! Tests of the inference, on samples whose producers are known.
+
+use std::ops::Range;
+
+use klar_base::ids::KeyHash::{Crc32, Fnv1a, Murmur2};
+
+use super::HashVerdict::*;
+use super::SampleCoverage::*;
+use super::*;
+
+/// The keys with these numbers, placed by a hash among so many partitions.
+type WrittenKeys = (Range<i32>, KeyHash, i32);
+
+fn key(number: i32) -> Vec<u8> {
+    format!("c-{number}").into_bytes()
+}
+
+fn sample(partitions: i32, written: &[WrittenKeys], coverage: SampleCoverage) -> KeyPlacement {
+    let keys = written.iter().flat_map(|(numbers, hash, count)| {
+        let keys = numbers.clone().map(key);
+        keys.filter_map(|key| SampledKey::new(&key, hash.partition(&key, *count)?))
+    });
+    KeyPlacement::infer("t", partitions, &keys.collect(), coverage)
+}
+
+fn decided(hash: KeyHash, strays: usize, grown_from: Option<i32>) -> HashVerdict {
+    Decided {
+        hash,
+        strays,
+        grown_from,
+    }
+}
+
+#[test]
+fn forty_keys_decide_every_hash_and_fewer_never_decide_another() {
+    for hash in KeyHash::ALL {
+        for partitions in [3, 4, 6, 12, 64, 1_000] {
+            let verdict =
+                |keys| sample(partitions, &[(0..keys, hash, partitions)], Everything).verdict;
+            assert_eq!(verdict(40), decided(hash, 0, None), "{hash} {partitions}");
+            for keys in 1..40 {
+                match verdict(keys) {
+                    Undecided(fitting) => assert!(fitting.contains(&hash)),
+                    other => assert_eq!(other, decided(hash, 0, None)),
+                }
+            }
+        }
+    }
+    assert_eq!(
+        sample(2, &[(0..40, Fnv1a, 2)], Everything).verdict,
+        decided(Fnv1a, 0, None)
+    );
+}
+
+#[test]
+fn strays_growth_and_mixed_producers_are_told_apart() {
+    let verdict =
+        |partitions, written: &[WrittenKeys]| sample(partitions, written, Everything).verdict;
+
+    assert_eq!(
+        verdict(3, &[(0..40, Crc32, 3), (23..24, Murmur2, 3)]),
+        decided(Crc32, 1, None)
+    );
+    assert_eq!(verdict(6, &[(0..40, Crc32, 3)]), decided(Crc32, 0, Some(3)));
+    assert_eq!(
+        verdict(5, &[(0..40, Murmur2, 3), (0..40, Murmur2, 5)]),
+        decided(Murmur2, 0, Some(3))
+    );
+    assert_eq!(
+        verdict(6, &[(0..60, Crc32, 6), (60..90, Murmur2, 6)]),
+        Mixed(Crc32, Murmur2)
+    );
+    assert!(matches!(verdict(6, &[(0..40, Crc32, 1)]), Undecided(all) if all.len() == 4));
+    assert_eq!(verdict(1, &[(0..40, Crc32, 1)]), OnePartition);
+    assert_eq!(verdict(3, &[]), NoKeys);
+    assert_eq!(sample(3, &[], Interrupted).verdict, Unreadable);
+}
+
+#[test]
+fn without_a_hash_only_a_sampled_key_has_a_partition() {
+    let in_turn =
+        (0..60).filter_map(|number| SampledKey::new(&key(number), PartitionIndex(number % 3)));
+    let mut keys = BTreeSet::from_iter(in_turn);
+    keys.extend(SampledKey::new(&key(0), PartitionIndex(2)));
+    let placement = KeyPlacement::infer("t", 3, &keys, Everything);
+
+    assert_eq!(placement.verdict, NoHash);
+    assert_eq!(
+        placement.route(Some(&key(7))),
+        Some(KeyRoute::Seen(PartitionIndex(1)))
+    );
+    assert_eq!(placement.route(Some(&key(60))), None);
+    assert_eq!(placement.route(None), None);
+    assert_eq!(placement.route(Some(&key(0))), None);
+    assert!(
+        placement
+            .describe_doubt(Some(&key(0)))
+            .ends_with("This key is in t-0 and t-2.")
+    );
+}
+
+#[test]
+fn the_default_applies_to_few_keys_only_if_none_can_contradict_it() {
+    let hash = |hash, coverage| sample(3, &[(23..24, hash, 3)], coverage).hash();
+    assert_eq!(hash(Murmur2, Everything), Some(Murmur2));
+    assert_eq!(hash(Crc32, Everything), None);
+
+    let all_in_first = |coverage| sample(3, &[(0..40, Murmur2, 1)], coverage).hash();
+    assert_eq!(all_in_first(NewestRecords), None);
+}
+
+#[test]
+fn choices_keep_their_names_in_options_and_in_journals() {
+    for name in ["auto", "murmur2", "crc32", "fnv1a", "fnv1a-reference"] {
+        let choice: KeyHashChoice = name.parse().unwrap();
+        let stored = serde_json::json!(name.replace('-', "_"));
+        assert_eq!(serde_json::json!(choice), stored);
+        assert_eq!(
+            serde_json::from_value::<KeyHashChoice>(stored).unwrap(),
+            choice
+        );
+    }
+}

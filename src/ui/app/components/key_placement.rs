@@ -1,0 +1,298 @@
+//! Where a topic's keys belong, for everything in the window that writes keys or explains their partition.
+//!
+//! A part that needs the answer calls [`request_sample`] in every frame. The user may override the inferred hash.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use egui::{Popup, Ui};
+use klar_base::ids::{KeyHash, Offset, TopicId};
+use klar_model::{
+    Command, HashVerdict, KeyHashChoice, KeyPlacement, KeyRoute, PartitionSnapshot, SampleCoverage,
+    TopicSnapshot,
+};
+use klar_widgets as widgets;
+use klar_widgets::theme::ColorTheme;
+
+use crate::context::ViewContext;
+use crate::context::sent_command::SentCommand;
+
+pub const SAMPLING_TEXT: &str = "Reading the topic's keys…";
+/// While a topic changes, a sample without a hash is renewed after the first number of seconds, any other after the second.
+const RENEWAL_S: (f64, f64) = (2.0, 30.0);
+/// The most topics whose samples are kept.
+const MAX_SAMPLED_TOPICS: usize = 4;
+
+#[derive(Debug, Clone, Default)]
+struct KeyPlacementState {
+    samples: BTreeMap<String, TopicKeySample>,
+    /// The topic for which the user has last chosen a hash.
+    chosen: Option<(String, KeyHash)>,
+}
+
+#[derive(Debug, Clone)]
+struct TopicKeySample {
+    /// The topic's id and its number of partitions.
+    shape: (TopicId, usize),
+    /// The sum of the high watermarks at the time of the request.
+    written: i64,
+    requested_at: f64,
+    needed_in_frame: u64,
+    sent: Option<SentCommand>,
+    placement: Option<Arc<KeyPlacement>>,
+}
+
+/// Has the topic's keys sampled, unless a current sample is known.
+pub fn request_sample(view: &mut ViewContext<'_>, name: &str) {
+    let snapshot = view.snapshot;
+    let Some(topic) = snapshot
+        .topic(name)
+        .filter(|topic| needs_sample(view, topic))
+    else {
+        return;
+    };
+    let shape = (topic.id, topic.partitions.len());
+    let watermarks = topic
+        .partitions
+        .iter()
+        .map(|partition| partition.high_watermark.0);
+    let written = watermarks.fold(0, i64::wrapping_add);
+    let (now, frame) = (
+        view.ctx.input(|input| input.time),
+        view.ctx.cumulative_frame_nr(),
+    );
+
+    // A sample is renewed only while it is needed, so one from before a break may be arbitrarily old.
+    let known = view
+        .state
+        .features
+        .get_mut::<KeyPlacementState>()
+        .samples
+        .remove(name);
+    let known = known.filter(|known| {
+        known.shape == shape && (known.written == written || known.needed_in_frame + 1 >= frame)
+    });
+    let mut sample = known.unwrap_or(TopicKeySample {
+        shape,
+        written,
+        requested_at: now,
+        needed_in_frame: frame,
+        sent: None,
+        placement: None,
+    });
+    sample.needed_in_frame = frame;
+    sample.observe(view);
+
+    match sample
+        .seconds_until_due(written, now)
+        .filter(|_| view.present.is_none())
+    {
+        Some(seconds) if seconds > 0.0 => view.ctx.request_repaint_after_secs(seconds as f32),
+        Some(_) => {
+            sample.sent = view
+                .send_quietly(Command::sample_keys(name))
+                .map(SentCommand::new);
+            (sample.written, sample.requested_at) = (written, now);
+            if sample.sent.is_some() {
+                view.ctx.request_repaint();
+            }
+        }
+        None => {}
+    }
+
+    let samples = &mut view.state.features.get_mut::<KeyPlacementState>().samples;
+    if samples.len() == MAX_SAMPLED_TOPICS {
+        samples.retain(|_, other| other.needed_in_frame + 1 >= frame);
+    }
+    samples.insert(name.to_owned(), sample);
+}
+
+fn needs_sample(view: &ViewContext<'_>, topic: &TopicSnapshot) -> bool {
+    // A remote cluster's offsets may not have been polled yet.
+    let is_unwritten = |partition: &PartitionSnapshot| {
+        partition.leader.is_some() && partition.log_end == Offset::ZERO
+    };
+    let is_empty = !view.profile().is_polled && topic.partitions.iter().all(is_unwritten);
+    topic.partitions.len() > 1 && !is_empty
+}
+
+impl TopicKeySample {
+    fn observe(&mut self, view: &ViewContext<'_>) {
+        let snapshot = view.newest().snapshot;
+        let Some(sent) = &mut self.sent else { return };
+        sent.observe(snapshot);
+        let Some(sent) = self
+            .sent
+            .take_if(|sent| !sent.is_pending() || sent.is_missed(snapshot))
+        else {
+            return;
+        };
+
+        // What was read before a broker failed is still true.
+        let found = sent
+            .result
+            .map(|result| result.ok().and_then(|done| done.key_placement));
+        if let Some(found) = found.map(Option::unwrap_or_default)
+            && (self.placement.is_none() || found.verdict != HashVerdict::Unreadable)
+        {
+            self.placement = Some(found);
+        }
+    }
+
+    fn seconds_until_due(&self, written: i64, now: f64) -> Option<f64> {
+        let placement = match (&self.sent, &self.placement) {
+            (Some(_), _) => return None,
+            (None, None) => return Some(0.0),
+            (None, Some(placement)) => placement,
+        };
+
+        // Only a small or unreadable topic is likely to give another verdict soon.
+        let is_settled = matches!(placement.verdict, HashVerdict::Decided { .. })
+            || placement.coverage == SampleCoverage::NewestRecords;
+        let interval = if is_settled { RENEWAL_S.1 } else { RENEWAL_S.0 };
+        let is_outdated =
+            written != self.written || placement.coverage == SampleCoverage::Interrupted;
+        is_outdated.then_some(self.requested_at + interval - now)
+    }
+}
+
+/// What is known of the topic's keys; `None` while they are being read.
+pub fn placement(view: &ViewContext<'_>, name: &str) -> Option<Arc<KeyPlacement>> {
+    let topic = view.snapshot.topic(name);
+    let count = topic.map_or(0, |topic| topic.partitions.len());
+    if !topic.is_some_and(|topic| needs_sample(view, topic)) {
+        let no_keys = &Default::default();
+        return Some(Arc::new(KeyPlacement::infer(
+            name,
+            count as i32,
+            no_keys,
+            SampleCoverage::Everything,
+        )));
+    }
+
+    let sample = view
+        .state
+        .features
+        .get::<KeyPlacementState>()
+        .samples
+        .get(name)?;
+    sample
+        .placement
+        .clone()
+        .filter(|_| topic.is_some_and(|topic| sample.shape == (topic.id, count)))
+}
+
+pub fn choice(view: &ViewContext<'_>, topic: &str) -> KeyHashChoice {
+    match &view.state.features.get::<KeyPlacementState>().chosen {
+        Some((name, hash)) if name == topic => KeyHashChoice::Hash(*hash),
+        _ => KeyHashChoice::Auto,
+    }
+}
+
+pub fn choose(view: &mut ViewContext<'_>, topic: &str, choice: KeyHashChoice) {
+    let chosen = &mut view.state.features.get_mut::<KeyPlacementState>().chosen;
+    match choice {
+        KeyHashChoice::Hash(hash) => *chosen = Some((topic.to_owned(), hash)),
+        KeyHashChoice::Auto => drop(chosen.take_if(|(name, _)| name == topic)),
+    }
+}
+
+/// Why a key has no partition yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MissingRoute {
+    Sampling,
+    /// The user has to choose.
+    Undecided,
+}
+
+/// Where this key goes, or every key if they are not known beforehand.
+pub fn route(
+    view: &ViewContext<'_>,
+    topic: &str,
+    key: Option<&[u8]>,
+) -> Result<KeyRoute, MissingRoute> {
+    if let KeyHashChoice::Hash(hash) = choice(view, topic) {
+        return Ok(KeyRoute::Hash(hash));
+    }
+    let placement = placement(view, topic).ok_or(MissingRoute::Sampling)?;
+    placement.route(key).ok_or(MissingRoute::Undecided)
+}
+
+/// Says what the sample shows, and what follows for this key or for every key.
+pub fn draw_explanation(ui: &mut Ui, view: &ViewContext<'_>, topic: &str, key: Option<&[u8]>) {
+    let Some(placement) = placement(view, topic) else {
+        widgets::small_wrapped(ui, SAMPLING_TEXT);
+        return;
+    };
+
+    let (count, is_chosen) = (
+        placement.partitions,
+        choice(view, topic) != KeyHashChoice::Auto,
+    );
+    let (text, warning) = match route(view, topic, key) {
+        Ok(KeyRoute::Hash(hash)) => {
+            let formula = match key.map(|key| hash.partition(key, count)) {
+                _ if count == 0 => format!("{hash}(key) mod partitions."),
+                Some(Some(partition)) => format!("{hash}(key) mod {count} = {partition}."),
+                Some(None) => format!("{hash} spreads an empty key over the partitions."),
+                None => format!("{hash}(key) mod {count}, for each key."),
+            };
+            match placement.disagreement(hash, key) {
+                Some(warning) => (formula, Some(warning)),
+                None if is_chosen || count <= 1 => (formula, None),
+                None => (format!("{formula} {}", placement.describe()), None),
+            }
+        }
+        Ok(KeyRoute::Seen(partition)) => (
+            format!(
+                "Partition {partition}, which already has this key. {}",
+                placement.describe()
+            ),
+            None,
+        ),
+        Err(_) => (String::new(), Some(placement.describe_doubt(key))),
+    };
+
+    if !text.is_empty() {
+        widgets::small_wrapped(ui, &text);
+    }
+    if let Some(warning) = warning {
+        let warning = egui::RichText::new(warning).font(widgets::theme::small());
+        ui.add(egui::Label::new(warning.color(ColorTheme::of(ui).warning)).wrap());
+    }
+}
+
+/// Draws the menu that overrides the inferred hash.
+pub fn draw_hash_menu(ui: &mut Ui, choice: &mut KeyHashChoice) {
+    let name = match *choice {
+        KeyHashChoice::Auto => "auto".to_owned(),
+        KeyHashChoice::Hash(hash) => hash.to_string(),
+    };
+    let menu = widgets::button(ui, &format!("Hash: {name} ▾"));
+
+    Popup::menu(&menu).show(|ui| {
+        let hashes = KeyHash::ALL.map(|hash| {
+            (
+                KeyHashChoice::Hash(hash),
+                format!("{hash} ({})", hash.clients()),
+            )
+        });
+        let auto = (KeyHashChoice::Auto, "Follow the topic's keys".to_owned());
+        for (entry, text) in std::iter::once(auto).chain(hashes) {
+            if widgets::button(ui, &text).clicked() {
+                *choice = entry;
+                ui.close();
+            }
+        }
+    });
+}
+
+/// Draws the menu and the explanation for a dialog that writes many keys.
+pub fn draw_for_any_key(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str) {
+    let mut hash = choice(view, topic);
+    ui.horizontal(|ui| {
+        draw_hash_menu(ui, &mut hash);
+        ui.vertical(|ui| draw_explanation(ui, view, topic, None));
+    });
+    choose(view, topic, hash);
+}

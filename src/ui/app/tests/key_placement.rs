@@ -1,0 +1,110 @@
+//! The window puts a key where the topic's producers put it, on a real broker.
+
+use klar_app::features::produce::form::{BytesField, ProduceMode};
+use klar_app::features::produce::state::ProducePanelState;
+use klar_base::ids::{KeyHash, PartitionIndex};
+use klar_model::{Command, PartitionBy, ProduceOne};
+use klar_source::SnapshotSource as _;
+
+use crate::failover_story::LiveWindow;
+
+const PARTITIONS: i32 = 3;
+
+fn run(live: &mut LiveWindow, commands: impl IntoIterator<Item = Command>) {
+    let ids = Vec::from_iter(
+        commands
+            .into_iter()
+            .map(|command| live.source.send(command).unwrap()),
+    );
+    live.wait_until("the commands", |now| {
+        ids.iter().all(|id| {
+            now.outcome(*id)
+                .is_some_and(|outcome| outcome.result.is_ok())
+        })
+    });
+}
+
+/// Opens the Produce panel on a topic with the keys `c-0` to `c-29`, each in the partition that `place` gives.
+fn with_keys(place: impl Fn(i32, &[u8]) -> PartitionIndex) -> LiveWindow {
+    let mut live = LiveWindow::open(1);
+    let create = Command::CreateTopic {
+        name: "orders".into(),
+        partitions: PARTITIONS,
+        replication_factor: 1,
+        configs: Vec::new(),
+    };
+    run(&mut live, [create]);
+
+    let records = (0..30).map(|number| {
+        let key = format!("c-{number}").into_bytes();
+        let mut record = ProduceOne {
+            topic: "orders".into(),
+            value: Some(b"v".to_vec()),
+            ..ProduceOne::default()
+        };
+        record.settings.partition = PartitionBy::Fixed(place(number, &key));
+        record.key = Some(key);
+        Command::Produce(record)
+    });
+    run(&mut live, records);
+    live.window.state_mut().state_mut().produce_into("orders");
+    live
+}
+
+fn panel(live: &mut LiveWindow) -> &mut ProducePanelState {
+    live.window.state_mut().state_mut().features.get_mut()
+}
+
+fn crc32(key: &[u8]) -> PartitionIndex {
+    KeyHash::Crc32.partition(key, PARTITIONS).unwrap()
+}
+
+#[test]
+fn a_typed_key_and_a_stream_follow_librdkafka() {
+    let mut live = with_keys(|_, key| crc32(key));
+
+    let home = crc32(b"c-23");
+    assert_ne!(KeyHash::Murmur2.partition(b"c-23", PARTITIONS), Some(home));
+    panel(&mut live).form.key = BytesField::from_text("c-23");
+    live.wait_for_text(&format!(
+        "CRC-32(key) mod 3 = {home}. orders has its keys where CRC-32"
+    ));
+    live.click("Send to orders");
+    live.wait_for_text(&format!("Written to orders-{home}"));
+
+    let form = &mut panel(&mut live).form;
+    (form.mode, form.key) = (ProduceMode::AtRate, BytesField::from_text("n-{n}"));
+    (form.rate, form.count) = ("1000".into(), "30".into());
+    live.wait_for_text("CRC-32(key) mod 3, for each key.");
+    live.click("Start sending to orders");
+    live.wait_until("the stream", |now| {
+        now.producers.iter().any(|one| one.acked == 30)
+    });
+
+    let sample = live.source.send(Command::sample_keys("orders")).unwrap();
+    live.wait_until("the sample", |now| now.outcome(sample).is_some());
+    let result = live.source.latest().outcome(sample).unwrap().result.clone();
+    assert_eq!(
+        result.unwrap().sentence,
+        "orders has its keys where CRC-32 (librdkafka) puts them."
+    );
+    live.close();
+}
+
+#[test]
+fn without_a_hash_a_new_key_waits_for_a_choice() {
+    let mut live = with_keys(|number, _| PartitionIndex(number % PARTITIONS));
+
+    panel(&mut live).form.key = BytesField::from_text("c-7");
+    live.wait_for_text("Partition 1, which already has this key.");
+    live.click("Send to orders");
+    live.wait_for_text("Written to orders-1");
+
+    panel(&mut live).form.key = BytesField::from_text("new");
+    live.wait_for_text("choose a hash or a fixed partition");
+    live.click("Hash: auto ▾");
+    live.click("CRC-32 (librdkafka)");
+    live.click("Send to orders");
+    live.wait_for_text(&format!("Written to orders-{} at offset 10", crc32(b"new")));
+    live.close();
+}

@@ -1,0 +1,175 @@
+//! Tests that `klar ctl` puts a key where the topic's producers put it, or says that it does not.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klar_base::ids::KeyHash;
+use klar_connection::ClusterAccess;
+use klar_model::{Command, HashVerdict};
+use serde_json::Value;
+
+use crate::program::{Klar, fresh_dir};
+use crate::remote::watcher::Watcher;
+
+/// Returns whether the command has succeeded, its output and its error output.
+fn run(klar: &Klar, line: &str) -> (bool, String, String) {
+    let output = klar.ctl(&Vec::from_iter(line.split(' ')));
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    (
+        output.status.success(),
+        text(output.stdout),
+        text(output.stderr),
+    )
+}
+
+fn ctl(klar: &Klar, line: &str) -> String {
+    klar.ctl_ok(&Vec::from_iter(line.split(' ')))
+}
+
+/// Imports the keys `c-0` to `c-39`. The column `turn` counts 0, 1, 2, 0, …
+fn import(klar: &Klar, options: &str) -> (bool, String, String) {
+    let dir = fresh_dir();
+    let file = dir.path().join("keys.csv");
+    let rows = (0..40).map(|number| format!("c-{number},v,{}\n", number % 3));
+    std::fs::write(
+        &file,
+        format!("key,value,turn\n{}", String::from_iter(rows)),
+    )
+    .unwrap();
+    run(
+        klar,
+        &format!(
+            "produce {options} --key-column key --file {}",
+            file.display()
+        ),
+    )
+}
+
+fn with_topic(options: &str) -> Klar {
+    let klar = Klar::with(&["--ephemeral", "--port", "0"]);
+    ctl(&klar, "topics create users --partitions 3");
+    assert!(import(&klar, &format!("users {options}")).0);
+    klar
+}
+
+fn partitions_by_key(klar: &Klar, topic: &str) -> BTreeMap<String, BTreeSet<i64>> {
+    let mut found = BTreeMap::<_, BTreeSet<_>>::new();
+    for line in ctl(klar, &format!("consume {topic}")).lines() {
+        let record: Value = serde_json::from_str(line).unwrap();
+        let key = record["key"].as_str().unwrap().to_owned();
+        found
+            .entry(key)
+            .or_default()
+            .extend(record["partition"].as_i64());
+    }
+    found
+}
+
+fn assert_placed_by(klar: &Klar, topic: &str, hash: KeyHash) {
+    for (key, partitions) in partitions_by_key(klar, topic) {
+        let expected = hash.partition(key.as_bytes(), 3).unwrap().0.into();
+        assert_eq!(partitions, BTreeSet::from([expected]), "{key}");
+    }
+}
+
+#[test]
+fn auto_follows_each_hash_for_records_transactions_files_and_resends() {
+    for hash in KeyHash::ALL {
+        let klar = with_topic(&format!("--partition-by {}", hash.option_name()));
+        ctl(&klar, "topics create other --partitions 5");
+        assert!(import(&klar, "other").0);
+
+        for number in 40..46 {
+            ctl(
+                &klar,
+                &format!("produce users --key c-{number} --value v --partition-by auto"),
+            );
+            ctl(
+                &klar,
+                &format!(
+                    "produce users --key t-{number} --value v --partition-by auto --transactional-id t"
+                ),
+            );
+        }
+        assert!(import(&klar, "users --partition-by auto").0);
+        ctl(&klar, "resend other --to users --partition-by auto");
+        assert_placed_by(&klar, "users", hash);
+    }
+}
+
+#[test]
+fn the_default_stays_murmur2_and_warns() {
+    let klar = with_topic("--partition-by crc32");
+    let [home, other] =
+        [KeyHash::Crc32, KeyHash::Murmur2].map(|hash| hash.partition(b"c-23", 3).unwrap());
+
+    let (_, dry_run, _) = import(&klar, "users --dry-run --json");
+    assert!(
+        dry_run.contains("where CRC-32 (librdkafka) puts them"),
+        "{dry_run}"
+    );
+    let resend = ctl(&klar, "resend users --to users --dry-run");
+    assert!(resend.contains("--partition-by auto"), "{resend}");
+
+    let (_, json, error) = run(&klar, "produce users --key c-23 --json");
+    let json: Value = serde_json::from_str(&json).unwrap();
+    assert_eq!(json["produced"][1], other.0);
+    let warning = json["warnings"][0].as_str().unwrap();
+    assert!(
+        warning.contains(&format!("This key is in users-{home}.")) && error.contains(warning),
+        "{error}"
+    );
+
+    let (_, latest, note) = run(&klar, "consume users --latest-per-key");
+    assert!(
+        latest.contains("c-23") && note.contains("One key is in several partitions"),
+        "{note}"
+    );
+
+    ctl(
+        &klar,
+        &format!("produce users --key c-23 --partition {home}"),
+    );
+    assert!(!ctl(&klar, "consume users --latest-per-key").contains("c-23"));
+}
+
+#[test]
+fn without_a_hash_auto_writes_only_the_keys_that_the_topic_has() {
+    let klar = with_topic("--partition-column turn");
+    let before = partitions_by_key(&klar, "users");
+
+    ctl(
+        &klar,
+        "produce users --key c-7 --value v --partition-by auto",
+    );
+    ctl(&klar, "resend users --to users --partition-by auto");
+    let new_key = run(
+        &klar,
+        "produce users --key new --value v --partition-by auto",
+    );
+    for (is_written, _, error) in [new_key, import(&klar, "users --partition-by auto")] {
+        assert!(!is_written && error.contains("fits none of"), "{error}");
+    }
+    assert_eq!(partitions_by_key(&klar, "users"), before);
+}
+
+#[test]
+fn a_locked_remote_cluster_is_sampled() {
+    let klar = with_topic("--partition-by fnv1a");
+    ctl(&klar, "topics add-partitions users 7");
+    let remote = Watcher::open(ClusterAccess::open(Some(&klar.ready.bootstrap), None).unwrap());
+    remote.until("it connects", |snapshot| snapshot.topic("users").is_some());
+
+    let sample = remote
+        .run(Command::sample_keys("users"))
+        .unwrap()
+        .key_placement;
+    let (hash, grown_from) = (KeyHash::Fnv1a, Some(3));
+    assert_eq!(
+        sample.unwrap().verdict,
+        HashVerdict::Decided {
+            hash,
+            strays: 0,
+            grown_from
+        }
+    );
+}
