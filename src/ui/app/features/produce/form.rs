@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use klar_base::ids::PartitionIndex;
-use klar_base::typed_time::INVALID_TIME;
 use klar_model::{
     Acks, Command, MAX_LISTED_BYTES, MAX_PRODUCER_RATE, PartitionBy, ProduceOne, ProducerPlan,
     ProducerSettings, RecordSubjects,
 };
-use klar_query::time::parse_time;
+use klar_query::time::{exact_number, parse_record_timestamp};
 use klar_query::typed_number::parse_within;
 use serde::{Deserialize, Serialize};
 
@@ -302,9 +301,7 @@ impl ProduceForm {
                 value: BytesField::from_bytes(value.as_deref()),
             })
             .collect();
-        self.timestamp = record
-            .timestamp_ms
-            .map_or_else(String::new, |ms| ms.to_string());
+        self.timestamp = record.timestamp_ms.map_or_else(String::new, exact_number);
         self.literal_placeholders = !copy.expands_placeholders;
 
         self.original = Some(OriginalRecord {
@@ -459,11 +456,8 @@ impl ProduceForm {
         if text.is_empty() {
             return Ok(None);
         }
-        // A copied record may have any small number.
-        match text.parse().or_else(|_| parse_time(text, self.now_ms)) {
-            Ok(ms) if ms >= 0 => Ok(Some(ms)),
-            _ => Err(format!("Timestamp: {INVALID_TIME}")),
-        }
+        let ms = parse_record_timestamp(text, self.now_ms);
+        ms.map(Some).map_err(|why| format!("Timestamp: {why}"))
     }
 
     /// The stream of records as typed.

@@ -4,6 +4,7 @@ use egui::style::ScrollAnimation;
 use egui::{ComboBox, Frame, Label, Panel, RichText, ScrollArea, Ui};
 use klar_model::{Acks, RecordPart, TopicSnapshot, one_line};
 use klar_query::format::{self, TimestampMs};
+use klar_query::time::assumption_hint;
 use klar_widgets as widgets;
 use klar_widgets::input::click_guard;
 use klar_widgets::theme::{self, ColorTheme, size, space};
@@ -430,11 +431,13 @@ fn timestamp_field(ui: &mut Ui, form: &mut ProduceForm) {
         facts.field("Timestamp", |ui| {
             let width = ui.available_width();
             widgets::text_field(ui, &mut form.timestamp, "Record timestamp", width)
-                .on_hover_text("10m, 14:05 or milliseconds since 1970; empty for the current time");
+                .on_hover_text("-10m, 14:05 or a number since 1970; empty for the current time");
         });
     });
     if let Ok(Some(ms)) = form.timestamp_ms() {
-        widgets::small(ui, &format::date_time_with_zone(TimestampMs(ms)));
+        let reading = assumption_hint(&form.timestamp, form.now_ms);
+        let date = || format::date_time_with_zone(TimestampMs(ms));
+        widgets::small_wrapped(ui, &reading.unwrap_or_else(date));
     }
 }
 
