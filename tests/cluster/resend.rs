@@ -102,7 +102,7 @@ fn a_dead_letter_returns_with_its_bytes_and_without_failure_headers() {
     let group = "audit".into();
     run(&klar, Command::CommitOffsets { group, offsets });
 
-    let preview = crate::program::eventually("the transaction has ended", || {
+    let preview = eventually("the transaction has ended", || {
         Some(ctl(&klar, "resend dlt --to-origin --dry-run"))
             .filter(|text| !text.contains("is open"))
     });

@@ -56,8 +56,7 @@ impl AllTopicsPage {
         let known = self.table.fields().paths();
         self.search.draw_filter(ui, view, hint, known, false);
         if self.search.filter().is_empty() {
-            let sentence =
-                "Enter an order id or a trace id to see its records in all topics, oldest first.";
+            let sentence = "Enter an order id or a trace id to see its records in all topics, oldest first. Internal topics are not searched.";
             self.search.stop(view);
             self.search.draw_status(ui, view, false, |_, _| {});
             placeholder(ui, sentence, None);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use klar_diagnosis::flow::FlowGraph;
 use klar_model::{BrowseSnapshot, BrowseState, TopicFormats};
 use klar_query::followed_id::FollowedId;
-use klar_query::record_search::progress_text;
+use klar_query::record_search::{progress_text, unchecked_text};
 
 use crate::components::record_search::RecordSearch;
 use crate::context::ViewContext;
@@ -112,7 +112,10 @@ fn status_text(view: &ViewContext<'_>, results: &BrowseSnapshot) -> String {
             let progress = progress_text(results);
             format!("{progress}. The search stops there, so steps may be missing.")
         }
-        _ => progress_text(results),
+        _ => match unchecked_text(results) {
+            Some(unchecked) => format!("{}. {unchecked}", progress_text(results)),
+            None => progress_text(results),
+        },
     }
 }
 
