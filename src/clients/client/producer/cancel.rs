@@ -78,7 +78,7 @@ impl Producer {
             });
         }
 
-        let (partition, batch) = self.take_in_flight(id).or_else(|| self.take_queued(id))?;
+        let (partition, batch) = self.take_sent_batch(id).or_else(|| self.take_queued(id))?;
         if batch.stamp.is_some() {
             // The next sequence is unknown, so the producer id is of no more use.
             self.id_state = self.id_state.invalidated(now);
@@ -91,7 +91,7 @@ impl Producer {
     }
 
     /// The request cannot be called back. Its response is ignored.
-    fn take_in_flight(&mut self, id: SendId) -> Option<(PartitionIndex, ProducerBatch)> {
+    fn take_sent_batch(&mut self, id: SendId) -> Option<(PartitionIndex, ProducerBatch)> {
         let mut sent = self.sent.values_mut().find_map(|(_, batches)| {
             let index = batches.iter().position(|one| one.batch.ids.contains(&id))?;
             Some(batches.remove(index))

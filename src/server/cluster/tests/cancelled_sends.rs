@@ -18,18 +18,18 @@ fn record(value: &str) -> Command {
 
 /// Sends a record, cancels it once it waits for this reason, and returns its failure.
 fn cancel_when(cluster: &Cluster, reason: &str) -> Failure {
-    std::thread::scope(|scope| {
-        let sending = scope.spawn(|| cluster.link.run(record("cancelled")));
-        let waits = |snapshot: &ClusterSnapshot| {
-            let mut waiting = snapshot.waiting_sends.iter();
-            waiting.any(|send| send.reason.contains(reason))
-        };
-        let snapshot = cluster.wait_until(reason, waits).unwrap();
-        cluster
-            .run(snapshot.waiting_sends[0].cancel_command())
-            .unwrap();
-        sending.join().unwrap().unwrap_err()
-    })
+    let link = cluster.link.clone();
+    let sending = std::thread::spawn(move || link.run(record("cancelled")));
+    let waits = |snapshot: &ClusterSnapshot| {
+        let mut waiting = snapshot.waiting_sends.iter();
+        waiting.any(|send| send.reason.contains(reason))
+    };
+
+    let snapshot = cluster.wait_until(reason, waits).unwrap();
+    cluster
+        .run(snapshot.waiting_sends[0].cancel_command())
+        .unwrap();
+    sending.join().unwrap().unwrap_err()
 }
 
 fn next_offset(cluster: &Cluster) -> i64 {

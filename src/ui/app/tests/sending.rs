@@ -162,7 +162,7 @@ fn a_pasted_line_end_reaches_only_the_value() {
 
     let sent = records(&fixture).remove(0);
     assert_eq!(sent.key.unwrap(), b"customer-9 ");
-    assert_eq!(sent.headers, [("trace".into(), Some("9f".into()))]);
+    assert_eq!(sent.headers, [(b"trace".to_vec(), Some(b"9f".to_vec()))]);
     assert_eq!(sent.value.unwrap(), b"text\n");
 }
 
@@ -247,11 +247,13 @@ fn assert_restored_until_written(dir: &Path) {
     let sent = records(&fixture).remove(0);
     assert_eq!(sent.key.unwrap(), b"edited");
     assert_eq!(sent.value.unwrap(), br#"{"total": 737.50}"#);
-    assert_eq!(sent.headers, [("trace".into(), None)]);
+    assert_eq!(sent.headers, [(b"trace".to_vec(), None)]);
 
     // Without a result, the next start warns of a duplicate.
     assert!(window.state_mut().closing_warning().is_some());
-    open_in(&lasting_shop(), dir).get_by_label_contains("may have been written");
+    let mut restarted = open_in(&lasting_shop(), dir);
+    restarted.get_by_label_contains("may have been written");
+    restarted.state_mut().close();
 
     acknowledge(&mut window, &fixture);
     window.state_mut().close();

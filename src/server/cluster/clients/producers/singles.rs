@@ -134,20 +134,24 @@ fn delivery_result(
         failure
     })?;
 
-    let mut success = CommandSuccess::default();
-    success.sentence = match delivery.partition {
+    let mut produced = None;
+    let mut sentence = match delivery.partition {
         None => "Sent.".to_owned(),
         Some(partition) if first == Offset::NONE => {
             format!("Sent to {topic}-{partition}. With acks=0 there is no acknowledgement.")
         }
         Some(partition) => {
             let offset = first + index;
-            success.produced = Some((topic.clone(), partition, offset));
+            produced = Some((topic.clone(), partition, offset));
             format!("Written to {topic}-{partition} at offset {offset}.")
         }
     };
     if is_uncertain {
-        success.sentence += " It was retried without idempotence, so it may be there twice.";
+        sentence += " It was retried without idempotence, so it may be there twice.";
     }
-    Ok(success)
+    Ok(CommandSuccess {
+        sentence,
+        produced,
+        ..CommandSuccess::default()
+    })
 }
