@@ -18,7 +18,7 @@ import time
 
 from confluent_kafka import Producer
 
-LIMIT = "20000"
+RESENT_RECORDS = "20000"
 CONSUMER_SECONDS = 8
 
 
@@ -95,12 +95,12 @@ def share_consumer(cluster):
 
 def resend(cluster):
     cluster.ctl("topics", "create", "again")
-    cluster.ctl("resend", "events", "--to", "again", "--limit", LIMIT)
+    cluster.ctl("resend", "events", "--to", "again", "--limit", RESENT_RECORDS)
 
 
 READERS = {
     "consume": lambda cluster: cluster.ctl("consume", "events", "--limit", "1"),
-    "export": lambda cluster: cluster.ctl("consume", "events", "--limit", LIMIT, "--file", f"{scratch}/out.jsonl"),
+    "export": lambda cluster: cluster.ctl("consume", "events", "--file", f"{scratch}/out.jsonl"),
     "resend": resend,
     "start-file": lambda cluster: cluster.ctl("export", f"{scratch}/start.toml", "--records", "1000"),
     "newest": lambda cluster: search(cluster, "newest", ""),
@@ -132,7 +132,7 @@ parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.R
 parser.add_argument("klar")
 parser.add_argument("--partitions", type=int, default=300)
 parser.add_argument("--records", type=int, default=200, help="in each partition")
-parser.add_argument("--compression", default="zstd")
+parser.add_argument("--compression", default="none")
 parser.add_argument("--readers", nargs="+", choices=[*READERS, "copy"], default=[*READERS, "copy"])
 options = parser.parse_args()
 
