@@ -1,6 +1,5 @@
 //! `klar ctl resend`: sends dead letters back to their origins, or any records to a topic.
 
-use std::io::{IsTerminal as _, stderr, stdout};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -95,15 +94,7 @@ pub fn run(dir: &Path, arguments: ResendArguments) -> Result<(), CtlError> {
         }));
     }
 
-    // A terminal already shows the warnings with which the sentence ends.
-    let is_warned = !arguments.dry_run && stdout().is_terminal() && stderr().is_terminal();
-    let result = done.sentence.strip_suffix(&preview.warnings.join(" "));
-    print::print_line(
-        result
-            .filter(|_| is_warned)
-            .unwrap_or(&done.sentence)
-            .trim_end(),
-    )?;
+    print::print_line(&done.sentence)?;
     let rows = preview.targets.iter().map(|(topic, target)| {
         vec![
             topic.clone(),
@@ -147,26 +138,29 @@ fn warn_and_send(
     yes: bool,
 ) -> Result<CommandSuccess, CtlError> {
     let interrupted = interrupt::listen().map_err(CtlError::NoResponse)?;
-    let checked = run_preview(dir, request)?;
-    let preview = checked.resend.clone().unwrap_or_default();
+    let mut done = run_preview(dir, request)?;
+    let preview = done.resend.clone().unwrap_or_default();
     for warning in &preview.warnings {
         eprintln!("klar: warning: {}", one_line(warning));
     }
-    if preview.records == 0 {
-        return Ok(checked);
+
+    if preview.records > 0 {
+        confirm(yes || preview.warnings.is_empty(), &interrupted)?;
+        done = run_job(dir, request.confirmed(&preview))?;
     }
 
-    confirm(yes || preview.warnings.is_empty(), &interrupted)?;
-    let mut done = run_job(dir, request.confirmed(&preview))?;
-
-    // The second run reads only what is sent, so it does not know what the first one left out.
-    let repeated = done.resend.take().unwrap_or_default().warnings.join(" ");
+    // The warnings are printed already, and only the dry run knows what it has left out.
+    let warnings = done
+        .resend
+        .replace(preview)
+        .unwrap_or_default()
+        .warnings
+        .join(" ");
     let result = done
         .sentence
-        .strip_suffix(&repeated)
+        .strip_suffix(&warnings)
         .unwrap_or(&done.sentence);
-    let sentence = format!("{} {}", result.trim_end(), preview.warnings.join(" "));
-    (done.sentence, done.resend) = (sentence.trim_end().to_owned(), Some(preview));
+    done.sentence = result.trim_end().to_owned();
     Ok(done)
 }
 

@@ -140,6 +140,7 @@ fn one_bad_record_or_target_stops_a_resend_before_it_writes() {
         (letter("v", "../orders", "0"), "no valid topic"),
         (letter("v", "orders", "-1"), "no valid partition"),
         (letter("v", "orders", "2"), "orders-2 does not exist"),
+        (letter("v", "dlt", "0"), "is already in dlt"),
         (letter("v", "missing", "0"), "missing does not exist"),
         (letter("v", "_schemas", "0"), "is an internal topic"),
         (letter("v", "__consumer_offsets", "0"), "is an internal topic"),
@@ -164,7 +165,8 @@ fn parked_dead_letters_return_and_ordinary_records_keep_every_header() {
     let klar = start();
     ctl(&klar, "topics create parked");
     write_letters(&klar);
-    assert!(!ctl(&klar, "resend dlt --to parked --keep-headers").contains("For "));
+    let parked = klar.ctl(&["resend", "dlt", "--to", "parked", "--keep-headers"]);
+    assert_eq!(parked.stderr, b"");
     ctl(&klar, "resend parked --to-origin");
     assert_eq!(values(&klar, "orders"), ["02", "13"]);
     assert!(!ctl(&klar, "consume orders").contains("__dlq"));
@@ -262,7 +264,12 @@ fn ranges_filters_and_keys_decide_what_goes_where() {
         ctl(&klar, "topics empty orders");
     }
 
-    assert!(ctl(&klar, "resend dlt --to dlt").contains("dlt is also the source"));
+    let warnings = klar.ctl(&["resend", "dlt", "--to", "dlt"]).stderr;
+    assert!(
+        String::from_utf8(warnings)
+            .unwrap()
+            .contains("dlt is also the source")
+    );
     assert_eq!(ctl(&klar, "consume dlt").lines().count(), 12);
 }
 

@@ -28,19 +28,22 @@ const NAME_SEPARATORS: [char; 3] = ['.', '-', '_'];
 
 /// Where a dead letter is sent back to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LetterOrigin<'a> {
+pub struct DeadLetterOrigin<'a> {
     pub topic: &'a str,
     pub partition: Option<PartitionIndex>,
     /// Whether only the name of the dead-letter topic suggests it.
     pub is_by_name: bool,
 }
 
-impl<'a> LetterOrigin<'a> {
+impl<'a> DeadLetterOrigin<'a> {
     /// `None` for an ordinary record, and for one that is already in the topic that its headers name.
-    pub fn of(snapshot: &ClusterSnapshot, record: &'a RecordDetail) -> Option<LetterOrigin<'a>> {
+    pub fn of(
+        snapshot: &ClusterSnapshot,
+        record: &'a RecordDetail,
+    ) -> Option<DeadLetterOrigin<'a>> {
         let letter = DeadLetter::from_headers(&record.headers);
         let named = letter.and_then(|letter| letter.topic);
-        let origin = LetterOrigin {
+        let origin = DeadLetterOrigin {
             topic: named.or_else(|| origin_by_name(snapshot, &record.topic))?,
             partition: named
                 .and(letter)
@@ -73,7 +76,7 @@ impl<'a> LetterOrigin<'a> {
 }
 
 /// Finds `orders` for `orders.DLT`, `orders-dlq` and `dlq.orders`, if it exists. Many applications write no headers.
-pub fn origin_by_name<'a>(snapshot: &ClusterSnapshot, topic: &'a str) -> Option<&'a str> {
+fn origin_by_name<'a>(snapshot: &ClusterSnapshot, topic: &'a str) -> Option<&'a str> {
     NAME_MARKS.iter().find_map(|mark| {
         let before = topic.split_at_checked(topic.len().checked_sub(mark.len())?);
         let before = before.filter(|(_, end)| end.eq_ignore_ascii_case(mark));

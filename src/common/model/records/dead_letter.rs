@@ -31,6 +31,7 @@ pub struct DeadLetter<'a> {
     pub other_topic: Option<&'a str>,
     /// Whether a header for the partition is there, even an invalid one.
     pub has_partition_header: bool,
+    pub has_key_header: bool,
     pub failure_headers: FailureHeaderSet,
     had_value: bool,
 }
@@ -144,6 +145,7 @@ impl<'a> DeadLetter<'a> {
                 .filter(|count| *count > 0),
             other_topic: topics.find(|other| Some(*other) != topic),
             has_partition_header: with_role(Role::Partition).any(|(family, ..)| family == index),
+            has_key_header: with_role(Role::Key).next().is_some(),
             failure_headers,
             had_value,
         };

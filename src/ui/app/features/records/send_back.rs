@@ -2,7 +2,7 @@
 
 use egui::{Response, Ui};
 use klar_model::{DeadLetter, Failure, FieldPath, PartitionBy, RecordPart};
-use klar_query::dead_letters::LetterOrigin;
+use klar_query::dead_letters::DeadLetterOrigin;
 use klar_widgets as widgets;
 
 use super::loaded_record::{LoadedRecord, ONLY_THE_BEGINNING, find_detail, selected_address};
@@ -14,14 +14,14 @@ pub const EDIT_AND_SEND_BACK: &str = "Edit and send back";
 /// Whether the selected record has an origin to return to.
 pub fn is_offered(view: &ViewContext<'_>) -> bool {
     let record = selected_address(view).and_then(|address| find_detail(view, &address).ok());
-    let origin = record.and_then(|record| LetterOrigin::of(view.snapshot, record));
+    let origin = record.and_then(|record| DeadLetterOrigin::of(view.snapshot, record));
     view.shows_produce_controls() && origin.is_some()
 }
 
 fn why_not(
     view: &ViewContext<'_>,
     record: &LoadedRecord<'_>,
-    origin: &LetterOrigin<'_>,
+    origin: &DeadLetterOrigin<'_>,
 ) -> Option<String> {
     let is_cut = record.why_cut.as_ref().map(|_| ONLY_THE_BEGINNING);
     let reason = is_cut.or(view.read_only_reason()).map(str::to_owned);
@@ -36,7 +36,7 @@ pub fn draw_button(
     path: Option<&FieldPath>,
     button: fn(&mut Ui, &str) -> Response,
 ) -> bool {
-    let origin = LetterOrigin::of(view.snapshot, record.detail);
+    let origin = DeadLetterOrigin::of(view.snapshot, record.detail);
     let Some(origin) = origin.filter(|_| view.shows_produce_controls() && record.is_produced())
     else {
         return false;
@@ -63,13 +63,14 @@ pub fn draw_button(
 
 /// Opens the editor, at this field if it belongs to the value.
 pub fn edit(view: &mut ViewContext<'_>, record: &LoadedRecord<'_>, path: Option<&FieldPath>) {
-    let Some(origin) = LetterOrigin::of(view.snapshot, record.detail) else {
+    let Some(origin) = DeadLetterOrigin::of(view.snapshot, record.detail) else {
         return;
     };
     if let Some(reason) = why_not(view, record, &origin) {
-        return view
-            .notices
-            .show_failure(view.wall, &Failure::new("Not opened", reason, ""));
+        return view.notices.show_failure(
+            view.wall,
+            &Failure::new("The editor was not opened", reason, ""),
+        );
     }
 
     let mut copy = record.editable_copy();

@@ -29,7 +29,7 @@ pub fn previews(commands: &[Command]) -> impl Iterator<Item = CommandOutcome> {
 }
 
 fn preview_of(request: &ResendRequest) -> ResendPreview {
-    let topic = request.to.clone().unwrap_or("payments".into());
+    let topic = request.to.clone().unwrap_or("orders".into());
     let target = ResendTarget {
         records: 2,
         partitions: [0, 2].map(PartitionIndex).into(),
@@ -52,7 +52,7 @@ fn edit_letters(fixture: &Fixture, change: impl Fn(&mut ClusterSnapshot) + 'stat
             .flat_map(|browse| &mut Arc::make_mut(browse).rows)
         {
             Arc::make_mut(row).dead_letter = Some(Box::new(DeadLetterSummary {
-                origin: Some("payments".into()),
+                origin: Some("orders".into()),
                 failed_with: "NoPrice".into(),
             }));
         }
@@ -61,14 +61,7 @@ fn edit_letters(fixture: &Fixture, change: impl Fn(&mut ClusterSnapshot) + 'stat
 }
 
 fn letters() -> Fixture {
-    let fixture = Fixture::shop().with_groups(|snapshot| {
-        crate::groups::shop_groups(snapshot);
-        for group in &mut snapshot.groups {
-            for member in &mut Arc::make_mut(group).members {
-                member.subscribed.push("payments".into());
-            }
-        }
-    });
+    let fixture = Fixture::shop().with_groups(crate::groups::shop_groups);
     edit_letters(&fixture, |_| {});
     fixture
 }
@@ -184,10 +177,10 @@ fn selected_rows_are_previewed_beside_the_reader_and_sent_once() {
         click(&mut window, "Compare");
         save_and_check(&mut window, "send-back-bar", dark, size);
 
-        click(&mut window, "Send 2 back to payments…");
-        window.get_by_label("2 records to payments, partitions 0 and 2");
+        click(&mut window, "Send 2 back to orders…");
+        window.get_by_label("2 records to orders, partitions 0 and 2");
         window.get_by_label("billing will try them again.");
-        window.get_by_label("audit and nightly-reports will read them too, as new records.");
+        window.get_by_label("audit will read them too, as new records.");
         save_and_check(&mut window, "send-back-preview", dark, size);
 
         let send = window.get_by_label("Send").rect().center();

@@ -79,7 +79,11 @@ impl<'a> CheckedResend<'a> {
             .is_some_and(|digest| *digest != checked.preview.digest)
         {
             let what = "the records or their targets have changed since the preview";
-            return Err(Failure::new("RECORDS_CHANGED", what, "Preview them again"));
+            return Err(Failure::new(
+                "RECORDS_CHANGED",
+                what,
+                "Start the resend again",
+            ));
         }
 
         let left_out = selected.omissions().into_iter();

@@ -3,11 +3,11 @@
 //! `checking` reads the range once, has `targets` vet each record, and lists the offsets. `sending` reads them again and
 //! writes them. So a bad record stops the job before the first write, and records that arrive meanwhile are never sent.
 
-mod cautions;
 mod checking;
 mod placement;
 mod sending;
 mod targets;
+mod warnings;
 
 use std::sync::Arc;
 
@@ -35,7 +35,7 @@ pub async fn resend(
     let work = async {
         let mut checked = CheckedResend::read(context, request, reporter).await?;
         checked.preview.keeps_headers = request.keep_headers;
-        checked.router.cautions.add_warnings(&mut checked.preview);
+        checked.router.warnings.add_to(&mut checked.preview);
         if request.dry_run || checked.preview.records == 0 {
             return Ok(checked.preview);
         }

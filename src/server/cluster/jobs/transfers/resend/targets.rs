@@ -10,8 +10,8 @@ use klar_model::amounts::{bytes, pluralize};
 use klar_model::{DeadLetter, Failure, ResendRequest, SCHEMAS_TOPIC};
 use klar_protocol::ErrorCode;
 
-use super::cautions::ResendCautions;
 use super::placement::ResendKeyPlacer;
+use super::warnings::DeadLetterWarnings;
 use super::{CLIENT_ID, refusal};
 use crate::clients::{AdminConnection, BatchLimit, CallTimeout};
 use crate::jobs::JobContext;
@@ -33,7 +33,7 @@ pub struct ResendRouter<'a> {
     pub admin: AdminConnection,
     /// Each is looked up once, so both passes place a record alike.
     pub topics: BTreeMap<String, TargetTopic>,
-    pub cautions: ResendCautions,
+    pub warnings: DeadLetterWarnings,
     pub placer: ResendKeyPlacer,
 }
 
@@ -48,7 +48,7 @@ impl<'a> ResendRouter<'a> {
             request,
             admin: context.admin_connection(CLIENT_ID, timeout).await?,
             topics: BTreeMap::new(),
-            cautions: ResendCautions::default(),
+            warnings: DeadLetterWarnings::default(),
             placer: ResendKeyPlacer::new(context, request),
         };
 
@@ -98,6 +98,11 @@ impl<'a> ResendRouter<'a> {
             Some(name) => (name.as_str(), None),
             None => origin(letter)?,
         };
+        if request.to.is_none() && name == request.source.topic {
+            let what = format!("the record is already in {name}, which its headers name");
+            return Err(refusal(what, SEND_ELSEWHERE));
+        }
+
         let target = self.topic(name).await?;
         let source = record.partition.unwrap_or_default();
         let partition = match partition {
@@ -111,7 +116,7 @@ impl<'a> ResendRouter<'a> {
         // Clients choose at random without a key, which would lose the records' order.
         let partition = partition.unwrap_or(PartitionIndex(source.0 % target.partitions));
         if let Some(letter) = &letter {
-            self.cautions
+            self.warnings
                 .add(request, (letter, &record), (name, partition));
         }
 

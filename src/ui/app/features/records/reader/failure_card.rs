@@ -3,7 +3,7 @@
 use egui::{Button, RichText, Sides, Stroke, StrokeKind, Ui};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{DeadLetter, RecordAddress, RecordDetail};
-use klar_query::dead_letters::{LetterOrigin, why_original_is_missing};
+use klar_query::dead_letters::{DeadLetterOrigin, why_original_is_missing};
 use klar_query::format;
 use klar_query::record_fields::short_text;
 use klar_widgets as widgets;
@@ -139,7 +139,7 @@ pub fn draw_in_inspector(ui: &mut Ui, view: &mut ViewContext<'_>, record: &Recor
         let title = short_text(&card.title, MAX_INSPECTOR_TITLE_CHARS);
         widgets::colored_paragraph(ui, &title, ColorTheme::of(ui).warning);
         card.draw_original(ui, view);
-        let origin = LetterOrigin::of(view.snapshot, record);
+        let origin = DeadLetterOrigin::of(view.snapshot, record);
         if let Some(refusal) = origin.and_then(|origin| origin.refusal(view.snapshot, record)) {
             widgets::small_wrapped(ui, &refusal);
         }

@@ -73,11 +73,6 @@ fn has_failure_headers(view: &ViewContext<'_>, topic: &str) -> bool {
             .is_some_and(|topic| has_dead_letters(&topic))
 }
 
-/// Whether *Send back* has found records that are already in the topic that their headers name.
-fn returns_to_source(request: &ResendRequest, preview: &ResendPreview) -> bool {
-    request.to.is_none() && preview.targets.contains_key(&request.source.topic)
-}
-
 impl ResendDialog {
     pub fn on_open(&mut self, view: &mut ViewContext<'_>, topic: &str) {
         let browser = view.state.features.get_mut::<RecordBrowserState>();
@@ -257,13 +252,7 @@ impl ResendDialog {
             return;
         };
 
-        if run
-            .preview()
-            .is_some_and(|found| returns_to_source(&run.request, found))
-        {
-            let text = "The headers of some records name this very topic, so there is nowhere to send them back to. Select other rows.";
-            widgets::paragraph(ui, text);
-        } else if let Some(found) = run.preview() {
+        if let Some(found) = run.preview() {
             preview::draw(ui, view, &run.request, found);
         } else if let Some(failure) = run.sent.failure() {
             show_failure(ui, failure);
@@ -283,10 +272,7 @@ impl ResendDialog {
     fn draw_buttons(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         let run = self.dry_run.as_ref();
         let found = run
-            .and_then(|run| {
-                run.preview()
-                    .filter(|found| !returns_to_source(&run.request, found))
-            })
+            .and_then(ResendDryRun::preview)
             .filter(|found| found.records > 0);
 
         // With a count in its text, the button would grow into the place of Cancel.

@@ -12,7 +12,6 @@ use klar_model::{
     BrowseFrom, BrowseQuery, BrowseRow, BrowseSnapshot, ExportEnd, ExportPlan, Failure,
     RecordAddress, RecordSelection, ResendRequest, ResendSpans,
 };
-use klar_query::dead_letters::origin_by_name;
 use klar_query::format;
 use klar_query::record_search::SEARCH_PAGE_SIZE;
 use klar_widgets::{button, button_unless};
@@ -46,8 +45,6 @@ pub struct ResendState {
 #[derive(Debug, Clone, Copy)]
 pub struct ResendOffer {
     has_dead_letters: bool,
-    /// Whether the rows name no origin, but the topic's name suggests one.
-    is_named_after_origin: bool,
     has_rest: bool,
     why_not: Option<&'static str>,
 }
@@ -60,14 +57,9 @@ impl ResendOffer {
         is_current: bool,
     ) -> Option<ResendOffer> {
         let mut first_page = results.rows.iter().take(SEARCH_PAGE_SIZE);
-        let has_headers = first_page.any(|row| row.dead_letter.is_some());
-        let is_named_after_origin = !has_headers
-            && !results.rows.is_empty()
-            && origin_by_name(view.snapshot, &results.query.topic).is_some();
 
         view.shows_produce_controls().then(|| ResendOffer {
-            has_dead_letters: has_headers || is_named_after_origin,
-            is_named_after_origin,
+            has_dead_letters: first_page.any(|row| row.dead_letter.is_some()),
             has_rest: interrupted(view).is_some(),
             why_not: import_blocker(view).or((!is_current).then_some(ROWS_ARE_OUTDATED)),
         })
@@ -132,10 +124,7 @@ impl ResendOffer {
                 ..sent.clone()
             });
         } else {
-            let mut whole = whole_topic(topic, action);
-            if action == ResendAction::SendBack && self.is_named_after_origin {
-                whole.to = origin_by_name(view.snapshot, topic).map(str::to_owned);
-            }
+            let whole = whole_topic(topic, action);
             let listed = |records: Arc<[RecordAddress]>| ResendRequest {
                 selection: RecordSelection::Listed(records),
                 ..whole.clone()

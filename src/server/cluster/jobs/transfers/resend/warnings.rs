@@ -11,11 +11,10 @@ use klar_model::{DeadLetter, ResendPreview, ResendRequest};
 
 use super::MAX_NAMED_TARGETS;
 
-/// A second dead letter of a later original is not noticed.
 const MAX_REMEMBERED_ORIGINALS: usize = 200_000;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum LetterCaution {
+enum DeadLetterWarning {
     LosesOrigin,
     ReturnsWithHeaders,
     SeveralOrigins,
@@ -27,13 +26,13 @@ enum LetterCaution {
 }
 
 #[derive(Default)]
-pub struct ResendCautions {
+pub struct DeadLetterWarnings {
     /// How many dead letters each applies to, and its text for the first of them.
-    found: BTreeMap<LetterCaution, (u64, String)>,
+    found: BTreeMap<DeadLetterWarning, (u64, String)>,
     originals: BTreeSet<u64>,
 }
 
-impl ResendCautions {
+impl DeadLetterWarnings {
     /// Notes a dead letter, which goes to this topic and partition.
     pub fn add(
         &mut self,
@@ -41,20 +40,14 @@ impl ResendCautions {
         (letter, record): (&DeadLetter<'_>, &FileRecord),
         (topic, partition): (&str, PartitionIndex),
     ) {
-        use LetterCaution::*;
+        use DeadLetterWarning::*;
 
         let is_return = letter.topic == Some(topic);
         let is_restored = !request.keep_headers;
         let is_moved = letter.partition.is_some_and(|origin| origin != partition.0);
-        let has_key_header = || {
-            record
-                .headers
-                .iter()
-                .any(|(name, _)| name == b"original_key")
-        };
-        let has_lost_key = letter.has_replaced_key(record.key.as_deref()) && !has_key_header();
+        let has_lost_key = letter.has_replaced_key(record.key.as_deref()) && !letter.has_key_header;
 
-        for (applies, caution) in [
+        for (applies, warning) in [
             (is_restored && !is_return, LosesOrigin),
             (!is_restored && is_return, ReturnsWithHeaders),
             (
@@ -71,8 +64,8 @@ impl ResendCautions {
             (is_return && self.is_repeated(letter), SameOriginal),
         ] {
             if applies {
-                let first = || (0, caution.text(letter, topic));
-                self.found.entry(caution).or_insert_with(first).0 += 1;
+                let first = || (0, warning.text(letter, topic));
+                self.found.entry(warning).or_insert_with(first).0 += 1;
             }
         }
     }
@@ -90,12 +83,18 @@ impl ResendCautions {
         is_repeated
     }
 
-    pub fn add_warnings(&self, preview: &mut ResendPreview) {
+    pub fn add_to(&self, preview: &mut ResendPreview) {
         for (count, text) in self.found.values() {
             let letters = pluralize(*count, "dead letter");
             preview.warnings.push(format!("For {letters}, {text}."));
         }
 
+        if self.originals.len() == MAX_REMEMBERED_ORIGINALS {
+            let limit = pluralize(MAX_REMEMBERED_ORIGINALS as u64, "original");
+            preview
+                .warnings
+                .push(format!("Only the first {limit} were checked for repeats."));
+        }
         if preview.targets.len() > 1 {
             let names = Vec::from_iter(preview.targets.keys());
             let (count, names) = (names.len(), join_at_most(&names, MAX_NAMED_TARGETS));
@@ -106,11 +105,11 @@ impl ResendCautions {
     }
 }
 
-impl LetterCaution {
+impl DeadLetterWarning {
     fn text(self, letter: &DeadLetter<'_>, topic: &str) -> String {
         match self {
             Self::LosesOrigin => format!(
-                "the copy in {topic} loses its failure headers, so it cannot be sent back from there; keep the headers (--keep-headers) to park it"
+                "the copy in {topic} loses its failure headers, so it cannot be sent back from there; keep the headers (--keep-headers) to send it back later"
             ),
             Self::ReturnsWithHeaders => {
                 "the copy returns with its failure headers, so it looks as if it had failed again".into()
