@@ -33,7 +33,7 @@ use super::control::{CtlError, execute, parse_timeout_ms};
 use super::decoding::explain_older_klar;
 use super::options::parse_setting;
 use super::start_files::absolute;
-use super::time_options::parse_timestamp;
+use super::time_options::parse_record_timestamp;
 use super::transfer;
 
 #[derive(Debug, Args)]
@@ -47,7 +47,7 @@ pub struct ProduceArguments {
     #[arg(long, allow_hyphen_values = true)]
     value: Option<String>,
     /// The record's timestamp, such as "10 min ago", 14:05, or seconds or milliseconds since the Unix epoch
-    #[arg(long, value_name = "TIME", value_parser = parse_timestamp, allow_hyphen_values = true)]
+    #[arg(long, value_name = "TIME", value_parser = parse_record_timestamp, allow_hyphen_values = true)]
     timestamp: Option<i64>,
     /// A header of the record; may be repeated
     #[arg(long = "header", value_name = "KEY=VALUE", value_parser = parse_setting)]

@@ -10,7 +10,16 @@ const MIN_USUAL_MS: u64 = 1_000;
 
 /// Parses a time. One without a zone is local time.
 pub fn parse_time_option(text: &str) -> Result<ParsedTime, &'static str> {
+    // `-10` lacks its unit, and would select a whole log. Kafka has −1 for the log end and −2 for its start.
+    if text.trim().parse().is_ok_and(|number: i64| number < -2) {
+        return Err("A time before now needs a unit, as in -10m.");
+    }
     parse_time(text, &Zoned::now())
+}
+
+/// Parses the timestamp of a record to send, which may be any number.
+pub fn parse_record_timestamp(text: &str) -> Result<i64, &'static str> {
+    parse_time(text, &Zoned::now()).map(|time| time.ms)
 }
 
 /// Parses a time into milliseconds since the Unix epoch.
@@ -104,6 +113,13 @@ mod tests {
                 "reset --to-time-ms"
             ]
         );
+    }
+
+    #[test]
+    fn a_negative_number_is_no_position_in_a_log() {
+        assert!(parse_timestamp("-10").is_err());
+        assert_eq!(parse_timestamp("-1"), Ok(-1));
+        assert_eq!(parse_record_timestamp("-10"), Ok(-10));
     }
 
     #[test]

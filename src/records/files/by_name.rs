@@ -9,7 +9,7 @@ use super::lines::LineSplitter;
 use super::mapping::ColumnMapping;
 use super::reader::{self, RecordParser};
 use super::sample::{find_format, json_format};
-use super::{FileRecord, RecordFormatError, RecordReader, exact_timestamp_note, json, sample};
+use super::{FileRecord, RecordFormatError, RecordReader, json, sample};
 
 /// A reader for the whole file, and what the user should know about it.
 pub struct PreparedReader {
@@ -55,12 +55,10 @@ pub fn reader_by_name(
         }
         _ => RecordParser::VerbatimLines(LineSplitter::new("\n")),
     };
-    let mut records = text.lines().filter(|_| is_json_lines);
-    let on_time = records.find_map(exact_timestamp_note);
     Ok(PreparedReader {
         looks_like_table: find_format(file_name, &text, is_whole) == FileFormat::Table,
         reader: RecordReader::with_parser(encoding, source),
-        notes: note.into_iter().chain(on_time).collect(),
+        notes: note.into_iter().collect(),
         reading: FileReadSettings::default(),
     })
 }

@@ -135,7 +135,7 @@ impl SampledColumns<'_> {
         let mut sentences = vec![format!(
             "Column `{name}` is used as the timestamp, which retention is based on."
         )];
-        sentences.extend(texts.iter().find_map(|text| dates.assumption_note(text)));
+        sentences.extend(dates.assumption_notes(&texts));
         sentences.extend(texts.iter().find_map(|text| dates.zone_note(text)));
         if let Some(row) = texts.iter().position(String::is_empty) {
             let line = self.lines[row];

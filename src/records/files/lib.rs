@@ -56,7 +56,6 @@ pub use options::{
 pub use reader::RecordReader;
 pub use sample::{FormatSample, sample};
 pub use schema_file::read_schema_file;
-pub use time_columns::exact_timestamp_note;
 pub use writer::{DecodedPayload, RecordWriter, is_export_line};
 
 /// Bytes of a file's beginning that [`sample`] needs; the whole file if it is shorter.

@@ -13,7 +13,7 @@ use klar_base::typed_time::{
 };
 use klar_model::DateOrder;
 
-use super::{RecordFormatError, excerpt, json};
+use super::{RecordFormatError, excerpt};
 
 const USE_ISO_HINT: &str = "write it as 2026-01-31T12:00:00Z";
 
@@ -27,13 +27,11 @@ const MIN_SERIAL_DECIMALS_FOR_MS: usize = 8;
 /// What a bare number in a time column means.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NumericTimes {
-    /// Its size decides the unit, as in a typed time.
+    /// Its size decides the unit. One that may be a spreadsheet's serial number is an error.
     BySize,
-    /// Likewise, but one that may be a spreadsheet's serial number is an error.
-    BySizeExceptSerials,
     /// A spreadsheet's count of days.
     Serials,
-    /// Milliseconds, as in the dumps of Kafka tools.
+    /// Milliseconds, as in start files and the dumps of Kafka tools.
     Milliseconds,
 }
 
@@ -50,7 +48,7 @@ impl DateParser {
     pub const EXACT: DateParser = DateParser {
         order: None,
         zone: TimeZone::UTC,
-        numbers: NumericTimes::BySize,
+        numbers: NumericTimes::Milliseconds,
     };
 
     /// `zone` is a name such as `Europe/Berlin`.
@@ -68,7 +66,7 @@ impl DateParser {
         Ok(DateParser {
             order,
             zone,
-            numbers: NumericTimes::BySizeExceptSerials,
+            numbers: NumericTimes::BySize,
         })
     }
 
@@ -80,11 +78,15 @@ impl DateParser {
     fn read(&self, text: &str) -> Result<ParsedTime, RecordFormatError> {
         let text = text.trim();
         let written = match self.numbers {
-            NumericTimes::Milliseconds if text.parse::<i64>().is_ok() => {
-                Cow::Owned(format!("ms {text}"))
+            NumericTimes::Milliseconds if let Ok(ms) = text.parse() => {
+                return Ok(ParsedTime {
+                    ms,
+                    is_relative: false,
+                    assumption: None,
+                });
             }
             NumericTimes::Serials => serial_as_date(text).map_or(Cow::Borrowed(text), Cow::Owned),
-            NumericTimes::BySizeExceptSerials if is_serial(text) => {
+            NumericTimes::BySize if is_serial(text) => {
                 let why = "is not a time, but may be a spreadsheet date serial number";
                 let remedy = "format the column as a date there, and save the file again";
                 return Err(RecordFormatError::new(text, why, remedy));
@@ -123,14 +125,23 @@ impl DateParser {
         !self.is_implausible(text) && (reads(DateOrder::DayFirst) || reads(DateOrder::MonthFirst))
     }
 
-    /// A sentence about what was assumed in reading this text, if anything was.
-    pub fn assumption_note(&self, text: &str) -> Option<String> {
-        let mut time = self.read(text).ok()?;
-        if self.numbers == NumericTimes::Serials && is_serial(text) {
-            time.assumption = Some(TimeAssumption::SpreadsheetSerial);
-        }
-        let explanation = time.explanation(&self.zone)?;
-        Some(format!("`{}` is read as {explanation}", excerpt(text)))
+    /// A sentence for each kind of assumption that reading these texts needs, with its first example.
+    pub fn assumption_notes(&self, texts: &[String]) -> Vec<String> {
+        let mut explained = Vec::new();
+        let note = |text: &String| {
+            let mut time = self.read(text).ok()?;
+            if self.numbers == NumericTimes::Serials && is_serial(text) {
+                time.assumption = Some(TimeAssumption::SpreadsheetSerial);
+            }
+            if explained.contains(&time.assumption) {
+                return None;
+            }
+
+            explained.push(time.assumption);
+            let explanation = time.explanation(&self.zone)?;
+            Some(format!("`{}` is read as {explanation}", excerpt(text)))
+        };
+        texts.iter().filter_map(note).collect()
     }
 
     /// A sentence about the zone in which this text is read, unless it has its own.
@@ -147,16 +158,6 @@ impl DateParser {
             ),
         })
     }
-}
-
-/// What was assumed about the `timestamp` of a start file's record, which is given as JSON.
-pub fn exact_timestamp_note(record: &str) -> Option<String> {
-    let record = record.trim();
-    let is_object = record.starts_with('{') && json::check(record, 0).is_ok();
-    let member = is_object.then(|| json::member(record, "timestamp"))??;
-    let text = String::from_utf8(json::payload(member)?).ok()?;
-    let note = DateParser::EXACT.assumption_note(&text)?;
-    Some(format!("The timestamp {note}"))
 }
 
 fn error_for(text: &str, error: TimeParseError) -> RecordFormatError {

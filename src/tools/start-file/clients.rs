@@ -274,7 +274,6 @@ impl RawConsumer {
         })
     }
 
-    /// The entry's position in the text, if it is known.
     /// What was assumed about `from`, or that a number which looks like a time is an offset.
     pub(super) fn note_on_start(&self) -> Option<String> {
         let text = self.from.as_ref()?.get_ref().0.trim();
@@ -288,6 +287,7 @@ impl RawConsumer {
         })
     }
 
+    /// The entry's position in the text, if it is known.
     fn span(&self) -> Range<usize> {
         let topic = self.topic.as_ref().map(Spanned::span);
         let rest =

@@ -264,8 +264,8 @@ impl RawStartFile {
         let topics: Vec<_> = topics.collect::<Result<_, StartFileError>>()?;
         let producers = self.producer.into_iter().map(RawProducer::validate);
         let producers: Vec<_> = producers.collect::<Result<_, StartFileError>>()?;
-        let on_starts = self.consumer.iter().filter_map(RawConsumer::note_on_start);
-        loader.notes.extend(on_starts);
+        let start_notes = self.consumer.iter().filter_map(RawConsumer::note_on_start);
+        loader.notes.extend(start_notes);
         let consumers = self.consumer.into_iter().map(RawConsumer::validate);
         let injections = self.injection.into_iter().map(injections::validate);
         let groups = self.group.into_iter().map(|group| {

@@ -2,7 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use klar_base::ids::{PartitionIndex, partition_for_key};
+use jiff::tz::TimeZone;
+use klar_base::ids::{PartitionIndex, Time, partition_for_key};
+use klar_base::typed_time::{PLAUSIBLE_MS, TimeParser};
 use klar_files::import::{ChunkReader, ImportSelection, ReadEnd, SampledFile, skipped_note};
 use klar_files::{
     ColumnOptions, FileReadOptions, FileRecord, PreparedReader, RecordReader, exact_record,
@@ -96,6 +98,25 @@ impl RecordsFileOptions {
     }
 }
 
+/// A warning about a timestamp whose number looks like another unit. In a start file's records it is always
+/// milliseconds, because fixtures count days from 0.
+fn unit_warning(record: &FileRecord) -> Option<String> {
+    let ms = record
+        .timestamp_ms
+        .filter(|ms| !PLAUSIBLE_MS.contains(ms))?;
+    let by_size = TimeParser::in_zone(TimeZone::UTC).parse(&ms.to_string());
+    let meant_ms = by_size
+        .ok()
+        .map(|time| time.ms)
+        .filter(|ms| PLAUSIBLE_MS.contains(ms))?;
+
+    let (read, meant) = (Time::from_ms(ms).iso(), Time::from_ms(meant_ms).iso());
+    Some(format!(
+        "The timestamp {ms} in line {} is read as milliseconds since 1970: {read}. If you mean {meant}, write that.",
+        record.line
+    ))
+}
+
 /// Reads the records of all topics of one start file, within its limits.
 pub struct RecordsLoader<'a> {
     text: &'a str,
@@ -158,17 +179,12 @@ impl<'a> RecordsLoader<'a> {
         value: &[Spanned<DeValue<'_>>],
     ) -> Result<Vec<FileRecord>, StartFileError> {
         let (mut records, mut line, mut counted) = (Vec::new(), 1, 0);
-        let mut on_time = None;
         for one in value {
             let span = one.span();
             let between = self.text.get(counted..span.start).unwrap_or_default();
             line += between.matches('\n').count() as u64;
             counted = counted.max(span.start);
             let record = to_json(one.get_ref()).and_then(|json| {
-                if on_time.is_none() {
-                    let note = klar_files::exact_timestamp_note(&json);
-                    on_time = note.map(|note| format!("line {line}: {note}"));
-                }
                 let record = exact_record(json, line);
                 record
                     .map_err(|wrong| klar_files::RecordFormatError { line: 0, ..wrong }.to_string())
@@ -176,7 +192,7 @@ impl<'a> RecordsLoader<'a> {
             let record = record.and_then(|record| self.charge(1, 0).map(|()| record));
             records.push(record.map_err(|message| StartFileError { span, message })?);
         }
-        self.notes.extend(on_time);
+        self.notes.extend(records.iter().find_map(unit_warning));
         Ok(records)
     }
 
@@ -212,6 +228,7 @@ impl<'a> RecordsLoader<'a> {
         let chunks = ChunkReader::new(file.file, prepared.reader, selection);
         let records = self.collect(&name, chunks, file.bytes, &mut notes);
         let records = records.map_err(|why| format!("{shown}, {why}"))?;
+        notes.extend(records.iter().find_map(unit_warning));
         if !notes.is_empty() {
             self.notes.push(format!("{name}: {}", notes.join(" ")));
         }

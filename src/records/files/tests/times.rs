@@ -65,6 +65,7 @@ fn a_chosen_column_says_how_it_is_read() {
         ("1769860800", NOON, "seconds since 1970: 2026-01-31 13:00"),
         ("46053.5", NOON - 3_600_000, "read in Europe/Berlin"),
         ("20260131130000", NOON, "is read as a date"),
+        ("1769860800\n2,5", NOON, "`5` is read as milliseconds"),
         ("2026", 2_026, "milliseconds since 1970: 1970-01-01"),
         ("2026-10-25 02:30", 1_792_888_200_000, "the first of two"),
         ("2026-01-31T12:00Z\n2,", NOON, "empty, as in line 3"),

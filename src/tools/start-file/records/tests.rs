@@ -146,8 +146,8 @@ fn a_table_is_lines_with_a_note_unless_it_is_read_as_an_import() {
 }
 
 #[test]
-fn a_timestamp_in_seconds_is_recognized_and_explained() {
-    let explained = "`1769860800` is read as seconds since 1970: 2026-01-31 12:00:00 UTC.";
+fn a_timestamp_in_seconds_stays_milliseconds_with_a_warning() {
+    let explained = "1970-01-21T11:37:40.800Z. If you mean 2026-01-31T12:00:00.000Z, write that.";
     let inline = "[[topic]]\nname = 't'\nrecords = [{ value = 'x', timestamp = 1769860800 }]\n\
                   [[consumer]]\ntopic = 't'\nfrom = 1769860800";
     let inline = parse(inline, None).unwrap();
@@ -156,7 +156,7 @@ fn a_timestamp_in_seconds_is_recognized_and_explained() {
     let named = by_name("r.jsonl", r#"{"value":"x","timestamp":1769860800}"#).unwrap();
     for file in [inline, named] {
         let timestamp_ms = file.topics[0].records[0].timestamp_ms;
-        assert_eq!(timestamp_ms, Some(1_769_860_800_000));
+        assert_eq!(timestamp_ms, Some(1_769_860_800));
         assert!(file.notes[0].ends_with(explained), "{:?}", file.notes);
     }
 }
