@@ -54,7 +54,7 @@ pub use group::{
 pub use klar_protocol::records::{BatchError, CompressionCodec, RecordView};
 pub use machine::ClientMachine;
 pub use partitioner::Partitioner;
-pub use producer::{CancelledRecords, DeliveryObstacle, SequenceStamp, codec_of, record_bytes};
+pub use producer::{CancelledRecords, DeliveryWaitReason, SequenceStamp, codec_of, record_bytes};
 pub use producer::{
     ConsumerGroupMetadata, DeliveryReport, InvalidTransactionState, Producer, ProducerConfig,
     ProducerRecord, SendError, SendId, TransactionEvent, TransactionPhase,

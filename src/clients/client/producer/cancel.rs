@@ -1,4 +1,4 @@
-//! Why a record has not been delivered yet, and how to give it up.
+//! Why a record has not been delivered yet, and how to cancel it.
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
 
@@ -7,7 +7,7 @@ use super::{Producer, ProducerIdState, SendId, record_bytes};
 
 /// What an undelivered record waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum DeliveryObstacle {
+pub enum DeliveryWaitReason {
     /// The topic's partitions are not known.
     Metadata,
     NoLeader(PartitionIndex),
@@ -19,7 +19,7 @@ pub enum DeliveryObstacle {
     Acknowledgement(PartitionIndex, BrokerId),
 }
 
-/// Records that the producer has given up. They get no delivery report.
+/// Records that the producer has cancelled. They get no delivery report.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CancelledRecords {
     pub records: Vec<SendId>,
@@ -30,7 +30,7 @@ pub struct CancelledRecords {
 impl Producer {
     /// `None` once the record has a delivery report.
     #[doc(hidden)]
-    pub fn obstacle(&self, id: SendId) -> Option<DeliveryObstacle> {
+    pub fn obstacle(&self, id: SendId) -> Option<DeliveryWaitReason> {
         let has_record = |batch: &&ProducerBatch| batch.ids.contains(&id);
         let in_flight = self.sent.values().find_map(|(broker, batches)| {
             let sent = batches.iter().find(|sent| has_record(&&sent.batch))?;
@@ -46,7 +46,7 @@ impl Producer {
         };
         let Some((topic, partition, batch, sent_to)) = in_flight.or_else(queued) else {
             let is_waiting = self.unpartitioned.iter().any(|pending| pending.id == id);
-            return is_waiting.then_some(DeliveryObstacle::Metadata);
+            return is_waiting.then_some(DeliveryWaitReason::Metadata);
         };
 
         let lacks_id = matches!(
@@ -55,19 +55,19 @@ impl Producer {
         );
         let leader = sent_to.or(self.links.cluster.leader(topic, partition));
         Some(match leader {
-            None => DeliveryObstacle::NoLeader(partition),
+            None => DeliveryWaitReason::NoLeader(partition),
             Some(_) if !batch.last_error.is_empty() => {
-                DeliveryObstacle::Retrying(partition, batch.last_error.clone())
+                DeliveryWaitReason::Retrying(partition, batch.last_error.clone())
             }
             Some(leader) if sent_to.is_some() => {
-                DeliveryObstacle::Acknowledgement(partition, leader)
+                DeliveryWaitReason::Acknowledgement(partition, leader)
             }
-            Some(_) if lacks_id => DeliveryObstacle::ProducerId,
-            Some(leader) => DeliveryObstacle::Queued(partition, leader),
+            Some(_) if lacks_id => DeliveryWaitReason::ProducerId,
+            Some(leader) => DeliveryWaitReason::Queued(partition, leader),
         })
     }
 
-    /// Gives up a record together with the rest of its batch. It is not for transactional producers.
+    /// Cancels a record together with the rest of its batch. It is not for transactional producers.
     #[doc(hidden)]
     pub fn cancel(&mut self, now: Time, id: SendId) -> Option<CancelledRecords> {
         if let Some(index) = self.unpartitioned.iter().position(|one| one.id == id) {

@@ -24,7 +24,7 @@ use thiserror::Error;
 
 pub use self::batch::SequenceStamp;
 use self::batch::{ProducerBatch, header_slices};
-pub use self::cancel::{CancelledRecords, DeliveryObstacle};
+pub use self::cancel::{CancelledRecords, DeliveryWaitReason};
 use self::queue::PartitionBatchQueue;
 use self::transactions::TransactionManager;
 pub use self::transactions::{
@@ -287,7 +287,7 @@ impl Producer {
 
     /// Takes the next delivery report, and whether an attempt with an unknown outcome may have stored its records.
     #[doc(hidden)]
-    pub fn poll_delivery_and_doubt(&mut self) -> Option<(DeliveryReport, bool)> {
+    pub fn poll_delivery_with_uncertainty(&mut self) -> Option<(DeliveryReport, bool)> {
         self.deliveries.pop_front()
     }
 

@@ -36,7 +36,7 @@ impl WaitingSend {
     }
 }
 
-/// Gives up the oldest waiting record with this fingerprint. That record's command reports whether it was written.
+/// Cancels the oldest waiting record with this fingerprint. That record's command reports whether it was written.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct CancelSendRequest {
@@ -44,12 +44,20 @@ pub struct CancelSendRequest {
 }
 
 impl ProduceOne {
-    /// A hash of the topic, key and value, before a schema encodes them.
+    /// A hash of the topic, key, value and headers, before a schema encodes them.
     #[doc(hidden)]
     pub fn fingerprint(&self) -> u32 {
-        let hash = |bytes: &Option<Vec<u8>>| bytes.as_deref().map_or(0, murmur2);
-        murmur2(self.topic.as_bytes())
-            ^ hash(&self.key).rotate_left(11)
-            ^ hash(&self.value).rotate_left(22)
+        let headers = self.headers.iter();
+        let headers = headers.flat_map(|(name, value)| [Some(&name[..]), value.as_deref()]);
+        let parts = [
+            Some(self.topic.as_bytes()),
+            self.key.as_deref(),
+            self.value.as_deref(),
+        ];
+        let hashes = parts
+            .into_iter()
+            .chain(headers)
+            .map(|part| part.map_or(0, murmur2));
+        hashes.fold(0_u32, |all, hash| all.wrapping_mul(31).wrapping_add(hash))
     }
 }

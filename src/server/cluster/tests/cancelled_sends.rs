@@ -17,17 +17,17 @@ fn record(value: &str) -> Command {
 }
 
 /// Sends a record, cancels it once it waits for this reason, and returns its failure.
-fn cancel_when(cluster: &Cluster, reason: &str) -> Failure {
+fn cancel_when(cluster: &Cluster, position: usize, reason: &str) -> Failure {
     let link = cluster.link.clone();
     let sending = std::thread::spawn(move || link.run(record("cancelled")));
     let waits = |snapshot: &ClusterSnapshot| {
-        let mut waiting = snapshot.waiting_sends.iter();
-        waiting.any(|send| send.reason.contains(reason))
+        let waiting = snapshot.waiting_sends.get(position);
+        waiting.is_some_and(|send| send.reason.contains(reason))
     };
 
     let snapshot = cluster.wait_until(reason, waits).unwrap();
     cluster
-        .run(snapshot.waiting_sends[0].cancel_command())
+        .run(snapshot.waiting_sends[position].cancel_command())
         .unwrap();
     sending.join().unwrap().unwrap_err()
 }
@@ -51,11 +51,17 @@ fn a_record_that_is_cancelled_before_it_leaves_is_never_written() {
     let broker = leader(&snapshot.unwrap()).unwrap();
     cluster.run(Command::StopBroker { broker }).unwrap();
 
-    let failure = cancel_when(&cluster, "Waiting for a-0 to get a leader.");
+    let link = cluster.link.clone();
+    let kept = std::thread::spawn(move || link.run(record("kept")));
+    let is_listed = |snapshot: &ClusterSnapshot| !snapshot.waiting_sends.is_empty();
+    cluster.wait_until("a record waits", is_listed).unwrap();
+
+    let failure = cancel_when(&cluster, 1, "Waiting for a-0 to get a leader.");
     assert_eq!(failure.sentence(), "Nothing was written to a.");
 
     cluster.run(Command::RestartBroker { broker }).unwrap();
-    assert_eq!(next_offset(&cluster), 0);
+    kept.join().unwrap().unwrap();
+    assert_eq!(next_offset(&cluster), 1);
 }
 
 #[test]
@@ -65,7 +71,7 @@ fn a_record_that_is_cancelled_in_flight_is_reported_and_hides_no_later_one() {
     assert_eq!(next_offset(&cluster), 0);
     cluster.run(Command::FreezeReplication).unwrap();
 
-    let failure = cancel_when(&cluster, "to acknowledge the write to a-0");
+    let failure = cancel_when(&cluster, 0, "to acknowledge the write to a-0");
     assert!(failure.what.contains("may have been written to a-0"));
 
     let is_appended = |snapshot: &ClusterSnapshot| {

@@ -132,7 +132,7 @@ impl ViewContext<'_> {
         if let Some(id) = self.duplicate_of(&command) {
             return Some(id);
         }
-        if let Some(why) = repeated_writes::unfinished_twin(self.snapshot, &command) {
+        if let Some(why) = repeated_writes::duplicate_job_reason(self.snapshot, &command) {
             let failure = Failure::new("Not started again", why, "Wait for it, or cancel it.");
             self.notices.show_failure(self.wall, &failure);
             return None;

@@ -3,7 +3,7 @@
 use klar_model::{ClusterSnapshot, Command, ProducerPlan, TransferDirection, TransferState};
 
 /// Why the command must wait, if it repeats an import, a resend or the start of a producer.
-pub fn unfinished_twin(snapshot: &ClusterSnapshot, command: &Command) -> Option<&'static str> {
+pub fn duplicate_job_reason(snapshot: &ClusterSnapshot, command: &Command) -> Option<&'static str> {
     let mut writing = snapshot.transfers.iter().filter(|transfer| {
         transfer.state == TransferState::Running
             && transfer.way == TransferDirection::Import
@@ -17,8 +17,8 @@ pub fn unfinished_twin(snapshot: &ClusterSnapshot, command: &Command) -> Option<
     let producer_waits = "The same producer is waiting for its first acknowledgement.";
 
     match command {
-        Command::HashKeys(request) => unfinished_twin(snapshot, &request.records),
-        Command::Encode { records, .. } => unfinished_twin(snapshot, records),
+        Command::HashKeys(request) => duplicate_job_reason(snapshot, &request.records),
+        Command::Encode { records, .. } => duplicate_job_reason(snapshot, records),
         Command::StartProducer(plan) => is_waiting(plan).then_some(producer_waits),
         Command::StartTransactions(plan) => is_waiting(&plan.producer).then_some(producer_waits),
         Command::ImportRecords(plan) => writing

@@ -13,8 +13,8 @@ impl App {
     pub fn restore_unsent_edits(&mut self) {
         // The file has one writer, which is the window in the process that has locked the directory.
         let is_own = self.is_live && self.source.attachment().is_none();
-        let is_lasting = is_own && self.source.latest().data_dir.is_some();
-        let Some(dir) = self.state.data_dir.as_deref().filter(|_| is_lasting) else {
+        let is_persistent = is_own && self.source.latest().data_dir.is_some();
+        let Some(dir) = self.state.data_dir.as_deref().filter(|_| is_persistent) else {
             return;
         };
 

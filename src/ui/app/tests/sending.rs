@@ -5,7 +5,7 @@ use std::path::Path;
 use egui::{Event, Key, Modifiers};
 use egui_kittest::kittest::Queryable as _;
 use klar_app::App;
-use klar_app::context::repeated_writes::unfinished_twin;
+use klar_app::context::repeated_writes::duplicate_job_reason;
 use klar_model::*;
 
 use crate::fixture::Fixture;
@@ -136,8 +136,8 @@ fn a_file_is_not_imported_again_while_its_import_runs() {
     });
     snapshot.transfers = vec![serde_json::from_value(transfer).unwrap()];
 
-    assert!(unfinished_twin(&snapshot, &import("orders")).is_some());
-    assert_eq!(unfinished_twin(&snapshot, &import("payments")), None);
+    assert!(duplicate_job_reason(&snapshot, &import("orders")).is_some());
+    assert_eq!(duplicate_job_reason(&snapshot, &import("payments")), None);
 }
 
 #[test]

@@ -290,7 +290,7 @@ impl RunningProducers {
         Some(OwnClientId::Producer(producer))
     }
 
-    /// Gives up a single record. If it no longer waits, its own command has the result already.
+    /// Cancels a single record. If it no longer waits, its own command has the result already.
     pub fn cancel(&mut self, now: Time, id: CommandId, fingerprint: u32) -> Option<OwnClientId> {
         let mut singles = self.singles.iter_mut();
         let cancelled =
@@ -436,6 +436,8 @@ impl RunningProducers {
             user,
             machine: Producer::new(ProducerConfig {
                 linger_ms: 0,
+                // Each record has its own batch, so that it can be cancelled alone.
+                batch_bytes: 0,
                 max_request_bytes: MAX_SENT_RECORD_BYTES,
                 seed: number,
                 ..config

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{KeyHash, Offset, PartitionIndex, Time};
-use klar_client::{ClientError, DeliveryObstacle, DeliveryReport, Producer, SendId};
+use klar_client::{ClientError, DeliveryReport, DeliveryWaitReason, Producer, SendId};
 use klar_model::{
-    CommandId, CommandSuccess, Failure, MAX_WAITING_SENDS, MAY_HAVE_BEEN_WRITTEN, ProducerSettings,
-    WaitingSend,
+    Acks, CommandId, CommandSuccess, Failure, MAX_WAITING_SENDS, MAY_HAVE_BEEN_WRITTEN,
+    ProducerSettings, WaitingSend,
 };
 
 use super::explained;
@@ -37,14 +37,15 @@ impl SingleRecordProducer {
     /// Completes the commands whose records have a delivery report. Returns whether the snapshot has changed.
     pub fn step(&mut self, results: &mut Vec<CommandResult>) -> bool {
         let mut has_changed = false;
-        while let Some((delivery, is_uncertain)) = self.machine.poll_delivery_and_doubt() {
+        while let Some((delivery, is_uncertain)) = self.machine.poll_delivery_with_uncertainty() {
             has_changed = true;
             // An idempotent producer's retry cannot add a second copy.
             let is_uncertain =
                 is_uncertain && (delivery.outcome.is_err() || !self.settings.idempotence);
             for (index, sent) in (0..).zip(&delivery.records) {
                 if let Some(UndeliveredRecord { command: id, .. }) = self.waiting.remove(sent) {
-                    let result = delivery_result(&delivery, index, is_uncertain);
+                    let result =
+                        delivery_result(&delivery, index, self.settings.acks, is_uncertain);
                     results.push(explained(&self.user, CommandResult { id, result }));
                 }
             }
@@ -62,7 +63,7 @@ impl SingleRecordProducer {
         has_changed
     }
 
-    /// Gives up the oldest record with this fingerprint, and fails its command. Returns `None` if none waits here.
+    /// Cancels the oldest record with this fingerprint, and fails its command. Returns `None` if none waits here.
     pub fn cancel(&mut self, now: Time, fingerprint: u32) -> Option<Vec<CommandResult>> {
         let mut waiting = self.waiting.iter();
         let (sent, _) = waiting.find(|(_, record)| record.fingerprint == fingerprint)?;
@@ -74,10 +75,10 @@ impl SingleRecordProducer {
                 continue;
             };
             let failure = match cancelled.uncertain_partition {
-                None => Failure::new("Cancelled", format!("Nothing was written to {topic}"), ""),
+                None => Failure::new("CANCELLED", format!("Nothing was written to {topic}"), ""),
                 Some(partition) => {
                     let what = format!("{}, or may still be", uncertainty(&topic, partition));
-                    Failure::new("Cancelled after sending", what, CHECK_THE_TOPIC)
+                    Failure::new("CANCELLED", what, CHECK_THE_TOPIC)
                 }
             };
             self.machine.invalidate_metadata(&topic);
@@ -87,25 +88,22 @@ impl SingleRecordProducer {
     }
 }
 
-fn waiting_reason(topic: &str, obstacle: DeliveryObstacle) -> String {
+fn waiting_reason(topic: &str, obstacle: DeliveryWaitReason) -> String {
     match obstacle {
-        DeliveryObstacle::Metadata => {
+        DeliveryWaitReason::Metadata => {
             format!("Waiting for a broker to list the partitions of {topic}.")
         }
-        DeliveryObstacle::NoLeader(partition) => {
+        DeliveryWaitReason::NoLeader(partition) => {
             format!("Waiting for {topic}-{partition} to get a leader.")
         }
-        DeliveryObstacle::Retrying(partition, error) if error.starts_with("NOT_ENOUGH_REPL") => {
-            format!("Waiting for {topic}-{partition} to have enough in-sync replicas ({error}).")
-        }
-        DeliveryObstacle::Retrying(partition, error) => {
+        DeliveryWaitReason::Retrying(partition, error) => {
             format!("Retrying {topic}-{partition}. The last attempt failed: {error}.")
         }
-        DeliveryObstacle::ProducerId => "Waiting for a producer id.".to_owned(),
-        DeliveryObstacle::Queued(partition, broker) => {
+        DeliveryWaitReason::ProducerId => "Waiting for a producer id.".to_owned(),
+        DeliveryWaitReason::Queued(partition, broker) => {
             format!("Waiting for broker {broker}, the leader of {topic}-{partition}.")
         }
-        DeliveryObstacle::Acknowledgement(partition, broker) => {
+        DeliveryWaitReason::Acknowledgement(partition, broker) => {
             format!("Waiting for broker {broker} to acknowledge the write to {topic}-{partition}.")
         }
     }
@@ -119,6 +117,7 @@ fn uncertainty(topic: &str, partition: PartitionIndex) -> String {
 fn delivery_result(
     delivery: &DeliveryReport,
     index: i64,
+    acks: Acks,
     is_uncertain: bool,
 ) -> Result<CommandSuccess, Failure> {
     let topic = &delivery.topic;
@@ -137,6 +136,9 @@ fn delivery_result(
     let mut produced = None;
     let mut sentence = match delivery.partition {
         None => "Sent.".to_owned(),
+        Some(partition) if first == Offset::NONE && acks != Acks::None => {
+            format!("Written to {topic}-{partition}. The broker did not report the offset.")
+        }
         Some(partition) if first == Offset::NONE => {
             format!("Sent to {topic}-{partition}. With acks=0 there is no acknowledgement.")
         }

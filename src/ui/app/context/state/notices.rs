@@ -51,6 +51,8 @@ pub struct NoticeQueue {
     queue_full: bool,
     /// The newest outcome of the last snapshot.
     last_outcome: Option<CommandId>,
+    /// Whether outcomes may have come and gone between the last two snapshots.
+    pub(crate) has_skipped_outcomes: bool,
 }
 
 /// Which outcomes of a command become a notice.
@@ -237,7 +239,8 @@ impl NoticeQueue {
         let newest = snapshot.outcomes.last().map(|outcome| outcome.id);
         let seen = std::mem::replace(&mut self.last_outcome, newest);
         let overlaps = snapshot.outcomes.iter().any(|one| Some(one.id) == seen);
-        if overlaps || snapshot.outcomes.len() < OUTCOMES_KEPT {
+        self.has_skipped_outcomes = !overlaps && snapshot.outcomes.len() >= OUTCOMES_KEPT;
+        if !self.has_skipped_outcomes {
             return;
         }
         let Some(oldest) = snapshot.outcomes.iter().map(|outcome| outcome.id).min() else {

@@ -6,6 +6,7 @@
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
 
 use klar_base::ids::PartitionIndex;
 use klar_model::{PartitionBy, ProduceOne, ProducerSettings, RecordSubjects};
@@ -21,8 +22,8 @@ use crate::context::record_copy::RecordCopy;
 const FILE_NAME: &str = "unsent-edits.json";
 const VERSION: u64 = 1;
 const MAX_FILE_BYTES: usize = 32 << 20;
-/// How soon a running write is looked at again, in seconds.
-const RECHECK_S: f32 = 0.25;
+/// The shortest time between two writes while the user types.
+const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Serialize, Deserialize)]
 struct StoredEdits {
@@ -176,6 +177,7 @@ pub struct UnsentEditFile {
     path: PathBuf,
     edits: Vec<UnsentEdit>,
     writing: Option<JoinHandle<io::Result<()>>>,
+    last_write: Option<Instant>,
     has_failed: bool,
 }
 
@@ -195,16 +197,20 @@ impl UnsentEditFile {
             path,
             edits,
             writing: None,
+            last_write: None,
             has_failed: false,
         })
     }
 
     /// Starts a write if the edits have changed. Call once per frame, because a signal ends klar without a last one.
     pub fn update(&mut self, ctx: &egui::Context, panel: &ProducePanelState) {
-        if self.writing.as_ref().is_none_or(JoinHandle::is_finished) {
+        let is_due = self
+            .last_write
+            .is_none_or(|at| at.elapsed() >= WRITE_INTERVAL);
+        if is_due && self.writing.as_ref().is_none_or(JoinHandle::is_finished) {
             self.start_write(panel);
         } else {
-            ctx.request_repaint_after_secs(RECHECK_S);
+            ctx.request_repaint_after(WRITE_INTERVAL);
         }
     }
 
@@ -223,6 +229,7 @@ impl UnsentEditFile {
         }
 
         self.edits.clone_from(&edits);
+        self.last_write = Some(Instant::now());
         let (path, thread) = (self.path.clone(), std::thread::Builder::new());
         let thread = thread.name("disk".to_owned());
         self.writing = thread.spawn(move || write(&path, &edits)).ok();

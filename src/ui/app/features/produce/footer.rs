@@ -14,7 +14,7 @@ use super::value_check::describe_error;
 use super::{destination, open_transaction, schema_fields};
 use crate::context::ViewContext;
 use crate::context::record_copy::RecordCopy;
-use crate::context::repeated_writes::unfinished_twin;
+use crate::context::repeated_writes::duplicate_job_reason;
 use crate::context::shortcut::SEND_KEYS;
 use crate::context::state::{NavigationTarget, SelectedItem};
 
@@ -67,7 +67,7 @@ fn blocker(view: &ViewContext<'_>, panel: &ProducePanelState) -> Option<String> 
         .or_else(|| syntax_warning(panel).filter(|_| needs_json))
         .or_else(|| {
             let start = (form.mode == ProduceMode::AtRate).then(|| encoded_command(view, form));
-            unfinished_twin(view.snapshot, &start?.ok()?).map(str::to_owned)
+            duplicate_job_reason(view.snapshot, &start?.ok()?).map(str::to_owned)
         })
 }
 

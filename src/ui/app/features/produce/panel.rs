@@ -129,10 +129,7 @@ fn draw_unsent_edit(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut Produce
     };
     let topic = one_line(&newest.form.topic);
     let text = match panel.unsent_edits.len() {
-        1 if newest.may_be_written => format!("An edit for {topic} may have been written."),
-        _ if panel.unsent_edits.iter().any(|edit| edit.may_be_written) => {
-            format!("Several edits were not acknowledged, the last for {topic}.")
-        }
+        _ if newest.may_be_written => format!("An edit for {topic} may have been written."),
         1 => format!("An edit for {topic} was not sent."),
         MAX_UNSENT_EDITS => {
             format!("{MAX_UNSENT_EDITS} edits were not sent. One more replaces the oldest.")
@@ -342,7 +339,7 @@ fn header_fields(ui: &mut Ui, form: &mut ProduceForm) {
             }
         });
         field::draw_exact_text(ui, "The name", &row.key);
-        // A copied stack trace is no slip.
+        // A value of several lines is usually a stack trace, so it gets no note.
         if !row.value.text.contains('\n') {
             field::draw_exact_text(ui, "The value", &row.value);
         }

@@ -120,9 +120,9 @@ impl PendingSend {
         }
     }
 
-    fn observe(&mut self, snapshot: &ClusterSnapshot) {
+    fn observe(&mut self, snapshot: &ClusterSnapshot, has_skipped_outcomes: bool) {
         self.sent.observe(snapshot);
-        if self.sent.is_missed(snapshot) && self.waiting(snapshot).is_none() {
+        if has_skipped_outcomes && self.sent.is_pending() && self.waiting(snapshot).is_none() {
             let what = format!("The record {MAY_HAVE_BEEN_WRITTEN}");
             let advice = "Look for it in the topic before you send it again";
             self.sent.result = Some(Err(Failure::new("The result was missed", what, advice)));
@@ -170,7 +170,7 @@ pub fn observe(
     let panel = state.features.get_mut::<ProducePanelState>();
 
     for mut send in std::mem::take(&mut panel.pending) {
-        send.observe(snapshot);
+        send.observe(snapshot, notices.has_skipped_outcomes);
         if send.sent.is_pending() {
             panel.pending.push(send);
             continue;
