@@ -27,7 +27,7 @@ use klar_os::make_private_dir;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use self::placement::RecordPlacement;
+use self::placement::ProducePlacement;
 use super::consume::parse_partition_index;
 use super::control::{CtlError, execute, parse_timeout_ms};
 use super::decoding::explain_older_klar;
@@ -83,7 +83,7 @@ pub struct ProduceArguments {
     #[arg(long, value_name = "HASH", conflicts_with = "partition")]
     partition_by: Option<KeyHashChoice>,
     #[arg(skip)]
-    placement: RecordPlacement,
+    placement: ProducePlacement,
     /// none, gzip, snappy, lz4 or zstd
     #[arg(long, value_name = "CODEC", default_value = "none", value_parser = parse_enum::<Compression>, conflicts_with_all = ["key", "value"])]
     compression: Compression,
@@ -275,7 +275,7 @@ impl ProduceArguments {
     fn place_key(&mut self, dir: &Path, subjects: &RecordSubjects) -> Result<(), CtlError> {
         if let Some(key) = &self.key {
             let bytes = subjects.key.is_none().then_some(key.as_bytes());
-            self.placement = RecordPlacement::decide(dir, self, bytes)?;
+            self.placement = ProducePlacement::decide(dir, self, bytes)?;
         }
         Ok(())
     }
@@ -392,7 +392,7 @@ fn import(
     let is_hashed =
         |record: &klar_files::FileRecord| record.key.is_some() && record.partition.is_none();
     if arguments.partition_by.is_some() || sample.records.iter().any(is_hashed) {
-        arguments.placement = RecordPlacement::decide(dir, &arguments, None)?;
+        arguments.placement = ProducePlacement::decide(dir, &arguments, None)?;
     }
 
     let plan = arguments.import_plan(file, sample.reading.clone());

@@ -99,7 +99,7 @@ fn find(
             token = Some(request.token);
             (&request.source.topic, &request.source.file)
         }
-        Command::HashKeys(request) => return find(transfers, &request.records, before),
+        Command::WithKeyHash(request) => return find(transfers, &request.records, before),
         Command::Encode { records, .. } => return find(transfers, records, before),
         _ => return None,
     };

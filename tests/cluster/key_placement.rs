@@ -160,7 +160,7 @@ fn a_locked_remote_cluster_is_sampled() {
     remote.until("it connects", |snapshot| snapshot.topic("users").is_some());
 
     let sample = remote
-        .run(Command::sample_keys("users"))
+        .run(Command::sample_placement("users"))
         .unwrap()
         .key_placement;
     let (hash, grown_from) = (KeyHash::Fnv1a, Some(3));

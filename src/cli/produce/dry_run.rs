@@ -14,7 +14,7 @@ use klar_files::{FileRecord, FormatSample, RecordEncoders};
 use klar_model::{ColumnUse, Failure, FileFormat, ImportPlan, RecordSubjects, one_line};
 use klar_runtime::ClusterClock;
 
-use super::placement::RecordPlacement;
+use super::placement::ProducePlacement;
 use crate::cli::control::{CtlError, execute, fetch_snapshot};
 use crate::cli::interrupt;
 use crate::cli::print::{is_json, print_as_json, print_line};
@@ -33,7 +33,7 @@ pub fn run(
     plan: &ImportPlan,
     sample: &FormatSample,
     subjects: &RecordSubjects,
-    placement: &RecordPlacement,
+    placement: &ProducePlacement,
 ) -> Result<(), CtlError> {
     if !is_json() {
         preview(&plan.file, sample)?;

@@ -3,10 +3,7 @@
 use std::path::Path;
 
 use klar_base::ids::{KeyHash, PartitionIndex};
-use klar_model::{
-    Command, CommandSuccess, Failure, HASH_UNDECIDED, HashVerdict, KeyHashChoice, KeyRoute,
-    one_line,
-};
+use klar_model::{Command, CommandSuccess, HashVerdict, KeyHashChoice, KeyRoute, one_line};
 
 use super::ProduceArguments;
 use crate::cli::control::{CtlError, execute};
@@ -15,60 +12,49 @@ use crate::cli::print::{is_json, print_as_json, print_success};
 
 /// Where the records go that name no partition themselves.
 #[derive(Debug, Default)]
-pub struct RecordPlacement {
+pub struct ProducePlacement {
     pub hash: KeyHash,
     /// The partition in which `--partition-by auto` has found the key.
     pub partition: Option<PartitionIndex>,
     pub warning: Option<String>,
 }
 
-impl RecordPlacement {
+impl ProducePlacement {
     /// Decides for records with keys, and prints any warning. `key` is their only key, if its bytes are known.
     pub fn decide(
         dir: &Path,
         arguments: &ProduceArguments,
         key: Option<&[u8]>,
     ) -> Result<Self, CtlError> {
-        let mut decided = RecordPlacement::default();
+        let mut decided = ProducePlacement::default();
         let is_auto = match arguments.partition_by {
             _ if arguments.partition.is_some() => return Ok(decided),
-            Some(KeyHashChoice::Hash(hash)) => return Ok(RecordPlacement { hash, ..decided }),
+            Some(KeyHashChoice::Hash(hash)) => return Ok(ProducePlacement { hash, ..decided }),
             choice => choice.is_some(),
         };
 
-        let sample = match execute(dir, Command::sample_keys(&arguments.topic)) {
+        let sample = match execute(dir, Command::sample_placement(&arguments.topic)) {
             Ok(done) => done.key_placement.unwrap_or_default(),
             Err(error) if is_auto => return Err(explain_older_klar(error, "--partition-by")),
             // The default needs no sample, which an older klar cannot take. The write reports any other problem.
             Err(_) => return Ok(decided),
         };
-        match sample.route(key) {
-            _ if !is_auto => {
-                let remedy = match sample.route(key) {
-                    Some(_) => "Use --partition-by auto to follow the topic.",
-                    None => "Choose with --partition or --partition-by.",
-                };
-                let disagreement = sample.disagreement(decided.hash, key);
-                decided.warning = disagreement.map(|text| format!("{text} {remedy}"));
-            }
-            Some(KeyRoute::Seen(partition)) => decided.partition = Some(partition),
-            Some(KeyRoute::Hash(hash)) => {
-                decided.hash = hash;
-                let is_open = matches!(
-                    sample.verdict,
-                    HashVerdict::Undecided(_) | HashVerdict::NoKeys
-                );
-                let fallback = is_open.then(|| format!("{} klar uses {hash}.", sample.describe()));
-                decided.warning = sample.disagreement(hash, key).or(fallback);
-            }
-            None => {
-                let what_to_do =
-                    "Nothing was written. Name a --partition, or a hash with --partition-by";
-                let failure = Failure::new(HASH_UNDECIDED, sample.describe_doubt(key), what_to_do);
-                return Err(CtlError::Failed(failure));
-            }
+        let is_tombstone = arguments.value.is_none() && arguments.file.is_none();
+        let (route, warning) = sample
+            .decide(is_auto, key, is_tombstone)
+            .map_err(CtlError::Failed)?;
+        match route {
+            KeyRoute::Hash(hash) => decided.hash = hash,
+            KeyRoute::Seen(partition) => decided.partition = Some(partition),
         }
 
+        let is_open = matches!(
+            sample.verdict,
+            HashVerdict::Undecided(_) | HashVerdict::NoKeys
+        );
+        let is_fallback = is_auto && is_open && decided.partition.is_none();
+        decided.warning = warning
+            .or(is_fallback.then(|| format!("{} klar uses {}.", sample.describe(), decided.hash)));
         if let Some(warning) = &decided.warning {
             eprintln!("klar: warning: {}", one_line(warning));
         }

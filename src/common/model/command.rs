@@ -351,10 +351,10 @@ pub enum Command {
     Resend(Box<super::ResendRequest>),
     /// Reads a topic's newest keys, and infers the hash that placed them.
     #[doc(hidden)]
-    SampleKeys(super::KeySampleRequest),
+    SamplePlacement(super::PlacementSampleRequest),
     /// Runs a command that produces or imports records, and places their keys by another hash than murmur2.
     #[doc(hidden)]
-    HashKeys(Box<super::HashKeysRequest>),
+    WithKeyHash(Box<super::KeyHashRequest>),
     /// Runs a command that produces or imports records, and encodes their JSON keys or values with registered schemas.
     #[doc(hidden)]
     Encode {
@@ -587,7 +587,7 @@ pub struct CommandSuccess {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub resend: Option<Arc<super::ResendPreview>>,
-    /// The result of [`Command::SampleKeys`].
+    /// The result of [`Command::SamplePlacement`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub key_placement: Option<Arc<super::KeyPlacement>>,

@@ -75,8 +75,8 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
         EndTransaction { .. } => (Writes, &[LessonScoped, Quiet]),
         StopProducer { .. } => (Reads, &[LessonScoped]),
         Encode { records, .. } => (Writes, row(records).1),
-        HashKeys(request) => (Writes, row(&request.records).1),
-        SampleKeys(_) => (Reads, &[Quiet, Repeatable]),
+        WithKeyHash(request) => (Writes, row(&request.records).1),
+        SamplePlacement(_) => (Reads, &[Quiet, Repeatable]),
         AsUser { run, .. } | WithClientIdPrefix { run, .. } => (LocalOnly, row(run).1),
 
         // A consumer takes partitions from the application whose group it joins.

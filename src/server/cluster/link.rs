@@ -168,7 +168,7 @@ pub enum SchemaUpdate {
     Finished(CommandResult, Vec<RegistryChange>),
     /// The first keys of this topic were read.
     KeysSampled(String, Box<klar_decode::KeySample>),
-    /// The result of [`Command::SampleKeys`].
+    /// The result of [`Command::SamplePlacement`].
     PlacementSampled(CommandResult),
     /// A job needs the registry for the schema that the text describes.
     ClientNeeded(String, oneshot::Sender<Result<RegistryClient, Failure>>),

@@ -109,7 +109,7 @@ pub fn preview(snapshot: &ClusterSnapshot, command: &Command) -> Option<Destruct
             transactional_id, ..
         } => fence(snapshot, transactional_id),
         Encode { records, .. } => preview(snapshot, records)?,
-        HashKeys(request) => preview(snapshot, &request.records)?,
+        WithKeyHash(request) => preview(snapshot, &request.records)?,
         Registry(RegistryCommand::SetCompatibility { subject, level }) => {
             schemas::weaken_level(registry, cluster, subject.as_deref(), *level)?
         }

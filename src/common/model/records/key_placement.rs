@@ -10,8 +10,8 @@ use klar_base::ids::{KeyHash, PartitionIndex};
 use klar_base::word_lists::join_at_most;
 use serde::{Deserialize, Serialize};
 
-use crate::Command;
 use crate::amounts::pluralize;
+use crate::{Command, Failure};
 
 /// The most keys of a sample. A key counts once for each partition that has it.
 pub const MAX_SAMPLED_KEYS: usize = 2_048;
@@ -24,26 +24,26 @@ const KEYS_PER_STRAY: usize = 10;
 /// The most partitions that a sentence names.
 const MAX_NAMED_PARTITIONS: usize = 4;
 
-/// The request of [`Command::SampleKeys`].
+/// The request of [`Command::SamplePlacement`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
-pub struct KeySampleRequest {
+pub struct PlacementSampleRequest {
     pub topic: String,
 }
 
-/// The request of [`Command::HashKeys`].
+/// The request of [`Command::WithKeyHash`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
-pub struct HashKeysRequest {
+pub struct KeyHashRequest {
     pub hash: KeyHash,
     pub records: Command,
 }
 
 impl Command {
     #[doc(hidden)]
-    pub fn sample_keys(topic: &str) -> Command {
+    pub fn sample_placement(topic: &str) -> Command {
         let topic = topic.to_owned();
-        Command::SampleKeys(KeySampleRequest { topic })
+        Command::SamplePlacement(PlacementSampleRequest { topic })
     }
 
     /// Makes a command that produces or imports records place their keys by this hash.
@@ -52,7 +52,7 @@ impl Command {
     pub fn with_key_hash(self, hash: KeyHash) -> Command {
         match (hash, self) {
             (KeyHash::Murmur2, records) => records,
-            (hash, records) => Command::HashKeys(Box::new(HashKeysRequest { hash, records })),
+            (hash, records) => Command::WithKeyHash(Box::new(KeyHashRequest { hash, records })),
         }
     }
 }
@@ -152,7 +152,7 @@ pub enum KeyRoute {
     Seen(PartitionIndex),
 }
 
-/// The result of [`Command::SampleKeys`].
+/// The result of [`Command::SamplePlacement`].
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct KeyPlacement {
     pub topic: String,
@@ -202,7 +202,7 @@ impl KeyPlacement {
     }
 
     /// The partitions in which the sample has this key.
-    pub fn partitions_of(&self, key: &[u8]) -> Vec<PartitionIndex> {
+    fn partitions_of(&self, key: &[u8]) -> Vec<PartitionIndex> {
         let wanted = fingerprint(key);
         let rest = &self.keys[self.keys.partition_point(|(other, _)| *other < wanted)..];
         let same = rest.iter().take_while(|(other, _)| *other == wanted);
@@ -210,18 +210,48 @@ impl KeyPlacement {
     }
 
     /// Where a key belongs, or any key if it is not known. Returns `None` if that would be a guess.
-    pub fn route(&self, key: Option<&[u8]>) -> Option<KeyRoute> {
+    pub fn route(&self, key: Option<&[u8]>, is_tombstone: bool) -> Option<KeyRoute> {
         let seen = key.map(|key| self.partitions_of(key)).unwrap_or_default();
         let hashed = self.hash().zip(key);
         let hashed = hashed.and_then(|(hash, key)| hash.partition(key, self.partitions));
 
+        // A value goes where the producers put the key now, but a tombstone deletes only where the key is.
         match seen[..] {
-            _ if hashed.is_some_and(|hashed| seen.contains(&hashed)) => {
-                self.hash().map(KeyRoute::Hash)
+            [only] if hashed.is_none() || is_tombstone && hashed != Some(only) => {
+                Some(KeyRoute::Seen(only))
             }
-            [] => self.hash().map(KeyRoute::Hash),
-            [only] => Some(KeyRoute::Seen(only)),
-            _ => None,
+            _ => self.hash().map(KeyRoute::Hash),
+        }
+    }
+
+    /// The route for `--partition-by auto`, or else for the default of `klar ctl`, with a warning if keys contradict it.
+    ///
+    /// # Errors
+    /// `auto` would be a guess.
+    pub fn decide(
+        &self,
+        is_auto: bool,
+        key: Option<&[u8]>,
+        is_tombstone: bool,
+    ) -> Result<(KeyRoute, Option<String>), Failure> {
+        let (inferred, default) = (self.route(key, is_tombstone), KeyHash::default());
+        let choose = "Choose a hash with --partition-by.";
+        match inferred {
+            _ if !is_auto => {
+                let remedy =
+                    inferred.map_or(choose, |_| "Use --partition-by auto to follow the topic.");
+                let warning = self
+                    .disagreement(default, key)
+                    .map(|text| format!("{text} {remedy}"));
+                Ok((KeyRoute::Hash(default), warning))
+            }
+            Some(KeyRoute::Hash(hash)) => Ok((KeyRoute::Hash(hash), self.disagreement(hash, key))),
+            Some(seen) => Ok((seen, None)),
+            None => Err(Failure::new(
+                HASH_UNDECIDED,
+                self.describe_doubt(key),
+                choose,
+            )),
         }
     }
 
@@ -271,7 +301,7 @@ impl KeyPlacement {
     }
 
     /// Names the partitions in which the sample has this key, unless it is only in `chosen`.
-    pub fn describe_other_partitions(
+    fn describe_other_partitions(
         &self,
         key: &[u8],
         chosen: Option<PartitionIndex>,
@@ -358,8 +388,15 @@ fn infer_hash(keys: &BTreeSet<SampledKey>, partitions: i32) -> HashVerdict {
     {
         return decided(hash, 0, Some(count));
     }
-    if !grown.is_empty() {
-        return HashVerdict::Undecided(grown.iter().map(|(hash, _)| *hash).collect());
+    // Every hash fits a single partition.
+    let fitting = Vec::from_iter(
+        grown
+            .iter()
+            .filter(|(_, count)| *count > 1)
+            .map(|(hash, _)| *hash),
+    );
+    if !fitting.is_empty() {
+        return HashVerdict::Undecided(fitting);
     }
 
     let mut others = ranked[1..].iter().map(|(hash, _)| *hash);

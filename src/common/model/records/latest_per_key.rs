@@ -116,7 +116,7 @@ impl LatestPerKey {
             ),
         };
         Some(format!(
-            "{subject} {name} is in {low} and {high}. Each partition has its own latest record, and a tombstone deletes only there."
+            "{subject} {name} is in partitions {low} and {high}. Each partition has its own latest record, and a tombstone deletes only there."
         ))
     }
 
@@ -150,7 +150,7 @@ mod tests {
             note_after(0, "a") + &note_after(0, "a") + &note_after(1, "b"),
             ""
         );
-        assert!(note_after(2, "a").contains(": the key \"a\" is in 0 and 2. "));
+        assert!(note_after(2, "a").contains(": the key \"a\" is in partitions 0 and 2. "));
         assert!(note_after(2, "b").starts_with("2 keys are in several partitions. "));
     }
 

@@ -21,7 +21,7 @@ pub struct ResendRequest {
     pub dry_run: bool,
     /// `None` sends each record to the partition that its dead-letter headers name.
     pub to: Option<String>,
-    /// How keys are placed in `to`; the default is Java's. Records without a key stay together by source partition.
+    /// How keys are placed; the default is Java's with `to`, and else `Auto`. Records without a key stay together by source partition.
     pub partition_by: Option<KeyHashChoice>,
     /// Leaves a dead letter as it is, so that it can be sent back from `to` later.
     #[serde(default)]

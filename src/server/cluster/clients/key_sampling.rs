@@ -22,8 +22,10 @@ const MAX_PLACEMENT_PARTITIONS: usize = 256;
 /// The sample for the hash ends after so many bytes of keys and values.
 const MAX_PLACEMENT_BYTES: u64 = 16 * 1024 * 1024;
 const PLACEMENT_FETCH_BYTES: i32 = 128 * 1024;
-/// A write waits for the sample, so it ends when the brokers have been silent for this long.
-const PLACEMENT_TIMEOUT_MS: i64 = 3_000;
+/// A write waits for the sample, so it ends after this long, or when the brokers have been silent for a while.
+const PLACEMENT_TIMEOUT_MS: i64 = 10_000;
+const SILENCE_WITHOUT_KEYS_MS: i64 = 3_000;
+const SILENCE_WITH_KEYS_MS: i64 = 1_000;
 
 /// Samples the first keys of the topic, so that the format of a key depends on neither range nor filter.
 pub async fn sample_keys(
@@ -71,6 +73,7 @@ pub async fn sample_placement(
         bytes: 0,
         coverage: SampleCoverage::Everything,
         last_activity: driver.now(),
+        deadline: driver.now().plus_ms(PLACEMENT_TIMEOUT_MS),
     };
 
     // This fetches the metadata, which names the other partitions.
@@ -96,6 +99,7 @@ struct PlacementSampler<'a> {
     bytes: u64,
     coverage: SampleCoverage,
     last_activity: Time,
+    deadline: Time,
 }
 
 impl PlacementSampler<'_> {
@@ -131,8 +135,13 @@ impl PlacementSampler<'_> {
 
         let is_offline =
             |partition: &PartitionIndex| self.reader.is_leaderless(self.topic, *partition);
+        let silence_ms = if self.keys.is_empty() {
+            SILENCE_WITHOUT_KEYS_MS
+        } else {
+            SILENCE_WITH_KEYS_MS
+        };
         let is_finished = self.unread.iter().all(is_offline)
-            || now >= self.last_activity.plus_ms(PLACEMENT_TIMEOUT_MS);
+            || now >= self.last_activity.plus_ms(silence_ms).min(self.deadline);
         if is_finished && !self.unread.is_empty() {
             self.coverage = SampleCoverage::Interrupted;
         }

@@ -3,7 +3,7 @@
 //! Keys are sampled. Two producers that choose partitions by hand may disagree on purpose, so one of the two must follow a
 //! known hash with all its keys.
 
-use klar_base::ids::{PartitionIndex, partition_by_librdkafka, partition_for_key};
+use klar_base::ids::{KeyHash, PartitionIndex};
 use klar_model::TraceId;
 use klar_model::amounts::pluralize;
 use klar_protocol::messages::metadata::MetadataResponse;
@@ -28,7 +28,7 @@ const MAX_BATCHES_PER_SECOND: u32 = 64;
 const MAX_PRODUCER_BATCHES_PER_SECOND: u32 = 16;
 /// Clients refresh their metadata every five or ten minutes, and use a topic's old partition count until then.
 const STALE_COUNT_US: u64 = 600 * SECOND_US;
-/// So many keys must differ if only one of the two partitioners is known.
+/// So many keys must differ unless both producers follow murmur2 or CRC-32.
 const MIN_DIFFERING_KEYS: u64 = 3;
 
 #[derive(Debug, Default)]
@@ -60,32 +60,22 @@ struct TopicProducer {
     client_id: String,
     library: ClientLibrary,
     budget: SamplingBudget,
-    contradicts_murmur2: bool,
-    contradicts_crc32: bool,
-}
-
-/// Ordered from the most usual to the least.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum KeyHash {
-    Murmur2,
-    Crc32,
-    Other,
+    /// In the order of [`KeyHash::ALL`], which begins with the most usual.
+    contradicts: [bool; KeyHash::ALL.len()],
 }
 
 impl TopicProducer {
-    fn key_hash(&self) -> KeyHash {
-        match (self.contradicts_murmur2, self.contradicts_crc32) {
-            (false, _) => KeyHash::Murmur2,
-            (true, false) => KeyHash::Crc32,
-            (true, true) => KeyHash::Other,
-        }
+    fn key_hash(&self) -> Option<KeyHash> {
+        KeyHash::ALL
+            .into_iter()
+            .find(|hash| !self.contradicts[*hash as usize])
     }
 
     fn description(&self) -> String {
         let partitioner = match self.key_hash() {
-            KeyHash::Murmur2 => "murmur2, Java's default",
-            KeyHash::Crc32 => "CRC-32, librdkafka's default",
-            KeyHash::Other => "neither murmur2 nor CRC-32",
+            Some(hash @ KeyHash::Fnv1aReference) => hash.to_string(),
+            Some(hash) => format!("{hash}, {}'s default", hash.clients()),
+            None => "no hash that klar knows".to_owned(),
         };
         format!("{} ({partitioner})", self.client_id)
     }
@@ -93,15 +83,15 @@ impl TopicProducer {
 
 /// Where a producer put a key.
 #[derive(Debug, Clone, Copy)]
-struct KeyPlacement {
+struct ObservedPlacement {
     producer: u64,
     partition: PartitionIndex,
     request: TraceId,
 }
 
 #[derive(Debug, Default)]
-struct SampledKey {
-    first: Option<KeyPlacement>,
+struct ComparedKey {
+    first: Option<ObservedPlacement>,
     is_counted: bool,
 }
 
@@ -109,7 +99,7 @@ struct SampledKey {
 pub(super) struct PartitionerDetector {
     topics: RecentMap<TopicLayout, MAX_TRACKED_TOPICS>,
     producers: RecentMap<TopicProducer, MAX_TRACKED_CLIENTS>,
-    keys: RecentMap<SampledKey, MAX_SAMPLED_KEYS>,
+    keys: RecentMap<ComparedKey, MAX_SAMPLED_KEYS>,
     /// For each pair of producers, the number of keys on which they differ.
     differing_keys: RecentMap<u64, MAX_TRACKED_CLIENTS>,
     budget: SamplingBudget,
@@ -174,7 +164,7 @@ impl PartitionerDetector {
         }
         // What was sampled before the partition count changed is never compared with what comes after.
         let topic = hash_of((&batch.topic, layout.changed_us));
-        let placement = KeyPlacement {
+        let placement = ObservedPlacement {
             producer: hash_of((topic, request.client)),
             partition: batch.partition,
             request: request.summary.id,
@@ -191,9 +181,9 @@ impl PartitionerDetector {
         producer.library = request.library;
         let keys = first_keys(batch);
         for key in &keys {
-            producer.contradicts_murmur2 |= partition_for_key(key, partitions) != batch.partition;
-            producer.contradicts_crc32 |=
-                partition_by_librdkafka(key, partitions) != Some(batch.partition);
+            for (hash, contradicts) in KeyHash::ALL.iter().zip(&mut producer.contradicts) {
+                *contradicts |= hash.partition(key, partitions) != Some(batch.partition);
+            }
         }
         for key in &keys {
             if let Some(report) = self.compare(topic, key, placement) {
@@ -205,7 +195,12 @@ impl PartitionerDetector {
     }
 
     /// Compares a key's partition with the one that it was first seen in.
-    fn compare(&mut self, topic: u64, key: &[u8], this: KeyPlacement) -> Option<FindingReport<'_>> {
+    fn compare(
+        &mut self,
+        topic: u64,
+        key: &[u8],
+        this: ObservedPlacement,
+    ) -> Option<FindingReport<'_>> {
         let sampled = self.keys.entry(hash_of((topic, key)));
         let first = *sampled.first.get_or_insert(this);
         if first.partition == this.partition || first.producer == this.producer {
@@ -218,12 +213,14 @@ impl PartitionerDetector {
             (self.producers.get(first.producer)?, first.partition),
             (self.producers.get(this.producer)?, this.partition),
         ];
-        sides.sort_by_key(|(producer, _)| producer.key_hash());
+        sides.sort_by_key(|(producer, _)| {
+            producer.key_hash().map_or(usize::MAX, |hash| hash as usize)
+        });
         let [(usual, usual_partition), (unusual, unusual_partition)] = sides;
         let needed = match (usual.key_hash(), unusual.key_hash()) {
-            (KeyHash::Other, _) => return None,
-            (_, KeyHash::Other) => MIN_DIFFERING_KEYS,
-            _ => 1,
+            (None, _) => return None,
+            (_, Some(KeyHash::Murmur2 | KeyHash::Crc32)) => 1,
+            _ => MIN_DIFFERING_KEYS,
         };
         (*differing >= needed).then(|| FindingReport {
             kind: &PARTITIONER_MISMATCH,

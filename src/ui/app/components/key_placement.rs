@@ -18,8 +18,9 @@ use crate::context::ViewContext;
 use crate::context::sent_command::SentCommand;
 
 pub const SAMPLING_TEXT: &str = "Reading the topic's keys…";
-/// While a topic changes, a sample without a hash is renewed after the first number of seconds, any other after the second.
-const RENEWAL_S: (f64, f64) = (2.0, 30.0);
+/// While a topic changes, its sample is renewed after so many seconds.
+const RENEWAL_S: f64 = 30.0;
+const UNSETTLED_RENEWAL_S: f64 = 2.0;
 /// The most topics whose samples are kept.
 const MAX_SAMPLED_TOPICS: usize = 4;
 
@@ -90,7 +91,7 @@ pub fn request_sample(view: &mut ViewContext<'_>, name: &str) {
         Some(seconds) if seconds > 0.0 => view.ctx.request_repaint_after_secs(seconds as f32),
         Some(_) => {
             sample.sent = view
-                .send_quietly(Command::sample_keys(name))
+                .send_quietly(Command::sample_placement(name))
                 .map(SentCommand::new);
             (sample.written, sample.requested_at) = (written, now);
             if sample.sent.is_some() {
@@ -149,7 +150,11 @@ impl TopicKeySample {
         // Only a small or unreadable topic is likely to give another verdict soon.
         let is_settled = matches!(placement.verdict, HashVerdict::Decided { .. })
             || placement.coverage == SampleCoverage::NewestRecords;
-        let interval = if is_settled { RENEWAL_S.1 } else { RENEWAL_S.0 };
+        let interval = if is_settled {
+            RENEWAL_S
+        } else {
+            UNSETTLED_RENEWAL_S
+        };
         let is_outdated =
             written != self.written || placement.coverage == SampleCoverage::Interrupted;
         is_outdated.then_some(self.requested_at + interval - now)
@@ -210,16 +215,25 @@ pub fn route(
     view: &ViewContext<'_>,
     topic: &str,
     key: Option<&[u8]>,
+    is_tombstone: bool,
 ) -> Result<KeyRoute, MissingRoute> {
     if let KeyHashChoice::Hash(hash) = choice(view, topic) {
         return Ok(KeyRoute::Hash(hash));
     }
     let placement = placement(view, topic).ok_or(MissingRoute::Sampling)?;
-    placement.route(key).ok_or(MissingRoute::Undecided)
+    placement
+        .route(key, is_tombstone)
+        .ok_or(MissingRoute::Undecided)
 }
 
 /// Says what the sample shows, and what follows for this key or for every key.
-pub fn draw_explanation(ui: &mut Ui, view: &ViewContext<'_>, topic: &str, key: Option<&[u8]>) {
+pub fn draw_explanation(
+    ui: &mut Ui,
+    view: &ViewContext<'_>,
+    topic: &str,
+    key: Option<&[u8]>,
+    is_tombstone: bool,
+) {
     let Some(placement) = placement(view, topic) else {
         widgets::small_wrapped(ui, SAMPLING_TEXT);
         return;
@@ -229,7 +243,7 @@ pub fn draw_explanation(ui: &mut Ui, view: &ViewContext<'_>, topic: &str, key: O
         placement.partitions,
         choice(view, topic) != KeyHashChoice::Auto,
     );
-    let (text, warning) = match route(view, topic, key) {
+    let (text, warning) = match route(view, topic, key, is_tombstone) {
         Ok(KeyRoute::Hash(hash)) => {
             let formula = match key.map(|key| hash.partition(key, count)) {
                 _ if count == 0 => format!("{hash}(key) mod partitions."),
@@ -292,7 +306,7 @@ pub fn draw_for_any_key(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str) {
     let mut hash = choice(view, topic);
     ui.horizontal(|ui| {
         draw_hash_menu(ui, &mut hash);
-        ui.vertical(|ui| draw_explanation(ui, view, topic, None));
+        ui.vertical(|ui| draw_explanation(ui, view, topic, None, false));
     });
     choose(view, topic, hash);
 }

@@ -17,7 +17,7 @@ pub fn duplicate_job_reason(snapshot: &ClusterSnapshot, command: &Command) -> Op
     let producer_waits = "The same producer is waiting for its first acknowledgement.";
 
     match command {
-        Command::HashKeys(request) => duplicate_job_reason(snapshot, &request.records),
+        Command::WithKeyHash(request) => duplicate_job_reason(snapshot, &request.records),
         Command::Encode { records, .. } => duplicate_job_reason(snapshot, records),
         Command::StartProducer(plan) => is_waiting(plan).then_some(producer_waits),
         Command::StartTransactions(plan) => is_waiting(&plan.producer).then_some(producer_waits),

@@ -43,7 +43,7 @@ struct FixtureState {
     commands: RefCell<Vec<Command>>,
     /// The queries of `TrafficCommand::Watch`, which is kept apart from the commands that a user causes.
     traffic_queries: RefCell<Vec<Option<TrafficQuery>>>,
-    /// The answers to `Command::SampleKeys`, which a user does not cause either. The topics' keys show no hash.
+    /// The answers to `Command::SamplePlacement`, which a user does not cause either. The topics' keys show no hash.
     key_samples: RefCell<Vec<CommandOutcome>>,
     frozen: std::cell::Cell<bool>,
     has_full_history: std::cell::Cell<bool>,
@@ -228,7 +228,7 @@ impl Fixture {
         (1e6 + rate * (seconds + wave - paused)) as u64
     }
 
-    fn sample_keys(&self, topic: &str) -> CommandId {
+    fn sample_placement(&self, topic: &str) -> CommandId {
         let count = self
             .latest()
             .topic(topic)
@@ -341,8 +341,8 @@ impl SnapshotSource for Fixture {
             }
             return Some(CommandId(0));
         }
-        if let Command::SampleKeys(request) = &command {
-            return Some(self.sample_keys(&request.topic));
+        if let Command::SamplePlacement(request) = &command {
+            return Some(self.sample_placement(&request.topic));
         }
         let mut commands = self.inner.commands.borrow_mut();
         commands.push(command);

@@ -81,7 +81,10 @@ fn a_typed_key_and_a_stream_follow_librdkafka() {
         now.producers.iter().any(|one| one.acked == 30)
     });
 
-    let sample = live.source.send(Command::sample_keys("orders")).unwrap();
+    let sample = live
+        .source
+        .send(Command::sample_placement("orders"))
+        .unwrap();
     live.wait_until("the sample", |now| now.outcome(sample).is_some());
     let result = live.source.latest().outcome(sample).unwrap().result.clone();
     assert_eq!(

@@ -102,7 +102,7 @@ fn files_of(command: &mut Command) -> Vec<&mut std::path::PathBuf> {
                 _ => None,
             })
             .collect(),
-        Command::HashKeys(request) => files_of(&mut request.records),
+        Command::WithKeyHash(request) => files_of(&mut request.records),
         Command::Encode { records: inner, .. } | Command::AsUser { run: inner, .. } => {
             files_of(inner)
         }

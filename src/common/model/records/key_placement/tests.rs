@@ -70,7 +70,7 @@ fn strays_growth_and_mixed_producers_are_told_apart() {
         verdict(6, &[(0..60, Crc32, 6), (60..90, Murmur2, 6)]),
         Mixed(Crc32, Murmur2)
     );
-    assert!(matches!(verdict(6, &[(0..40, Crc32, 1)]), Undecided(all) if all.len() == 4));
+    assert_eq!(verdict(6, &[(0..40, Crc32, 1)]), NoHash);
     assert_eq!(verdict(1, &[(0..40, Crc32, 1)]), OnePartition);
     assert_eq!(verdict(3, &[]), NoKeys);
     assert_eq!(sample(3, &[], Interrupted).verdict, Unreadable);
@@ -86,12 +86,12 @@ fn without_a_hash_only_a_sampled_key_has_a_partition() {
 
     assert_eq!(placement.verdict, NoHash);
     assert_eq!(
-        placement.route(Some(&key(7))),
+        placement.route(Some(&key(7)), false),
         Some(KeyRoute::Seen(PartitionIndex(1)))
     );
-    assert_eq!(placement.route(Some(&key(60))), None);
-    assert_eq!(placement.route(None), None);
-    assert_eq!(placement.route(Some(&key(0))), None);
+    assert_eq!(placement.route(Some(&key(60)), false), None);
+    assert_eq!(placement.route(None, false), None);
+    assert_eq!(placement.route(Some(&key(0)), false), None);
     assert!(
         placement
             .describe_doubt(Some(&key(0)))
@@ -104,9 +104,17 @@ fn the_default_applies_to_few_keys_only_if_none_can_contradict_it() {
     let hash = |hash, coverage| sample(3, &[(23..24, hash, 3)], coverage).hash();
     assert_eq!(hash(Murmur2, Everything), Some(Murmur2));
     assert_eq!(hash(Crc32, Everything), None);
+}
 
-    let all_in_first = |coverage| sample(3, &[(0..40, Murmur2, 1)], coverage).hash();
-    assert_eq!(all_in_first(NewestRecords), None);
+#[test]
+fn after_growth_a_value_follows_the_hash_and_a_tombstone_the_key() {
+    let placement = sample(1_000, &[(0..40, Crc32, 3)], Everything);
+    let route = |is_tombstone| placement.route(Some(&key(23)), is_tombstone);
+    assert_eq!(route(false), Some(KeyRoute::Hash(Crc32)));
+    assert_eq!(route(true), Some(KeyRoute::Seen(PartitionIndex(1))));
+
+    let (_, warning) = placement.decide(true, Some(&key(23)), false).unwrap();
+    assert!(warning.unwrap().starts_with("This key is in t-1. "));
 }
 
 #[test]

@@ -46,7 +46,7 @@ const SAMPLING_CLIENT_ID: &str = "klar-export";
 pub enum SchemaCommand {
     Registry(RegistryCommand),
     SetTopicFormats(String, TopicFormats),
-    SampleKeys(String),
+    SamplePlacement(String),
 }
 
 pub struct SchemaService {
@@ -129,12 +129,12 @@ impl SchemaService {
             SchemaCommand::SetTopicFormats(topic, formats) => {
                 Some(self.set_formats(id, topic, formats))
             }
-            SchemaCommand::SampleKeys(_) if self.running_samples == MAX_RUNNING_SAMPLES => {
+            SchemaCommand::SamplePlacement(_) if self.running_samples == MAX_RUNNING_SAMPLES => {
                 let what =
                     format!("the keys of {MAX_RUNNING_SAMPLES} topics are already being read");
                 Some(Err(Failure::new("BUSY", what, "Try again")))
             }
-            SchemaCommand::SampleKeys(topic) => {
+            SchemaCommand::SamplePlacement(topic) => {
                 self.running_samples += 1;
                 tokio::task::spawn_local(report_placement(self.requests.clone(), id, topic));
                 None

@@ -17,6 +17,10 @@ fn is_placed_by_key(form: &ProduceForm) -> bool {
         && form.key.as_key().encoding != FieldEncoding::Null
 }
 
+fn is_tombstone(form: &ProduceForm) -> bool {
+    form.value.encoding == FieldEncoding::Null
+}
+
 /// The key's bytes, if they are known before it is sent and short enough to hash in every frame.
 fn known_key(form: &ProduceForm) -> Option<Vec<u8>> {
     if form.record_subjects().key.is_some() {
@@ -34,8 +38,14 @@ fn known_key(form: &ProduceForm) -> Option<Vec<u8>> {
 
 /// `None` if the key does not decide the partition.
 fn route(view: &ViewContext<'_>, form: &ProduceForm) -> Option<Result<KeyRoute, MissingRoute>> {
-    is_placed_by_key(form)
-        .then(|| key_placement::route(view, &form.topic, known_key(form).as_deref()))
+    is_placed_by_key(form).then(|| {
+        key_placement::route(
+            view,
+            &form.topic,
+            known_key(form).as_deref(),
+            is_tombstone(form),
+        )
+    })
 }
 
 pub fn request_sample(view: &mut ViewContext<'_>, form: &ProduceForm) {
@@ -105,7 +115,13 @@ pub fn draw_field(
             &format!("Stays in partition {kept} unless the key or topic changes."),
         );
     } else if is_placed_by_key(form) {
-        key_placement::draw_explanation(ui, view, &form.topic, known_key(form).as_deref());
+        key_placement::draw_explanation(
+            ui,
+            view,
+            &form.topic,
+            known_key(form).as_deref(),
+            is_tombstone(form),
+        );
         key_placement::draw_hash_menu(ui, hash);
     } else {
         widgets::small_wrapped(ui, "No key: spread over the partitions.");

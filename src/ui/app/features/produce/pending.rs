@@ -41,7 +41,7 @@ pub(super) struct PendingSend {
 fn single_record(command: &Command) -> Option<&ProduceOne> {
     match command {
         Command::Produce(record) => Some(record),
-        Command::HashKeys(request) => single_record(&request.records),
+        Command::WithKeyHash(request) => single_record(&request.records),
         Command::Encode { records, .. } => single_record(records),
         _ => None,
     }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use klar_base::ids::{KeyHash, PartitionIndex};
-use klar_model::{Failure, HASH_UNDECIDED, KeyHashChoice, KeyPlacement, KeyRoute, ResendRequest};
+use klar_base::ids::PartitionIndex;
+use klar_model::{Failure, KeyHashChoice, KeyPlacement, KeyRoute, ResendRequest};
 use klar_runtime::administration_client_ids;
 
 use crate::clients::sample_placement;
@@ -37,6 +37,7 @@ impl ResendKeyPlacer {
         &mut self,
         (topic, partitions): (&str, i32),
         key: Option<&[u8]>,
+        is_tombstone: bool,
     ) -> Result<Option<PartitionIndex>, Failure> {
         let key = match (key, self.choice) {
             (None, _) => return Ok(None),
@@ -50,27 +51,16 @@ impl ResendKeyPlacer {
             let sample = sample_placement(driver, administration_client_ids::BROWSE, topic).await;
             self.samples.insert(topic.to_owned(), sample);
         }
-        let sample = &self.samples[topic];
 
-        if self.choice.is_none() {
-            let hash = KeyHash::default();
-            if !self.warnings.contains_key(topic)
-                && let Some(text) = sample.disagreement(hash, None)
-            {
-                let warning = format!("{text} Use --partition-by auto to follow the topic.");
-                self.warnings.insert(topic.to_owned(), warning);
-            }
-            return Ok(hash.partition(key, partitions));
+        let (route, warning) =
+            self.samples[topic].decide(self.choice.is_some(), Some(key), is_tombstone)?;
+        if let Some(warning) = warning {
+            let first = || format!("For the first record that this concerns: {warning}");
+            self.warnings.entry(topic.to_owned()).or_insert_with(first);
         }
-
-        match sample.route(Some(key)) {
-            Some(KeyRoute::Hash(hash)) => Ok(hash.partition(key, partitions)),
-            Some(KeyRoute::Seen(partition)) => Ok(Some(partition)),
-            None => Err(Failure::new(
-                HASH_UNDECIDED,
-                sample.describe_doubt(Some(key)),
-                "Choose a hash (--partition-by)",
-            )),
-        }
+        Ok(match route {
+            KeyRoute::Hash(hash) => hash.partition(key, partitions),
+            KeyRoute::Seen(partition) => Some(partition),
+        })
     }
 }

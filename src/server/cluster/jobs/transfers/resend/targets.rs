@@ -108,7 +108,11 @@ impl<'a> ResendRouter<'a> {
         let partition = match partition {
             None => {
                 self.placer
-                    .partition((name, target.partitions), key.as_deref())
+                    .partition(
+                        (name, target.partitions),
+                        key.as_deref(),
+                        record.value.is_none(),
+                    )
                     .await?
             }
             named => named,

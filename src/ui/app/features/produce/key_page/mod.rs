@@ -8,7 +8,7 @@ pub mod state;
 
 use egui::text::CCursorRange;
 use egui::{Align, Align2, Event, FontId, Id, Key, Layout, Rect, RichText, TextEdit, Ui, vec2};
-use klar_model::{Command, KeyHashChoice, KeyRoute, PartitionBy, TopicSnapshot};
+use klar_model::{Command, KeyRoute, PartitionBy, TopicSnapshot};
 use klar_widgets as widgets;
 use klar_widgets::input::type_ahead;
 use klar_widgets::theme::{self, ColorTheme, presenter as measure, space};
@@ -181,8 +181,8 @@ fn draw_form(
     )
 }
 
-/// Where the typed key goes; `None` without one. The page shows what a hash does, so it prefers the hash to the
-/// partition that the key had before the topic grew.
+/// Where the typed key goes; `None` without one. A few keys decide nothing once the topic has grown, so the page then
+/// keeps its hash.
 fn route(
     view: &ViewContext<'_>,
     page: &KeyPageState,
@@ -192,14 +192,10 @@ fn route(
         return Ok(None);
     }
 
-    let sample = key_placement::placement(view, &topic.name);
-    let inferred = sample.and_then(|sample| sample.hash());
-    match (
-        key_placement::choice(view, &topic.name),
-        inferred.or(page.last_hash(topic.id)),
-    ) {
-        (KeyHashChoice::Auto, Some(hash)) => Ok(Some(KeyRoute::Hash(hash))),
-        _ => key_placement::route(view, &topic.name, Some(page.key.as_bytes())).map(Some),
+    let route = key_placement::route(view, &topic.name, Some(page.key.as_bytes()), false);
+    match (route, page.last_hash(topic.id)) {
+        (Ok(KeyRoute::Seen(_)) | Err(_), Some(hash)) => Ok(Some(KeyRoute::Hash(hash))),
+        _ => route.map(Some),
     }
 }
 

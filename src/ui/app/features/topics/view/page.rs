@@ -21,6 +21,7 @@ use super::log::LogTab;
 use super::segments::SegmentsTab;
 use crate::components::colour_legend;
 use crate::components::config_tab::ConfigTab;
+use crate::components::key_placement;
 use crate::components::partition_table::{self, PartitionTableKind};
 use crate::components::transfer_offers::{SLICE, can_copy, can_export, can_import};
 use crate::context::ViewContext;
@@ -281,8 +282,11 @@ fn draw_log_controls(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnaps
         available,
     );
     let hint = ui.add(egui::Label::new(galley));
-    if is_other_partitioner {
-        hint.on_hover_text(OTHER_PARTITIONER_NOTE);
+    if is_other_partitioner && hint.hovered() {
+        key_placement::request_sample(view, &topic.name);
+        if let Some(placement) = key_placement::placement(view, &topic.name) {
+            hint.on_hover_text(placement.describe());
+        }
     }
 }
 
@@ -291,8 +295,6 @@ const OTHER_PARTITIONER_HINTS: [&str; 3] = [
     "Not Java's partitioner",
     "",
 ];
-const OTHER_PARTITIONER_NOTE: &str = "The Java client picks a key's partition with murmur2. Clients based on librdkafka use CRC-32, \
-unless partitioner=murmur2_random is set. Adding partitions also moves keys.";
 
 /// Whether any visible record has a key that the Java client would have sent to another partition.
 fn has_keys_from_other_partitioner(snapshot: &ClusterSnapshot, topic: &TopicSnapshot) -> bool {

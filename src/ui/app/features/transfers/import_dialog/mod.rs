@@ -205,7 +205,7 @@ impl ImportRecordsDialog {
     }
 
     fn key_hash(&self, view: &ViewContext<'_>) -> Result<KeyHash, MissingRoute> {
-        match key_placement::route(view, &self.form.topic.name, None) {
+        match key_placement::route(view, &self.form.topic.name, None, false) {
             Ok(KeyRoute::Hash(hash)) => Ok(hash),
             Err(missing) if self.places_by_key() && self.created_topic != self.form.topic.name => {
                 Err(missing)

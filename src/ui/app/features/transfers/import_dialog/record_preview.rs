@@ -22,7 +22,7 @@ const COLUMNS: [TableColumn; 5] = [
 ];
 
 /// Draws the first records as they would arrive in a topic with this hash and this many partitions.
-pub fn draw(ui: &mut Ui, sample: &FormatSample, partitions: Option<(KeyHash, i32)>) {
+pub fn draw(ui: &mut Ui, sample: &FormatSample, placement: Option<(KeyHash, i32)>) {
     let has_headers = sample
         .records
         .iter()
@@ -36,7 +36,7 @@ pub fn draw(ui: &mut Ui, sample: &FormatSample, partitions: Option<(KeyHash, i32
         ui.spacing_mut().item_spacing.y = 0.0;
         DataTable::plain(columns).header(ui);
         for record in sample.records.iter().take(PREVIEW_RECORDS) {
-            draw_row(ui, columns, record, partitions);
+            draw_row(ui, columns, record, placement);
         }
     });
 }
@@ -45,7 +45,7 @@ fn draw_row(
     ui: &mut Ui,
     columns: &[TableColumn],
     record: &FileRecord,
-    partitions: Option<(KeyHash, i32)>,
+    placement: Option<(KeyHash, i32)>,
 ) {
     let muted = ColorTheme::of(ui).muted;
     let text = |bytes: &[u8]| preview(bytes, bytes.len() as u64, MAX_CELL_CHARS);
@@ -56,7 +56,7 @@ fn draw_row(
     // Without a key, any partition may get it.
     let by_key = record.key.as_ref();
     let by_key = by_key
-        .zip(partitions)
+        .zip(placement)
         .and_then(|(key, (hash, count))| hash.partition(key, count));
     let partition = match (record.partition, by_key) {
         (Some(given), _) => TableCell::mono(given.to_string()),
