@@ -2,11 +2,12 @@
 //!
 //! No part depends on the number of partitions or on the compression. A part can be exceeded by the one batch that a
 //! broker returns whatever its size, or by the one record that is needed next, so that everything stays readable.
+//! What the parts leave is for the decompressor and the output. The keys of `LatestPerKey` have a limit of their own.
 
 const READ_BUDGET_BYTES: usize = 128 * 1024 * 1024;
 
 /// For the responses of all brokers together, while they arrive.
-pub const IN_FLIGHT_BYTES: usize = READ_BUDGET_BYTES / 8;
+pub const IN_FLIGHT_BYTES: usize = READ_BUDGET_BYTES / 16 * 3;
 /// For fetched batches that wait to be decoded.
 pub const WAITING_BYTES: usize = READ_BUDGET_BYTES / 4;
 /// For decoded records that wait for their turn in the output.

@@ -56,6 +56,6 @@ fn a_slow_caller_costs_only_the_budget_and_gets_every_partition_in_turn() {
 fn brokers_share_the_budget_for_responses() {
     const MIB: i32 = 1024 * 1024;
     assert_eq!(response_bytes(8 * MIB, 1), 8 * MIB);
-    assert_eq!(response_bytes(8 * MIB, 16), MIB);
+    assert_eq!(response_bytes(8 * MIB, 24), MIB);
     assert_eq!(response_bytes(50 * MIB, 2), 25 * MIB);
 }

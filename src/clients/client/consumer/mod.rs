@@ -2,7 +2,7 @@
 //! use groups.
 //!
 //! Each partition has at most one fetched chunk waiting to be taken, and nothing is fetched while the waiting chunks
-//! fill their `budget`, so a slow caller costs bounded memory. The partitions take turns if a response cannot hold all.
+//! fill their budget, so a slow caller costs bounded memory. The partitions take turns if a response cannot hold all.
 //! A partition's chunks arrive in order, with no gaps except those in the log. By default, records of open and aborted
 //! transactions are returned like any other. With read_committed, the consumer returns nothing aborted and nothing at
 //! or after the last stable offset.
@@ -32,7 +32,7 @@ pub struct ConsumerConfig {
     /// How long the broker may wait for new records, milliseconds.
     pub max_wait_ms: i32,
     /// The most bytes in one fetch response. The first batch is returned whole, whatever its size. The responses of
-    /// all brokers together are limited to 16 MiB, or to this if it is more.
+    /// all brokers together are limited to 24 MiB, or to this if it is more.
     pub max_bytes: i32,
     /// The most bytes for one partition in a fetch response.
     pub partition_max_bytes: i32,
@@ -153,6 +153,7 @@ struct AssignedPartition {
     last_chunk: u64,
     /// The largest batch of its last chunk.
     batch_bytes: Option<usize>,
+    /// The chunk size from [`Consumer::limit_chunks`].
     wanted_bytes: Option<usize>,
 }
 

@@ -435,7 +435,7 @@ impl Consumer {
         assigned.log_start = Offset(answer.log_start_offset);
         let from = assigned.position.expect("only known positions are fetched");
         let records = answer.records.map(|ranges| ranges.joined());
-        let records = records.unwrap_or_default();
+        let mut records = records.unwrap_or_default();
         if records.is_empty() {
             return;
         }
@@ -460,11 +460,16 @@ impl Consumer {
                 };
                 assigned.position = Some(next);
                 assigned.has_queued_records = true;
-                let whole = batches(&records).map_while(Result::ok);
-                self.batch_bytes = whole.map(|batch| batch.bytes().len()).max().unwrap_or(0);
                 self.chunks += 1;
-                (assigned.last_chunk, assigned.batch_bytes) = (self.chunks, Some(self.batch_bytes));
+                assigned.last_chunk = self.chunks;
                 self.queued_bytes += records.len();
+                if assigned.wanted_bytes.is_some() {
+                    // The caller holds the chunk, and a slice would keep the whole response in memory.
+                    records = Bytes::copy_from_slice(&records);
+                    let whole = batches(&records).map_while(Result::ok);
+                    assigned.batch_bytes = whole.map(|batch| batch.bytes().len()).max();
+                    self.batch_bytes = assigned.batch_bytes.unwrap_or(0);
+                }
 
                 let (topic, partition) = key;
                 self.events
@@ -475,8 +480,7 @@ impl Consumer {
                         next,
                         high_watermark: assigned.high_watermark,
                         log_start: assigned.log_start,
-                        // A slice would keep the whole response in memory.
-                        batches: Bytes::copy_from_slice(&records),
+                        batches: records,
                         aborted: listed.into(),
                     }));
             }

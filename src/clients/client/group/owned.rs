@@ -190,19 +190,15 @@ impl OwnedPartitions {
             }
         }
         self.retry_failed_partitions(now);
-        if self.buffered_bytes() >= WAITING_BYTES {
+        let chunks = self.owned.values().flat_map(|owned| &owned.buffered);
+        self.fetcher.held_bytes = chunks.map(|chunk| chunk.batches.len()).sum();
+        if self.fetcher.held_bytes >= WAITING_BYTES {
             self.drop_paused_chunks(now);
         }
-        self.fetcher.held_bytes = self.buffered_bytes();
 
         if self.busy_since.is_none() && self.is_busy() {
             self.busy_since = Some(now);
         }
-    }
-
-    fn buffered_bytes(&self) -> usize {
-        let chunks = self.owned.values().flat_map(|owned| &owned.buffered);
-        chunks.map(|chunk| chunk.batches.len()).sum()
     }
 
     /// Makes room for the other partitions. A paused one is fetched again when it is resumed.
@@ -212,6 +208,7 @@ impl OwnedPartitions {
                 && owned.phase == ReadPhase::Reading
                 && let Some(chunk) = owned.buffered.take()
             {
+                self.fetcher.held_bytes -= chunk.batches.len();
                 let start = OffsetSpec::Offset(chunk.from);
                 self.fetcher.assign(now, topic, *partition, start);
                 self.fetcher.pause(topic, *partition, true);

@@ -30,6 +30,7 @@ pub struct PartitionMerger {
     next: BTreeSet<(i64, PartitionIndex)>,
     /// The partitions that may have more records, of which nothing is known.
     unknown: BTreeSet<PartitionIndex>,
+    low: BTreeSet<PartitionIndex>,
     bytes: usize,
     output_bytes: u64,
 }
@@ -87,6 +88,10 @@ impl MergeStep {
 }
 
 impl PartitionQueue {
+    fn is_low(&self) -> bool {
+        self.refill_at_bytes.is_some_and(|at| self.bytes <= at) || self.next_ms().is_none()
+    }
+
     fn next_ms(&self) -> Option<i64> {
         let first = self.records.front();
         first.map_or(self.following_ms, |first| Some(timestamp_of(&first.record)))
@@ -118,17 +123,14 @@ impl PartitionMerger {
 
     /// Whether the merge waits for the partition's next records, or soon will.
     pub fn wants_step(&self, partition: PartitionIndex) -> bool {
-        self.queues.get(&partition).is_some_and(|queue| {
-            queue.refill_at_bytes.is_some_and(|at| queue.bytes <= at)
-                || queue.next_ms().is_none()
-                || queue.records.is_empty() && self.due() == Some(partition)
-        })
+        let queue = self.queues.get(&partition);
+        queue.is_some_and(PartitionQueue::is_low) || self.overdue() == Some(partition)
     }
 
     pub fn begin_step(&self, partition: PartitionIndex) -> MergeStep {
         MergeStep {
             allowance_bytes: self.allowance_bytes(partition),
-            is_due: self.due() == Some(partition) && !self.is_ready(),
+            is_due: self.overdue() == Some(partition),
             ..MergeStep::default()
         }
     }
@@ -165,11 +167,16 @@ impl PartitionMerger {
 
     /// Returns the next record. Returns `None` at the end, and while it waits for a partition.
     pub fn next(&mut self) -> Option<(Offset, FileRecord)> {
-        let taken = self.change(self.due()?, |queue| {
+        let partition = self.due()?;
+        let (taken, is_low) = self.change(partition, |queue| {
             let taken = queue.records.pop_front()?;
             queue.bytes -= taken.bytes;
-            Some(taken)
+            Some((taken, queue.is_low()))
         })?;
+        if is_low {
+            self.low.insert(partition);
+        }
+
         self.bytes -= taken.bytes;
         self.output_bytes += taken.bytes as u64;
         Some((taken.offset, taken.record))
@@ -186,14 +193,14 @@ impl PartitionMerger {
             .is_some_and(|due| !self.queues[&due].records.is_empty())
     }
 
-    /// The partitions whose next records the merge is waiting for.
-    pub fn awaited(&self) -> impl Iterator<Item = PartitionIndex> {
-        let due = self.due().filter(|_| !self.is_ready());
-        self.unknown.iter().copied().chain(due)
+    /// The partition whose next record is due and not buffered.
+    pub fn overdue(&self) -> Option<PartitionIndex> {
+        self.due().filter(|_| !self.is_ready())
     }
 
-    pub fn first_awaited(&self) -> Option<PartitionIndex> {
-        self.awaited().next()
+    /// The partitions that have run low on records since the last call.
+    pub fn take_low_partitions(&mut self) -> BTreeSet<PartitionIndex> {
+        std::mem::take(&mut self.low)
     }
 
     pub fn is_finished(&self) -> bool {
@@ -302,7 +309,7 @@ mod tests {
         assert!(!merge.wants_step(A));
 
         assert_eq!(taken(&mut merge), [1]);
-        assert!(merge.wants_step(A) && merge.awaited().eq([A]));
+        assert!(merge.wants_step(A) && merge.overdue() == Some(A));
         assert_eq!(add(&mut merge, A, &[2, 4], MAX_STEP_BYTES), 1);
         assert_eq!(taken(&mut merge), [2, 3]);
 

@@ -4,7 +4,7 @@
 //! the merge has room, because it may expand to thousands of times its size. Its rest waits for the next step, or is
 //! fetched again if the waiting chunks fill their budget.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
@@ -24,6 +24,8 @@ use crate::clients::driver::ClientDriver;
 use crate::clients::range_reader::{RangeChunk, RangeEvent, RangeReader};
 use crate::link::TransferProgress;
 
+/// The most partitions in the fetches at one time. A broker looks into each of them, even when its response is full.
+const MAX_FETCHING_PARTITIONS: usize = 128;
 /// A partition that sends nothing for this long counts as unreadable.
 const READ_TIMEOUT_MS: i64 = 60_000;
 /// The most partitions that an error names.
@@ -41,6 +43,11 @@ pub struct TopicRangeReader {
     producer: Option<ProducerId>,
     producer_spans: PartitionSpans,
     merge: PartitionMerger,
+    /// The partitions for which the merge may want a step.
+    to_serve: BTreeSet<PartitionIndex>,
+    /// The partitions that wait for a place in `fetching`. Only those in `fetching` are not paused.
+    to_fetch: VecDeque<PartitionIndex>,
+    fetching: BTreeSet<PartitionIndex>,
     /// The number of offsets read so far.
     offsets_read: u64,
     total_offsets: u64,
@@ -54,7 +61,8 @@ struct PartitionRead {
     end: Offset,
     /// The partition's chunks that are not handled yet, oldest first.
     backlog: VecDeque<RangeChunk>,
-    is_fetching: bool,
+    /// Whether it is in `to_fetch` or `fetching`.
+    is_requested: bool,
     /// The size of its last chunk, unless a part of that had to be dropped.
     chunk_bytes: usize,
 }
@@ -83,6 +91,9 @@ impl TopicRangeReader {
             producer_spans: PartitionSpans::new(),
             spans: BTreeMap::new(),
             merge: PartitionMerger::default(),
+            to_serve: BTreeSet::new(),
+            to_fetch: VecDeque::new(),
+            fetching: BTreeSet::new(),
             offsets_read: 0,
             total_offsets: 0,
             deleted: 0,
@@ -128,6 +139,7 @@ impl TopicRangeReader {
     fn start_partition(&mut self, partition: PartitionIndex, next: Offset, end: Offset) {
         self.fetch_later((self.topic.clone(), partition), next..end);
         self.merge.register(partition);
+        self.to_serve.insert(partition);
         self.total_offsets += span_length(next, end);
     }
 
@@ -149,8 +161,10 @@ impl TopicRangeReader {
                 self.handle_backlogs()?;
             }
             on_progress(self.offsets_read);
-            self.drop_excess(&arrived);
-            self.apply_backpressure();
+            if !arrived.is_empty() {
+                self.drop_excess(&arrived);
+            }
+            self.start_fetches();
             if self.merge.is_finished() {
                 return Ok(false);
             }
@@ -220,43 +234,54 @@ impl TopicRangeReader {
         let partition = chunk.topic_partition.1;
         if let Some(span) = self.spans.get_mut(&partition) {
             span.backlog.push_back(chunk);
-            // The next fetch needs a new size, even if it follows at once.
-            (span.is_fetching, span.chunk_bytes) = (false, chunk_bytes);
+            (span.is_requested, span.chunk_bytes) = (false, chunk_bytes);
+            self.fetching.remove(&partition);
+            self.to_serve.insert(partition);
             self.reader.consumer.pause(&self.topic, partition, true);
         }
         Ok(Some(partition))
     }
 
-    /// Handles each partition's chunks until enough of its records wait in the merge, or a schema is missing.
+    /// Gives the merge the records that it wants, until a schema is missing.
     fn handle_backlogs(&mut self) -> Result<(), Failure> {
-        let behind = self
-            .spans
-            .iter()
-            .filter(|(_, span)| !span.backlog.is_empty());
-        let behind: Vec<PartitionIndex> = behind.map(|(partition, _)| *partition).collect();
-        for partition in behind {
-            self.handle_backlog(partition)?;
+        self.to_serve.extend(self.merge.take_low_partitions());
+        while !self.lacks_schema()
+            && let Some(partition) = self.to_serve.pop_first()
+        {
+            self.serve(partition)?;
         }
 
-        // These steps may have made the record of an earlier partition due.
-        while let Some(partition) = self.merge.first_awaited()
-            && self.handle_backlog(partition)?
+        while let Some(partition) = self.merge.overdue()
+            && self.serve(partition)?
         {}
         Ok(())
     }
 
-    /// Returns whether there was anything to do.
-    fn handle_backlog(&mut self, partition: PartitionIndex) -> Result<bool, Failure> {
+    /// Handles a partition's chunks while the merge wants records, or queues its fetch. Returns whether it handled any.
+    fn serve(&mut self, partition: PartitionIndex) -> Result<bool, Failure> {
         let mut has_handled = false;
         while self.merge.wants_step(partition)
-            && !self.matcher.as_ref().is_some_and(RangeFilter::is_waiting)
+            && !self.lacks_schema()
             && let Some(span) = self.spans.get_mut(&partition)
-            && let Some(chunk) = span.backlog.pop_front()
         {
+            let Some(chunk) = span.backlog.pop_front() else {
+                if !std::mem::replace(&mut span.is_requested, true) {
+                    self.to_fetch.push_back(partition);
+                }
+                break;
+            };
             self.handle(chunk)?;
             has_handled = true;
         }
+
+        if self.lacks_schema() {
+            self.to_serve.insert(partition);
+        }
         Ok(has_handled)
+    }
+
+    fn lacks_schema(&self) -> bool {
+        self.matcher.as_ref().is_some_and(RangeFilter::is_waiting)
     }
 
     /// Handles the first batches of a chunk. The rest goes back to the backlog.
@@ -371,28 +396,28 @@ impl TopicRangeReader {
     fn fetch_later(&mut self, place: NamedPartition, offsets: Range<Offset>) {
         let partition = place.1;
         let span = self.spans.entry(partition).or_default();
-        (span.end, span.is_fetching, span.chunk_bytes) = (offsets.end, false, 0);
+        (span.end, span.chunk_bytes) = (offsets.end, 0);
         self.reader.read(self.driver.now(), place, offsets);
         self.reader.consumer.pause(&self.topic, partition, true);
     }
 
-    /// Fetches a partition only when the merge wants its records, at first only about as many as it will take. The chunks
-    /// grow while there is room for them.
-    fn apply_backpressure(&mut self) {
-        let consumer = &mut self.reader.consumer;
-        for (partition, span) in &mut self.spans {
-            let is_wanted = span.backlog.is_empty() && self.merge.wants_step(*partition);
-            if is_wanted != span.is_fetching {
-                span.is_fetching = is_wanted;
-                consumer.pause(&self.topic, *partition, !is_wanted);
-                let bytes = self.merge.allowance_bytes(*partition);
-                consumer.limit_chunks(&self.topic, *partition, bytes.max(2 * span.chunk_bytes));
+    /// Resumes the next partitions. A chunk has about what the merge will take at first, and grows while there is room.
+    fn start_fetches(&mut self) {
+        while self.fetching.len() < MAX_FETCHING_PARTITIONS
+            && let Some(partition) = self.to_fetch.pop_front()
+        {
+            if let Some(span) = self.spans.get(&partition) {
+                let bytes = self.merge.allowance_bytes(partition);
+                let consumer = &mut self.reader.consumer;
+                consumer.limit_chunks(&self.topic, partition, bytes.max(2 * span.chunk_bytes));
+                consumer.pause(&self.topic, partition, false);
+                self.fetching.insert(partition);
             }
         }
     }
 
     fn timeout_failure(&self) -> Failure {
-        let awaited = self.merge.awaited().map(|partition| partition.to_string());
+        let awaited = self.fetching.iter().map(PartitionIndex::to_string);
         let awaited = awaited.collect::<Vec<_>>().join(", ");
         Failure {
             name: "TIMED_OUT".into(),

@@ -94,36 +94,29 @@ impl InterleavedTopic {
 }
 
 #[test]
-fn batches_that_expand_are_decoded_in_steps() {
-    let topic = InterleavedTopic {
-        partitions: 100,
-        records: 90,
-        value_bytes: 10_000,
-        compression: Compression::Zstd,
-    };
-    assert!(topic.read_merged() <= DECODED_BYTES);
-}
-
-#[test]
-fn batches_beyond_the_budget_are_fetched_again() {
-    let topic = InterleavedTopic {
-        partitions: 100,
-        records: 90,
-        value_bytes: 10_000,
-        compression: Compression::None,
-    };
-    assert!(topic.read_merged() <= WAITING_BYTES + DECODED_BYTES);
-}
-
-#[test]
-fn large_records_are_decoded_when_they_are_due() {
-    let topic = InterleavedTopic {
-        partitions: 40,
-        records: 2,
-        value_bytes: 2_000_000,
-        compression: Compression::Zstd,
-    };
-    assert!(topic.read_merged() <= DECODED_BYTES);
+fn a_merge_of_more_than_the_budget_is_complete_and_in_order() {
+    for (partitions, records, value_bytes, compression, limit) in [
+        // The batches expand, and are decoded in steps.
+        (100, 90, 10_000, Compression::Zstd, DECODED_BYTES),
+        // The batches exceed the budget, and are fetched again.
+        (
+            150,
+            60,
+            10_000,
+            Compression::None,
+            WAITING_BYTES + DECODED_BYTES,
+        ),
+        // The records exceed a partition's share, and are decoded when they are due.
+        (40, 2, 2_000_000, Compression::Zstd, DECODED_BYTES),
+    ] {
+        let topic = InterleavedTopic {
+            partitions,
+            records,
+            value_bytes,
+            compression,
+        };
+        assert!(topic.read_merged() <= limit, "{partitions} partitions");
+    }
 }
 
 /// The first windows have 32,000 rows, of which the search keeps only a part.

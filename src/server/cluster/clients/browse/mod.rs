@@ -444,8 +444,10 @@ impl RecordBrowser {
                 return false;
             }
             let input = RecordInput::from_view(partition, record);
-            let place = (self.topic.as_str(), &*scan);
-            match self.selector.check(&mut self.matcher, place, &input) {
+            match self
+                .selector
+                .check(&mut self.matcher, &self.topic, scan, &input)
+            {
                 Ok(row) => {
                     found.extend(row);
                     self.scanned += u64::from(!scan.is_read_again(record.offset));

@@ -26,10 +26,10 @@ pub struct PartitionScan {
     offsets_scanned: i64,
     /// The timestamp of the oldest record read.
     oldest_ms: i64,
-    /// Its value when the current window began.
+    /// The value that `oldest_ms` had when the current window began.
     oldest_before_window_ms: i64,
     /// The records from here on have been read by an earlier window.
-    read_from: Offset,
+    already_read_from: Offset,
     /// The start of the current window.
     window_start: Offset,
 }
@@ -48,7 +48,7 @@ impl PartitionScan {
             offsets_scanned: 0,
             oldest_ms: i64::MAX,
             oldest_before_window_ms: i64::MAX,
-            read_from: Offset(i64::MAX),
+            already_read_from: Offset(i64::MAX),
             window_start: Offset(i64::MAX),
         }
     }
@@ -102,7 +102,7 @@ impl PartitionScan {
         self.until = end;
         self.window_size = (self.window_size * 2).min(MAX_WINDOW);
         self.oldest_before_window_ms = self.oldest_ms;
-        self.read_from = self.read_from.min(self.window_start);
+        self.already_read_from = self.already_read_from.min(self.window_start);
         self.window_start = self.next;
         true
     }
@@ -121,12 +121,12 @@ impl PartitionScan {
 
     /// Whether nothing that was given back remains to be read again.
     pub fn is_caught_up(&self) -> bool {
-        self.unread_end() <= self.read_from.min(self.window_start)
+        self.unread_end() <= self.already_read_from.min(self.window_start)
     }
 
     /// Whether a record of the current window was read before and given back, so that it must not be counted again.
     pub fn is_read_again(&self, offset: Offset) -> bool {
-        offset >= self.read_from
+        offset >= self.already_read_from
     }
 
     /// Everything before `to` has been read.

@@ -140,7 +140,8 @@ impl RecordSelector {
     pub fn check(
         &mut self,
         matcher: &mut RecordMatcher,
-        (topic, scan): (&str, &PartitionScan),
+        topic: &str,
+        scan: &PartitionScan,
         record: &RecordInput<'_>,
     ) -> Result<Option<Arc<BrowseRow>>, SchemaNeeded> {
         let (partition, offset) = (record.partition, record.offset);
