@@ -113,7 +113,7 @@ pub fn run(options: &GlobalOptions, ctl: CtlCommand) -> ExitCode {
 }
 
 /// Adds the data directory to the commands that a message suggests, which would otherwise go to another cluster.
-fn with_data_dir(message: &str, dir: Option<&Path>) -> String {
+pub fn with_data_dir(message: &str, dir: Option<&Path>) -> String {
     const START: &str = "`klar ctl ";
     let Some(dir) = dir else {
         return message.to_owned();

@@ -18,6 +18,7 @@ use klar_os::leave_own_console;
 use klar_source::recorded::RecordedSource;
 use klar_source::recording::SnapshotRecording;
 
+use super::control::with_data_dir;
 use super::options::GlobalOptions;
 use super::serve::LaunchError;
 use super::stream::is_running_on;
@@ -177,6 +178,7 @@ enum DataDirCluster {
 fn start_unless_running(options: &GlobalOptions) -> Result<DataDirCluster, LaunchError> {
     let dir = options.directory().ok().filter(|_| !options.ephemeral);
     let deadline = Instant::now() + LOCKED_DIR_TIMEOUT;
+    let mut is_waiting = false;
 
     loop {
         if let Some(dir) = dir.clone().filter(|dir| is_running_on(dir)) {
@@ -184,6 +186,9 @@ fn start_unless_running(options: &GlobalOptions) -> Result<DataDirCluster, Launc
         }
         match serve::start(options, true) {
             Err(LaunchError::Cluster(StartError::InUse { .. })) if Instant::now() < deadline => {
+                if !std::mem::replace(&mut is_waiting, true) {
+                    eprintln!("klar: waiting for another klar that is using this data directory.");
+                }
                 std::thread::sleep(LOCKED_DIR_POLL_INTERVAL);
             }
             started => return Ok(DataDirCluster::Started(Box::new(started?))),
@@ -199,7 +204,8 @@ fn attach_instead(
     eprintln!("klar: attaching to the klar that is running on this data directory.");
     window.notice = attached_window::ignored_options_notice(options);
     if let Some(notice) = &window.notice {
-        eprintln!("klar: {}", notice.sentence());
+        let sentence = with_data_dir(&notice.sentence(), options.data_dir.as_deref());
+        eprintln!("klar: {sentence}");
     }
 
     attached_window::attach_with(dir, window)

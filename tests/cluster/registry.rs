@@ -60,6 +60,8 @@ fn a_remembered_registry_moves_if_its_port_is_taken() {
     let url = klar.ready.registry.clone().unwrap();
     assert_ne!(url, format!("http://127.0.0.1:{port}"));
     assert_eq!(fetch(&url, "GET /subjects"), json!([]));
+    let kept = SavedRegistryPort::load(&mut RealDisk::default(), dir.as_ref());
+    assert_eq!(kept.unwrap(), saved);
 }
 
 #[test]

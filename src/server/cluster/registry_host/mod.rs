@@ -160,7 +160,10 @@ impl RegistryHost {
         while let Some(&(id, command)) = self.commands.front() {
             results.push(match (command, &mut self.running) {
                 (RegistrySwitch::Start(port), None) => match self.spawn(port, listeners) {
-                    Ok(()) => break,
+                    Ok(port) => {
+                        self.save_port(Some(port));
+                        break;
+                    }
                     Err(failure) => CommandResult::failed(id, failure),
                 },
                 (RegistrySwitch::Start(_), Some(running)) => {
@@ -194,11 +197,12 @@ impl RegistryHost {
             return;
         };
 
-        if self.spawn(Some(port), listeners).is_ok() {
+        let Err(refusal) = self.spawn(Some(port), listeners) else {
             return;
-        }
+        };
+        // The other port is not saved, so that the registry returns to the one that applications know.
         match self.spawn(fallback_port, listeners) {
-            Ok(()) => tracing::warn!("the schema registry has moved, because port {port} is taken"),
+            Ok(moved) => tracing::warn!("{}; using port {moved} for now", refusal.what),
             Err(failure) => tracing::warn!("the schema registry stays off: {}", failure.sentence()),
         }
     }
@@ -211,7 +215,8 @@ impl RegistryHost {
         }
     }
 
-    fn spawn(&mut self, port: Option<u16>, listeners: &[ListenerSnapshot]) -> Result<(), Failure> {
+    /// Returns the port on which the registry listens.
+    fn spawn(&mut self, port: Option<u16>, listeners: &[ListenerSnapshot]) -> Result<u16, Failure> {
         let protection = RegistryProtection::of(listeners, &self.tls_servers, &self.logins)?;
         let tls = protection
             .as_ref()
@@ -226,7 +231,7 @@ impl RegistryHost {
         let mut listeners = listeners.to_vec();
         listeners.retain(|one| !(by_password && one.security.needs_client_certificate));
         let ports = ports::bind(&listeners, port, tls)?;
-        self.save_port(Some(ports.port));
+        let port = ports.port;
 
         let snapshot = Arc::new(RegistrySnapshot {
             url: ports.url.clone(),
@@ -253,7 +258,7 @@ impl RegistryHost {
             reloads: Some(reloads),
             thread: Some(thread.map_err(internal_failure)?),
         });
-        Ok(())
+        Ok(port)
     }
 }
 

@@ -29,6 +29,7 @@ use self::versions::{KeyVersions, is_exhaustive};
 use super::field_menu::{self, FieldMenuTarget};
 use super::loaded_record::{LOADING, LoadedRecord, ONLY_THE_BEGINNING, only, selected_address};
 use super::{fields, inspector};
+use crate::components::registry_switch::{self, is_waiting_for_registry};
 use crate::context::ViewContext;
 use crate::context::state::{SelectedItem, TopicTab, UiState, ValueFormat, ViewKey};
 use crate::desktop::background_task::BackgroundMemo;
@@ -499,6 +500,9 @@ impl ReaderPanel {
             warn(ui, &format!("{ONLY_THE_BEGINNING} {why}"));
         } else if let Some(value) = record.format(RecordPart::Value) {
             fields::draw_decoding_error(ui, value);
+            if is_waiting_for_registry(view, value) {
+                registry_switch::draw_offer(ui, view);
+            }
         }
         if let Some(sentence) = inspector::kind_sentence(record.detail.kind) {
             widgets::paragraph(ui, sentence);
