@@ -140,19 +140,20 @@ impl TransactionHistory {
 
     /// For each partition, the first offset of the oldest transaction that is certainly open.
     ///
-    /// A new coordinator counts the timeout by the wall clock, as Apache Kafka does. `skipped_ms` returns how far that
-    /// clock has jumped ahead since a given time.
+    /// A new coordinator counts the timeout by the wall clock, as Apache Kafka does. `jumped_ahead_ms` returns how far that
+    /// clock has jumped ahead since a given time. That counts even if the coordinator has not changed, which producers
+    /// cannot know.
     pub fn first_open(
         &self,
         now: Time,
         era: u32,
-        skipped_ms: impl Fn(Time) -> i64,
+        jumped_ahead_ms: impl Fn(Time) -> i64,
     ) -> BTreeMap<SimPartitionId, Offset> {
         let mut found = BTreeMap::new();
         let open = |entry: &&RecordedTransaction| {
             entry.era == era
                 && !entry.ended
-                && now.plus_ms(skipped_ms(entry.began)) < entry.open_until
+                && now.plus_ms(jumped_ahead_ms(entry.began)) < entry.open_until
         };
         for (partition, offset) in self.all.iter().filter(open).flat_map(|entry| &entry.first) {
             let first = found.entry(*partition).or_insert(*offset);

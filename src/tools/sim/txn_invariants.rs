@@ -31,9 +31,9 @@ impl SimWorld {
             return self.check_markers();
         }
 
-        let skipped_ms = |since| self.wall_clock.skipped_ms(since, self.now);
+        let jumped_ahead_ms = |since| self.wall_clock.jumped_ahead_ms(since, self.now);
         let transactions = &self.history.transactions;
-        let first_open = transactions.first_open(self.now, self.history.era, skipped_ms);
+        let first_open = transactions.first_open(self.now, self.history.era, jumped_ahead_ms);
         let places = (0..).map(SimPartitionId).zip(&self.history.partitions);
         let places = places.filter(|(place, _)| !self.history.is_exempt(*place));
         let firsts: BTreeMap<SimPartitionName, Offset> = places

@@ -65,7 +65,7 @@ impl SimWallClock {
 
     /// The sum of the jumps ahead in this period. A jump back does not cancel one, because a coordinator may have
     /// loaded its transactions in between.
-    pub fn skipped_ms(&self, since: Time, until: Time) -> i64 {
+    pub fn jumped_ahead_ms(&self, since: Time, until: Time) -> i64 {
         let jumps = self.0.windows(2);
         jumps
             .filter(|pair| (since..=until).contains(&pair[1].0))
