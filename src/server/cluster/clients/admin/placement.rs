@@ -221,7 +221,10 @@ impl LeaderElection {
             }
             None if !self.unclean => {
                 let what = format!("no broker can lead {} without losing records", self.target);
-                let what_to_do = "Start a broker that has the records, or accept the loss with `klar ctl elect --unclean`.";
+                let what_to_do = format!(
+                    "Start a broker that has the records, or accept the loss with `klar ctl elect {} {} --unclean`.",
+                    self.target, self.broker
+                );
                 PlacementProgress::Failed(Failure::new("NOT_IN_SYNC", what, what_to_do))
             }
             leader => {
