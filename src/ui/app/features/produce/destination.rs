@@ -1,7 +1,7 @@
 //! The partition of the form's records: its field, the note in the panel's title, and its effect on the command.
 
 use egui::{Align, Layout, TextWrapMode, Ui};
-use klar_base::ids::PartitionIndex;
+use klar_base::ids::{KeyHash, PartitionIndex};
 use klar_model::{Command, KeyHashChoice, KeyRoute, PartitionBy};
 use klar_query::format;
 use klar_widgets as widgets;
@@ -128,11 +128,20 @@ pub fn draw_field(
     }
 }
 
-/// Draws the note on a copy's partition and headers, whose fields may be out of sight. Returns true if it was clicked.
+/// Draws the note on an unusual partition and a copy's headers, whose fields may be out of sight. Returns true if it
+/// was clicked.
 pub fn draw(ui: &mut Ui, view: &ViewContext<'_>, form: &ProduceForm) -> bool {
     let route = route(view, form);
     let needs_choice = matches!(route, Some(Err(MissingRoute::Undecided)));
-    if !form.edits_copy() && !needs_choice {
+    let remark = match route {
+        Some(Ok(KeyRoute::Seen(_))) => Some("has this key".to_owned()),
+        Some(Ok(KeyRoute::Hash(hash))) => key_placement::placement(view, &form.topic)
+            .and_then(|sample| sample.disagreement(hash, known_key(form).as_deref()))
+            .map(|_| "keys disagree".to_owned())
+            .or((hash != KeyHash::default()).then(|| hash.to_string())),
+        Some(Err(_)) | None => None,
+    };
+    if !form.edits_copy() && !needs_choice && remark.is_none() {
         return false;
     }
 
@@ -152,6 +161,7 @@ pub fn draw(ui: &mut Ui, view: &ViewContext<'_>, form: &ProduceForm) -> bool {
         (_, None) if needs_choice => "choose a partition".to_owned(),
         (_, None) => "auto partition".to_owned(),
     };
+    text.extend(remark.map(|remark| format!(" · {remark}")));
     if !form.headers.is_empty() {
         text = format!(
             "{text} · {}",
