@@ -140,11 +140,6 @@ fn draw_form(
     }
     let is_entered = !is_covered && ui.memory(|memory| memory.has_focus(id)) && take_enter(ui);
 
-    let repeat = page.pending_repeat(topic.id);
-    let can_send = repeat
-        .and_then(|id| pending::find(view.state, id))
-        .is_none();
-
     let font = FontId::new(measure::KEY_FONT, theme::semibold_family());
     let hint = RichText::new("Type a key")
         .font(font.clone())
@@ -162,13 +157,20 @@ fn draw_form(
             .align(Align2::LEFT_CENTER);
         ui.add_sized(measure::KEY_FIELD, field)
             .accessible_name("Key to send");
-        widgets::primary_button_if(ui, can_send && route(view, page, topic).is_ok(), "Send")
-            .on_hover_text("Enter")
-            .clicked()
+
+        // The key may have been typed in this frame.
+        let repeat = page.pending_repeat(topic.id);
+        let is_waiting = repeat
+            .and_then(|id| pending::find(view.state, id))
+            .is_some();
+        let route = route(view, page, topic).ok().filter(|_| !is_waiting);
+        let button = widgets::primary_button_if(ui, route.is_some(), "Send");
+        (button.on_hover_text("Enter").clicked(), route)
     });
 
-    if is_entered || row.inner {
-        if can_send && let Ok(route) = route(view, page, topic) {
+    let (is_clicked, route) = row.inner;
+    if is_entered || is_clicked {
+        if let Some(route) = route {
             send(view, page, topic, route);
         }
         focus_and_select(ui, id, &page.key);
