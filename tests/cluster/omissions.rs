@@ -63,9 +63,13 @@ fn consume(klar: &Klar, options: &str) -> (Vec<usize>, Value) {
         .map(value)
         .collect();
     values.sort_unstable();
+
+    // Notes on how times were read come first.
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let outcome = stderr.lines().last().unwrap_or_default();
     (
         values,
-        reasons(&serde_json::from_slice(&output.stderr).unwrap_or_default()),
+        reasons(&serde_json::from_str(outcome).unwrap_or_default()),
     )
 }
 

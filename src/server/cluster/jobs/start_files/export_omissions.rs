@@ -34,7 +34,11 @@ pub fn undescribed(snapshot: &ClusterSnapshot, file: &StartFile) -> Vec<ReadOmis
         partitions.any(|partition| partition.completed_count > 0)
     });
     let ahead = Vec::from_iter(ahead.map(|group| group.group.clone()));
-    let stopped = snapshot.producers.iter().filter(|one| !one.running);
+    // A producer with a count has done its work, as has that of a single transaction.
+    let stopped = snapshot
+        .producers
+        .iter()
+        .filter(|one| !one.running && one.plan.count.is_none());
     let stopped = Vec::from_iter(stopped.map(|producer| producer.plan.name.clone()));
 
     let mut internal = snapshot.topics.iter().filter(|topic| topic.internal);
