@@ -218,8 +218,11 @@ fn an_ambiguous_or_final_resend_warns_before_it_writes() {
 
 #[test]
 fn only_a_record_that_would_not_fit_is_compressed() {
-    let klar = start();
-    ctl(&klar, "topics alter orders --config max.message.bytes=2000");
+    let klar = Klar::with(&["--ephemeral", "--port", "0", "--brokers", "1"]);
+    ctl(
+        &klar,
+        "topics create orders --partitions 2 --config max.message.bytes=2000",
+    );
     run(&klar, Command::Produce(letter("small", "orders", "0")));
     run(
         &klar,

@@ -187,6 +187,7 @@ pub fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str) {
                     reader::open(view);
                 }
             }
+            super::send_back::draw_button(ui, view, &record, None, widgets::button);
             record.draw_edit_button(ui, view, None, widgets::button);
             record.draw_copy_menu(ui, view);
             record.draw_follow_button(ui, view);

@@ -18,7 +18,6 @@ use klar_widgets as widgets;
 
 use super::fields::{self, cached};
 use super::follow_key::follow_record;
-use super::send_back;
 use crate::context::ViewContext;
 use crate::context::record_copy::RecordCopy;
 use crate::context::state::{NavigationTarget, SelectedItem};
@@ -234,14 +233,6 @@ impl<'a> LoadedRecord<'a> {
         path: Option<&FieldPath>,
         button: fn(&mut Ui, &str) -> egui::Response,
     ) {
-        // For a dead letter, sending it back is the main action.
-        let is_dead_letter = send_back::draw_button(ui, view, self, path, button);
-        let button = if is_dead_letter {
-            widgets::button
-        } else {
-            button
-        };
-
         let why_not = self.why_cut.as_ref().map(|_| ONLY_THE_BEGINNING);
         let why_not = why_not.or(view.read_only_reason());
 

@@ -147,6 +147,20 @@ fn write_letter(cluster: &Cluster, topic: &str, contents: Option<&str>, headers:
     cluster.run(Command::Produce(record)).unwrap();
 }
 
+/// The field has a heading of the same name.
+fn type_topic(window: &mut Window, topic: &str) {
+    window
+        .get_by_role_and_label(Role::TextInput, "Topic")
+        .focus();
+    window.run();
+    window.key_press_modifiers(egui::Modifiers::COMMAND, Key::A);
+    window.run();
+    window
+        .get_by_role_and_label(Role::TextInput, "Topic")
+        .type_text(topic);
+    window.run();
+}
+
 fn select_record(window: &mut Window, topic: &str, partition: i32, offset: i64) {
     state(window).close_panels();
     state(window).open_tab(topic, TopicTab::Records);
@@ -198,9 +212,9 @@ fn an_edited_dead_letter_returns_to_its_origin_as_an_ordinary_record() {
     select_record(window, "failed", 0, 0);
     click(window, "Edit a copy");
     settle_on_text(window, "4 headers");
-    type_over(window, "Topic", "orders");
+    type_topic(window, "orders");
     settle_on_text(window, "Sent without 3 failure headers.");
-    type_over(window, "Topic", "failed");
+    type_topic(window, "failed");
     settle_on_text(window, "4 headers");
 
     select_record(window, "orders.DLT", 0, 0);

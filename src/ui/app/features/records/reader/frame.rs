@@ -14,6 +14,7 @@ use crate::context::ViewContext;
 use crate::context::shortcut::SAVE_KEYS;
 use crate::features::records::fields::MAX_ROW_CHARS;
 use crate::features::records::loaded_record::{LoadedRecord, ONLY_THE_BEGINNING};
+use crate::features::records::send_back;
 use crate::features::records::{read_again, written_by};
 
 /// A longer key has a tab, because the header line shortens it.
@@ -120,7 +121,10 @@ pub fn draw_footer(
             let Some(record) = record else {
                 return;
             };
-            record.draw_edit_button(ui, view, path, widgets::primary_button);
+            // A small window has room for one of the two.
+            if !send_back::draw_button(ui, view, record, path, widgets::primary_button) {
+                record.draw_edit_button(ui, view, path, widgets::primary_button);
+            }
             if record.is_produced() {
                 let save =
                     widgets::button_if(ui, record.why_cut.is_none(), "Save", ONLY_THE_BEGINNING);
