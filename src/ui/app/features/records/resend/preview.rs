@@ -89,12 +89,6 @@ pub fn draw(
         "The copies keep their keys, values and order, and lose any failure headers. Nothing is deleted."
     };
     widgets::small_wrapped(ui, note);
-    if request.to.is_some() {
-        widgets::small_wrapped(
-            ui,
-            "Keys go to the partitions that the Java client would choose.",
-        );
-    }
     if view.profile().is_polled {
         widgets::small_wrapped(ui, "Groups that klar has not described may read them too.");
     }
