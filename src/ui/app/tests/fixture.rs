@@ -92,6 +92,15 @@ impl Fixture {
         self.inner.cached.take();
     }
 
+    /// Like [`Fixture::edit`], but keeps the earlier changes.
+    pub fn add_edit(&self, edit: impl Fn(&mut ClusterSnapshot) + 'static) {
+        let earlier = self.inner.edit.replace(Box::new(|_| {}));
+        self.edit(move |snapshot| {
+            earlier(snapshot);
+            edit(snapshot);
+        });
+    }
+
     /// Adds groups to every snapshot, including past ones.
     pub fn with_groups(self, make: impl Fn(&mut ClusterSnapshot) + 'static) -> Fixture {
         *self.inner.groups.borrow_mut() = Some(Rc::new(make));

@@ -14,7 +14,7 @@ use crate::harness::*;
 /// Lets every command that was sent so far succeed.
 pub fn acknowledge(window: &mut Window, fixture: &Fixture) {
     let count = fixture.commands().len() as u64;
-    fixture.edit(move |snapshot| {
+    fixture.add_edit(move |snapshot| {
         let outcome = |id| CommandOutcome {
             id: CommandId(id),
             result: Ok(CommandSuccess::default()),

@@ -170,11 +170,11 @@ fn next_key_steps_through_the_legend() {
 fn names_are_one_short_line_whatever_the_key_holds() {
     for (key, name) in [
         (&b"car-17"[..], "car-17"),
-        (b"two\nlines", "two\\nlines"),
+        (b"two\nlines", r#""two\nlines""#),
         (b"", "\"\""),
-        (b"  ", "\"  \""),
+        (b"  ", "\"␣␣\""),
         (b"\xff\x00", "0xff00"),
-        ("\u{202e}mirror".as_bytes(), "\\u{202e}mirror"),
+        ("\u{202e}mirror".as_bytes(), r#""\u{202e}mirror""#),
         (
             b"5b0e8a3c-60f1-4f0e-9a53-0242ac120002",
             "5b0e8a3c-60f1-4f0e-9a53-…",

@@ -17,7 +17,7 @@ impl Plugin for LinePaste {
     }
 }
 
-/// Exempts a `TextEdit` of several lines.
+/// Exempts a field of several lines.
 pub fn keep_line_ends(ctx: &Context, field: Id) {
     ctx.data_mut(|data| data.insert_temp(field, MultilineField));
 }
@@ -36,8 +36,8 @@ pub(super) fn trim_pastes(ctx: &Context, events: &mut [Event]) {
     for event in events {
         let text = match event {
             Event::Paste(text) if focused().is_some_and(is_line) => text,
-            // This one goes to the field under the pointer.
-            Event::MiddleClickPaste { text, .. } if !focused().is_some_and(is_multiline) => text,
+            // This one goes to the field under the pointer, which has one line unless it is a schema.
+            Event::MiddleClickPaste { text, .. } => text,
             _ => continue,
         };
         *text = text.trim_matches(['\r', '\n']).to_owned();

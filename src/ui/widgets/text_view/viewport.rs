@@ -83,6 +83,7 @@ impl TextView {
 
         // This state makes egui report a focused text field, which silences the shortcuts without Ctrl.
         TextEditState::default().store(ui.ctx(), id);
+        crate::input::line_paste::keep_line_ends(ui.ctx(), id);
         ui.memory_mut(|memory| memory.set_focus_lock_filter(id, CAPTURED_KEYS));
         self.text_has_focus = ui.memory(|memory| memory.has_focus(id));
         if !self.text_has_focus {
