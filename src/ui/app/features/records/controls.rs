@@ -91,9 +91,6 @@ pub fn draw_range(
         } else if has_field {
             muted(ui, "From");
             text_field(ui, &mut chosen.time, "Time", size::FIELD_TIME);
-            if let Some(reading) = field_hint(&chosen.time, now_ms) {
-                widgets::small_wrapped(ui, &reading);
-            }
         }
         if let Some(index) = chosen.partition {
             muted(ui, &format!("Partition {index} only"));
@@ -102,6 +99,12 @@ pub fn draw_range(
             }
         }
     });
+    if has_field
+        && chosen.start == BrowseStart::Time
+        && let Some(reading) = field_hint(&chosen.time, now_ms)
+    {
+        widgets::small_wrapped(ui, &reading);
+    }
     if let Some(problem) = problem {
         let color = ColorTheme::of(ui).warning;
         ui.colored_label(color, problem);
