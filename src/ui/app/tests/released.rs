@@ -62,7 +62,9 @@ fn the_location_and_the_saved_entries_of_c0413407_are_kept() {
     assert_eq!(read_whole("c0413407").locations.len(), 1);
 
     let path = settings_of("c0413407").with_file_name("klar-saved.json");
-    let stored: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    let mut stored: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    // A record's JSON is read as text, so that its numbers keep their digits.
+    stored["saved"][1]["record"]["value"]["json"] = r#"{"id":4,"total":12.50}"#.into();
     let entries = saved::file::read(&path).unwrap();
     assert_eq!(serde_json::to_value(entries).unwrap(), stored["saved"]);
 }
