@@ -526,15 +526,6 @@ impl RecordBrowser {
         started
     }
 
-    /// The latest timestamp that an unread record can have, if timestamps rise within a partition. See `order`.
-    fn newest_unread_ms(&self) -> i64 {
-        let unread = self.scans.values().filter(|scan| !scan.is_complete());
-        unread
-            .map(PartitionScan::oldest_ms)
-            .max()
-            .unwrap_or(i64::MIN)
-    }
-
     fn complete_if_done(&mut self, now: Time) {
         if self.phase == BrowsePhase::Reading && self.scans.values().all(PartitionScan::is_complete)
         {
@@ -550,16 +541,6 @@ impl RecordBrowser {
                 self.finish_topic(now);
             }
         }
-    }
-
-    /// Shows held rows, newest first, as far as the limit allows and no partition may have newer ones.
-    /// Returns false if the page is full.
-    fn show_held(&mut self, now: Time) -> bool {
-        let has_room = self.rows.show_held(self.newest_unread_ms());
-        if !has_room && self.phase == BrowsePhase::Reading {
-            self.check_order(now);
-        }
-        has_room
     }
 
     /// A search of all topics goes on with the next one.

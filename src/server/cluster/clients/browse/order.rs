@@ -9,6 +9,7 @@ use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_client::OffsetSpec;
 use klar_model::{OmissionReason, ReadOmission};
 
+use super::scan::PartitionScan;
 use super::{BrowsePhase, RecordBrowser};
 
 /// The most offsets that are read further back for one page. One wrong timestamp must not make it read a whole topic.
@@ -23,8 +24,27 @@ pub struct OrderCheck {
 }
 
 impl RecordBrowser {
+    /// The latest timestamp that an unread record can have, if timestamps rise within a partition.
+    pub(super) fn newest_unread_ms(&self) -> i64 {
+        let unread = self.scans.values().filter(|scan| !scan.is_complete());
+        unread
+            .map(PartitionScan::oldest_ms)
+            .max()
+            .unwrap_or(i64::MIN)
+    }
+
+    /// Shows held rows, newest first, as far as the limit allows and no partition may have newer ones.
+    /// Returns false if the page is full.
+    pub(super) fn show_held(&mut self, now: Time) -> bool {
+        let has_room = self.rows.show_held(self.newest_unread_ms());
+        if !has_room && self.phase == BrowsePhase::Reading {
+            self.check_order(now);
+        }
+        has_room
+    }
+
     /// Ends a full page, once no partition has newer records.
-    pub(super) fn check_order(&mut self, now: Time) {
+    fn check_order(&mut self, now: Time) {
         self.order.newer.clear();
         let unread = self.scans.iter().filter(|(_, scan)| !scan.is_complete());
         self.unbounded
