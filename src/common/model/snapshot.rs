@@ -697,27 +697,9 @@ pub struct ProducerSnapshot {
     pub latency_ms: f64,
     /// Set for a transactional producer.
     #[serde(default)]
-    pub transactional: Option<TransactionalSnapshot>,
+    pub transactional: Option<super::TransactionalSnapshot>,
     /// Set if the producer encodes its records with registered schemas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub subjects: Option<super::RecordSubjects>,
-}
-
-/// The transaction settings and counters of one of klar's own producers.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TransactionalSnapshot {
-    /// `transactional.id`.
-    pub id: String,
-    /// When the open transaction began; `None` without one.
-    pub began: Option<Time>,
-    pub committed: u64,
-    pub aborted: u64,
-    /// This field and the following ones repeat its [`TransactionalPlan`](super::TransactionalPlan).
-    #[serde(default)]
-    pub timeout_ms: i32,
-    #[serde(default)]
-    pub ends_after_ms: Option<u32>,
-    #[serde(default)]
-    pub aborts_one_in: u32,
 }

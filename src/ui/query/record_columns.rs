@@ -6,20 +6,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klar_model::{BrowseRow, FieldPath, FieldTree, FieldValue, PathStep, RecordPart};
+use klar_model::{BrowseRow, FieldPath, FieldValue, PathStep, RecordPart};
 use serde::{Deserialize, Serialize};
 
 use crate::dead_letters::failure_text;
 use crate::record_envelope::{RecordEnvelope, inside, path_of};
 use crate::record_fields::{
-    key_encoding, offset_text, schema_text, short_text, value_text, whole_key_text,
+    for_each_field, key_encoding, offset_text, schema_text, short_text, value_text, whole_key_text,
 };
 
 /// The number of rows from which columns and their widths are chosen.
 const SAMPLED_ROWS: usize = 50;
 const MAX_KNOWN_FIELDS: usize = 512;
-/// Fields that are nested more deeply are neither completed nor offered as columns.
-const MAX_FIELD_DEPTH: usize = 6;
 /// The most columns that a user can choose, and the most fields that are chosen automatically.
 pub const MAX_CHOSEN_COLUMNS: usize = 24;
 /// In fewer rows, a field may be the same by chance.
@@ -579,37 +577,6 @@ impl FieldCatalog {
 fn is_in_list(path: &FieldPath) -> bool {
     let mut steps = path.steps.iter();
     steps.any(|step| matches!(step, PathStep::Index(_)))
-}
-
-/// Visits the root and every field of a tree. Of a list it visits only the first element.
-fn for_each_field(
-    part: RecordPart,
-    tree: &FieldTree,
-    mut visit: impl FnMut(&FieldPath, &FieldValue),
-) {
-    let steps = Vec::new();
-    let mut path = FieldPath { part, steps };
-    // The indexes of the nodes that contain the current one.
-    let (mut parents, mut index) = (Vec::<usize>::new(), 0);
-    while let Some(node) = tree.nodes.get(index) {
-        while parents.pop_if(|at| tree.end_of(*at) <= index).is_some() {}
-        if let Some(&parent) = parents.last() {
-            let is_element = matches!(tree.nodes[parent].value, FieldValue::List { .. });
-            if parents.len() > MAX_FIELD_DEPTH || is_element && index > parent + 1 {
-                index = tree.end_of(parent);
-                continue;
-            }
-            path.steps.truncate(parents.len() - 1);
-            path.steps.push(if is_element {
-                PathStep::Index(0)
-            } else {
-                PathStep::Field(node.name.to_string())
-            });
-        }
-        visit(&path, &node.value);
-        parents.push(index);
-        index += 1;
-    }
 }
 
 #[cfg(test)]

@@ -6,13 +6,17 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use klar_decode::node_json;
-use klar_model::{BrowseRow, DecodedPart, FieldTree, FieldValue, RecordFormat, RecordPart};
+use klar_model::{
+    BrowseRow, DecodedPart, FieldPath, FieldTree, FieldValue, PathStep, RecordFormat, RecordPart,
+};
 
 use crate::format;
 use crate::record_text::{SyntaxStyle, hex_preview, key_preview, preview};
 
 /// An object with more nodes than this starts folded.
 const MAX_UNFOLDED_NODES: u32 = 50;
+/// Fields that are nested more deeply are neither completed nor offered as columns.
+const MAX_FIELD_DEPTH: usize = 6;
 
 pub fn is_container(value: &FieldValue) -> bool {
     matches!(value, FieldValue::Object { .. } | FieldValue::List { .. })
@@ -133,6 +137,37 @@ pub fn subject_text(part: &DecodedPart) -> Option<String> {
 /// Whether the stored bytes are the text that the window shows, so that they can be copied or edited as they are.
 pub fn is_stored_as_text(part: &DecodedPart) -> bool {
     matches!(part.format, RecordFormat::Json | RecordFormat::Text)
+}
+
+/// Visits the root and every field of a tree. Of a list it visits only the first element.
+pub(crate) fn for_each_field(
+    part: RecordPart,
+    tree: &FieldTree,
+    mut visit: impl FnMut(&FieldPath, &FieldValue),
+) {
+    let steps = Vec::new();
+    let mut path = FieldPath { part, steps };
+    // The indexes of the nodes that contain the current one.
+    let (mut parents, mut index) = (Vec::<usize>::new(), 0);
+    while let Some(node) = tree.nodes.get(index) {
+        while parents.pop_if(|at| tree.end_of(*at) <= index).is_some() {}
+        if let Some(&parent) = parents.last() {
+            let is_element = matches!(tree.nodes[parent].value, FieldValue::List { .. });
+            if parents.len() > MAX_FIELD_DEPTH || is_element && index > parent + 1 {
+                index = tree.end_of(parent);
+                continue;
+            }
+            path.steps.truncate(parents.len() - 1);
+            path.steps.push(if is_element {
+                PathStep::Index(0)
+            } else {
+                PathStep::Field(node.name.to_string())
+            });
+        }
+        visit(&path, &node.value);
+        parents.push(index);
+        index += 1;
+    }
 }
 
 /// One line of a tree.

@@ -1,5 +1,7 @@
 //! Why a record has not been delivered yet, and how to cancel it.
 
+use std::collections::BTreeMap;
+
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
 
 use super::batch::ProducerBatch;
@@ -88,6 +90,23 @@ impl Producer {
             uncertain_partition: batch.maybe_stored.then_some(partition),
             records: batch.ids,
         })
+    }
+
+    /// Discards the records that were never sent. They get no [`DeliveryReport`].
+    pub fn abandon(&mut self) {
+        let mut bytes = 0;
+        for pending in self.unpartitioned.drain(..) {
+            bytes += record_bytes(&pending.record);
+        }
+        for queue in self.topics.values_mut().flat_map(BTreeMap::values_mut) {
+            queue.close_open();
+            queue.ready.retain(|batch| {
+                let was_sent = batch.attempts > 0;
+                bytes += if was_sent { 0 } else { batch.buffered };
+                was_sent
+            });
+        }
+        self.buffered_bytes -= bytes;
     }
 
     /// The request cannot be called back. Its response is ignored.

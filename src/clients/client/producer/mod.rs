@@ -298,23 +298,6 @@ impl Producer {
         }
     }
 
-    /// Discards the records that were never sent. They get no [`DeliveryReport`].
-    pub fn abandon(&mut self) {
-        let mut bytes = 0;
-        for pending in self.unpartitioned.drain(..) {
-            bytes += record_bytes(&pending.record);
-        }
-        for queue in self.topics.values_mut().flat_map(BTreeMap::values_mut) {
-            queue.close_open();
-            queue.ready.retain(|batch| {
-                let was_sent = batch.attempts > 0;
-                bytes += if was_sent { 0 } else { batch.buffered };
-                was_sent
-            });
-        }
-        self.buffered_bytes -= bytes;
-    }
-
     /// Whether every record has been delivered or has failed.
     pub fn is_idle(&self) -> bool {
         self.buffered_bytes == 0

@@ -271,3 +271,21 @@ pub struct CleaningRun {
     pub records_before: u64,
     pub records_after: u64,
 }
+
+/// The transaction settings and counters of one of klar's own producers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TransactionalSnapshot {
+    /// `transactional.id`.
+    pub id: String,
+    /// When the open transaction began; `None` without one.
+    pub began: Option<Time>,
+    pub committed: u64,
+    pub aborted: u64,
+    /// This field and the following ones repeat its [`TransactionalPlan`](crate::TransactionalPlan).
+    #[serde(default)]
+    pub timeout_ms: i32,
+    #[serde(default)]
+    pub ends_after_ms: Option<u32>,
+    #[serde(default)]
+    pub aborts_one_in: u32,
+}
