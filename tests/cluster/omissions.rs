@@ -121,7 +121,7 @@ fn the_last_records_are_the_newest_in_any_order_of_timestamps() {
     ctl(&klar, "topics create target");
     let resent = ctl(
         &klar,
-        "resend t0 --to=target --last=3 --partition-by=murmur2",
+        "resend t0 --to=target --last=3 --partition-by=murmur2 --json",
     );
     assert!(
         resent.contains("Left out 1 record with older timestamps"),
