@@ -11,8 +11,6 @@ use klar_client::RecordView;
 use klar_client::budget::DECODED_BYTES;
 use klar_files::FileRecord;
 
-use super::topic_reader::file_record;
-
 /// The most that one step adds to a partition.
 pub const MAX_STEP_BYTES: usize = 8 * 1024 * 1024;
 /// A partition's allowance is at most this many times what it has output since its last step.
@@ -237,6 +235,18 @@ impl PartitionMerger {
             None => _ = self.unknown.insert(partition),
         }
         result
+    }
+}
+
+pub fn file_record(partition: PartitionIndex, record: &RecordView<'_>) -> FileRecord {
+    let owned = record.to_owned();
+    FileRecord {
+        key: owned.key,
+        value: owned.value,
+        headers: owned.headers,
+        partition: Some(partition),
+        timestamp_ms: Some(owned.timestamp_ms),
+        ..FileRecord::default()
     }
 }
 

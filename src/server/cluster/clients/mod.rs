@@ -16,7 +16,7 @@ pub(crate) mod decoding;
 pub(crate) mod driver;
 pub(crate) mod key_sampling;
 mod labels;
-mod merge;
+pub(crate) mod merge;
 mod newest_records;
 pub(crate) mod producers;
 mod range_omissions;

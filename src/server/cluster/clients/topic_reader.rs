@@ -10,9 +10,7 @@ use std::ops::Range;
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
 use klar_base::word_lists::join_at_most;
 use klar_client::budget::WAITING_BYTES;
-use klar_client::{
-    ClientError, Consumer, ConsumerConfig, FetchedRecords, OffsetSpec, RecordView, TopicView,
-};
+use klar_client::{ClientError, Consumer, ConsumerConfig, FetchedRecords, OffsetSpec, TopicView};
 use klar_decode::RecordInput;
 use klar_files::FileRecord;
 use klar_model::{ExportEnd, ExportPlan, Failure, Isolation, LatestPerKey, NamedPartition};
@@ -523,18 +521,6 @@ fn offset_lookup_failure(
 
 pub fn span_length(from: Offset, to: Offset) -> u64 {
     u64::try_from(to - from).unwrap_or(0)
-}
-
-pub fn file_record(partition: PartitionIndex, record: &RecordView<'_>) -> FileRecord {
-    let owned = record.to_owned();
-    FileRecord {
-        key: owned.key,
-        value: owned.value,
-        headers: owned.headers,
-        partition: Some(partition),
-        timestamp_ms: Some(owned.timestamp_ms),
-        ..FileRecord::default()
-    }
 }
 
 #[cfg(test)]

@@ -12,8 +12,9 @@ use klar_start_file::MAX_RECORDS_BYTES;
 
 use super::CLIENT_ID;
 use crate::clients::driver::ClientDriver;
+use crate::clients::merge::file_record;
 use crate::clients::range_reader::{RangeEvent, RangeReader};
-use crate::clients::topic_reader::{file_record, find_spans};
+use crate::clients::topic_reader::find_spans;
 use crate::jobs::JobContext;
 
 /// Without a timeout, a consumer would wait forever for a leaderless partition and block the other jobs.
