@@ -90,7 +90,7 @@ pub fn run(dir: &Path, arguments: ResendArguments) -> Result<(), CtlError> {
         });
         return print::print_as_json(&json!({
             "sentence": done.sentence, "dry_run": arguments.dry_run, "records": preview.records,
-            "targets": Vec::from_iter(targets), "warnings": preview.warnings,
+            "targets": Vec::from_iter(targets), "warnings": preview.warnings, "left_out": preview.left_out,
         }));
     }
 
@@ -140,7 +140,7 @@ fn warn_and_send(
     let interrupted = interrupt::listen().map_err(CtlError::NoResponse)?;
     let mut done = run_preview(dir, request)?;
     let preview = done.resend.clone().unwrap_or_default();
-    for warning in &preview.warnings {
+    for warning in &preview.sentences() {
         eprintln!("klar: warning: {}", one_line(warning));
     }
 
@@ -154,7 +154,7 @@ fn warn_and_send(
         .resend
         .replace(preview)
         .unwrap_or_default()
-        .warnings
+        .sentences()
         .join(" ");
     let result = done
         .sentence

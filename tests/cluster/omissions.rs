@@ -262,3 +262,74 @@ fn an_export_names_the_group_whose_next_record_it_lacks() {
     assert_eq!(reasons(&export("28")), json!([["limit", 12]]));
     assert_eq!(reasons(&export("40")), json!([]));
 }
+
+#[test]
+fn an_end_time_reports_only_the_late_records_that_it_has_found() {
+    let klar = serve();
+    let until = format!("--until-time={}", EPOCH_MS + 2_000);
+
+    // The range ends at offset 2, so offset 1,001 is the last one that is checked.
+    for (late, expected) in [(1_001, json!([["timestamp_order", 1]])), (1_002, json!([]))] {
+        let records = (0..1_100).map(|n| (0, if n == late { 0 } else { n }));
+        fill(&klar, &format!("t{late}"), 1, &Vec::from_iter(records));
+        assert_eq!(
+            consume(&klar, &format!("t{late} {until}")),
+            (vec![0, 1], expected)
+        );
+    }
+}
+
+#[test]
+fn an_emptied_partition_does_not_put_a_start_time_in_doubt() {
+    let klar = serve();
+    fill(&klar, "t", 1, &[(0, 1), (0, 2)]);
+    ctl(&klar, "topics empty t");
+
+    let options = format!("t --from-time={}", EPOCH_MS + 9_000);
+    assert_eq!(consume(&klar, &options), (vec![], json!([])));
+}
+
+#[test]
+fn a_resend_limits_the_last_records_although_older_ones_lie_between_them() {
+    let klar = serve();
+    fill(&klar, "t", 2, &[(0, 5), (0, 1), (0, 6), (0, 7), (1, 8)]);
+    ctl(&klar, "topics create target");
+
+    let line = "resend t --to=target --last=4 --limit=2 --partition-by=murmur2 --json";
+    let outcome: Value = ctl(&klar, line).parse().unwrap();
+    assert_eq!(
+        reasons(&outcome),
+        json!([["limit", null], ["timestamp_order", 1]])
+    );
+    assert_eq!(outcome["warnings"], json!([]));
+    assert_eq!(consume(&klar, "target").0, [0, 2]);
+}
+
+#[test]
+fn a_start_file_gets_only_committed_records() {
+    let klar = serve();
+    fill(&klar, "t", 1, &[(0, 1)]);
+    ctl(
+        &klar,
+        "produce t --value=1 --transactional-id=x --end=abort",
+    );
+    ctl(&klar, "produce t --value=2 --transactional-id=x --end=open");
+
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("bug.toml");
+    let line = [
+        "--json",
+        "export",
+        file.to_str().unwrap(),
+        "--replace",
+        "--records=9",
+    ];
+    eventually("the export reports both transactions", || {
+        let found = reasons(&klar.ctl_ok(&line).parse::<Value>().unwrap());
+        let expected = [json!(["open_transaction", 1]), json!(["aborted", 1])];
+        found.as_array()?.starts_with(&expected).then_some(())
+    });
+
+    let saved = std::fs::read_to_string(dir.path().join("bug.t.jsonl")).unwrap();
+    assert_eq!(saved.lines().count(), 1, "{saved}");
+}

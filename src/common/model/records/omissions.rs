@@ -1,4 +1,4 @@
-//! What a reader has left out, and why. Exports, resends, copies and searches all report it in this form.
+//! What a reader has left out, and why. Exports and resends list it in this form; copies and searches keep the sentence.
 
 use serde::{Deserialize, Serialize};
 
@@ -37,7 +37,7 @@ pub enum OmissionReason {
 #[non_exhaustive]
 pub struct ReadOmission {
     pub reason: OmissionReason,
-    /// `None` if that is unknown, or if it is not about records. An upper bound if the sentence says "up to".
+    /// `None` if that is unknown, or if it is not about records. A bound if the sentence says "up to" or "at least".
     pub records: Option<u64>,
     pub sentence: String,
 }
@@ -75,6 +75,12 @@ impl ReadOmission {
     pub fn behind_open_transaction(offsets: u64) -> Option<ReadOmission> {
         ReadOmission::counted(OmissionReason::OpenTransaction, offsets, |records| {
             format!("A transaction is open, and holds back up to {records}.")
+        })
+    }
+
+    pub fn aborted(records: u64) -> Option<ReadOmission> {
+        ReadOmission::counted(OmissionReason::Aborted, records, |records| {
+            format!("Left out {records} of aborted transactions.")
         })
     }
 

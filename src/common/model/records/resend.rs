@@ -6,8 +6,8 @@ use klar_base::ids::{Offset, PartitionIndex};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    ClusterSnapshot, ExportDecoding, ExportPlan, Isolation, KeyHashChoice, RecordSelection,
-    TopicPartitions, TransferSnapshot,
+    ClusterSnapshot, ExportDecoding, ExportPlan, Isolation, KeyHashChoice, ReadOmission,
+    RecordSelection, TopicPartitions, TransferSnapshot,
 };
 
 /// The first offset and the exclusive end in each partition.
@@ -64,6 +64,8 @@ impl ResendRequest {
         ResendRequest {
             dry_run: false,
             spans: Some(preview.spans.clone()),
+            // After a limit, the spans hold fewer of the newest records, and perhaps older ones between them.
+            last: self.last.map(|_| preview.records),
             digest: Some(preview.digest.clone()),
             ..self.clone()
         }
@@ -83,6 +85,19 @@ pub struct ResendPreview {
     /// Repeats [`ResendRequest::keep_headers`], which an older klar ignores.
     #[serde(default)]
     pub keeps_headers: bool,
+    /// Unlike a warning, an omission does not call for a confirmation.
+    #[serde(default)]
+    pub left_out: Vec<ReadOmission>,
+}
+
+impl ResendPreview {
+    /// The omissions and the warnings, each once.
+    #[doc(hidden)]
+    pub fn sentences(&self) -> Vec<String> {
+        let left_out = self.left_out.iter().map(|omission| &omission.sentence);
+        let left_out = left_out.filter(|sentence| !self.warnings.contains(sentence));
+        left_out.chain(&self.warnings).cloned().collect()
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

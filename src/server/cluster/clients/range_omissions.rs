@@ -1,14 +1,22 @@
 //! Resolves a range to offsets, and finds the records that were asked for but lie outside these offsets.
 
+use std::ops::Range;
+use std::time::Duration;
+
 use klar_base::ids::Offset;
-use klar_model::amounts::count;
+use klar_client::{Consumer, ConsumerConfig};
 use klar_model::{ExportEnd, ExportPlan, Failure, Isolation, OmissionReason, ReadOmission};
 
 use super::driver::ClientDriver;
-use super::topic_reader::{PartitionSpans, TopicRangeReader, find_spans, span_length};
+use super::range_reader::{RangeEvent, RangeReader};
+use super::topic_reader::{PartitionSpans, find_spans, span_length};
 
-/// The most offsets after the end of a time range that are searched for records of that time.
-const MAX_CHECKED_OFFSETS: u64 = 50_000;
+/// The most offsets of a partition that are searched for records of a time range, after its end.
+const MAX_CHECKED_OFFSETS: i64 = 1_000;
+/// That search ends with the chunk that reaches this size, all partitions together.
+const MAX_CHECKED_BYTES: u64 = 16 << 20;
+/// It also ends if its partitions cannot be read.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Looks up offsets in the topic or the partition of a plan.
 pub struct RangeLookups<'a, D> {
@@ -71,7 +79,9 @@ impl<D: AsyncFn() -> Result<ClientDriver, Failure>> RangeLookups<'_, D> {
             }
             ExportEnd::TimeMs(_) => {
                 let mut pairs = spans.values().zip(logs.values());
-                let is_cut = pairs.any(|(span, log)| log.0 > Offset::ZERO && span.0 <= log.0);
+                // In an empty log, the lookup finds the log start for every time.
+                let is_cut = pairs
+                    .any(|(span, log)| Offset::ZERO < log.0 && log.0 < log.1 && span.0 <= log.0);
                 let sentence = "Records at the start of that time range may have been deleted.";
                 is_cut.then(|| ReadOmission::new(OmissionReason::Deleted, sentence.into()))
             }
@@ -87,48 +97,59 @@ impl<D: AsyncFn() -> Result<ClientDriver, Failure>> RangeLookups<'_, D> {
         let ExportEnd::TimeMs(until_ms) = self.plan.until else {
             return None;
         };
-        let pairs = spans.iter().zip(logs.values());
-        let rest: PartitionSpans = pairs
-            .map(|((partition, span), log)| (*partition, (span.0.max(span.1), log.1)))
-            .collect();
-        let offsets: u64 = rest.values().map(|span| span_length(span.0, span.1)).sum();
-
-        // A damaged batch outside the range must not fail the read.
-        if offsets <= MAX_CHECKED_OFFSETS
-            && let Ok(late) = self.count_in_time_range(rest, until_ms).await
-        {
-            return ReadOmission::counted(OmissionReason::TimestampOrder, late, |records| {
-                format!(
-                    "Left out up to {records} of that time range, because a partition's range ends at its first later record."
-                )
-            });
-        }
-
-        let sentence = format!(
-            "A partition's range ends at its first later record. The {} offsets after that were not searched for earlier timestamps.",
-            count(offsets)
-        );
-        Some(ReadOmission::new(OmissionReason::TimestampOrder, sentence))
-    }
-
-    async fn count_in_time_range(
-        &self,
-        spans: PartitionSpans,
-        until_ms: i64,
-    ) -> Result<u64, Failure> {
         let times = match self.plan.from {
             ExportEnd::TimeMs(from_ms) => from_ms..until_ms,
             ExportEnd::Log | ExportEnd::Offset(_) => i64::MIN..until_ms,
         };
-        let (driver, range) = ((self.new_driver)().await?, (&*self.plan.topic, spans));
-        let mut source = TopicRangeReader::new(driver, self.client_id, range, self.isolation);
+
+        let mut driver = (self.new_driver)().await.ok()?;
+        let consumer = Consumer::new(ConsumerConfig::new(driver.client_config(self.client_id)));
+        let mut reader = RangeReader::new(consumer.with_isolation(self.isolation));
+        for ((partition, span), log) in spans.iter().zip(logs.values()) {
+            let start = span.0.max(span.1);
+            let end = Offset(start.0.saturating_add(MAX_CHECKED_OFFSETS)).min(log.1);
+            reader.read(
+                driver.now(),
+                (self.plan.topic.clone(), *partition),
+                start..end,
+            );
+        }
 
         let mut found = 0;
-        while source.wait(|_| {}).await? {
-            while let Some((_, record)) = source.next() {
-                found += u64::from(record.timestamp_ms.is_some_and(|ms| times.contains(&ms)));
-            }
+        let search = count_in_time_range(&mut reader, &mut driver, times, &mut found);
+        _ = tokio::time::timeout(CHECK_TIMEOUT, search).await;
+        ReadOmission::counted(OmissionReason::TimestampOrder, found, |records| {
+            format!(
+                "Left out at least {records} of that time range, because a partition's range ends at its first later record."
+            )
+        })
+    }
+}
+
+/// Stops at the first error, because a damaged batch outside the range must not fail the read.
+async fn count_in_time_range(
+    reader: &mut RangeReader,
+    driver: &mut ClientDriver,
+    times: Range<i64>,
+    found: &mut u64,
+) {
+    let mut bytes = 0;
+    while bytes < MAX_CHECKED_BYTES
+        && !reader.is_idle()
+        && let RangeEvent::Chunk(chunk) = reader.next_event(driver).await
+    {
+        let Some(mut fetched) = chunk.records else {
+            continue;
+        };
+
+        let mut decoded = 0;
+        let visited = fetched.visit_next(MAX_CHECKED_BYTES - bytes, |record| {
+            decoded += record.bytes as u64;
+            *found += u64::from(record.timestamp_ms >= 0 && times.contains(&record.timestamp_ms));
+        });
+        if visited.is_err() {
+            return;
         }
-        Ok(found)
+        bytes += decoded.max(fetched.batches.len() as u64);
     }
 }

@@ -167,7 +167,7 @@ impl MatchedRows {
             .filter(|(_, latest_ms)| is_complete || is_reached(*latest_ms));
         let held = held.and_then(|(rows, _)| {
             ReadOmission::counted(OmissionReason::TimestampOrder, rows, |records| {
-                format!("Left out {records} with old timestamps at late offsets. Start at an offset to see them.")
+                format!("Left out {records} whose timestamps are older than those before them. Start at an offset to see them.")
             })
         });
         shown.into_iter().chain(held)

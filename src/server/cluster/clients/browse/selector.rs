@@ -12,7 +12,7 @@ use klar_decode::{RecordInput, SchemaNeeded};
 use klar_model::amounts::pluralize;
 use klar_model::{
     BrowseFrom, BrowseRow, KeyVerdict, LatestPerKey, MAX_KEY_VERSIONS, MAX_LISTED_BYTES,
-    MAX_LISTED_RECORDS, MAX_VERSION_BYTES, RecordSelection,
+    MAX_LISTED_RECORDS, MAX_VERSION_BYTES, ReadOmission, RecordSelection,
 };
 
 use super::matcher::RecordMatcher;
@@ -300,11 +300,7 @@ impl RecordSelector {
             });
         }
 
-        if self.keyless > 0 {
-            let records = pluralize(self.keyless, "record");
-            sentences.push(format!("Left out {records} without a key."));
-        }
-
+        sentences.extend(ReadOmission::without_key(self.keyless).map(|omission| omission.sentence));
         sentences.extend(
             self.latest
                 .split_keys_note()

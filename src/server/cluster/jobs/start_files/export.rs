@@ -20,7 +20,7 @@ use klar_start_file::{
 };
 
 use super::export_omissions::{listed, undescribed, unsaved_records};
-use super::read_records::{RecordsByPartition, read_spans, spans};
+use super::read_records::{RecordsByPartition, read_counting_aborted, spans};
 use super::security;
 use super::share_groups::running_share_consumers;
 use crate::jobs::JobContext;
@@ -60,19 +60,12 @@ pub async fn export(
         .topics
         .iter()
         .filter(|topic| is_exported(topic, &snapshot));
-    let (mut exported, mut left_out) = (RecordsByPartition::new(), Vec::new());
-    if with_records {
-        let max_records = u64::from(request.records);
+    let (exported, mut left_out) = if with_records {
         let saved = Vec::from_iter(topics.clone().map(|topic| &**topic));
-        left_out = unsaved_records(&snapshot, &saved, max_records);
-        let all = topics.clone().flat_map(|topic| spans(topic, max_records));
-        exported = read_spans(
-            context.driver().await?,
-            all.collect(),
-            Isolation::ReadUncommitted,
-        )
-        .await?;
-    }
+        read_newest(context, &snapshot, &saved, request.records.into()).await?
+    } else {
+        (RecordsByPartition::new(), Vec::new())
+    };
     let mut file = describe(&snapshot, &exported);
     let changes_ids = snapshot
         .registry
@@ -116,6 +109,22 @@ pub async fn export(
         ..CommandSuccess::default()
     };
     Ok(done.with_omissions(left_out))
+}
+
+/// Reads only committed records, because a start file would turn the others into ordinary ones.
+async fn read_newest(
+    context: &JobContext,
+    snapshot: &ClusterSnapshot,
+    topics: &[&TopicSnapshot],
+    limit: u64,
+) -> Result<(RecordsByPartition, Vec<ReadOmission>), Failure> {
+    let all = Vec::from_iter(topics.iter().flat_map(|topic| spans(topic, limit)));
+    let driver = context.driver().await?;
+    let (records, aborted) = read_counting_aborted(driver, all, Isolation::ReadCommitted).await?;
+
+    let mut left_out = unsaved_records(snapshot, topics, limit);
+    left_out.extend(ReadOmission::aborted(aborted));
+    Ok((records, left_out))
 }
 
 /// Adds what the file cannot describe. Returns all omissions as comments, for those who get only the file.

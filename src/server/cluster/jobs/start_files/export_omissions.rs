@@ -6,7 +6,7 @@ use klar_model::amounts::pluralize;
 use klar_model::{ClusterSnapshot, OmissionReason, ReadOmission, TopicSnapshot};
 use klar_start_file::{StartFile, plan};
 
-use super::read_records::spans;
+use super::read_records::{spans, stable_end, stable_length};
 use crate::clients::span_length;
 
 /// The most names in one sentence, and the most groups that get a sentence of their own.
@@ -61,7 +61,7 @@ pub fn undescribed(snapshot: &ClusterSnapshot, file: &StartFile) -> Vec<ReadOmis
     all.into_iter().flatten().collect()
 }
 
-/// The records that `limit` leaves out: first those that a group would read next, then all.
+/// The records that `limit` leaves out, first those that a group would read next, and those that are not committed yet.
 pub fn unsaved_records(
     snapshot: &ClusterSnapshot,
     topics: &[&TopicSnapshot],
@@ -92,8 +92,8 @@ pub fn unsaved_records(
     }
 
     if left_out.len() > MAX_NAMED {
-        let more = pluralize(left_out.drain(MAX_NAMED..).count() as u64, "more time");
-        let sentence = format!("The same happens {more}, with other groups or topics.");
+        let more = pluralize(left_out.drain(MAX_NAMED..).count() as u64, "more case");
+        let sentence = format!("A group will also skip records in {more}.");
         left_out.push(ReadOmission::new(OmissionReason::GroupPosition, sentence));
     }
 
@@ -103,6 +103,10 @@ pub fn unsaved_records(
         unsaved,
         |records| format!("Left out up to {records} at the start of {cut_topics}."),
     ));
+
+    let logs = topics.iter().flat_map(|topic| &topic.partitions);
+    let held_back = logs.map(|log| span_length(stable_end(log), log.high_watermark));
+    left_out.extend(ReadOmission::behind_open_transaction(held_back.sum()));
     left_out
 }
 
@@ -114,7 +118,7 @@ fn unread_by_group(
     starts: &[Offset],
 ) -> Option<ReadOmission> {
     let (mut first, mut skipped, mut needed) = (None, 0, 0);
-    let total = u128::from(topic.offset_count());
+    let total = u128::from(topic.partitions.iter().map(stable_length).sum::<u64>());
     for (log, start) in topic.partitions.iter().zip(starts) {
         let Some(next) = next_offset(log.index).map(|next| next.max(log.log_start)) else {
             continue;
@@ -125,7 +129,7 @@ fn unread_by_group(
         }
 
         // A partition's share of the limit is proportional to its length.
-        let [lag, length] = [next, log.log_start].map(|from| span_length(from, log.high_watermark));
+        let (lag, length) = (span_length(next, stable_end(log)), stable_length(log));
         needed = needed.max((u128::from(lag) * total).div_ceil(u128::from(length.max(1))));
     }
 

@@ -6,7 +6,9 @@ use std::time::Duration;
 use klar_base::ids::Offset;
 use klar_client::{Consumer, ConsumerConfig, FetchedRecords};
 use klar_files::FileRecord;
-use klar_model::{ExportPlan, Failure, Isolation, NamedPartition, TopicSnapshot};
+use klar_model::{
+    ExportPlan, Failure, Isolation, NamedPartition, PartitionSnapshot, TopicSnapshot,
+};
 use klar_protocol::records::MAX_DECOMPRESSED_BYTES;
 use klar_start_file::MAX_RECORDS_BYTES;
 
@@ -14,7 +16,7 @@ use super::CLIENT_ID;
 use crate::clients::driver::ClientDriver;
 use crate::clients::merge::file_record;
 use crate::clients::range_reader::{RangeEvent, RangeReader};
-use crate::clients::topic_reader::find_spans;
+use crate::clients::topic_reader::{find_spans, span_length};
 use crate::jobs::JobContext;
 
 /// Without a timeout, a consumer would wait forever for a leaderless partition and block the other jobs.
@@ -26,15 +28,25 @@ pub type OffsetSpan = (Offset, Offset);
 /// The records of each partition with their offsets.
 pub type RecordsByPartition = BTreeMap<NamedPartition, Vec<(Offset, FileRecord)>>;
 
-/// Chooses the offsets of at most `limit` records of a topic: the newest ones, in proportion to the partitions'
-/// lengths.
+/// The last stable offset, or the high watermark if that is unknown.
+pub fn stable_end(partition: &PartitionSnapshot) -> Offset {
+    if partition.last_stable < Offset::ZERO {
+        return partition.high_watermark;
+    }
+    partition.last_stable.max(partition.log_start)
+}
+
+/// The number of offsets that read_committed can read.
+pub fn stable_length(partition: &PartitionSnapshot) -> u64 {
+    span_length(partition.log_start, stable_end(partition))
+}
+
+/// Chooses the offsets of at most `limit` records of a topic: the newest ones before any open transaction, in
+/// proportion to the partitions' lengths.
 pub fn spans(topic: &TopicSnapshot, limit: u64) -> Vec<(NamedPartition, OffsetSpan)> {
-    let length = |p: &klar_model::PartitionSnapshot| {
-        u64::try_from(p.high_watermark - p.log_start).unwrap_or(0)
-    };
-    let lengths: Vec<u64> = topic.partitions.iter().map(length).collect();
-    let span = |(p, share): (&klar_model::PartitionSnapshot, u64)| {
-        let end = p.high_watermark;
+    let lengths: Vec<u64> = topic.partitions.iter().map(stable_length).collect();
+    let span = |(p, share): (&PartitionSnapshot, u64)| {
+        let end = stable_end(p);
         let start = Offset(end.0 - i64::try_from(share).unwrap_or(i64::MAX));
         ((topic.name.clone(), p.index), (start.max(p.log_start), end))
     };
@@ -81,10 +93,19 @@ pub async fn readable_spans(
 }
 
 pub async fn read_spans(
-    mut driver: ClientDriver,
+    driver: ClientDriver,
     spans: Vec<(NamedPartition, OffsetSpan)>,
     isolation: Isolation,
 ) -> Result<RecordsByPartition, Failure> {
+    Ok(read_counting_aborted(driver, spans, isolation).await?.0)
+}
+
+/// Also returns the number of aborted records that read_committed has skipped.
+pub async fn read_counting_aborted(
+    mut driver: ClientDriver,
+    spans: Vec<(NamedPartition, OffsetSpan)>,
+    isolation: Isolation,
+) -> Result<(RecordsByPartition, u64), Failure> {
     let consumer = Consumer::new(ConsumerConfig::new(driver.client_config(CLIENT_ID)));
     let mut reader = RangeReader::new(consumer.with_isolation(isolation));
     for (topic_partition, (start, end)) in spans {
@@ -93,10 +114,12 @@ pub async fn read_spans(
     let read_all = async {
         let (mut records_by_partition, mut bytes_left) =
             (RecordsByPartition::new(), MAX_RECORDS_BYTES);
+        let mut aborted = 0;
         while !reader.is_idle() {
             match reader.next_event(&mut driver).await {
                 RangeEvent::Chunk(chunk) => {
                     if let Some(fetched) = chunk.records {
+                        aborted += fetched.aborted_records(chunk.offsets);
                         collect_records(
                             &fetched,
                             &mut bytes_left,
@@ -110,7 +133,7 @@ pub async fn read_spans(
                 RangeEvent::Found(..) => {}
             }
         }
-        Ok(records_by_partition)
+        Ok((records_by_partition, aborted))
     };
     let read = tokio::time::timeout(READ_TIMEOUT, read_all).await;
     read.unwrap_or_else(|_| {

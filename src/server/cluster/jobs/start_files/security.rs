@@ -251,7 +251,7 @@ fn acting_users(snapshot: &ClusterSnapshot) -> BTreeSet<&str> {
         .collect()
 }
 
-/// Comment lines about what an export leaves out.
+/// The security settings that an exported start file lacks.
 pub fn export_omissions(snapshot: &ClusterSnapshot) -> Vec<ReadOmission> {
     let mut sentences = Vec::new();
     let users: Vec<_> = added_users(snapshot).map(|name| one_line(name)).collect();

@@ -16,7 +16,7 @@ use klar_os::AtomicFile;
 use tokio::sync::mpsc;
 
 use super::follow::FollowedTopic;
-use super::narrowing::SelectedRecords;
+use super::selected_records::SelectedRecords;
 use super::{CancelSignal, ProgressReporter, cancelled_failure};
 use crate::clients::decoding::{
     RangeFilter, SchemaFinder, TopicDecoder, filter_failure, record_input,
@@ -138,7 +138,7 @@ async fn stream_to_client(
 struct RunningExport {
     selected: SelectedRecords,
     followed: Option<FollowedTopic>,
-    is_caught_up: bool,
+    has_reported: bool,
     writer: RecordWriter,
     /// `None` writes the stored bytes.
     decoder: Option<TopicDecoder>,
@@ -161,13 +161,9 @@ impl RunningExport {
         let (plan, decoding) = (&request.plan, &request.decoding);
         let (filter, filter_kind, for_output) = open_filter(context, request).await?;
 
-        let selected = SelectedRecords::open(
-            (context, CLIENT_ID),
-            (request, filter),
-            |_, _| Ok(()),
-            reporter,
-        )
-        .await?;
+        let selected =
+            SelectedRecords::open(context, CLIENT_ID, request, filter, |_, _| Ok(()), reporter)
+                .await?;
         let followed = if request.follow {
             Some(FollowedTopic::after(context, &plan.topic, &selected.spans).await?)
         } else {
@@ -182,7 +178,7 @@ impl RunningExport {
         Ok(RunningExport {
             selected,
             followed,
-            is_caught_up: false,
+            has_reported: false,
             writer: new_writer(
                 plan.format.unwrap_or(format),
                 plan.separator.unwrap_or(separator),
@@ -212,10 +208,12 @@ impl RunningExport {
                 self.selected.stop_at_limit(limit);
             } else if let Some(followed) = &mut self.followed {
                 // The caller reports what was left out before the wait begins.
-                self.is_caught_up = !self.is_caught_up;
-                if !self.is_caught_up {
+                if self.has_reported {
+                    self.has_reported = false;
                     self.selected
                         .follow(followed.next_spans(context, request).await?);
+                } else {
+                    self.has_reported = true;
                 }
                 return Ok(true);
             }

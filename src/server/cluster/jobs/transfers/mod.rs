@@ -6,8 +6,8 @@
 mod export;
 mod follow;
 mod import;
-mod narrowing;
 mod resend;
+mod selected_records;
 mod tally;
 
 use std::collections::{BTreeMap, VecDeque};

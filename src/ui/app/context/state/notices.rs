@@ -165,7 +165,7 @@ impl NoticeQueue {
 
         self.show(CornerNotice {
             severity: EventSeverity::Warning,
-            title: "Done, but not everything is included".into(),
+            title: "Done, with a warning".into(),
             text: done.sentence.clone(),
             since: now,
         });

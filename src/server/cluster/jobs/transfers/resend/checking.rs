@@ -6,7 +6,9 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_client::ProducerRecord;
 use klar_model::amounts::pluralize;
-use klar_model::{ExportEnd, Failure, ReadOmission, RecordSelection, ResendPreview, ResendRequest};
+use klar_model::{
+    ExportEnd, Failure, OmissionReason, ReadOmission, RecordSelection, ResendPreview, ResendRequest,
+};
 
 use super::targets::ResendRouter;
 use super::{CLIENT_ID, refusal};
@@ -14,7 +16,7 @@ use crate::clients::{PartitionSpans, span_length};
 use crate::jobs::JobContext;
 use crate::jobs::transfers::ProgressReporter;
 use crate::jobs::transfers::export::open_filter;
-use crate::jobs::transfers::narrowing::SelectedRecords;
+use crate::jobs::transfers::selected_records::SelectedRecords;
 use crate::link::ExportRequest;
 
 const MAX_RESENT_RECORDS: u64 = 5_000_000;
@@ -86,11 +88,7 @@ impl<'a> CheckedResend<'a> {
             ));
         }
 
-        let left_out = selected.omissions().into_iter();
-        checked
-            .preview
-            .warnings
-            .extend(left_out.map(|omission| omission.sentence));
+        checked.preview.left_out = selected.omissions();
         checked.add_warnings(listed.map_or(0, |listed| listed.len() as u64));
         Ok(checked)
     }
@@ -145,6 +143,18 @@ impl<'a> CheckedResend<'a> {
 
     fn add_warnings(&mut self, listed: u64) {
         let (request, preview) = (self.router.request, &mut self.preview);
+        // The user may have meant to send these records. The other omissions follow from the request or the log.
+        let unexpected = preview.left_out.iter().filter(|omission| {
+            use OmissionReason::{FilterFailed, NoKey, SplitKey, Undecodable};
+            matches!(
+                omission.reason,
+                NoKey | SplitKey | Undecodable | FilterFailed
+            )
+        });
+        preview
+            .warnings
+            .extend(unexpected.map(|omission| omission.sentence.clone()));
+
         if request.spans.is_none() && listed > preview.records {
             let missing = pluralize(listed - preview.records, "selected record");
             let warning = format!("Left out as deleted or not committed: {missing}.");
@@ -204,7 +214,7 @@ async fn open(
         }
         Ok(())
     };
-    SelectedRecords::open((context, CLIENT_ID), (&export, filter), narrow, reporter).await
+    SelectedRecords::open(context, CLIENT_ID, &export, filter, narrow, reporter).await
 }
 
 /// What is left out of the `wanted` offsets, given the `readable` ones and what is left out of the whole topic.

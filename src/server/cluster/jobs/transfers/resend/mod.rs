@@ -75,7 +75,7 @@ fn success(request: &ResendRequest, preview: ResendPreview) -> CommandSuccess {
         _ if request.dry_run => format!("{records} of {topic} would be sent to {targets}."),
         _ => format!("{records} of {topic} sent to {targets}."),
     }];
-    sentences.extend_from_slice(&preview.warnings);
+    sentences.extend(preview.sentences());
 
     CommandSuccess {
         sentence: sentences.join(" "),

@@ -55,7 +55,7 @@ pub fn draw(
     request: &ResendRequest,
     preview: &ResendPreview,
 ) {
-    for warning in &preview.warnings {
+    for warning in &preview.sentences() {
         draw_warning(ui, warning);
     }
     if preview.records == 0 {

@@ -37,8 +37,10 @@ pub struct SelectedRecords {
 impl SelectedRecords {
     /// `narrow` may shorten the offsets of the request's range, and replace what they leave out.
     pub async fn open(
-        (context, client_id): (&JobContext, &str),
-        (request, filter): (&ExportRequest, RangeFilter),
+        context: &JobContext,
+        client_id: &str,
+        request: &ExportRequest,
+        filter: RangeFilter,
         narrow: impl FnOnce(&mut PartitionSpans, &mut Vec<ReadOmission>) -> Result<(), Failure>,
         reporter: &mut ProgressReporter<'_>,
     ) -> Result<SelectedRecords, Failure> {
@@ -151,11 +153,7 @@ impl SelectedRecords {
             self.source.deleted() - self.deleted_before,
         ));
         let aborted = self.source.aborted() - self.aborted_before;
-        left_out.extend(ReadOmission::counted(
-            OmissionReason::Aborted,
-            aborted,
-            |records| format!("Left out {records} of aborted transactions."),
-        ));
+        left_out.extend(ReadOmission::aborted(aborted));
         left_out.extend(ReadOmission::counted(
             OmissionReason::TimestampOrder,
             self.older,
