@@ -11,7 +11,9 @@ use klar_base::ids::{KeyHash, Time};
 use klar_decode::HeaderValue;
 use klar_files::import::{FileCheck, TopicLimits};
 use klar_files::{FileRecord, FormatSample, RecordEncoders};
-use klar_model::{ColumnUse, Failure, FileFormat, ImportPlan, RecordSubjects, one_line};
+use klar_model::{
+    ColumnUse, Failure, FileFormat, ImportPlan, RecordSubjects, key_preview, one_line,
+};
 use klar_runtime::ClusterClock;
 
 use super::placement::ProducePlacement;
@@ -152,24 +154,12 @@ fn column_use_label(is: ColumnUse) -> &'static str {
     }
 }
 
-fn shown_key(key: &[u8]) -> String {
-    match str::from_utf8(key) {
-        Ok(text) => shortened(&klar_model::key_text(text, false)),
-        Err(_) => {
-            let digits = key
-                .iter()
-                .take(MAX_PREVIEW_CHARS)
-                .map(|byte| format!("{byte:02x}"));
-            shortened(&format!("0x{}", String::from_iter(digits)))
-        }
-    }
-}
-
 fn record_line(record: &FileRecord) -> String {
     let text = |bytes: &Option<Vec<u8>>| match bytes {
         Some(bytes) => shortened(&String::from_utf8_lossy(bytes)),
         None => "null".to_owned(),
     };
+    let shown_key = |key: &[u8]| key_preview(key, key.len() as u64, MAX_PREVIEW_CHARS);
     let mut line = format!(
         "line {}\tkey {}\tvalue {}",
         record.line,

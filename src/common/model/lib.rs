@@ -87,5 +87,7 @@ pub use text::amounts;
 pub use text::escape::{file_name_part, is_hidden, one_line, plain_json, plain_text, shell_word};
 pub use text::event_lines::*;
 pub use text::event_phrases::share;
-pub use text::key_text::{VISIBLE_SPACE, key_text};
+pub use text::key_text::{
+    VISIBLE_SPACE, escape_character, hex_preview, key_preview, key_text, utf8_prefix,
+};
 pub use traffic::*;

@@ -265,10 +265,18 @@ impl LessonRun {
         self.pending_actions = button.actions.into();
     }
 
+    /// Whether the task's form can send this record. It cannot while the same one has no result.
+    pub fn can_send(&self, record: &LessonRecord) -> bool {
+        let has_form = self.is_hands_on() && self.step().form.is_some();
+        let mut pending = self.pending_actions.iter();
+        let is_waiting =
+            pending.any(|action| matches!(action, LessonAction::Send(sent) if sent == record));
+        has_form && !is_waiting && self.pending_actions.len() < MAX_QUEUED_ACTIONS
+    }
+
     /// Sends a record from the task's form.
     pub fn send_record(&mut self, record: LessonRecord) {
-        let has_form = self.is_hands_on() && self.step().form.is_some();
-        if has_form && self.pending_actions.len() < MAX_QUEUED_ACTIONS {
+        if self.can_send(&record) {
             self.failure = None;
             self.pending_actions.push_back(LessonAction::Send(record));
         }

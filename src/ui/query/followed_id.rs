@@ -6,7 +6,6 @@ use klar_base::ids::murmur2;
 use klar_decode::literal_filter;
 use klar_model::{
     BrowseFrom, BrowseQuery, BrowseRow, DecodedPart, FieldValue, MAX_BROWSE_ROWS, RecordDetail,
-    VISIBLE_SPACE,
 };
 
 use crate::key_colours::RecordKey;
@@ -41,25 +40,8 @@ impl FollowedId {
 
     /// A key of a legend, of which only the beginning may be known.
     pub fn of_key(key: &RecordKey) -> FollowedId {
-        // A name that is longer than the known bytes was decoded.
-        let is_text = |start: &&str| {
-            start.len() <= klar_model::KEY_BYTES
-                && !start.starts_with("0x")
-                && !start.contains(['\\', VISIBLE_SPACE])
-                && !start.starts_with("\" ")
-        };
-        let unquoted = key
-            .name
-            .strip_prefix('"')
-            .and_then(|name| name.strip_suffix('"'));
-        let unquoted = unquoted.unwrap_or_default().replace(VISIBLE_SPACE, " ");
-        let filter = match key.name.strip_suffix('…').filter(is_text) {
-            _ if murmur2(key.name.as_bytes()) == key.hash => Some(word_filter(&key.name, true)),
-            _ if !unquoted.is_empty() && murmur2(unquoted.as_bytes()) == key.hash => {
-                Some(word_filter(&unquoted, true))
-            }
-            start => start.map(|start| word_filter(start, false)),
-        };
+        let text = key.text.as_deref();
+        let filter = text.map(|text| word_filter(text, murmur2(text.as_bytes()) == key.hash));
         FollowedId {
             label: key.name.clone(),
             key_hash: Some(key.hash),

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use klar_base::ids::{Offset, PartitionIndex, murmur2};
 use klar_model::{
     BrowseSnapshot, CellKind, ClusterSnapshot, ConsumedRecord, KEY_BYTES, KeyPrefix, RecordDetail,
-    RecordLabel, RecordLane, count_keys,
+    RecordLabel, RecordLane, count_keys, is_hidden, utf8_prefix,
 };
 
 use crate::record_text::key_preview;
@@ -36,6 +36,8 @@ pub struct RecordKey {
     pub hash: u32,
     /// The key on one line, escaped and truncated.
     pub name: String,
+    /// The stored key's beginning, if that is printable text.
+    pub text: Option<String>,
 }
 
 impl RecordKey {
@@ -48,7 +50,10 @@ impl RecordKey {
     fn from_prefix(hash: u32, start: &[u8], len: u64) -> RecordKey {
         let start = &start[..start.len().min(KEY_BYTES)];
         let name = key_preview(start, len, MAX_NAME_CHARS);
-        RecordKey { hash, name }
+        let text = utf8_prefix(start, len)
+            .filter(|text| !text.is_empty() && !text.contains(is_hidden))
+            .map(str::to_owned);
+        RecordKey { hash, name, text }
     }
 }
 
@@ -152,7 +157,11 @@ impl KeyPalette {
         let index = names.binary_search_by_key(&hash, |(hash, _)| *hash).ok()?;
         let text = &names[index].1;
         let name = key_preview(text.as_bytes(), text.len() as u64, MAX_NAME_CHARS);
-        Some(RecordKey { hash, name })
+        Some(RecordKey {
+            hash,
+            name,
+            text: None,
+        })
     }
 
     /// The name of a key in a lane, if it is decoded or among the lane's most frequent.

@@ -3,6 +3,7 @@
 //!
 //! Widths are in characters of the fixed-width font.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -142,7 +143,7 @@ pub struct FieldCatalog {
     object_rows: usize,
     key_chars: usize,
     /// The encoding of the first key, and the room for naming encodings if another key's differs.
-    key_encoding: Option<String>,
+    key_encoding: Option<Cow<'static, str>>,
     mixed_encoding_chars: usize,
     offset_chars: usize,
     schema_chars: usize,

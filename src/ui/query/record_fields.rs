@@ -2,6 +2,7 @@
 //!
 //! Nothing here recurses, and every text is escaped and has a limit.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
@@ -105,16 +106,16 @@ pub fn key_field_text(tree: &FieldTree, index: usize, max_chars: usize) -> Strin
 }
 
 /// How a key is encoded. Keys that read the same are different if this differs, such as 9 as text and as a long.
-pub fn key_encoding(row: &BrowseRow) -> Option<String> {
+pub fn key_encoding(row: &BrowseRow) -> Option<Cow<'static, str>> {
     const BINARY_UUID_BYTES: u64 = 16;
 
     let key = row.decoded.as_ref()?.key.as_ref()?;
     Some(match (key.schema_id, key.format) {
-        (Some(id), _) => format!("schema {id}"),
-        (_, RecordFormat::Uuid) if row.key_len == BINARY_UUID_BYTES => "binary".to_owned(),
-        (_, RecordFormat::Json | RecordFormat::Text | RecordFormat::Uuid) => "text".to_owned(),
+        (Some(id), _) => format!("schema {id}").into(),
+        (_, RecordFormat::Uuid) if row.key_len == BINARY_UUID_BYTES => "binary".into(),
+        (_, RecordFormat::Json | RecordFormat::Text | RecordFormat::Uuid) => "text".into(),
         (_, RecordFormat::Bytes) => return None,
-        (_, format) => format.label().to_owned(),
+        (_, format) => format.label().into(),
     })
 }
 

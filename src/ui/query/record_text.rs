@@ -4,7 +4,8 @@
 
 use std::fmt::Write as _;
 
-use klar_model::{is_hidden, key_text};
+use klar_model::{escape_character, is_hidden, utf8_prefix};
+pub use klar_model::{hex_preview, key_preview};
 
 /// The syntax style of a span of text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -22,27 +23,11 @@ pub enum SyntaxStyle {
     Escape,
 }
 
-pub(crate) fn escape(c: char) -> String {
-    let code = u32::from(c);
-    match c {
-        '\n' => "\\n".to_owned(),
-        '\r' => "\\r".to_owned(),
-        '\t' => "\\t".to_owned(),
-        _ if code < 0x80 => format!("\\x{code:02x}"),
-        _ => format!("\\u{{{code:04x}}}"),
-    }
-}
-
 /// A one-line preview of at most `limit` characters: escaped text, or hex digits if it is not text. `total_len` is the
 /// length of the complete value; a truncated preview ends in `…`.
 pub fn preview(bytes: &[u8], total_len: u64, limit: usize) -> String {
-    let (text, cut_char) = match std::str::from_utf8(bytes) {
-        Ok(text) => (text, false),
-        Err(error) if error.error_len().is_none() && (bytes.len() as u64) < total_len => {
-            let valid = &bytes[..error.valid_up_to()];
-            (std::str::from_utf8(valid).unwrap_or(""), true)
-        }
-        Err(_) => return hex_preview(bytes, total_len, limit),
+    let Some(text) = utf8_prefix(bytes, total_len) else {
+        return hex_preview(bytes, total_len, limit);
     };
     let mut line = String::new();
     let mut length = 0;
@@ -52,7 +37,7 @@ pub fn preview(bytes: &[u8], total_len: u64, limit: usize) -> String {
             return line;
         }
         if is_hidden(c) {
-            let escaped = escape(c);
+            let escaped = escape_character(c);
             length += escaped.len();
             line.push_str(&escaped);
         } else {
@@ -60,44 +45,7 @@ pub fn preview(bytes: &[u8], total_len: u64, limit: usize) -> String {
             line.push(c);
         }
     }
-    if cut_char || (bytes.len() as u64) < total_len {
-        line.push('…');
-    }
-    line
-}
-
-/// Like [`preview`], for a key: different keys look different, unless both are truncated.
-pub fn key_preview(bytes: &[u8], total_len: u64, limit: usize) -> String {
-    let is_partial = (bytes.len() as u64) < total_len;
-    let text = match std::str::from_utf8(bytes) {
-        Ok(text) => text,
-        Err(error) if error.error_len().is_none() && is_partial => {
-            std::str::from_utf8(&bytes[..error.valid_up_to()]).unwrap_or("")
-        }
-        Err(_) => return hex_preview(bytes, total_len, limit),
-    };
-
-    // An escape takes the room of several characters.
-    let mut length = 0;
-    let end = text.char_indices().find_map(|(at, c)| {
-        let is_full = length >= limit;
-        length += if is_hidden(c) { escape(c).len() } else { 1 };
-        is_full.then_some(at)
-    });
-    key_text(
-        &text[..end.unwrap_or(text.len())],
-        is_partial || end.is_some(),
-    )
-}
-
-/// Like [`preview`], but always in hex digits.
-pub fn hex_preview(bytes: &[u8], total_len: u64, limit: usize) -> String {
-    let shown = bytes.len().min(limit.saturating_sub(2) / 2);
-    let mut line = String::from("0x");
-    for byte in &bytes[..shown] {
-        let _ = write!(line, "{byte:02x}");
-    }
-    if (shown as u64) < total_len {
+    if (bytes.len() as u64) < total_len {
         line.push('…');
     }
     line

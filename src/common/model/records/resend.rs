@@ -115,6 +115,9 @@ pub struct ResendStatus {
     pub dry_run: bool,
     /// The [`ResendRequest::spans`] that continue a resend which was interrupted while it was writing.
     pub rest: Option<ResendSpans>,
+    /// Repeats [`ResendRequest::digest`], by which a second resend of the same records is recognised.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub digest: Option<String>,
 }
 
 impl TransferSnapshot {

@@ -18,18 +18,76 @@ pub fn key_text(text: &str, is_cut: bool) -> String {
 
     let mut shown = String::from('"');
     for (at, character) in text.char_indices() {
-        let code = u32::from(character);
         match character {
             ' ' if text[..at].ends_with(' ') || text[at + 1..].starts_with(' ') => {
                 shown.push(VISIBLE_SPACE);
             }
-            '\\' | '\n' | '\r' | '\t' => shown.extend(character.escape_default()),
-            _ if !needs_escape(character) => shown.push(character),
-            _ if character.is_ascii() => _ = write!(shown, "\\x{code:02x}"),
-            _ => _ = write!(shown, "\\u{{{code:04x}}}"),
+            '\\' => shown.push_str(r"\\"),
+            _ if needs_escape(character) => shown.push_str(&escape_character(character)),
+            _ => shown.push(character),
         }
     }
     shown + if is_cut { ellipsis } else { "\"" }
+}
+
+/// A key of `total_len` bytes in about `limit` characters. Different keys look different, unless both are truncated.
+pub fn key_preview(bytes: &[u8], total_len: u64, limit: usize) -> String {
+    let is_partial = (bytes.len() as u64) < total_len;
+    let Some(text) = utf8_prefix(bytes, total_len) else {
+        return hex_preview(bytes, total_len, limit);
+    };
+
+    // An escape takes the room of several characters.
+    let mut length = 0;
+    let end = text.char_indices().find_map(|(at, c)| {
+        let is_full = length >= limit;
+        length += if is_hidden(c) {
+            escape_character(c).len()
+        } else {
+            1
+        };
+        is_full.then_some(at)
+    });
+    key_text(
+        &text[..end.unwrap_or(text.len())],
+        is_partial || end.is_some(),
+    )
+}
+
+/// The first of `total_len` bytes as hex digits, in at most `limit` characters and an ellipsis.
+pub fn hex_preview(bytes: &[u8], total_len: u64, limit: usize) -> String {
+    let shown = bytes.len().min(limit.saturating_sub(2) / 2);
+    let mut line = String::from("0x");
+    for byte in &bytes[..shown] {
+        let _ = write!(line, "{byte:02x}");
+    }
+    if (shown as u64) < total_len {
+        line.push('…');
+    }
+    line
+}
+
+/// The text of the first of `total_len` bytes, without a character that their end cuts in two. `None` if they are no text.
+pub fn utf8_prefix(bytes: &[u8], total_len: u64) -> Option<&str> {
+    match std::str::from_utf8(bytes) {
+        Ok(text) => Some(text),
+        Err(error) if error.error_len().is_none() && (bytes.len() as u64) < total_len => {
+            std::str::from_utf8(&bytes[..error.valid_up_to()]).ok()
+        }
+        Err(_) => None,
+    }
+}
+
+/// How a character is written that cannot be shown as itself.
+pub fn escape_character(c: char) -> String {
+    let code = u32::from(c);
+    match c {
+        '\n' => "\\n".to_owned(),
+        '\r' => "\\r".to_owned(),
+        '\t' => "\\t".to_owned(),
+        _ if code < 0x80 => format!("\\x{code:02x}"),
+        _ => format!("\\u{{{code:04x}}}"),
+    }
 }
 
 /// Combining accents count, because the same letter exists as one character.

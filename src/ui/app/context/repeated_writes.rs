@@ -1,14 +1,24 @@
 //! Recognises a job that would write the same records as one that is still at work.
 
-use klar_model::{ClusterSnapshot, Command, ProducerPlan, TransferDirection, TransferState};
+use klar_model::{
+    ClusterSnapshot, Command, ImportPlan, ProducerPlan, TransferDirection, TransferState,
+};
 
 /// Why the command must wait, if it repeats an import, a resend or the start of a producer.
 pub fn duplicate_job_reason(snapshot: &ClusterSnapshot, command: &Command) -> Option<&'static str> {
-    let mut writing = snapshot.transfers.iter().filter(|transfer| {
-        transfer.state == TransferState::Running
-            && transfer.way == TransferDirection::Import
-            && !transfer.is_dry_run()
-    });
+    let writing = || {
+        snapshot.transfers.iter().filter(|transfer| {
+            transfer.state == TransferState::Running
+                && transfer.way == TransferDirection::Import
+                && !transfer.is_dry_run()
+        })
+    };
+    let import_reason = |plan: &ImportPlan| {
+        writing()
+            .any(|one| one.topic == plan.topic && one.file == plan.file.display().to_string())
+            .then_some("This file is still being imported into this topic.")
+    };
+
     // Beside a producer whose records arrive, a second one is intended.
     let is_waiting = |plan: &ProducerPlan| {
         let mut producers = snapshot.producers.iter();
@@ -21,12 +31,14 @@ pub fn duplicate_job_reason(snapshot: &ClusterSnapshot, command: &Command) -> Op
         Command::Encode { records, .. } => duplicate_job_reason(snapshot, records),
         Command::StartProducer(plan) => is_waiting(plan).then_some(producer_waits),
         Command::StartTransactions(plan) => is_waiting(&plan.producer).then_some(producer_waits),
-        Command::ImportRecords(plan) => writing
-            .any(|one| one.topic == plan.topic && one.file == plan.file.display().to_string())
-            .then_some("This file is still being imported into this topic."),
-        Command::Resend(request) if !request.dry_run => writing
-            .any(|one| one.resend.is_some() && one.topic == request.source.topic)
-            .then_some("Records of this topic are still being resent."),
+        Command::ImportRecords(plan) => import_reason(plan),
+        Command::ImportTransaction { plan, .. } => import_reason(plan),
+        // The digest covers the records and their targets.
+        Command::Resend(request) if !request.dry_run && request.digest.is_some() => writing()
+            .filter(|one| one.topic == request.source.topic)
+            .filter_map(|one| one.resend.as_ref())
+            .any(|status| status.digest == request.digest)
+            .then_some("These records are still being resent."),
         _ => None,
     }
 }

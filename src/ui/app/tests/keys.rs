@@ -205,6 +205,7 @@ fn a_key_is_followed_among_the_records_a_consumer_read_last() {
     let key = RecordKey {
         hash: newest[0].key_hash.unwrap(),
         name: "customer".into(),
+        text: None,
     };
     window.state_mut().state_mut().key_palette.follow(key);
     window.run();

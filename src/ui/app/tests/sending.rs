@@ -120,24 +120,84 @@ fn every_result_is_reported_after_the_form_has_moved_on() {
     window.get_by_label("An edit for orders may have been written.");
 }
 
-#[test]
-fn a_file_is_not_imported_again_while_its_import_runs() {
-    let import = |topic: &str| {
-        Command::ImportRecords(ImportPlan {
-            topic: topic.into(),
-            file: "a.csv".into(),
-            ..ImportPlan::default()
-        })
-    };
+/// A cluster on which an import into `orders`, or a resend from it, is running.
+fn with_transfer(file: &str, resend: Option<ResendStatus>) -> ClusterSnapshot {
     let mut snapshot = Fixture::shop().at(0);
     let transfer = serde_json::json!({
-        "id": 1, "way": TransferDirection::Import, "topic": "orders", "file": "a.csv", "since": 0,
-        "records": 0, "done": 0, "of": 9, "state": TransferState::Running,
+        "id": 1, "way": TransferDirection::Import, "topic": "orders", "file": file, "since": 0,
+        "records": 0, "done": 0, "of": 9, "state": TransferState::Running, "resend": resend,
     });
     snapshot.transfers = vec![serde_json::from_value(transfer).unwrap()];
+    snapshot
+}
 
-    assert!(duplicate_job_reason(&snapshot, &import("orders")).is_some());
-    assert_eq!(duplicate_job_reason(&snapshot, &import("payments")), None);
+#[test]
+fn a_file_is_not_imported_again_while_its_import_runs() {
+    let snapshot = with_transfer("a.csv", None);
+    for (topic, file, is_refused) in [
+        ("orders", "a.csv", true),
+        ("orders", "b.csv", false),
+        ("payments", "a.csv", false),
+    ] {
+        let plan = ImportPlan {
+            topic: topic.into(),
+            file: file.into(),
+            ..ImportPlan::default()
+        };
+        let transactional = Command::ImportTransaction {
+            plan: Box::new(plan.clone()),
+            transactional_id: "import".into(),
+            timeout_ms: TRANSACTION_TIMEOUT_MS,
+        };
+        for command in [Command::ImportRecords(plan), transactional] {
+            let reason = duplicate_job_reason(&snapshot, &command);
+            assert_eq!(reason.is_some(), is_refused, "{command:?}");
+        }
+    }
+}
+
+#[test]
+fn only_a_resend_of_the_same_records_is_refused_while_one_runs() {
+    let status = ResendStatus {
+        digest: Some("same".into()),
+        ..ResendStatus::default()
+    };
+    let mut snapshot = with_transfer("", Some(status));
+    let resend = |digest: &str| {
+        let source = ExportPlan {
+            topic: "orders".into(),
+            ..ExportPlan::default()
+        };
+        let preview = ResendPreview {
+            digest: digest.into(),
+            ..ResendPreview::default()
+        };
+        let request = ResendRequest::preview(2, source, None).confirmed(&preview);
+        Command::Resend(Box::new(request))
+    };
+
+    assert!(duplicate_job_reason(&snapshot, &resend("same")).is_some());
+    assert_eq!(duplicate_job_reason(&snapshot, &resend("other")), None);
+    snapshot.transfers[0].state = TransferState::Cancelled;
+    assert_eq!(duplicate_job_reason(&snapshot, &resend("same")), None);
+}
+
+#[test]
+fn a_producer_is_not_started_again_before_its_first_acknowledgement() {
+    let mut producer = crate::panels::failing_producer();
+    (producer.acked, producer.failed) = (0, 0);
+    let same = Command::StartProducer(producer.plan.clone());
+    let other = Command::StartProducer(ProducerPlan {
+        topic: "payments".into(),
+        ..producer.plan.clone()
+    });
+    let mut snapshot = Fixture::shop().at(0);
+    snapshot.producers = vec![producer];
+
+    assert!(duplicate_job_reason(&snapshot, &same).is_some());
+    assert_eq!(duplicate_job_reason(&snapshot, &other), None);
+    snapshot.producers[0].acked = 1;
+    assert_eq!(duplicate_job_reason(&snapshot, &same), None);
 }
 
 #[test]

@@ -121,7 +121,7 @@ fn a_paused_moment_is_held_until_the_guess() {
 }
 
 #[test]
-fn a_rejected_record_does_not_block_the_next_one() {
+fn a_waiting_record_is_sent_once_and_a_rejected_one_does_not_block_the_next() {
     let text = KILLS.split("[[step]]").next().unwrap().to_owned()
         + "[[step]]\ntask = 'Send.'\nform = {}\nanswer = 'Sent.'\nuntil = [{ metric = 'written', of = 'cars', at_least = 1 }]";
     let accepting = cluster(&[BrokerState::Running]);
@@ -131,11 +131,13 @@ fn a_rejected_record_does_not_block_the_next_one() {
     see(&mut run, &[BrokerState::Running]);
     let mut keys = Vec::new();
     for (key, snapshot) in [("", Arc::new(rejecting)), ("car-4", accepting)] {
-        let key = key.to_owned();
-        run.send_record(LessonRecord {
-            key,
+        let record = LessonRecord {
+            key: key.to_owned(),
             ..LessonRecord::default()
-        });
+        };
+        run.send_record(record.clone());
+        assert!(!run.can_send(&record));
+        run.send_record(record);
         for _ in 0..3 {
             run.advance(&snapshot, &mut |command| {
                 let Command::Produce(record) = command else {

@@ -10,7 +10,7 @@ use klar_model::is_hidden;
 
 use super::{TextDocument, TextFold};
 use crate::format;
-use crate::record_text::{SyntaxStyle, escape};
+use crate::record_text::SyntaxStyle;
 
 /// The longest escape must fit into a row.
 const MIN_COLUMNS: usize = 12;
@@ -211,7 +211,7 @@ fn token_style(text: &str, token: Range<usize>) -> SyntaxStyle {
 fn substitute(letter: char) -> Option<String> {
     match letter {
         '\t' => Some(TAB.to_owned()),
-        _ => is_hidden(letter).then(|| escape(letter)),
+        _ => is_hidden(letter).then(|| klar_model::escape_character(letter)),
     }
 }
 

@@ -104,6 +104,7 @@ impl TransferRequest {
                 token: resend.token,
                 dry_run: resend.dry_run,
                 rest: None,
+                digest: resend.digest.clone(),
             }),
             TransferRequest::Import(_) | TransferRequest::Export(..) => None,
         };

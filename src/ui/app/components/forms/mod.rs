@@ -6,4 +6,5 @@ pub mod compression;
 pub mod create_topic;
 pub mod filter_check;
 pub mod hex;
+pub mod saved_bytes;
 pub mod subjects;

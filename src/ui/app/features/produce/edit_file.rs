@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::form::{BytesField, FieldEncoding, HeaderInput, ProduceForm, ProduceMode};
 use super::state::{ProducePanelState, UnsentEdit};
 use super::transaction_form::TransactionsForm;
+use crate::components::forms::saved_bytes::SavedBytes;
 use crate::components::forms::subjects::SubjectInputs;
 use crate::context::record_copy::RecordCopy;
 
@@ -62,10 +63,10 @@ struct StoredOriginal {
     topic: String,
     partition: Option<PartitionIndex>,
     key: BytesField,
-    value: Option<Vec<u8>>,
+    value: Option<SavedBytes>,
     subjects: RecordSubjects,
-    encoded_key: Option<Vec<u8>>,
-    encoded_value: Option<Vec<u8>>,
+    encoded_key: Option<SavedBytes>,
+    encoded_value: Option<SavedBytes>,
     withheld_headers: Vec<HeaderInput>,
 }
 
@@ -76,10 +77,10 @@ impl StoredEdit {
             topic: original.topic,
             partition: original.partition,
             key: original.key,
-            value: form.value.loaded_bytes().map(Vec::from),
+            value: form.value.loaded_bytes().map(Vec::from).map(SavedBytes),
             subjects: original.subjects,
-            encoded_key: original.stored_key.as_deref().cloned(),
-            encoded_value: original.stored_value.as_deref().cloned(),
+            encoded_key: original.stored_key.as_deref().cloned().map(SavedBytes),
+            encoded_value: original.stored_value.as_deref().cloned().map(SavedBytes),
             withheld_headers: original.withheld_headers,
         });
 
@@ -151,7 +152,7 @@ impl StoredOriginal {
         let mut record = ProduceOne {
             topic: self.topic,
             key: self.key.bytes("Key").ok().flatten(),
-            value: self.value,
+            value: self.value.map(|saved| saved.0),
             ..ProduceOne::default()
         };
         record.settings.partition = self
@@ -162,8 +163,8 @@ impl StoredOriginal {
             record,
             subjects: self.subjects,
             stored: Some(ProduceOne {
-                key: self.encoded_key,
-                value: self.encoded_value,
+                key: self.encoded_key.map(|saved| saved.0),
+                value: self.encoded_value.map(|saved| saved.0),
                 ..ProduceOne::default()
             }),
             ..RecordCopy::default()

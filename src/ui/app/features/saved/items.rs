@@ -12,7 +12,7 @@ use klar_query::json_format;
 use klar_query::record_search::{BrowseStart, RecordSearchOptions};
 use serde::{Deserialize, Serialize};
 
-use crate::components::forms::hex::{from_hex, to_hex};
+use crate::components::forms::saved_bytes::SavedBytes;
 use crate::components::forms::subjects::resolve;
 use crate::context::record_copy::RecordCopy;
 
@@ -102,56 +102,6 @@ impl SavedFilter {
             BrowseStart::Time => options.time.clone_from(&self.start_at),
             _ => {}
         }
-    }
-}
-
-/// Bytes, which are written in the most readable spelling that keeps all of them.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(try_from = "BytesSpelling", into = "BytesSpelling")]
-struct SavedBytes(Vec<u8>);
-
-#[derive(Serialize, Deserialize)]
-#[serde(untagged, deny_unknown_fields)]
-#[serde(expecting = "expected a string, or an object with one of `json`, `lines` and `hex`")]
-enum BytesSpelling {
-    Text(String),
-    Json { json: String },
-    Lines { lines: Vec<String> },
-    Hex { hex: Vec<String> },
-}
-
-impl From<SavedBytes> for BytesSpelling {
-    fn from(SavedBytes(bytes): SavedBytes) -> BytesSpelling {
-        let lines = |text: &str| text.split('\n').map(str::to_owned).collect();
-        let is_binary = |character: char| character.is_control() && !character.is_whitespace();
-        let is_compact_json = |text: &str| {
-            text.starts_with(['{', '['])
-                && json_format::minify(text).is_ok_and(|compact| compact == text)
-        };
-
-        match str::from_utf8(&bytes)
-            .ok()
-            .filter(|text| !text.contains(is_binary))
-        {
-            None => Self::Hex {
-                hex: lines(&to_hex(&bytes)),
-            },
-            Some(text) if is_compact_json(text) => Self::Json { json: text.into() },
-            Some(text) if text.contains('\n') => Self::Lines { lines: lines(text) },
-            Some(text) => Self::Text(text.into()),
-        }
-    }
-}
-
-impl TryFrom<BytesSpelling> for SavedBytes {
-    type Error = String;
-
-    fn try_from(spelling: BytesSpelling) -> Result<SavedBytes, String> {
-        Ok(SavedBytes(match spelling {
-            BytesSpelling::Text(text) | BytesSpelling::Json { json: text } => text.into(),
-            BytesSpelling::Lines { lines } => lines.join("\n").into(),
-            BytesSpelling::Hex { hex } => from_hex(&hex.concat())?,
-        }))
     }
 }
 

@@ -217,8 +217,8 @@ fn draw_form(ui: &mut Ui, canvas: &mut StageCanvas<'_>, rect: Rect, is_row: bool
         }
     }
     ui.add_space(space::XS);
-    wants_to_send |=
-        widgets::primary_button_if(&mut ui, canvas.run.is_hands_on(), "Send").clicked();
+    let can_send = canvas.run.can_send(&canvas.form);
+    wants_to_send |= widgets::primary_button_if(&mut ui, can_send, "Send").clicked();
     if wants_to_send {
         canvas.input = Some(LessonInput::SendRecord);
     }
