@@ -293,6 +293,11 @@ fn read_batches(
     let Some((start, first)) = locate_batch(segment, disk, context, limits.from)? else {
         return Ok(SegmentRead::Invalid);
     };
+    // Once a response is full, each further partition of the request ends here. Its batch is validated when it is sent.
+    if first.total_bytes() > limits.max_bytes && !limits.at_least_one {
+        return Ok(SegmentRead::Empty);
+    }
+
     let len = limits.max_bytes.max(first.total_bytes());
     let bytes = segment.bytes_at(disk, context.dir, start, len)?;
     let mut taken = 0;
