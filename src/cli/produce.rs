@@ -13,7 +13,7 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
 use klar_base::ids::PartitionIndex;
 use klar_cluster::control::{ControlRequest, SocketRequest};
-use klar_files::import::SampledFile;
+use klar_files::import::{SampledFile, TopicLimits};
 use klar_files::{
     ColumnOptions, FileReadOptions, FormatSample, NamedFileFormat, parse_file_format,
     parse_separator, parse_subject,
@@ -29,7 +29,7 @@ use serde_json::Value;
 
 use self::placement::ProducePlacement;
 use super::consume::parse_partition_index;
-use super::control::{CtlError, execute, parse_timeout_ms};
+use super::control::{CtlError, execute, fetch_snapshot, parse_timeout_ms};
 use super::decoding::explain_older_klar;
 use super::options::parse_setting;
 use super::start_files::absolute;
@@ -198,6 +198,13 @@ struct FileParsingArguments {
 
 pub fn run(dir: &Path, arguments: ProduceArguments) -> Result<(), CtlError> {
     let subjects = arguments.subjects.subjects(&arguments.topic)?;
+    if arguments.timestamp.is_some() {
+        let limits = TopicLimits::from_snapshot(&fetch_snapshot(dir)?, &arguments.topic);
+        if let Some(warning) = limits.timestamp_warning() {
+            eprintln!("klar: warning: {}", one_line(&warning));
+        }
+    }
+
     let newer_options = match arguments.partition_by {
         Some(_) => "--partition-by",
         None if subjects != RecordSubjects::default() => "--key-subject and --value-subject",

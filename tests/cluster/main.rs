@@ -39,6 +39,7 @@ mod recording;
 mod registry;
 mod released;
 mod remote;
+mod replaced_timestamps;
 mod resend;
 mod sasl;
 mod scripting;

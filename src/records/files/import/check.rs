@@ -16,6 +16,7 @@ pub struct FileCheck {
     pub bytes_read: u64,
     pub records: u64,
     pub highest_partition: Option<PartitionIndex>,
+    has_timestamps: bool,
     invalid_count: u64,
     first_invalid: Option<RecordFormatError>,
     /// The reader's notes about the whole file; `None` until it has reached the end.
@@ -64,6 +65,10 @@ impl FileCheck {
     pub fn add_chunk(&mut self, plan: &ImportPlan, chunk: RecordChunk) -> Result<(), Failure> {
         let partitions = chunk.records.iter().filter_map(|record| record.partition);
         self.highest_partition = self.highest_partition.max(partitions.max());
+        self.has_timestamps |= chunk
+            .records
+            .iter()
+            .any(|record| record.timestamp_ms.is_some());
         self.bytes_read = chunk.bytes_read;
         self.records += chunk.records.len() as u64;
         self.invalid_count += chunk.invalid_count;
@@ -77,6 +82,10 @@ impl FileCheck {
         Ok(())
     }
 
+    pub fn timestamp_warning(&self, limits: &TopicLimits) -> Option<String> {
+        limits.timestamp_warning().filter(|_| self.has_timestamps)
+    }
+
     /// Describes what an import would do.
     pub fn forecast(&self, plan: &ImportPlan, limits: &TopicLimits) -> Vec<String> {
         let mut sentences = self.notes.clone().unwrap_or_default();
@@ -84,6 +93,7 @@ impl FileCheck {
             self.invalid_count,
             self.first_invalid.as_ref(),
         ));
+        sentences.extend(self.timestamp_warning(limits));
         let created = self
             .highest_partition
             .and_then(|highest| limits.partitions_to_create(highest));

@@ -45,6 +45,7 @@ pub struct TopicLimits {
     /// The maximum batch size, and the name of the config that sets it.
     max_batch: (usize, &'static str),
     needs_keys: bool,
+    replaces_timestamps: bool,
     earliest_ms: i64,
     latest_ms: i64,
     /// Records are compressed with this.
@@ -110,9 +111,14 @@ impl TopicLimits {
             )
         };
         let timestamp_type = config("message.timestamp.type", "log.message.timestamp.type");
-        let margin_ms = |name: &str| match timestamp_type {
-            Some(timestamp_type) if timestamp_type == "LogAppendTime" => i64::MAX,
-            _ => number(name, &format!("log.{name}")),
+        let replaces_timestamps = timestamp_type.is_some_and(|name| name == "LogAppendTime");
+        let margin_ms = |name: &str| {
+            let margin_ms = number(name, &format!("log.{name}"));
+            if replaces_timestamps {
+                i64::MAX
+            } else {
+                margin_ms
+            }
         };
         let now_ms = snapshot.wall_time().as_ms();
         let creates =
@@ -128,6 +134,7 @@ impl TopicLimits {
                 .min(size("segment.bytes", "log.segment.bytes")),
             needs_keys: config("cleanup.policy", "log.cleanup.policy")
                 .is_some_and(|policy| policy.contains("compact")),
+            replaces_timestamps,
             earliest_ms: now_ms.saturating_sub(margin_ms("message.timestamp.before.max.ms")),
             latest_ms: now_ms.saturating_add(margin_ms("message.timestamp.after.max.ms")),
             compression: Compression::None,
@@ -156,6 +163,16 @@ impl TopicLimits {
         let names: Vec<&str> = times.map(|column| column.name.as_str()).collect();
         let remedy = format!("keep the column as {what} ({})", write_option(kind, &names));
         self.timestamp_remedy = names.first().map(|name| ((*name).to_owned(), remedy));
+    }
+
+    /// The warning for records that have a timestamp, if the topic does not keep it.
+    pub fn timestamp_warning(&self) -> Option<String> {
+        self.replaces_timestamps.then(|| {
+            format!(
+                "{} has message.timestamp.type=LogAppendTime, so the broker replaces each timestamp with the time of writing.",
+                self.topic
+            )
+        })
     }
 
     /// The size at which a producer must close a batch, so that records that fit one by one also fit together. The

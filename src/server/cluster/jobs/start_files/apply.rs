@@ -224,6 +224,11 @@ fn missing_records<'a>(
             report.fail(&format!("records of topic {}", topic.name), failure);
             return None;
         }
+        if let Some(warning) = limits.timestamp_warning()
+            && records.iter().any(|record| record.timestamp_ms.is_some())
+        {
+            report.notes.push(format!("{location}: {warning}"));
+        }
         if !records.is_empty() {
             missing.push(MissingRecords {
                 topic: &topic.name,

@@ -74,7 +74,7 @@ pub async fn import(
             && plan.reading.format == Some(klar_model::FileFormat::Lines);
         let seed = if is_piped { reporter.id } else { 0 };
         let import = RunningImport::new(plan, &limits, transaction, &driver, file_bytes, seed)?;
-        Ok::<_, Failure>((import, driver, chunks))
+        Ok::<_, Failure>((import, driver, chunks, checked.timestamp_warning(&limits)))
     };
     let opened = tokio::select! {
         biased;
@@ -85,11 +85,14 @@ pub async fn import(
         opened = opened => opened,
     };
     match opened {
-        Ok((mut import, driver, chunks)) => {
+        Ok((mut import, driver, chunks, timestamp_warning)) => {
             import.producer.set_key_hash(request.key_hash);
             import.run(driver, chunks, reporter, cancelled).await;
             if let Some(ImportStopReason::EndOfFile(notes)) = &mut import.stop_reason {
-                notes.extend(retention_note(context, &plan.topic, import.oldest_ms).await);
+                notes.extend(match timestamp_warning {
+                    None => retention_note(context, &plan.topic, import.oldest_ms).await,
+                    warning => warning,
+                });
             }
             match transaction {
                 Some(transaction) => import.into_transactional_result(transaction),

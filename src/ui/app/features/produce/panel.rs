@@ -2,6 +2,7 @@
 
 use egui::style::ScrollAnimation;
 use egui::{ComboBox, Frame, Label, Panel, RichText, ScrollArea, Ui};
+use klar_files::import::TopicLimits;
 use klar_model::{Acks, RecordPart, TopicSnapshot, one_line};
 use klar_query::format::{self, TimestampMs};
 use klar_query::time::assumption_hint;
@@ -250,7 +251,7 @@ fn folded_settings(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) 
     widgets::fold(ui, "Producer settings", is_set, |ui| {
         settings_fields(ui, view, form);
         if form.mode == ProduceMode::Once {
-            timestamp_field(ui, form);
+            timestamp_field(ui, view, form);
         }
     });
 }
@@ -423,7 +424,7 @@ fn describe_acks(acks: Acks, topic: &TopicSnapshot) -> String {
     }
 }
 
-fn timestamp_field(ui: &mut Ui, form: &mut ProduceForm) {
+fn timestamp_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) {
     widgets::property_list(ui, |facts| {
         facts.field("Timestamp", |ui| {
             let width = ui.available_width();
@@ -434,7 +435,8 @@ fn timestamp_field(ui: &mut Ui, form: &mut ProduceForm) {
     if let Ok(Some(ms)) = form.timestamp_ms() {
         let reading = assumption_hint(&form.timestamp, form.now_ms);
         let date = || format::date_time_with_zone(TimestampMs(ms));
-        widgets::small_wrapped(ui, &reading.unwrap_or_else(date));
+        let replaced = TopicLimits::from_snapshot(view.snapshot, &form.topic).timestamp_warning();
+        widgets::small_wrapped(ui, &replaced.or(reading).unwrap_or_else(date));
     }
 }
 
