@@ -245,7 +245,13 @@ impl KeyPlacement {
                     .map(|text| format!("{text} {remedy}"));
                 Ok((KeyRoute::Hash(default), warning))
             }
-            Some(KeyRoute::Hash(hash)) => Ok((KeyRoute::Hash(hash), self.disagreement(hash, key))),
+            Some(KeyRoute::Hash(hash)) => {
+                let unseen = || self.unseen_key_warning(key.filter(|_| is_tombstone)?);
+                Ok((
+                    KeyRoute::Hash(hash),
+                    self.disagreement(hash, key).or_else(unseen),
+                ))
+            }
             Some(seen) => Ok((seen, None)),
             None => Err(Failure::new(
                 HASH_UNDECIDED,
@@ -253,6 +259,17 @@ impl KeyPlacement {
                 choose,
             )),
         }
+    }
+
+    /// Warns that a tombstone may miss its key, because the key can be older than the sample.
+    pub fn unseen_key_warning(&self, key: &[u8]) -> Option<String> {
+        let is_partial = self.coverage != SampleCoverage::Everything && self.partitions > 1;
+        (is_partial && self.partitions_of(key).is_empty()).then(|| {
+            format!(
+                "This key is not among the newest records of {}. If it was written before partitions were added, the tombstone may miss it.",
+                self.topic
+            )
+        })
     }
 
     /// The verdict as a sentence.

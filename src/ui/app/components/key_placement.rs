@@ -251,7 +251,8 @@ pub fn draw_explanation(
                 Some(None) => format!("{hash} spreads an empty key over the partitions."),
                 None => format!("{hash}(key) mod {count}, for each key."),
             };
-            match placement.disagreement(hash, key) {
+            let unseen = || placement.unseen_key_warning(key.filter(|_| is_tombstone)?);
+            match placement.disagreement(hash, key).or_else(unseen) {
                 Some(warning) => (formula, Some(warning)),
                 None if is_chosen || count <= 1 => (formula, None),
                 None => (format!("{formula} {}", placement.describe()), None),

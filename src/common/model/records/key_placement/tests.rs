@@ -129,3 +129,23 @@ fn choices_keep_their_names_in_options_and_in_journals() {
         );
     }
 }
+
+#[test]
+fn a_tombstone_warns_if_its_key_may_be_older_than_the_sample() {
+    let warning = |coverage, number, is_tombstone| {
+        let placement = sample(6, &[(0..40, Crc32, 6)], coverage);
+        placement
+            .decide(true, Some(&key(number)), is_tombstone)
+            .unwrap()
+            .1
+    };
+
+    assert!(
+        warning(NewestRecords, 99, true)
+            .unwrap()
+            .contains("the tombstone may miss it")
+    );
+    assert_eq!(warning(NewestRecords, 1, true), None);
+    assert_eq!(warning(NewestRecords, 99, false), None);
+    assert_eq!(warning(Everything, 99, true), None);
+}
