@@ -6,6 +6,7 @@ use egui::{Event, Key, Modifiers};
 use egui_kittest::kittest::Queryable as _;
 use klar_app::App;
 use klar_app::context::repeated_writes::duplicate_job_reason;
+use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::*;
 
 use crate::fixture::Fixture;
@@ -86,6 +87,37 @@ fn a_waiting_record_says_why_and_is_cancelled_instead_of_sent_again() {
     window.get_by_label("Nothing was written to orders.");
     press_send(&mut window);
     assert_eq!(records(&fixture).len(), 2);
+}
+
+#[test]
+fn a_record_that_is_written_twice_in_a_row_names_both_copies() {
+    let fixture = Fixture::shop();
+    let mut window = open_form(&fixture);
+    let send = |window: &mut Window, offset: u32| {
+        press_send(window);
+        let produced = ("orders".into(), PartitionIndex(2), Offset(offset.into()));
+        let outcome = CommandOutcome {
+            id: CommandId(offset.into()),
+            result: Ok(CommandSuccess {
+                produced: Some(produced),
+                ..CommandSuccess::default()
+            }),
+        };
+        fixture.add_edit(move |snapshot| snapshot.outcomes.push(outcome.clone()));
+        window.run_steps(3);
+    };
+
+    type_over(&mut window, "Record key", "a");
+    send(&mut window, 1);
+    assert!(window.query_by_label_contains("previous copy").is_none());
+    send(&mut window, 2);
+    window.get_by_label(
+        "This record was written 2 times. The previous copy is in orders-2 at offset 1.",
+    );
+
+    type_over(&mut window, "Record key", "b");
+    send(&mut window, 3);
+    assert!(window.query_by_label_contains("previous copy").is_none());
 }
 
 #[test]

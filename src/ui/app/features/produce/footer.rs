@@ -31,6 +31,10 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut ProducePanelSta
     }
     pending::draw(ui, view, panel);
     draw_last_result(ui, view);
+    let shown = view.state.produce_sent.as_ref();
+    if let Some(warning) = shown.and_then(|sent| panel.written.warning(sent.id)) {
+        widgets::colored_paragraph(ui, &warning, ColorTheme::of(ui).warning);
+    }
     if panel.may_be_written && view.state.produce_sent.is_none() {
         let text = "This edit was sent before, and may have been written.";
         widgets::colored_paragraph(ui, text, ColorTheme::of(ui).warning);

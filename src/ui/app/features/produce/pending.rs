@@ -37,6 +37,49 @@ pub(super) struct PendingSend {
     pub is_edit: bool,
 }
 
+/// The record that the form has written last, and its copies if it was sent several times in a row.
+#[derive(Debug, Clone, Default)]
+pub(super) struct WrittenCopies {
+    fingerprint: Option<u32>,
+    count: u64,
+    /// The command that wrote the newest copy, and that copy's place.
+    newest: Option<(CommandId, String)>,
+    previous_place: String,
+}
+
+impl WrittenCopies {
+    fn observe(&mut self, send: &PendingSend) {
+        let success = send
+            .sent
+            .result
+            .as_ref()
+            .and_then(|result| result.as_ref().ok());
+        let Some((topic, partition, offset)) = success.and_then(|done| done.produced.as_ref())
+        else {
+            return;
+        };
+
+        if self.fingerprint != send.fingerprint {
+            (self.fingerprint, self.count) = (send.fingerprint, 0);
+        }
+        self.count += 1;
+        let place = format!("{topic}-{partition} at offset {offset}");
+        let previous = self.newest.replace((send.sent.id, place));
+        self.previous_place = previous.map(|(_, place)| place).unwrap_or_default();
+    }
+
+    /// A second press after a quick acknowledgement writes again, and its result replaces the first one.
+    pub fn warning(&self, shown: CommandId) -> Option<String> {
+        let is_shown = self.newest.as_ref().is_some_and(|(id, _)| *id == shown);
+        (is_shown && self.count > 1).then(|| {
+            format!(
+                "This record was written {} times. The previous copy is in {}.",
+                self.count, self.previous_place
+            )
+        })
+    }
+}
+
 /// The record of a command that sends a single one.
 fn single_record(command: &Command) -> Option<&ProduceOne> {
     match command {
@@ -176,6 +219,7 @@ pub fn observe(
             continue;
         }
 
+        panel.written.observe(&send);
         let is_in_form = send.has_record_of(&panel.form);
         let newest = state
             .produce_sent

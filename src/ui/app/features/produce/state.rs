@@ -2,7 +2,7 @@
 
 use super::editor::ValueEditor;
 use super::form::{ProduceForm, ProduceMode};
-use super::pending::PendingSend;
+use super::pending::{PendingSend, WrittenCopies};
 use crate::context::record_copy::RecordCopy;
 use crate::context::state::{FormPanel, UiState};
 
@@ -41,6 +41,7 @@ pub struct ProducePanelState {
     pub(super) may_be_written: bool,
     /// Oldest first.
     pub(super) pending: Vec<PendingSend>,
+    pub(super) written: WrittenCopies,
     /// Oldest first.
     pub(super) unsent_edits: Vec<UnsentEdit>,
     /// Whether the user has expanded or shrunk the panel since it was opened.
