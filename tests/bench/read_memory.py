@@ -15,43 +15,48 @@ import socket
 import subprocess
 import tempfile
 import time
+from collections.abc import Callable
+from typing import Any
 
 from confluent_kafka import Producer
 
 RESENT_RECORDS = "20000"
 CONSUMER_SECONDS = 8
 
+scratch: str
+
 
 class Cluster:
-    def __init__(self, directory):
+    def __init__(self, directory: str) -> None:
         self.directory = directory
         serve = [options.klar, "serve", "--data-dir", directory, "--port", "0", "--brokers", "1"]
         self.process = subprocess.Popen(serve, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
-        self.bootstrap = json.loads(self.process.stdout.readline())["bootstrap"]
+        assert self.process.stdout
+        self.bootstrap: str = json.loads(self.process.stdout.readline())["bootstrap"]
         self.ctl("wait", "ready", "--timeout", "120s")
 
-    def close(self):
+    def close(self) -> None:
         self.process.terminate()
         self.process.wait()
 
-    def ctl(self, *words):
+    def ctl(self, *words: str) -> None:
         command = [options.klar, "ctl", "--data-dir", self.directory, *words]
         subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
 
-    def ask(self, **request):
+    def request(self, **fields: object) -> Any:
         with socket.socket(socket.AF_UNIX) as control:
             control.connect(f"{self.directory}/ctl.sock")
-            control.sendall(json.dumps(request).encode() + b"\n")
+            control.sendall(json.dumps(fields).encode() + b"\n")
             response = json.loads(control.makefile().readline())
         assert "failed" not in response, response
         return response
 
-    def mebibytes(self, field):
+    def mebibytes(self, field: str) -> int:
         with open(f"/proc/{self.process.pid}/status") as status:
-            return int(re.search(field + r":\s+(\d+)", status.read())[1]) // 1024
+            return int(re.findall(field + r":\s+(\d+)", status.read())[0]) // 1024
 
 
-def fill(cluster):
+def fill(cluster: Cluster) -> None:
     cluster.ctl("topics", "create", "events", "--partitions", str(options.partitions))
     settings = {"bootstrap.servers": cluster.bootstrap, "compression.type": options.compression, "linger.ms": 1000}
     producer = Producer(settings)
@@ -67,38 +72,43 @@ def fill(cluster):
     producer.flush()
 
 
-def search(cluster, start, text):
-    query = {"topic": "events", "partition": None, "from": start, "filter": text, "limit": 200}
+def search(cluster: Cluster, start: str, text: str) -> float:
+    query: dict[str, object] = {"topic": "events", "partition": None, "from": start, "filter": text, "limit": 200}
     query |= {"in_key": True, "in_value": True, "in_headers": True}
-    cluster.ask(ask="run", command={"command": "search_records", **query})
-    while (found := cluster.ask(ask="snapshot")["snapshot"].get("browse")) is None or found["state"] == "running":
+    cluster.request(ask="run", command={"command": "search_records", **query})
+    while (found := cluster.request(ask="snapshot")["snapshot"].get("browse")) is None or found["state"] == "running":
         time.sleep(1)
-    return found["elapsed_ms"] / 1000
+    return int(found["elapsed_ms"]) / 1000
 
 
-def consumer(cluster, reads):
-    cluster.ask(ask="run", command={"command": "start_consumer", "plan": {"reads": reads, "rate": 100}, "members": 1})
+def consumer(cluster: Cluster, reads: object) -> None:
+    cluster.request(ask="run", command={"command": "start_consumer", "plan": {"reads": reads, "rate": 100}, "members": 1})
     time.sleep(CONSUMER_SECONDS)
 
 
-def group_member(cluster):
-    member = {"group": "g", "subscription": {"topics": ["events"]}, "protocol": {"consumer": {"assignor": None}}}
+def group_member(cluster: Cluster) -> None:
+    member: dict[str, object] = {
+        "group": "g",
+        "subscription": {"topics": ["events"]},
+        "protocol": {"consumer": {"assignor": None}},
+    }
     member |= {"instance": None, "reset": "earliest", "commit": "never", "max_poll_records": 500}
     consumer(cluster, {"group": member})
 
 
-def share_consumer(cluster):
+def share_consumer(cluster: Cluster) -> None:
     cluster.ctl("share-groups", "reset", "s", "--topic", "events", "--to-earliest", "--yes")
     cluster.ctl("share-groups", "start", "s", "--topic", "events", "--max-poll-records", "500")
     time.sleep(CONSUMER_SECONDS)
 
 
-def resend(cluster):
+def resend(cluster: Cluster) -> None:
     cluster.ctl("topics", "create", "again")
     cluster.ctl("resend", "events", "--to", "again", "--limit", RESENT_RECORDS)
 
 
-READERS = {
+# A search returns the seconds that klar has reported for it.
+READERS: dict[str, Callable[[Cluster], float | None]] = {
     "consume": lambda cluster: cluster.ctl("consume", "events", "--limit", "1"),
     "export": lambda cluster: cluster.ctl("consume", "events", "--file", f"{scratch}/out.jsonl"),
     "resend": resend,
@@ -111,7 +121,7 @@ READERS = {
 }
 
 
-def measure(name, cluster):
+def measure(name: str, cluster: Cluster) -> tuple[int, float | None]:
     with open(f"/proc/{cluster.process.pid}/clear_refs", "w") as references:
         references.write("5")
     before = cluster.mebibytes("VmRSS")
@@ -119,7 +129,7 @@ def measure(name, cluster):
     return cluster.mebibytes("VmHWM") - before, seconds
 
 
-def measure_copy(cluster):
+def measure_copy(cluster: Cluster) -> tuple[int, None]:
     """A copy has a process of its own, so this is its whole peak."""
     with contextlib.closing(Cluster(f"{scratch}/target")) as target:
         command = [options.klar, "copy", "events", "--yes", "--data-dir", cluster.directory, "--to", target.bootstrap]
