@@ -700,7 +700,10 @@ fn assert_output_is_compatible(release: &str, files: &[&str]) {
         }
         // The cluster may still be busy with the command before.
         eventually_ok(&written.command, || written.try_on(&klar));
-        if written.command.starts_with("ctl topics create orders") {
+        if written
+            .command
+            .starts_with("ctl topics create orders --partitions")
+        {
             read_by_a_group(&klar);
             // Clients that have disconnected are shown as well as those that stay.
             run_short_lived_application(&klar);
