@@ -5,7 +5,7 @@
 //! of every batch are read.
 
 use klar_base::ids::{LeaderEpoch, Offset};
-use klar_protocol::records::{BatchView, batches};
+use klar_protocol::records::{BatchView, CompressionCodec, batches};
 
 use super::disk::Disk;
 use super::error::ReadError;
@@ -15,8 +15,10 @@ use super::segment_age::MAX_TIMESTAMP_SCAN_BYTES;
 
 /// Bytes read at once while looking for a time.
 const READ_CHUNK_BYTES: usize = 1024 * 1024;
-/// How many bytes one request may decompress.
+/// How many bytes the lookup in one partition may decompress.
 const MAX_DECOMPRESS_BYTES: usize = 8 * 1024 * 1024;
+/// How many bytes one request may decompress in all its partitions.
+const MAX_REQUEST_DECOMPRESS_BYTES: usize = 128 * 1024 * 1024;
 /// How many bytes one request may scan because of overstated headers, or to find the max timestamp.
 const MAX_SCAN_BYTES: usize = 64 * 1024 * 1024;
 
@@ -33,6 +35,8 @@ pub struct TimestampAndOffset {
 #[derive(Debug)]
 pub struct TimestampSearchBudget {
     decompress_bytes: usize,
+    /// What further partitions of the request may decompress.
+    reserve_bytes: usize,
     scan_bytes: usize,
     verify_bytes: u64,
 }
@@ -41,9 +45,21 @@ impl Default for TimestampSearchBudget {
     fn default() -> Self {
         TimestampSearchBudget {
             decompress_bytes: MAX_DECOMPRESS_BYTES,
+            reserve_bytes: MAX_REQUEST_DECOMPRESS_BYTES - MAX_DECOMPRESS_BYTES,
             scan_bytes: MAX_SCAN_BYTES,
             verify_bytes: MAX_TIMESTAMP_SCAN_BYTES,
         }
+    }
+}
+
+impl TimestampSearchBudget {
+    /// Call before each partition of a request, so that its result does not depend on the partitions before it.
+    pub fn begin_partition(&mut self) {
+        let refill = self
+            .reserve_bytes
+            .min(MAX_DECOMPRESS_BYTES - self.decompress_bytes);
+        self.decompress_bytes += refill;
+        self.reserve_bytes -= refill;
     }
 }
 
@@ -291,9 +307,16 @@ fn each_record(
     budget: &mut TimestampSearchBudget,
     mut should_stop: impl FnMut(Offset, i64) -> bool,
 ) -> bool {
-    // A failed decompression may have used the whole budget.
-    let allowed = std::mem::take(&mut budget.decompress_bytes);
     let body = batch.body().len();
+    // Uncompressed records cost no more than reading their batch has, and so take nothing from the budget.
+    let mut own_bytes = body.max(MAX_DECOMPRESS_BYTES);
+    let bytes_left = match batch.header().codec() {
+        Ok(CompressionCodec::None) => &mut own_bytes,
+        _ => &mut budget.decompress_bytes,
+    };
+
+    // A failed decompression may have used the whole budget.
+    let allowed = std::mem::take(bytes_left);
     let Some(mut records) = batch.records(allowed).ok().filter(|_| allowed > 0) else {
         return false;
     };
@@ -307,6 +330,6 @@ fn each_record(
         }
     }
     let used = usize::try_from(records.uncompressed_bytes(body)).unwrap_or(usize::MAX);
-    budget.decompress_bytes = allowed.saturating_sub(used);
+    *bytes_left = allowed.saturating_sub(used);
     true
 }

@@ -27,6 +27,8 @@ const LAST_VERSION_WITH_NAMES: i16 = 12;
 const EARLIEST: i64 = -2;
 /// ListOffsets' timestamp for the high watermark.
 const LATEST: i64 = -1;
+/// The most lookups by time in one request. klar's brokers limit what a request decompresses, and then answer less exactly.
+const MAX_TIME_LOOKUPS: usize = 64;
 /// The wait before a retry, in milliseconds.
 const RETRY_BACKOFF_MS: i64 = 100;
 
@@ -64,10 +66,9 @@ impl Consumer {
             match leader.filter(|_| ready) {
                 Some(leader) => {
                     let batch = by_leader.entry(leader).or_default();
-                    if batch
-                        .iter()
-                        .any(|other| other.partition == lookup.partition)
-                    {
+                    let is_by_time = matches!(lookup.at, OffsetSpec::TimeMs(_));
+                    let is_same = |other: &OffsetLookup| other.partition == lookup.partition;
+                    if is_by_time && batch.len() >= MAX_TIME_LOOKUPS || batch.iter().any(is_same) {
                         waiting.push(lookup);
                     } else {
                         batch.push(lookup);

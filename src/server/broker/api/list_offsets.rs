@@ -5,8 +5,9 @@
 //! `read_committed` the last stable offset is the latest one, and nothing is found from there on.
 //!
 //! Differs from Apache Kafka: there is no tiered storage, so −4 equals −2, and −5 and −6 find nothing; a request
-//! decompresses at most 8 MiB to find timestamps, and beyond that answers with a batch's first offset; −3 finds the
-//! latest committed record, where Kafka finds nothing if a later one is not committed yet.
+//! decompresses at most 8 MiB for a partition and 128 MiB in all to find timestamps, and beyond that answers with a
+//! batch's first offset; −3 finds the latest committed record, where Kafka finds nothing if a later one is not
+//! committed yet.
 
 use std::collections::BTreeMap;
 
@@ -70,6 +71,7 @@ pub(super) fn handle(
                 // This duplicate already has its result.
                 None => continue,
                 Some(1) => {
+                    budget.begin_partition();
                     let options = (read_committed, &mut budget);
                     list_partition_offset(
                         &mut broker.node,

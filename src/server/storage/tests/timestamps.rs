@@ -56,6 +56,31 @@ fn looking_for_a_time_unpacks_no_more_than_a_few_mebibytes() {
 }
 
 #[test]
+fn the_later_partitions_of_a_request_get_exact_results_too() {
+    for (codec, partitions) in [(CompressionCodec::None, 200), (CompressionCodec::Zstd, 20)] {
+        let mut builder = BatchBuilder::new().codec(codec);
+        for ms in 0..10 {
+            builder.push(ms, None, Some(&[0; 90_000]), &[]);
+        }
+        let mut disk = MemoryDisk::new();
+        let config = LogConfig {
+            segment_bytes: 2_000_000,
+            ..cold()
+        };
+        let mut log = fresh(&mut disk, config);
+        let batch = builder.build().unwrap().into();
+        log.append(&mut disk, NOW, batch, EPOCH).unwrap();
+
+        let mut budget = TimestampSearchBudget::default();
+        for _ in 0..partitions {
+            budget.begin_partition();
+            let found = log.offset_for_time(&mut disk, 9, Offset(10), &mut budget);
+            assert_eq!(found.unwrap().unwrap().offset, Offset(9), "{codec:?}");
+        }
+    }
+}
+
+#[test]
 fn one_wrong_header_does_not_hide_later_records() {
     let honest = (0..3).map(|n| batch(1, b"x", LATE + n));
     let (mut disk, mut log) = log_of(
