@@ -72,6 +72,7 @@ fn without_record_the_present_is_saved_with_a_bounded_number_of_records() {
     klar.ctl_ok(&["inject", "--api=Fetch", "--disconnect"]);
     let (sentence, saved) = save(&klar);
     assert!(sentence.contains("only the present moment"), "{sentence}");
+    assert!(sentence.contains("`klar serve` runs without"), "{sentence}");
     assert_eq!((saved.len(), saved.appendix().records.len()), (1, 64));
     assert_eq!(value(&saved, 0, 99).unwrap().len(), 16 * 1024);
     assert_eq!(saved.snapshot(0).unwrap().transfers, []);

@@ -249,7 +249,8 @@ pub fn stopping_failure() -> Failure {
 
 pub struct RecordingSoFar {
     pub recording: SnapshotRecording,
-    pub has_history: bool,
+    /// Why it has only the present moment, unless the cluster is recorded.
+    pub missing_history: Option<&'static str>,
 }
 
 pub type SnapshotReply = oneshot::Sender<FreshSnapshot>;

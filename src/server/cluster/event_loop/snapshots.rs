@@ -91,7 +91,9 @@ impl ClusterLoop {
 
     pub(super) fn recording_so_far(&mut self) -> RecordingSoFar {
         let present = self.build_snapshot();
-        self.recorder.up_to(present)
+        // Only a cluster with a window stays after a crash.
+        self.recorder
+            .up_to(present, self.shutdown.stays_after_crash)
     }
 
     pub(super) fn build_snapshot(&mut self) -> ClusterSnapshot {

@@ -40,9 +40,6 @@ const MAX_VALUE_BYTES: usize = 16 * 1024;
 /// How long records are read, in case a leader does not respond.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
-const NO_HISTORY: &str = "It shows only the present moment. For the last minutes, choose \"Save the recording\" in the \
-    window's palette, or run klar without a window as `klar serve --record`.";
-
 /// The snapshots since the start or the last reset.
 #[derive(Default)]
 pub struct ClusterRecorder {
@@ -66,7 +63,7 @@ impl ClusterRecorder {
     }
 
     /// The recording, with `present` as its last snapshot.
-    pub fn up_to(&mut self, present: ClusterSnapshot) -> RecordingSoFar {
+    pub fn up_to(&mut self, present: ClusterSnapshot, has_window: bool) -> RecordingSoFar {
         self.offer(present, true);
         let recording = self.recorder.recording().clone();
         if !self.is_on {
@@ -74,7 +71,7 @@ impl ClusterRecorder {
         }
         RecordingSoFar {
             recording,
-            has_history: self.is_on,
+            missing_history: (!self.is_on).then(|| explain_missing_history(has_window)),
         }
     }
 
@@ -88,6 +85,15 @@ impl ClusterRecorder {
         if keeps_pending {
             self.recorder.observe(wall, 0, &snapshot, true);
         }
+    }
+}
+
+/// A window keeps its own recording, and takes no `--record`.
+fn explain_missing_history(has_window: bool) -> &'static str {
+    if has_window {
+        "It shows only the present moment. For the last minutes, choose \"Save the recording\" in the window's palette."
+    } else {
+        "It shows only the present moment, because `klar serve` runs without --record."
     }
 }
 
@@ -148,7 +154,7 @@ async fn collect(
     let so_far = call(&context.requests, ClusterRequest::Recording).await;
     let RecordingSoFar {
         mut recording,
-        has_history,
+        missing_history,
     } = so_far.ok_or_else(stopping_failure)?;
     let last = recording.snapshot(recording.len().saturating_sub(1));
     let last = last.ok_or_else(|| recording_failure("a snapshot exceeds its memory limit"))?;
@@ -168,9 +174,7 @@ async fn collect(
         let unread = count(unread, "partition");
         sentences.push(format!("The newest records of {unread} are missing."));
     }
-    if !has_history {
-        sentences.push(NO_HISTORY.into());
-    }
+    sentences.extend(missing_history.map(str::to_owned));
     recording.set_appendix(appendix);
     let mut file = Vec::new();
     recording.write(&mut file).map_err(recording_failure)?;
@@ -320,5 +324,17 @@ impl PartitionTail {
         while self.records.iter().map(|(_, bytes)| bytes).sum::<usize>() > self.max_bytes {
             self.records.pop_front();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cluster_with_a_window_is_not_advised_an_option_that_it_refuses() {
+        let so_far = ClusterRecorder::default().up_to(ClusterSnapshot::default(), true);
+        let advice = so_far.missing_history.unwrap();
+        assert!(advice.contains("Save the recording") && !advice.contains("--record"));
     }
 }
