@@ -37,6 +37,8 @@ pub use check::*;
 #[doc(hidden)]
 pub use clients::activity::*;
 pub use clients::consumers::*;
+#[doc(hidden)]
+pub use clients::deliveries::*;
 pub use clients::group_resets::*;
 pub use clients::groups::*;
 pub use clients::health_memory::*;

@@ -159,6 +159,14 @@ pub struct ClusterSnapshot {
     #[serde(default, skip_serializing_if = "super::HealthMemory::is_empty")]
     #[doc(hidden)]
     pub health_memory: Arc<super::HealthMemory>,
+    /// What became of the records of each group's partitions.
+    #[serde(default, skip_serializing_if = "super::DeliverySnapshot::is_empty")]
+    #[doc(hidden)]
+    pub deliveries: Arc<super::DeliverySnapshot>,
+    /// The ways of the records that the window asks about.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub record_ways: Vec<Arc<super::RecordWay>>,
 }
 
 /// The most events that a snapshot carries.
