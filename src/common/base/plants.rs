@@ -90,6 +90,8 @@ pub enum PlantedBug {
     ReusesGenerations,
     /// Offsets committed in a transaction are in force before it commits (T3).
     CommitsPendingOffsets,
+    /// The delivery ledger drops some of the brokers' reports, and does not treat their facts as lost (C6).
+    DropsDeliveryReports,
 
     // Share groups.
     /// A record that is locked to one member is acquired for another (S1).
