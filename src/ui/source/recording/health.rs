@@ -6,6 +6,8 @@ use std::sync::Arc;
 use klar_model::{GroupMemory, HealthMemory, RememberedProblem};
 use serde::{Deserialize, Serialize};
 
+use super::reader::resolve_all;
+
 #[derive(Serialize, Deserialize)]
 pub struct HealthMemoryDelta {
     pub groups: ListDelta<GroupMemory>,
@@ -33,7 +35,7 @@ impl HealthMemoryDelta {
 }
 
 impl<T> ListDelta<T> {
-    fn between(old: &[Arc<T>], new: &[Arc<T>]) -> ListDelta<T> {
+    pub fn between(old: &[Arc<T>], new: &[Arc<T>]) -> ListDelta<T> {
         let known = BTreeMap::from_iter(old.iter().map(Arc::as_ptr).zip(0..));
         let mut added = Vec::new();
         let indexes = Vec::from_iter(new.iter().map(|part| {
@@ -43,5 +45,9 @@ impl<T> ListDelta<T> {
             })
         }));
         ListDelta { added, indexes }
+    }
+
+    pub fn apply(&self, old: &[Arc<T>], max: usize, what: &str) -> Result<Vec<Arc<T>>, String> {
+        resolve_all(&[old, &self.added].concat(), &self.indexes, max, what)
     }
 }

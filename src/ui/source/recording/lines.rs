@@ -13,6 +13,7 @@ use klar_model::{
 use serde::{Deserialize, Serialize};
 use serde_json::ser::{CompactFormatter, Formatter};
 
+use super::deliveries::DeliveryDelta;
 use super::health::HealthMemoryDelta;
 use super::security::RepeatedSecurityLists;
 use super::{BrokerSettingList, FailedTest, KEPT_BYTES};
@@ -111,6 +112,8 @@ pub struct StoredSnapshot {
     pub details: Option<StoredDetails>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<HealthMemoryDelta>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deliveries: Option<DeliveryDelta>,
     pub rest: ClusterSnapshot,
 }
 

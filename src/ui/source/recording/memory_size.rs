@@ -14,6 +14,7 @@ use klar_model::{
 use serde::Serialize;
 use serde::ser::{self, Serializer};
 
+use super::deliveries::DeliveryDelta;
 use super::health::HealthMemoryDelta;
 use super::security::RepeatedSecurityLists;
 
@@ -71,6 +72,7 @@ pub fn of_own(snapshot: &ClusterSnapshot) -> usize {
             &snapshot.check,
             &snapshot.share_consumers,
             &snapshot.lost_connections,
+            &snapshot.record_ways,
         ),
     ));
     size_of::<ClusterSnapshot>() + own + queries + lists * size_of::<usize>()
@@ -129,6 +131,8 @@ pub fn of_shared(snapshot: &ClusterSnapshot, neighbour: &ClusterSnapshot) -> usi
     }
     let health = HealthMemoryDelta::between(&neighbour.health_memory, &snapshot.health_memory);
     bytes += health.as_ref().map_or(0, of);
+    let deliveries = DeliveryDelta::between(&neighbour.deliveries, &snapshot.deliveries);
+    bytes += deliveries.as_ref().map_or(0, of);
     bytes += of_one(&snapshot.record, &neighbour.record);
     bytes += of_one(&snapshot.record_fields, &neighbour.record_fields);
     bytes += of_one(&snapshot.registry, &neighbour.registry);

@@ -4,6 +4,7 @@
 //! unchanged, except that search results and most traced requests are left out.
 
 mod appendix;
+mod deliveries;
 mod discard;
 mod failed_test;
 mod file;
@@ -158,6 +159,8 @@ impl SnapshotRecording {
         snapshot.events = Vec::new();
         snapshot.browse = None;
         snapshot.side_searches.clear();
+        // The first is the focused record's, and the others belong to search results.
+        snapshot.record_ways.truncate(1);
         snapshot.record_labels = Vec::new();
         snapshot.key_names = Default::default();
         traffic::keep_newest_requests(&mut snapshot);

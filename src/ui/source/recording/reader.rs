@@ -14,7 +14,7 @@ use klar_model::{
     SharePartitionSnapshot, TopicLabels, TopicSnapshot, TracedRequest, one_line,
 };
 
-use super::health::{HealthMemoryDelta, ListDelta};
+use super::health::HealthMemoryDelta;
 use super::lines::{
     DetailPart, MAX_LOADED_BYTES, MAX_MAGNITUDE, RecordingError, RecordingLine, StoredAppendix,
     StoredDetails, StoredSnapshot,
@@ -282,7 +282,15 @@ impl RecordingLoader {
             health_memory = Arc::new(resolve_health(&health_memory, delta)?);
         }
 
+        let deliveries_before = last.map(|last| Arc::clone(&last.snapshot.deliveries));
+        let mut deliveries = deliveries_before.unwrap_or_default();
+        if let Some(delta) = snapshot.deliveries {
+            self.bytes += memory_size::of(&delta);
+            deliveries = Arc::new(delta.apply(&deliveries)?);
+        }
+
         let mut rest = ClusterSnapshot {
+            deliveries,
             health_memory,
             security,
             topics: resolve_all(&self.topics, &snapshot.topics, MAX_TOPICS, "topic")?,
@@ -416,7 +424,7 @@ fn resolve<T>(parts: &[Arc<T>], number: usize, what: &str) -> Result<Arc<T>, Str
 }
 
 /// Resolves at most `max` indexes and rejects duplicates, because a snapshot is measured part by part.
-fn resolve_all<T>(
+pub(super) fn resolve_all<T>(
     parts: &[Arc<T>],
     numbers: &[usize],
     max: usize,
@@ -435,15 +443,13 @@ fn resolve_all<T>(
 }
 
 fn resolve_health(old: &HealthMemory, delta: &HealthMemoryDelta) -> Result<HealthMemory, String> {
-    fn list<T>(old: &[Arc<T>], delta: &ListDelta<T>, max: usize) -> Result<Vec<Arc<T>>, String> {
-        let parts = [old, &delta.added].concat();
-        resolve_all(&parts, &delta.indexes, max, "health item")
-    }
-
+    let what = "health item";
     Ok(HealthMemory {
-        groups: list(&old.groups, &delta.groups, MAX_GROUPS)?,
-        lasting: list(&old.lasting, &delta.lasting, MAX_LASTING_PROBLEMS)?,
-        ended: list(&old.ended, &delta.ended, MAX_ENDED_PROBLEMS)?,
+        groups: delta.groups.apply(&old.groups, MAX_GROUPS, what)?,
+        lasting: delta
+            .lasting
+            .apply(&old.lasting, MAX_LASTING_PROBLEMS, what)?,
+        ended: delta.ended.apply(&old.ended, MAX_ENDED_PROBLEMS, what)?,
     })
 }
 

@@ -157,6 +157,31 @@ fn a_file_has_each_part_of_the_health_memory_once() {
     assert!(Arc::ptr_eq(&memory(0).groups[0], &memory(4).groups[2]));
 }
 
+#[test]
+fn unchanged_deliveries_are_stored_and_counted_once() {
+    let mut cluster = RecorderFixture::new(SnapshotRecorder::default());
+    let group = |name: &str| {
+        let (group, partitions) = (name.into(), vec![Arc::default(), Arc::default()]);
+        Arc::new(klar_model::GroupDeliveries { group, partitions })
+    };
+    Arc::make_mut(&mut cluster.snapshot.deliveries).groups = vec![group("a"), group("b")];
+    let shown = [1, 2, 3].map(|deleted| {
+        let busy = Arc::make_mut(&mut Arc::make_mut(&mut cluster.snapshot.deliveries).groups[1]);
+        Arc::make_mut(&mut busy.partitions[1]).deleted_unfetched = deleted;
+        cluster.advance(1_000)
+    });
+    let mut file = Vec::new();
+    cluster.recorder.recording().write(&mut file).unwrap();
+
+    let read = SnapshotRecording::read(&file[..]).unwrap();
+    let [first, second] = [0, 1].map(|nth| Arc::clone(&read.snapshot(nth).unwrap().deliveries));
+    assert_eq!(second, shown[1].deliveries);
+    assert!(Arc::ptr_eq(&first.groups[0], &second.groups[0]));
+    let resting = [&first, &second].map(|all| &all.groups[1].partitions[0]);
+    assert!(Arc::ptr_eq(resting[0], resting[1]));
+    assert_eq!(read.bytes(), cluster.recorder.recording().bytes());
+}
+
 /// A one-minute recording with a broker kill, as a file.
 fn written() -> (SnapshotRecording, Vec<u8>) {
     let mut cluster = RecorderFixture::new(SnapshotRecorder::default());

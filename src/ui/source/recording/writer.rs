@@ -6,10 +6,11 @@ use std::io;
 use std::sync::{Arc, Weak};
 
 use klar_model::{
-    BrowseSnapshot, ClusterSnapshot, HealthMemory, SecuritySnapshot, ShareGroupSnapshot,
-    TrafficPage,
+    BrowseSnapshot, ClusterSnapshot, DeliverySnapshot, HealthMemory, SecuritySnapshot,
+    ShareGroupSnapshot, TrafficPage,
 };
 
+use super::deliveries::DeliveryDelta;
 use super::health::HealthMemoryDelta;
 use super::lines::{
     DetailPart, RecordingLine, RecordingLineWriter, StoredAppendix, StoredDetails, StoredSnapshot,
@@ -28,6 +29,7 @@ pub struct PartIndex {
     counts: HashMap<&'static str, usize>,
     security_before: Arc<SecuritySnapshot>,
     health_before: Arc<HealthMemory>,
+    deliveries_before: Arc<DeliverySnapshot>,
 }
 
 impl PartIndex {
@@ -96,6 +98,8 @@ impl PartIndex {
         let repeated_security = RepeatedSecurityLists::between(&snapshot.security, &before);
         let health = HealthMemoryDelta::between(&self.health_before, &snapshot.health_memory);
         self.health_before = Arc::clone(&snapshot.health_memory);
+        let deliveries = DeliveryDelta::between(&self.deliveries_before, &snapshot.deliveries);
+        self.deliveries_before = Arc::clone(&snapshot.deliveries);
 
         let share_groups = snapshot.share_groups.iter();
         let share_groups = share_groups.map(|group| self.index_share_group(group, lines));
@@ -104,6 +108,7 @@ impl PartIndex {
             repeated_security,
             details: None,
             health,
+            deliveries,
             at: frame.at,
             seen: frame.seen.as_time(),
             unseen_before: frame.unseen_before,
@@ -123,6 +128,7 @@ impl PartIndex {
                 segment: None,
                 files: None,
                 health_memory: Arc::default(),
+                deliveries: Arc::default(),
                 // These and the traced requests are stored only by `index_details`.
                 browse: None,
                 record_labels: Vec::new(),
