@@ -391,6 +391,8 @@ pub enum Command {
     /// Gives up a record of [`Command::Produce`] that is still waiting.
     #[doc(hidden)]
     CancelSend(super::CancelSendRequest),
+    #[doc(hidden)]
+    SetIntended(super::SetIntendedRequest),
     /// Stops the whole program cleanly.
     Stop,
 }

@@ -64,7 +64,7 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
         CommitOffsets { .. } | DeleteOffsets { .. } => (Writes, &[Destructive, LessonScoped]),
         ResetGroup { mode: super::GroupResetMode::Live, .. } => (LocalOnly, &[Destructive]),
         ResetGroup { mode: super::GroupResetMode::WhenStopped, .. } => (Writes, &[Destructive]),
-        DismissGroupReset { .. } => (Reads, &[Quiet]),
+        DismissGroupReset { .. } | SetIntended(_) => (Reads, &[Quiet]),
         DeleteGroup { .. } | AbortTransaction { .. } | AbortHanging { .. } => (Writes, &[Destructive]),
 
         Produce(_) => (Writes, &[LessonScoped, Repeatable]),

@@ -36,12 +36,16 @@ mod traffic;
 pub use check::*;
 #[doc(hidden)]
 pub use clients::activity::*;
+#[doc(hidden)]
+pub use clients::connect::*;
 pub use clients::consumers::*;
 #[doc(hidden)]
 pub use clients::deliveries::*;
 pub use clients::group_resets::*;
 pub use clients::groups::*;
 pub use clients::health_memory::*;
+#[doc(hidden)]
+pub use clients::intended::*;
 #[doc(hidden)]
 pub use clients::libraries::*;
 pub use clients::problem::*;

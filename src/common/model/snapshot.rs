@@ -159,6 +159,13 @@ pub struct ClusterSnapshot {
     #[serde(default, skip_serializing_if = "super::HealthMemory::is_empty")]
     #[doc(hidden)]
     pub health_memory: Arc<super::HealthMemory>,
+    /// The oldest mark first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub intended_problems: Arc<Vec<super::IntendedProblem>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub connect_failures: Arc<Vec<super::ConnectFailure>>,
     /// What became of the records of each group's partitions.
     #[serde(default, skip_serializing_if = "super::DeliverySnapshot::is_empty")]
     #[doc(hidden)]

@@ -41,6 +41,7 @@ use super::command_result::{
     CommandResult, being_removed_failure, no_broker_failure, not_locked_failure,
 };
 use super::injections::InjectionList;
+use super::intended::{INTENDED_FILE, IntendedList};
 use super::jobs::encoder_queue::EncoderQueue;
 use super::jobs::group_resets::GroupResets;
 use super::jobs::recording::ClusterRecorder;
@@ -74,6 +75,7 @@ pub struct ClusterLoop {
     client_processes: ClientProcesses,
     lost_connections: LostConnections,
     health: HealthSampler,
+    intended: IntendedList,
     /// Selects the details that snapshots contain.
     focus: SnapshotFocus,
     viewers: ViewerInterests,
@@ -125,6 +127,7 @@ impl ClusterLoop {
         let clock = ClusterClock::following(brokers.subscribe_time_scale());
         let kept_dir = facts.kept_dir.is_some().then(|| facts.dir.clone());
         let mut event_loop = ClusterLoop {
+            intended: IntendedList::load(kept_dir.as_ref().map(|dir| dir.join(INTENDED_FILE))),
             facts,
             iteration_time: clock.now(),
             clock,
@@ -376,6 +379,10 @@ impl ClusterLoop {
             }
             RoutedCommand::GroupReset(command) => {
                 self.group_resets.run(self.iteration_time, id, command)
+            }
+            RoutedCommand::SetIntended(request) => {
+                let now = self.clock.wall_offset().wall_time(self.iteration_time);
+                Some(self.intended.run(now, id, request))
             }
             RoutedCommand::Encode(command) => self.encoder_queue.push(id, command),
             RoutedCommand::Invalid(failure) => Some(CommandResult::failed(id, failure)),

@@ -34,6 +34,7 @@ mod embedded;
 mod entropy;
 mod event_loop;
 mod injections;
+mod intended;
 mod jobs;
 mod link;
 mod listeners;

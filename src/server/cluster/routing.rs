@@ -8,7 +8,7 @@ use klar_client::{AbortRequest, AdminRequest, GroupChange};
 use klar_files::RecordEncoders;
 use klar_model::{
     AuthorizerSettings, Command, ExportDecoding, Failure, Isolation, RecordSubjects,
-    RegistryCommand, SearchSlot, SecurityCommand, ShareCommand, TrafficCommand,
+    RegistryCommand, SearchSlot, SecurityCommand, SetIntendedRequest, ShareCommand, TrafficCommand,
     check_client_id_prefix,
 };
 use klar_start_file::StartConsumers;
@@ -38,6 +38,7 @@ pub enum RoutedCommand {
     Schemas(SchemaCommand),
     Transfer(TransferCommand),
     GroupReset(GroupResetCommand),
+    SetIntended(SetIntendedRequest),
     /// Records to send once the schemas of these subjects are known.
     Encode(Box<(RecordSubjects, RecordsToSend)>),
     /// The command contradicts itself.
@@ -213,6 +214,7 @@ pub fn route(command: Command) -> RoutedCommand {
             ShareCommand::AlterGroup { group, configs } => groups(GroupCommand::GroupChange(group, GroupChange::AlterConfigs(configs))),
         },
 
+        C::SetIntended(request) => RoutedCommand::SetIntended(request),
         C::Stop => Local(LocalCommand::Stop),
         C::Unlock { minutes } => Unlock { minutes },
     }

@@ -1,7 +1,7 @@
 //! How the window reaches clusters that klar does not run, without depending on the crate that connects to them.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use klar_connection::ClusterAccess;
 use klar_model::UnfinishedCopy;
@@ -17,6 +17,8 @@ pub struct RemoteClusterConfig {
     /// The cluster is marked as production and shown in red.
     pub marked: bool,
     pub access: ClusterAccess,
+    /// Where its intended problems are remembered.
+    pub intended_file: Option<PathBuf>,
 }
 
 /// The functions that connect to other clusters. The program passes them to the window when it opens it.

@@ -314,6 +314,7 @@ fn open_remote(one: &RegistryKlar) -> RemoteSource {
         name,
         marked,
         access,
+        intended_file: None,
     })
     .unwrap();
     let url = one.url.clone();

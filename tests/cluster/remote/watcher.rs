@@ -16,6 +16,7 @@ impl Watcher {
             name: "there".into(),
             marked: false,
             access,
+            intended_file: None,
         };
         Watcher(RemoteSource::open(remote).unwrap())
     }

@@ -1,11 +1,13 @@
 //! Groups, share groups and transactions, klar's own consumers, and what each connection does.
 
 pub(crate) mod activity;
+pub(crate) mod connect;
 pub(crate) mod consumers;
 pub(crate) mod deliveries;
 pub(crate) mod group_resets;
 pub(crate) mod groups;
 pub(crate) mod health_memory;
+pub(crate) mod intended;
 pub(crate) mod libraries;
 pub(crate) mod problem;
 pub(crate) mod reads;

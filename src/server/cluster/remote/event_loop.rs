@@ -26,6 +26,7 @@ use crate::clients::connections::{
 };
 use crate::clients::registry_client::SchemaService;
 use crate::command_result::CommandResult;
+use crate::intended::IntendedList;
 use crate::jobs::encoder_queue::EncoderQueue;
 use crate::jobs::group_resets::GroupResets;
 use crate::jobs::transfers::RunningTransfers;
@@ -48,6 +49,7 @@ pub struct RemoteLoop {
     clock: ClusterClock,
     survey: Survey,
     health: HealthMonitor,
+    intended: IntendedList,
     /// The survey's connections.
     connections: ClientConnections,
     commands: CommandRunner,
@@ -90,6 +92,7 @@ impl RemoteLoop {
                 requests.clone(),
                 remote.access.registry.clone(),
             ),
+            intended: IntendedList::load(remote.intended_file.clone()),
             remote,
             clock,
             survey,
@@ -340,6 +343,10 @@ impl RemoteLoop {
             RoutedCommand::Schemas(command) => self.schemas.run(id, command),
             RoutedCommand::Transfer(command) => self.transfers.run(now, id, command),
             RoutedCommand::GroupReset(command) => self.group_resets.run(now, id, command),
+            RoutedCommand::SetIntended(request) => {
+                let now = self.clock.wall_offset().wall_time(now);
+                Some(self.intended.run(now, id, request))
+            }
             RoutedCommand::Encode(command) => self.encoder_queue.push(id, command),
             RoutedCommand::Invalid(failure) => Some(CommandResult::failed(id, failure)),
             RoutedCommand::Unlock { minutes } => Some(match self.lock.unlock_for(now, minutes) {
@@ -401,6 +408,7 @@ impl RemoteLoop {
             events: self.event_log.events.iter().cloned().collect(),
             outcomes: self.event_log.outcomes.iter().cloned().collect(),
             health_memory: Arc::clone(self.health.memory()),
+            intended_problems: Arc::clone(&self.intended.problems),
             browse: extras.browse,
             side_searches: extras.side_searches,
             producers: extras.producers,

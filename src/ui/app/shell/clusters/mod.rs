@@ -331,6 +331,7 @@ impl MainWindow {
             name: cluster.name.clone(),
             marked: cluster.marked,
             access: access.clone(),
+            intended_file: self.saved.intended_file(&cluster.name),
         });
         let mut app = App::new(source.map_err(open_failure)?, None);
         app.repaint_on_updates(ctx, self.repaint_delay);

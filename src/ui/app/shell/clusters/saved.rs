@@ -47,6 +47,13 @@ pub struct SavedClusters {
 }
 
 impl SavedClusters {
+    /// Where the intended problems of the cluster with this name are remembered.
+    pub fn intended_file(&self, name: &str) -> Option<PathBuf> {
+        let hash = klar_base::ids::murmur2(name.as_bytes());
+        let dir = self.path.as_ref()?.with_file_name("intended");
+        Some(dir.join(format!("{hash:08x}.json")))
+    }
+
     pub fn load_beside(settings: Option<&Path>) -> SavedClusters {
         let mut saved = SavedClusters {
             path: settings.map(|path| path.with_file_name("clusters.json")),

@@ -274,6 +274,7 @@ fn two_records_of_a_remote_cluster_are_compared_with_their_headers() {
         name: "staging".into(),
         marked: false,
         access: ClusterAccess::open(Some(cluster.bootstrap()), None).unwrap(),
+        intended_file: None,
     };
 
     let source = PinnedSource::new(RemoteSource::open(config).unwrap());

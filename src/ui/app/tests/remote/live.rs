@@ -28,6 +28,7 @@ fn a_user_reads_unlocks_and_deletes_a_topic() {
         name: "staging".into(),
         marked: false,
         access,
+        intended_file: None,
     })
     .unwrap();
     let source = PinnedSource::new(source);
