@@ -3,6 +3,7 @@
 //! | module | answers |
 //! |---|---|
 //! | `availability` | Can a partition be written and read right now? |
+//! | `deliveries` | In which words are a group's lag, and what became of its records, described? |
 //! | `failover` | Which steps did a failover take, and how long did each take? |
 //! | `faults` | What did a fault do? It reads successive snapshots, so its report outlives the fault's events. |
 //! | `flow` | Which applications are there, and which topics do they write and read? |
@@ -24,6 +25,8 @@
 mod aliases;
 mod availability;
 mod dead_letter_topic;
+#[doc(hidden)]
+pub mod deliveries;
 mod event_filter;
 pub mod failover;
 pub mod faults;

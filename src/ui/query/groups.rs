@@ -24,11 +24,7 @@ pub fn committed_lags<'a>(
             let partition = topic?
                 .partition(offset.partition)
                 .filter(|p| has_offsets(p))?;
-            Some(GroupLag::new(
-                &offset.topic,
-                partition,
-                Some(offset.committed),
-            ))
+            Some(group.lag_in(snapshot, &offset.topic, partition, Some(offset.committed)))
         })
     })
 }
@@ -57,33 +53,7 @@ pub fn partitions<'a>(
     group: &'a GroupSnapshot,
     snapshot: &'a ClusterSnapshot,
 ) -> Vec<GroupLag<'a>> {
-    let mut all = group.lags(snapshot);
-    let subscribed = group.members.iter().flat_map(|member| &member.subscribed);
-    let subscribed: std::collections::BTreeSet<&String> = subscribed.collect();
-    let known = all.len();
-    for name in subscribed {
-        let Some(topic) = snapshot.topic(name) else {
-            continue;
-        };
-        for p in topic.partitions.iter().filter(|p| has_offsets(p)) {
-            let key = (topic.name.as_str(), p.index);
-            let is_known = all[..known]
-                .binary_search_by(|lag| (lag.topic, lag.partition).cmp(&key))
-                .is_ok();
-            if !is_known {
-                all.push(GroupLag {
-                    topic: &topic.name,
-                    partition: p.index,
-                    owner: None,
-                    committed: None,
-                    log_start: p.log_start,
-                    end: p.high_watermark,
-                });
-            }
-        }
-    }
-    all.sort_by_key(|lag| (lag.topic, lag.partition));
-    all
+    group.lags(snapshot)
 }
 
 /// The members' display names: the instance id or client id, followed by the end of the member id where names collide.

@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ClusterSnapshot, DetailLevel, PartitionSnapshot};
 
+/// While a partition's records were sent this recently, its leader may have more than it has reported.
+const UNREPORTED_RECORDS_US: u64 = 500_000;
+
 /// A topic name and a partition index.
 pub type NamedPartition = (String, PartitionIndex);
 
@@ -169,9 +172,10 @@ impl<'a> GroupLag<'a> {
         }
     }
 
-    /// The high watermark minus the committed offset, as Kafka's tools compute lag. `None` without a committed offset.
+    /// The high watermark minus the committed offset, as Kafka's tools compute lag. `None` without a committed offset,
+    /// and with one beyond the high watermark.
     pub fn lag(&self) -> Option<i64> {
-        Some((self.end - self.committed?).max(0))
+        Some(self.end - self.committed?).filter(|lag| *lag >= 0)
     }
 
     /// The lag without the records that have been deleted: the most that the group can still receive.
@@ -216,8 +220,41 @@ impl GroupSnapshot {
         newest.find(|one| one.topic == topic && one.partition == partition)
     }
 
-    /// The lag of every partition that is assigned or has a committed or pending offset, sorted by topic and partition.
-    /// Partitions of deleted topics are left out, as are those of a remote cluster whose offsets are not known yet.
+    /// The lag of the group's committed offset in a partition, without an owner.
+    ///
+    /// The coordinator and the leader report at different moments, so a commit can be newer than the high watermark.
+    /// Where that may be so, the log is taken to reach the committed offset.
+    #[doc(hidden)]
+    pub fn lag_in<'a>(
+        &self,
+        snapshot: &ClusterSnapshot,
+        topic: &'a str,
+        partition: &PartitionSnapshot,
+        committed: Option<Offset>,
+    ) -> GroupLag<'a> {
+        let lag = GroupLag::new(topic, partition, committed);
+        let Some(ahead) = committed.filter(|committed| *committed > lag.end) else {
+            return lag;
+        };
+
+        let is_recent = |time| snapshot.time.since_us(time) < UNREPORTED_RECORDS_US;
+        let is_end_older = match snapshot
+            .deliveries
+            .partition(&self.group, topic, partition.index)
+        {
+            _ if snapshot.remote.is_none() && partition.leader == Some(self.coordinator) => false,
+            Some(known) => {
+                known.committed != committed || known.last_fetched.is_some_and(is_recent)
+            }
+            None => !self.members.is_empty() && partition.records_in > 0,
+        };
+        let end = if is_end_older { ahead } else { lag.end };
+        GroupLag { end, ..lag }
+    }
+
+    /// The lag of every partition that is assigned, belongs to a subscribed topic, or has a committed or pending offset,
+    /// sorted by topic and partition. Partitions of deleted topics are left out, as are those of a remote cluster whose
+    /// offsets are not known yet.
     pub fn lags<'a>(&'a self, snapshot: &'a ClusterSnapshot) -> Vec<GroupLag<'a>> {
         let mut owners = std::collections::BTreeMap::new();
         for member in &self.members {
@@ -233,8 +270,16 @@ impl GroupSnapshot {
             .collect();
         let pending = self.pending.iter();
         let pending = pending.map(|one| (one.topic.as_str(), one.partition));
+        let subscribed = self.members.iter().flat_map(|member| &member.subscribed);
+        let subscribed = std::collections::BTreeSet::from_iter(subscribed);
+        let subscribed = subscribed.into_iter().flat_map(|name| {
+            let topic = snapshot.topic(name).into_iter();
+            let partitions = topic.flat_map(|topic| &topic.partitions);
+            partitions.map(move |partition| (name.as_str(), partition.index))
+        });
+
         let keys = owners.keys().chain(committed.keys()).copied();
-        let keys = keys.chain(pending);
+        let keys = keys.chain(pending).chain(subscribed);
         let keys: std::collections::BTreeSet<_> = keys.collect();
         let one = |(topic, partition): (&'a str, PartitionIndex)| {
             let shown = snapshot
@@ -242,7 +287,12 @@ impl GroupSnapshot {
                 .filter(|shown| shown.reported > DetailLevel::Placement)?;
             Some(GroupLag {
                 owner: owners.get(&(topic, partition)).copied(),
-                ..GroupLag::new(topic, shown, committed.get(&(topic, partition)).copied())
+                ..self.lag_in(
+                    snapshot,
+                    topic,
+                    shown,
+                    committed.get(&(topic, partition)).copied(),
+                )
             })
         };
         keys.into_iter().filter_map(one).collect()
@@ -270,7 +320,7 @@ mod tests {
         assert_eq!(told(Some(4_200)), (Some(800), Some(800), Some(0)));
         assert_eq!(told(Some(1_000)), (Some(4_000), Some(1_000), Some(3_000)));
         // The committed offset is beyond the end after records were lost, so there is no lag.
-        assert_eq!(told(Some(6_000)), (Some(0), Some(0), Some(0)));
+        assert_eq!(told(Some(6_000)), (None, Some(0), Some(0)));
         assert_eq!(told(None), (None, None, None));
     }
 }

@@ -1,0 +1,218 @@
+//! The words for a group's deliveries and its lag, which are the same in the window and in `klar ctl`.
+//!
+//! A sentence says only what the facts show. "Fetched" never means that the application processed a record.
+
+use std::fmt;
+
+use klar_model::amounts::{count, pluralize};
+use klar_model::{
+    DeliveryCounts, DeliveryEvent, DeliveryEventKind, DeliveryState, GroupLag, PartitionDeliveries,
+    RefetchReason, SkipReason, UnknownDeliveryReason, one_line,
+};
+
+const NO_COMMIT: &str = "no commit";
+const BEYOND_END: &str = "beyond the end";
+
+pub fn state_name(state: DeliveryState) -> &'static str {
+    match state {
+        DeliveryState::Committed => "fetched and committed",
+        DeliveryState::Fetched => "fetched",
+        DeliveryState::Waiting => "waiting",
+        DeliveryState::Skipped(_) => "skipped",
+        DeliveryState::Unknown => "unknown",
+    }
+}
+
+/// A clause that follows "unknown: ".
+pub fn unknown_text(reason: UnknownDeliveryReason) -> &'static str {
+    match reason {
+        UnknownDeliveryReason::NotObserved => "klar did not see it, or no longer remembers it",
+        UnknownDeliveryReason::SharedClientId => {
+            "several consumers fetch this partition with one client id"
+        }
+        UnknownDeliveryReason::Truncated => "the log was truncated and written again",
+    }
+}
+
+/// Such as `820 fetched and committed, 30 fetched, 68 skipped`. Zeros are left out.
+pub fn counts_text(counts: DeliveryCounts, is_exact: bool) -> String {
+    let skipped = DeliveryState::Skipped(SkipReason::Seek);
+    let parts = [
+        (counts.committed, state_name(DeliveryState::Committed)),
+        (counts.fetched, state_name(DeliveryState::Fetched)),
+        (counts.waiting, state_name(DeliveryState::Waiting)),
+        (counts.skipped, state_name(skipped)),
+        (counts.unknown, state_name(DeliveryState::Unknown)),
+        (counts.fetched_again, "fetched again"),
+        (counts.deleted_unfetched, "deleted before a fetch"),
+    ];
+
+    let parts = parts.into_iter().filter(|(records, _)| *records > 0);
+    let parts =
+        parts.map(|(records, name)| format!("{}{} {name}", bound(is_exact), count(records)));
+    let text = Vec::from_iter(parts).join(", ");
+    if text.is_empty() {
+        "no records".to_owned()
+    } else {
+        text
+    }
+}
+
+fn bound(is_exact: bool) -> &'static str {
+    if is_exact { "" } else { "up to " }
+}
+
+pub fn event_text(partition: &PartitionDeliveries, event: &DeliveryEvent) -> String {
+    let (first, last) = (event.offsets.start, event.offsets.end.0.saturating_sub(1));
+    let offsets = if first.0 == last {
+        format!("offset {first}")
+    } else {
+        format!("offsets {first} to {last}")
+    };
+    let records = format!(
+        "{}{} of {}-{} ({offsets})",
+        bound(partition.is_exact),
+        pluralize(event.records, "record"),
+        partition.topic,
+        partition.partition
+    );
+
+    let sentence = event_sentence(event, &records);
+    match (event.kind, event.committed) {
+        (DeliveryEventKind::Skipped(SkipReason::Seek | SkipReason::OutOfRange), Some(offset)) => {
+            format!("{sentence} It had committed {offset}.")
+        }
+        (
+            DeliveryEventKind::FetchedAgain {
+                times: times @ 3.., ..
+            },
+            _,
+        ) => {
+            format!(
+                "{sentence} Offset {first} was fetched {} times.",
+                count(times)
+            )
+        }
+        _ => sentence,
+    }
+}
+
+/// The sentence of an event that affected `records`, such as `68 records of 3 partitions`.
+pub fn event_sentence(event: &DeliveryEvent, records: &str) -> String {
+    let client = event
+        .client
+        .as_ref()
+        .filter(|client| !client.client_id.is_empty());
+    let client = client.map_or("A consumer".into(), |client| one_line(&client.client_id));
+
+    match event.kind {
+        DeliveryEventKind::Skipped(reason) => {
+            let cause = match reason {
+                SkipReason::Reset => "The committed offset was reset",
+                SkipReason::Retention => "Records were deleted before they were fetched",
+                SkipReason::StartAtEnd => {
+                    &format!("{client} had no committed offset and began at the end")
+                }
+                SkipReason::RecreatedTopic => "The topic was deleted and created again",
+                SkipReason::OutOfRange => "The group's offset was beyond the end of the log",
+                SkipReason::Seek => &format!("{client} went on at a later offset"),
+            };
+            format!("{cause}, so the group skipped {records}.")
+        }
+        DeliveryEventKind::FetchedAgain { reason, .. } => {
+            let cause = match reason {
+                RefetchReason::Reset => "The committed offset was reset",
+                RefetchReason::NewConsumer => &format!("{client} took over at an earlier offset"),
+                RefetchReason::Reconnect => &format!("{client} reconnected and went back"),
+                RefetchReason::Seek => &format!("{client} went back"),
+            };
+            format!("{cause}, so the group fetched {records} again.")
+        }
+    }
+}
+
+/// `30`, `no commit` or `beyond the end`.
+pub fn lag_text(lag: &GroupLag<'_>) -> String {
+    LagSum::of([lag]).to_string()
+}
+
+/// The lag of several partitions. It is displayed as 0 only if that is so for every partition that has records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct LagSum {
+    /// The sum of the lags that are known; `None` if none is.
+    known: Option<i64>,
+    has_records_without_commit: bool,
+    has_commit_beyond_end: bool,
+}
+
+impl LagSum {
+    pub fn of<'a>(lags: impl IntoIterator<Item = &'a GroupLag<'a>>) -> LagSum {
+        let mut sum = LagSum::default();
+        for lag in lags {
+            match (lag.lag(), lag.committed) {
+                (Some(lag), _) => sum.known = Some(sum.known.unwrap_or(0).saturating_add(lag)),
+                (None, Some(_)) => sum.has_commit_beyond_end = true,
+                (None, None) => sum.has_records_without_commit |= lag.log_start < lag.end,
+            }
+        }
+        sum
+    }
+
+    pub fn is_whole(self) -> bool {
+        !self.has_records_without_commit && !self.has_commit_beyond_end
+    }
+
+    /// The sum, which is a lower bound unless it is whole. `None` if that bound would be 0.
+    pub fn number(self) -> Option<i64> {
+        self.known.filter(|lag| *lag > 0 || self.is_whole())
+    }
+
+    /// As it is shown without a heading: `lag 30`, `lag ≥ 30`, `lag unknown`, `no commit` or `beyond the end`.
+    pub fn labelled(self) -> String {
+        match self.to_string() {
+            text if text == NO_COMMIT || text == BEYOND_END => text,
+            text => format!("lag {text}"),
+        }
+    }
+}
+
+impl fmt::Display for LagSum {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.number().map(|lag| count(lag.unsigned_abs())) {
+            Some(lag) if self.is_whole() => out.write_str(&lag),
+            Some(lag) => write!(out, "≥ {lag}"),
+            None if self.has_commit_beyond_end => out.write_str(BEYOND_END),
+            None if self.known.is_some() => out.write_str("unknown"),
+            None => out.write_str(NO_COMMIT),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_base::ids::{Offset, PartitionIndex};
+
+    use super::*;
+
+    #[test]
+    fn a_sum_is_zero_only_if_every_partition_with_records_is_committed_to_its_end() {
+        let lag = |(committed, end): &(Option<i64>, i64)| GroupLag {
+            topic: "t",
+            partition: PartitionIndex(0),
+            owner: None,
+            committed: committed.map(Offset),
+            log_start: Offset(0),
+            end: Offset(*end),
+        };
+        for (partitions, text) in [
+            (&[(Some(9), 9), (None, 0)][..], "lag 0"),
+            (&[(Some(9), 9), (None, 5)], "lag unknown"),
+            (&[(Some(2), 9), (None, 5)], "lag ≥ 7"),
+            (&[(Some(9), 9), (Some(6), 5)], "beyond the end"),
+            (&[(None, 0)], "no commit"),
+        ] {
+            let lags = Vec::from_iter(partitions.iter().map(lag));
+            assert_eq!(LagSum::of(&lags).labelled(), text);
+        }
+    }
+}
