@@ -1,6 +1,9 @@
-//! The client libraries that klar recognises, and each setting that a remedy names as they spell it.
+//! The client libraries that klar recognises, and the remedies that each of them understands.
 
-use crate::ConnectionSnapshot;
+mod settings;
+
+pub use self::settings::ClientSetting;
+use crate::{ConnectionSnapshot, GroupType};
 
 /// In the order of the table's columns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -8,8 +11,10 @@ pub enum ClientLibrary {
     Java,
     Librdkafka,
     KafkaPython,
+    Aiokafka,
     FranzGo,
     Sarama,
+    KafkaGo,
     KafkaJs,
     #[default]
     Unknown,
@@ -19,6 +24,17 @@ pub enum ClientLibrary {
 const KAFKAJS_API_VERSIONS: i16 = 2;
 
 impl ClientLibrary {
+    pub const KNOWN: [ClientLibrary; 8] = [
+        ClientLibrary::Java,
+        ClientLibrary::Librdkafka,
+        ClientLibrary::KafkaPython,
+        ClientLibrary::Aiokafka,
+        ClientLibrary::FranzGo,
+        ClientLibrary::Sarama,
+        ClientLibrary::KafkaGo,
+        ClientLibrary::KafkaJs,
+    ];
+
     /// `software` is the name in the client's ApiVersions request (KIP-511), and `version` is that request's.
     pub fn recognise(software: &str, version: Option<i16>, client_id: &str) -> ClientLibrary {
         match software {
@@ -26,6 +42,9 @@ impl ClientLibrary {
             "kafka-python" => ClientLibrary::KafkaPython,
             "kgo" => ClientLibrary::FranzGo,
             "sarama" => ClientLibrary::Sarama,
+            // These two name themselves only in their default client id.
+            "" if client_id.starts_with("aiokafka-") => ClientLibrary::Aiokafka,
+            "" if client_id.ends_with("segmentio/kafka-go)") => ClientLibrary::KafkaGo,
             "" if version == Some(KAFKAJS_API_VERSIONS) || client_id == "kafkajs" => {
                 ClientLibrary::KafkaJs
             }
@@ -69,104 +88,101 @@ impl ClientLibrary {
         )
     }
 
-    /// The library's own spelling, or else Java's.
-    pub fn setting(self, setting: ClientSetting) -> &'static str {
-        self.own_spelling(setting).unwrap_or(setting.spellings()[0])
+    /// Whether it can join a group with the protocol of KIP-848.
+    pub fn has_consumer_protocol(self) -> bool {
+        matches!(
+            self,
+            ClientLibrary::Java | ClientLibrary::Librdkafka | ClientLibrary::FranzGo
+        )
+    }
+
+    pub fn with(self, protocol: GroupType) -> AdvisedClient {
+        AdvisedClient {
+            library: self,
+            protocol,
+        }
+    }
+
+    /// [`AdvisedClient::setting`] for a setting that does not depend on the group protocol.
+    pub fn setting(self, setting: ClientSetting) -> String {
+        self.with(GroupType::Classic).setting(setting)
+    }
+
+    /// [`AdvisedClient::remedy`] for a setting that does not depend on the group protocol.
+    pub fn remedy(self, advice: &str, setting: ClientSetting) -> String {
+        self.with(GroupType::Classic).remedy(advice, setting)
+    }
+}
+
+/// What a remedy depends on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AdvisedClient {
+    pub library: ClientLibrary,
+    pub protocol: GroupType,
+}
+
+impl AdvisedClient {
+    /// The client of these connections. A request that was refused shows its protocol too.
+    pub fn of<'a>(connections: impl IntoIterator<Item = &'a ConnectionSnapshot>) -> AdvisedClient {
+        let mut protocol = GroupType::Classic;
+        let library = ClientLibrary::of_any(connections.into_iter().inspect(|connection| {
+            let mut asked = connection.contact.asked.iter();
+            if asked.any(|usage| usage.api == "ConsumerGroupHeartbeat") {
+                protocol = GroupType::Consumer;
+            }
+        }));
+        library.with(protocol)
+    }
+
+    /// The library's own spelling, or Java's if the library is unknown.
+    pub fn setting(self, setting: ClientSetting) -> String {
+        let parts = setting.spelling(self.library, self.protocol).split('`');
+        parts.filter_map(|part| part.split('|').next()).collect()
     }
 
     /// A sentence of the advice, which has no full stop, and the setting.
     pub fn remedy(self, advice: &str, setting: ClientSetting) -> String {
-        match self.own_spelling(setting) {
-            Some(own) => format!("{advice}: {own}."),
-            None => format!("{advice} (in Java: {}).", self.setting(setting)),
+        let spelling = self.setting(setting);
+        let is_on_broker =
+            (setting, self.protocol) == (ClientSetting::SessionTimeout, GroupType::Consumer);
+        if self.library == ClientLibrary::Unknown && !is_on_broker {
+            return format!("{advice} (in Java: {spelling}).");
         }
+        format!("{advice}: {spelling}.")
     }
 
-    fn own_spelling(self, setting: ClientSetting) -> Option<&'static str> {
-        let spelling = *setting.spellings().get(self as usize)?;
-        (!spelling.is_empty()).then_some(spelling)
+    /// Each setting that the remedy names, with a value, as code with which the client can be started.
+    pub fn examples(self, setting: ClientSetting) -> Vec<String> {
+        let parts = setting.spelling(self.library, self.protocol).split('`');
+        let code = parts.skip(1).step_by(2);
+        code.map(|code| code.replace('|', "")).collect()
     }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ClientSetting {
-    BatchedCommits,
-    Linger,
-    Idempotence,
-    Murmur2,
-    InstanceId,
-    ProcessingTime,
-    FetchWait,
-    MetadataAge,
-    ReadFromStart,
-    ReadUncommitted,
-    GroupId,
-    SessionTimeout,
-    Assignor,
-    TransactionTimeout,
-    TransactionalId,
-}
+#[cfg(test)]
+mod tests {
+    use super::ClientLibrary::*;
+    use super::ClientSetting::*;
+    use super::*;
 
-impl ClientSetting {
-    /// By [`ClientLibrary`]; empty where a library has no such setting.
-    #[rustfmt::skip]
-    fn spellings(self) -> [&'static str; 6] {
-        match self {
-            Self::BatchedCommits => [
-                "call commitSync() once after the records of each poll()",
-                "enable.auto.offset.store=false, and store each offset after processing instead of committing it",
-                "call commit() once after the records of each poll()",
-                "kgo.AutoCommitMarks(), and MarkCommitRecords after processing",
-                "call MarkMessage after processing, and Commit once for many messages",
-                "leave autoCommit on, without autoCommitThreshold or commitOffsets()"],
-            Self::Linger => [
-                "linger.ms=10", "linger.ms=10", "linger_ms=10", "kgo.ProducerLinger(10*time.Millisecond)",
-                "Producer.Flush.Frequency = 10*time.Millisecond", "pass many messages to one send()"],
-            Self::Idempotence => [
-                "enable.idempotence=true with acks=all", "enable.idempotence=true with acks=all",
-                "enable_idempotence=True with acks='all'", "remove kgo.DisableIdempotentWrite()", "Producer.Idempotent = true",
-                "idempotent: true"],
-            Self::Murmur2 => [
-                "leave partitioner.class unset", "partitioner=murmur2_random", "leave partitioner unset",
-                "kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil))", "Producer.Partitioner = sarama.NewMurmur2Partitioner",
-                "createPartitioner: Partitioners.DefaultPartitioner"],
-            Self::InstanceId => [
-                "group.instance.id", "group.instance.id", "group_instance_id", "kgo.InstanceID", "Consumer.Group.InstanceId",
-                ""],
-            Self::ProcessingTime => [
-                "lower max.poll.records or raise max.poll.interval.ms", "raise max.poll.interval.ms",
-                "lower max_poll_records or raise max_poll_interval_ms", "", "",
-                "call heartbeat() while processing, or raise sessionTimeout"],
-            Self::FetchWait => [
-                "fetch.max.wait.ms=500 with fetch.min.bytes=1", "fetch.wait.max.ms=500 with fetch.min.bytes=1",
-                "fetch_max_wait_ms=500 with fetch_min_bytes=1",
-                "kgo.FetchMaxWait(500*time.Millisecond) with kgo.FetchMinBytes(1)",
-                "Consumer.MaxWaitTime = 500*time.Millisecond", "maxWaitTimeInMs: 500 with minBytes: 1"],
-            Self::MetadataAge => [
-                "metadata.max.age.ms=300000", "topic.metadata.refresh.interval.ms=300000", "metadata_max_age_ms=300000",
-                "kgo.MetadataMaxAge(5*time.Minute)", "Metadata.RefreshFrequency = 10*time.Minute", "metadataMaxAge: 300000"],
-            Self::ReadFromStart => [
-                "auto.offset.reset=earliest", "auto.offset.reset=earliest", "auto_offset_reset='earliest'",
-                "kgo.ConsumeResetOffset(kgo.NewOffset().AtStart())", "Consumer.Offsets.Initial = sarama.OffsetOldest",
-                "fromBeginning: true in subscribe()"],
-            Self::ReadUncommitted => [
-                "isolation.level=read_uncommitted", "isolation.level=read_uncommitted", "isolation_level='read_uncommitted'",
-                "kgo.FetchIsolationLevel(kgo.ReadUncommitted())", "Consumer.IsolationLevel = sarama.ReadUncommitted",
-                "readUncommitted: true"],
-            Self::GroupId => [
-                "group.id", "group.id", "group_id", "kgo.ConsumerGroup", "the group of NewConsumerGroup", "groupId"],
-            Self::SessionTimeout => [
-                "session.timeout.ms", "session.timeout.ms", "session_timeout_ms", "kgo.SessionTimeout",
-                "Consumer.Group.Session.Timeout", "sessionTimeout"],
-            Self::Assignor => [
-                "partition.assignment.strategy", "partition.assignment.strategy", "partition_assignment_strategy",
-                "kgo.Balancers", "Consumer.Group.Rebalance.GroupStrategies", "partitionAssigners"],
-            Self::TransactionTimeout => [
-                "transaction.timeout.ms", "transaction.timeout.ms", "transaction_timeout_ms", "kgo.TransactionTimeout",
-                "Producer.Transaction.Timeout", "transactionTimeout"],
-            Self::TransactionalId => [
-                "transactional.id", "transactional.id", "transactional_id", "kgo.TransactionalID", "Producer.Transaction.ID",
-                "transactionalId"],
+    #[test]
+    fn a_remedy_depends_on_the_library_and_the_group_protocol() {
+        let (classic, consumer) = (GroupType::Classic, GroupType::Consumer);
+        let kafka_go = "app@host (github.com/segmentio/kafka-go)";
+        let recognised = |client_id| ClientLibrary::recognise("", Some(0), client_id);
+        #[rustfmt::skip]
+        let cases = [
+            (Librdkafka, classic, SessionTimeout, "Do: session.timeout.ms."),
+            (Librdkafka, consumer, SessionTimeout, "Do: the group's consumer.session.timeout.ms, "),
+            (Unknown, consumer, SessionTimeout, "Do: the group's consumer.session.timeout.ms, "),
+            (Java, consumer, Assignor, "Do: group.remote.assignor=uniform."),
+            (recognised("billing"), classic, GroupId, "Do (in Java: group.id)."),
+            (recognised(kafka_go), classic, NewPartitions, "Do: WatchPartitionChanges: true."),
+            (recognised("aiokafka-0.15.0"), classic, SessionTimeout, "Do: session_timeout_ms."),
+        ];
+        for (library, protocol, setting, start) in cases {
+            let remedy = library.with(protocol).remedy("Do", setting);
+            assert!(remedy.starts_with(start), "{remedy}");
         }
     }
 }

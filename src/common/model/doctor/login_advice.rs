@@ -3,9 +3,9 @@
 //! A client rarely says why it rejected a certificate, so the text names every cause that the evidence leaves open.
 
 use crate::{
-    ANONYMOUS_PRINCIPAL, AccessDenial, AclBinding, ClusterSnapshot, ConnectionSnapshot,
-    DenialCause, ListenerRequirements, ListenerSnapshot, LoginFailure, SECOND_DIAL_TIMEOUT_MS,
-    one_line,
+    ANONYMOUS_PRINCIPAL, AccessDenial, AclBinding, ClientLibrary, ClientSetting, ClusterSnapshot,
+    ConnectionSnapshot, DenialCause, ListenerRequirements, ListenerSnapshot, LoginFailure,
+    SECOND_DIAL_TIMEOUT_MS, one_line,
 };
 
 /// Connections that begin or end within this many milliseconds of each other are taken to be of one program.
@@ -132,7 +132,13 @@ fn explain_login_failure(
     let (broker, dialed) = (connection.broker, &connection.contact.dialed);
     let mut means =
         format!("It connected to broker {broker} at {dialed} and did not get in: {failure}.");
+    let own = own_login_settings(connection);
+    let spelled = |properties: &'static str| own.as_deref().unwrap_or(properties);
+
     let remedy = match failure {
+        NoLogin { .. } | WrongMechanism { .. } if own.is_some() && needs.protocol.has_sasl() => {
+            format!("Log in with {}: {}.", needs.mechanisms.join(" or "), spelled(""))
+        }
         PlaintextOnTlsPort | NoLogin { .. } | SaslNotEnabled => required_settings(needs),
         CertificateRejected { alert, server_name } => {
             let (cause, remedy) = explain_rejected_certificate(alert.as_deref(), server_name.as_deref(), dialed, needs);
@@ -154,13 +160,13 @@ fn explain_login_failure(
                 "PLAIN" => "add the user to the listener's sasl.jaas.config",
                 _ => "create the user in the Security view",
             };
-            format!("Correct the user name (sasl.username, or username in sasl.jaas.config), or {create}.")
+            format!("Correct the user name ({}), or {create}.", spelled("sasl.username, or username in sasl.jaas.config"))
         }
         WrongPassword { user, .. } => {
             let files = needs.client_files.as_ref().filter(|files| files.user == *user);
             let place = files.map(|files| format!(" It is in {}.", files.password_file));
             let place = place.unwrap_or_default();
-            format!("Correct the password (sasl.password, or password in sasl.jaas.config).{place}")
+            format!("Correct the password ({}).{place}", spelled("sasl.password, or password in sasl.jaas.config"))
         }
         TokenExpired { .. } => {
             "Let the client fetch a new token before the old one expires, and check its clock.".to_owned()
@@ -184,6 +190,14 @@ fn explain_login_failure(
         one_line(&means).into_owned(),
         one_line(&remedy).into_owned(),
     )
+}
+
+/// The login settings of a library that takes no Kafka properties. A client names its library before it logs in with SASL.
+fn own_login_settings(connection: &ConnectionSnapshot) -> Option<String> {
+    match ClientLibrary::of(connection) {
+        ClientLibrary::Java | ClientLibrary::Librdkafka | ClientLibrary::Unknown => None,
+        library => Some(library.setting(ClientSetting::SaslLogin)),
+    }
 }
 
 const CLIENT_CERTIFICATE_SETTINGS: &str =

@@ -444,7 +444,7 @@ fn the_fix_is_spelled_for_the_library() {
         ("librdkafka", ": enable.idempotence=true with acks=all."),
         ("kafka-python", ": enable_idempotence=True with acks='all'."),
         ("kgo", ": remove kgo.DisableIdempotentWrite()."),
-        ("sarama", ": Producer.Idempotent = true."),
+        ("sarama", " and Net.MaxOpenRequests = 1."),
         ("", " (in Java: enable.idempotence=true with acks=all)."),
     ];
     for (software, setting) in cases {
