@@ -29,7 +29,8 @@ pub struct HealthMemory {
 #[serde(default)]
 pub struct GroupMemory {
     pub group: String,
-    /// Since when it has had members, apart from short gaps such as a restart; `None` while it is empty.
+    /// Since when it has had members, apart from short gaps such as a restart; `None` while it has none. A consumer
+    /// that runs outside the group counts as one, whether it has left or assigns its partitions itself.
     pub members_since: Option<Time>,
     /// By topic and index.
     pub partitions: Vec<PartitionMemory>,

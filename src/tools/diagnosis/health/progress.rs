@@ -9,9 +9,11 @@ use crate::flow::FlowDirection;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum HealthState {
-    /// It does not get past one of its steps.
+    /// A fact shows that it fails at one of its steps, or has lost records. Only this state is red.
     Blocked,
-    /// It makes progress, but its lag grows.
+    /// Records wait for it, and that may be intended.
+    Waiting,
+    /// It works, but its lag grows.
     FallingBehind,
     /// There is work, and no evidence yet of progress or of its absence.
     Unknown,
@@ -25,6 +27,7 @@ impl HealthState {
     pub fn name(self) -> &'static str {
         match self {
             HealthState::Blocked => "blocked",
+            HealthState::Waiting => "waiting",
             HealthState::FallingBehind => "falling behind",
             HealthState::Unknown => "unknown",
             HealthState::Working => "working",
@@ -56,6 +59,7 @@ pub enum StepOutcome {
     Passed,
     /// There is no evidence either way.
     Pending,
+    /// It is waiting or falling behind.
     Slow,
     Blocked,
 }
@@ -99,9 +103,9 @@ impl StepReport {
 pub struct PartitionProgress {
     pub partition: PartitionIndex,
     pub state: HealthState,
-    /// The symptom in a few words, such as `keeps up`, `falls behind` or `stuck for 2 min`.
+    /// The symptom in a few words, such as `working`, `falling behind` or `waiting for 2 min`.
     pub label: String,
-    /// The committed offset, or else where the group began to read, if that is known.
+    /// The committed offset, or else the first record that the group has not skipped, if that is known.
     pub position: Option<Offset>,
 }
 

@@ -53,7 +53,7 @@ impl LinkPainter<'_, '_> {
             let color = match (state, emphasis) {
                 (HealthState::Blocked, _) => health_colour(theme, state),
                 (_, LinkEmphasis::OnPath | LinkEmphasis::Waiting) => theme.accent,
-                (HealthState::FallingBehind | HealthState::Working, _) => {
+                (HealthState::Waiting | HealthState::FallingBehind | HealthState::Working, _) => {
                     health_colour(theme, state)
                 }
                 (_, LinkEmphasis::OfNode) => theme.text,
