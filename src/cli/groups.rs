@@ -7,10 +7,12 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use klar_base::ids::{Offset, PartitionIndex};
+use klar_diagnosis::deliveries::{LagSum, counts_text, event_text};
 use klar_diagnosis::{ResetRow, ResetTo, reset_effect};
 use klar_model::{
-    ClusterSnapshot, Command, GroupLag, GroupOffset, GroupSnapshot, GroupType, NamedPartition,
-    ShareGroupSnapshot, TopicSnapshot,
+    ClusterSnapshot, Command, DeliveryEvent, DeliveryEventKind, GroupLag, GroupOffset,
+    GroupSnapshot, GroupType, NamedPartition, PartitionDeliveries, ShareGroupSnapshot,
+    TopicSnapshot,
 };
 use klar_start_file::parse_duration_ms;
 use serde_json::{Value, json};
@@ -30,7 +32,7 @@ pub const DRY_RUN: &str = "Nothing was changed: this was a dry run.";
 pub enum GroupsCommand {
     /// Print each group's name, state, members, lag and coordinator
     List,
-    /// Print a group's members, and each partition with committed offset, log end, lag, owner and the records still to receive
+    /// Print a group's members, and each partition with committed offset, log end, lag, owner, the records still to receive and its deliveries
     Describe { group: String },
     /// Reset a group's committed offsets, and print them before and after
     Reset {
@@ -201,29 +203,65 @@ fn protocol_name(protocol: GroupType) -> &'static str {
     }
 }
 
+/// The group's partitions, and the other partitions of their topics that have records.
+fn described_lags<'a>(
+    snapshot: &'a ClusterSnapshot,
+    group: &'a GroupSnapshot,
+) -> Vec<GroupLag<'a>> {
+    let mut lags = group.lags(snapshot);
+    let listed = BTreeSet::from_iter(lags.iter().map(|lag| (lag.topic, lag.partition)));
+    let topics = BTreeSet::from_iter(listed.iter().map(|(topic, _)| *topic));
+    for topic in topics.into_iter().filter_map(|name| snapshot.topic(name)) {
+        let others = topic.partitions.iter().filter(|log| {
+            log.log_start < log.high_watermark
+                && !listed.contains(&(topic.name.as_str(), log.index))
+        });
+        lags.extend(others.map(|log| GroupLag::new(&topic.name, log, None)));
+    }
+    lags.sort_by_key(|lag| (lag.topic, lag.partition));
+    lags
+}
+
 fn total_lag(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Option<i64> {
-    let lags = group.offsets.iter().filter_map(|o| {
-        let partition = snapshot.partition(&o.topic, o.partition)?;
-        GroupLag::new(&o.topic, partition, Some(o.committed)).lag()
-    });
-    lags.reduce(|sum, lag| sum + lag)
+    LagSum::of(&group.lags(snapshot)).number()
+}
+
+fn deliveries_json(snapshot: &ClusterSnapshot, known: &PartitionDeliveries) -> Value {
+    let event_json = |event: &DeliveryEvent| {
+        let (kind, reason) = match event.kind {
+            DeliveryEventKind::Skipped(reason) => ("skipped", json!(reason)),
+            DeliveryEventKind::FetchedAgain { reason, .. } => ("fetched_again", json!(reason)),
+        };
+        json!({
+            "kind": kind, "reason": reason, "time": snapshot.wall_time_at(event.time).to_iso(),
+            "from": event.offsets.start, "to": event.offsets.end, "records": event.records,
+            "sentence": event_text(known, event),
+        })
+    };
+    json!({
+        "counts": known.counts(), "is_exact": known.is_exact, "unknown_reason": known.unknown_reason,
+        "events": Value::from_iter(known.events.iter().map(event_json)),
+    })
 }
 
 /// Prints the group's snapshot, with its `lag` and its `partitions` added.
 fn print_group_json(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Result<(), CtlError> {
-    let partition_json = |(topic, index): NamedPartition| {
-        let partition = snapshot.partition(&topic, index)?;
-        let committed = group.offset(&topic, index).map(|offset| offset.committed);
-        Some(json!({
-            "topic": topic, "partition": index, "committed": committed, "end": partition.high_watermark,
-            "lag": GroupLag::new(&topic, partition, committed).lag(),
-            "member": group.owner(&topic, index).map(|member| &member.id),
-        }))
+    let partition_json = |lag: &GroupLag<'_>| {
+        let known = snapshot
+            .deliveries
+            .partition(&group.group, lag.topic, lag.partition);
+        json!({
+            "topic": lag.topic, "partition": lag.partition, "committed": lag.committed, "end": lag.end,
+            "lag": lag.lag(), "member": lag.owner.map(|member| &member.id),
+            "deliveries": known.map(|known| deliveries_json(snapshot, known)),
+        })
     };
-    let partitions = group_partitions(snapshot, group).into_iter();
     let mut json = serde_json::to_value(group).map_err(CtlError::InvalidResponse)?;
     json["lag"] = Value::from(total_lag(snapshot, group));
-    json["partitions"] = partitions.filter_map(partition_json).collect();
+    json["partitions"] = described_lags(snapshot, group)
+        .iter()
+        .map(partition_json)
+        .collect();
     print_as_json(&json)
 }
 
@@ -281,22 +319,44 @@ fn describe(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Result<(), Ctl
     });
     let headings = ["client", "member", "instance", "host", "partitions", "type"];
     print_section(Some("member"), &headings, members)?;
-    let partitions = group_partitions(snapshot, group).into_iter();
-    let rows = partitions.filter_map(|(topic, index)| {
-        let partition = snapshot.partition(&topic, index)?;
-        let committed = group.offset(&topic, index).map(|offset| offset.committed);
-        let lag = GroupLag::new(&topic, partition, committed);
-        Some(vec![
-            format!("{topic}-{index}"),
-            labelled("committed", or_dash(committed)),
-            labelled("end", partition.high_watermark),
+    describe_partitions(snapshot, group)
+}
+
+fn describe_partitions(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Result<(), CtlError> {
+    let rows = described_lags(snapshot, group).into_iter().map(|lag| {
+        let known = snapshot
+            .deliveries
+            .partition(&group.group, lag.topic, lag.partition);
+        vec![
+            format!("{}-{}", lag.topic, lag.partition),
+            labelled("committed", or_dash(lag.committed)),
+            labelled("end", lag.end),
             labelled("lag", or_dash(lag.lag())),
-            or_dash(group.owner(&topic, index).map(|member| &member.client_id)),
+            or_dash(lag.owner.map(|member| &member.client_id)),
             to_receive_text(&lag),
-        ])
+            or_dash(known.map(|known| counts_text(known.counts(), known.is_exact))),
+        ]
     });
-    let headings = ["partition", "committed", "end", "lag", "owner", "records"];
-    print_section(None, &headings, rows)
+    let headings = [
+        "partition",
+        "committed",
+        "end",
+        "lag",
+        "owner",
+        "records",
+        "deliveries",
+    ];
+    print_section(None, &headings, rows)?;
+
+    let delivered = snapshot.deliveries.group(&group.group);
+    let partitions = delivered.iter().flat_map(|group| &group.partitions);
+    let mut events = Vec::from_iter(partitions.flat_map(|known| {
+        (known.events.iter()).map(move |event| (event.time, event_text(known, event)))
+    }));
+    events.sort();
+    let rows = events.into_iter();
+    let rows = rows.map(|(time, text)| vec![snapshot.wall_time_at(time).to_iso(), text]);
+    print_section(Some("event"), &["time", "event"], rows)
 }
 
 /// Describes how many records a group will receive from a partition.
@@ -306,6 +366,7 @@ fn to_receive_text(lag: &GroupLag<'_>) -> String {
         return format!("no committed offset: up to {all} if auto.offset.reset is earliest");
     };
     match lag.deleted() {
+        _ if lag.lag().is_none() => "the committed offset is beyond the end".to_owned(),
         Some(1) => format!("receives up to {up_to}, 1 was deleted before it was read"),
         Some(deleted @ 2..) => {
             format!("receives up to {up_to}, {deleted} were deleted before they were read")
@@ -564,6 +625,7 @@ mod tests {
         };
         for (committed, said) in [
             (Some(4_200), "receives up to 800"),
+            (Some(5_001), "the committed offset is beyond the end"),
             (
                 Some(1_000),
                 "receives up to 1000, 3000 were deleted before they were read",

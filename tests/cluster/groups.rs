@@ -76,7 +76,8 @@ fn a_group_is_made_moved_described_and_deleted() {
     klar.ctl_ok(&["groups", "delete-offsets", "billing", &partition, "--yes"]);
     let told = klar.ctl_ok(&["groups", "describe", "billing"]);
     assert!(told.contains(&format!("orders-{}\t", 1 - full)), "{told}");
-    assert!(!told.contains(&format!("{partition}\t")), "{told}");
+    let unread = format!("{partition}\tcommitted -\tend 5\tlag -\t");
+    assert!(told.contains(&unread), "{told}");
     let last = format!("orders-{}", 1 - full);
     klar.ctl_ok(&["groups", "delete-offsets", "billing", &last, "--yes"]);
     let listed = klar.ctl_ok(&["groups", "list"]);

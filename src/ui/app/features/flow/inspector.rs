@@ -87,8 +87,12 @@ fn draw_following(ui: &mut Ui, view: &mut ViewContext<'_>, followed: &FollowedId
 fn draw_path(ui: &mut Ui, view: &mut ViewContext<'_>, path: &KeyPath) {
     let theme = ColorTheme::of(ui);
     let start_ms = path.steps.first().map_or(0, |step| step.timestamp_ms);
+    let arrivals: Option<Vec<_>> = path.steps.iter().map(PathStep::appended).collect();
     for (nth, step) in path.steps.iter().enumerate() {
-        let elapsed = format::duration_ms(step.timestamp_ms.abs_diff(start_ms));
+        let elapsed = format::duration_ms(match &arrivals {
+            Some(arrivals) => arrivals[nth].since_us(arrivals[0]) / 1_000,
+            None => step.timestamp_ms.abs_diff(start_ms),
+        });
         let row = PathRow {
             time: &format!(
                 "{}{}",
@@ -106,9 +110,14 @@ fn draw_path(ui: &mut Ui, view: &mut ViewContext<'_>, path: &KeyPath) {
         }
     }
     for wait in &path.waits {
+        let verb = if wait.is_skipped {
+            "Skipped by"
+        } else {
+            "Waiting for"
+        };
         let row = PathRow {
             time: "now",
-            title: &format!("Waiting for {}", wait.application_name),
+            title: &format!("{verb} {}", wait.application_name),
             color: theme.warning,
             details: &[wait.reason.clone(), format!("in {}", wait.topic)],
         };
@@ -119,10 +128,11 @@ fn draw_path(ui: &mut Ui, view: &mut ViewContext<'_>, path: &KeyPath) {
 }
 
 fn step_details(step: &PathStep) -> Vec<String> {
-    let writer = step.writer.as_ref().map(|(_, name)| format!("by {name}"));
+    let writer = step.producer_name.as_ref().map(|name| format!("by {name}"));
     let offset = format::signed(step.offset.0);
     let place = format!("partition {}, offset {offset}", step.partition);
-    writer.into_iter().chain([place]).collect()
+    let delays = step.delays.iter().cloned();
+    writer.into_iter().chain(delays).chain([place]).collect()
 }
 
 /// A step of a path: its time on the left, and its title above the lines of its details.

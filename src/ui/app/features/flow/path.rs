@@ -1,15 +1,18 @@
-//! The path of a followed key: its records in the order of their timestamps, who wrote them, and who has yet to read them.
+//! The path of a followed key: its records in order, who wrote them, how long each hop took, and who has yet to read them.
 //!
-//! A record's writer is inferred from the graph. Whether a group has read it is judged by the group's committed offset,
-//! and by whether its application has written a later record of the path.
+//! Producers, times and reads come from the records' ways. Without one, only the groups' committed offsets are known.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use klar_base::ids::{Offset, PartitionIndex};
+use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph};
-use klar_model::{BrowseRow, BrowseSnapshot, ClusterSnapshot};
+use klar_model::{
+    BrowseRow, BrowseSnapshot, ClusterSnapshot, DeliveryState, RecordDelivery, RecordWay,
+};
 use klar_query::followed_id::FollowedId;
 use klar_query::record_count::offsets_as_records;
+use klar_query::record_way::{self, ROUNDING_US, step_text};
 use klar_query::share_groups::{RecordPhase, ShareGroupRecord};
 
 /// With more records than this, a path has only one record of each topic.
@@ -23,14 +26,25 @@ pub struct PathStep {
     pub partition: PartitionIndex,
     pub offset: Offset,
     pub timestamp_ms: i64,
-    /// The id and the name of the application that wrote it, if only one can have.
-    pub writer: Option<(String, String)>,
+    pub way: Option<Arc<RecordWay>>,
+    pub producer_name: Option<String>,
+    application_id: Option<String>,
+    /// Where the time before its arrival went.
+    pub delays: Vec<String>,
 }
 
 impl PathStep {
     pub fn is_written_by(&self, application_id: &str) -> bool {
-        let writer = self.writer.as_ref();
-        writer.is_some_and(|(id, _)| id == application_id)
+        self.application_id.as_deref() == Some(application_id)
+    }
+
+    pub fn appended(&self) -> Option<Time> {
+        self.way.as_ref()?.appended
+    }
+
+    fn delivery(&self, group: &str) -> Option<&RecordDelivery> {
+        let mut groups = self.way.as_ref()?.groups.iter();
+        groups.find(|delivery| delivery.group == group)
     }
 }
 
@@ -41,6 +55,8 @@ pub struct PathWait {
     pub application_name: String,
     pub topic: String,
     pub reason: String,
+    /// Whether its group has passed the record without fetching it.
+    pub is_skipped: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -57,6 +73,7 @@ impl KeyPath {
     pub fn new(
         followed: &FollowedId,
         results: &BrowseSnapshot,
+        ways: &[Arc<RecordWay>],
         graph: &FlowGraph,
         snapshot: &ClusterSnapshot,
     ) -> KeyPath {
@@ -72,59 +89,70 @@ impl KeyPath {
             keep_one_passage(&mut rows, &hops, followed.timestamp_ms);
         }
         rows.truncate(MAX_STEPS);
-        let writers = (0..rows.len()).map(|nth| writer(graph, rows[nth].0, &rows[..nth]));
-        let writers: Vec<Option<usize>> = writers.collect();
+
+        let mut steps = Vec::from_iter(rows.iter().map(|(topic, row)| {
+            let topic = graph.topics[*topic].name.clone();
+            let way = record_way::find(ways, &topic, row.partition, row.offset);
+            let application = way.and_then(|way| record_way::application(way, graph, snapshot));
+            PathStep {
+                topic,
+                partition: row.partition,
+                offset: row.offset,
+                timestamp_ms: row.timestamp_ms,
+                way: way.cloned(),
+                producer_name: way.and_then(|way| record_way::producer_name(way, graph, snapshot)),
+                application_id: application.map(|application| application.id.clone()),
+                delays: Vec::new(),
+            }
+        }));
+        if steps.iter().all(|step| step.appended().is_some()) {
+            steps.sort_by_key(PathStep::appended);
+        }
+
         let mut path = KeyPath {
             other_records: found - rows.len(),
             ..KeyPath::default()
         };
-        for (nth, (topic, row)) in rows.into_iter().enumerate() {
-            let writer = writers[nth].map(|at| &graph.applications[at]);
-            let step = PathStep {
-                topic: graph.topics[topic].name.clone(),
-                partition: row.partition,
-                offset: row.offset,
-                timestamp_ms: row.timestamp_ms,
-                writer: writer.map(|writer| (writer.id.clone(), writer.name.clone())),
-            };
-            for edge in edges(graph, topic, FlowDirection::Read) {
-                let has_passed_it_on = writers[nth + 1..].contains(&Some(edge.application));
-                let progress = match read_progress(snapshot, edge, &step) {
-                    _ if has_passed_it_on => ReadProgress::Done,
-                    progress => progress,
-                };
+        for nth in 0..steps.len() {
+            steps[nth].delays = delays(snapshot, graph, &steps[nth], &steps[..nth]);
+            let topic = graph.topic_index(&steps[nth].topic).into_iter();
+            let edges = topic.flat_map(|topic| graph.edges_of_topic(topic));
+            for edge in edges.filter(|edge| edge.direction == FlowDirection::Read) {
+                let id = &graph.applications[edge.application].id;
+                let has_passed_it_on = steps[nth + 1..].iter().any(|step| step.is_written_by(id));
+                let progress = read_progress(snapshot, edge, &steps[nth], has_passed_it_on);
                 path.add_read(graph, edge, progress);
             }
-            path.steps.push(step);
         }
-        path
+        KeyPath { steps, ..path }
     }
 
     fn add_read(&mut self, graph: &FlowGraph, edge: &FlowEdge, progress: ReadProgress) {
         let reader = &graph.applications[edge.application];
         let topic = graph.topics[edge.topic].name.clone();
         let is_listed = self.waits_for(&topic, &reader.id) || self.waits.len() == MAX_WAITS;
-        match progress {
-            ReadProgress::Done => _ = self.reads.insert((topic, reader.id.clone())),
-            ReadProgress::Waiting(reason) if !is_listed => self.waits.push(PathWait {
-                application_id: reader.id.clone(),
-                application_name: reader.name.clone(),
-                topic,
-                reason,
-            }),
-            ReadProgress::Waiting(_) | ReadProgress::Unknown => {}
-        }
+        let (reason, is_skipped) = match progress {
+            ReadProgress::Done => {
+                self.reads.insert((topic, reader.id.clone()));
+                return;
+            }
+            ReadProgress::Waiting(reason) if !is_listed => (reason, false),
+            ReadProgress::Skipped if !is_listed => ("it was never fetched".to_owned(), true),
+            ReadProgress::Waiting(_) | ReadProgress::Skipped | ReadProgress::Unknown => return,
+        };
+        self.waits.push(PathWait {
+            application_id: reader.id.clone(),
+            application_name: reader.name.clone(),
+            topic,
+            reason,
+            is_skipped,
+        });
     }
 
     pub fn waits_for(&self, topic: &str, application_id: &str) -> bool {
         let mut waits = self.waits.iter();
         waits.any(|wait| wait.topic == topic && wait.application_id == application_id)
     }
-}
-
-fn edges(graph: &FlowGraph, topic: usize, way: FlowDirection) -> impl Iterator<Item = &FlowEdge> {
-    let edges = graph.edges_of_topic(topic);
-    edges.filter(move |edge| edge.direction == way)
 }
 
 /// For each of the topics, how many applications lie between it and a topic in which the key enters the system.
@@ -173,38 +201,87 @@ fn keep_one_passage(
     rows.retain(|(topic, _)| seen.insert(*topic));
 }
 
-/// The topic's only writer, or else the only one that reads the latest possible of the earlier steps. At the first step
-/// it is the only writer that reads nothing.
-fn writer(graph: &FlowGraph, topic: usize, earlier: &[(usize, &BrowseRow)]) -> Option<usize> {
-    let writers = edges(graph, topic, FlowDirection::Write).map(|edge| edge.application);
-    let writers: Vec<usize> = writers.collect();
-    let reads = |application: usize| {
-        let own = graph.edges_of_application(application);
-        own.filter(|edge| edge.direction == FlowDirection::Read)
+/// Splits a hop at the fetch of the latest earlier record that its application was sent. The first hop begins at the
+/// record's timestamp.
+fn delays(
+    snapshot: &ClusterSnapshot,
+    graph: &FlowGraph,
+    step: &PathStep,
+    earlier: &[PathStep],
+) -> Vec<String> {
+    let Some(appended) = step.appended() else {
+        return Vec::new();
     };
-    let only = |is_wanted: &dyn Fn(usize) -> bool| {
-        let mut wanted = writers.iter().copied().filter(|writer| is_wanted(*writer));
-        wanted.next().filter(|_| wanted.next().is_none())
-    };
-    let reader_of = |topic: usize| only(&|writer| reads(writer).any(|edge| edge.topic == topic));
-    only(&|_| true)
-        .or_else(|| {
-            earlier
-                .iter()
-                .rev()
-                .find_map(|(topic, _)| reader_of(*topic))
-        })
-        .or_else(|| only(&|writer| earlier.is_empty() && reads(writer).next().is_none()))
+    let application = (step.application_id.as_ref()).and_then(|id| graph.application_index(id));
+    let groups = application.map_or(&[][..], |index| &graph.applications[index].groups);
+    let input = earlier.iter().rev().find_map(|input| {
+        let fetches = groups
+            .iter()
+            .filter_map(|group| input.delivery(group)?.fetched);
+        let fetched = fetches.min().filter(|fetched| *fetched <= appended)?;
+        Some((input.appended()?, fetched))
+    });
+
+    let mut delays = Vec::new();
+    if let Some((arrived, fetched)) = input {
+        delays.push(format!(
+            "{} until it fetched",
+            step_text(fetched.since_us(arrived))
+        ));
+        delays.push(format!(
+            "{} until it wrote",
+            step_text(appended.since_us(fetched))
+        ));
+    } else if earlier
+        .iter()
+        .all(|input| input.timestamp_ms != step.timestamp_ms)
+        && let Ok(us @ ROUNDING_US..) =
+            record_way::time_in_producer(snapshot, step.timestamp_ms, appended)
+    {
+        delays.push(format!("≈ {} in the producer", step_text(us)));
+    }
+    delays
 }
 
 enum ReadProgress {
     Done,
     Waiting(String),
-    /// The consumer has no group, or the snapshot lacks the group's offsets.
+    Skipped,
+    /// The consumer has no group, or klar cannot tell what the group was sent.
     Unknown,
 }
 
-fn read_progress(snapshot: &ClusterSnapshot, edge: &FlowEdge, step: &PathStep) -> ReadProgress {
+fn read_progress(
+    snapshot: &ClusterSnapshot,
+    edge: &FlowEdge,
+    step: &PathStep,
+    has_passed_it_on: bool,
+) -> ReadProgress {
+    let delivery = edge.group.as_ref().and_then(|group| step.delivery(group));
+    let Some((way, delivery)) = step.way.as_ref().zip(delivery) else {
+        return match committed_progress(snapshot, edge, step) {
+            _ if has_passed_it_on => ReadProgress::Done,
+            progress => progress,
+        };
+    };
+
+    match delivery.state {
+        DeliveryState::Committed => ReadProgress::Done,
+        DeliveryState::Fetched if has_passed_it_on => ReadProgress::Done,
+        DeliveryState::Fetched => ReadProgress::Waiting("fetched, but not committed".to_owned()),
+        DeliveryState::Waiting => {
+            ReadProgress::Waiting(record_way::place_text(snapshot, way, delivery))
+        }
+        DeliveryState::Skipped(_) => ReadProgress::Skipped,
+        DeliveryState::Unknown => ReadProgress::Unknown,
+    }
+}
+
+fn committed_progress(
+    snapshot: &ClusterSnapshot,
+    edge: &FlowEdge,
+    step: &PathStep,
+) -> ReadProgress {
     let Some(name) = &edge.group else {
         return ReadProgress::Unknown;
     };
@@ -235,10 +312,8 @@ fn read_progress(snapshot: &ClusterSnapshot, edge: &FlowEdge, step: &PathStep) -
 
 #[cfg(test)]
 mod tests {
-    use crate::features::flow::diagram::tests::{chain, graph_of};
-    use std::sync::Arc;
-
     use super::*;
+    use crate::features::flow::diagram::tests::chain;
 
     fn steps(graph: &FlowGraph, rows: &[(&str, i64)], until_ms: Option<i64>) -> String {
         let row = |(topic, timestamp_ms): &(&str, i64)| BrowseRow {
@@ -252,39 +327,25 @@ mod tests {
         };
         let mut followed = FollowedId::of_text("id");
         followed.timestamp_ms = until_ms;
-        let path = KeyPath::new(&followed, &results, graph, &ClusterSnapshot::default());
-        let text = |step: &PathStep| {
-            let writer = step.writer.as_ref().map_or("?", |(_, name)| name);
-            format!("{writer}>{}@{}", step.topic, step.timestamp_ms)
-        };
+        let path = KeyPath::new(&followed, &results, &[], graph, &ClusterSnapshot::default());
+        let text = |step: &PathStep| format!("{}@{}", step.topic, step.timestamp_ms);
         path.steps.iter().map(text).collect::<Vec<_>>().join(" ")
     }
 
     #[test]
     fn records_with_one_timestamp_are_ordered_along_the_graph() {
         let rows = [("shipments", 5), ("orders", 5), ("payments", 5)];
-        let expected = "web>orders@5 billing>payments@5 shipping>shipments@5";
+        let expected = "orders@5 payments@5 shipments@5";
         assert_eq!(steps(&chain(), &rows, None), expected);
-    }
-
-    #[test]
-    fn of_several_writers_the_one_that_read_the_step_before_is_named() {
-        let graph = graph_of(&[
-            ("billing", &["orders"], &["dead"]),
-            ("shipping", &["payments"], &["dead"]),
-        ]);
-        let rows = [("payments", 1), ("dead", 2)];
-        assert_eq!(steps(&graph, &rows, None), "?>payments@1 shipping>dead@2");
-        assert_eq!(steps(&graph, &rows[1..], None), "?>dead@2");
     }
 
     #[test]
     fn a_frequent_key_shows_the_passage_of_the_chosen_record_or_else_the_newest() {
         let passages = (0..20).flat_map(|nth| [("orders", nth * 10), ("payments", nth * 10 + 3)]);
         let rows: Vec<_> = passages.collect();
-        let newest = "web>orders@190 billing>payments@193";
+        let newest = "orders@190 payments@193";
         assert_eq!(steps(&chain(), &rows, None), newest);
-        let chosen = "web>orders@40 billing>payments@43";
+        let chosen = "orders@40 payments@43";
         assert_eq!(steps(&chain(), &rows, Some(43)), chosen);
     }
 }

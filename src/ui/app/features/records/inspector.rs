@@ -12,6 +12,7 @@ use klar_widgets::{self as widgets, header};
 
 use super::fields::{self, InspectedRecord};
 use super::loaded_record::{LoadedRecord, find_detail, selected_address};
+use super::way::WayChart;
 use super::{read_again, reader, written_by};
 use crate::components::key_placement;
 use crate::context::ViewContext;
@@ -94,10 +95,18 @@ fn draw_found(ui: &mut Ui, view: &mut ViewContext<'_>, detail: &RecordDetail) {
         )));
         ui.add(egui::Label::new(time.font(theme::mono())).selectable(true));
     });
-    if written_by::can_be_traced(view, detail) {
-        section(ui, |ui| written_by::draw(ui, view, detail));
+
+    let way = written_by::way_of(view, detail);
+    let chart = way.map(|way| WayChart::new(view.snapshot, detail, way, MAX_LISTED_GROUPS));
+    if chart.is_some() || written_by::can_be_traced(view, detail) {
+        section(ui, |ui| {
+            written_by::draw(ui, view, detail);
+            if let Some(chart) = &chart {
+                chart.draw_writing(ui);
+            }
+        });
     }
-    draw_consumer_groups(ui, view, detail);
+    draw_consumer_groups(ui, view, detail, chart.as_ref());
 
     // A batch that is damaged must not go unnoticed.
     widgets::fold(ui, "Batch and place on disk", !detail.batch.crc_ok, |ui| {
@@ -114,11 +123,21 @@ fn section(ui: &mut Ui, content: impl FnOnce(&mut Ui)) {
     });
 }
 
-/// Lists the groups that have an offset in the record's partition, with where that is.
-fn draw_consumer_groups(ui: &mut Ui, view: &mut ViewContext<'_>, record: &RecordDetail) {
+/// Lists what became of the record in each group. Of a group without deliveries, only the offset is known.
+fn draw_consumer_groups(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    record: &RecordDetail,
+    chart: Option<&WayChart<'_>>,
+) {
     view.mark_consuming_groups_visible(&record.topic);
     let snapshot = view.snapshot;
-    let groups = snapshot.groups.iter().filter_map(|group| {
+    let delivered = written_by::way_of(view, record).map_or(&[][..], |way| &way.groups);
+    let groups = snapshot.groups.iter().filter(|group| {
+        let found = delivered.binary_search_by(|known| known.group.cmp(&group.group));
+        found.is_err()
+    });
+    let groups = groups.filter_map(|group| {
         let mut offsets = group.offsets.iter();
         let own =
             offsets.find(|one| one.partition == record.partition && one.topic == record.topic);
@@ -139,7 +158,7 @@ fn draw_consumer_groups(ui: &mut Ui, view: &mut ViewContext<'_>, record: &Record
         Some((&group.group, text))
     });
     let groups: Vec<_> = share_groups.chain(groups).collect();
-    if groups.is_empty() {
+    if groups.is_empty() && delivered.is_empty() {
         return;
     }
     section(ui, |ui| {
@@ -154,8 +173,13 @@ fn draw_consumer_groups(ui: &mut Ui, view: &mut ViewContext<'_>, record: &Record
                 widgets::muted(ui, position);
             });
         }
-        if groups.len() > MAX_LISTED_GROUPS {
-            let more = (groups.len() - MAX_LISTED_GROUPS) as u64;
+        if let Some(chart) = chart {
+            chart.draw_groups(ui, view);
+        }
+
+        let unlisted =
+            [groups.len(), delivered.len()].map(|all| all.saturating_sub(MAX_LISTED_GROUPS));
+        if let more @ 1.. = unlisted.iter().sum::<usize>() as u64 {
             widgets::small(ui, &format!("and {} more", format::count(more)));
         }
     });

@@ -20,4 +20,5 @@ mod send_back;
 pub mod state;
 pub mod tab;
 mod table;
+mod way;
 mod written_by;

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use egui::{Id, Ui};
-use klar_model::{CellKind, RecordDetail, RequestSelection, one_line};
+use klar_model::{CellKind, RecordDetail, RecordWay, RequestSelection, one_line};
+use klar_query::record_way;
 use klar_widgets as widgets;
 use klar_widgets::theme::{size, space};
 
@@ -39,54 +40,74 @@ struct WriterSearch {
     has_ended: bool,
 }
 
+fn is_produced(record: &RecordDetail) -> bool {
+    matches!(record.kind, CellKind::Record | CellKind::Tombstone)
+}
+
 /// Whether a Produce request wrote this record, and the shown cluster traces requests.
 pub fn can_be_traced(view: &ViewContext<'_>, record: &RecordDetail) -> bool {
-    let is_produced = matches!(record.kind, CellKind::Record | CellKind::Tombstone);
-    is_produced && view.is_tracing() && view.snapshot.traffic.is_some()
+    is_produced(record) && view.is_tracing() && view.snapshot.traffic.is_some()
+}
+
+pub fn way_of<'a>(view: &ViewContext<'a>, record: &RecordDetail) -> Option<&'a RecordWay> {
+    let ways = &view.snapshot.record_ways;
+    let way = record_way::find(ways, &record.topic, record.partition, record.offset)?;
+    is_produced(record).then_some(&**way)
+}
+
+fn name_in_way(view: &ViewContext<'_>, record: &RecordDetail) -> Option<String> {
+    record_way::producer_name(way_of(view, record)?, &view.recent_flow(), view.snapshot)
 }
 
 /// The name of the client that wrote the record, if it is known.
 pub fn name(ui: &Ui, view: &mut ViewContext<'_>, record: &RecordDetail) -> Option<String> {
-    match can_be_traced(view, record).then(|| find_writer(ui, view, record).writer)? {
-        WritingClient::Named(name) if !name.is_empty() => Some(name),
-        _ => None,
-    }
+    name_in_way(view, record).or_else(|| {
+        match can_be_traced(view, record).then(|| find_writer(ui, view, record).writer)? {
+            WritingClient::Named(name) if !name.is_empty() => Some(name),
+            _ => None,
+        }
+    })
 }
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, record: &RecordDetail) {
     widgets::heading(ui, "Written by");
-    let search = find_writer(ui, view, record);
+    let name = name(ui, view, record);
+    let search = can_be_traced(view, record).then(|| find_writer(ui, view, record));
+
     ui.spacing_mut().interact_size.y = size::LINK_ROW;
     ui.horizontal_wrapped(|ui| {
         ui.spacing_mut().item_spacing = egui::vec2(space::XS, 0.0);
-        let (text, why) = match &search.writer {
-            WritingClient::Named(name) => return draw_client(ui, view, name, search.request),
-            WritingClient::Loading => ("Loading…", "klar is searching the traced requests."),
-            WritingClient::Uncommitted => (
+        if let Some(name) = &name {
+            ui.label(one_line(name));
+        }
+
+        let (text, why) = match search.map(|search| (search.writer, search.request)) {
+            Some((WritingClient::Named(_), request)) => {
+                if name.is_some() {
+                    widgets::muted(ui, "·");
+                }
+                if widgets::link(ui, "show the request").clicked() {
+                    view.state.navigate(NavigationTarget::Request(request));
+                }
+                return;
+            }
+            _ if name.is_some() => return,
+            Some((WritingClient::Loading, _)) => ("Loading…", "klar is searching the traced requests."),
+            Some((WritingClient::Uncommitted, _)) => (
                 "Unknown until the record is committed.",
                 "A request is traced when it ends. With acks=all, it waits for the in-sync replicas.",
             ),
-            WritingClient::ListPaused => (
+            Some((WritingClient::ListPaused, _)) => (
                 "Unknown while the list is paused.",
                 "Its request is not among those from before the pause. Resume the list of requests.",
             ),
-            WritingClient::NotKept => (
+            Some((WritingClient::NotKept, _)) | None => (
                 "Unknown: its request was not kept.",
-                "klar keeps only recent requests, and skips some under load while the Traffic view is closed.",
+                "klar remembers only recent writes, and none from before it started.",
             ),
         };
         widgets::muted(ui, text).on_hover_text(why);
     });
-}
-
-fn draw_client(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str, request: RequestSelection) {
-    if !name.is_empty() {
-        ui.label(one_line(name));
-        widgets::muted(ui, "·");
-    }
-    if widgets::link(ui, "show the request").clicked() {
-        view.state.navigate(NavigationTarget::Request(request));
-    }
 }
 
 /// Asks the cluster for the record's request. The result is remembered, because the brokers trace at full rate for as long

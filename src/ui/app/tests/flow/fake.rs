@@ -156,6 +156,39 @@ fn find_key(snapshot: &mut ClusterSnapshot) {
         (COMPLETED, KEY, 131),
     ]
     .map(row);
+    let way = |(row, service): (&Arc<BrowseRow>, &str)| {
+        let mut processes = snapshot
+            .connections
+            .iter()
+            .map(|one| one.contact.process.clone());
+        let process = processes.find_map(|process| process.filter(|it| it.program == service));
+        let client = DeliveryClient {
+            client_id: "rdkafka".into(),
+            process,
+            ..DeliveryClient::default()
+        };
+        let appended = Time::from_ms(row.timestamp_ms + 40);
+        let fetch = RecordDelivery {
+            group: "payment-service".into(),
+            state: DeliveryState::Fetched,
+            unknown_reason: None,
+            is_fetched_again: false,
+            fetched: Some(appended.plus_ms(17)),
+            committed: None,
+            waiting_before: 0,
+        };
+        Arc::new(RecordWay {
+            topic: row.topic.as_deref().unwrap().into(),
+            partition: row.partition,
+            offset: row.offset,
+            producer: Some(Arc::new(client)),
+            appended: Some(appended),
+            replicated: Some(appended),
+            groups: Vec::from_iter((service == "order-service").then_some(fetch)),
+        })
+    };
+    let services = ["web", "order-service", "payment-service"];
+    snapshot.record_ways = rows.iter().zip(services).map(way).collect();
     if let Some(browse) = snapshot.browse.as_mut().map(Arc::make_mut) {
         (browse.rows, browse.state) = (rows.into(), BrowseState::Complete);
         (browse.scanned, browse.of, browse.elapsed_ms) = (16_266, 16_266, 40);

@@ -218,9 +218,9 @@ fn flow_follows_a_key_to_where_it_waits() {
         show(window);
         follow(window, KEY);
         for step in [
-            "0 ms: com.acme.shop.orders.created.v1, by web, partition 1",
+            "0 ms: com.acme.shop.orders.created.v1, by web, ≈ 40 ms in the producer, partition 1",
             "+14 ms: com.acme.shop.payments.requested.v1, by order-service",
-            "+131 ms: com.acme.shop.payments.completed.v1, by payment-service",
+            "+131 ms: com.acme.shop.payments.completed.v1, by payment-service, 17 ms until it fetched, 100 ms until it wrote",
             "now: Waiting for shipping-service, 68 records are ahead of it",
             "now: Waiting for analytics, 560 records are ahead of it",
         ] {

@@ -78,7 +78,9 @@ fn a_record_names_its_client_and_leads_to_its_request_while_that_is_kept() {
     };
 
     inspect(&mut live, 0);
-    live.wait_for_text("its request was not kept");
+    live.wait_for_text("In replication");
+    live.wait_for_text("In the producer");
+    live.window.get_by_label("klar-produce");
     assert!(live.window.query_by_label("show the request").is_none());
 
     inspect(&mut live, 1);

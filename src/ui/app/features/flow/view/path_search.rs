@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use klar_diagnosis::flow::FlowGraph;
-use klar_model::{BrowseSnapshot, BrowseState, TopicFormats};
+use klar_model::{BrowseSnapshot, BrowseState, RecordAddress, TopicFormats};
 use klar_query::followed_id::FollowedId;
 use klar_query::record_search::{progress_text, unchecked_text};
 
@@ -62,6 +62,7 @@ impl PathSearch {
         let Some(results) = newer.or(self.results.clone()) else {
             return publish(view, note("Searching…"));
         };
+        ask_for_ways(view);
         let graph = view.flow();
         let has_same_results =
             (self.results.as_ref()).is_some_and(|old| Arc::ptr_eq(old, &results));
@@ -73,7 +74,13 @@ impl PathSearch {
         {
             return;
         }
-        let path = KeyPath::new(&followed, &results, &graph, view.snapshot);
+
+        // A snapshot has no ways for the path while the search is repeated.
+        let shown = &view.state.features.get::<FlowViewState>().report.path;
+        let mut ways = view.snapshot.record_ways.clone();
+        ways.extend(shown.steps.iter().filter_map(|step| step.way.clone()));
+        let path = KeyPath::new(&followed, &results, &ways, &graph, view.snapshot);
+
         // An application that has read the record may have written the next one.
         let is_cheap = results.elapsed_ms <= MAX_REPEATED_SEARCH_MS && !view.profile().is_polled;
         let flow = view.state.features.get_mut::<FlowViewState>();
@@ -102,6 +109,20 @@ impl PathSearch {
             ..PathSearch::default()
         };
         publish(view, PathReport::default());
+    }
+}
+
+/// Focuses the path's first record unless another is inspected. The cluster adds the ways of the matches around it.
+fn ask_for_ways(view: &mut ViewContext<'_>) {
+    let steps = &view.state.features.get::<FlowViewState>().report.path.steps;
+    let first = steps.iter().min_by_key(|step| step.timestamp_ms);
+    let first = first.map(|step| RecordAddress {
+        topic: step.topic.clone(),
+        partition: step.partition,
+        offset: step.offset,
+    });
+    if view.focus.record.is_none() && view.profile().knows_requests {
+        view.focus.record = first;
     }
 }
 

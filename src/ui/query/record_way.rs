@@ -1,0 +1,131 @@
+//! Who wrote a record, and how long each step of its way took, for the record's inspector and a followed key.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_base::wall_clock::WallTime;
+use klar_diagnosis::flow::{FlowApplication, FlowGraph};
+use klar_model::{ClusterSnapshot, ConnectionSnapshot, RecordDelivery, RecordWay, one_line};
+
+use crate::format;
+
+/// No common producer keeps a record for longer by default, so an older timestamp is the time of an event.
+const MAX_PRODUCER_US: u64 = 300_000_000;
+/// Timestamps and the offset between klar's clocks are whole milliseconds, so less than this is rounding.
+pub const ROUNDING_US: u64 = 3_000;
+
+/// The way of a record, if it is among these.
+pub fn find<'a>(
+    ways: &'a [Arc<RecordWay>],
+    topic: &str,
+    partition: PartitionIndex,
+    offset: Offset,
+) -> Option<&'a Arc<RecordWay>> {
+    let mut ways = ways.iter();
+    ways.find(|way| (way.offset, way.partition, &*way.topic) == (offset, partition, topic))
+}
+
+/// The application whose client wrote the record, unless the graph no longer has it or several could be meant.
+pub fn application<'a>(
+    way: &RecordWay,
+    graph: &'a FlowGraph,
+    snapshot: &ClusterSnapshot,
+) -> Option<&'a FlowApplication> {
+    let client = way.producer.as_deref()?;
+    if client.is_own {
+        return Some(&graph.applications[graph.application_of_client_id(&client.client_id)?]);
+    }
+
+    // Without a process, only a connection that was open at the time and has written to the topic can be the client's.
+    let has_written = |connection: &ConnectionSnapshot, appended: Time| {
+        let (history, topic) = (&connection.contact, way.topic.as_str());
+        connection.since <= appended
+            && history.ended.as_ref().is_none_or(|end| end.at >= appended)
+            && (history.activity.produced.iter()).any(|written| *written.topic == *topic)
+    };
+    let connections = snapshot.connections.iter().chain(&snapshot.gone);
+    let connections = connections.filter(|connection| {
+        connection.client_id == client.client_id
+            && match client.process {
+                Some(_) => connection.contact.process == client.process,
+                None => way.appended.is_some_and(|at| has_written(connection, at)),
+            }
+    });
+
+    let found: BTreeSet<usize> = connections
+        .filter_map(|connection| graph.application_of_connection(connection.broker, connection.id))
+        .collect();
+    Some(&graph.applications[*found.first().filter(|_| found.len() == 1)?])
+}
+
+/// The application's name, or else the client id with the program that used it.
+pub fn producer_name(
+    way: &RecordWay,
+    graph: &FlowGraph,
+    snapshot: &ClusterSnapshot,
+) -> Option<String> {
+    if let Some(application) = application(way, graph, snapshot) {
+        return Some(application.name.clone());
+    }
+
+    let client = way.producer.as_deref()?;
+    let name = match (&*client.client_id, &client.process) {
+        ("", None) => format!("a client on {}", client.host),
+        ("", Some(process)) => process.program.clone(),
+        (id, Some(process)) if !client.is_own => format!("{id} in {}", process.program),
+        (id, _) => id.to_owned(),
+    };
+    Some(one_line(&name).into_owned())
+}
+
+/// The microseconds from a record's timestamp to its arrival, or why they are not the time in the producer.
+pub fn time_in_producer(
+    snapshot: &ClusterSnapshot,
+    timestamp_ms: i64,
+    appended: Time,
+) -> Result<u64, &'static str> {
+    let created = WallTime(timestamp_ms.saturating_mul(1_000));
+    let arrived = snapshot.wall_time_at(appended);
+    match arrived.since_us(created) {
+        _ if timestamp_ms < 0 => Err("the record has no timestamp"),
+        _ if created.since_us(arrived) > ROUNDING_US => Err("its timestamp is after its arrival"),
+        MAX_PRODUCER_US.. => Err("its timestamp is long before its arrival"),
+        us => Ok(us),
+    }
+}
+
+/// Where the record is among the waiting ones of a group.
+pub fn place_text(snapshot: &ClusterSnapshot, way: &RecordWay, group: &RecordDelivery) -> String {
+    let known = (snapshot.deliveries).partition(&group.group, &way.topic, way.partition);
+    let is_bound = known.is_some_and(|known| !known.is_exact);
+    let bound = if is_bound { "up to " } else { "" };
+    match group.waiting_before {
+        0 => "it is the next to be fetched".to_owned(),
+        1 => format!("{bound}1 record is ahead of it"),
+        ahead => format!("{bound}{} records are ahead of it", format::count(ahead)),
+    }
+}
+
+/// `0.4 ms`, `1,150 ms`, or `2 min 10 s`.
+pub fn step_text(us: u64) -> String {
+    match us {
+        0..60_000_000 => format::milliseconds(us),
+        _ => format::duration_ms(us / 1_000_000 * 1_000).replace("≈ ", ""),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_timestamp_shortly_before_the_arrival_gives_the_time_in_the_producer() {
+        let time = |ms| time_in_producer(&ClusterSnapshot::default(), ms, Time::from_ms(900_000));
+        assert_eq!(time(898_996), Ok(1_004_000));
+        assert_eq!(time(900_001), Ok(0));
+        for timestamp_ms in [-1, 1_000, 900_500, i64::MAX, i64::MIN] {
+            assert!(time(timestamp_ms).is_err(), "{timestamp_ms}");
+        }
+    }
+}
