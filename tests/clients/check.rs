@@ -83,9 +83,9 @@ programs! {
     go_exactly_once: EXACTLY_ONCE, "bin/exactly-once";
     go_producer: PRODUCED_ONCE, "bin/producer";
     go_no_idempotence: PRODUCED_ONCE, "bin/no-idempotence"
-        => "lost-response", "duplicated", ["enable.idempotence=true"];
+        => "lost-response", "duplicated", ["remove kgo.DisableIdempotentWrite()"];
     go_acks_one: PRODUCED, "bin/acks-one"
-        => "leader-killed", "lost", ["acks=1", "Set acks=all"];
+        => "leader-killed", "lost", ["acks=1", "kgo.RequiredAcks(kgo.AllISRAcks())"];
     go_share_consumer: AT_LEAST_ONCE, "bin/share-consumer";
     go_share_implicit_ack: AT_LEAST_ONCE, "bin/share-implicit-ack"
         => "crash-before-output", "lost", ["was accepted before", "implicit acknowledgement"];

@@ -116,6 +116,14 @@ const CLIENTS: &[ClientPackage] = &[
         pins: &["healthy/nest"],
         install: "cp \"$DRIVERS\"/healthy/nest/* . && npm install --no-audit --no-fund --loglevel=error",
     },
+    // kafka-python 3 cannot be installed beside version 2.
+    ClientPackage {
+        names: &["remedies-python"],
+        programs: &[("python3", "python3 python3-venv")],
+        pins: &["remedies/requirements.txt"],
+        install: "python3 -m venv venv || \"$ROOT/.ci/packages\" python3-venv && python3 -m venv venv && \
+                  venv/bin/python -m pip install -q -r \"$DRIVERS/remedies/requirements.txt\"",
+    },
     // The serializers of `schemas.rs` are apart from the clients above, because they bring many more packages.
     ClientPackage {
         names: &["schemas-files"],

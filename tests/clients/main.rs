@@ -36,6 +36,7 @@ mod no_alarm;
 mod presets;
 mod quotas;
 mod records;
+mod remedies;
 mod remote;
 mod schemas;
 mod secure;

@@ -9,7 +9,9 @@ mod skips;
 use std::collections::BTreeMap;
 
 use klar_base::ids::Offset;
+use klar_model::{ClientLibrary, ClientSetting};
 
+use self::CheckFix::{InWords, WithSetting};
 pub use self::skips::diagnose_skip;
 use crate::history::{
     ACKS_ALL, HistoryEntry, HistoryEvent, OutputWrite, RequestOutcome, RunHistory, TransactionEnd,
@@ -17,21 +19,49 @@ use crate::history::{
 };
 use crate::identity::{IdentifiedRecord, short_id};
 
-const FIX_ACKS: &str = "Set acks=all.";
-const FIX_SEND_ERRORS: &str = "Check the result of every send, and retry or stop on an error.";
-const FIX_COMMIT_AFTER_SEND: &str =
-    "Commit offsets only after every send has succeeded, with enable.auto.commit=false.";
-const FIX_COMMIT_AFTER_STORE: &str =
-    "Commit offsets only after the records are stored, with enable.auto.commit=false.";
-const FIX_MARK_AFTER_SEND: &str = "Mark a record as sent only after its send has succeeded.";
-const FIX_REWIND: &str = "After an abort, seek back to the committed offsets, or exit.";
-const FIX_GROUP: &str =
-    "Keep group.id the same across restarts, and resume from its committed offsets.";
+const FIX_ACKS: CheckFix = WithSetting(
+    "Let the producer wait for all in-sync replicas",
+    ClientSetting::AcksAll,
+);
+const FIX_SEND_ERRORS: CheckFix =
+    InWords("Check the result of every send, and retry or stop on an error.");
+const FIX_COMMIT_AFTER_SEND: CheckFix = WithSetting(
+    "Commit offsets only after every send has succeeded",
+    ClientSetting::ManualCommits,
+);
+const FIX_COMMIT_AFTER_STORE: CheckFix = WithSetting(
+    "Commit offsets only after the records are stored",
+    ClientSetting::ManualCommits,
+);
+const FIX_MARK_AFTER_SEND: CheckFix =
+    InWords("Mark a record as sent only after its send has succeeded.");
+const FIX_REWIND: CheckFix =
+    InWords("After an abort, seek back to the committed offsets, or exit.");
+const FIX_GROUP: CheckFix = WithSetting(
+    "Resume from the committed offsets, and keep the group the same across restarts",
+    ClientSetting::GroupId,
+);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CheckFix {
+    InWords(&'static str),
+    /// Advice without its full stop, which the setting follows.
+    WithSetting(&'static str, ClientSetting),
+}
+
+impl CheckFix {
+    pub fn text(self, library: ClientLibrary) -> String {
+        match self {
+            InWords(text) => text.to_owned(),
+            WithSetting(advice, setting) => library.remedy(advice, setting),
+        }
+    }
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordDiagnosis {
     pub cause: String,
-    pub fix: Option<&'static str>,
+    pub fix: Option<CheckFix>,
     /// The indexes of the history's entries that show the cause.
     pub evidence: Vec<usize>,
 }
@@ -60,7 +90,7 @@ pub struct RecordHistory<'a> {
 
 fn diagnosis(
     cause: String,
-    fix: impl Into<Option<&'static str>>,
+    fix: impl Into<Option<CheckFix>>,
     evidence: impl IntoIterator<Item = usize>,
 ) -> Option<RecordDiagnosis> {
     let mut evidence: Vec<usize> = evidence.into_iter().collect();
@@ -190,7 +220,7 @@ impl RecordHistory<'_> {
         let cause = "The client library sent it with the sequence number of another batch, so the broker took it for a retry.";
         diagnosis(
             cause.into(),
-            "Upgrade the library, or wait for each send before the next.",
+            InWords("Upgrade the library, or wait for each send before the next."),
             [first, index],
         )
     }
@@ -218,7 +248,9 @@ impl RecordHistory<'_> {
         let cause = format!(
             "{when}, the program or its client library committed its offset, although its work was not done."
         );
-        let fix = "When partitions are revoked or the consumer closes, finish the work first, or commit only what is done.";
+        let fix = InWords(
+            "When partitions are revoked or the consumer closes, finish the work first, or commit only what is done.",
+        );
         diagnosis(cause, fix, [start, commit])
     }
 
@@ -242,7 +274,9 @@ impl RecordHistory<'_> {
             acks_text(write.acks)
         );
         let fix = match write.acks {
-            ACKS_ALL => "Set min.insync.replicas=2, and leave unclean leader elections off.",
+            ACKS_ALL => {
+                InWords("Set min.insync.replicas=2, and leave unclean leader elections off.")
+            }
             _ => FIX_ACKS,
         };
         diagnosis(cause, fix, [index, kill])

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use klar_model::ClientSetting;
+
 use crate::baseline::BaselineRun;
 use crate::comparison::{ComparisonMethod, ExpectedOutput, OutputPair, RunOutput, TopicOutput};
 use crate::difference::MisorderedPair;
@@ -241,9 +243,12 @@ fn unusable_baseline(
         format!("The program never fetched from {topic}.")
     } else if let Some(topic) = plan.inputs.first().filter(|_| !tracker.process.has_read) {
         let advice = if tracker.shares.groups.is_empty() {
-            "Set auto.offset.reset=earliest."
+            tracker
+                .history
+                .library()
+                .remedy("Let it begin at the start", ClientSetting::ReadFromStart)
         } else {
-            "Let its share group start at the earliest offset."
+            "Let its share group start at the earliest offset.".to_owned()
         };
         format!("The program started at the end of {topic}, and so read nothing. {advice}")
     } else if !plan.is_observed()

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use klar_base::ids::{BrokerId, Offset, ProducerEpoch, ProducerId};
 use klar_cluster::TopicRecord;
-use klar_model::AcknowledgeType;
+use klar_model::{AcknowledgeType, ClientLibrary};
 use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::partitions::{NamedPartition, PartitionOffsets};
@@ -24,6 +24,8 @@ pub struct RunHistory {
     pub entries: Vec<HistoryEntry>,
     /// The consumer groups that each process has named.
     pub groups: BTreeMap<u32, BTreeSet<String>>,
+    /// The client libraries that klar has recognised.
+    pub libraries: BTreeSet<ClientLibrary>,
 }
 
 #[derive(Debug, Clone)]
@@ -221,6 +223,12 @@ impl HistoryEntry {
 }
 
 impl RunHistory {
+    /// The library that fixes are spelled for. It is unknown if the program uses several.
+    pub fn library(&self) -> ClientLibrary {
+        let only = self.libraries.first().filter(|_| self.libraries.len() == 1);
+        only.copied().unwrap_or_default()
+    }
+
     /// The entries from this index on, with their indexes.
     pub fn from(&self, first: usize) -> impl Iterator<Item = (usize, &HistoryEntry)> {
         let entries = self.entries.get(first..).unwrap_or_default();

@@ -11,7 +11,7 @@ use std::time::Duration;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, TopicId};
 use klar_cluster::TopicRecord;
 use klar_inject::{RequestResources, TopicNameLookup};
-use klar_model::RequestEnding;
+use klar_model::{ClientLibrary, RequestEnding};
 use klar_protocol::messages::api_versions::ApiVersionsRequest;
 use klar_protocol::messages::create_topics::CreateTopicsRequest;
 use klar_protocol::messages::end_txn::{EndTxnRequest, EndTxnResponse};
@@ -479,16 +479,18 @@ impl RequestTracker {
     fn follow_client(&mut self, at: Duration, request: &ProgramRequest<'_>) {
         match request.format.api {
             ApiKey::ApiVersions => {
-                let software = request.body().map(|one: ApiVersionsRequest| {
-                    format!(
-                        "{} {}",
-                        one.client_software_name, one.client_software_version
-                    )
-                });
-                if let Some(software) = software
-                    .filter(|one| one.contains("rdkafka") || one.starts_with("confluent-kafka"))
-                {
-                    self.process.librdkafka_software = Some(software);
+                let body: ApiVersionsRequest = request.body().unwrap_or_default();
+                let (name, version) = (body.client_software_name, body.client_software_version);
+                let library = ClientLibrary::recognise(
+                    &name,
+                    Some(request.format.version),
+                    &request.client_id,
+                );
+                if library != ClientLibrary::Unknown {
+                    self.history.libraries.insert(library);
+                }
+                if library == ClientLibrary::Librdkafka {
+                    self.process.librdkafka_software = Some(format!("{name} {version}"));
                 }
             }
             ApiKey::OffsetFetch => self.has_fetched_offsets = true,

@@ -4,7 +4,7 @@ use klar_model::TransactionState;
 use klar_protocol::ApiKey;
 
 use crate::baseline::BaselineRun;
-use crate::diagnosis::diagnose_skip;
+use crate::diagnosis::{CheckFix, diagnose_skip};
 use crate::evidence::last_requests;
 use crate::history::HistoryEvent;
 use crate::identity::short_id;
@@ -88,7 +88,7 @@ pub fn report_stall(
         ids,
         summary,
         cause,
-        fix: fix.map(str::to_owned),
+        fix: fix.map(|fix| fix.text(run.tracker.history.library())),
         requests,
     };
     report.violations.insert(0, stall);
@@ -97,7 +97,7 @@ pub fn report_stall(
 }
 
 /// The cause of a stall and its fix, if the requests show them.
-fn stall_cause(run: &ScenarioRun<'_>) -> Option<(String, &'static str)> {
+fn stall_cause(run: &ScenarioRun<'_>) -> Option<(String, CheckFix)> {
     let (process, history) = (&run.tracker.process, &run.tracker.history);
     if let Some((partition, offset)) = run
         .fault
@@ -107,7 +107,9 @@ fn stall_cause(run: &ScenarioRun<'_>) -> Option<(String, &'static str)> {
     {
         return Some((
             format!("The input has a malformed record at {partition} offset {offset}."),
-            "Catch errors of deserialization, and skip such a record or send it to a dead-letter topic.",
+            CheckFix::InWords(
+                "Catch errors of deserialization, and skip such a record or send it to a dead-letter topic.",
+            ),
         ));
     }
     if let Some(skip) = diagnose_skip(history, None) {
@@ -123,6 +125,6 @@ fn stall_cause(run: &ScenarioRun<'_>) -> Option<(String, &'static str)> {
             "After AddOffsetsToTxn, {software} never sent TxnOffsetCommit. That fits a defect of librdkafka 2.16 (its issue \
              5511): send_offsets_to_transaction can hang after a broker restart, on Apache Kafka too."
         );
-        (cause, "Let the program exit if that call takes too long.")
+        (cause, CheckFix::InWords("Let the program exit if that call takes too long."))
     })
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use klar_base::ids::Offset;
 use klar_base::word_lists::join_with_and;
 
-use crate::diagnosis::{RecordDiagnosis, RecordHistory, WriteAttempt};
+use crate::diagnosis::{CheckFix, RecordDiagnosis, RecordHistory, WriteAttempt};
 use crate::difference::{MisorderedPair, OutputDifference};
 use crate::history::RunHistory;
 use crate::identity::{IdentifiedRecord, InputIndex, short_id};
@@ -134,7 +134,7 @@ impl<'a> ViolationFinder<'a> {
             requests: requests.collect(),
             fix: diagnosis
                 .as_ref()
-                .and_then(|found| found.fix.map(str::to_owned)),
+                .and_then(|found| Some(found.fix?.text(self.history.library()))),
             cause: diagnosis.map(|found| found.cause),
         })
     }
@@ -196,7 +196,7 @@ impl<'a> ViolationFinder<'a> {
         if earlier.partition != later.partition {
             let diagnosis = RecordDiagnosis {
                 cause: "Kafka keeps order only within a partition.".into(),
-                fix: Some("Choose the partition by the key."),
+                fix: Some(CheckFix::InWords("Choose the partition by the key.")),
                 evidence: Vec::new(),
             };
             return (summary, Some(diagnosis));

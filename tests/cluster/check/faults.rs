@@ -110,7 +110,7 @@ fn a_changed_group_id_is_named_as_the_cause() {
     let output = CheckDirectory::new().check(&options, ProgramBehaviour::ChangesGroup, 1);
     output.assert_violation("crash-after-commit", "duplicated", &KEYS[..3]);
     let cause = "The program restarted in group billing-3 instead of billing-2";
-    assert_contains(&output.stderr, &[cause, "Keep group.id the same"]);
+    assert_contains(&output.stderr, &[cause, "keep the group the same"]);
 }
 
 #[cfg(unix)]

@@ -1,5 +1,8 @@
 //! Finds why a record was duplicated or reordered.
 
+use klar_model::ClientSetting;
+
+use super::CheckFix::{self, InWords, WithSetting};
 use super::{
     FIX_GROUP, RecordDiagnosis, RecordHistory, WriteAttempt, diagnosis, failure_text,
     interruption_text,
@@ -7,9 +10,12 @@ use super::{
 use crate::history::{HistoryEntry, RequestOutcome, TransactionEnd};
 use crate::identity::IdentifiedRecord;
 
-pub(super) const FIX_IDEMPOTENCE: &str = "Set enable.idempotence=true.";
-pub(super) const FIX_OWN_RETRY: &str = "Leave retries to the producer, with a long delivery.timeout.ms: idempotence does not \
-                             cover a record that the program sends again.";
+pub(super) const FIX_IDEMPOTENCE: CheckFix =
+    WithSetting("Turn on idempotence", ClientSetting::Idempotence);
+pub(super) const FIX_OWN_RETRY: CheckFix = WithSetting(
+    "Idempotence does not cover a record that the program sends again. Leave retries to the producer, and let it try for longer",
+    ClientSetting::DeliveryTimeout,
+);
 
 impl RecordHistory<'_> {
     /// `copies` are the record's places in the output.
@@ -118,12 +124,14 @@ impl RecordHistory<'_> {
         let end = first.and_then(|first| self.history.transaction_end(first.index));
         let fix = match end {
             None if self.is_observed => {
-                "Store each id only once, or store the offsets together with the results."
+                InWords("Store each id only once, or store the offsets together with the results.")
             }
-            None => "Write the output and commit the offsets in one transaction.",
+            None => InWords("Write the output and commit the offsets in one transaction."),
             Some(TransactionEnd::Committed(end)) if self.find(0, is_outside).is_some() => {
                 cause += " Its offsets are committed outside the transaction.";
-                let fix = "Send the offsets to the transaction instead of committing them with the consumer.";
+                let fix = InWords(
+                    "Send the offsets to the transaction instead of committing them with the consumer.",
+                );
                 return diagnosis(cause, fix, evidence.chain([end]));
             }
             Some(_) => return diagnosis(cause, None, evidence),
@@ -151,7 +159,9 @@ impl RecordHistory<'_> {
         {
             let cause = "Its transaction was committed, but the program got no response to EndTxn, and sent it \
                          again in a new transaction.";
-            let fix = "After a commit times out, call commit again. Do not abort, and do not send the records again.";
+            let fix = InWords(
+                "After a commit times out, call commit again. Do not abort, and do not send the records again.",
+            );
             return diagnosis(cause.into(), fix, evidence.chain([end]));
         }
         let first_write = match self.entry(first.index).outcome {
@@ -160,7 +170,7 @@ impl RecordHistory<'_> {
                 let cause = "The first write was acknowledged, and the program or its client library sent it again all the same.";
                 return diagnosis(
                     cause.into(),
-                    "Send again only the records that failed.",
+                    InWords("Send again only the records that failed."),
                     evidence,
                 );
             }
@@ -178,9 +188,9 @@ impl RecordHistory<'_> {
             let cause =
                 format!("The program or its client library sent {later_name} before {name}.");
             let fix = if self.is_from_share_group() {
-                "A share group does not keep the order of records. Use a consumer group."
+                InWords("A share group does not keep the order of records. Use a consumer group.")
             } else {
-                "Process the records of one key one after the other."
+                InWords("Process the records of one key one after the other.")
             };
             return diagnosis(cause, fix, [later_first.index, first.index]);
         }
@@ -200,7 +210,7 @@ impl RecordHistory<'_> {
 }
 
 /// Who repeated a write, as a clause, and the fix for that.
-fn retry_text(first: &WriteAttempt<'_>) -> (&'static str, &'static str) {
+fn retry_text(first: &WriteAttempt<'_>) -> (&'static str, CheckFix) {
     match first.write.sequence {
         None => (
             "the producer sent it again without idempotence",

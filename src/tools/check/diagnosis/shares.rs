@@ -1,21 +1,31 @@
 //! Finds why a record that came through a share group (KIP-932) was lost or duplicated.
 
-use klar_model::AcknowledgeType;
+use klar_model::{AcknowledgeType, ClientSetting};
 use klar_protocol::ApiKey;
 
+use super::CheckFix::{self, InWords, WithSetting};
 use super::{RecordDiagnosis, RecordHistory, diagnosis, failure_text, interruption_text};
 use crate::history::{HistoryEntry, HistoryEvent, RequestOutcome, TransactionEnd};
 
-const FIX_ACCEPT_LATER: &str = "Accept a record only when its work is done, and release it if that fails. With implicit \
-                                acknowledgement, the next poll accepts every record of the previous one.";
-const FIX_REJECT: &str =
-    "Release a record whose processing can succeed later, and give the group a dead-letter topic.";
-const FIX_DELIVERY_LIMIT: &str = "A share group gives up after share.delivery.count.limit deliveries. Retry before you \
-                                  release a record or exit, and give the group a dead-letter topic.";
-const FIX_SAME_GROUP: &str =
-    "Keep group.id the same across restarts: a new share group starts at the end of the topic.";
-const FIX_IDEMPOTENT_WORK: &str = "A share group delivers at least once, and its acknowledgements cannot be part of a \
-                                   transaction. Skip ids that are already done, or use a consumer group.";
+const FIX_ACCEPT_LATER: CheckFix = InWords(
+    "Accept a record only when its work is done, and release it if that fails. With implicit \
+                                acknowledgement, the next poll accepts every record of the previous one.",
+);
+const FIX_REJECT: CheckFix = InWords(
+    "Release a record whose processing can succeed later, and give the group a dead-letter topic.",
+);
+const FIX_DELIVERY_LIMIT: CheckFix = InWords(
+    "A share group gives up after share.delivery.count.limit deliveries. Retry before you \
+                                  release a record or exit, and give the group a dead-letter topic.",
+);
+const FIX_SAME_GROUP: CheckFix = WithSetting(
+    "A new share group starts at the end of the topic, so keep the group the same across restarts",
+    ClientSetting::GroupId,
+);
+const FIX_IDEMPOTENT_WORK: CheckFix = InWords(
+    "A share group delivers at least once, and its acknowledgements cannot be part of a \
+                                   transaction. Skip ids that are already done, or use a consumer group.",
+);
 
 /// The index of an acknowledgement in the history, and what it says about one record.
 type RecordAcknowledgement = (usize, AcknowledgeType);

@@ -1,11 +1,15 @@
 //! Explains a loss by input that the program has jumped over.
 
+use super::CheckFix::{self, InWords};
 use super::{RecordDiagnosis, RecordHistory, diagnosis};
 use crate::history::{HistoryEvent, RunHistory, offsets_text};
 use crate::identity::IdentifiedRecord;
 
-const FIX_SEEK: &str = "Resume from the group's committed offsets, and do not seek past them.";
-const FIX_SLOW_OFFSETS: &str = "Wait for the committed offsets instead of falling back to auto.offset.reset, or upgrade the library.";
+const FIX_SEEK: CheckFix =
+    InWords("Resume from the group's committed offsets, and do not seek past them.");
+const FIX_SLOW_OFFSETS: CheckFix = InWords(
+    "Wait for the committed offsets instead of starting as if there were none, or upgrade the library.",
+);
 
 impl RecordHistory<'_> {
     pub(super) fn skipped(&self) -> Option<RecordDiagnosis> {

@@ -95,6 +95,7 @@ fn with_groups(entries: Vec<HistoryEntry>) -> RunHistory {
     RunHistory {
         groups: groups.collect(),
         entries,
+        ..RunHistory::default()
     }
 }
 
@@ -140,7 +141,12 @@ fn assert_diagnoses(
             attempts: &attempts(&history),
             is_observed: steps.starts_with("observed:"),
         });
-        let text = found.map(|found| format!("{} {}", found.cause, found.fix.unwrap_or("")));
+        let text = found.map(|found| {
+            let fix = found
+                .fix
+                .map(|fix| fix.text(klar_model::ClientLibrary::KafkaPython));
+            format!("{} {}", found.cause, fix.unwrap_or_default())
+        });
         assert_eq!(text.is_some(), !expected.is_empty(), "{steps}: {text:?}");
         assert!(
             text.as_deref().unwrap_or("").contains(expected),
@@ -155,7 +161,7 @@ fn losses() {
         ("write acks=0", "sent with acks=0"),
         (
             "write acks=1 at=0, kill-broker",
-            "acks=1, and was killed before a follower had it. Set acks=all.",
+            "acks=1, and was killed before a follower had it. Let the producer wait for all in-sync replicas: acks='all'.",
         ),
         ("write at=0, kill-broker", "min.insync.replicas"),
         ("write acks=1 at=0", ""),
@@ -166,7 +172,7 @@ fn losses() {
         ),
         (
             "read, commit group=1 failed, kill, commit group=2",
-            "and so skipped its input. Keep group.id",
+            "and so skipped its input. Resume from the committed offsets",
         ),
         (
             "read, write failed, commit",
@@ -299,8 +305,8 @@ fn losses_in_a_share_group() {
         ("read delivery=1, accept, finish", "never sent its output"),
         ("read delivery=1, write failed, reject", "rejected it"),
         ("read delivery=4, release, read delivery=5, release", "delivered 5 times"),
-        ("read delivery=1, accept discarded, kill", "Keep group.id"),
-        ("read delivery=1, write acks=1 at=0, accept, kill-broker", "Set acks=all."),
+        ("read delivery=1, accept discarded, kill", "across restarts: group_id."),
+        ("read delivery=1, write acks=1 at=0, accept, kill-broker", "acks='all'."),
         ("read delivery=1, write at=0, accept, kill", ""),
     ];
     assert_diagnoses(&cases, |record| record.diagnose_loss());
