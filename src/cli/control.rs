@@ -144,7 +144,11 @@ fn dispatch(dir: &Path, ctl: CtlCommand) -> Result<(), CtlError> {
         CtlCommand::Requests(command) => match command {
             RequestsCommand::Flow(arguments) => flow::print(&fetch_snapshot(dir)?, &arguments),
             RequestsCommand::Traffic(arguments) => traffic::run(dir, arguments),
-            RequestsCommand::Findings { json, ended } => super::findings::print(dir, json, ended),
+            RequestsCommand::Findings {
+                json,
+                ended,
+                intended,
+            } => super::findings::print(dir, json, ended, intended),
             RequestsCommand::Inject(arguments) => injections::inject(dir, *arguments),
             RequestsCommand::Injections(arguments) => injections::list_or_remove(dir, &arguments),
         },

@@ -129,7 +129,7 @@ fn step_of(snapshot: &ClusterSnapshot, health: &HealthReport, id: &str) -> Optio
     })
 }
 
-pub fn print(dir: &Path, json: bool, ended: bool) -> Result<(), CtlError> {
+pub fn print(dir: &Path, json: bool, ended: bool, intended: bool) -> Result<(), CtlError> {
     let snapshot = fetch_snapshot(dir)?;
     if snapshot.traffic.is_none() {
         return Err(older_klar_error());
@@ -138,6 +138,8 @@ pub fn print(dir: &Path, json: bool, ended: bool) -> Result<(), CtlError> {
     let health = HealthReport::of(&snapshot, snapshot.time, DiagnosisScope::External);
     let problems = if ended {
         health.ended.clone()
+    } else if intended {
+        health.intended.clone()
     } else {
         with_past_findings(health.problems.clone(), &snapshot, snapshot.time)
     };
@@ -147,6 +149,12 @@ pub fn print(dir: &Path, json: bool, ended: bool) -> Result<(), CtlError> {
 
     if json {
         return findings.try_for_each(|finding| print_as_json(&finding));
+    }
+    if !(ended || intended || health.intended.is_empty()) {
+        eprintln!(
+            "Marked as intended: {} (see --intended).",
+            health.intended.len()
+        );
     }
     if problems.is_empty() {
         eprintln!("No findings.");

@@ -222,6 +222,9 @@ pub enum RequestsCommand {
         /// Print the problems that have ended instead, the latest first
         #[arg(long)]
         ended: bool,
+        /// Print the problems that are marked as intended instead
+        #[arg(long, conflicts_with = "ended")]
+        intended: bool,
         /// Print a JSON object for each finding, with all its fields
         #[arg(long)]
         json: bool,

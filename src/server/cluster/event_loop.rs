@@ -335,6 +335,7 @@ impl ClusterLoop {
             ClusterRequest::Traffic(update) => self.on_tracer_update(update),
             ClusterRequest::ClientProcesses(found) => self.on_applications_connected(found),
             ClusterRequest::OddRecords(found) => self.health.on_odd_records(found),
+            ClusterRequest::ConnectStatuses(found) => self.on_connect_statuses(found),
             ClusterRequest::Check(request) => self.on_check_request(request),
             ClusterRequest::Registry(message) => {
                 let (now, listeners) = (self.iteration_time, self.brokers.listeners());

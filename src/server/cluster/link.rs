@@ -11,7 +11,7 @@ use klar_base::ids::{BrokerId, TopicId};
 use klar_client::BrokerAddress;
 use klar_connection::ClusterAccess;
 use klar_decode::SchemaLookup;
-use klar_diagnosis::health::GroupStandstill;
+use klar_diagnosis::health::{ConnectStatus, GroupStandstill, StatusSpan};
 use klar_files::RecordEncoders;
 use klar_model::{
     AclBinding, AuthorizerSettings, BrokerFiles, CheckStatus, ClientProcess, ClusterSnapshot,
@@ -277,6 +277,7 @@ pub enum ClusterRequest {
     /// Applications have connected. The list has those connections that a local process has opened.
     ClientProcesses(Vec<(NewClientConnection, Arc<ClientProcess>)>),
     OddRecords(Vec<(GroupStandstill, OddRecord)>),
+    ConnectStatuses(Vec<(StatusSpan, Vec<ConnectStatus>)>),
     VisibleRows(VisibleRows),
     /// The latest snapshot was read; publish another when something changes.
     NextSnapshot,

@@ -3,13 +3,15 @@
 
 use std::time::Duration;
 
-use klar_diagnosis::health::{GroupStandstill, HealthMonitor};
+use klar_diagnosis::health::{
+    ConnectStatus, ConnectStatusTracker, GroupStandstill, HealthMonitor, StatusSpan,
+};
 use klar_model::{ClusterSnapshot, ConnectionSnapshot, ConsumerState, OddRecord, is_broker_name};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::ClusterLoop;
-use crate::jobs::odd_records;
+use crate::jobs::{connect_statuses, odd_records};
 use crate::link::ClusterRequest;
 
 /// How long before a sample the brokers are asked for their state. A late broker's previous state is used.
@@ -20,11 +22,13 @@ const MAX_LINGER: Duration = Duration::from_secs(180);
 
 pub struct HealthSampler {
     pub monitor: HealthMonitor,
+    pub connect: ConnectStatusTracker,
     /// `None` while nothing is sampled.
     pub due: Option<Instant>,
     are_brokers_queried: bool,
     last_client_at: Instant,
     is_reading_records: bool,
+    is_reading_statuses: bool,
     requests: mpsc::Sender<ClusterRequest>,
 }
 
@@ -32,10 +36,12 @@ impl HealthSampler {
     pub fn new(requests: mpsc::Sender<ClusterRequest>) -> HealthSampler {
         HealthSampler {
             monitor: HealthMonitor::default(),
+            connect: ConnectStatusTracker::default(),
             due: None,
             are_brokers_queried: false,
             last_client_at: Instant::now(),
             is_reading_records: false,
+            is_reading_statuses: false,
             requests,
         }
     }
@@ -49,6 +55,7 @@ impl HealthSampler {
 
     pub fn on_reset(&mut self) {
         self.monitor = HealthMonitor::default();
+        self.connect = ConnectStatusTracker::default();
         // The state that the brokers have already reported may be from before the reset.
         self.are_brokers_queried = false;
     }
@@ -62,7 +69,14 @@ impl HealthSampler {
 
     /// Returns whether the memory has changed.
     fn sample(&mut self, mut snapshot: ClusterSnapshot) -> bool {
-        let has_changed = self.monitor.observe(&mut snapshot);
+        let mut has_changed = self.monitor.observe(&mut snapshot);
+
+        if !self.is_reading_statuses {
+            let spans = self.connect.take_unread(&snapshot);
+            self.is_reading_statuses =
+                !spans.is_empty() && connect_statuses::spawn(self.requests.clone(), spans).is_ok();
+            has_changed |= self.connect.failures != snapshot.connect_failures;
+        }
 
         // `klar check` stalls applications on purpose.
         if !self.is_reading_records && snapshot.check.is_none() {
@@ -105,6 +119,14 @@ fn has_clients(snapshot: &ClusterSnapshot) -> bool {
 }
 
 impl ClusterLoop {
+    pub(super) fn on_connect_statuses(&mut self, found: Vec<(StatusSpan, Vec<ConnectStatus>)>) {
+        self.health.is_reading_statuses = false;
+        for (span, statuses) in found {
+            self.health.connect.on_read(&span, statuses);
+        }
+        self.publisher.mark_changed();
+    }
+
     pub(super) fn sample_health_if_due(&mut self) {
         if self.health.due.is_none_or(|due| Instant::now() < due) {
             return;

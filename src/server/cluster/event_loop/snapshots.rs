@@ -122,6 +122,7 @@ impl ClusterLoop {
         merged.group_resets = self.group_resets.snapshots();
         merged.registry_refusals = self.registry.refusals.clone();
         merged.health_memory = Arc::clone(self.health.monitor.memory());
+        merged.connect_failures = Arc::clone(&self.health.connect.failures);
         merged.intended_problems = Arc::clone(&self.intended.problems);
         let lost = &self.lost_connections;
         merged.lost_connections = lost.snapshots();

@@ -1,6 +1,7 @@
 //! Background jobs: work that reads files or waits, which the cluster's event loop must not do. Each job runs on its
 //! own thread, and reaches the cluster through commands, snapshots, and clients that it drives itself.
 
+pub mod connect_statuses;
 pub mod encoder_queue;
 pub mod group_resets;
 pub mod odd_records;

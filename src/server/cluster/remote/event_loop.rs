@@ -303,6 +303,7 @@ impl RemoteLoop {
             | ClusterRequest::Traffic(_)
             | ClusterRequest::ClientProcesses(_)
             | ClusterRequest::OddRecords(_)
+            | ClusterRequest::ConnectStatuses(_)
             | ClusterRequest::Viewer(..)
             | ClusterRequest::Check(_)
             | ClusterRequest::StartRecording(_)

@@ -3,10 +3,13 @@
 //! Views and `klar ctl` only render a [`HealthReport`]; none of them has a threshold of its own.
 
 mod access;
+mod connect;
+mod connect_statuses;
 mod consumers;
 mod doctor;
 mod explanations;
 mod group_steps;
+mod intended;
 mod lasting;
 mod monitor;
 mod offset_tracker;
@@ -25,12 +28,16 @@ use klar_model::ClusterSnapshot;
 
 use crate::flow::{FlowDirection, FlowEdge, FlowGraph};
 use crate::problems::search::ProblemSearch;
-use crate::problems::{DiagnosedProblem, DiagnosisScope, ProblemSeverity, detect, finish_list};
+use crate::problems::{
+    DiagnosedProblem, DiagnosisScope, ProblemSeverity, detect, finish_list, partial_reader,
+};
 pub(crate) use access::{OR_IDLE_PRODUCER, has_only_connected, may_be_idle_producer};
+pub use connect_statuses::{ConnectStatus, ConnectStatusTracker, StatusSpan};
 use consumers::ConsumerSurvey;
 pub use doctor::ClientVerdict;
 use explanations::ProblemIndex;
 pub use explanations::has_cause;
+pub use intended::may_be_intended;
 pub use lasting::steps_of_problem;
 pub use monitor::*;
 use partitions::PartitionJudge;
@@ -44,6 +51,8 @@ pub struct HealthReport {
     pub progress: Vec<TopicProgress>,
     /// The most severe first, and otherwise by id, so that they keep their places.
     pub problems: Vec<DiagnosedProblem>,
+    /// The problems that the user has marked as intended. They are in no other list.
+    pub intended: Vec<DiagnosedProblem>,
     /// The problems that have ended, the latest first.
     pub ended: Vec<DiagnosedProblem>,
     /// When the report may change although the snapshot does not, in cluster time.
@@ -58,6 +67,7 @@ impl HealthReport {
     pub fn of(snapshot: &ClusterSnapshot, now: Time, scope: DiagnosisScope) -> HealthReport {
         let mut report = HealthReport::of_moment(snapshot, now, scope);
         lasting::apply(&mut report, snapshot, now);
+        intended::apply(&mut report, snapshot);
         report
     }
 
@@ -97,6 +107,7 @@ impl HealthReport {
         let (mut progress, mut candidates) = survey.progress();
         producers::add_progress(&search, &graph, &access, &problems, &mut progress);
         survey.add_remaining(&mut progress);
+        connect::add_failures(&search, &graph, &mut progress, &mut candidates);
 
         candidates.extend(unlisted);
         let wanted = require_problems(&search, &graph, scope, &mut progress, &mut candidates);
@@ -105,6 +116,7 @@ impl HealthReport {
                 .into_iter()
                 .filter(|problem| wanted.contains(&problem.id)),
         );
+        problems.extend(partial_reader::find(&search, &graph));
         finish_list(&mut problems);
 
         let next_checks = wider
@@ -135,6 +147,7 @@ impl HealthReport {
             graph: Arc::new(graph),
             progress,
             problems,
+            intended: Vec::new(),
             ended: Vec::new(),
             next_check,
             by_group,

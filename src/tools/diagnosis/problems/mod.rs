@@ -9,6 +9,7 @@
 
 mod members;
 pub(crate) mod near_name;
+pub(crate) mod partial_reader;
 mod problem;
 mod reported;
 pub(crate) mod search;

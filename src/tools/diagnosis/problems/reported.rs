@@ -15,8 +15,9 @@ use super::search::{ProblemSearch, client_name, client_subject};
 use super::{DENIED, MISSING_TOPIC, REJECTED, UNREACHABLE_BROKERS};
 use crate::health::{OR_IDLE_PRODUCER, has_only_connected, may_be_idle_producer};
 
-/// The findings about programs that work correctly, only at a higher cost.
+/// The findings about programs that work correctly at a higher cost, or that may do this on purpose.
 const ADVICE: &[&str] = &[
+    "key-in-many-partitions",
     "commit-per-record",
     "producer-per-record",
     "tiny-batches",

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod advice;
 mod broker_failures;
 mod consumer_steps;
 mod live_reset;

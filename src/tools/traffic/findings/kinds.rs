@@ -58,6 +58,13 @@ pub(super) const PARTITIONER_MISMATCH: FindingKind = FindingKind {
     setting: Some(ClientSetting::Murmur2),
 };
 
+pub(super) const KEY_IN_MANY_PARTITIONS: FindingKind = FindingKind {
+    name: "key-in-many-partitions",
+    title: "One key in several partitions",
+    advice: "If the order of a key's records matters, name no partition, and let a hash of the key choose it",
+    setting: Some(ClientSetting::Murmur2),
+};
+
 pub(super) const REBALANCE_LOOP: FindingKind = FindingKind {
     name: "rebalance-loop",
     title: "A rebalance loop",

@@ -1,4 +1,4 @@
-//! The finding about producers that send the same key to different partitions of a topic.
+//! The findings about one key in different partitions of a topic: from two producers, or from one.
 //!
 //! Keys are sampled. Two producers that choose partitions by hand may disagree on purpose, so one of the two must follow a
 //! known hash with all its keys.
@@ -9,7 +9,7 @@ use klar_model::amounts::pluralize;
 use klar_protocol::messages::metadata::MetadataResponse;
 
 use super::SECOND_US;
-use super::kinds::{ClientLibrary, PARTITIONER_MISMATCH};
+use super::kinds::{ClientLibrary, KEY_IN_MANY_PARTITIONS, PARTITIONER_MISMATCH};
 use super::list::{FindingList, FindingReport};
 use super::observed::{MAX_TRACKED_CLIENTS, ObservedRequest};
 use super::producers::ObservedBatch;
@@ -100,6 +100,8 @@ pub(super) struct PartitionerDetector {
     topics: RecentMap<TopicLayout, MAX_TRACKED_TOPICS>,
     producers: RecentMap<TopicProducer, MAX_TRACKED_CLIENTS>,
     keys: RecentMap<ComparedKey, MAX_SAMPLED_KEYS>,
+    /// Where each producer has first put each key.
+    own_keys: RecentMap<Option<ObservedPlacement>, MAX_SAMPLED_KEYS>,
     /// For each pair of producers, the number of keys on which they differ.
     differing_keys: RecentMap<u64, MAX_TRACKED_CLIENTS>,
     budget: SamplingBudget,
@@ -190,8 +192,41 @@ impl PartitionerDetector {
                 let topic = Some(batch.topic.as_str());
                 list.report(request, FindingReport { topic, ..report });
             }
+            if let Some(report) = self.compare_with_own(&batch.topic, key, placement) {
+                list.report(request, report);
+            }
         }
         Some(())
+    }
+
+    /// Compares a key's partition with the one that the same producer chose first.
+    fn compare_with_own<'a>(
+        &'a mut self,
+        topic: &'a str,
+        key: &[u8],
+        this: ObservedPlacement,
+    ) -> Option<FindingReport<'a>> {
+        let first = *self
+            .own_keys
+            .entry(hash_of((this.producer, key)))
+            .get_or_insert(this);
+        let producer = self.producers.get(this.producer)?;
+        (first.partition != this.partition).then(|| FindingReport {
+            kind: &KEY_IN_MANY_PARTITIONS,
+            subject: this.producer,
+            client_id: &producer.client_id,
+            library: producer.library,
+            topic: Some(topic),
+            group: None,
+            evidence: format!(
+                "It wrote {} to partition {} and to partition {}. Records with one key keep their order only within one \
+                 partition.",
+                key_text(key),
+                first.partition,
+                this.partition
+            ),
+            examples: vec![first.request, this.request],
+        })
     }
 
     /// Compares a key's partition with the one that it was first seen in.

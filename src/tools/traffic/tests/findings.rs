@@ -800,6 +800,28 @@ fn different_partitioners_are_found_while_the_partition_count_is_unchanged() {
 }
 
 #[test]
+fn one_producer_that_spreads_a_key_is_found_unless_the_partition_count_has_changed() {
+    let spread = "It wrote the key \"user-11\" to partition 0 and to partition 5.";
+    for (second, count, evidence) in [
+        (ALWAYS_LAST, 6, Some(spread)),
+        (ALWAYS_FIRST, 6, None),
+        (ALWAYS_LAST, 7, None),
+    ] {
+        let mut trace = TestTrace::default();
+        write_keys(&mut trace, "a", ALWAYS_FIRST, 6);
+        write_keys(&mut trace, "a", second, count);
+        trace.now_ms += 2_000;
+        trace.connect("another", JAVA);
+
+        let finding = trace.finding("key-in-many-partitions");
+        let first_sentence = finding
+            .as_ref()
+            .and_then(|finding| finding.evidence.split(" Records").next());
+        assert_eq!(first_sentence, evidence);
+    }
+}
+
+#[test]
 fn a_finding_changes_once_a_second_and_goes_five_minutes_after_it_was_last_seen() {
     let mut trace = TestTrace::default();
     let mut changes = 0;

@@ -2,9 +2,9 @@
 
 use egui::{Color32, Label, Popup, RichText, Ui};
 use klar_base::ids::BrokerId;
-use klar_diagnosis::health::{StepReport, has_cause};
+use klar_diagnosis::health::{StepReport, has_cause, may_be_intended};
 use klar_diagnosis::problems::{DiagnosedProblem, ProblemLink, ProblemSeverity, suspect_records};
-use klar_model::{RequestSelection, one_line};
+use klar_model::{Command, RequestSelection, one_line};
 use klar_query::faults::{self, ClusterOperation, OperationKind};
 use klar_query::format;
 use klar_widgets as widgets;
@@ -15,7 +15,7 @@ use crate::context::ViewContext;
 use crate::context::group_move::GroupMove;
 use crate::context::state::{ClientsTab, NavigationTarget, SecurityTab, SelectedItem, ViewKey};
 
-/// Further cards appear as these are solved or dismissed.
+/// Further cards appear as these are solved or marked as intended.
 const MAX_CARDS: usize = 20;
 
 pub fn severity_color(theme: &ColorTheme, severity: ProblemSeverity) -> Color32 {
@@ -38,13 +38,12 @@ pub fn draw_list(ui: &mut Ui, view: &mut ViewContext<'_>) {
     widgets::heading(ui, "Problems");
     let problems = view.problems();
     let counted = problems.iter().filter(|one| one.is_counted()).count();
-    let dismissed = view.state.problems.dismissed_count();
     if !view.profile().knows_requests {
         widgets::paragraph(
             ui,
             "klar does not see this cluster's requests, so it finds only what offsets show.",
         );
-    } else if counted == 0 && dismissed == 0 {
+    } else if counted == 0 && view.state.problems.health().intended.is_empty() {
         let text = if view.state.lesson.is_incident_open {
             "None found. klar does not recognise every cause by itself."
         } else {
@@ -62,10 +61,62 @@ pub fn draw_list(ui: &mut Ui, view: &mut ViewContext<'_>) {
             draw_cards(ui, view, |problem| !problem.is_counted());
         }
     }
-    if dismissed > 0 && widgets::link(ui, &format!("Show dismissed ({dismissed})")).clicked() {
-        view.state.problems.restore_dismissed();
-    }
+    draw_intended(ui, view);
     draw_ended(ui, view);
+}
+
+/// Draws every mark behind a link, the latest first, so that it can be taken back while its problem is absent too.
+fn draw_intended(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let (report, snapshot) = (view.state.problems.health(), view.snapshot);
+    let marks = snapshot.intended_problems.iter().rev();
+    let marks = Vec::from_iter(marks.filter(|mark| report.problem(&mark.id).is_none()));
+    if marks.is_empty() {
+        return;
+    }
+
+    let shows_intended = &mut view.state.problems.shows_intended;
+    let verb = if *shows_intended { "Hide" } else { "Show" };
+    *shows_intended ^= widgets::link(ui, &format!("{verb} intended ({})", marks.len())).clicked();
+    if !*shows_intended {
+        return;
+    }
+
+    for mark in marks {
+        let problem = report.intended.iter().find(|problem| problem.id == mark.id);
+        let title = one_line(problem.map_or(&mark.title, |problem| &problem.title));
+        problem_card(ui, |ui| {
+            widgets::colored_paragraph(ui, &title, ColorTheme::of(ui).text);
+            widgets::paragraph(
+                ui,
+                problem.map_or("It does not occur now.", |problem| &problem.text),
+            );
+            ui.spacing_mut().button_padding = egui::Vec2::ZERO;
+            draw_intended_link(ui, view, &mark.id, &title, false);
+        });
+    }
+}
+
+/// A recording and the past cannot be changed.
+fn draw_intended_link(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    id: &str,
+    title: &str,
+    is_intended: bool,
+) {
+    let text = if is_intended {
+        "This is intended"
+    } else {
+        "Report it again"
+    };
+    if view.present.is_none()
+        && !view.is_recording()
+        && widgets::link(ui, text)
+            .accessible_name(format!("{text}: {title}"))
+            .clicked()
+    {
+        view.send(Command::set_intended(id, title, is_intended));
+    }
 }
 
 /// Draws the history behind a link. Its entries have no fix and no links, because their evidence may be gone.
@@ -200,11 +251,16 @@ fn draw_fix_and_links(ui: &mut Ui, view: &mut ViewContext<'_>, problem: &Diagnos
             }
         }
         draw_skip_links(ui, view, problem);
-        if widgets::link(ui, "Dismiss")
-            .accessible_name(named("Dismiss"))
-            .clicked()
+
+        // The card's severity is raised while the problem blocks a step.
+        if view
+            .state
+            .problems
+            .health()
+            .problem(&problem.id)
+            .is_some_and(may_be_intended)
         {
-            view.state.problems.dismiss(&problem.id);
+            draw_intended_link(ui, view, &problem.id, &problem.title, true);
         }
     });
 }

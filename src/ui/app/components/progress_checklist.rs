@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use egui::{Color32, Pos2, Sense, Stroke, Ui, vec2};
 use klar_diagnosis::flow::FlowDirection;
-use klar_diagnosis::health::{HealthState, StepOutcome, StepReport, TopicProgress};
+use klar_diagnosis::health::{HealthState, ProgressStep, StepOutcome, StepReport, TopicProgress};
 use klar_diagnosis::problems::DiagnosedProblem;
 use klar_query::format;
 use klar_widgets as widgets;
@@ -94,6 +94,14 @@ fn draw_heading(
         (Some(FlowDirection::Read), Some(topic)) => format!("Reading {}", names.local(topic)),
         (Some(FlowDirection::Write), Some(topic)) => format!("Writing {}", names.local(topic)),
         (None, Some(topic)) => format!("Looking up {}", names.local(topic)),
+        (None, None)
+            if section
+                .steps
+                .iter()
+                .any(|step| step.step == ProgressStep::MoveOn) =>
+        {
+            "Running connectors".to_owned()
+        }
         (_, None) => "Connecting".to_owned(),
     };
     widgets::elided_label(ui, &heading, theme::heading(), ColorTheme::of(ui).text);

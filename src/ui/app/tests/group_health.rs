@@ -184,7 +184,12 @@ fn a_problem_appears_once_and_is_called_a_cause_only_if_it_has_one() {
                 .is_none()
         );
         window.get_by_label_contains("blocked: Does not get past partition 2");
-        assert_eq!(window.query_all_by_label_contains("Dismiss: ").count(), 1);
+        assert_eq!(
+            window
+                .query_all_by_label_contains("Show the record: ")
+                .count(),
+            1
+        );
         assert_eq!(window.query_by_label("Probable cause").is_some(), has_cause);
     }
 }
@@ -196,21 +201,6 @@ fn the_sidebar_marks_what_needs_attention() {
         let dots = ["Flow", "Groups", "orders", "payments"].map(|name| dot(&window, name));
         assert_eq!(dots, [Some(color), Some(color), Some(color), None]);
     }
-}
-
-#[test]
-fn the_symptom_stays_when_its_problem_is_not_listed() {
-    let mut window = page(&billing(true, true));
-    window.get_by_label_contains("Dismiss: ").click();
-    a_second_later(&mut window);
-    assert!(!screen_text(&window).contains("Avro"));
-    window.get_by_label_contains("blocked: Does not get past partition 2");
-    assert_eq!(dot(&window, "Groups"), Some(DARK.bad));
-
-    window.get_by_label("1 blocked").click();
-    window.run();
-    assert_eq!(window.state_mut().state_mut().location.view, ViewKey::Flow);
-    window.get_by_label_contains("blocked: Does not get past partition 2");
 }
 
 #[test]

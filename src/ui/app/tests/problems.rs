@@ -142,14 +142,33 @@ fn the_problem_of_offline_partitions_brings_their_broker_back() {
 }
 
 #[test]
-fn a_dismissed_problem_is_not_counted_until_it_is_shown_again() {
-    let mut window = open(&with_mistakes(), SIZES[0], true, |_| {});
+fn advice_but_no_error_can_be_marked_as_intended_and_taken_back() {
+    let fixture = with_mistakes();
+    let mut window = open(&fixture, SIZES[2], true, |_| {});
     click(&mut window, "2 problems");
-    click(&mut window, "Dismiss: analytics is stuck");
-    window.get_by_label("1 problem");
-    assert!(window.query_by_label("analytics is stuck").is_none());
-    click(&mut window, "Show dismissed (1)");
-    window.get_by_label("2 problems");
+    assert!(window.query_by_label_contains("This is intended").is_none());
+    click(&mut window, "Show advice (1)");
+    click(&mut window, "This is intended: Tiny batches");
+    let id = format!(
+        "tiny-batches/{}//orders",
+        fixture.latest().connections[0].client_id
+    );
+    let commands =
+        [true, false].map(|is_intended| Command::set_intended(&id, "Tiny batches", is_intended));
+
+    fixture.edit(move |snapshot| {
+        add_mistakes(snapshot);
+        add_advice(snapshot);
+        let id = id.clone();
+        snapshot.intended_problems = Arc::new(vec![IntendedProblem {
+            id,
+            ..IntendedProblem::default()
+        }]);
+    });
+    click(&mut window, "Show intended (1)");
+    assert!(window.query_by_label_contains(" advice (").is_none());
+    click(&mut window, "Report it again: Tiny batches");
+    assert_eq!(fixture.commands(), commands);
 }
 
 #[test]

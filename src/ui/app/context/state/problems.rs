@@ -1,6 +1,5 @@
-//! The Problems list of the shown snapshot, and which of its entries the user has dismissed.
+//! The Problems list of the shown snapshot.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock, Weak};
 
 use klar_base::ids::Time;
@@ -22,6 +21,7 @@ const VERDICT_LIFETIME_MS: i64 = 500;
 #[derive(Debug, Clone, Default)]
 pub struct ProblemListState {
     pub shows_advice: bool,
+    pub shows_intended: bool,
     pub shows_ended: bool,
     searched: Weak<ClusterSnapshot>,
     /// In seconds of the window's own clock.
@@ -31,8 +31,6 @@ pub struct ProblemListState {
     report_time: Time,
     /// With the time at which they expire.
     verdicts: OnceLock<(Time, Arc<[ClientVerdict]>)>,
-    /// An id is forgotten when its problem ends, so that the problem is shown if it comes back.
-    dismissed: BTreeSet<String>,
     listed: Arc<[DiagnosedProblem]>,
 }
 
@@ -67,12 +65,7 @@ impl ProblemListState {
             (self.scope, self.report_time) = (scope, now);
             self.verdicts.take();
             self.report = Arc::new(HealthReport::of(snapshot, now, scope));
-            if is_present {
-                let problems = &self.report.problems;
-                self.dismissed
-                    .retain(|id| problems.iter().any(|problem| problem.id == *id));
-            }
-            self.update_listed();
+            self.listed = self.report.problems_by_effect().into();
         }
         let next = self
             .report
@@ -100,27 +93,6 @@ impl ProblemListState {
         });
         Arc::clone(verdicts)
     }
-
-    pub fn dismiss(&mut self, id: &str) {
-        self.dismissed.insert(id.to_owned());
-        self.update_listed();
-    }
-
-    pub fn dismissed_count(&self) -> usize {
-        self.report.problems.len() - self.listed.len()
-    }
-
-    pub fn restore_dismissed(&mut self) {
-        self.dismissed.clear();
-        self.update_listed();
-    }
-
-    fn update_listed(&mut self) {
-        let problems = self.report.problems_by_effect().into_iter();
-        self.listed = problems
-            .filter(|problem| !self.dismissed.contains(&problem.id))
-            .collect();
-    }
 }
 
 fn is_large(snapshot: &ClusterSnapshot) -> bool {
@@ -135,7 +107,7 @@ impl UiState {
         !self.shows_stage() && !self.lesson.hides_diagnosis
     }
 
-    /// The problems that have not been dismissed; none while problems are not shown.
+    /// The problems that are not intended; none while problems are not shown.
     pub fn listed_problems(&self) -> Arc<[DiagnosedProblem]> {
         if self.shows_problems() {
             Arc::clone(&self.problems.listed)

@@ -1,6 +1,6 @@
 //! The top bar's count of problems. A click opens the list below it.
 //!
-//! While no problem is listed, because they are hidden or dismissed, it counts the blocked applications instead.
+//! While no problem is listed, because they are hidden, it counts the blocked applications instead.
 
 use egui::{
     Button, Color32, Frame, Popup, PopupCloseBehavior, Response, ScrollArea, Stroke, Ui, vec2,

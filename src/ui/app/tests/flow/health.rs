@@ -23,12 +23,8 @@ fn flow_shows_blocked_services_across_themes_and_sizes() {
 }
 
 #[test]
-fn flow_shows_symptoms_although_no_problem_is_listed() {
+fn flow_shows_symptoms_on_arrows_and_nodes() {
     let mut window = open_flow(&fake::blocked_services(), SIZES[0]);
-    for problem in state(&mut window).listed_problems().iter() {
-        state(&mut window).problems.dismiss(&problem.id);
-    }
-    window.run();
 
     assert_eq!(arrow_color(&window, "Topic images"), DARK.bad);
     assert_eq!(arrow_color(&window, "Topic mails"), DARK.ok);

@@ -1,0 +1,147 @@
+//! The connectors and tasks of Kafka Connect that have failed. Each connector is one problem, which blocks its worker.
+
+use std::collections::BTreeMap;
+
+use klar_base::wall_clock::WallTime;
+use klar_model::{ConnectFailure, ConnectionSnapshot, one_line};
+
+use super::connect_statuses::status_topics;
+use super::{HealthState, ProgressStep, StepOutcome, StepReport, TopicProgress};
+use crate::flow::{FlowDirection, FlowGraph};
+use crate::problems::search::{ProblemSearch, client_subject};
+use crate::problems::{DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubject};
+
+const CONNECT_FAILED: &str = "connect-failed";
+
+pub(super) fn add_failures(
+    search: &ProblemSearch<'_>,
+    graph: &FlowGraph,
+    progress: &mut Vec<TopicProgress>,
+    problems: &mut Vec<DiagnosedProblem>,
+) {
+    let mut connectors: BTreeMap<_, Vec<&ConnectFailure>> = BTreeMap::new();
+    for failure in search.snapshot.connect_failures.iter() {
+        connectors
+            .entry((&*failure.topic, &*failure.connector))
+            .or_default()
+            .push(failure);
+    }
+
+    for ((topic, connector), mut failures) in connectors {
+        let connections = search
+            .clients
+            .iter()
+            .flat_map(|client| client.all_connections());
+        let mut workers = Vec::from_iter(
+            connections.filter(|connection| status_topics(connection).any(|used| used == topic)),
+        );
+        if !search.is_current(&workers) {
+            continue;
+        }
+        workers.sort_by_key(|connection| connection.contact.ended.is_some());
+        failures.sort_by_key(|failure| failure.task);
+        let problem = failure_problem(search, &failures, &workers);
+        let step = StepReport {
+            since: Some(search.snapshot.cluster_time_at(problem.first_seen)),
+            problem: Some(problem.id.clone()),
+            ..StepReport::new(
+                ProgressStep::MoveOn,
+                StepOutcome::Blocked,
+                &one_line(&problem.title),
+                "",
+            )
+        };
+        let label = one_line(&problem.label).into_owned();
+
+        // A sink's failed task leaves its group, and this is the reason why its records wait.
+        let group = format!("connect-{connector}");
+        let has_no_task = search
+            .snapshot
+            .group(&group)
+            .is_some_and(|group| group.members.is_empty());
+        let mut worker = workers
+            .iter()
+            .find_map(|worker| graph.application_of_connection(worker.broker, worker.id))
+            .map(|index| &graph.applications[index].id);
+        for entry in progress
+            .iter_mut()
+            .filter(|entry| has_no_task && entry.group.as_ref() == Some(&group))
+        {
+            (entry.state, entry.label) = (HealthState::Blocked, label.clone());
+            entry.steps = vec![step.clone()];
+            worker.take_if(|id| **id == entry.application);
+        }
+
+        progress.extend(worker.map(|id| TopicProgress {
+            application: id.clone(),
+            topic: None,
+            direction: FlowDirection::Read,
+            known_direction: None,
+            group: None,
+            state: HealthState::Blocked,
+            label,
+            steps: vec![step],
+            partitions: Vec::new(),
+        }));
+        problems.push(problem);
+    }
+}
+
+/// The first of the failures is quoted.
+fn failure_problem(
+    search: &ProblemSearch<'_>,
+    failures: &[&ConnectFailure],
+    workers: &[&ConnectionSnapshot],
+) -> DiagnosedProblem {
+    let first = failures[0];
+    let (name, topic) = (&first.connector, &first.topic);
+    let tasks = failures
+        .iter()
+        .filter(|failure| failure.task.is_some())
+        .count();
+    let (title, subject) = match first.task {
+        None => (
+            format!("Connector {name} has failed"),
+            "the connector".to_owned(),
+        ),
+        Some(task) if tasks == 1 => (
+            format!("A task of connector {name} has failed"),
+            format!("task {task}"),
+        ),
+        Some(task) => (
+            format!("{tasks} tasks of connector {name} have failed"),
+            format!("task {task}"),
+        ),
+    };
+
+    let mut text = match first.exception.as_str() {
+        "" => format!("The status of {subject} is FAILED, without an exception."),
+        exception => format!("The status of {subject} is FAILED: {exception}"),
+    };
+    if let Some(cause) = &first.root_cause {
+        text += &format!(" — Root cause: {cause}");
+    }
+
+    let record = ProblemLink::Record {
+        topic: topic.clone(),
+        partition: first.partition,
+        offset: first.offset,
+    };
+    let since = WallTime::from_ms(first.timestamp_ms.max(0));
+    DiagnosedProblem {
+        severity: ProblemSeverity::Error,
+        title,
+        label: format!("{name} has failed"),
+        text,
+        fix: format!(
+            "Remove the cause, and restart it: `POST /connectors/{name}/restart?includeTasks=true&onlyFailed=true`. The record has the whole stack trace."
+        ),
+        subject: ProblemSubject {
+            client_id: None,
+            ..client_subject(workers, None)
+        },
+        links: vec![record, ProblemLink::Topic(topic.clone())],
+        first_seen: since.min(search.snapshot.wall_time()),
+        ..search.problem(CONNECT_FAILED, &[topic, name], search.now)
+    }
+}

@@ -1,0 +1,150 @@
+//! Follows the status topics of Kafka Connect, and keeps the statuses that say FAILED. Its owner reads the records.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+use klar_base::ids::{Offset, TopicId};
+use klar_model::{ClusterSnapshot, ConnectFailure, ConnectionSnapshot, NamedPartition};
+
+const MAX_STATUS_PARTITIONS: usize = 200;
+/// Of a longer backlog in a partition, only the newest offsets are read.
+const MAX_OFFSETS_AT_ONCE: i64 = 1_000;
+/// A further failure replaces the oldest.
+const MAX_CONNECT_FAILURES: usize = 50;
+/// After so many records in a row that are no statuses, the client id counts as a coincidence.
+const MAX_FOREIGN_RECORDS: u32 = 100;
+
+#[derive(Debug, Default)]
+pub struct ConnectStatusTracker {
+    pub failures: Arc<Vec<ConnectFailure>>,
+    partitions: BTreeMap<NamedPartition, StatusCursor>,
+}
+
+#[derive(Debug, Default)]
+struct StatusCursor {
+    topic_id: TopicId,
+    read_until: Offset,
+    /// The end of the last read. One that has failed is repeated only when the log has changed.
+    tried_until: Offset,
+    /// How many of the last records were no statuses.
+    foreign_records: u32,
+}
+
+/// What a record of a status topic says.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ConnectStatus {
+    Failed(ConnectFailure),
+    /// The connector or task is in another state, or was deleted.
+    Cleared(String, Option<u32>),
+    Foreign,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StatusSpan {
+    pub partition: NamedPartition,
+    pub offsets: Range<Offset>,
+}
+
+/// The topics that this connection uses, if it is that of a worker's status store.
+pub(super) fn status_topics(connection: &ConnectionSnapshot) -> impl Iterator<Item = &str> {
+    let activity = connection
+        .client_id
+        .ends_with("-statuses")
+        .then_some(&connection.contact.activity);
+    let used = activity
+        .into_iter()
+        .flat_map(|activity| activity.produced.iter().chain(&activity.fetched));
+    used.map(|used| &*used.topic)
+}
+
+impl ConnectStatusTracker {
+    /// What has been written since the last call. Pass each span's records to [`Self::on_read`] before the next call.
+    pub fn take_unread(&mut self, snapshot: &ClusterSnapshot) -> Vec<StatusSpan> {
+        let connections = snapshot.connections.iter().chain(&snapshot.gone);
+        let names: BTreeSet<&str> = connections.flat_map(status_topics).collect();
+        self.partitions.retain(|(name, index), cursor| {
+            let topic = snapshot
+                .topic(name)
+                .filter(|topic| topic.id == cursor.topic_id);
+            let log = topic.and_then(|topic| topic.partition(*index));
+            log.is_some_and(|log| !log.has_live_leader() || log.log_end >= cursor.read_until)
+        });
+
+        let mut spans = Vec::new();
+        for topic in names.into_iter().filter_map(|name| snapshot.topic(name)) {
+            for log in &topic.partitions {
+                let partition = (topic.name.clone(), log.index);
+                if self.partitions.len() == MAX_STATUS_PARTITIONS
+                    && !self.partitions.contains_key(&partition)
+                {
+                    continue;
+                }
+                let cursor = self.partitions.entry(partition.clone()).or_default();
+                cursor.topic_id = topic.id;
+
+                let end = log.high_watermark;
+                let start = cursor
+                    .read_until
+                    .max(log.log_start)
+                    .max(Offset(end.0 - MAX_OFFSETS_AT_ONCE));
+                if !log.has_live_leader() {
+                    cursor.tried_until = cursor.read_until;
+                } else if cursor.foreign_records < MAX_FOREIGN_RECORDS
+                    && start < end
+                    && end != cursor.tried_until
+                {
+                    cursor.tried_until = end;
+                    spans.push(StatusSpan {
+                        partition,
+                        offsets: start..end,
+                    });
+                }
+            }
+        }
+
+        // A failure goes with its record.
+        let mut failures = self.failures.to_vec();
+        failures.retain(|failure| {
+            let cursor = self
+                .partitions
+                .get(&(failure.topic.clone(), failure.partition));
+            let log = snapshot.partition(&failure.topic, failure.partition);
+            cursor.is_some_and(|cursor| failure.offset < cursor.read_until)
+                && log.is_some_and(|log| log.log_start <= failure.offset)
+        });
+        self.failures = Arc::new(failures);
+        spans
+    }
+
+    pub fn on_read(&mut self, span: &StatusSpan, statuses: Vec<ConnectStatus>) {
+        let Some(cursor) = self.partitions.get_mut(&span.partition) else {
+            return;
+        };
+        let (failures, (topic, index)) = (Arc::make_mut(&mut self.failures), &span.partition);
+
+        // The offsets that were left out may have ended these failures.
+        if std::mem::replace(&mut cursor.read_until, span.offsets.end) < span.offsets.start {
+            failures.retain(|known| (&known.topic, &known.partition) != (topic, index));
+        }
+
+        for status in statuses {
+            let (connector, task, failure) = match status {
+                ConnectStatus::Failed(failure) => {
+                    (failure.connector.clone(), failure.task, Some(failure))
+                }
+                ConnectStatus::Cleared(connector, task) => (connector, task, None),
+                ConnectStatus::Foreign => {
+                    cursor.foreign_records += 1;
+                    continue;
+                }
+            };
+            cursor.foreign_records = 0;
+            failures.retain(|known| {
+                (&known.topic, &known.connector, known.task) != (topic, &connector, task)
+            });
+            failures.extend(failure);
+        }
+        failures.drain(..failures.len().saturating_sub(MAX_CONNECT_FAILURES));
+    }
+}
