@@ -23,7 +23,7 @@ const HANDSHAKE_APIS: &[&str] = &[
 ];
 
 /// librdkafka gives no reason when it leaves at its poll timeout.
-const REMOVED_MEMBER: &str = "It was not a member of the group then. It may have exceeded max.poll.interval.ms or its session timeout.";
+const REMOVED_MEMBER: &str = "It was not a member of the group then. It may have polled too late or exceeded its session timeout.";
 
 pub(super) fn lines(evidence: &SummaryEvidence<'_>) -> Vec<String> {
     let mut dated = refused_requests(evidence);

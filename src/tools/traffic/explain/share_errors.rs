@@ -46,7 +46,7 @@ pub(super) fn share_advice(api: ApiKey, error: ErrorCode) -> Option<&'static str
              topic. An acknowledgement with this error may still take effect."
         }
         (ErrorCode::GroupIdNotFound, ShareGroupHeartbeat) => {
-            "A share group cannot have the id of a consumer group. If one has this id, choose another group.id."
+            "A share group cannot have the id of a consumer group. If one has this id, choose another."
         }
         (ErrorCode::GroupMaxSizeReached, ShareGroupHeartbeat) => {
             "Run fewer members, or raise group.share.max.size."
