@@ -3,7 +3,9 @@
 //! A sentence says only what the facts show. "Fetched" never means that the application processed a record.
 
 use std::fmt;
+use std::ops::Range;
 
+use klar_base::ids::Offset;
 use klar_model::amounts::{count, pluralize};
 use klar_model::{
     DeliveryCounts, DeliveryEvent, DeliveryEventKind, DeliveryState, GroupLag, PartitionDeliveries,
@@ -62,13 +64,16 @@ fn bound(is_exact: bool) -> &'static str {
     if is_exact { "" } else { "up to " }
 }
 
+/// `offset 410` or `offsets 410 to 477`.
+pub fn offsets_text(offsets: &Range<Offset>) -> String {
+    match offsets.end.0.saturating_sub(1) {
+        last if last == offsets.start.0 => format!("offset {last}"),
+        last => format!("offsets {} to {last}", offsets.start),
+    }
+}
+
 pub fn event_text(partition: &PartitionDeliveries, event: &DeliveryEvent) -> String {
-    let (first, last) = (event.offsets.start, event.offsets.end.0.saturating_sub(1));
-    let offsets = if first.0 == last {
-        format!("offset {first}")
-    } else {
-        format!("offsets {first} to {last}")
-    };
+    let (first, offsets) = (event.offsets.start, offsets_text(&event.offsets));
     let records = format!(
         "{}{} of {}-{} ({offsets})",
         bound(partition.is_exact),
@@ -190,7 +195,7 @@ impl fmt::Display for LagSum {
 
 #[cfg(test)]
 mod tests {
-    use klar_base::ids::{Offset, PartitionIndex};
+    use klar_base::ids::PartitionIndex;
 
     use super::*;
 

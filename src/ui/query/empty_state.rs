@@ -8,7 +8,7 @@ use klar_model::{
 };
 
 use crate::format::{self, TimestampMs};
-use crate::groups::{partitions, state_label, transactional_id_label};
+use crate::groups::{state_label, transactional_id_label};
 use crate::record_count::offsets_as_records;
 use crate::reported::has_offsets;
 use crate::transactions::blocking_transaction;
@@ -303,7 +303,7 @@ fn no_assignment(snapshot: &ClusterSnapshot, consumer: &ConsumerSnapshot) -> Opt
             EmptyStateRemedy::ShowGroup(plan.group.clone()),
         ));
     }
-    let all = partitions(group, snapshot);
+    let all = group.lags(snapshot);
     let Some(first) = all.first() else {
         let reason = format!("{} does not exist yet.", consumer.plan.subject());
         return Some(empty_state(reason, EmptyStateRemedy::CreateTopic));
@@ -356,7 +356,7 @@ pub fn no_offsets(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> EmptySta
 
 /// Explains that a healthy group is idle because it has no lag.
 pub fn caught_up(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Option<EmptyState> {
-    let all = partitions(group, snapshot);
+    let all = group.lags(snapshot);
     let done = |lag: &klar_model::GroupLag<'_>| lag.lag() == Some(0);
     if group.members.is_empty() || all.is_empty() || !all.iter().all(done) {
         return None;

@@ -48,14 +48,6 @@ pub fn total_to_receive(group: &GroupSnapshot, snapshot: &ClusterSnapshot) -> i6
     lags.filter_map(|one| one.to_receive()).sum()
 }
 
-/// Every partition that a group consumes or has committed, plus the unassigned partitions of its subscribed topics.
-pub fn partitions<'a>(
-    group: &'a GroupSnapshot,
-    snapshot: &'a ClusterSnapshot,
-) -> Vec<GroupLag<'a>> {
-    group.lags(snapshot)
-}
-
 /// The members' display names: the instance id or client id, followed by the end of the member id where names collide.
 pub fn member_names(group: &GroupSnapshot) -> Vec<String> {
     distinct_member_names(group.members.iter().map(|member| {

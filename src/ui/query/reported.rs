@@ -3,13 +3,13 @@
 //! klar's own brokers report everything, so for them each function returns the plain number.
 
 use klar_base::ids::{BrokerId, Offset};
+use klar_diagnosis::deliveries::LagSum;
 use klar_model::{
     BrokerSnapshot, ClusterSnapshot, DetailLevel, EventCategory, FactKind, GroupSnapshot,
     PartitionSnapshot, RemoteBroker, RemoteState, TopicSnapshot,
 };
 
 use crate::format;
-use crate::groups::total_lag;
 use crate::replicas::{broker_state_label, is_up};
 
 /// The placeholder for an unknown number in a table.
@@ -155,10 +155,15 @@ pub fn has_lag(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> bool {
     is_described(snapshot, group) && count_without_high_watermark(snapshot, group) == 0
 }
 
-/// A group's lag; with `≥` while partitions are missing.
+/// A group's lag; with `≥` while partitions are missing, and in words where no number would be true.
 pub fn lag(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Option<String> {
-    let (lag, is_whole) = (total_lag(group, snapshot), has_lag(snapshot, group));
-    (is_whole || lag > 0).then(|| at_least(is_whole, format::signed(lag)))
+    let sum = LagSum::of(&group.lags(snapshot));
+    if has_lag(snapshot, group) {
+        return Some(sum.to_string());
+    }
+    sum.number()
+        .filter(|lag| *lag > 0)
+        .map(|lag| at_least(false, format::signed(lag)))
 }
 
 /// A broker's rack, on klar's own cluster or a remote one.

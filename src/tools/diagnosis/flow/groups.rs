@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_model::{ClusterSnapshot, GroupSnapshot, ShareGroupSnapshot};
 
+use crate::deliveries::LagSum;
+
 #[derive(Debug, Clone, Default)]
 pub struct ReadingGroup<'a> {
     pub name: &'a str,
@@ -44,7 +46,8 @@ fn consumer_group<'a>(snapshot: &'a ClusterSnapshot, group: &'a GroupSnapshot) -
         .chain(assigned);
     let committed = group.offsets.iter().map(|offset| &offset.topic);
     let lags = group.lags(snapshot);
-    let lags = lags.iter().map(|one| (one.topic, one.lag()));
+    let by_topic = lags.chunk_by(|one, next| one.topic == next.topic);
+    let lags = by_topic.map(|lags| (lags[0].topic, LagSum::of(lags).number()));
     ReadingGroup {
         name: &group.group,
         is_share_group: false,

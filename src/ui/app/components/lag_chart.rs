@@ -12,10 +12,10 @@ use egui::{
 };
 use egui_plot::{Line, Plot};
 use klar_base::ids::Time;
+use klar_diagnosis::deliveries::LagSum;
 use klar_diagnosis::health::HealthState;
 use klar_model::{GroupLag, GroupSnapshot};
 use klar_query::format;
-use klar_query::groups::committed_lags;
 use klar_query::history::RebalanceRecord;
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
@@ -81,12 +81,21 @@ pub fn draw(
     height: f32,
 ) {
     let (theme, top) = (ColorTheme::of(ui), ui.cursor().top());
-    widgets::elided_label(
-        ui,
-        &format!("Lag of {}", group.group),
-        theme::heading(),
-        theme.text,
-    );
+    let mut lags = group.lags(view.snapshot);
+    lags.retain(|lag| topic.is_none_or(|topic| lag.topic == topic));
+    let omitted = lags
+        .iter()
+        .filter(|lag| !LagSum::of([*lag]).is_whole())
+        .count();
+    let title = match omitted {
+        0 => format!("Lag of {}", group.group),
+        _ => format!(
+            "Lag of {}, unknown in {}",
+            group.group,
+            format::pluralize(omitted as u64, "partition")
+        ),
+    };
+    widgets::elided_label(ui, &title, theme::heading(), theme.text);
     let room = vec2(
         ui.available_width(),
         (top + height - ui.cursor().top()).max(0.0),
@@ -94,7 +103,7 @@ pub fn draw(
     let (rect, response) = ui.allocate_exact_size(room, Sense::hover());
 
     let start = view.now.plus_ms(-timeline_span_us(view) / 1_000);
-    let lines = lag_lines(view, theme, group, topic, start);
+    let lines = lag_lines(view, theme, group, &lags, start);
     let mut rebalances = Vec::from_iter(view.history.groups().rebalances(&group.group));
     rebalances.retain(|rebalance| rebalance.started_at >= start);
     response
@@ -126,7 +135,7 @@ pub fn draw(
     };
 
     if lines.is_empty() {
-        let text = "Lag appears with the first committed offset.";
+        let text = "Lag appears with a committed offset in the log.";
         ui.painter().text(
             scale.plot.center(),
             Align2::CENTER_CENTER,
@@ -149,7 +158,7 @@ fn lag_lines(
     view: &ViewContext<'_>,
     theme: &ColorTheme,
     group: &GroupSnapshot,
-    topic: Option<&str>,
+    lags: &[GroupLag<'_>],
     start: Time,
 ) -> Vec<LagLine> {
     let report = view.state.problems.health();
@@ -167,9 +176,8 @@ fn lag_lines(
     };
     let peak = |points: &[(Time, i64)]| points.iter().map(|(_, lag)| *lag).max().unwrap_or(0);
 
-    let lags = committed_lags(group, view.snapshot)
-        .filter(|lag| topic.is_none_or(|topic| lag.topic == topic));
-    let mut ranked = Vec::from_iter(lags.map(|lag| (health.partition(&lag), points_of(&lag), lag)));
+    let known = lags.iter().filter(|lag| lag.lag().is_some());
+    let mut ranked = Vec::from_iter(known.map(|lag| (health.partition(lag), points_of(lag), lag)));
     // The peak decides, because a ranking by the newest lag would change with every commit.
     ranked.sort_by_cached_key(|(health, points, _)| {
         (
@@ -206,7 +214,7 @@ fn lag_lines(
     }
 
     if !others.is_empty() {
-        let name = if lines.is_empty() {
+        let name = if lines.is_empty() && LagSum::of(lags).is_whole() {
             "all partitions"
         } else {
             "others"

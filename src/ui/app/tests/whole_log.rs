@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use egui::{Event, Key, Pos2, Rect, vec2};
 use egui_kittest::kittest::Queryable;
-use klar_app::context::state::SelectedItem;
+use klar_app::context::state::{SelectedItem, TopicTab, ViewKey};
 use klar_base::ids::{Offset, PartitionIndex, Time};
-use klar_model::{ClusterSnapshot, GroupMemory, HealthMemory, PartitionMemory, PartitionSnapshot};
+use klar_model::*;
 
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::groups::{commit, group, member};
@@ -113,7 +113,7 @@ fn all_partitions_and_the_worst_groups_lag_have_one_scale() {
         }
 
         let unread = window
-            .get_by_label("What billing has yet to read in partition 1")
+            .get_by_label("What billing has yet to commit in partition 1")
             .rect();
         assert!((unread.width() - 589.0 * per_record).abs() <= 1.0);
         for text in [
@@ -237,8 +237,9 @@ fn what_a_log_lacks_is_named() {
     check_themes_and_sizes("whole-log-deleted", &fixture, |window| {
         show_log(window);
         window.get_by_label("Log of partition 0: ≤ 51 records · offsets below 30 deleted");
-        window
-            .get_by_label_contains("below 1,000 deleted · ≤ 135 deleted before billing got there");
+        window.get_by_label_contains(
+            "below 1,000 deleted · ≤ 135 deleted before billing committed them",
+        );
         window.get_by_label_contains("transaction open from offset 900");
         assert!(is_fully_visible(window, "no leader"));
     });
@@ -262,4 +263,149 @@ fn of_a_thousand_partitions_only_the_visible_ones_are_drawn_and_requested() {
         );
         assert!(fixture.focus().lanes[0].ranges.len() < 25);
     });
+}
+
+/// `billing` has no member for partition 2. It skipped one record of partition 1, and fetched 20 of two partitions again.
+fn with_deliveries() -> Fixture {
+    use DeliveryState::{Committed, Fetched, Skipped, Unknown, Waiting};
+    let again = DeliveryEventKind::FetchedAgain {
+        reason: RefetchReason::NewConsumer,
+        times: 2,
+        last: Time(0),
+    };
+    let event = |ago_ms, kind, from, to| DeliveryEvent {
+        time: Time::from_ms(NOW_MS - ago_ms),
+        kind,
+        offsets: Offset(from)..Offset(to),
+        records: (to - from) as u64,
+        committed: Some(Offset(from)),
+        client: None,
+    };
+    let partition = |index, ends: &[(DeliveryState, i64)], events: Vec<DeliveryEvent>| {
+        let mut start = Offset(0);
+        let ranges = ends.iter().map(|&(state, end)| {
+            let offsets = std::mem::replace(&mut start, Offset(end))..Offset(end);
+            DeliveryRange {
+                records: (offsets.end - offsets.start) as u64,
+                offsets,
+                state,
+            }
+        });
+        let repeated = events.first().map(|event| CountedOffsets {
+            offsets: event.offsets.clone(),
+            records: event.records,
+        });
+        Arc::new(PartitionDeliveries {
+            topic: "orders".into(),
+            partition: PartitionIndex(index),
+            ranges: ranges.collect(),
+            fetched_again: Vec::from_iter(repeated),
+            is_exact: true,
+            unknown_reason: Some(UnknownDeliveryReason::NotObserved),
+            events,
+            ..PartitionDeliveries::default()
+        })
+    };
+
+    let skipped = event(
+        9_000,
+        DeliveryEventKind::Skipped(SkipReason::Seek),
+        410,
+        411,
+    );
+    let states = [
+        (Committed, 410),
+        (Skipped(SkipReason::Seek), 411),
+        (Committed, 865),
+        (Fetched, 1_000),
+        (Waiting, 1_454),
+    ];
+    let billing = Arc::new(GroupDeliveries {
+        group: "billing".into(),
+        partitions: vec![
+            partition(
+                0,
+                &[(Unknown, 30), (Committed, 81)],
+                vec![event(60_000, again, 40, 60)],
+            ),
+            partition(1, &states, vec![event(60_100, again, 100, 120), skipped]),
+            partition(2, &[(Waiting, 80)], Vec::new()),
+        ],
+    });
+
+    let fixture = skewed(3);
+    fixture.edit(move |snapshot| {
+        Arc::make_mut(&mut snapshot.deliveries).groups = vec![Arc::clone(&billing)];
+        let group = Arc::make_mut(&mut snapshot.groups[1]);
+        group.members[0].assigned[0].partitions.truncate(2);
+        group.offsets.truncate(2);
+    });
+    fixture
+}
+
+#[test]
+fn a_groups_page_leads_to_its_deliveries_and_an_event_to_its_records() {
+    let counts = "915 fetched and committed, 135 fetched, 534 waiting, 1 skipped, 30 unknown, 40 fetched again";
+    check_themes_and_sizes("deliveries", &with_deliveries(), |window| {
+        window.state_mut().state_mut().open_group("billing");
+        a_second_later(window);
+        window.get_by_label(counts);
+        click(window, "Show in the log");
+
+        for text in [
+            "billing skipped 1 record, and has no member for partition 2.",
+            "30 unknown: klar did not see it",
+            "1 skipped: offset 410 · 20 fetched again · billing: 864 fetched and committed, 135 fetched, 454 waiting",
+            "billing in partition 2: no commit",
+            "so the group skipped 1 record of orders-1 (offset 410). It had committed 410.",
+            "so the group fetched 40 records of 2 partitions again.",
+        ] {
+            window.get_by_label_contains(text);
+        }
+        assert!(is_fully_visible(window, "no member"));
+    });
+
+    let mut window = open(&with_deliveries(), SIZES[0], true, |_| {});
+    window
+        .state_mut()
+        .state_mut()
+        .open_deliveries("orders", "billing");
+    a_second_later(&mut window);
+    window.get_all_by_label("Show them").last().unwrap().click();
+    a_second_later(&mut window);
+
+    let state = window.state_mut().state_mut();
+    assert_eq!(state.tab(), Some(TopicTab::Records));
+    assert_eq!(state.topic_options("orders").records.offset, "40");
+    assert_eq!(
+        state.topic_filters.get("orders"),
+        "partition == 0 && offset >= 40 && offset < 60 || partition == 1 && offset >= 100 && offset < 120"
+    );
+}
+
+#[test]
+fn a_missing_commit_and_one_beyond_the_end_are_never_a_lag_of_zero() {
+    for (committed, lag) in [(None, "unknown"), (Some(Offset(5_000)), "beyond the end")] {
+        let fixture = skewed(3);
+        fixture.edit(move |snapshot| {
+            let coordinator = snapshot.groups[0].coordinator;
+            partitions(snapshot)[2].leader = Some(coordinator);
+            let offsets = &mut Arc::make_mut(&mut snapshot.groups[0]).offsets;
+            match committed {
+                Some(offset) => offsets[2].committed = offset,
+                None => offsets.truncate(2),
+            }
+        });
+
+        let mut window = open(&fixture, SIZES[0], true, |state| {
+            state.go_to(ViewKey::Groups)
+        });
+        a_second_later(&mut window);
+        window.get_by_label_contains(&format!(", 1, {lag}"));
+
+        window.state_mut().state_mut().open_group("audit");
+        a_second_later(&mut window);
+        window.get_by_label("Lag of audit, unknown in 1 partition");
+        assert!(window.query_by_label_contains("orders-2, lag 0").is_none());
+    }
 }

@@ -4,7 +4,7 @@ use klar_model::{GroupMember, GroupType};
 
 use super::GlossaryEntry;
 use crate::format;
-use crate::groups::{committed_lags, group_type_label, state_label, total_lag, total_to_receive};
+use crate::groups::{committed_lags, group_type_label, state_label, total_to_receive};
 
 pub const ENTRIES: &[GlossaryEntry] = &[
     GlossaryEntry {
@@ -321,11 +321,11 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         ],
         example: |context| {
             let group = context.group()?;
-            let lag = total_lag(group, context.snapshot);
+            let lag = klar_diagnosis::deliveries::LagSum::of(&group.lags(context.snapshot));
             Some(format!(
                 "{} has a lag of {}",
                 group.group,
-                format::signed(lag)
+                lag.number().map(|_| lag)?
             ))
         },
     },

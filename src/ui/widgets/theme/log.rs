@@ -16,6 +16,17 @@ pub const BAR: f32 = 26.0;
 pub const FLAG: f32 = 19.0;
 /// The least width of a part of a bar.
 pub const PART_MIN: f32 = 2.0;
+/// The least width of a skip and of the mark for a repeated fetch, and the height of that mark.
+pub const SKIP_MIN: f32 = 8.0;
+pub const AGAIN_MARK: f32 = 3.0;
+/// In a narrower tab, the legend has two lines.
+pub const LEGEND_WIDTH: f32 = 600.0;
+pub const LEGEND_LINE: f32 = 20.0;
+/// The height of an event, and the width of its link.
+pub const EVENT_ROW: f32 = 34.0;
+pub const EVENT_LINK: f32 = 76.0;
+/// The height that the lag chart leaves to the legend and the events.
+pub const BELOW_DELIVERIES: f32 = 154.0;
 /// The width of a partition's name, and of the stub for deleted offsets.
 pub const NAME: f32 = 98.0;
 pub const DELETED: f32 = 36.0;

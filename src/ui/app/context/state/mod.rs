@@ -132,6 +132,8 @@ pub struct UiState {
     pub lane_move: Option<LaneMove>,
     /// The topic whose Log tab zooms in on single records when it is next drawn, however large it is.
     pub log_to_zoom_in: Option<String>,
+    /// The group that the Log tab shows, over the whole log, when it is next drawn.
+    pub group_to_show_in_log: Option<String>,
     /// Set by the arrow keys: the visible list moves its selection by this many rows in this frame.
     pub row_step: i32,
     /// Where the user last interacted, which decides which shortcuts may fire.

@@ -244,6 +244,12 @@ impl UiState {
         self.set_topic_tab(TopicTab::Log);
     }
 
+    /// Opens a topic's whole log with a group's deliveries.
+    pub fn open_deliveries(&mut self, topic: &str, group: &str) {
+        self.open_log(topic);
+        self.group_to_show_in_log = Some(group.to_owned());
+    }
+
     /// Opens a subject's page in the Schemas view at this version; `None` is the latest.
     pub fn open_subject(&mut self, subject: &str, version: Option<i32>) {
         self.go_to(ViewKey::Schemas);

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use egui::Ui;
+use klar_diagnosis::deliveries::LagSum;
 use klar_model::{ClusterSnapshot, ConsumerSnapshot, ConsumerState, GroupSnapshot};
 use klar_query::consumers::stats_text;
 use klar_query::format;
-use klar_query::groups::{self, group_type_label, host, member_names, state_label, total_lag};
+use klar_query::groups::{self, group_type_label, host, member_names, state_label};
 use klar_widgets::{self as widgets, header, missing_item_panel, theme};
 
 use crate::components::own_consumer::state_badge;
@@ -46,12 +47,16 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
             facts.text("Assignor", &group.assignor);
         }
         facts.mono("Members", &format::count(group.members.len() as u64));
-        let lag = total_lag(&group, view.snapshot);
-        facts.mono("Lag", &format::signed(lag));
-        let receives = groups::total_to_receive(&group, view.snapshot);
-        facts.mono("To receive", &format::signed(receives));
-        if receives < lag {
-            facts.mono("Deleted unread", &format::signed(lag - receives));
+        let lags = group.lags(view.snapshot);
+        let lag = LagSum::of(&lags);
+        facts.mono("Lag", &lag.to_string());
+        if lag.is_whole() {
+            let receives = groups::total_to_receive(&group, view.snapshot);
+            facts.mono("To receive", &format::signed(receives));
+        }
+        let deleted: i64 = lags.iter().filter_map(|lag| lag.deleted()).sum();
+        if deleted > 0 {
+            facts.mono("Deleted unread", &format::signed(deleted));
         }
         facts.mono("Offsets", &format::count(group.offsets.len() as u64));
         facts.mono("Coordinator", &format!("broker {}", group.coordinator));

@@ -8,7 +8,6 @@ use klar_diagnosis::{ResetRow, ResetTo};
 use klar_model::{
     ClusterSnapshot, Command, GroupResetMode, GroupSnapshot, NamedPartition, ShareCommand,
 };
-use klar_query::groups::partitions;
 use klar_query::reported::has_offsets;
 use klar_query::share_groups::{group_with_offsets, shared_partitions};
 use klar_query::source_profile::SourceProfile;
@@ -230,7 +229,7 @@ impl OffsetResetForm {
 /// Each of a group's partitions with its offset before the reset.
 fn current_rows(group: &GroupSnapshot, snapshot: &ClusterSnapshot) -> Vec<ResetRow> {
     let Some(share_group) = snapshot.share_group(&group.group) else {
-        let rows = partitions(group, snapshot).into_iter().map(|lag| {
+        let rows = group.lags(snapshot).into_iter().map(|lag| {
             let place = (lag.topic.to_owned(), lag.partition);
             ResetRow::new(place, lag.committed, lag.log_start, lag.end)
         });

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use egui::{Rect, Ui};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_diagnosis::AvailabilityCheck;
+use klar_diagnosis::deliveries::LagSum;
 use klar_diagnosis::flow::{FlowDirection, FlowGraph};
 use klar_diagnosis::health::worst;
 use klar_model::{ClusterSnapshot, ConnectionSnapshot, ConsumerSnapshot};
@@ -306,7 +307,11 @@ fn connectors_to_leaders<'a>(
 
 fn whole_lag(snapshot: &ClusterSnapshot, group: AnyGroup<'_>) -> Option<i64> {
     match group {
-        AnyGroup::Consumer(one) => reported::has_lag(snapshot, one).then(|| group.lag(snapshot)),
+        AnyGroup::Consumer(one) => {
+            let sum = LagSum::of(&one.lags(snapshot));
+            sum.number()
+                .filter(|_| sum.is_whole() && reported::has_lag(snapshot, one))
+        }
         AnyGroup::Share(one) => one.lag(snapshot),
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use egui::Ui;
 use klar_model::{GroupLag, GroupSnapshot};
 use klar_query::empty_state::{EmptyState, EmptyStateRemedy, caught_up, no_offsets};
-use klar_query::groups::{idle_members_explanation, member_names, partitions};
+use klar_query::groups::{idle_members_explanation, member_names};
 use klar_query::reported;
 use klar_widgets::theme::{group, space};
 use klar_widgets::{self as widgets, step_index};
@@ -24,7 +24,7 @@ const NOTE_HEIGHT: f32 = 56.0;
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>) {
     let snapshot = Arc::clone(view.snapshot);
-    let shown = partitions(group, &snapshot);
+    let shown = group.lags(&snapshot);
     let names = member_names(group);
     let whole = ui.available_height();
     step_selection(view, group);

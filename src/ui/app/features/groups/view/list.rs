@@ -33,7 +33,7 @@ static COLUMNS: [TableColumn; 9] = [
     TableColumn::fixed("state", 116.0).hide_order(3),
     TableColumn::fixed("assignor", 116.0).hide_order(1),
     TableColumn::number("members", 54.0),
-    TableColumn::number("lag", 64.0),
+    TableColumn::number("lag", 72.0),
     TableColumn::text("progress").at_least(PROGRESS_WIDTH),
     TableColumn::fixed("lag over time", 76.0),
     TableColumn::fixed("coordinator", 68.0).hide_order(2),
@@ -303,15 +303,23 @@ fn fill_row(
     let health = GroupHealth::of(&report, group.name()).whole();
     let color = health.color(theme);
     let coordinator = group.coordinator().map(|id| format!("broker {id}"));
+    // A flat line would say that there is no lag.
+    let lag = reported::or_dash(group.lag_text(view.snapshot));
+    let is_number = !lag.starts_with(char::is_alphabetic);
+    let samples = history.totals(group.name()).filter(|_| is_number);
     cells.extend([
         match group.member_count() {
             _ if !is_described => TableCell::mono(reported::DASH).color(theme.muted),
             0 => TableCell::mono("0").color(theme.muted),
             some => TableCell::mono(format::count(some as u64)),
         },
-        TableCell::mono(reported::or_dash(group.lag_text(view.snapshot))),
+        if is_number {
+            TableCell::mono(lag)
+        } else {
+            TableCell::text(lag).color(theme.muted)
+        },
         TableCell::text(health.label).color(color),
-        TableCell::sparkline(sparkline_points(history.totals(group.name())), "").color(color),
+        TableCell::sparkline(sparkline_points(samples), "").color(color),
         TableCell::text(reported::or_dash(coordinator)).color(theme.muted),
     ]);
     cells

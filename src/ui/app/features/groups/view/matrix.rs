@@ -8,6 +8,7 @@ use std::ops::Range;
 use egui::{
     CornerRadius, Rect, Role, ScrollArea, Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2, vec2,
 };
+use klar_diagnosis::deliveries::{LagSum, lag_text};
 use klar_model::{GroupLag, GroupMember, GroupSnapshot};
 use klar_query::groups::member_subtitle;
 use klar_query::{format, reported};
@@ -256,8 +257,7 @@ impl AssignmentMatrix<'_> {
         if self.layout.uses_bars {
             let at = pos2(inner.left(), inner.center().y - size.y / 2.0);
             ui.painter().galley(at, name, color);
-            let lag: i64 = owned.iter().filter_map(|lag| lag.lag()).sum();
-            let caption = format!("{} · {}", owned.len(), format::signed(lag));
+            let caption = format!("{} · {}", owned.len(), LagSum::of(owned.iter().copied()));
             let room = inner.width() - size.x - space::S;
             let galley = elided(ui, &caption, theme::mono_small(), theme.muted, room);
             let at = pos2(
@@ -351,10 +351,7 @@ impl AssignmentMatrix<'_> {
     /// Paints the lag and the rate, the state in words, and a bar as long as the lag.
     fn paint_cell_content(&self, ui: &Ui, inner: Rect, lag: &GroupLag<'_>, rate: &str) {
         let theme = ColorTheme::of(ui);
-        let caption = match lag.lag() {
-            Some(lag) => format!("lag {}", format::signed(lag)),
-            None => "no commit".to_owned(),
-        };
+        let caption = LagSum::of([lag]).labelled();
         let left = elided(ui, &caption, theme::body(), theme.text, inner.width());
         let room = inner.width() - left.size().x - space::XS;
         let right = elided(ui, rate, theme::small(), theme.muted, room);
@@ -458,6 +455,7 @@ impl AssignmentMatrix<'_> {
                 format::signed(committed.0),
                 format::signed(lag)
             ),
+            (Some(committed), None) => format!("committed {committed} of {end}, {}", lag_text(lag)),
             _ => format!("nothing committed, log end {end}"),
         };
         let name = format!("{}-{}", lag.topic, lag.partition);
@@ -489,7 +487,7 @@ fn paint_member_frame(ui: &Ui, response: &egui::Response, selected: bool) {
 /// Lists the partitions of a row, only the first few if there are many, with their total lag.
 fn describe_assignment(owned: &[&GroupLag<'_>]) -> String {
     const MAX_NAMED: usize = 8;
-    let total: i64 = owned.iter().filter_map(|lag| lag.lag()).sum();
+    let total = LagSum::of(owned.iter().copied()).labelled();
     let names: Vec<String> = owned
         .iter()
         .take(MAX_NAMED)
@@ -497,12 +495,11 @@ fn describe_assignment(owned: &[&GroupLag<'_>]) -> String {
         .collect();
     match owned.len() {
         0 => "no partition".to_owned(),
-        some if some <= MAX_NAMED => format!("{}, lag {}", names.join(", "), format::signed(total)),
+        some if some <= MAX_NAMED => format!("{}, {total}", names.join(", ")),
         many => format!(
-            "{} and {} more, lag {}",
+            "{} and {} more, {total}",
             names.join(", "),
-            many - MAX_NAMED,
-            format::signed(total)
+            many - MAX_NAMED
         ),
     }
 }

@@ -4,10 +4,11 @@
 use std::sync::Arc;
 
 use egui::Ui;
+use klar_diagnosis::deliveries::lag_text;
 use klar_model::{GroupLag, GroupMember, GroupSnapshot};
 use klar_query::empty_state::no_offsets;
 use klar_query::format;
-use klar_query::groups::{approx_seconds, member_names, partitions};
+use klar_query::groups::{approx_seconds, member_names};
 use klar_widgets::theme::{self, ColorTheme};
 use klar_widgets::{
     self as widgets, DataTable, TableCell, TableColumn, TableRows, fitting_columns, step_index,
@@ -22,7 +23,7 @@ const PARTITION: TableColumn = TableColumn::text("partition");
 const COMMITTED: TableColumn = TableColumn::number("committed", 72.0);
 const PENDING: TableColumn = TableColumn::number("pending", 64.0);
 const LOG_END: TableColumn = TableColumn::number("log end", 72.0);
-const LAG: TableColumn = TableColumn::number("lag", 56.0);
+const LAG: TableColumn = TableColumn::number("lag", 68.0);
 const PROGRESS: TableColumn = TableColumn::fixed("progress", 100.0);
 const TO_RECEIVE: TableColumn = TableColumn::number("to receive", 72.0);
 const BEHIND: TableColumn = TableColumn::number("behind", 56.0);
@@ -72,7 +73,7 @@ static REMOTE_COLUMNS: [TableColumn; 9] = [
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>) {
     let snapshot = Arc::clone(view.snapshot);
-    let shown = partitions(group, &snapshot);
+    let shown = group.lags(&snapshot);
     if shown.is_empty() {
         let reason = no_offsets(&snapshot, group);
         let can = remedies::is_available(view, &reason.remedy);
@@ -171,11 +172,14 @@ fn fill_row(
     }
     let health = health.partition(lag);
     let behind = lag
-        .committed
+        .lag()
         .and_then(|_| history.time_lag_s(view.now, &group.group, lag.topic, lag.partition));
     cells.extend([
         TableCell::mono(format::signed(lag.end.0)),
-        number(lag.lag(), theme.text),
+        match lag.lag() {
+            Some(_) => TableCell::mono(lag_text(lag)),
+            None => TableCell::text(lag_text(lag)).color(theme.muted),
+        },
         TableCell::text(health.label).color(health.color(theme)),
         fill_remaining_records(theme, lag),
         TableCell::mono(behind.map_or_else(|| "–".to_owned(), approx_seconds)).color(theme.muted),
@@ -203,12 +207,12 @@ fn fill_row(
 /// Fills in how many records the group will actually receive. Records deleted before they were read are not counted;
 /// the inspector shows how many those are.
 fn fill_remaining_records(theme: &ColorTheme, lag: &GroupLag<'_>) -> TableCell {
-    match (lag.to_receive(), lag.deleted()) {
+    match (lag.lag().and(lag.to_receive()), lag.deleted()) {
         (Some(records), Some(deleted)) if deleted > 0 => {
             TableCell::mono(format::signed(records)).color(theme.warning)
         }
         (Some(records), _) => TableCell::mono(format::signed(records)).color(theme.muted),
-        // Nothing is committed: auto.offset.reset says where reading begins.
+        // Without a valid commit, auto.offset.reset says where reading begins.
         (None, _) => TableCell::mono("–").color(theme.muted),
     }
 }

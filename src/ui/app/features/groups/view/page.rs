@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use egui::{Align, Layout, Ui};
-use klar_model::{FactKind, GroupSnapshot, GroupType};
+use klar_diagnosis::deliveries::counts_text;
+use klar_model::{FactKind, GroupSnapshot, GroupType, PartitionDeliveries};
 use klar_query::groups::{can_join, rebalance_delay, subtitle};
 use klar_query::reported;
-use klar_widgets::theme::{ColorTheme, space};
+use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{
-    button, button_unless, danger_button, placeholder, primary_button, small, small_wrapped,
-    tabs_with_content,
+    self as widgets, button, button_unless, danger_button, placeholder, primary_button, small,
+    small_wrapped, tabs_with_content,
 };
 
 use super::{assignment, offsets, rebalances};
@@ -31,6 +32,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
         draw_actions(ui, view, group);
     });
     GroupHealth::of(&view.state.problems.health(), &group.group).draw_summary(ui);
+    draw_deliveries(ui, view, &group.group);
     draw_last_reset(ui, view, &group.group);
 
     let rebalance_count = view.history.groups().rebalances(&group.group).count();
@@ -76,6 +78,52 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
         GroupTab::Assignment => assignment::draw(ui, view, group),
         GroupTab::Offsets => offsets::draw(ui, view, group),
         GroupTab::Rebalances => rebalances::draw(ui, view, group),
+    }
+}
+
+/// Draws the counts of the group's deliveries, and a link to the log of each of its topics.
+fn draw_deliveries(ui: &mut Ui, view: &mut ViewContext<'_>, group: &str) {
+    let known = view.snapshot.deliveries.group(group);
+    let Some(all) = known
+        .map(|known| &known.partitions)
+        .filter(|all| !all.is_empty())
+    else {
+        return;
+    };
+    let topics = Vec::from_iter(all.chunk_by(|one, next| one.topic == next.topic));
+    let counts = |partitions: &[Arc<PartitionDeliveries>]| {
+        let sum = partitions.iter().map(|known| known.counts()).sum();
+        counts_text(sum, partitions.iter().all(|known| known.is_exact))
+    };
+
+    let mut clicked = None;
+    let room = egui::vec2(ui.available_width(), size::LINK_ROW);
+    ui.allocate_ui_with_layout(room, Layout::right_to_left(Align::Center), |ui| {
+        let link = widgets::small_link(ui, "Show in the log");
+        if let [only] = topics[..] {
+            clicked = link.clicked().then_some(only);
+        } else {
+            egui::Popup::menu(&link).show(|ui| {
+                ui.set_width(size::MENU);
+                egui::ScrollArea::vertical()
+                    .max_height(size::MENU)
+                    .show(ui, |ui| {
+                        for topic in &topics {
+                            clicked = widgets::name_link(ui, &topic[0].topic)
+                                .clicked()
+                                .then_some(*topic)
+                                .or(clicked);
+                            small_wrapped(ui, &counts(topic));
+                        }
+                    });
+            });
+        }
+        ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
+            widgets::elided_label(ui, &counts(all), theme::body(), ColorTheme::of(ui).muted);
+        });
+    });
+    if let Some(topic) = clicked {
+        view.state.open_deliveries(&topic[0].topic, group);
     }
 }
 

@@ -13,11 +13,13 @@ use klar_widgets::lane::{self, LaneDetail};
 use klar_widgets::theme::{self, ColorTheme, log as measure, size, space};
 use klar_widgets::{button, button_if, elided_label, placeholder, small_wrapped};
 
-use super::log_facts::{LogEndSamples, LogFacts, ShownGroup, TopicGroup, offset_count};
+use super::log_facts::{
+    LogEndSamples, LogFacts, PartitionMembers, ShownGroup, TopicGroup, offset_count,
+};
 use super::log_lanes::{LogLanes, set_accessibility_text};
 use super::log_overview::{LogOverview, ZoomTarget};
 use super::log_skew::PartitionSkew;
-use super::log_summary;
+use super::{log_deliveries, log_events, log_summary};
 use crate::components::lag_chart;
 use crate::context::ViewContext;
 use crate::context::state::{LaneMove, NavigationTarget, SelectedItem};
@@ -78,10 +80,17 @@ impl LogTab {
             .is_some_and(|at| rect.contains(at));
         let (snapshot, health) = (view.snapshot, view.state.problems.health());
         let groups = TopicGroup::all(snapshot, &health, &topic.name);
+        if let Some(name) = view.state.group_to_show_in_log.take() {
+            (self.group.name, self.group.is_chosen_by_user) = (name, true);
+            self.zoom = LogZoom::WholeLog;
+        }
+        let group = self.group.update(snapshot, &groups, !is_pointed_at);
         let facts = LogFacts {
             snapshot,
             topic,
-            group: self.group.update(snapshot, &groups, !is_pointed_at),
+            group,
+            deliveries: group.map_or(&[][..], |group| group.deliveries(snapshot, &topic.name)),
+            members: PartitionMembers::of(group, &topic.name),
             skew: PartitionSkew::of(topic),
             growth: self.log_ends.observe(view.now, topic),
             topic_rate: view.topic_rate(topic).0,
@@ -131,8 +140,12 @@ impl LogTab {
     ) {
         let topic = facts.topic;
         let has_cells = lane::detail(topic.partitions.len()) == LaneDetail::Cells;
-        // Lanes cannot show records that were deleted unread.
+        // Lanes cannot show records that were skipped, or deleted unread.
         let is_small = has_cells
+            && !facts
+                .deliveries
+                .iter()
+                .any(|known| log_deliveries::has_loss(known))
             && topic.partitions.iter().all(|partition| {
                 offset_count(partition).unwrap_or(0) <= SMALL_LOG_OFFSETS
                     && facts
@@ -198,7 +211,7 @@ impl LogTab {
         None
     }
 
-    /// Draws the bars, and below them the group's lag over time if there is room.
+    /// Draws the bars, and below them what the group did, and its lag over time if there is room.
     fn draw_whole_log(
         &mut self,
         ui: &mut Ui,
@@ -208,26 +221,10 @@ impl LogTab {
         mut rect: Rect,
     ) {
         let (topic, theme) = (facts.topic, ColorTheme::of(ui));
-        let spare = |row: f32| {
-            rect.height() - measure::COLUMN_TITLES - row * topic.partitions.len() as f32 - space::M
-        };
-        if let Some(AnyGroup::Consumer(group)) = facts.group.map(|shown| shown.group)
-            && spare(measure::ROW_WITH_FLAG) >= lag_chart::MIN_HEIGHT
-        {
-            let height = spare(measure::ROW_MAX).max(lag_chart::MIN_HEIGHT);
-            let chart = rect.with_min_y(rect.bottom() - height);
-            rect.max.y = chart.top() - space::M;
-            ui.painter()
-                .hline(rect.x_range(), rect.bottom(), theme.hairline());
-            view.mark_group_visible(&group.group);
-            let mut ui = ui.new_child(UiBuilder::new().max_rect(chart));
-            lag_chart::draw(
-                &mut ui,
-                view,
-                group,
-                Some(&topic.name),
-                height.min(measure::CHART_MAX),
-            );
+        rect = draw_lag_chart(ui, view, facts, rect);
+        if !facts.deliveries.is_empty() {
+            rect = log_events::draw(ui, view, facts, rect);
+            rect = log_deliveries::draw_legend(ui, rect, facts);
         }
 
         let response = ui.interact(rect, ui.scope_id().with("whole log"), Sense::hover());
@@ -262,6 +259,50 @@ impl LogTab {
             elided_label(ui, &hint, theme::small(), theme.muted);
         });
     }
+}
+
+/// Draws the group's lag over time at the bottom of `rect` if there is room, and returns the space above it.
+fn draw_lag_chart(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    facts: &LogFacts<'_>,
+    rect: Rect,
+) -> Rect {
+    let events = if facts.deliveries.is_empty() {
+        0.0
+    } else {
+        measure::BELOW_DELIVERIES
+    };
+    let room = rect.height() - events - measure::COLUMN_TITLES - space::M;
+    let spare = |row: f32| room - row * facts.topic.partitions.len() as f32;
+    let group = match facts.group.map(|shown| shown.group) {
+        Some(AnyGroup::Consumer(group))
+            if spare(measure::ROW_WITH_FLAG) >= lag_chart::MIN_HEIGHT =>
+        {
+            group
+        }
+        _ => return rect,
+    };
+
+    let height = spare(measure::ROW_MAX).max(lag_chart::MIN_HEIGHT);
+    let chart = rect.with_min_y(rect.bottom() - height);
+    let above = rect.with_max_y(chart.top() - space::M);
+    ui.painter().hline(
+        rect.x_range(),
+        above.bottom(),
+        ColorTheme::of(ui).hairline(),
+    );
+
+    view.mark_group_visible(&group.group);
+    let mut ui = ui.new_child(UiBuilder::new().max_rect(chart));
+    lag_chart::draw(
+        &mut ui,
+        view,
+        group,
+        Some(&facts.topic.name),
+        height.min(measure::CHART_MAX),
+    );
+    above
 }
 
 /// Explains why a topic has no lanes, and returns true if it has none.

@@ -4,11 +4,17 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
-use klar_base::ids::{Offset, Time};
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_diagnosis::deliveries::LagSum;
 use klar_diagnosis::health::{HealthReport, HealthState, TopicProgress};
-use klar_model::{ClusterSnapshot, GroupLag, PartitionSnapshot, TopicSnapshot};
+use klar_model::{
+    ClusterSnapshot, DeliveryCounts, GroupLag, PartitionDeliveries, PartitionSnapshot,
+    TopicSnapshot,
+};
 use klar_query::any_group::AnyGroup;
+use klar_query::groups::member_names;
 use klar_query::record_count::may_have_gaps;
 use klar_query::{format, reported};
 
@@ -90,13 +96,25 @@ impl<'a> TopicGroup<'a> {
                     .binary_search_by_key(&topic, |state| &state.topic)
                     .is_ok(),
             };
-            (!progress.is_empty() || has_offsets()).then_some(TopicGroup { group, progress })
+            let shown = TopicGroup { group, progress };
+            let has_deliveries = || !shown.deliveries(snapshot, topic).is_empty();
+            (!shown.progress.is_empty() || has_offsets() || has_deliveries()).then_some(shown)
         });
         groups.collect()
     }
 
     pub fn name(&self) -> &'a str {
         self.group.name()
+    }
+
+    /// By partition. It is empty if the source has none.
+    pub fn deliveries(
+        &self,
+        snapshot: &'a ClusterSnapshot,
+        topic: &str,
+    ) -> &'a [Arc<PartitionDeliveries>] {
+        let known = snapshot.deliveries.group(self.name());
+        known.map_or(&[][..], |known| known.of_topic(topic))
     }
 
     pub fn state(&self) -> HealthState {
@@ -136,13 +154,44 @@ impl ShownGroup {
     }
 }
 
+/// The members of the shown consumer group, by the partitions that they own in the topic.
+#[derive(Default)]
+pub struct PartitionMembers {
+    names: Vec<String>,
+    owners: BTreeMap<PartitionIndex, usize>,
+}
+
+impl PartitionMembers {
+    pub fn of(shown: Option<&TopicGroup<'_>>, topic: &str) -> PartitionMembers {
+        let Some(AnyGroup::Consumer(group)) = shown.map(|shown| shown.group) else {
+            return PartitionMembers::default();
+        };
+        let owners = group.members.iter().enumerate().flat_map(|(at, member)| {
+            let owned = member.owned().filter(|owned| owned.topic == topic);
+            owned
+                .flat_map(|owned| &owned.partitions)
+                .map(move |index| (*index, at))
+        });
+        PartitionMembers {
+            names: member_names(group),
+            owners: owners.collect(),
+        }
+    }
+
+    pub fn name(&self, partition: PartitionIndex) -> Option<&str> {
+        Some(&self.names[*self.owners.get(&partition)?])
+    }
+}
+
 /// Where the shown group is in one partition.
 pub struct GroupPosition<'a> {
     pub group: &'a str,
     pub offset: Option<Offset>,
-    pub lag: Option<i64>,
-    /// How many offsets were deleted before the group read them.
-    pub deleted_unread: i64,
+    /// Such as `lag 30` or `no commit`.
+    pub lag: String,
+    pub deliveries: Option<&'a PartitionDeliveries>,
+    /// How many records were deleted before the group fetched them; without deliveries, before it committed them.
+    pub deleted_unread: u64,
     pub state: HealthState,
     pub label: &'a str,
 }
@@ -152,6 +201,8 @@ pub struct LogFacts<'a> {
     pub snapshot: &'a ClusterSnapshot,
     pub topic: &'a TopicSnapshot,
     pub group: Option<&'a TopicGroup<'a>>,
+    pub deliveries: &'a [Arc<PartitionDeliveries>],
+    pub members: PartitionMembers,
     pub skew: Option<PartitionSkew>,
     /// Each partition's recent growth, in offsets.
     pub growth: Option<Vec<u64>>,
@@ -190,8 +241,60 @@ impl<'a> LogFacts<'a> {
         written.iter().map(|count| *count as f32 / most).collect()
     }
 
+    /// The shown group's counts in the whole topic, and whether they are exact.
+    pub fn delivery_counts(&self) -> (DeliveryCounts, bool) {
+        let all = || self.deliveries.iter();
+        (
+            all().map(|known| known.counts()).sum(),
+            all().all(|known| known.is_exact),
+        )
+    }
+
+    /// The shown group's lag in these partitions, as it is shown without a heading.
+    pub fn lag_text<'p>(&self, partitions: impl Iterator<Item = &'p PartitionSnapshot>) -> String {
+        let partitions = partitions.filter(|partition| offset_count(partition).is_some());
+        let shown = self.group.map(|shown| shown.group);
+        let sum = match shown.filter(|group| group.is_described(self.snapshot)) {
+            Some(AnyGroup::Share(group)) => {
+                let states =
+                    partitions.filter_map(|one| group.partition(&self.topic.name, one.index));
+                states
+                    .filter_map(|state| state.lag(self.snapshot))
+                    .reduce(i64::saturating_add)
+            }
+            Some(AnyGroup::Consumer(group)) => {
+                let lag_in =
+                    |one| group.lag_in(self.snapshot, &self.topic.name, one, self.offset(one));
+                let lags = Vec::from_iter(partitions.map(lag_in));
+                if !lags.is_empty() {
+                    return LagSum::of(&lags).labelled();
+                }
+                None
+            }
+            None => None,
+        };
+        format!("lag {}", reported::or_dash(sum.map(format::signed)))
+    }
+
+    /// The shown group's committed offset, or a share group's start offset.
+    fn offset(&self, partition: &PartitionSnapshot) -> Option<Offset> {
+        let key = (self.topic.name.as_str(), partition.index);
+        match self.group?.group {
+            AnyGroup::Consumer(group) => {
+                let found = group
+                    .offsets
+                    .binary_search_by_key(&key, |offset| (&offset.topic, offset.partition));
+                Some(group.offsets[found.ok()?].committed)
+            }
+            AnyGroup::Share(group) => group.partition(key.0, key.1)?.start_offset,
+        }
+    }
+
     pub fn position(&self, partition: &PartitionSnapshot) -> Option<GroupPosition<'a>> {
         let (shown, topic) = (self.group?, self.topic.name.as_str());
+        if let AnyGroup::Share(group) = shown.group {
+            group.partition(topic, partition.index)?;
+        }
         let progress = shown.progress.iter().find_map(|progress| {
             let found = progress
                 .partitions
@@ -199,35 +302,27 @@ impl<'a> LogFacts<'a> {
             progress.partitions.get(found.ok()?)
         });
 
-        let (stored, share_lag) = match shown.group {
-            AnyGroup::Consumer(group) => {
-                let found = group
-                    .offsets
-                    .binary_search_by_key(&(topic, partition.index), |offset| {
-                        (&offset.topic, offset.partition)
-                    });
-                (found.ok().map(|at| group.offsets[at].committed), None)
-            }
-            AnyGroup::Share(group) => {
-                let state = group.partition(topic, partition.index)?;
-                (state.start_offset, state.lag(self.snapshot))
-            }
-        };
-        let offset = stored.or_else(|| progress?.position);
+        let offset = self.offset(partition);
+        let deliveries = self
+            .snapshot
+            .deliveries
+            .partition(shown.name(), topic, partition.index);
         let lag = GroupLag::new(topic, partition, offset_count(partition).and(offset));
+        let uncommitted = lag.deleted().unwrap_or(0).unsigned_abs();
 
         let (state, label) = match (progress, shown.progress.first()) {
             (Some(progress), _) => (progress.state, progress.label.as_str()),
             (None, Some(whole)) if whole.partitions.is_empty() => {
                 (whole.state, whole.label.as_str())
             }
-            _ => offset.map(|_| (HealthState::Unknown, HealthState::Unknown.name()))?,
+            _ => (HealthState::Unknown, HealthState::Unknown.name()),
         };
         Some(GroupPosition {
             group: shown.name(),
             offset,
-            lag: share_lag.or(lag.lag()),
-            deleted_unread: lag.deleted().unwrap_or(0),
+            lag: self.lag_text(std::iter::once(partition)),
+            deliveries,
+            deleted_unread: deliveries.map_or(uncommitted, |known| known.deleted_unfetched),
             state,
             label,
         })

@@ -1,4 +1,4 @@
-//! The whole log: one bar per partition, all to one scale, with a group's position and the newest records.
+//! The whole log: one bar per partition, all to one scale, with a group's deliveries and the newest records.
 //!
 //! Bars begin at the log start. Deleted offsets are a stub of fixed width before it, because they may outnumber the
 //! others by far. Only the visible rows are drawn, and only their records are requested.
@@ -8,7 +8,8 @@ use egui::{
     UiBuilder, WidgetInfo, pos2, vec2,
 };
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_model::{LaneFocus, PartitionSnapshot, TransactionOutcome};
+use klar_diagnosis::deliveries::counts_text;
+use klar_model::{DeliveryState, LaneFocus, PartitionSnapshot, TransactionOutcome};
 use klar_query::format::signed;
 use klar_query::record_count::with_record_noun;
 use klar_widgets::health::health_colour;
@@ -18,6 +19,7 @@ use klar_widgets::theme::{self, ColorTheme, log as measure, radius, size, space}
 use klar_widgets::{ScrollingRows, fewer_phrases};
 
 use super::flag_drag::GrabbedFlag;
+use super::log_deliveries;
 use super::log_facts::{GroupPosition, LogFacts, offset_count};
 use super::log_summary::{draw_lag, draw_name, group_link, line_at, paint_fitting};
 use super::log_tooltip;
@@ -187,6 +189,7 @@ impl<'a> LogOverview<'a> {
         let position = self.facts.position(partition);
         draw_name(
             ui,
+            self.facts,
             partition,
             two_lines(Rangef::new(
                 rect.left() + space::S,
@@ -215,6 +218,13 @@ impl<'a> LogOverview<'a> {
             };
             let keys = &view.state.key_palette;
             log_tooltip::draw(ui, topic, partition, lane, hit, record, keys);
+            if let Some(text) = position
+                .as_ref()
+                .and_then(deliveries_text)
+                .filter(|_| record.is_none())
+            {
+                klar_widgets::paragraph(ui, &text);
+            }
         });
         self.zoom_target(ui, &response, partition)
     }
@@ -272,16 +282,28 @@ impl<'a> LogOverview<'a> {
             (from < to).then(|| Rect::from_x_y_ranges(left..=right, bar.y_range()))
         };
         let (start, committed) = (partition.log_start, partition.high_watermark);
-        if let Some(rect) = part(start, committed) {
-            ui.painter().rect_filled(rect, radius::SMALL, theme.faint);
-        }
-        if let Some(position) = position
-            && let Some(rect) = position
-                .offset
-                .and_then(|offset| part(offset.max(start), committed))
-        {
-            ui.painter()
-                .rect_filled(rect, radius::SMALL, health_colour(theme, position.state));
+        let whole = part(start, committed);
+        match (whole, position.and_then(|position| position.deliveries)) {
+            (Some(rect), Some(known)) => {
+                // What was written since the deliveries were reported waits too.
+                log_deliveries::paint_state(ui, rect, DeliveryState::Waiting, false);
+                log_deliveries::paint_states(ui, known, |from, to| part(from.max(start), to));
+            }
+            (Some(rect), None) => {
+                ui.painter().rect_filled(rect, radius::SMALL, theme.faint);
+                if let Some(position) = position
+                    && let Some(lag) = position
+                        .offset
+                        .and_then(|offset| part(offset.max(start), committed))
+                {
+                    ui.painter().rect_filled(
+                        lag,
+                        radius::SMALL,
+                        health_colour(theme, position.state),
+                    );
+                }
+            }
+            (None, _) => {}
         }
 
         let mut quads = Vec::new();
@@ -356,8 +378,14 @@ impl<'a> LogOverview<'a> {
         };
         let mut place = line_at(self.deleted.min..=self.newest.max, middle);
         let mut wordings = fewer_phrases(&caption);
-        let warning = self.warning(view, theme, partition, position);
-        if warning.is_some() && place.width() < measure::FULL_CAPTION {
+        let mut notes = Vec::from_iter(self.warning(view, theme, partition, position));
+        let deliveries = position.and_then(|position| position.deliveries);
+        notes.extend(
+            deliveries
+                .into_iter()
+                .flat_map(|known| log_deliveries::notes(known, theme)),
+        );
+        if !notes.is_empty() && place.width() < measure::FULL_CAPTION {
             wordings = phrases[..1].to_vec();
         }
         place.min.x += space::S
@@ -369,16 +397,16 @@ impl<'a> LogOverview<'a> {
                 theme::small(),
                 theme.muted,
             );
-        if let Some((wordings, color)) = warning {
-            paint_fitting(
-                ui,
-                place,
-                Align::Min,
-                &wordings,
-                theme::small_heading(),
-                color,
-            );
+        for (nth, (wordings, color)) in notes.into_iter().enumerate() {
+            if nth == 0 || place.width() >= measure::NAME {
+                let font = theme::small_heading();
+                place.min.x +=
+                    space::S + paint_fitting(ui, place, Align::Min, &wordings, font, color);
+            }
             caption = format!("{caption} · {}", wordings[0]);
+        }
+        if let Some(text) = position.and_then(deliveries_text) {
+            caption = format!("{caption} · {text}");
         }
 
         let response = ui.interact(bar, ui.scope_id().with(("bar", row)), Sense::hover());
@@ -406,11 +434,13 @@ impl<'a> LogOverview<'a> {
         }
 
         if let Some(position) = position.filter(|position| position.deleted_unread > 0) {
-            let count = self
-                .facts
-                .count_text(position.deleted_unread.unsigned_abs());
-            let long = format!("{count} deleted before {} got there", position.group);
-            return Some(([long, format!("{count} deleted unread")], theme.bad));
+            let (deleted, group) = (position.deleted_unread, position.group);
+            let (count, verb) = match position.deliveries {
+                Some(known) => (log_deliveries::amount(deleted, known.is_exact), "fetched"),
+                None => (self.facts.count_text(deleted), "committed"),
+            };
+            let long = format!("{count} deleted before {group} {verb} them");
+            return Some(([long, format!("{count} deleted")], theme.bad));
         }
 
         has_open_transaction(partition).then(|| {
@@ -470,7 +500,7 @@ impl<'a> LogOverview<'a> {
             signed(offset.0)
         );
         let unread = bar.with_min_x(x).with_max_x(bar.right().max(pole.right()));
-        let unread_name = format!("What {group} has yet to read in partition {index}");
+        let unread_name = format!("What {group} has yet to commit in partition {index}");
         group_link(ui, view, unread, ("unread", index.0), group, &unread_name);
         let flag = ui.interact(
             banner,
@@ -543,11 +573,20 @@ impl<'a> LogOverview<'a> {
     }
 }
 
+fn deliveries_text(position: &GroupPosition<'_>) -> Option<String> {
+    let known = position.deliveries?;
+    Some(format!(
+        "{}: {}",
+        position.group,
+        counts_text(known.counts(), known.is_exact)
+    ))
+}
+
 fn has_open_transaction(partition: &PartitionSnapshot) -> bool {
     (Offset(0)..partition.high_watermark).contains(&partition.last_stable)
 }
 
-fn paint_quads(ui: &Ui, quads: &[LaneQuad]) {
+pub fn paint_quads(ui: &Ui, quads: &[LaneQuad]) {
     let metrics = paint::metrics(ui.ctx().pixels_per_point());
     ui.painter().add(Shape::mesh(paint::mesh(
         quads,

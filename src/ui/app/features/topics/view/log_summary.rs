@@ -4,7 +4,9 @@ use egui::{
     Align, Color32, CursorIcon, FontId, Layout, Rangef, Rect, Role, Sense, Ui, UiBuilder,
     WidgetInfo,
 };
+use klar_diagnosis::deliveries::counts_text;
 use klar_model::PartitionSnapshot;
+use klar_query::any_group::AnyGroup;
 use klar_query::key_colours::KeyPalette;
 use klar_query::record_count::{record_count_text, with_record_noun};
 use klar_query::replicas::{is_under_replicated, replication_factor};
@@ -17,6 +19,7 @@ use klar_widgets::{
     control_text, drop_down, elided_label, elided_to_two_lines, first_that_fits, paint_cell_text,
 };
 
+use super::log_deliveries;
 use super::log_facts::{GroupPosition, LogFacts, ShownGroup, TopicGroup, offset_count};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
@@ -41,7 +44,7 @@ pub fn paint_fitting(
     rect.width()
 }
 
-/// Draws the sentence about skew, or else the topic's size, and the group chooser.
+/// Draws the group chooser, and a sentence about what the group has missed, or else about skew or the topic's size.
 pub fn draw_header(
     ui: &mut Ui,
     rect: Rect,
@@ -75,19 +78,18 @@ pub fn draw_header(
         });
     }
 
-    let (text, color) = match facts.skew {
-        Some(skew) => {
-            let sample = facts.snapshot.lane(&facts.topic.name, skew.largest);
-            (skew.sentence(facts.topic, sample, keys), theme.text)
-        }
-        None => (total_text(facts).unwrap_or_default(), theme.text),
+    let about_skew = || {
+        let sample = facts.snapshot.lane(&facts.topic.name, facts.skew?.largest);
+        Some(facts.skew?.sentence(facts.topic, sample, keys))
     };
+    let text = log_deliveries::headline(facts).or_else(about_skew);
+    let text = text.or_else(|| total_text(facts)).unwrap_or_default();
     let mut ui = ui.new_child(UiBuilder::new().max_rect(text_rect).layout(layout));
     ui.label(elided_to_two_lines(
         &ui,
         &text,
         theme::body(),
-        color,
+        theme.text,
         text_rect.width(),
     ));
 }
@@ -100,7 +102,11 @@ fn total_text(facts: &LogFacts<'_>) -> Option<String> {
     };
     let partitions = facts.topic.partitions.iter().filter_map(offset_count);
     let partitions = format::pluralize(partitions.count() as u64, "partition");
-    let total = format!("{} in {partitions}", with_record_noun(&count));
+    let mut total = format!("{} in {partitions}", with_record_noun(&count));
+    if !facts.deliveries.is_empty() {
+        let (counts, is_exact) = facts.delivery_counts();
+        total = format!("{total}: {}", counts_text(counts, is_exact));
+    }
 
     // Lanes begin at the log start, so they do not show that something came before it.
     let starts = facts
@@ -123,10 +129,8 @@ pub fn draw_total_lag(ui: &mut Ui, facts: &LogFacts<'_>) {
         return;
     };
 
-    let partitions = facts.topic.partitions.iter();
-    let lags = partitions.filter_map(|partition| facts.position(partition)?.lag);
-    let lag = reported::or_dash(lags.reduce(i64::saturating_add).map(format::signed));
-    let text = format!("lag {lag} · {}", group.state().name());
+    let lag = facts.lag_text(facts.topic.partitions.iter());
+    let text = format!("{lag} · {}", group.state().name());
     let color = health_colour(ColorTheme::of(ui), group.state());
     elided_label(ui, &text, theme::heading(), color);
 }
@@ -188,8 +192,11 @@ pub fn draw_lag(
     [lag_place, label_place]: [Rect; 2],
 ) {
     let color = health_colour(ColorTheme::of(ui), position.state);
-    let lag = reported::or_dash(position.lag.map(format::signed));
-    let wordings = [format!("lag {lag}"), lag];
+    let wordings = [
+        position.lag.as_str(),
+        position.lag.trim_start_matches("lag "),
+    ]
+    .map(str::to_owned);
     paint_fitting(
         ui,
         lag_place,
@@ -242,11 +249,34 @@ pub fn group_link(
     }
 }
 
-/// Draws a partition's name, and below it its leader or what is wrong with its replicas.
-pub fn draw_name(ui: &Ui, partition: &PartitionSnapshot, [first, second]: [Rect; 2]) {
+/// Draws a partition's name, and below it what is wrong with its replicas, or else who reads it, or else its leader.
+pub fn draw_name(
+    ui: &Ui,
+    facts: &LogFacts<'_>,
+    partition: &PartitionSnapshot,
+    [first, second]: [Rect; 2],
+) {
     let theme = ColorTheme::of(ui);
     let names = ["Partition ", "P"].map(|prefix| format!("{prefix}{}", partition.index));
     paint_fitting(ui, first, Align::Min, &names, theme::heading(), theme.text);
+
+    // A consumer that assigns partitions to itself is no member.
+    let deliveries = facts
+        .position(partition)
+        .and_then(|position| position.deliveries);
+    let connected = deliveries.filter(|known| known.is_consumer_connected);
+    let client = connected.and_then(|known| Some(known.consumer.as_ref()?.client_id.as_str()));
+    let consumer = match facts.group.map(|shown| shown.group) {
+        Some(AnyGroup::Consumer(group)) if reported::is_described(facts.snapshot, group) => {
+            let client = client.filter(|_| group.members.is_empty());
+            facts
+                .members
+                .name(partition.index)
+                .or(client)
+                .or(Some("no member"))
+        }
+        _ => None,
+    };
 
     let (text, color) = match partition.leader {
         None => ("no leader".to_owned(), theme.bad),
@@ -259,7 +289,10 @@ pub fn draw_name(ui: &Ui, partition: &PartitionSnapshot, [first, second]: [Rect;
             ),
             theme.warning,
         ),
-        Some(leader) => (format!("leader {leader}"), theme.muted),
+        Some(leader) => (
+            consumer.map_or_else(|| format!("leader {leader}"), str::to_owned),
+            theme.muted,
+        ),
     };
     paint_cell_text(ui, second, Align::Min, &text, theme::small(), color);
 }

@@ -8,6 +8,8 @@ mod flag_drag;
 mod isolation_selector;
 mod list;
 mod log;
+mod log_deliveries;
+mod log_events;
 mod log_facts;
 mod log_lanes;
 mod log_legend;

@@ -1,0 +1,225 @@
+//! Paints what became of a partition's records in the shown group, and says it in words: the legend, the notes below a
+//! bar, and the headline. Everything comes from the snapshot's deliveries.
+
+use egui::{Align2, Color32, Rangef, Rect, Ui, pos2, vec2};
+use klar_base::ids::Offset;
+use klar_base::word_lists::join_at_most;
+use klar_diagnosis::deliveries::{offsets_text, state_name, unknown_text};
+use klar_model::{DeliveryRange, DeliveryState, PartitionDeliveries, SkipReason};
+use klar_query::any_group::AnyGroup;
+use klar_query::format;
+use klar_query::record_count::with_record_noun;
+use klar_widgets::lane::shapes::{ColorRole, LaneQuad, QuadStyle};
+use klar_widgets::theme::{self, ColorTheme, log as measure, size, space};
+
+use super::log_facts::LogFacts;
+use super::log_overview::paint_quads;
+
+const MAX_NAMED_PARTITIONS: usize = 4;
+
+/// Whether a skip is a loss. A reset and a first start at the end are somebody's choice.
+pub fn is_loss(reason: SkipReason, committed: Option<Offset>) -> bool {
+    match reason {
+        SkipReason::Reset | SkipReason::StartAtEnd => false,
+        SkipReason::Seek => committed.is_some(),
+        SkipReason::Retention | SkipReason::RecreatedTopic | SkipReason::OutOfRange => true,
+    }
+}
+
+/// The skipped ranges that have records, each with whether it is a loss.
+fn skips(known: &PartitionDeliveries) -> impl Iterator<Item = (&DeliveryRange, bool)> {
+    known.ranges.iter().filter_map(|range| match range.state {
+        DeliveryState::Skipped(reason) if range.records > 0 => {
+            Some((range, is_loss(reason, known.committed)))
+        }
+        _ => None,
+    })
+}
+
+pub fn has_loss(known: &PartitionDeliveries) -> bool {
+    known.deleted_unfetched > 0 || skips(known).any(|(_, is_lost)| is_lost)
+}
+
+/// Paints the states into a partition's bar. `part` gives the place of the offsets that are still in the log.
+pub fn paint_states(
+    ui: &Ui,
+    known: &PartitionDeliveries,
+    part: impl Fn(Offset, Offset) -> Option<Rect>,
+) {
+    for range in &known.ranges {
+        let state = match range.state {
+            DeliveryState::Waiting => continue,
+            // Without records, nothing was missed. The others are painted over it below.
+            DeliveryState::Skipped(_) => DeliveryState::Committed,
+            state => state,
+        };
+        if let Some(rect) = part(range.offsets.start, range.offsets.end) {
+            paint_state(ui, rect, state, false);
+        }
+    }
+
+    for (range, is_lost) in skips(known) {
+        if let Some(rect) = part(range.offsets.start, range.offsets.end) {
+            let rect = rect.with_max_x(rect.right().max(rect.left() + measure::SKIP_MIN));
+            paint_state(ui, rect, range.state, is_lost);
+        }
+    }
+
+    for again in &known.fetched_again {
+        if let Some(rect) = part(again.offsets.start, again.offsets.end) {
+            let right = rect.right().max(rect.left() + measure::SKIP_MIN);
+            paint_again(
+                ui,
+                Rangef::new(rect.left(), right),
+                rect.bottom() + size::LINE,
+            );
+        }
+    }
+}
+
+pub fn paint_state(ui: &Ui, rect: Rect, state: DeliveryState, is_lost: bool) {
+    let theme = ColorTheme::of(ui);
+    let (fill, style) = match state {
+        DeliveryState::Committed => (theme.faint, None),
+        DeliveryState::Fetched => (theme.accent, None),
+        DeliveryState::Waiting => (theme.window, Some(QuadStyle::Outline)),
+        DeliveryState::Skipped(_) => (theme.window, Some(QuadStyle::Hatched)),
+        DeliveryState::Unknown => (theme.line, Some(QuadStyle::Dashed)),
+    };
+    let color_role = if is_lost {
+        ColorRole::Lost
+    } else {
+        ColorRole::Waiting
+    };
+
+    ui.painter().rect_filled(rect, 0, fill);
+    paint_quads(
+        ui,
+        style
+            .map(|style| LaneQuad {
+                rect,
+                color_role,
+                style,
+            })
+            .as_slice(),
+    );
+}
+
+fn paint_again(ui: &Ui, across: Rangef, top: f32) {
+    let mark = Rect::from_x_y_ranges(across, top..=top + measure::AGAIN_MARK);
+    ui.painter().rect_filled(mark, 0, ColorTheme::of(ui).accent);
+}
+
+/// Draws the legend at the bottom of `rect`, and returns the space above it.
+pub fn draw_legend(ui: &Ui, rect: Rect, facts: &LogFacts<'_>) -> Rect {
+    let muted = ColorTheme::of(ui).muted;
+    let states = [
+        DeliveryState::Committed,
+        DeliveryState::Fetched,
+        DeliveryState::Waiting,
+        DeliveryState::Skipped(SkipReason::Seek),
+        DeliveryState::Unknown,
+    ];
+    let is_lost = facts.deliveries.iter().any(|known| has_loss(known));
+    let lines = if rect.width() < measure::LEGEND_WIDTH {
+        2
+    } else {
+        1
+    };
+    let top = rect.bottom() - measure::LEGEND_LINE * lines as f32;
+
+    let entries = Vec::from_iter(states.map(Some).into_iter().chain([None]));
+    for (line, entries) in entries.chunks(entries.len() / lines).enumerate() {
+        let mut at = pos2(
+            rect.left() + space::S,
+            top + measure::LEGEND_LINE * (line as f32 + 0.5),
+        );
+        for entry in entries {
+            let symbol = Align2::LEFT_CENTER.anchor_size(at, vec2(space::L, space::M));
+            match *entry {
+                Some(state @ DeliveryState::Skipped(_)) => paint_state(ui, symbol, state, is_lost),
+                Some(state) => paint_state(ui, symbol, state, false),
+                None => paint_again(ui, symbol.x_range(), at.y - size::LINE),
+            }
+
+            let name = entry.map_or("fetched again", state_name);
+            at.x = symbol.right() + space::XS;
+            let text = ui
+                .painter()
+                .text(at, Align2::LEFT_CENTER, name, theme::small(), muted);
+            at.x = text.right() + space::M;
+        }
+    }
+    rect.with_max_y(top)
+}
+
+/// What there is to say below a bar, the worst first, each in a long and a short wording.
+pub fn notes(known: &PartitionDeliveries, theme: &ColorTheme) -> Vec<([String; 2], Color32)> {
+    let counts = known.counts();
+    let mut notes = Vec::new();
+    if counts.skipped > 0 {
+        let short = format!("{} skipped", amount(counts.skipped, known.is_exact));
+        let ranges = skips(known).map(|(range, _)| offsets_text(&range.offsets));
+        let long = format!("{short}: {}", join_at_most(&Vec::from_iter(ranges), 2));
+        let is_lost = skips(known).any(|(_, is_lost)| is_lost);
+        notes.push(([long, short], if is_lost { theme.bad } else { theme.muted }));
+    }
+    if counts.unknown > 0 {
+        let short = format!("{} unknown", amount(counts.unknown, known.is_exact));
+        let reason = known.unknown_reason.map(unknown_text);
+        let long = reason.map_or(short.clone(), |reason| format!("{short}: {reason}"));
+        notes.push(([long, short], theme.muted));
+    }
+    if counts.fetched_again > 0 {
+        let text = format!(
+            "{} fetched again",
+            amount(counts.fetched_again, known.is_exact)
+        );
+        notes.push(([text.clone(), text], theme.accent));
+    }
+    notes
+}
+
+pub fn amount(records: u64, is_exact: bool) -> String {
+    format!(
+        "{}{}",
+        if is_exact { "" } else { "up to " },
+        format::count(records)
+    )
+}
+
+/// A sentence about the records that the group has lost and the partitions that it leaves unread, if there are any.
+pub fn headline(facts: &LogFacts<'_>) -> Option<String> {
+    let AnyGroup::Consumer(group) = facts.group?.group else {
+        return None;
+    };
+    let (mut clauses, name) = (Vec::new(), &facts.topic.name);
+
+    if facts.deliveries.iter().any(|known| has_loss(known)) {
+        let (counts, is_exact) = facts.delivery_counts();
+        let missed = amount(counts.skipped + counts.deleted_unfetched, is_exact);
+        clauses.push(format!("skipped {}", with_record_noun(&missed)));
+    }
+
+    let is_subscribed = group
+        .members
+        .iter()
+        .any(|member| member.subscribed.contains(name));
+    if is_subscribed && group.state == "Stable" {
+        let indexes = facts
+            .topic
+            .partitions
+            .iter()
+            .map(|partition| partition.index);
+        let unread = indexes.filter(|index| facts.members.name(*index).is_none());
+        let unread = Vec::from_iter(unread.map(|index| index.to_string()));
+        let noun = if unread.len() == 1 {
+            "partition"
+        } else {
+            "partitions"
+        };
+        let list = join_at_most(&unread, MAX_NAMED_PARTITIONS);
+        clauses.extend((!unread.is_empty()).then(|| format!("has no member for {noun} {list}")));
+    }
+    (!clauses.is_empty()).then(|| format!("{} {}.", group.group, clauses.join(", and ")))
+}
