@@ -36,6 +36,7 @@ mistakes! {
     partitioner_mismatch: "partitioner-mismatch";
     rebalance_loop: "rebalance-loop";
     rebalance_loop_consumer: "rebalance-loop";
+    short_lived_consumers: "short-lived-consumers";
     slow_processing: "slow-processing";
     too_slow_processing: "slow-processing";
     too_slow_processing_consumer: "slow-processing";

@@ -45,6 +45,8 @@ struct MistakeCase {
     also: Vec<String>,
     #[serde(default)]
     makes_progress: bool,
+    #[serde(default)]
+    is_advice: bool,
 }
 
 #[derive(Deserialize, Clone, Copy)]
@@ -261,7 +263,10 @@ impl<'a> MistakeRun<'a> {
         }
 
         // A client that fails its handshake is no application, so it has no progress.
-        let has_problem = |health: &PrintedHealth| health.findings.iter().any(is_counted);
+        let has_problem = |health: &PrintedHealth| {
+            let mut findings = health.findings.iter();
+            findings.any(|finding| is_counted(finding) != mistake.is_advice)
+        };
         let last = self.history.last().unwrap();
         let is_anonymous =
             matches!(mistake.cluster, Some(OwnCluster::Secure)) && last.progress.is_empty();

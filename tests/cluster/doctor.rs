@@ -7,6 +7,7 @@ use crate::program::{Klar, eventually, fresh_dir};
 
 const API_VERSIONS: i16 = 18;
 const METADATA: i16 = 3;
+const FIND_COORDINATOR: i16 = 10;
 
 /// Sends a request with a client id, in a version without tagged fields, and waits for the response.
 fn send_request(stream: &mut TcpStream, api: i16, version: i16, body: &[u8]) {
@@ -38,24 +39,29 @@ fn doctor(klar: &Klar, arguments: &[&str], wanted: &str) -> String {
 
 #[test]
 fn client_that_never_reconnects_is_diagnosed_even_after_it_disconnects() {
-    let dir = fresh_dir();
-    let klar = Klar::on(dir.path());
+    let klar = Klar::with(&[
+        "--ephemeral",
+        "--brokers=1",
+        "--set=listeners=IN://127.0.0.1:0,OUT://127.0.0.1:0",
+        "--set=advertised.listeners=IN://127.0.0.1:0,OUT://kafka:0",
+        "--set=listener.security.protocol.map=IN:PLAINTEXT,OUT:PLAINTEXT",
+        "--set=inter.broker.listener.name=IN",
+    ]);
+    let port = klar.snapshot()["listeners"][1]["ports"][0]["opened"].clone();
     for _ in 0..3 {
-        let mut stream = TcpStream::connect(&klar.ready.bootstrap).unwrap();
+        let mut stream = TcpStream::connect(format!("127.0.0.1:{port}")).unwrap();
         send_request(&mut stream, API_VERSIONS, 0, &[]);
         // All topics.
         send_request(&mut stream, METADATA, 1, &(-1_i32).to_be_bytes());
+        send_request(&mut stream, FIND_COORDINATOR, 0, b"\0\x01g");
     }
     let said = doctor(&klar, &["lost app"], "can't reach brokers");
-    let told = format!(
-        "told\t{}\tbroker 1\tnot connected since",
-        klar.ready.bootstrap
-    );
+    let told = format!("told\tkafka:{port}\tbroker 1\tnot connected since");
     assert!(said.contains(&told), "{said}");
     assert!(said.contains("0 open\t3 ended"), "{said}");
     assert!(said.contains("asked\tMetadata v1\t3 requests"), "{said}");
-    assert!(said.contains("listener PLAINTEXT"), "{said}");
-    assert!(said.contains("to do\tIf it runs in a container"), "{said}");
+    assert!(said.contains("listener OUT"), "{said}");
+    assert!(said.contains("kafka probably does not resolve"), "{said}");
 }
 
 #[test]

@@ -9,11 +9,12 @@ use super::{ProgressStep, StepOutcome, StepReport};
 use crate::flow::{ClientPlace, FlowGraph, chosen_name, place_of};
 use crate::problems::search::{ProblemSearch, client_name};
 use crate::problems::{
-    DENIED, DiagnosedProblem, OFFLINE_PARTITIONS, REJECTED, UNDER_MIN_ISR, UNREACHABLE_BROKERS,
+    DENIED, DiagnosedProblem, OFFLINE_PARTITIONS, ProblemSeverity, REJECTED, UNDER_MIN_ISR,
+    UNREACHABLE_BROKERS,
 };
 
-pub(crate) const OR_IDLE_PRODUCER: &str =
-    " It may also be a producer that has nothing to send yet.";
+pub(crate) const OR_METADATA_ONLY: &str =
+    " It may also be a tool that only needs metadata, or a producer that has nothing to send yet.";
 pub(super) const MAYBE_UNREACHABLE: &str = "may be cut off";
 
 pub(super) struct ClientAccess<'a> {
@@ -27,7 +28,7 @@ pub(super) struct ApplicationAccess<'a> {
     name: String,
     pub connections: Vec<&'a ConnectionSnapshot>,
     pub refusals: Vec<LastingRefusal<'a>>,
-    /// The first step and its label, if that is blocked.
+    /// The first step and its label, if a problem holds it up.
     blocked_reach_step: Option<(StepReport, String)>,
 }
 
@@ -235,7 +236,7 @@ impl ApplicationAccess<'_> {
     ) -> Option<(StepReport, String)> {
         problems.iter().find_map(|problem| {
             let (title, label) = match &*problem.kind {
-                UNREACHABLE_BROKERS if has_only_connected(&self.connections) => {
+                UNREACHABLE_BROKERS if problem.severity != ProblemSeverity::Error => {
                     ("May not reach the brokers", MAYBE_UNREACHABLE)
                 }
                 UNREACHABLE_BROKERS => ("Does not reach the brokers", "can't reach brokers"),
@@ -321,25 +322,37 @@ impl ApplicationAccess<'_> {
     }
 }
 
+/// How certain it is that a client which got no further than Metadata is cut off; `None` if nothing suggests it.
+///
+/// Tools such as `kcat -L` and `klar copy` connect only for metadata, and often exit before their process is found. Only
+/// a client that looked up a group has shown that it needs an advertised address.
+pub(crate) fn unreachable_severity(connections: &[&ConnectionSnapshot]) -> Option<ProblemSeverity> {
+    let any = |test: fn(&ConnectionSnapshot) -> bool| connections.iter().copied().any(test);
+    if any(ConnectionSnapshot::is_local_program) {
+        return None;
+    }
+
+    // Behind port forwarding, even the address at which it arrived may be out of its reach.
+    let is_address_plausible = any(ConnectionSnapshot::was_given_dialed_address);
+    let stays = any(|connection| connection.contact.ended.is_none());
+    match (any(is_consumer), is_address_plausible) {
+        (false, true) => None,
+        (true, _) if stays || !is_address_plausible => Some(ProblemSeverity::Error),
+        _ => Some(ProblemSeverity::Warning),
+    }
+}
+
 /// Whether a client of an unknown process may just have nothing to send. It may also be unable to reach the brokers,
 /// because behind port forwarding the dialed address is only the broker's view.
-pub(crate) fn may_be_idle_producer(connections: &[&ConnectionSnapshot]) -> bool {
+pub(super) fn may_be_idle_producer(connections: &[&ConnectionSnapshot]) -> bool {
     let mut open = connections
         .iter()
         .filter(|connection| connection.contact.ended.is_none());
     open.any(|connection| {
         connection.contact.process.is_none() && connection.was_given_dialed_address()
-    }) && has_only_connected(connections)
-}
-
-/// Whether a client is connected and has shown no sign of work, so that brokers cannot tell it from an idle producer.
-pub(crate) fn has_only_connected(connections: &[&ConnectionSnapshot]) -> bool {
-    connections
+    }) && !connections
         .iter()
-        .any(|connection| connection.contact.ended.is_none())
-        && !connections
-            .iter()
-            .any(|connection| connection.did_real_work() || is_consumer(connection))
+        .any(|connection| connection.did_real_work() || is_consumer(connection))
 }
 
 pub(super) fn is_about(problem: &DiagnosedProblem, connection: &ConnectionSnapshot) -> bool {
@@ -355,6 +368,7 @@ fn may_serve(connection: &ConnectionSnapshot, group: Option<&str>) -> bool {
     group.is_none_or(|group| groups.is_empty() || groups.iter().any(|known| known == group))
 }
 
+/// A step that a problem holds up. Only an error blocks it; anything less is a wait.
 pub(super) fn blocked_by(
     search: &ProblemSearch<'_>,
     problem: &DiagnosedProblem,
@@ -362,9 +376,13 @@ pub(super) fn blocked_by(
     title: &str,
     detail: &str,
 ) -> StepReport {
+    let outcome = match problem.severity {
+        ProblemSeverity::Error => StepOutcome::Blocked,
+        _ => StepOutcome::Slow,
+    };
     StepReport {
         since: Some(search.snapshot.cluster_time_at(problem.first_seen)),
         problem: Some(problem.id.clone()),
-        ..StepReport::new(step, StepOutcome::Blocked, title, detail)
+        ..StepReport::new(step, outcome, title, detail)
     }
 }

@@ -7,16 +7,14 @@ use klar_base::ids::Time;
 use klar_model::{ClientDiagnosis, ClientFinding, ClusterSnapshot, ConnectionSnapshot};
 use serde::Serialize;
 
-use super::access::{
-    MAYBE_UNREACHABLE, OR_IDLE_PRODUCER, has_only_connected, is_about, may_be_idle_producer,
-};
+use super::access::{MAYBE_UNREACHABLE, OR_METADATA_ONLY, is_about, unreachable_severity};
 use super::producers::RECENT_RECORD_MS;
 use super::refusals::REFUSED_REQUEST;
 use super::{HealthReport, HealthState, TopicProgress, worst};
 use crate::flow::FlowDirection;
-use crate::problems::DiagnosedProblem;
+use crate::problems::{DiagnosedProblem, ProblemSeverity};
 
-const IDLE_OR_UNREACHABLE: &str = "It was given the address at which it arrived, so it may just have nothing to send. If it runs in a container or behind port forwarding, it may be unable to reach that address.";
+const IDLE_OR_UNREACHABLE: &str = "It was given the address at which it arrived, so it may just need metadata or have nothing to send. If it runs in a container or behind port forwarding, it may be unable to reach that address.";
 
 #[derive(Debug, Clone, Serialize)]
 #[non_exhaustive]
@@ -85,13 +83,10 @@ impl HealthReport {
         if let Some(problem) = refusal {
             overrule(diagnosis, HealthState::Blocked, Some(problem));
             return (HealthState::Blocked, &problem.label);
-        } else if finding == ClientFinding::NeverArrived && may_be_idle_producer(connections) {
-            diagnosis.finding = ClientFinding::Looking;
-            diagnosis.means = IDLE_OR_UNREACHABLE.to_owned();
-            return (HealthState::Unknown, "may be idle");
-        } else if finding == ClientFinding::NeverArrived && has_only_connected(connections) {
-            diagnosis.means += OR_IDLE_PRODUCER;
-            return (HealthState::Blocked, MAYBE_UNREACHABLE);
+        } else if finding == ClientFinding::NeverArrived {
+            return judge_arrival(diagnosis, connections);
+        } else if matches!(finding, ClientFinding::MissingTopic | ClientFinding::Silent) {
+            return self.judge_wait(finding, connections);
         } else if finding.is_trouble() {
             return (HealthState::Blocked, finding.label());
         }
@@ -120,6 +115,25 @@ impl HealthReport {
             }
             _ => (HealthState::Idle, "idle"),
         }
+    }
+
+    /// A port check or a client that waits for its topic is blocked only if an error says so.
+    fn judge_wait(
+        &self,
+        finding: ClientFinding,
+        connections: &[&ConnectionSnapshot],
+    ) -> (HealthState, &'static str) {
+        let mut problems = self.problems.iter();
+        let worst = problems.find(|problem| {
+            let mut connections = connections.iter();
+            connections.any(|connection| is_about(problem, connection))
+        });
+        let state = match worst.map(|problem| problem.severity) {
+            Some(ProblemSeverity::Error) => HealthState::Blocked,
+            Some(ProblemSeverity::Warning) => HealthState::Waiting,
+            Some(ProblemSeverity::Advice) | None => HealthState::Unknown,
+        };
+        (state, finding.label())
     }
 
     /// An entry belongs to a client through its group, or else through its problem.
@@ -156,6 +170,44 @@ impl HealthReport {
             .rev()
             .find_map(|step| self.problem(step.problem.as_ref()?))
     }
+}
+
+/// The verdict on a client that has used none of the advertised addresses.
+fn judge_arrival(
+    diagnosis: &mut ClientDiagnosis,
+    connections: &[&ConnectionSnapshot],
+) -> (HealthState, &'static str) {
+    let mut connections = connections.to_vec();
+    connections.retain(|connection| is_of_diagnosis(diagnosis, connection));
+
+    match unreachable_severity(&connections) {
+        Some(ProblemSeverity::Error) => (HealthState::Blocked, diagnosis.finding.label()),
+        Some(_) => {
+            diagnosis.means += OR_METADATA_ONLY;
+            (HealthState::Waiting, MAYBE_UNREACHABLE)
+        }
+        None => {
+            diagnosis.finding = ClientFinding::Looking;
+            diagnosis.means = IDLE_OR_UNREACHABLE.to_owned();
+            match diagnosis.open {
+                0 => (HealthState::Unknown, diagnosis.finding.label()),
+                _ => (HealthState::Unknown, "may be idle"),
+            }
+        }
+    }
+}
+
+/// Whether a connection with the diagnosed id dialed the same address, or was given the same ones. Another program with
+/// this id may work on another listener.
+pub(crate) fn is_of_diagnosis(
+    diagnosis: &ClientDiagnosis,
+    connection: &ConnectionSnapshot,
+) -> bool {
+    let told = connection.contact.told.iter();
+    let mut addresses = told.flat_map(|told| &told.addresses);
+    let is_same = |address: &str| diagnosis.told.iter().any(|told| told.address == address);
+    connection.contact.dialed == diagnosis.first_dial.1
+        || addresses.any(|(_, address)| is_same(address))
 }
 
 /// Corrects the diagnosis of a client that got in, but is blocked or falls behind.

@@ -7,10 +7,20 @@ use super::{
     HealthReport, HealthState, ProgressStep, StepOutcome, StepReport, TopicProgress, has_cause,
 };
 use crate::flow::FlowDirection;
-use crate::problems::{DiagnosedProblem, ProblemLink};
+use crate::problems::search::AFTER_EXIT_MS;
+use crate::problems::{
+    DiagnosedProblem, IDLE_MEMBER, OPEN_TRANSACTION, ProblemLink, REBALANCE_LOOP, REBALANCE_WAITS,
+    SLOW_PROCESSING,
+};
 
-/// How long a problem is held without evidence. The successor of a crashed member waits 45 s for its partitions.
-const GRACE_MS: i64 = 60_000;
+/// No restart wipes out the evidence of these kinds, so their cause is gone when they are no longer found.
+const NEVER_HELD: &[&str] = &[
+    IDLE_MEMBER,
+    OPEN_TRANSACTION,
+    REBALANCE_LOOP,
+    REBALANCE_WAITS,
+    SLOW_PROCESSING,
+];
 const MAX_REMEMBERED_STEPS: usize = 16;
 const MAX_REMEMBERED_CONNECTIONS: usize = 64;
 
@@ -58,8 +68,9 @@ pub(super) fn status_of(
     let end = remembered
         .missing_since
         .unwrap_or(snapshot.time)
-        .plus_ms(GRACE_MS);
-    let is_repaired = remembered.fingerprint != fingerprint(problem, snapshot);
+        .plus_ms(AFTER_EXIT_MS);
+    let is_repaired = NEVER_HELD.contains(&&*problem.kind)
+        || remembered.fingerprint != fingerprint(problem, snapshot);
     let may_hold = now < end && !is_repaired && problem.subject.client_id.is_some();
     let known = &problem.subject.connections;
     let mut open = snapshot.connections.iter();

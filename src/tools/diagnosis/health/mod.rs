@@ -31,10 +31,11 @@ use crate::problems::search::ProblemSearch;
 use crate::problems::{
     DiagnosedProblem, DiagnosisScope, ProblemSeverity, detect, finish_list, partial_reader,
 };
-pub(crate) use access::{OR_IDLE_PRODUCER, has_only_connected, may_be_idle_producer};
+pub(crate) use access::{OR_METADATA_ONLY, unreachable_severity};
 pub use connect_statuses::{ConnectStatus, ConnectStatusTracker, StatusSpan};
 use consumers::ConsumerSurvey;
 pub use doctor::ClientVerdict;
+pub(crate) use doctor::is_of_diagnosis;
 use explanations::ProblemIndex;
 pub use explanations::has_cause;
 pub use intended::may_be_intended;

@@ -6,21 +6,19 @@ use klar_model::amounts::pluralize;
 use klar_model::{Requester, WaitReason};
 
 use super::ProgressStep::{GetAcknowledged, ReachLeader};
-use super::StepOutcome::{Blocked, Passed, Pending};
+use super::StepOutcome::{Blocked, Passed, Pending, Slow};
 use super::access::{ClientAccess, blocked_by};
 use super::refusals::is_consumer;
 use super::{HealthState, StepReport, TopicProgress};
 use crate::AvailabilityCheck;
 use crate::flow::{FlowDirection, FlowEdge, FlowGraph, is_admin};
-use crate::problems::search::{ProblemSearch, is_closed_by_client};
+use crate::problems::search::{ProblemSearch, SETTLING_MS, is_closed_by_client};
 use crate::problems::{DiagnosedProblem, MISSING_TOPIC, OFFLINE_PARTITIONS, UNDER_MIN_ISR};
 
 /// For this long after its last record, a client is working rather than idle.
 pub(super) const RECENT_RECORD_MS: i64 = 30_000;
-/// A write that has waited this long for its replicas is no evidence of progress.
-const SLOW_ACK_MS: i64 = 2_000;
 
-/// Adds the entries of all producers, and one for each blocked application that no other entry shows as such.
+/// Adds the entries of all producers, and one for each held-up application that no other entry shows as such.
 pub(super) fn add_progress(
     search: &ProblemSearch<'_>,
     graph: &FlowGraph,
@@ -40,6 +38,13 @@ pub(super) fn add_progress(
     }
     for application in 0..graph.applications.len() {
         progress.extend(steps.blocked_without_topic(application, progress));
+    }
+}
+
+fn held_state(step: &StepReport) -> HealthState {
+    match step.outcome {
+        Slow => HealthState::Waiting,
+        _ => HealthState::Blocked,
     }
 }
 
@@ -145,10 +150,10 @@ impl<'a> ProducerSteps<'a> {
 
         let first = |outcome| steps.iter().position(|(step, _)| step.outcome == outcome);
         let last_record = edge.and_then(|edge| edge.last_active);
-        let (state, label) = match (first(Blocked), first(Pending), last_record) {
-            (Some(blocked), ..) => {
-                steps.truncate(blocked + 1);
-                (HealthState::Blocked, &*steps[blocked].1)
+        let (state, label) = match (first(Blocked).or(first(Slow)), first(Pending), last_record) {
+            (Some(held), ..) => {
+                steps.truncate(held + 1);
+                (held_state(&steps[held].0), &*steps[held].1)
             }
             _ if application.is_stopped => (HealthState::Idle, "stopped"),
             (_, Some(pending), _) => (HealthState::Unknown, &*steps[pending].1),
@@ -242,7 +247,7 @@ impl<'a> ProducerSteps<'a> {
             request.waits_for == WaitReason::Replicas
                 && request.partitions.iter().any(|(name, _)| name == topic)
                 && matches!(request.from, Requester::Client(id) if connections.contains(&(request.to, id)))
-                && self.search.has_reached(request.since.plus_ms(SLOW_ACK_MS))
+                && self.search.has_reached(request.since.plus_ms(SETTLING_MS))
         });
         if waits {
             // A write that was appended just before the ISR shrank gets no error until it times out.
@@ -307,7 +312,7 @@ impl<'a> ProducerSteps<'a> {
             .iter()
             .any(|connection| is_consumer(connection));
         let mut steps = vec![reach];
-        if steps[0].outcome != Blocked {
+        if !matches!(steps[0].outcome, Blocked | Slow) {
             // Refused administration does not block an application that moves records.
             let refusal = access
                 .refusals
@@ -318,7 +323,8 @@ impl<'a> ProducerSteps<'a> {
             steps.push(report);
         }
 
-        (!has_entry(HealthState::Blocked)).then(|| TopicProgress {
+        let state = held_state(steps.last()?);
+        (!has_entry(HealthState::Blocked) && !has_entry(state)).then(|| TopicProgress {
             application: application.id.clone(),
             topic: None,
             direction: if reads {
@@ -332,7 +338,7 @@ impl<'a> ProducerSteps<'a> {
                 self.is_producer(index).then_some(FlowDirection::Write)
             },
             group: application.groups.first().filter(|_| reads).cloned(),
-            state: HealthState::Blocked,
+            state,
             label,
             steps,
             partitions: Vec::new(),

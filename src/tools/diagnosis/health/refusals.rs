@@ -10,17 +10,18 @@ use klar_model::{
 };
 
 use super::{ProgressStep, StepOutcome, StepReport};
-use crate::problems::search::{ProblemSearch, SETTLING_MS, client_subject};
+use crate::problems::search::{
+    AFTER_EXIT_MS, MAX_RECONNECT_US, ProblemSearch, SETTLING_MS, client_subject,
+};
 use crate::problems::{DiagnosedProblem, ProblemLink, ProblemSeverity};
 use crate::{AvailabilityCheck, PartitionAvailability};
 
 pub(super) const REFUSED_REQUEST: &str = "refused-request";
 /// An error that a retry can overcome counts from this many requests on.
 const MIN_RETRIES: u64 = 3;
-const LONGEST_FAILOVER_MS: i64 = 20_000;
+const LONGEST_FAILOVER_MS: i64 = MAX_RECONNECT_US as i64 / 1_000;
 /// After a success, a series is over once this many of its longest pauses have passed without a refusal.
 const QUIET_PAUSES: u64 = 3;
-const AFTER_DISCONNECT_MS: i64 = 60_000;
 /// A fenced producer gets either, depending on the API and its version.
 const FENCING_ERRORS: &[&str] = &["PRODUCER_FENCED", "INVALID_PRODUCER_EPOCH"];
 
@@ -152,7 +153,7 @@ impl<'a> LastingRefusal<'a> {
             .iter()
             .all(|connection| connection.contact.ended.is_some())
         {
-            end = end.min(series.last.plus_ms(AFTER_DISCONNECT_MS));
+            end = end.min(series.last.plus_ms(AFTER_EXIT_MS));
         }
         if has_succeeded {
             let quiet = series
@@ -302,16 +303,25 @@ pub(super) fn is_consumer(connection: &ConnectionSnapshot) -> bool {
 fn is_outdated(search: &ProblemSearch<'_>, series: &RequestRefusal) -> bool {
     let snapshot = search.snapshot;
     let topic = series.topic.as_deref().map(|name| snapshot.topic(name));
-    let has_elected_since = |since: Time| {
-        let mut recent = snapshot
-            .events
-            .iter()
-            .rev()
-            .take_while(|event| event.time > since);
-        recent.any(|event| matches!(event.kind, EventKind::LeaderElected { .. }))
+    let events_since = |since: Time| {
+        let events = snapshot.events.iter().rev();
+        let recent = events.take_while(move |event| event.time > since);
+        recent.map(|event| &event.kind)
     };
 
+    // A setting that the broker's message or the remedy names has been changed since.
+    let mut remedies = REMEDIES.iter();
+    let remedy = remedies.find(|(errors, ..)| errors.contains(&&*series.error));
+    let names = |key: &str| {
+        series.explanation.contains(key) || remedy.is_some_and(|row| row.1.contains(key))
+    };
+    let is_reconfigured = events_since(series.last).any(|event| {
+        matches!(event, EventKind::ConfigChanged { topic, key, .. } if Some(topic) == series.topic.as_ref() && names(key))
+    });
+    let is_rule_removed = |id| snapshot.injections.iter().all(|rule| rule.id != id);
+
     match topic {
+        _ if series.injected_by.map_or(is_reconfigured, is_rule_removed) => true,
         Some(None) if series.is_write() || series.is_read() => true,
         Some(Some(_)) if series.api == "CreateTopics" => true,
         Some(Some(topic))
@@ -324,7 +334,8 @@ fn is_outdated(search: &ProblemSearch<'_>, series: &RequestRefusal) -> bool {
         }
         _ => {
             series.kind == RefusalKind::Transitional
-                && has_elected_since(series.last.plus_ms(-LONGEST_FAILOVER_MS))
+                && events_since(series.last.plus_ms(-LONGEST_FAILOVER_MS))
+                    .any(|event| matches!(event, EventKind::LeaderElected { .. }))
         }
     }
 }

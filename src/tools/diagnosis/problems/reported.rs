@@ -13,13 +13,14 @@ use klar_model::{
 use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubject};
 use super::search::{ProblemSearch, client_name, client_subject};
 use super::{DENIED, MISSING_TOPIC, REJECTED, UNREACHABLE_BROKERS};
-use crate::health::{OR_IDLE_PRODUCER, has_only_connected, may_be_idle_producer};
+use crate::health::{OR_METADATA_ONLY, is_of_diagnosis, unreachable_severity};
 
 /// The findings about programs that work correctly at a higher cost, or that may do this on purpose.
 const ADVICE: &[&str] = &[
     "key-in-many-partitions",
     "commit-per-record",
     "producer-per-record",
+    "short-lived-consumers",
     "tiny-batches",
     "tight-polling",
     "metadata-storm",
@@ -37,7 +38,19 @@ pub(super) fn find(
     let traffic = search.snapshot.traffic.iter();
     let findings = traffic.flat_map(|traffic| traffic.findings.iter());
     let findings = findings.filter(|finding| finding.kind != MISSING_TOPIC);
-    problems.extend(findings.map(|finding| from_finding(search, finding)));
+    let listed = findings.map(|finding| from_finding(search, finding));
+    problems
+        .extend(listed.filter(|problem| !(problem.is_counted() && has_exited(search, problem))));
+}
+
+/// Whether the client of a finding is known to have left a while ago. No request of its own can end that finding.
+fn has_exited(search: &ProblemSearch<'_>, problem: &DiagnosedProblem) -> bool {
+    let clients = search.clients.iter();
+    let connections: Vec<_> = clients
+        .filter(|client| Some(client.client_id) == problem.subject.client_id.as_deref())
+        .flat_map(|client| client.connections.iter().copied())
+        .collect();
+    !connections.is_empty() && !search.is_current(&connections)
 }
 
 pub(super) fn add_past_missing_topics(
@@ -145,7 +158,7 @@ fn diagnosed(
     diagnosis: &ClientDiagnosis,
     known: &[DiagnosedProblem],
 ) -> Option<DiagnosedProblem> {
-    let (kind, severity, predicate) = match diagnosis.finding {
+    let (kind, mut severity, mut predicate) = match diagnosis.finding {
         ClientFinding::NeverArrived => (
             UNREACHABLE_BROKERS,
             ProblemSeverity::Warning,
@@ -162,35 +175,25 @@ fn diagnosed(
         _ => return None,
     };
     let mut connections = connections_of(search, &diagnosis.client_id, &diagnosis.host);
+    let mut text = diagnosis.means.clone();
     if diagnosis.finding == ClientFinding::NeverArrived {
-        // Another program with this id may work on another listener.
-        connections.retain(|connection| {
-            let mut addresses = connection
-                .contact
-                .told
-                .iter()
-                .flat_map(|told| &told.addresses);
-            let is_same = |address: &str| diagnosis.told.iter().any(|told| told.address == address);
-            connection.contact.dialed == diagnosis.first_dial.1
-                || addresses.any(|(_, address)| is_same(address))
-        });
+        connections.retain(|connection| is_of_diagnosis(diagnosis, connection));
+        severity = unreachable_severity(&connections)?;
+        match severity {
+            ProblemSeverity::Error => predicate = "does not reach the brokers",
+            _ => text += OR_METADATA_ONLY,
+        }
     }
     let is_problem = match diagnosis.finding {
-        ClientFinding::NeverArrived if may_be_idle_producer(&connections) => false,
         // A refused client has another reason to get no further.
         ClientFinding::NeverArrived => !connections.iter().any(|connection| {
             let mut refusals = connection.contact.activity.refusals.iter();
-            connection.is_local_program()
-                || refusals.any(|refusal| refusal.kind == RefusalKind::Final)
+            refusals.any(|refusal| refusal.kind == RefusalKind::Final)
         }),
         ClientFinding::Refused => is_rejected(diagnosis, &connections, known),
         _ => true,
     };
 
-    let mut text = diagnosis.means.clone();
-    if kind == UNREACHABLE_BROKERS && has_only_connected(&connections) {
-        text += OR_IDLE_PRODUCER;
-    }
     let key = [
         &*diagnosis.client_id,
         &*diagnosis.host,

@@ -17,8 +17,9 @@ use crate::flow::{chosen_name, retried_name};
 /// How long a group or a client must have been in a state before it counts. Programs start in any order, and a rebalance
 /// takes several steps.
 pub(crate) const SETTLING_MS: i64 = 5_000;
-/// How long the problem of a program stays after it has ended, so that a short one can be looked at.
-const AFTER_EXIT_MS: i64 = 60_000;
+/// How long the problem of a program stays after it has ended, so that a short one can be looked at. It also covers
+/// a restart: the successor of a crashed member waits 45 s for its partitions.
+pub(crate) const AFTER_EXIT_MS: i64 = 60_000;
 /// The time for an election and for the client's reconnect backoff.
 pub(crate) const MAX_RECONNECT_US: u64 = 30_000_000;
 /// How long a record in a retry or dead-letter topic shows that an error handler works.

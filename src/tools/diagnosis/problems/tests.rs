@@ -548,6 +548,7 @@ fn a_member_without_partitions_counts_once_the_group_has_settled() {
             .text
             .starts_with("The group has 2 members for 1 partition")
     );
+    assert!(!only(&snapshot).is_counted());
     assert_eq!(find_problems(&snapshot, ago(88)), []);
     snapshot.connections[0].own = true;
     assert_healthy(&snapshot);
@@ -577,6 +578,29 @@ fn an_old_open_transaction_holds_back_only_read_committed() {
             .contains("open for 30 s. That holds back 10 offsets")
     );
     assert_eq!(find_problems(&snapshot, ago(25)), []);
+
+    // The topic's longest recent transaction in seconds, and whether the producer has exited.
+    use ProblemSeverity::{Error, Warning};
+    for (longest_s, has_exited, expected) in [
+        (Some(25), false, None),
+        (Some(15), false, Some(Warning)),
+        (Some(25), true, Some(Error)),
+        (None, true, Some(Warning)),
+    ] {
+        let mut snapshot = snapshot.clone();
+        let longest = longest_s.map(|seconds: u64| ("payments".to_owned(), seconds * 1_000_000));
+        Arc::make_mut(&mut snapshot.deliveries)
+            .longest_transactions_us
+            .extend(longest);
+        let mut producer = connection(2);
+        (producer.client_id, producer.contact.activity) = ("job".into(), ClientActivity::default());
+        producer.contact.activity.producer_ids = vec![ProducerId(4)];
+        end(&mut producer, ago(6), "");
+        snapshot.gone.extend(has_exited.then_some(producer));
+
+        let found = find_problems(&snapshot, NOW);
+        assert_eq!(found.first().map(|problem| problem.severity), expected);
+    }
 }
 
 fn deny_reading(snapshot: &mut ClusterSnapshot, client_id: &str) {
@@ -671,4 +695,10 @@ fn advice_comes_last_and_is_not_counted() {
         .map(|one| (one.kind.as_str(), one.is_counted()))
         .collect();
     assert_eq!(listed, [(kinds[1], true), (kinds[0], false)]);
+
+    // The warning ends a minute after its client.
+    snapshot.groups.clear();
+    snapshot.gone = std::mem::take(&mut snapshot.connections);
+    end(&mut snapshot.gone[0], ago(61), "");
+    assert_eq!(only(&snapshot).kind, kinds[0]);
 }

@@ -110,6 +110,17 @@ fn find_failed_lookups(
             one.finding == ClientFinding::MissingTopic
                 && (&*one.client_id, &*one.host) == (client.client_id, client.host)
         });
+
+        // Consumers and tools may wait on purpose, but a producer cannot send its records.
+        let is_producer = connections
+            .iter()
+            .any(|connection| connection.successes("InitProducerId") > 0);
+        let severity = if is_producer && does_nothing_else && client.groups.is_empty() {
+            ProblemSeverity::Error
+        } else {
+            ProblemSeverity::Warning
+        };
+
         let is_waiting = failed >= MIN_FAILED_LOOKUPS
             || does_nothing_else
             || traffic_finding(search, client.client_id, topic).is_some();
@@ -126,6 +137,7 @@ fn find_failed_lookups(
             let group = awaited_group(client, &connections);
             let name = group.unwrap_or(client.name());
             missing.push(DiagnosedProblem {
+                severity,
                 title: format!("{name} waits for a missing topic"),
                 subject: ProblemSubject {
                     group: group.map(str::to_owned),
@@ -177,7 +189,6 @@ fn explain_missing(
             .map(ProblemLink::Request),
     );
     Some(DiagnosedProblem {
-        severity: ProblemSeverity::Error,
         label: "waits for a missing topic".to_owned(),
         text: format!(
             "It asks for {topic}, which does not exist.{}",

@@ -10,17 +10,17 @@ use klar_model::{
     PartitionRead, PartitionSnapshot, TopicSnapshot, TransactionSnapshot,
 };
 
-use super::problem::{DiagnosedProblem, ProblemLink};
+use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity};
 use super::search::{
-    DiagnosedClient, ProblemSearch, SETTLING_MS, client_subject, duration_text, subscribes_to,
-    subscriptions,
+    DiagnosedClient, ProblemSearch, SETTLING_MS, client_subject, duration_text,
+    is_closed_by_client, subscribes_to, subscriptions,
 };
 use super::{IDLE_MEMBER, OPEN_TRANSACTION, STARTED_AT_END};
 
 /// A first fetch that comes later than this after the group found no offsets has another reason, such as a new leader.
 pub(super) const MAX_START_DELAY_MS: i64 = 30_000;
-/// Transactions that end sooner are ordinary.
-const MIN_TRANSACTION_AGE_MS: i64 = 10_000;
+/// A transaction is overdue when it is half as old again as the longest recent one, and at least this old.
+const MIN_TRANSACTION_AGE_MS: i64 = 2 * SETTLING_MS;
 
 pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProblem>) {
     let mut fresh_starts: BTreeMap<&str, BTreeMap<&str, Vec<Time>>> = BTreeMap::new();
@@ -157,7 +157,7 @@ fn idle_members(search: &ProblemSearch<'_>, group: &GroupSnapshot) -> Option<Dia
         ),
         _ if partitions < members => (
             format!("{counts}, and each partition goes to only one member."),
-            format!("Add partitions or run fewer consumers. A consumer that needs every record needs a {} of its own.", search.library_of(group).setting(ClientSetting::GroupId)),
+            format!("Unless the others are standbys, add partitions or run fewer consumers. A consumer that needs every record needs a {} of its own.", search.library_of(group).setting(ClientSetting::GroupId)),
         ),
         _ => (
             format!(
@@ -167,8 +167,16 @@ fn idle_members(search: &ProblemSearch<'_>, group: &GroupSnapshot) -> Option<Dia
             search.library_of(group).remedy("Give all members the same subscription, and use an assignor that balances across topics", ClientSetting::Assignor),
         ),
     };
+
+    // While other members read, the idle ones may be standbys.
+    let severity = if idle < members {
+        ProblemSeverity::Advice
+    } else {
+        ProblemSeverity::Warning
+    };
     let (name, idle) = (&group.group, pluralize(idle, "member"));
     Some(DiagnosedProblem {
+        severity,
         title: format!("{name} has {idle} without partitions"),
         label: format!("{idle} without partitions"),
         text,
@@ -187,9 +195,24 @@ struct BlockingTransaction<'a> {
     /// `None` if no coordinator knows it.
     coordinated: Option<&'a TransactionSnapshot>,
     since: Time,
+    /// How long the longest recent transaction of its topics was open.
+    longest_us: Option<u64>,
+    is_abandoned: bool,
 }
 
 impl BlockingTransaction<'_> {
+    /// What was observed, beyond its age.
+    fn remark(&self) -> String {
+        match self.longest_us {
+            _ if self.is_abandoned => " Its producer has disconnected.".to_owned(),
+            Some(us @ 1_000_000..) => {
+                format!(" Recent transactions took up to {}.", duration_text(us))
+            }
+            Some(_) => " Recent transactions took less than a second.".to_owned(),
+            None => " klar has not seen a transaction commit there yet.".to_owned(),
+        }
+    }
+
     fn start_date(&self, search: &ProblemSearch<'_>) -> WallTime {
         match self.coordinated {
             Some(transaction) => search
@@ -213,15 +236,53 @@ fn blocking_transaction<'a>(
     let since = coordinated
         .and_then(|one| one.began)
         .unwrap_or(last_written);
+
+    // A transaction may reach this topic long after it began in another.
+    let topics = coordinated.iter().flat_map(|known| &known.partitions);
+    let topics = topics.map(|(name, _)| name).chain([&topic.name]);
+    let rhythms = &search.snapshot.deliveries.longest_transactions_us;
+    let longest_us = topics.filter_map(|name| rhythms.get(name).copied()).max();
+    let overdue = since
+        .plus_us(longest_us.map_or(0, |us| us.saturating_add(us / 2)))
+        .max(since.plus_ms(MIN_TRANSACTION_AGE_MS));
+
+    let is_abandoned = producer_exit(search, open)
+        .is_some_and(|exit| search.has_reached(exit.plus_ms(SETTLING_MS)));
     let is_blocking = partition.high_watermark > partition.last_stable
-        && search.has_reached(since.plus_ms(MIN_TRANSACTION_AGE_MS));
+        && (is_abandoned || search.has_reached(overdue));
     is_blocking.then_some(BlockingTransaction {
         topic,
         partition,
         open,
         coordinated,
         since,
+        longest_us,
+        is_abandoned,
     })
+}
+
+/// When the transaction's producer closed its last connection; `None` while it may still end the transaction.
+fn producer_exit(search: &ProblemSearch<'_>, open: &OpenTransaction) -> Option<Time> {
+    // An earlier run with the same transactional id had the same producer id.
+    let has_id = |connection: &&ConnectionSnapshot| {
+        let ids = &connection.contact.activity.producer_ids;
+        ids.contains(&open.producer_id)
+    };
+    let all = search
+        .clients
+        .iter()
+        .flat_map(DiagnosedClient::all_connections);
+    let latest = all
+        .filter(has_id)
+        .max_by_key(|connection| connection.since)?;
+    let exit = latest.contact.ended.as_ref()?.at;
+
+    let is_connected = search.snapshot.connections.iter().any(|connection| {
+        let processes = (connection.contact.process.as_ref()).zip(latest.contact.process.as_ref());
+        (&connection.client_id, connection.host()) == (&latest.client_id, latest.host())
+            && processes.is_none_or(|(other, own)| other == own)
+    });
+    (is_closed_by_client(latest) && !is_connected).then_some(exit)
 }
 
 fn find_open_transactions(
@@ -288,18 +349,26 @@ fn held_back(
         ),
         None => "Commit or abort the transaction; no timeout will end it.".to_owned(),
     };
+
+    let severity = if blocking.is_abandoned && blocking.longest_us.is_some() {
+        ProblemSeverity::Error
+    } else {
+        ProblemSeverity::Warning
+    };
     DiagnosedProblem {
+        severity,
         title: format!("{name} waits for an open transaction"),
         label: "waits for an open transaction".to_owned(),
         text: format!(
-            "It reads with read_committed, and a transaction of {owner} has been open for {}. That holds back {} in partition {} of {topic}, from offset {} on.",
+            "It reads with read_committed, and a transaction of {owner} has been open for {}. That holds back {} in partition {} of {topic}, from offset {} on.{}",
             duration_text(search.now.since_us(blocking.since)),
             pluralize(
                 (partition.high_watermark - partition.last_stable).unsigned_abs(),
                 "offset"
             ),
             partition.index,
-            count(blocking.open.first.0.unsigned_abs())
+            count(blocking.open.first.0.unsigned_abs()),
+            blocking.remark()
         ),
         fix,
         subject,

@@ -79,6 +79,9 @@ impl ConsumerDetector {
         if request.summary.records == 0 {
             let body = request.body::<FetchRequest>();
             tight = body.filter(|body| body.max_wait_ms < MIN_LONG_POLL_MS || body.min_bytes <= 0);
+            if tight.is_none() {
+                list.on_correct(request, &TIGHT_POLLING, request.subject());
+            }
         } else {
             self.records_fetched_us
                 .insert(request.client, request.ended_us());
@@ -117,6 +120,10 @@ impl ConsumerDetector {
         }
         let is_single =
             progress.largest_step == 1 && progress.waiting_records >= MIN_WAITING_RECORDS;
+        if progress.largest_step > 1 {
+            list.on_correct(request, &COMMIT_PER_RECORD, request.subject());
+        }
+
         let sample = self.commits.entry(request.run);
         if let Some(sample) = sample.add(&COMMIT_SAMPLE, request, is_single) {
             let evidence = format!(
@@ -130,7 +137,7 @@ impl ConsumerDetector {
                 topic: request.summary.topics.first().map(String::as_str),
                 ..request.finding(&COMMIT_PER_RECORD, evidence, sample.examples)
             };
-            list.report(request, report);
+            list.report_recurring(request, report, sample.elapsed_us);
         }
         progress
     }

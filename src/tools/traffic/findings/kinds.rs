@@ -72,6 +72,13 @@ pub(super) const REBALANCE_LOOP: FindingKind = FindingKind {
     setting: Some(ClientSetting::InstanceId),
 };
 
+pub(super) const SHORT_LIVED_CONSUMERS: FindingKind = FindingKind {
+    name: "short-lived-consumers",
+    title: "Short-lived consumers",
+    advice: "If one program creates them, let it keep one consumer open and poll that",
+    setting: None,
+};
+
 pub(super) const SLOW_PROCESSING: FindingKind = FindingKind {
     name: "slow-processing",
     title: "Processing nears max.poll.interval.ms",

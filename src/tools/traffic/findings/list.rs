@@ -2,20 +2,24 @@
 //!
 //! A finding appears and goes at once, because its client may send no further request. New figures for a finding that is
 //! already listed are published at most once a second, because each change repaints the window.
+//!
+//! A finding ends when its client does the same thing right, and the mistake has missed its usual turn a few times.
 
 use std::sync::Arc;
 
 use klar_model::{TraceId, TrafficFinding};
 
-use super::SECOND_US;
 use super::kinds::{ClientLibrary, FindingKind};
 use super::observed::ObservedRequest;
+use super::{SECOND_US, SETTLING_US};
 
 /// A further finding replaces the one that was not seen for longest.
 const MAX_FINDINGS: usize = 50;
-/// A finding stays this long after it was last seen.
+/// A finding that no request ends stays this long after it was last seen.
 const FINDING_LIFETIME_US: u64 = 300 * SECOND_US;
 const PUBLISH_INTERVAL_US: u64 = SECOND_US;
+/// A mistake has stopped once this many of its longest pauses have passed without it.
+const QUIET_PAUSES: u64 = 3;
 
 /// What a detector has found.
 pub(super) struct FindingReport<'a> {
@@ -34,6 +38,7 @@ pub(super) struct FindingReport<'a> {
 struct ListedFinding {
     subject: u64,
     last_seen_us: u64,
+    longest_pause_us: u64,
     finding: TrafficFinding,
 }
 
@@ -49,9 +54,20 @@ pub(super) struct FindingList {
 
 impl FindingList {
     pub fn report(&mut self, request: &ObservedRequest<'_>, report: FindingReport<'_>) {
+        self.report_recurring(request, report, 0);
+    }
+
+    /// Reports a mistake that may take `pause_us` to show again.
+    pub fn report_recurring(
+        &mut self,
+        request: &ObservedRequest<'_>,
+        report: FindingReport<'_>,
+        pause_us: u64,
+    ) {
         let mut entry = ListedFinding {
             subject: report.subject,
             last_seen_us: request.ended_us(),
+            longest_pause_us: pause_us,
             finding: TrafficFinding {
                 kind: report.kind.name.to_owned(),
                 client_id: report.client_id.to_owned(),
@@ -74,6 +90,8 @@ impl FindingList {
                 first_seen: old.finding.first_seen_at().as_time(),
                 ..entry.finding
             };
+            let since_us = entry.last_seen_us.saturating_sub(old.last_seen_us);
+            entry.longest_pause_us = pause_us.max(since_us).max(old.longest_pause_us);
             *old = entry;
             return;
         }
@@ -87,6 +105,23 @@ impl FindingList {
     /// Removes a finding that later requests have disproved.
     pub fn withdraw(&mut self, kind: &FindingKind, subject: u64) {
         self.remove(|entry| entry.subject == subject && entry.finding.kind == kind.name);
+    }
+
+    /// Call for a request that is free of this mistake. Returns whether that has ended a finding.
+    pub fn on_correct(
+        &mut self,
+        request: &ObservedRequest<'_>,
+        kind: &FindingKind,
+        subject: u64,
+    ) -> bool {
+        let before = self.entries.len();
+        self.remove(|entry| {
+            let quiet_us = SETTLING_US.max(QUIET_PAUSES * entry.longest_pause_us);
+            entry.subject == subject
+                && entry.finding.kind == kind.name
+                && request.ended_us().saturating_sub(entry.last_seen_us) >= quiet_us
+        });
+        self.entries.len() < before
     }
 
     /// Removes the findings of this kind about a topic, whatever their client.
@@ -121,6 +156,9 @@ impl FindingList {
     fn remove(&mut self, is_over: impl Fn(&ListedFinding) -> bool) {
         let before = self.entries.len();
         self.entries.retain(|entry| !is_over(entry));
-        self.has_changed |= self.entries.len() != before;
+        if self.entries.len() != before {
+            // Another finding may take its place, and leave the count as it was.
+            (self.has_changed, self.published_us) = (true, 0);
+        }
     }
 }

@@ -7,12 +7,12 @@ use klar_model::{RequestOrigin, TraceId};
 use klar_protocol::ErrorCode;
 use klar_protocol::messages::metadata::MetadataResponse;
 
-use super::SECOND_US;
 use super::kinds::{METADATA_STORM, MISSING_TOPIC};
 use super::list::{FindingList, FindingReport};
 use super::observed::{MAX_NAME_BYTES, MAX_TRACKED_CONNECTIONS, ObservedRequest};
 use super::recent_map::{RecentMap, hash_of};
 use super::sample::{RequestSample, SampleSize, add_example};
+use super::{METADATA_AGE_US, SECOND_US, SETTLING_US};
 use crate::text::duration_text;
 
 /// A client that cannot reach a leader asks ten times a second until the controller has fenced that broker. The sample is
@@ -27,11 +27,7 @@ const MAX_REMEMBERED_RESPONSES: usize = 8;
 const MAX_MISSING_TOPICS: usize = 1_024;
 /// Further missing topics of one response are ignored.
 const MAX_MISSING_PER_RESPONSE: usize = 16;
-/// An application may well start a moment before its topics are created.
-const MIN_MISSING_US: u64 = 5 * SECOND_US;
 const MIN_MISSING_REQUESTS: u64 = 3;
-/// A client that has not asked for this long was not waiting for the topic.
-const MAX_REQUEST_PAUSE_US: u64 = 360 * SECOND_US;
 
 #[derive(Debug, Default)]
 struct MetadataRun {
@@ -103,9 +99,10 @@ impl MetadataDetector {
         let existed_us = *self.existed_us.entry(hash_of(topic));
         let subject = hash_of((request.application, topic));
         let wait = self.waits.entry(subject);
+        // A client that has not asked for so long was not waiting for the topic.
         if wait.requests == 0
             || existed_us > wait.first_us
-            || now_us.saturating_sub(wait.last_us) > MAX_REQUEST_PAUSE_US
+            || now_us.saturating_sub(wait.last_us) > METADATA_AGE_US
         {
             *wait = TopicWait {
                 first_us: now_us,
@@ -116,7 +113,7 @@ impl MetadataDetector {
         wait.last_us = now_us;
         add_example(&mut wait.examples, request.summary.id);
         let waited_us = now_us.saturating_sub(wait.first_us);
-        if wait.requests >= MIN_MISSING_REQUESTS && waited_us >= MIN_MISSING_US {
+        if wait.requests >= MIN_MISSING_REQUESTS && waited_us >= SETTLING_US {
             let evidence = format!(
                 "It is waiting for topic {topic} to be created: {} Metadata requests in {} got \
                  UNKNOWN_TOPIC_OR_PARTITION.",
@@ -160,7 +157,7 @@ impl MetadataDetector {
                 sample.matches
             );
             let report = request.finding(&METADATA_STORM, evidence, sample.examples);
-            list.report(request, report);
+            list.report_recurring(request, report, sample.elapsed_us);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Finds applications that use Kafka badly; `docs/reference/findings.md` has the thresholds.
+//! Finds applications that use Kafka badly; `docs/reference/findings.md` describes the findings.
 //!
 //! `kinds` is the table of findings, and `list` holds the current ones. `observed` prepares each request for the detectors:
 //! `producers`, `partitioners`, `consumers`, `poll_interval`, `rebalances`, `metadata` and `throttling`.
@@ -42,6 +42,10 @@ use producers::ProducerDetector;
 use rebalances::RebalanceDetector;
 
 const SECOND_US: u64 = 1_000_000;
+/// How long a state must last before it counts, as in `klar-diagnosis`.
+const SETTLING_US: u64 = 5 * SECOND_US;
+/// Clients refresh their metadata every five or ten minutes.
+const METADATA_AGE_US: u64 = 600 * SECOND_US;
 
 /// Watches the requests of applications, and reports what they do badly.
 #[derive(Debug, Default)]
@@ -137,7 +141,12 @@ impl FindingDetector {
         if !request.has_succeeded() {
             return Some(());
         }
+
+        if request.api != ApiKey::Metadata {
+            list.on_correct(request, &kinds::METADATA_STORM, request.subject());
+        }
         match request.api {
+            ApiKey::Heartbeat => self.on_heartbeat(request),
             ApiKey::Fetch => self.consumers.on_fetch(request, list),
             ApiKey::OffsetCommit => {
                 let body = request.body::<OffsetCommitRequest>()?;
@@ -156,9 +165,7 @@ impl FindingDetector {
             ApiKey::LeaveGroup => {
                 let body = request.body::<LeaveGroupRequest>()?;
                 let reason = body.members.first().and_then(|m| m.reason.as_deref());
-                let fetched_us = self.consumers.last_records_us(request);
-                self.poll_intervals
-                    .on_leave(request, reason, fetched_us, list);
+                self.on_leave(request, reason);
             }
             ApiKey::ConsumerGroupHeartbeat => {
                 let body = request.body::<ConsumerGroupHeartbeatRequest>()?;
@@ -168,13 +175,29 @@ impl FindingDetector {
                     self.poll_intervals
                         .on_join(request, body.rebalance_timeout_ms, list);
                 } else if body.member_epoch < 0 {
-                    let fetched_us = self.consumers.last_records_us(request);
-                    self.poll_intervals
-                        .on_leave(request, None, fetched_us, list);
+                    self.on_leave(request, None);
+                } else {
+                    self.on_heartbeat(request);
                 }
             }
             _ => {}
         }
         Some(())
+    }
+
+    /// The member is still in its group.
+    fn on_heartbeat(&mut self, request: &ObservedRequest<'_>) {
+        self.rebalances.on_heartbeat(request, &mut self.list);
+        self.list
+            .on_correct(request, &kinds::SLOW_PROCESSING, request.subject());
+    }
+
+    fn on_leave(&mut self, request: &ObservedRequest<'_>, reason: Option<&str>) {
+        if reason.is_none_or(|reason| !reason.contains(poll_interval::POLL_TIMEOUT_REASON)) {
+            self.rebalances.on_close(request);
+        }
+        let fetched_us = self.consumers.last_records_us(request);
+        self.poll_intervals
+            .on_leave(request, reason, fetched_us, &mut self.list);
     }
 }

@@ -64,6 +64,11 @@ impl<'a> ObservedRequest<'a> {
         self.format.decode_response(&frame)
     }
 
+    /// The subject of a finding about this request's client and group.
+    pub fn subject(&self) -> u64 {
+        hash_of((self.client, self.summary.group.as_deref()))
+    }
+
     /// A finding about this request's client, and about its group if it names one.
     pub fn finding(
         &self,
@@ -74,7 +79,7 @@ impl<'a> ObservedRequest<'a> {
         let group = self.summary.group.as_deref();
         FindingReport {
             kind,
-            subject: hash_of((self.client, group)),
+            subject: self.subject(),
             client_id: &self.summary.client_id,
             library: self.library,
             topic: None,

@@ -8,12 +8,12 @@ use klar_model::TraceId;
 use klar_model::amounts::pluralize;
 use klar_protocol::messages::metadata::MetadataResponse;
 
-use super::SECOND_US;
 use super::kinds::{ClientLibrary, KEY_IN_MANY_PARTITIONS, PARTITIONER_MISMATCH};
 use super::list::{FindingList, FindingReport};
 use super::observed::{MAX_TRACKED_CLIENTS, ObservedRequest};
 use super::producers::ObservedBatch;
 use super::recent_map::{RecentMap, hash_of};
+use super::{METADATA_AGE_US, SECOND_US};
 
 const MAX_TRACKED_TOPICS: usize = 2_048;
 const MAX_SAMPLED_KEYS: usize = 16_384;
@@ -26,8 +26,6 @@ const MAX_QUOTED_KEY_BYTES: usize = 40;
 const MAX_EXPANDED_BYTES: usize = 256 * 1024;
 const MAX_BATCHES_PER_SECOND: u32 = 64;
 const MAX_PRODUCER_BATCHES_PER_SECOND: u32 = 16;
-/// Clients refresh their metadata every five or ten minutes, and use a topic's old partition count until then.
-const STALE_COUNT_US: u64 = 600 * SECOND_US;
 /// So many keys must differ unless both producers follow murmur2 or CRC-32.
 const MIN_DIFFERING_KEYS: u64 = 3;
 
@@ -100,8 +98,8 @@ pub(super) struct PartitionerDetector {
     topics: RecentMap<TopicLayout, MAX_TRACKED_TOPICS>,
     producers: RecentMap<TopicProducer, MAX_TRACKED_CLIENTS>,
     keys: RecentMap<ComparedKey, MAX_SAMPLED_KEYS>,
-    /// Where each producer has first put each key.
-    own_keys: RecentMap<Option<ObservedPlacement>, MAX_SAMPLED_KEYS>,
+    /// Where each producer has last put each key.
+    own_keys: RecentMap<ObservedPlacement, MAX_SAMPLED_KEYS>,
     /// For each pair of producers, the number of keys on which they differ.
     differing_keys: RecentMap<u64, MAX_TRACKED_CLIENTS>,
     budget: SamplingBudget,
@@ -160,7 +158,8 @@ impl PartitionerDetector {
         if batch.partition.0 >= partitions {
             layout.changed_us = Some(now_us);
         }
-        let is_recent = |changed_us: u64| now_us.saturating_sub(changed_us) < STALE_COUNT_US;
+        // Clients use the old partition count until they refresh their metadata.
+        let is_recent = |changed_us: u64| now_us.saturating_sub(changed_us) < METADATA_AGE_US;
         if layout.changed_us.is_some_and(is_recent) {
             return None;
         }
@@ -188,6 +187,9 @@ impl PartitionerDetector {
             }
         }
         for key in &keys {
+            if self.is_resolved(topic, key, placement) {
+                list.on_correct(request, &PARTITIONER_MISMATCH, topic);
+            }
             if let Some(report) = self.compare(topic, key, placement) {
                 let topic = Some(batch.topic.as_str());
                 list.report(request, FindingReport { topic, ..report });
@@ -199,17 +201,23 @@ impl PartitionerDetector {
         Some(())
     }
 
-    /// Compares a key's partition with the one that the same producer chose first.
+    /// Whether two producers now agree on a key on which they have differed.
+    fn is_resolved(&self, topic: u64, key: &[u8], this: ObservedPlacement) -> bool {
+        let sampled = self.keys.get(hash_of((topic, key)));
+        let first = sampled.and_then(|sampled| sampled.first.filter(|_| sampled.is_counted));
+        first.is_some_and(|first| {
+            first.partition == this.partition && first.producer != this.producer
+        })
+    }
+
+    /// Compares a key's partition with the one that the same producer chose last.
     fn compare_with_own<'a>(
         &'a mut self,
         topic: &'a str,
         key: &[u8],
         this: ObservedPlacement,
     ) -> Option<FindingReport<'a>> {
-        let first = *self
-            .own_keys
-            .entry(hash_of((this.producer, key)))
-            .get_or_insert(this);
+        let first = self.own_keys.insert(hash_of((this.producer, key)), this)?;
         let producer = self.producers.get(this.producer)?;
         (first.partition != this.partition).then(|| FindingReport {
             kind: &KEY_IN_MANY_PARTITIONS,
@@ -238,6 +246,10 @@ impl PartitionerDetector {
     ) -> Option<FindingReport<'_>> {
         let sampled = self.keys.entry(hash_of((topic, key)));
         let first = *sampled.first.get_or_insert(this);
+        if first.producer == this.producer {
+            // Its partitioner may have been corrected.
+            sampled.first = Some(this);
+        }
         if first.partition == this.partition || first.producer == this.producer {
             return None;
         }

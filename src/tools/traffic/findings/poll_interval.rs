@@ -22,7 +22,7 @@ const AUTO_COMMIT_US: u64 = 6 * SECOND_US;
 /// How much later than the limit a client may notice that it has passed.
 const DETECTION_DELAY_US: u64 = 3 * SECOND_US;
 /// Part of the reason that Java gives in LeaveGroup (KIP-800).
-const POLL_TIMEOUT_REASON: &str = "poll timeout has expired";
+pub(super) const POLL_TIMEOUT_REASON: &str = "poll timeout has expired";
 
 /// A group member, known by its connection to the coordinator.
 #[derive(Debug, Default)]
@@ -83,10 +83,8 @@ impl PollIntervalDetector {
             );
             member.polls_without_commits = false;
             let examples = vec![leave, request.summary.id];
-            list.report(
-                request,
-                request.finding(&SLOW_PROCESSING, evidence, examples),
-            );
+            let report = request.finding(&SLOW_PROCESSING, evidence, examples);
+            list.report_recurring(request, report, member.limit_us);
         }
         member.limit_us = u64::from(rebalance_timeout_ms.unsigned_abs()) * 1_000;
         member.joined_us = request.ended_us();
@@ -127,10 +125,8 @@ impl PollIntervalDetector {
                 duration_text(member.limit_us)
             );
             let examples = member.long_pauses.clone();
-            list.report(
-                request,
-                request.finding(&SLOW_PROCESSING, evidence, examples),
-            );
+            let report = request.finding(&SLOW_PROCESSING, evidence, examples);
+            list.report_recurring(request, report, member.limit_us);
         }
         Some(())
     }
@@ -154,10 +150,8 @@ impl PollIntervalDetector {
                     duration_text(member.limit_us)
                 );
                 let examples = vec![request.summary.id];
-                list.report(
-                    request,
-                    request.finding(&SLOW_PROCESSING, evidence, examples),
-                );
+                let report = request.finding(&SLOW_PROCESSING, evidence, examples);
+                list.report_recurring(request, report, member.limit_us);
             }
             return Some(());
         }

@@ -119,7 +119,9 @@ impl ProducerDetector {
         self.check_new_producer(request, records, list);
         self.check_batch_size(request, batches, records, list);
         for batch in batches {
-            if !batch.view.header().has_producer() {
+            if batch.view.header().has_producer() {
+                list.on_correct(request, &RETRY_WITHOUT_IDEMPOTENCE, request.subject());
+            } else {
                 self.check_retry(request, batch, list);
             }
         }
@@ -151,6 +153,10 @@ impl ProducerDetector {
             (batches.len() == 1).then_some((partition, timestamp_ms, request.arrived_us()));
         let is_tiny =
             records <= TINY_REQUEST_RECORDS && request.captured.request.len() <= TINY_REQUEST_BYTES;
+        if !is_tiny {
+            list.on_correct(request, &TINY_BATCHES, request.subject());
+        }
+
         let complete = run.sample.add(&TINY_BATCH_SAMPLE, request, is_tiny);
         if run.sample.requests == 1 {
             run.close_batches = 0;

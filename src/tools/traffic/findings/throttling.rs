@@ -12,6 +12,7 @@ use crate::text::duration_text;
 pub(super) fn report_throttle(request: &ObservedRequest<'_>, list: &mut FindingList) -> Option<()> {
     // A throttled Fetch is empty, so a response with records need not be copied. A ShareFetch keeps its records.
     if request.api == ApiKey::Fetch && request.summary.records > 0 {
+        list.on_correct(request, &THROTTLED_CLIENT, request.client);
         return None;
     }
     let frame = join_response(
@@ -19,7 +20,13 @@ pub(super) fn report_throttle(request: &ObservedRequest<'_>, list: &mut FindingL
         request.format.is_fetch(),
     );
     let throttle_ms = throttle_time_ms(request.api, request.format.version, &frame)?;
-    let throttle_ms = u64::try_from(throttle_ms).ok().filter(|ms| *ms > 0)?;
+    let Ok(throttle_ms @ 1..) = u64::try_from(throttle_ms) else {
+        if request.summary.records > 0 {
+            list.on_correct(request, &THROTTLED_CLIENT, request.client);
+        }
+        return None;
+    };
+
     let evidence = format!(
         "Broker {} throttled it for {} after its {} request, and handles no further request of that connection meanwhile.",
         request.captured.broker,
@@ -31,6 +38,6 @@ pub(super) fn report_throttle(request: &ObservedRequest<'_>, list: &mut FindingL
         group: None,
         ..request.finding(&THROTTLED_CLIENT, evidence, vec![request.summary.id])
     };
-    list.report(request, report);
+    list.report_recurring(request, report, throttle_ms * 1_000);
     Some(())
 }

@@ -499,18 +499,64 @@ fn a_rebalance_loop_is_more_than_starting_and_restarting_every_member() {
     }
 }
 
-#[test]
-fn rebalances_that_a_fault_causes_are_no_loop() {
-    let mut trace = TestTrace::default();
-    let mut member = trace.connect("app", JAVA);
+fn beat(connection: &mut TestConnection) -> CapturedRequest {
     let request = heartbeat::HeartbeatRequest {
         group_id: "billing".into(),
         ..Default::default()
     };
     let response = heartbeat::HeartbeatResponse::default();
+    connection.exchange(ApiKey::Heartbeat, 4, &request, &response)
+}
+
+#[test]
+fn clean_restarts_are_no_loop_and_both_findings_end_when_the_group_rests() {
+    for (reconnects, kind) in [(true, "short-lived-consumers"), (false, "rebalance-loop")] {
+        let mut trace = TestTrace::default();
+        let mut member = trace.connect("app", LIBRDKAFKA);
+        for generation in 1..=12 {
+            trace.see_after(4_000, leave(&mut member, None));
+            if reconnects {
+                member = trace.connect("app", LIBRDKAFKA);
+            }
+            trace.see_after(1_000, join(&mut member, generation, 1));
+        }
+
+        for (pause_ms, lasts) in [(14_000, true), (2_000, false)] {
+            trace.see_after(pause_ms, beat(&mut member));
+            assert_eq!(trace.finding(kind).is_some(), lasts, "{kind}");
+        }
+        trace.see_after(1_000, join(&mut member, 13, 1));
+        assert_eq!(trace.finding("one more rebalance"), None);
+    }
+}
+
+#[test]
+fn a_finding_ends_once_its_client_does_it_right() {
+    let mut trace = TestTrace::default();
+    retry(&mut trace, "app", JAVA, RequestOrigin::Application);
+    let mut producer = trace.connect("app", JAVA);
+    for (sequence, lasts) in [(None, true), (Some(0), false)] {
+        let batch = record_batch(0, 1, b"later", sequence);
+        trace.see_after(6_000, producer.produce(&batch, Ok(1)));
+        assert_eq!(trace.finding("retry-without-idempotence").is_some(), lasts);
+    }
+
+    let mut member = trace.connect("app", JAVA);
+    trace.see(join(&mut member, 1, 1));
+    trace.see_after(10_000, leave(&mut member, Some("poll timeout has expired")));
+    for (pause_ms, lasts) in [(29_000, true), (2_000, false)] {
+        trace.see_after(pause_ms, beat(&mut member));
+        assert_eq!(trace.finding("slow-processing").is_some(), lasts);
+    }
+}
+
+#[test]
+fn rebalances_that_a_fault_causes_are_no_loop() {
+    let mut trace = TestTrace::default();
+    let mut member = trace.connect("app", JAVA);
     for generation in 1..30 {
         trace.see_after(100, join(&mut member, generation, 1));
-        let hit = member.exchange(ApiKey::Heartbeat, 4, &request, &response);
+        let hit = beat(&mut member);
         let fault = InjectedFault::Error("REBALANCE_IN_PROGRESS".into());
         trace.see_after(100, injected(hit, fault));
     }
@@ -518,7 +564,7 @@ fn rebalances_that_a_fault_causes_are_no_loop() {
 }
 
 #[test]
-fn in_the_consumer_protocol_joins_are_a_loop_only_if_the_members_do_not_stay() {
+fn in_the_consumer_protocol_joins_are_found_only_if_the_members_do_not_stay() {
     for (members, leaves) in [(12, true), (12, false), (400, false)] {
         let mut trace = TestTrace::default();
         for member in 0..members {
@@ -527,7 +573,7 @@ fn in_the_consumer_protocol_joins_are_a_loop_only_if_the_members_do_not_stay() {
             let epoch = if leaves { -1 } else { 1 };
             trace.see_after(100, consumer_heartbeat(&mut connection, member, epoch));
         }
-        assert_eq!(trace.finding("rebalance-loop").is_some(), leaves);
+        assert_eq!(trace.finding("short-lived-consumers").is_some(), leaves);
     }
 }
 

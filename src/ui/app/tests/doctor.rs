@@ -68,10 +68,10 @@ fn clients_with_problems() -> Fixture {
     let fixture = Fixture::shop();
     fixture.edit(|snapshot| {
         let lost = (1..4).map(|id| {
-            closed(
-                with_advertised_brokers(connection(id, 1, "billing", 40 - 9 * id as i64)),
-                "",
-            )
+            let mut attempt = connection(id, 1, "billing", 40 - 9 * id as i64);
+            attempt.contact.dialed = "172.17.0.1:9092".into();
+            attempt.contact.activity.on_group_lookup("billing");
+            closed(with_advertised_brokers(attempt), "")
         });
         let why = "it used TLS, but this port expects the Kafka protocol";
         let mut tls = closed(connection(9, 1, "", 31), why);

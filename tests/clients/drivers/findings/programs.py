@@ -80,8 +80,18 @@ def partitioner_mismatch() -> None:
 
 def rebalance_loop(protocol: str = "classic") -> None:
     write_records(new_producer(), 1000)
+    consumer = new_consumer({"group.protocol": protocol, "enable.auto.commit": False})
     while True:
-        consumer = new_consumer({"group.protocol": protocol, "enable.auto.commit": False})
+        consumer.poll(10)
+        consumer.unsubscribe()
+        consumer.poll(0.2)
+        consumer.subscribe([NAME])
+
+
+def short_lived_consumers() -> None:
+    write_records(new_producer(), 1000)
+    while True:
+        consumer = new_consumer({"enable.auto.commit": False})
         consumer.poll(10)
         consumer.close()
 
@@ -137,6 +147,7 @@ PROGRAMS: dict[str, Callable[[], None]] = {
     "partitioner-mismatch": partitioner_mismatch,
     "rebalance-loop": rebalance_loop,
     "rebalance-loop-consumer": lambda: rebalance_loop("consumer"),
+    "short-lived-consumers": short_lived_consumers,
     "slow-processing": slow_processing,
     "too-slow-processing": lambda: slow_processing(8),
     "too-slow-processing-consumer": lambda: slow_processing(

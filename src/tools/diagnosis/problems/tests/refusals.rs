@@ -48,7 +48,7 @@ fn a_producer_is_blocked_while_its_refusals_last() {
         ("first retries", Retriable, &[3, 2, 1], &[4], Unknown),
         ("endless retries", Retriable, &[7, 4, 1], &[8], Blocked),
         ("two failovers", Transitional, &[30, 29, 3, 2], &[1], Working),
-        ("no failover ends it", Transitional, &[25, 17, 9, 1], &[], Blocked),
+        ("no failover ends it", Transitional, &[33, 25, 17, 9, 1], &[], Blocked),
     ];
     for (case, kind, refused, written, state) in cases {
         let snapshot = producer(kind, refused, written);
@@ -112,8 +112,29 @@ fn a_refusal_survives_the_reconnects_of_acks_0_and_names_its_rule() {
     snapshot.connections = producer(RefusalKind::Final, &[1], &[]).connections;
     snapshot.connections[0].id = ConnectionId(2);
     snapshot.connections[0].contact.activity.refusals[0].injected_by = Some(4);
+    let rule = InjectionRule::error("MESSAGE_TOO_LARGE");
+    snapshot.injections = vec![InjectionSnapshot::new(4, rule, ago(9))];
     let text = "2 Produce requests for payments got MESSAGE_TOO_LARGE, which rule 4 injected.";
     assert_eq!(only(&snapshot).text, text);
+    snapshot.injections.clear();
+    assert_healthy(&snapshot);
+}
+
+#[test]
+fn a_refusal_ends_when_its_setting_is_changed() {
+    for (key, problems) in [("retention.ms", 1), ("max.message.bytes", 0)] {
+        let mut snapshot = producer(RefusalKind::Final, &[100], &[]);
+        let mut event = created("payments", "");
+        Arc::make_mut(&mut event).kind = EventKind::ConfigChanged {
+            topic: "payments".into(),
+            key: key.into(),
+            from: "1".into(),
+            to: "2".into(),
+            cause: String::new(),
+        };
+        snapshot.events = vec![event];
+        assert_eq!(ids(&snapshot).len(), problems, "{key}");
+    }
 }
 
 #[test]
@@ -195,46 +216,59 @@ fn silent_client(advertised: &str) -> ClusterSnapshot {
 }
 
 #[test]
-fn unreachable_brokers_are_a_guess_unless_the_client_wants_to_consume() {
-    for (group, label) in [
-        (None, "may be cut off"),
-        (Some("billing"), "can't reach brokers"),
-    ] {
-        let mut snapshot = silent_client("kafka:9092");
+fn unreachable_brokers_are_certain_only_for_a_client_that_wants_to_consume() {
+    use HealthState::{Blocked, Unknown, Waiting};
+    use ProblemSeverity::{Error, Warning};
+    let (dialed, other, billing) = ("127.0.0.1:9092", "kafka:9092", Some("billing"));
+    #[rustfmt::skip]
+    let cases = [
+        ("an idle producer", dialed, None, true, Unknown, None),
+        ("a tool that is run often", dialed, None, false, Unknown, None),
+        ("a producer or a tool", other, None, true, Waiting, Some(Warning)),
+        ("a health check", other, None, false, Waiting, Some(Warning)),
+        ("a tool for groups", dialed, billing, false, Waiting, Some(Warning)),
+        ("port forwarding", dialed, billing, true, Blocked, Some(Error)),
+        ("a wrong address", other, billing, false, Blocked, Some(Error)),
+    ];
+    for (case, advertised, group, stays, state, severity) in cases {
+        let mut snapshot = silent_client(advertised);
         let activity = &mut snapshot.connections[0].contact.activity;
         activity.looked_up_groups.extend(group.map(str::to_owned));
+        if !stays {
+            let mut closed = snapshot.connections.remove(0);
+            end(&mut closed, ago(1), "");
+            let copy = |id| ConnectionSnapshot {
+                id: ConnectionId(id),
+                ..closed.clone()
+            };
+            snapshot.gone = (1..=3).map(copy).collect();
+        }
 
         let health = HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
-        assert_eq!(health.progress[0].label, label);
-        assert_eq!(health.client_verdicts(&snapshot, NOW)[0].label, label);
-        let text = only(&snapshot).text;
-        assert_eq!(text.contains("nothing to send"), group.is_none());
+        let worst = health.problems.first().map(|problem| problem.severity);
+        let verdict = &health.client_verdicts(&snapshot, NOW)[0];
+        assert_eq!((verdict.state, worst), (state, severity), "{case}");
+        if stays {
+            let entry = crate::health::worst(health.progress.iter()).unwrap();
+            assert_eq!(
+                (entry.state, &entry.label),
+                (state, &verdict.label),
+                "{case}"
+            );
+        }
     }
 }
 
 #[test]
-fn only_a_warning_that_blocks_a_step_is_shown_as_an_error() {
-    use ProblemSeverity::{Error, Warning};
-    let mut snapshot = silent_client("kafka:9092");
-    with_findings(&mut snapshot, vec![finding("throttled", "payments")]);
-
-    let health = HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
-    let shown = health.problems_by_effect();
-    assert_eq!(shown[0].kind, UNREACHABLE_BROKERS);
-    assert_eq!([shown[0].severity, shown[1].severity], [Error, Warning]);
-    assert_eq!(health.problem(&shown[0].id).unwrap().severity, Warning);
-}
-
-#[test]
-fn a_silent_client_that_was_given_the_address_it_dialed_may_be_idle() {
-    for (advertised, state) in [
-        ("127.0.0.1:9092", HealthState::Unknown),
-        ("kafka:9092", HealthState::Blocked),
+fn a_missing_topic_is_an_error_only_for_a_producer() {
+    for (api, severity) in [
+        ("ApiVersions", ProblemSeverity::Warning),
+        ("InitProducerId", ProblemSeverity::Error),
     ] {
-        let snapshot = silent_client(advertised);
-        let health = HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
-        assert_eq!(health.client_verdicts(&snapshot, NOW)[0].state, state);
-        assert_eq!(health.problems.is_empty(), state == HealthState::Unknown);
+        let mut snapshot = producer(RefusalKind::Final, &[], &[]);
+        snapshot.connections[0].contact.asked[0].api = api.into();
+        asks_for(&mut snapshot.connections[0], "refunds", 3);
+        assert_eq!(only(&snapshot).severity, severity);
     }
 }
 
