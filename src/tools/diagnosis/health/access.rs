@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use klar_model::{ClientLibrary, ConnectionSnapshot, RefusalKind};
+use klar_model::{AdvisedClient, ConnectionSnapshot, RefusalKind};
 
 use super::refusals::{LastingRefusal, is_consumer};
 use super::{ProgressStep, StepOutcome, StepReport};
@@ -302,8 +302,8 @@ impl ApplicationAccess<'_> {
                 return false;
             }
 
-            let library = ClientLibrary::of_any(self.connections.iter().copied());
-            let problem = refusal.to_problem(search, (&self.id, &self.name), library);
+            let client = AdvisedClient::of(self.connections.iter().copied());
+            let problem = refusal.to_problem(search, (&self.id, &self.name), client);
 
             // One cause, such as a fenced producer, fails requests to several APIs and brokers.
             let refused = problem.subject.clone();

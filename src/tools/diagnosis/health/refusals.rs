@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use klar_base::ids::Time;
 use klar_model::amounts::pluralize;
 use klar_model::{
-    ClientLibrary, ClientSetting, ConnectionSnapshot, EventKind, RefusalKind, RegistryRefusal,
+    AdvisedClient, ClientSetting, ConnectionSnapshot, EventKind, RefusalKind, RegistryRefusal,
     RequestRefusal, TrafficFilter,
 };
 
@@ -38,11 +38,31 @@ const REMEDIES: &[(&[&str], &str, Option<ClientSetting>)] = &[
     (&["INVALID_TRANSACTION_TIMEOUT"], "Keep the timeout within the broker's transaction.max.timeout.ms", Some(ClientSetting::TransactionTimeout)),
     (&["INVALID_SESSION_TIMEOUT"], "Keep the timeout between the broker's group.min.session.timeout.ms and group.max.session.timeout.ms", Some(ClientSetting::SessionTimeout)),
     (&["INCONSISTENT_GROUP_PROTOCOL"], "Give all members of the group an assignor in common", Some(ClientSetting::Assignor)),
+    (&["UNSUPPORTED_ASSIGNOR"], "Name an assignor from the broker's group.consumer.assignors, uniform or range by default", Some(ClientSetting::Assignor)),
+    (&["INVALID_GROUP_ID", "GROUP_ID_NOT_FOUND"], "Name a group that no other kind of client uses", Some(ClientSetting::GroupId)),
+    (&["UNKNOWN_MEMBER_ID"], "Commit only as a member of the group, or while the group has none", None),
+    (&["GROUP_MAX_SIZE_REACHED"], "Run fewer members, or raise the broker's limit for the size of this kind of group", None),
+    (&["INVALID_REQUIRED_ACKS"], "Wait for no replica, for the leader or for all", Some(ClientSetting::AcksAll)),
+    (&["OFFSET_OUT_OF_RANGE"], "Reset its offsets, or let it continue with the oldest record", Some(ClientSetting::ReadFromStart)),
+    (&["NOT_ENOUGH_REPLICAS", "NOT_ENOUGH_REPLICAS_AFTER_APPEND"], "Bring the missing replicas back, or lower the topic's min.insync.replicas", None),
+    (&["UNSUPPORTED_VERSION", "UNSUPPORTED_COMPRESSION_TYPE"], "Upgrade the library, or raise the Kafka version that it is configured for", None),
     (&["FENCED_INSTANCE_ID", "UNRELEASED_INSTANCE_ID"], "Give each running member its own id", Some(ClientSetting::InstanceId)),
     (&["error 401"], "Give the registry client the name and password of a Kafka user (basic.auth.user.info)", None),
     (&["error 40901"], "Make the schema compatible, or change the subject's compatibility level", None),
     (&["error 40401", "error 40402", "error 40403"], "Register the schema, and check that producers and consumers use the same registry", None),
 ];
+
+fn refusal_fix(refusal: &RequestRefusal, client: AdvisedClient) -> String {
+    let is_listed = |errors: &[&str]| errors.contains(&&*refusal.error);
+    match REMEDIES.iter().find(|(errors, ..)| is_listed(errors)) {
+        Some((_, advice, Some(setting))) => client.remedy(advice, *setting),
+        Some((_, advice, None)) => format!("{advice}."),
+        None if matches!(refusal.kind, RefusalKind::Retriable | RefusalKind::Transitional) => {
+            "Check that the brokers are running and in sync. If they are, restart the client.".to_owned()
+        }
+        None => "Trying again will not help. Look at the refused request, and correct the call that sends it.".to_owned(),
+    }
+}
 
 /// A series of refusals over all connections of an application.
 #[derive(Default)]
@@ -233,7 +253,7 @@ impl<'a> LastingRefusal<'a> {
         &self,
         search: &ProblemSearch<'_>,
         (id, name): (&str, &str),
-        library: ClientLibrary,
+        client: AdvisedClient,
     ) -> DiagnosedProblem {
         let RequestRefusal {
             error, explanation, ..
@@ -249,15 +269,10 @@ impl<'a> LastingRefusal<'a> {
                 format!("Remove injection rule {rule} when the test is over."),
             )
         } else {
-            let fix = match REMEDIES
-                .iter()
-                .find(|(errors, ..)| errors.contains(&&**error))
-            {
-                Some((_, advice, Some(setting))) => library.remedy(advice, *setting),
-                Some((_, advice, None)) => format!("{advice}."),
-                None => String::new(),
-            };
-            (format!("{symptom}: {explanation}"), fix)
+            (
+                format!("{symptom}: {explanation}"),
+                refusal_fix(&self.series, client),
+            )
         };
 
         let mut subject = client_subject(&self.connections, topic);
@@ -336,6 +351,31 @@ fn is_outdated(search: &ProblemSearch<'_>, series: &RequestRefusal) -> bool {
             series.kind == RefusalKind::Transitional
                 && events_since(series.last.plus_ms(-LONGEST_FAILOVER_MS))
                     .any(|event| matches!(event, EventKind::LeaderElected { .. }))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_error_has_a_fix() {
+        let errors = include_str!("../../../common/protocol/definitions/errors.txt");
+        for error in errors.lines().filter_map(|line| line.split(' ').nth(1)) {
+            let refusal = RequestRefusal {
+                error: error.to_owned(),
+                ..RequestRefusal::default()
+            };
+            let fix = refusal_fix(&refusal, AdvisedClient::of([]));
+            assert!(fix.ends_with('.'), "{error}: {fix}");
+        }
+
+        for error in REMEDIES.iter().flat_map(|(errors, ..)| *errors) {
+            assert!(
+                error.starts_with("error ") || errors.contains(&format!(" {error} ")),
+                "{error}"
+            );
         }
     }
 }
