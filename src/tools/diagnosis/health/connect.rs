@@ -21,55 +21,40 @@ pub(super) fn add_failures(
 ) {
     let mut connectors: BTreeMap<_, Vec<&ConnectFailure>> = BTreeMap::new();
     for failure in search.snapshot.connect_failures.iter() {
-        connectors
-            .entry((&*failure.topic, &*failure.connector))
-            .or_default()
-            .push(failure);
+        let key = (&*failure.topic, &*failure.connector);
+        connectors.entry(key).or_default().push(failure);
     }
 
     for ((topic, connector), mut failures) in connectors {
-        let connections = search
-            .clients
-            .iter()
-            .flat_map(|client| client.all_connections());
-        let mut workers = Vec::from_iter(
-            connections.filter(|connection| status_topics(connection).any(|used| used == topic)),
-        );
+        let clients = search.clients.iter();
+        let mut workers = Vec::from_iter(clients.flat_map(|client| client.all_connections()));
+        workers.retain(|connection| status_topics(connection).any(|used| used == topic));
         if !search.is_current(&workers) {
             continue;
         }
         workers.sort_by_key(|connection| connection.contact.ended.is_some());
         failures.sort_by_key(|failure| failure.task);
         let problem = failure_problem(search, &failures, &workers);
+        let label = one_line(&problem.label).into_owned();
+        let title = one_line(&problem.title);
         let step = StepReport {
             since: Some(search.snapshot.cluster_time_at(problem.first_seen)),
             problem: Some(problem.id.clone()),
-            ..StepReport::new(
-                ProgressStep::MoveOn,
-                StepOutcome::Blocked,
-                &one_line(&problem.title),
-                "",
-            )
+            ..StepReport::new(ProgressStep::MoveOn, StepOutcome::Blocked, &title, "")
         };
-        let label = one_line(&problem.label).into_owned();
+        let owner = graph.applications_of_problem(&problem.subject).pop();
+        let mut worker = owner.map(|index| &graph.applications[index].id);
 
         // A sink's failed task leaves its group, and this is the reason why its records wait.
-        let group = format!("connect-{connector}");
-        let has_no_task = search
-            .snapshot
-            .group(&group)
-            .is_some_and(|group| group.members.is_empty());
-        let mut worker = workers
-            .iter()
-            .find_map(|worker| graph.application_of_connection(worker.broker, worker.id))
-            .map(|index| &graph.applications[index].id);
-        for entry in progress
-            .iter_mut()
-            .filter(|entry| has_no_task && entry.group.as_ref() == Some(&group))
-        {
-            (entry.state, entry.label) = (HealthState::Blocked, label.clone());
-            entry.steps = vec![step.clone()];
-            worker.take_if(|id| **id == entry.application);
+        let sink = search.snapshot.group(&format!("connect-{connector}"));
+        for entry in progress.iter_mut() {
+            if let Some(sink) = sink.filter(|sink| sink.members.is_empty())
+                && entry.group.as_ref() == Some(&sink.group)
+            {
+                (entry.state, entry.label) = (HealthState::Blocked, label.clone());
+                entry.steps = vec![step.clone()];
+                worker.take_if(|id| **id == entry.application);
+            }
         }
 
         progress.extend(worker.map(|id| TopicProgress {
@@ -95,25 +80,14 @@ fn failure_problem(
 ) -> DiagnosedProblem {
     let first = failures[0];
     let (name, topic) = (&first.connector, &first.topic);
-    let tasks = failures
-        .iter()
-        .filter(|failure| failure.task.is_some())
-        .count();
-    let (title, subject) = match first.task {
-        None => (
-            format!("Connector {name} has failed"),
-            "the connector".to_owned(),
-        ),
-        Some(task) if tasks == 1 => (
-            format!("A task of connector {name} has failed"),
-            format!("task {task}"),
-        ),
-        Some(task) => (
-            format!("{tasks} tasks of connector {name} have failed"),
-            format!("task {task}"),
-        ),
+    let title = match (first.task, failures.len()) {
+        (None, _) => format!("Connector {name} has failed"),
+        (_, 1) => format!("A task of connector {name} has failed"),
+        (_, tasks) => format!("{tasks} tasks of connector {name} have failed"),
     };
 
+    let task = first.task.map(|task| format!("task {task}"));
+    let subject = task.as_deref().unwrap_or("the connector");
     let mut text = match first.exception.as_str() {
         "" => format!("The status of {subject} is FAILED, without an exception."),
         exception => format!("The status of {subject} is FAILED: {exception}"),

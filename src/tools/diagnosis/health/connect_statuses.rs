@@ -48,14 +48,10 @@ pub struct StatusSpan {
 
 /// The topics that this connection uses, if it is that of a worker's status store.
 pub(super) fn status_topics(connection: &ConnectionSnapshot) -> impl Iterator<Item = &str> {
-    let activity = connection
-        .client_id
-        .ends_with("-statuses")
-        .then_some(&connection.contact.activity);
-    let used = activity
-        .into_iter()
-        .flat_map(|activity| activity.produced.iter().chain(&activity.fetched));
-    used.map(|used| &*used.topic)
+    let activity = &connection.contact.activity;
+    let used = activity.produced.iter().chain(&activity.fetched);
+    let is_store = connection.client_id.ends_with("-statuses");
+    used.take_while(move |_| is_store).map(|used| &*used.topic)
 }
 
 impl ConnectStatusTracker {
@@ -64,9 +60,8 @@ impl ConnectStatusTracker {
         let connections = snapshot.connections.iter().chain(&snapshot.gone);
         let names: BTreeSet<&str> = connections.flat_map(status_topics).collect();
         self.partitions.retain(|(name, index), cursor| {
-            let topic = snapshot
-                .topic(name)
-                .filter(|topic| topic.id == cursor.topic_id);
+            let topic = snapshot.topic(name);
+            let topic = topic.filter(|topic| topic.id == cursor.topic_id);
             let log = topic.and_then(|topic| topic.partition(*index));
             log.is_some_and(|log| !log.has_live_leader() || log.log_end >= cursor.read_until)
         });
@@ -75,45 +70,33 @@ impl ConnectStatusTracker {
         for topic in names.into_iter().filter_map(|name| snapshot.topic(name)) {
             for log in &topic.partitions {
                 let partition = (topic.name.clone(), log.index);
-                if self.partitions.len() == MAX_STATUS_PARTITIONS
-                    && !self.partitions.contains_key(&partition)
-                {
+                let is_full = self.partitions.len() == MAX_STATUS_PARTITIONS;
+                if is_full && !self.partitions.contains_key(&partition) {
                     continue;
                 }
                 let cursor = self.partitions.entry(partition.clone()).or_default();
                 cursor.topic_id = topic.id;
 
-                let end = log.high_watermark;
-                let start = cursor
-                    .read_until
-                    .max(log.log_start)
-                    .max(Offset(end.0 - MAX_OFFSETS_AT_ONCE));
+                let oldest = Offset(log.high_watermark.0 - MAX_OFFSETS_AT_ONCE);
+                let offsets = cursor.read_until.max(log.log_start).max(oldest)..log.high_watermark;
+                let is_new = !offsets.is_empty() && offsets.end != cursor.tried_until;
                 if !log.has_live_leader() {
                     cursor.tried_until = cursor.read_until;
-                } else if cursor.foreign_records < MAX_FOREIGN_RECORDS
-                    && start < end
-                    && end != cursor.tried_until
-                {
-                    cursor.tried_until = end;
-                    spans.push(StatusSpan {
-                        partition,
-                        offsets: start..end,
-                    });
+                } else if is_new && cursor.foreign_records < MAX_FOREIGN_RECORDS {
+                    cursor.tried_until = offsets.end;
+                    spans.push(StatusSpan { partition, offsets });
                 }
             }
         }
 
         // A failure goes with its record.
-        let mut failures = self.failures.to_vec();
-        failures.retain(|failure| {
-            let cursor = self
-                .partitions
-                .get(&(failure.topic.clone(), failure.partition));
-            let log = snapshot.partition(&failure.topic, failure.partition);
+        Arc::make_mut(&mut self.failures).retain(|failure| {
+            let place = (failure.topic.clone(), failure.partition);
+            let cursor = self.partitions.get(&place);
+            let log = snapshot.partition(&place.0, place.1);
             cursor.is_some_and(|cursor| failure.offset < cursor.read_until)
                 && log.is_some_and(|log| log.log_start <= failure.offset)
         });
-        self.failures = Arc::new(failures);
         spans
     }
 

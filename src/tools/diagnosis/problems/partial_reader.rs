@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use klar_base::word_lists::join_at_most;
-use klar_model::{ConnectionSnapshot, MAX_CONNECTION_TOPICS, MAX_REPORTED_READS, TopicSnapshot};
+use klar_model::{
+    ConnectionSnapshot, MAX_CONNECTION_TOPICS, MAX_REPORTED_READS, TopicActivity, TopicSnapshot,
+};
 
 use super::search::{ProblemSearch, SETTLING_MS, client_subject, subscribes_to};
 use super::{DiagnosedProblem, ProblemLink, ProblemSeverity};
@@ -15,69 +17,46 @@ const MAX_NAMED_PARTITIONS: usize = 4;
 const MEMBER_APIS: [&str; 2] = ["JoinGroup", "ConsumerGroupHeartbeat"];
 
 pub(crate) fn find(search: &ProblemSearch<'_>, graph: &FlowGraph) -> Vec<DiagnosedProblem> {
-    let snapshot = search.snapshot;
-    let reads = graph.edges.iter().filter(|edge| {
-        edge.direction == FlowDirection::Read
-            && !edge.is_share_group
-            && graph.topics[edge.topic].internal_to.is_none()
-    });
-    let found = reads.filter_map(|edge| {
-        let application = &graph.applications[edge.application];
-        let topic = snapshot.topic(&graph.topics[edge.topic].name)?;
-        let mut groups = application
-            .groups
-            .iter()
-            .filter_map(|name| snapshot.group(name));
-        let chooses_itself = !groups.any(|group| subscribes_to(group, &topic.name));
-        let may_leave_out = chooses_itself
-            && !application.is_own
-            && !application.is_stopped
-            && topic.partitions.len() > 1;
-        may_leave_out.then(|| partial_reader(search, application, topic))?
+    let found = graph.edges.iter().filter_map(|edge| {
+        let (application, topic) = (
+            &graph.applications[edge.application],
+            &graph.topics[edge.topic],
+        );
+        let names = application.groups.iter();
+        let mut groups = names.filter_map(|name| search.snapshot.group(name));
+        let is_assigned = edge.is_share_group
+            || topic.internal_to.is_some()
+            || groups.any(|group| subscribes_to(group, &topic.name));
+        if edge.direction == FlowDirection::Write || is_assigned || application.is_own {
+            return None;
+        }
+        partial_reader(search, application, search.snapshot.topic(&topic.name)?)
     });
     found.collect()
 }
 
-/// The connections of the application's clients that read the topic now. `None` if a group has chosen for one of them.
+fn fetched<'a>(connection: &'a ConnectionSnapshot, topic: &str) -> Option<&'a TopicActivity> {
+    let mut topics = connection.contact.activity.fetched.iter();
+    topics.find(|activity| *activity.topic == *topic)
+}
+
+/// The open connections of the application's clients that read the topic. `None` if a group has chosen for one of them.
 fn reading_connections<'a>(
     search: &ProblemSearch<'a>,
     application: &FlowApplication,
     topic: &str,
 ) -> Option<Vec<&'a ConnectionSnapshot>> {
-    let reads_topic = |connection: &ConnectionSnapshot| {
-        connection
-            .contact
-            .activity
-            .fetched
-            .iter()
-            .any(|read| *read.topic == *topic)
-            && application
-                .connections
-                .contains(&(connection.broker, connection.id))
-    };
-
     let mut connections = Vec::new();
-    for client in search
-        .clients
-        .iter()
-        .filter(|client| client.open_connections().any(reads_topic))
-    {
-        let mut requests = client
-            .all_connections()
-            .flat_map(|connection| &connection.contact.asked);
-        if requests.any(|usage| MEMBER_APIS.contains(&&*usage.api)) {
-            return None;
+    for client in &search.clients {
+        let open = client.open_connections();
+        let mut reading = open.filter(|open| fetched(open, topic).is_some());
+        if reading.any(|open| application.connections.contains(&(open.broker, open.id))) {
+            let mut requests = client.all_connections().flat_map(|any| &any.contact.asked);
+            if requests.any(|usage| MEMBER_APIS.contains(&&*usage.api)) {
+                return None;
+            }
+            connections.extend(client.open_or_interrupted());
         }
-
-        // What an earlier run has read says nothing about this one.
-        let started = client.open_connections().map(|open| open.since).min()?;
-        connections.extend(client.all_connections().filter(|connection| {
-            connection
-                .contact
-                .ended
-                .as_ref()
-                .is_none_or(|end| end.at > started)
-        }));
     }
     Some(connections)
 }
@@ -87,80 +66,50 @@ fn partial_reader(
     application: &FlowApplication,
     topic: &TopicSnapshot,
 ) -> Option<DiagnosedProblem> {
-    let connections = reading_connections(search, application, &topic.name)?;
+    let (name, logs) = (&topic.name, &topic.partitions);
+    let connections = reading_connections(search, application, name)?;
     let (mut read, mut since) = (BTreeSet::new(), None);
     for connection in &connections {
-        let fetched = &connection.contact.activity.fetched;
-        let activity = fetched
-            .iter()
-            .find(|activity| *activity.topic == *topic.name);
-        let indexes = topic.partitions.iter().map(|partition| partition.index);
-        let here = Vec::from_iter(indexes.filter(|index| {
-            activity.is_some_and(|activity| activity.sent_offsets(*index).is_some())
-        }));
-
-        // A full list may leave partitions out, and a first fetch is listed only with its response.
-        let awaits_response = fetched.is_empty()
-            && connection.last_api.starts_with("Fetch")
-            && connection.contact.ended.is_none();
-        if awaits_response
-            || here.len() >= MAX_REPORTED_READS
-            || fetched.len() >= MAX_CONNECTION_TOPICS
+        // A full list may leave something out, and a first fetch is listed only with its response.
+        let topics = connection.contact.activity.fetched.len();
+        if topics == MAX_CONNECTION_TOPICS
+            || topics == 0 && connection.last_api.starts_with("Fetch")
         {
             return None;
         }
-        let first_fetches = connection
-            .contact
-            .reads
-            .partitions
-            .iter()
-            .filter(|read| *read.topic == *topic.name);
-        since = since
-            .max(first_fetches.map(|read| read.first_fetch).max())
-            .max(activity.map(|_| connection.since));
+        let Some(activity) = fetched(connection, name) else {
+            continue;
+        };
+        let mut here = Vec::from_iter(logs.iter().map(|log| log.index));
+        here.retain(|index| activity.sent_offsets(*index).is_some());
+        if here.len() == MAX_REPORTED_READS {
+            return None;
+        }
+
+        let reads = connection.contact.reads.partitions.iter();
+        let first_fetches = reads.map(|read| read.first_fetch);
+        since = since.max(first_fetches.max()).max(Some(connection.since));
         read.extend(here);
     }
 
     // Nobody fetches from a partition without a leader.
-    let unread = Vec::from_iter(
-        topic
-            .partitions
-            .iter()
-            .filter(|partition| !read.contains(&partition.index)),
-    );
-    let is_left_out = !read.is_empty()
-        && !unread.is_empty()
-        && unread.iter().all(|partition| partition.has_live_leader());
-    let since =
-        since.filter(|since| is_left_out && search.has_settled(since.plus_ms(SETTLING_MS)))?;
+    let mut unread = logs.iter().filter(|log| !read.contains(&log.index));
+    let is_partial =
+        (1..logs.len()).contains(&read.len()) && unread.all(|log| log.has_live_leader());
+    let since = since.filter(|at| is_partial && search.has_settled(at.plus_ms(SETTLING_MS)))?;
 
-    let share = format!(
-        "reads {} of {} partitions",
-        read.len(),
-        topic.partitions.len()
-    );
-    let noun = if read.len() == 1 {
-        "partition"
-    } else {
-        "partitions"
-    };
+    let share = format!("reads {} of {} partitions", read.len(), logs.len());
+    let noun = ["partition", "partitions"][usize::from(read.len() > 1)];
     let which = join_at_most(&Vec::from_iter(read), MAX_NAMED_PARTITIONS);
     Some(DiagnosedProblem {
         severity: ProblemSeverity::Advice,
         title: format!("{} {share}", application.name),
         label: share,
-        text: format!(
-            "It fetches only {noun} {which} of {}, and no group assigns it the others.",
-            topic.name
-        ),
+        text: format!("It fetches only {noun} {which} of {name}, and no group assigns it others."),
         fix: "If it needs every record, subscribe with a group id, or assign all partitions."
             .to_owned(),
-        subject: client_subject(&connections, Some(&topic.name)),
-        links: vec![ProblemLink::Topic(topic.name.clone())],
-        ..search.problem(
-            READS_SOME_PARTITIONS,
-            &[&application.id, &topic.name],
-            since,
-        )
+        subject: client_subject(&connections, Some(name)),
+        links: vec![ProblemLink::Topic(name.clone())],
+        ..search.problem(READS_SOME_PARTITIONS, &[&application.id, name], since)
     })
 }

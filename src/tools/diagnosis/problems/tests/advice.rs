@@ -1,7 +1,6 @@
 //! The advice about a consumer that reads only some partitions, and problems that are marked as intended.
 
 use super::*;
-use crate::health::HealthState;
 
 /// A consumer without a group has one connection for each of these partitions of three.
 fn reading(partitions: &[i32]) -> ClusterSnapshot {
@@ -33,7 +32,7 @@ fn reading_only_some_partitions_is_advice_once_every_fetch_is_known() {
     );
     assert_eq!(
         problem.text,
-        "It fetches only partitions 0 and 2 of payments, and no group assigns it the others."
+        "It fetches only partitions 0 and 2 of payments, and no group assigns it others."
     );
     assert_healthy(&reading(&[0, 1, 2]));
 
