@@ -71,6 +71,7 @@ pub fn summarize(snapshot: &ClusterSnapshot, test_start: Option<Time>) -> Vec<Su
         ("transaction", writing::transaction_lines(&evidence)),
         ("consumer", reading::consumer_lines(&evidence)),
         ("group", reading::group_lines(&evidence)),
+        ("delivery", reading::delivery_lines(&evidence)),
         ("refusal", refused::lines(&evidence)),
         ("problem", problem_lines(snapshot, test_start)),
     ];

@@ -2,18 +2,23 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use klar_base::event_cause::MemberRemoval;
-use klar_base::ids::{Offset, PartitionIndex};
 use klar_base::word_lists::join_at_most;
 use klar_model::amounts::pluralize;
 use klar_model::{
-    ClientLibrary, ClientSetting, ConnectionSnapshot, EventKind, GroupSnapshot, Isolation,
+    ClientLibrary, ClientSetting, ClusterSnapshot, ConnectionSnapshot, DeliveryCounts,
+    DeliveryEventKind, EventKind, GroupSnapshot, Isolation, PartitionDeliveries, SkipReason,
     TopicActivity, TopicSnapshot,
 };
 
 use super::{MAX_NAMED, SummaryEvidence, grouped, name_list, name_of};
-use crate::problems::search::{place_text, subscriptions};
+use crate::deliveries::{counts_text, event_text};
+use crate::problems::search::subscriptions;
+
+/// The most events in a line of deliveries.
+const MAX_EVENTS: usize = 3;
 
 pub(super) fn consumer_lines(evidence: &SummaryEvidence<'_>) -> Vec<String> {
     let mut reads = Vec::new();
@@ -35,7 +40,7 @@ pub(super) fn consumer_lines(evidence: &SummaryEvidence<'_>) -> Vec<String> {
             let mut connections = evidence.connections.clone();
             connections.retain(|connection| name_of(connection) == client);
             let topic = evidence.snapshot.topic(topic)?;
-            Some(ClientReads { topic, connections }.line(client))
+            Some(ClientReads { topic, connections }.line(evidence.snapshot, client))
         });
     lines.collect()
 }
@@ -53,7 +58,7 @@ impl ClientReads<'_> {
         fetched.filter(|read| *read.topic == self.topic.name)
     }
 
-    fn line(&self, client: &str) -> String {
+    fn line(&self, snapshot: &ClusterSnapshot, client: &str) -> String {
         let (topic, logs) = (&self.topic.name, self.topic.partitions.iter());
         let records = self.fetches().map(|read| read.records).sum();
         let mut line = format!(
@@ -61,19 +66,17 @@ impl ClientReads<'_> {
             pluralize(records, "record")
         );
 
-        let histories = self
+        let mut histories = self
             .connections
             .iter()
             .map(|connection| &connection.contact);
         if logs.clone().any(|log| log.last_stable < log.high_watermark)
-            && histories
-                .clone()
-                .any(|history| history.isolation == Some(Isolation::ReadCommitted))
+            && histories.any(|history| history.isolation == Some(Isolation::ReadCommitted))
         {
             line += ", with read_committed";
         }
         line += ".";
-        line.extend(self.start());
+        line.extend(self.start(snapshot));
 
         let unread = logs.filter(|log| {
             log.high_watermark > log.log_start
@@ -90,31 +93,18 @@ impl ClientReads<'_> {
                 join_at_most(&unread, MAX_NAMED)
             );
         }
-
-        let reads = histories.flat_map(|history| &history.reads.partitions);
-        let repeats = reads
-            .filter(|read| *read.topic == *topic)
-            .filter_map(|read| Some((read.partition, read.repeated?)));
-        if let Some((partition, repeated)) = repeats.max_by_key(|(_, repeated)| repeated.deliveries)
-        {
-            let place = place_text(partition, repeated.offset);
-            line += &format!(
-                " It went back to {place}, and got that record {} times.",
-                repeated.deliveries
-            );
-        }
         line
     }
 
     /// A sentence about the records that lie before its first fetch.
-    fn start(&self) -> Option<String> {
+    fn start(&self, snapshot: &ClusterSnapshot) -> Option<String> {
         let histories = self
             .connections
             .iter()
             .map(|connection| &connection.contact.reads);
         let has_nothing = self.fetches().all(|read| read.records == 0);
 
-        let (mut before_end, mut later_starts) = (0, Vec::new());
+        let (mut is_at_end, mut later_starts) = (false, Vec::new());
         for log in &self.topic.partitions {
             let sent = self
                 .fetches()
@@ -127,18 +117,27 @@ impl ClientReads<'_> {
                     && first.map_or(has_nothing, |first| first == end.to)
             });
 
-            before_end += end.map_or(0, |end| (end.to - end.from).unsigned_abs());
+            is_at_end |= end.is_some_and(|end| end.from < end.to);
             let first = first.filter(|first| *first > log.log_start);
             later_starts
                 .extend(first.map(|first| format!("offset {first} of partition {}", log.index)));
         }
 
-        let mut fresh_starts = histories.flat_map(|history| &history.fresh_starts);
-        if before_end > 0 && fresh_starts.any(|start| start.topic == self.topic.name) {
+        // A consumer that never joins or commits has no deliveries, so only its offset lookups show where it began.
+        let fresh_starts = histories.flat_map(|history| &history.fresh_starts);
+        let mut fresh_starts = fresh_starts.filter(|start| start.topic == self.topic.name);
+        let began_at_end = fresh_starts.any(|start| {
+            let group = snapshot.deliveries.group(&start.group);
+            let partitions = group.map_or(&[][..], |group| group.of_topic(&start.topic));
+            let mut events = partitions.iter().flat_map(|partition| &partition.events);
+            is_at_end
+                || events
+                    .any(|event| event.kind == DeliveryEventKind::Skipped(SkipReason::StartAtEnd))
+        });
+        if began_at_end {
             let library = ClientLibrary::of_any(self.connections.iter().copied());
             return Some(format!(
-                " It had no committed offsets, so it began at the end and skipped {}. {}",
-                pluralize(before_end, "offset"),
+                " It had no committed offsets, so it began at the end. {}",
                 library.remedy("Let it begin at the start", ClientSetting::ReadFromStart)
             ));
         }
@@ -256,9 +255,12 @@ fn commits(evidence: &SummaryEvidence<'_>, group: &GroupSnapshot) -> String {
     {
         let behind = topic.partitions.iter().filter_map(|log| {
             let (name, index, end) = (&topic.name, log.index, log.high_watermark);
+            // Most clients never commit past the transaction markers and aborted records that end a log.
+            let known = (evidence.snapshot.deliveries).partition(&group.group, name, index);
+            let is_all_read = log.last_stable == end
+                && known.is_some_and(|known| known.next_uncommitted.is_none());
             match group.offset(name, index).map(|offset| offset.committed) {
-                Some(offset) => (offset != end
-                    && after_markers(evidence, name, index, offset) != end)
+                Some(offset) => (offset != end && !(offset < end && is_all_read))
                     .then(|| format!("offset {offset} of {name}-{index} (which ends at {end})")),
                 None => (log.log_start < end).then(|| format!("nothing of {name}-{index}")),
             }
@@ -279,17 +281,54 @@ fn commits(evidence: &SummaryEvidence<'_>, group: &GroupSnapshot) -> String {
     format!("committed {}", join_at_most(&places, MAX_NAMED))
 }
 
-/// Most clients never commit past the transaction markers and aborted records that end a log.
-fn after_markers(
+/// One line for each group and topic that has records. Those with events come first.
+pub(super) fn delivery_lines(evidence: &SummaryEvidence<'_>) -> Vec<String> {
+    let mut lines = Vec::new();
+    for group in &evidence.snapshot.deliveries.groups {
+        for partitions in group
+            .partitions
+            .chunk_by(|one, next| one.topic == next.topic)
+        {
+            let test = evidence.test.as_ref();
+            if test.is_none_or(|test| test.used_topics.contains(&partitions[0].topic)) {
+                lines.extend(delivery_line(evidence, &group.group, partitions));
+            }
+        }
+    }
+
+    lines.sort_by_key(|(has_events, _)| !has_events);
+    lines.into_iter().map(|(_, line)| line).collect()
+}
+
+/// Whether the line has events, and the line.
+fn delivery_line(
     evidence: &SummaryEvidence<'_>,
-    topic: &str,
-    partition: PartitionIndex,
-    committed: Offset,
-) -> Offset {
-    let connections = evidence.connections.iter();
-    let spans = connections.flat_map(|connection| &connection.contact.reads.marker_spans);
-    let spans = spans.filter(|span| {
-        *span.topic == *topic && span.partition == partition && span.from <= committed
-    });
-    spans.map(|span| span.to).fold(committed, Offset::max)
+    group: &str,
+    partitions: &[Arc<PartitionDeliveries>],
+) -> Option<(bool, String)> {
+    let (mut counts, mut events) = (Vec::new(), Vec::new());
+    for known in partitions {
+        if known.counts() != DeliveryCounts::default() {
+            let text = counts_text(known.counts(), known.is_exact);
+            counts.push(format!("{}-{} ({text})", known.topic, known.partition));
+        }
+        let covered = known
+            .events
+            .iter()
+            .filter(|event| evidence.covers(event.time));
+        events.extend(covered.map(|event| (event.time, event_text(known, event))));
+    }
+    events.sort();
+
+    let mut line = format!("Records for {group}: {}.", join_at_most(&counts, MAX_NAMED));
+    for (_, sentence) in events.iter().take(MAX_EVENTS) {
+        line += &format!(" {sentence}");
+    }
+    if events.len() > MAX_EVENTS {
+        line += &format!(
+            " `klar ctl groups describe` lists all {} events.",
+            events.len()
+        );
+    }
+    (!counts.is_empty()).then_some((!events.is_empty(), line))
 }

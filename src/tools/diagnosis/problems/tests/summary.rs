@@ -47,7 +47,7 @@ fn a_closed_consumer_began_at_the_end_only_if_it_fetched_there() {
         lines(&snapshot, "consumer")
     };
 
-    assert!(fetching_from(50).contains("began at the end and skipped 50 offsets"));
+    assert!(fetching_from(50).contains("so it began at the end."));
     assert!(fetching_from(7).contains("began at offset 7 of partition 0"));
     assert!(fetching_from(0).ends_with("rdkafka fetched 50 records of payments."));
 }
@@ -164,19 +164,33 @@ fn a_test_has_older_consumers_of_its_topics_and_nothing_else_of_earlier_tests() 
 }
 
 #[test]
-fn a_commit_before_the_last_marker_is_at_the_end() {
-    let mut snapshot = after_short_run(|history| {
-        history.reads.marker_spans = vec![OffsetSpan {
-            topic: "payments".into(),
-            partition: PartitionIndex(0),
-            from: Offset(49),
-            to: Offset(50),
-            time: NOW,
-        }];
-    });
+fn deliveries_give_the_events_and_the_end_before_a_marker() {
+    let mut snapshot = after_short_run(|_| {});
+    commit(&mut snapshot, 49);
+    snapshot.deliveries = Arc::default();
+    assert!(lines(&snapshot, "group").contains("offset 49 of"));
 
-    for (offset, place) in [(48, "offset 48 of"), (49, "the end of payments")] {
-        commit(&mut snapshot, offset);
-        assert!(lines(&snapshot, "group").contains(place));
-    }
+    let partitions = vec![Arc::new(klar_model::PartitionDeliveries {
+        topic: "payments".into(),
+        is_exact: true,
+        deleted_unfetched: 9,
+        events: vec![klar_model::DeliveryEvent {
+            time: NOW,
+            kind: klar_model::DeliveryEventKind::Skipped(klar_model::SkipReason::Retention),
+            offsets: Offset(0)..Offset(9),
+            records: 9,
+            committed: None,
+            client: None,
+        }],
+        ..Default::default()
+    })];
+    let group = "billing".into();
+    let group = Arc::new(klar_model::GroupDeliveries { group, partitions });
+    Arc::make_mut(&mut snapshot.deliveries).groups = vec![group];
+    Arc::make_mut(&mut snapshot.topics[0]).partitions[0].last_stable = Offset(50);
+
+    assert!(lines(&snapshot, "group").contains("the end of payments"));
+    let text = lines(&snapshot, "delivery");
+    assert!(text.starts_with("Records for billing: payments-0 (9 deleted before a fetch)."));
+    assert!(text.contains("skipped 9 records of payments-0"), "{text}");
 }
