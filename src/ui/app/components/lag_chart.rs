@@ -83,19 +83,7 @@ pub fn draw(
     let (theme, top) = (ColorTheme::of(ui), ui.cursor().top());
     let mut lags = group.lags(view.snapshot);
     lags.retain(|lag| topic.is_none_or(|topic| lag.topic == topic));
-    let omitted = lags
-        .iter()
-        .filter(|lag| !LagSum::of([*lag]).is_whole())
-        .count();
-    let title = match omitted {
-        0 => format!("Lag of {}", group.group),
-        _ => format!(
-            "Lag of {}, unknown in {}",
-            group.group,
-            format::pluralize(omitted as u64, "partition")
-        ),
-    };
-    widgets::elided_label(ui, &title, theme::heading(), theme.text);
+    widgets::elided_label(ui, &title(group, &lags), theme::heading(), theme.text);
     let room = vec2(
         ui.available_width(),
         (top + height - ui.cursor().top()).max(0.0),
@@ -151,6 +139,17 @@ pub fn draw(
         draw_line_names(ui, &scale, &lines, name_width);
     }
     draw_time_axis(ui, view, &scale, &rebalances, rect);
+}
+
+fn title(group: &GroupSnapshot, lags: &[GroupLag<'_>]) -> String {
+    let omitted = lags.iter().filter(|lag| !LagSum::of([*lag]).is_whole());
+    match omitted.count() as u64 {
+        0 => format!("Lag of {}", group.group),
+        some => {
+            let partitions = format::pluralize(some, "partition");
+            format!("Lag of {}, unknown in {partitions}", group.group)
+        }
+    }
 }
 
 /// The lines since `start`, the worst first.

@@ -265,6 +265,46 @@ fn of_a_thousand_partitions_only_the_visible_ones_are_drawn_and_requested() {
     });
 }
 
+fn event(ago_ms: i64, kind: DeliveryEventKind, from: i64, to: i64) -> DeliveryEvent {
+    DeliveryEvent {
+        time: Time::from_ms(NOW_MS - ago_ms),
+        kind,
+        offsets: Offset(from)..Offset(to),
+        records: (to - from) as u64,
+        committed: Some(Offset(from)),
+        client: None,
+    }
+}
+
+/// Each state reaches up to its offset. The records of the first event were fetched again.
+fn delivered(
+    index: i32,
+    ends: &[(DeliveryState, i64)],
+    events: &[DeliveryEvent],
+) -> Arc<PartitionDeliveries> {
+    let mut start = Offset(0);
+    let ranges = ends.iter().map(|&(state, end)| DeliveryRange {
+        records: (end - start.0) as u64,
+        offsets: std::mem::replace(&mut start, Offset(end))..Offset(end),
+        state,
+    });
+    let again = events.first().map(|event| CountedOffsets {
+        offsets: event.offsets.clone(),
+        records: event.records,
+    });
+    Arc::new(PartitionDeliveries {
+        topic: "orders".into(),
+        partition: PartitionIndex(index),
+        ranges: ranges.collect(),
+        fetched_again: Vec::from_iter(again),
+        is_exact: true,
+        unknown_reason: Some(UnknownDeliveryReason::NotObserved),
+        committed: (index == 1).then_some(Offset(865)),
+        events: events.to_vec(),
+        ..PartitionDeliveries::default()
+    })
+}
+
 /// `billing` has no member for partition 2. It skipped one record of partition 1, and fetched 20 of two partitions again.
 fn with_deliveries() -> Fixture {
     use DeliveryState::{Committed, Fetched, Skipped, Unknown, Waiting};
@@ -272,39 +312,6 @@ fn with_deliveries() -> Fixture {
         reason: RefetchReason::NewConsumer,
         times: 2,
         last: Time(0),
-    };
-    let event = |ago_ms, kind, from, to| DeliveryEvent {
-        time: Time::from_ms(NOW_MS - ago_ms),
-        kind,
-        offsets: Offset(from)..Offset(to),
-        records: (to - from) as u64,
-        committed: Some(Offset(from)),
-        client: None,
-    };
-    let partition = |index, ends: &[(DeliveryState, i64)], events: Vec<DeliveryEvent>| {
-        let mut start = Offset(0);
-        let ranges = ends.iter().map(|&(state, end)| {
-            let offsets = std::mem::replace(&mut start, Offset(end))..Offset(end);
-            DeliveryRange {
-                records: (offsets.end - offsets.start) as u64,
-                offsets,
-                state,
-            }
-        });
-        let repeated = events.first().map(|event| CountedOffsets {
-            offsets: event.offsets.clone(),
-            records: event.records,
-        });
-        Arc::new(PartitionDeliveries {
-            topic: "orders".into(),
-            partition: PartitionIndex(index),
-            ranges: ranges.collect(),
-            fetched_again: Vec::from_iter(repeated),
-            is_exact: true,
-            unknown_reason: Some(UnknownDeliveryReason::NotObserved),
-            events,
-            ..PartitionDeliveries::default()
-        })
     };
 
     let skipped = event(
@@ -320,16 +327,13 @@ fn with_deliveries() -> Fixture {
         (Fetched, 1_000),
         (Waiting, 1_454),
     ];
+    let first = [(Unknown, 30), (Committed, 81)];
     let billing = Arc::new(GroupDeliveries {
         group: "billing".into(),
         partitions: vec![
-            partition(
-                0,
-                &[(Unknown, 30), (Committed, 81)],
-                vec![event(60_000, again, 40, 60)],
-            ),
-            partition(1, &states, vec![event(60_100, again, 100, 120), skipped]),
-            partition(2, &[(Waiting, 80)], Vec::new()),
+            delivered(0, &first, &[event(60_000, again, 40, 60)]),
+            delivered(1, &states, &[event(60_100, again, 100, 120), skipped]),
+            delivered(2, &[(Waiting, 80)], &[]),
         ],
     });
 

@@ -1,19 +1,24 @@
 //! Paints what became of a partition's records in the shown group, and says it in words: the legend, the notes below a
-//! bar, and the headline. Everything comes from the snapshot's deliveries.
+//! bar, and the headline. Without deliveries, it shows only the committed offset.
 
 use egui::{Align2, Color32, Rangef, Rect, Ui, pos2, vec2};
 use klar_base::ids::Offset;
 use klar_base::word_lists::join_at_most;
 use klar_diagnosis::deliveries::{offsets_text, state_name, unknown_text};
-use klar_model::{DeliveryRange, DeliveryState, PartitionDeliveries, SkipReason};
+use klar_model::{
+    DeliveryRange, DeliveryState, PartitionDeliveries, PartitionSnapshot, SkipReason,
+    TransactionOutcome,
+};
 use klar_query::any_group::AnyGroup;
 use klar_query::format;
 use klar_query::record_count::with_record_noun;
+use klar_widgets::health::health_colour;
 use klar_widgets::lane::shapes::{ColorRole, LaneQuad, QuadStyle};
-use klar_widgets::theme::{self, ColorTheme, log as measure, size, space};
+use klar_widgets::theme::{self, ColorTheme, log as measure, radius, size, space};
 
-use super::log_facts::LogFacts;
-use super::log_overview::paint_quads;
+use super::log_facts::{GroupPosition, LogFacts};
+use super::log_overview::{has_open_transaction, paint_quads};
+use crate::context::ViewContext;
 
 const MAX_NAMED_PARTITIONS: usize = 4;
 
@@ -40,12 +45,29 @@ pub fn has_loss(known: &PartitionDeliveries) -> bool {
     known.deleted_unfetched > 0 || skips(known).any(|(_, is_lost)| is_lost)
 }
 
-/// Paints the states into a partition's bar. `part` gives the place of the offsets that are still in the log.
-pub fn paint_states(
+/// Paints a partition's bar up to `end`. `part` gives the place of the offsets that are still in the log.
+pub fn paint_log(
     ui: &Ui,
-    known: &PartitionDeliveries,
+    position: Option<&GroupPosition<'_>>,
+    end: Offset,
     part: impl Fn(Offset, Offset) -> Option<Rect>,
 ) {
+    let (theme, Some(whole)) = (ColorTheme::of(ui), part(Offset::ZERO, end)) else {
+        return;
+    };
+    let Some(known) = position.and_then(|position| position.deliveries) else {
+        ui.painter().rect_filled(whole, radius::SMALL, theme.faint);
+        if let Some(position) = position
+            && let Some(lag) = position.offset.and_then(|offset| part(offset, end))
+        {
+            let color = health_colour(theme, position.state);
+            ui.painter().rect_filled(lag, radius::SMALL, color);
+        }
+        return;
+    };
+
+    // What was written since the deliveries were reported waits too.
+    paint_state(ui, whole, DeliveryState::Waiting, false);
     for range in &known.ranges {
         let state = match range.state {
             DeliveryState::Waiting => continue,
@@ -77,7 +99,7 @@ pub fn paint_states(
     }
 }
 
-pub fn paint_state(ui: &Ui, rect: Rect, state: DeliveryState, is_lost: bool) {
+fn paint_state(ui: &Ui, rect: Rect, state: DeliveryState, is_lost: bool) {
     let theme = ColorTheme::of(ui);
     let (fill, style) = match state {
         DeliveryState::Committed => (theme.faint, None),
@@ -154,38 +176,62 @@ pub fn draw_legend(ui: &Ui, rect: Rect, facts: &LogFacts<'_>) -> Rect {
 }
 
 /// What there is to say below a bar, the worst first, each in a long and a short wording.
-pub fn notes(known: &PartitionDeliveries, theme: &ColorTheme) -> Vec<([String; 2], Color32)> {
-    let counts = known.counts();
+pub fn notes(
+    view: &ViewContext<'_>,
+    theme: &ColorTheme,
+    facts: &LogFacts<'_>,
+    partition: &PartitionSnapshot,
+    position: Option<&GroupPosition<'_>>,
+) -> Vec<([String; 2], Color32)> {
     let mut notes = Vec::new();
+    let mut lost = view.state.fault_cards.lost_in_topic(&facts.topic.name);
+    if let Some(lost) = lost.find(|lost| lost.partition == partition.index) {
+        let short = format!("{} lost", format::signed(lost.below - lost.from));
+        notes.push(([lost.describe(), short], theme.bad));
+    }
+    if let Some(position) = position.filter(|position| position.deleted_unread > 0) {
+        let (count, verb) = match position.deliveries {
+            Some(known) => (amount(position.deleted_unread, known.is_exact), "fetched"),
+            None => (facts.count_text(position.deleted_unread), "committed"),
+        };
+        let long = format!("{count} deleted before {} {verb} them", position.group);
+        notes.push(([long, format!("{count} deleted")], theme.bad));
+    }
+    if has_open_transaction(partition) {
+        let first = format::signed(partition.last_stable.0);
+        let long = format!("transaction open from offset {first}");
+        let color = theme.outcome(TransactionOutcome::Open);
+        notes.push(([long, "transaction open".to_owned()], color));
+    }
+
+    let Some(known) = position.and_then(|position| position.deliveries) else {
+        return notes;
+    };
+    let counts = known.counts();
+    let counted = |records, name| format!("{} {name}", amount(records, known.is_exact));
     if counts.skipped > 0 {
-        let short = format!("{} skipped", amount(counts.skipped, known.is_exact));
+        let short = counted(counts.skipped, "skipped");
         let ranges = skips(known).map(|(range, _)| offsets_text(&range.offsets));
         let long = format!("{short}: {}", join_at_most(&Vec::from_iter(ranges), 2));
         let is_lost = skips(known).any(|(_, is_lost)| is_lost);
         notes.push(([long, short], if is_lost { theme.bad } else { theme.muted }));
     }
     if counts.unknown > 0 {
-        let short = format!("{} unknown", amount(counts.unknown, known.is_exact));
+        let short = counted(counts.unknown, "unknown");
         let reason = known.unknown_reason.map(unknown_text);
         let long = reason.map_or(short.clone(), |reason| format!("{short}: {reason}"));
         notes.push(([long, short], theme.muted));
     }
     if counts.fetched_again > 0 {
-        let text = format!(
-            "{} fetched again",
-            amount(counts.fetched_again, known.is_exact)
-        );
+        let text = counted(counts.fetched_again, "fetched again");
         notes.push(([text.clone(), text], theme.accent));
     }
     notes
 }
 
 pub fn amount(records: u64, is_exact: bool) -> String {
-    format!(
-        "{}{}",
-        if is_exact { "" } else { "up to " },
-        format::count(records)
-    )
+    let bound = if is_exact { "" } else { "up to " };
+    format!("{bound}{}", format::count(records))
 }
 
 /// A sentence about the records that the group has lost and the partitions that it leaves unread, if there are any.

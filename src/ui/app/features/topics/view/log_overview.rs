@@ -4,15 +4,14 @@
 //! others by far. Only the visible rows are drawn, and only their records are requested.
 
 use egui::{
-    Align, Align2, Color32, CursorIcon, Pos2, Rangef, Rect, Response, Role, Sense, Shape, Ui,
-    UiBuilder, WidgetInfo, pos2, vec2,
+    Align, Align2, CursorIcon, Pos2, Rangef, Rect, Response, Role, Sense, Shape, Ui, UiBuilder,
+    WidgetInfo, pos2, vec2,
 };
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_diagnosis::deliveries::counts_text;
-use klar_model::{DeliveryState, LaneFocus, PartitionSnapshot, TransactionOutcome};
+use klar_model::{LaneFocus, PartitionSnapshot, TransactionOutcome};
 use klar_query::format::signed;
 use klar_query::record_count::with_record_noun;
-use klar_widgets::health::health_colour;
 use klar_widgets::lane::shapes::{ColorRole, LaneQuad, QuadStyle};
 use klar_widgets::lane::{LaneHit, cells, paint};
 use klar_widgets::theme::{self, ColorTheme, log as measure, radius, size, space};
@@ -187,15 +186,8 @@ impl<'a> LogOverview<'a> {
         };
 
         let position = self.facts.position(partition);
-        draw_name(
-            ui,
-            self.facts,
-            partition,
-            two_lines(Rangef::new(
-                rect.left() + space::S,
-                self.deleted.min - space::XS,
-            )),
-        );
+        let name_column = Rangef::new(rect.left() + space::S, self.deleted.min - space::XS);
+        draw_name(ui, self.facts, partition, two_lines(name_column));
         self.draw_bar(ui, view, partition, position.as_ref(), bar);
         self.draw_caption(ui, view, row, position.as_ref(), bar);
         let record = self.draw_newest(ui, view, partition, bar.y_range(), response.hover_pos());
@@ -218,11 +210,7 @@ impl<'a> LogOverview<'a> {
             };
             let keys = &view.state.key_palette;
             log_tooltip::draw(ui, topic, partition, lane, hit, record, keys);
-            if let Some(text) = position
-                .as_ref()
-                .and_then(deliveries_text)
-                .filter(|_| record.is_none())
-            {
+            if let (None, Some(text)) = (record, position.as_ref().and_then(deliveries_text)) {
                 klar_widgets::paragraph(ui, &text);
             }
         });
@@ -274,7 +262,6 @@ impl<'a> LogOverview<'a> {
         position: Option<&GroupPosition<'_>>,
         bar: Rect,
     ) {
-        let theme = ColorTheme::of(ui);
         // A few records stay visible beside millions.
         let part = |from: Offset, to: Offset| {
             let left = self.x_of(partition, from);
@@ -282,29 +269,9 @@ impl<'a> LogOverview<'a> {
             (from < to).then(|| Rect::from_x_y_ranges(left..=right, bar.y_range()))
         };
         let (start, committed) = (partition.log_start, partition.high_watermark);
-        let whole = part(start, committed);
-        match (whole, position.and_then(|position| position.deliveries)) {
-            (Some(rect), Some(known)) => {
-                // What was written since the deliveries were reported waits too.
-                log_deliveries::paint_state(ui, rect, DeliveryState::Waiting, false);
-                log_deliveries::paint_states(ui, known, |from, to| part(from.max(start), to));
-            }
-            (Some(rect), None) => {
-                ui.painter().rect_filled(rect, radius::SMALL, theme.faint);
-                if let Some(position) = position
-                    && let Some(lag) = position
-                        .offset
-                        .and_then(|offset| part(offset.max(start), committed))
-                {
-                    ui.painter().rect_filled(
-                        lag,
-                        radius::SMALL,
-                        health_colour(theme, position.state),
-                    );
-                }
-            }
-            (None, _) => {}
-        }
+        log_deliveries::paint_log(ui, position, committed, |from, to| {
+            part(from.max(start), to)
+        });
 
         let mut quads = Vec::new();
         let mut add = |rect: Option<Rect>, color_role, style| {
@@ -378,13 +345,7 @@ impl<'a> LogOverview<'a> {
         };
         let mut place = line_at(self.deleted.min..=self.newest.max, middle);
         let mut wordings = fewer_phrases(&caption);
-        let mut notes = Vec::from_iter(self.warning(view, theme, partition, position));
-        let deliveries = position.and_then(|position| position.deliveries);
-        notes.extend(
-            deliveries
-                .into_iter()
-                .flat_map(|known| log_deliveries::notes(known, theme)),
-        );
+        let notes = log_deliveries::notes(view, theme, self.facts, partition, position);
         if !notes.is_empty() && place.width() < measure::FULL_CAPTION {
             wordings = phrases[..1].to_vec();
         }
@@ -417,42 +378,6 @@ impl<'a> LogOverview<'a> {
                 format!("Log of partition {}: {caption}", partition.index),
             )
         });
-    }
-
-    /// The worst that there is to say about a partition's log, in a long and a short wording.
-    fn warning(
-        &self,
-        view: &ViewContext<'_>,
-        theme: &ColorTheme,
-        partition: &PartitionSnapshot,
-        position: Option<&GroupPosition<'_>>,
-    ) -> Option<([String; 2], Color32)> {
-        let mut lost = view.state.fault_cards.lost_in_topic(&self.facts.topic.name);
-        if let Some(lost) = lost.find(|lost| lost.partition == partition.index) {
-            let short = format!("{} lost", signed(lost.below - lost.from));
-            return Some(([lost.describe(), short], theme.bad));
-        }
-
-        if let Some(position) = position.filter(|position| position.deleted_unread > 0) {
-            let (deleted, group) = (position.deleted_unread, position.group);
-            let (count, verb) = match position.deliveries {
-                Some(known) => (log_deliveries::amount(deleted, known.is_exact), "fetched"),
-                None => (self.facts.count_text(deleted), "committed"),
-            };
-            let long = format!("{count} deleted before {group} {verb} them");
-            return Some(([long, format!("{count} deleted")], theme.bad));
-        }
-
-        has_open_transaction(partition).then(|| {
-            let long = format!(
-                "transaction open from offset {}",
-                signed(partition.last_stable.0)
-            );
-            (
-                [long, "transaction open".to_owned()],
-                theme.outcome(TransactionOutcome::Open),
-            )
-        })
     }
 
     fn draw_flag(
@@ -582,7 +507,7 @@ fn deliveries_text(position: &GroupPosition<'_>) -> Option<String> {
     ))
 }
 
-fn has_open_transaction(partition: &PartitionSnapshot) -> bool {
+pub fn has_open_transaction(partition: &PartitionSnapshot) -> bool {
     (Offset(0)..partition.high_watermark).contains(&partition.last_stable)
 }
 
