@@ -78,6 +78,12 @@ pub fn processes_of(ends: &[(SocketAddr, SocketAddr)]) -> Vec<(ClientProcess, Ve
     processes.collect()
 }
 
+/// Whether the process still runs. One that has got its id since is told apart by its program.
+pub fn is_running(process: &ClientProcess) -> bool {
+    let program = klar_os::running_program(process.id);
+    program.is_some_and(|program| one_line(&program.name) == process.program)
+}
+
 /// The processes that were found. A connection is forgotten once two generations have passed without a snapshot of it.
 #[derive(Debug, Default)]
 pub struct ClientProcesses {

@@ -64,6 +64,11 @@ pub fn socket_owners(connections: &[SocketEnds]) -> Vec<SocketOwner> {
     owned.into_iter().filter_map(describe).collect()
 }
 
+/// The program of a process that owned a connection; `None` once it has exited, even if its parent has not collected it.
+pub fn running_program(process_id: u32) -> Option<ProgramName> {
+    program_of(process_id, MAX_ANCESTORS)
+}
+
 /// An IPv6 socket shows an IPv4 address as a mapped one.
 fn canonical(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(address.ip().to_canonical(), address.port())
@@ -123,6 +128,22 @@ mod tests {
         assert_eq!(owners[0].connections, [0, 2]);
         let executable = std::env::current_exe().unwrap();
         assert_eq!(executable.file_stem().unwrap(), &*owners[0].program.name);
+        assert_eq!(
+            running_program(owners[0].process_id).as_ref(),
+            Some(&owners[0].program)
+        );
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn a_zombie_does_not_run() {
+        use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+
+        let mut child = std::process::Command::new("true").spawn().unwrap();
+        let id = WaitId::Pid(Pid::from_child(&child));
+        waitid(id, WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).unwrap();
+        assert_eq!(running_program(child.id()), None);
+        child.wait().unwrap();
     }
 
     #[test]

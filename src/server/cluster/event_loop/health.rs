@@ -1,16 +1,20 @@
 //! Feeds the health monitor while applications or klar's own consumers are connected, whether or not anybody watches.
 //! Without them it has no timer.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use klar_diagnosis::health::{
     ConnectStatus, ConnectStatusTracker, GroupStandstill, HealthMonitor, StatusSpan,
 };
-use klar_model::{ClusterSnapshot, ConnectionSnapshot, ConsumerState, OddRecord, is_broker_name};
+use klar_model::{
+    ClusterSnapshot, ConnectionSnapshot, ConsumerState, GroupMemory, OddRecord, is_broker_name,
+};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::ClusterLoop;
+use crate::client_processes;
 use crate::jobs::{connect_statuses, odd_records};
 use crate::link::ClusterRequest;
 
@@ -69,6 +73,8 @@ impl HealthSampler {
 
     /// Returns whether the memory has changed.
     fn sample(&mut self, mut snapshot: ClusterSnapshot) -> bool {
+        self.monitor
+            .check_processes(&snapshot, &client_processes::is_running);
         let mut has_changed = self.monitor.observe(&mut snapshot);
 
         if !self.is_reading_statuses {
@@ -112,8 +118,14 @@ fn has_clients(snapshot: &ClusterSnapshot) -> bool {
     };
     let mut own_states = snapshot.consumers.iter().map(|consumer| &consumer.state);
     let mut served_groups = snapshot.groups.iter().filter(|group| !group.orphaned);
+    let mut memories = snapshot.health_memory.groups.iter();
+    let runs_outside = |memory: &Arc<GroupMemory>| {
+        let group = snapshot.group(&memory.group);
+        memory.members_since.is_some() && group.is_some_and(|group| group.members.is_empty())
+    };
 
     snapshot.connections.iter().any(is_application)
+        || memories.any(runs_outside)
         || own_states.any(|state| matches!(state, ConsumerState::Running | ConsumerState::Paused))
         || served_groups.any(|group| !group.members.is_empty())
 }

@@ -11,19 +11,19 @@ use klar_model::{
     ShareReturnCause,
 };
 
-use super::HealthState::{Blocked, Idle, Unknown, Working};
+use super::HealthState::{Blocked, Idle, Unknown, Waiting, Working};
 use super::ProgressStep::{GetPartitions, JoinGroup, MoveOn, ReceiveRecords};
 use super::StepOutcome::{Passed, Pending};
 use super::access::{ClientAccess, may_be_idle_producer};
 use super::explanations::ProblemIndex;
 use super::group_steps::GroupReading;
-use super::partitions::{PartitionJudge, RECENT_MS, STALL_MS};
+use super::partitions::{PartitionJudge, RECENT_MS};
 use super::{HealthState, ProgressStep, StepOutcome, StepReport, TopicProgress};
 use crate::flow::{FlowDirection, FlowEdge, FlowGraph};
-use crate::problems::search::{ProblemSearch, duration_text};
+use crate::problems::search::{ProblemSearch, WAIT_LIMIT_MS, duration_text};
 use crate::problems::{
     DENIED, DiagnosedProblem, MISSING_TOPIC, MISSPELT_TOPIC, OFFLINE_PARTITIONS, OPEN_TRANSACTION,
-    ProblemLink, ProblemSeverity, STARTED_AT_END, STUCK_CONSUMER,
+    ProblemLink, ProblemSeverity, STUCK_CONSUMER,
 };
 
 pub(super) struct ConsumerSurvey<'a> {
@@ -56,15 +56,16 @@ impl<'a> ConsumerSurvey<'a> {
             .iter()
             .filter(|edge| edge.direction == FlowDirection::Read)
         {
+            let topic = self.graph.topics[edge.topic].name.as_str();
             let group = edge.group.as_deref().or_else(|| self.vacated_group(edge));
-            let list = self.checklist(edge.application, group, Some(edge));
+            let list = self.checklist(edge.application, group, Some(topic), Some(edge));
             by_group.entry(list.group).or_default().push(list);
         }
         for (index, application) in self.graph.applications.iter().enumerate() {
-            for group in application.groups.iter().map(|group| Some(group.as_str())) {
+            for group in &application.groups {
                 by_group
-                    .entry(group)
-                    .or_insert_with(|| vec![self.checklist(index, group, None)]);
+                    .entry(Some(group.as_str()))
+                    .or_insert_with(|| self.checklists_without_edges(index, group));
             }
         }
 
@@ -85,6 +86,24 @@ impl<'a> ConsumerSurvey<'a> {
             }
         }
         (progress, problems)
+    }
+
+    /// One for each topic that the group has fetched, or else one without a topic.
+    fn checklists_without_edges(
+        &'a self,
+        application: usize,
+        group: &'a str,
+    ) -> Vec<ConsumerChecklist<'a>> {
+        let deliveries = self.search.snapshot.deliveries.group(group).into_iter();
+        let partitions = deliveries.flat_map(|known| &known.partitions);
+        let fetched = partitions.filter(|partition| partition.last_fetched.is_some());
+        let mut topics = BTreeSet::from_iter(fetched.map(|known| Some(known.topic.as_str())));
+        if topics.is_empty() {
+            topics.insert(None);
+        }
+
+        let checklist = |topic| self.checklist(application, Some(group), topic, None);
+        topics.into_iter().map(checklist).collect()
     }
 
     /// The application's only group, if that names no topic because its members have left before their first commit.
@@ -115,7 +134,7 @@ impl<'a> ConsumerSurvey<'a> {
             applications.filter(|(_, application)| !listed.contains(application.id.as_str()));
         let entries: Vec<_> = remaining
             .map(|(index, _)| {
-                let mut list = self.checklist(index, None, None);
+                let mut list = self.checklist(index, None, None, None);
                 if may_be_idle_producer(&self.connections[index]) {
                     list.conclude(Unknown, "may be idle");
                 }
@@ -129,9 +148,9 @@ impl<'a> ConsumerSurvey<'a> {
         &'a self,
         application: usize,
         group: Option<&'a str>,
+        topic: Option<&'a str>,
         edge: Option<&'a FlowEdge>,
     ) -> ConsumerChecklist<'a> {
-        let topic = edge.map(|edge| self.graph.topics[edge.topic].name.as_str());
         let entry = TopicProgress {
             application: self.graph.applications[application].id.clone(),
             topic: topic.map(str::to_owned),
@@ -191,8 +210,9 @@ impl<'a> ConsumerChecklist<'a> {
         self.entry.state == Blocked
     }
 
+    /// Sets the state, unless a step has found one that is at least as bad.
     pub fn conclude(&mut self, state: HealthState, label: &str) {
-        if !self.is_blocked() {
+        if !self.entry.state.needs_attention() || state < self.entry.state {
             (self.entry.state, self.entry.label) = (state, label.to_owned());
         }
     }
@@ -211,8 +231,18 @@ impl<'a> ConsumerChecklist<'a> {
         self.push(StepReport::new(kind, outcome, title, detail), "");
     }
 
-    /// Blocks a step. The title must be short enough for a label.
-    pub fn block(
+    /// Adds a step in that state, which is blocked or amber.
+    pub fn push_failed(&mut self, state: HealthState, label: &str, step: StepReport) {
+        let outcome = match state {
+            Blocked => StepOutcome::Blocked,
+            _ => StepOutcome::Slow,
+        };
+        self.push(StepReport { outcome, ..step }, label);
+        self.conclude(state, label);
+    }
+
+    /// Adds a step that is blocked if its cause is an error, and otherwise waiting. The title is also the label.
+    pub fn hold_up(
         &mut self,
         kind: ProgressStep,
         title: &str,
@@ -220,12 +250,14 @@ impl<'a> ConsumerChecklist<'a> {
         since: Time,
         cause: Option<&DiagnosedProblem>,
     ) {
-        let blocked = StepReport {
+        let is_certain = cause.is_some_and(|cause| cause.severity == ProblemSeverity::Error);
+        let step = StepReport {
             since: Some(since),
             problem: cause.map(|cause| cause.id.clone()),
-            ..StepReport::new(kind, StepOutcome::Blocked, title, detail)
+            ..StepReport::new(kind, Pending, title, detail)
         };
-        self.push(blocked, &title.to_lowercase());
+        let state = if is_certain { Blocked } else { Waiting };
+        self.push_failed(state, &title.to_lowercase(), step);
     }
 
     /// The problem of the first of these kinds that is about this consumer.
@@ -236,13 +268,13 @@ impl<'a> ConsumerChecklist<'a> {
             .find_map(|kind| explanations.find(kind, self.application, self.group, self.topic))
     }
 
-    /// Blocks a step if a detector has found a problem of one of these kinds.
-    pub fn block_by(&mut self, kinds: &[&'static str], kind: ProgressStep, title: &str) {
-        if let Some(cause) = self.cause(kinds) {
+    /// Holds up a step if a detector has found a problem of one of these kinds.
+    pub fn hold_up_by(&mut self, kinds: &[&'static str], kind: ProgressStep, title: &str) {
+        if let Some(cause) = self.cause(kinds).filter(|cause| cause.is_counted()) {
             let search = self.survey.search;
             let since = search.snapshot.cluster_time_at(cause.first_seen);
             let detail = format!("for {}", duration_text(search.now.since_us(since)));
-            self.block(kind, title, detail, since, Some(cause));
+            self.hold_up(kind, title, detail, since, Some(cause));
         }
     }
 
@@ -279,13 +311,13 @@ impl<'a> ConsumerChecklist<'a> {
         let last_record = self.edge.and_then(|edge| edge.last_active);
         self.check_refusals(ReceiveRecords);
         if !self.survey.graph.applications[self.application].is_stopped {
-            self.block_by(
+            self.hold_up_by(
                 &[OFFLINE_PARTITIONS],
                 ReceiveRecords,
                 "Cannot read a partition",
             );
         }
-        self.block_by(&[OPEN_TRANSACTION], ReceiveRecords, "Gets no new records");
+        self.hold_up_by(&[OPEN_TRANSACTION], ReceiveRecords, "Gets no new records");
 
         if let Some(time) = last_record {
             let age = duration_text(self.survey.search.now.since_us(time));
@@ -304,11 +336,7 @@ impl<'a> ConsumerChecklist<'a> {
 
         // A misspelling without a group is that of a producer.
         if self.group.is_some() {
-            self.block_by(
-                &[STARTED_AT_END, MISSPELT_TOPIC],
-                ReceiveRecords,
-                "Has received nothing",
-            );
+            self.hold_up_by(&[MISSPELT_TOPIC], ReceiveRecords, "Has received nothing");
         }
         if self.has_received_nothing() {
             self.add(ReceiveRecords, Pending, "Has received nothing", position);
@@ -344,7 +372,7 @@ impl<'a> ConsumerChecklist<'a> {
         };
 
         let detail = format!("it ran as {}", denial.principal);
-        self.block(
+        self.hold_up(
             ReceiveRecords,
             "Reads refused",
             detail,
@@ -359,14 +387,14 @@ impl<'a> ConsumerChecklist<'a> {
         if self.group.is_some() {
             self.check_refusals(JoinGroup);
         }
-        self.block_by(&[MISSING_TOPIC], GetPartitions, "Gets no partitions");
+        self.hold_up_by(&[MISSING_TOPIC], GetPartitions, "Gets no partitions");
         self.add_receive_step(String::new());
-        self.block_by(&[STUCK_CONSUMER], MoveOn, "Repeats one record");
+        self.hold_up_by(&[STUCK_CONSUMER], MoveOn, "Repeats one record");
 
         if self.survey.graph.applications[self.application].is_stopped {
             self.conclude(Idle, "stopped");
         } else if self.is_recent(self.edge.and_then(|edge| edge.last_active)) {
-            self.conclude(Working, "receives records");
+            self.conclude(Working, Working.name());
         } else {
             self.conclude(Idle, "no new records");
         }
@@ -384,7 +412,7 @@ impl<'a> ConsumerChecklist<'a> {
             "Joined its group",
             pluralize(group.members.len() as u64, "member"),
         );
-        self.block_by(&[MISSING_TOPIC], GetPartitions, "Gets no partitions");
+        self.hold_up_by(&[MISSING_TOPIC], GetPartitions, "Gets no partitions");
         self.add_receive_step(String::new());
         self.check_refusals(MoveOn);
 
@@ -420,13 +448,13 @@ impl<'a> ConsumerChecklist<'a> {
 
         if self.is_recent(last_finished) {
             self.add(MoveOn, Passed, "Acknowledges records", detail);
-            self.conclude(Working, "acknowledges records");
+            self.conclude(Working, Working.name());
         } else if waiting == 0 {
             self.conclude(Idle, "nothing to read");
         } else if let Some(since) =
-            since.filter(|since| search.has_reached(since.plus_ms(STALL_MS)))
+            since.filter(|since| search.has_reached(since.plus_ms(WAIT_LIMIT_MS)))
         {
-            self.block(MoveOn, "Finishes no records", detail, since, None);
+            self.hold_up(MoveOn, "Finishes no records", detail, since, None);
         } else {
             self.add(MoveOn, Pending, "No recent acknowledgement", detail);
             self.conclude(Unknown, "records wait");

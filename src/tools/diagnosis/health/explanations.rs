@@ -1,30 +1,37 @@
 //! Finds the detector's problem that explains a step, and words the problem of a step that none of them explains.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use klar_base::ids::{BrokerId, ConnectionId, Time};
+use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, Time};
+use klar_base::word_lists::join_at_most;
 use klar_model::amounts::{count, pluralize};
 use klar_model::{ClientSetting, GroupSnapshot};
 
 use super::consumers::ConsumerChecklist;
 use super::partitions::PartitionVerdict;
-use super::{StepReport, TopicProgress};
+use super::{StepOutcome, StepReport, TopicProgress};
 use crate::flow::FlowApplication;
-use crate::problems::search::{ProblemSearch, duration_text, odd_record_text};
-use crate::problems::suspects::{LAST_RECORD_FIX, STALL_FIX};
+use crate::problems::search::{
+    ProblemSearch, departure_text, duration_text, has_left_group, odd_record_text,
+};
+use crate::problems::stuck::record_link;
 use crate::problems::{
-    DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubject, SKIPPED_RECORDS, STUCK_CONSUMER,
+    DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubject, STUCK_CONSUMER,
 };
 
 const BLOCKED: &str = "blocked";
-const FALLING_BEHIND: &str = "falling-behind";
+pub(super) const FALLING_BEHIND: &str = "falling-behind";
 const SHARED_GROUP: &str = "shared-group";
+const UNASSIGNED_PARTITIONS: &str = "unassigned-partitions";
+const WAITING: &str = "waiting";
+/// The most partitions, topics or subscriptions that a text names.
+const MAX_NAMED: usize = 6;
 /// A partition with this many times the lag of all others together is hot, even if its member's other ones lag too.
 const HOT_LAG_RATIO: u64 = 3;
 
 /// Whether a problem says more than the symptom of its step.
 pub fn has_cause(problem: &DiagnosedProblem) -> bool {
-    ![BLOCKED, FALLING_BEHIND].contains(&problem.kind.as_str())
+    ![BLOCKED, FALLING_BEHIND, WAITING].contains(&problem.kind.as_str())
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -96,7 +103,7 @@ impl<'a> ProblemIndex<'a> {
     }
 }
 
-/// The problem of a blocked step whose cause is unknown.
+/// The problem of a blocked or waiting step whose cause is unknown.
 pub(super) fn symptom(
     search: &ProblemSearch<'_>,
     application: &FlowApplication,
@@ -112,9 +119,14 @@ pub(super) fn symptom(
         entry.topic.clone().map(ProblemLink::Topic),
     ];
 
+    let (kind, severity) = match step.outcome {
+        StepOutcome::Blocked => (BLOCKED, ProblemSeverity::Error),
+        _ => (WAITING, ProblemSeverity::Warning),
+    };
+
     DiagnosedProblem {
-        severity: ProblemSeverity::Error,
-        title: format!("{} is blocked", group.unwrap_or(&application.name)),
+        severity,
+        title: format!("{} is {kind}", group.unwrap_or(&application.name)),
         label: entry.label.clone(),
         text: format!("{}.", parts.join(": ")),
         fix: "klar cannot see the cause. Look at the application's log.".to_owned(),
@@ -126,7 +138,7 @@ pub(super) fn symptom(
             ..ProblemSubject::default()
         },
         links: links.into_iter().flatten().collect(),
-        ..search.problem(BLOCKED, &key, step.since.unwrap_or(search.now))
+        ..search.problem(kind, &key, step.since.unwrap_or(search.now))
     }
 }
 
@@ -148,98 +160,134 @@ fn group_problem(
     }
 }
 
-/// The problem of a partition whose committed offset stands still.
-pub(super) fn stall(
+/// The first record that a problem links to.
+pub(super) fn linked_place(problem: &DiagnosedProblem) -> Option<(PartitionIndex, Offset)> {
+    problem.links.iter().find_map(|link| match link {
+        ProblemLink::Record {
+            partition, offset, ..
+        } => Some((*partition, *offset)),
+        _ => None,
+    })
+}
+
+/// The problem of a wait that nothing explains. It states what was observed, and blames a record only for its format.
+pub(super) fn wait(
     list: &ConsumerChecklist<'_>,
     group: &GroupSnapshot,
     stalled: &PartitionVerdict<'_>,
-    step: &StepReport,
 ) -> DiagnosedProblem {
     let (search, lag) = (list.survey.search, &stalled.lag);
-    let odd = stalled.memory.and_then(|memory| memory.odd_record.as_ref());
-    let (kind, guess, fix) = stall_cause(list, group, stalled);
-
-    let mut problem = group_problem(list, group, kind, step.since);
-    let offset = odd
-        .map(|odd| odd.offset)
-        .or(stalled.next)
-        .unwrap_or(lag.log_start);
-    problem.links.insert(
-        0,
-        ProblemLink::Record {
-            topic: lag.topic.to_owned(),
-            partition: lag.partition,
-            offset,
-        },
-    );
-    // It may work without committing, and a remote cluster does not show what the waiting offsets hold.
-    let is_uncertain =
-        group.offsets.is_empty() && odd.is_none() || search.snapshot.remote.is_some();
-    DiagnosedProblem {
-        severity: if is_uncertain {
-            ProblemSeverity::Warning
+    let mut text = format!(
+        "It has not {} further in partition {} of {} for {}, with {} waiting. {}",
+        if stalled.only_fetches {
+            "fetched"
         } else {
-            ProblemSeverity::Error
+            "committed"
         },
-        title: format!("{} makes no progress", group.group),
+        lag.partition,
+        lag.topic,
+        duration_text(search.now.since_us(stalled.since.unwrap_or(search.now))),
+        pluralize(stalled.waiting(), "record"),
+        position_text(stalled)
+    );
+
+    let odd = stalled.odd_record();
+    let mut problem = group_problem(
+        list,
+        group,
+        odd.map_or(WAITING, |_| STUCK_CONSUMER),
+        stalled.since,
+    );
+    let link = |offset| record_link(lag.topic, lag.partition, offset);
+    match odd {
+        Some(odd) => problem.links.insert(0, link(odd.offset)),
+        None => problem.links.extend(stalled.next.map(link)),
+    }
+
+    let fix = if let Some(odd) = odd {
+        text += &format!(" {}", odd_record_text(odd));
+        "Catch the deserialization error, and skip the record or send it to a dead-letter topic."
+    } else if let Some(known) = stalled.deliveries.filter(|_| has_left_group(group)) {
+        text += &departure_text(known);
+        "If it should still be reading, its log says why its consumer has stopped."
+    } else if lag.owner.is_none() && group.state == "Stable" {
+        text += " No member has that partition.";
+        "Check that all members have the same subscription."
+    } else if stalled.waiting() == 1 && lag.committed == stalled.next {
+        "Check that it commits the offset of the processed record plus one. If it does, look at its log."
+    } else {
+        "If it should be reading, check that it polls, commits, and resumes what it has paused. Its log and its threads show what it waits for."
+    };
+
+    DiagnosedProblem {
+        title: format!("Records are waiting for {}", group.group),
         label: stalled.progress.label.clone(),
-        text: format!(
-            "It {} of {}: {}. {guess}",
-            step.title.to_lowercase(),
-            lag.topic,
-            step.detail
-        ),
-        fix,
+        text,
+        fix: fix.to_owned(),
         ..problem
     }
 }
 
-/// The kind of a stall's problem, its likely cause and the fix.
-fn stall_cause(
+/// How far the group has fetched and committed.
+fn position_text(verdict: &PartitionVerdict<'_>) -> String {
+    let number = |offset: Offset| count(offset.0.unsigned_abs());
+    let fetched = verdict
+        .deliveries
+        .filter(|known| known.last_fetched.is_some())
+        .and_then(|known| known.position)
+        .filter(|position| position.0 > 0)
+        .map(|position| {
+            format!(
+                "It has fetched up to offset {}. ",
+                number(Offset(position.0 - 1))
+            )
+        });
+    let committed = match verdict.lag.committed {
+        Some(offset) => format!("Its committed offset is {}.", number(offset)),
+        None => "It has no committed offset there.".to_owned(),
+    };
+    fetched.unwrap_or_default() + &committed
+}
+
+/// The problem of the partitions of one topic that no member reads.
+pub(super) fn unassigned(
     list: &ConsumerChecklist<'_>,
     group: &GroupSnapshot,
-    stalled: &PartitionVerdict<'_>,
-) -> (&'static str, String, String) {
-    let (search, lag) = (list.survey.search, &stalled.lag);
-    let odd = stalled.memory.and_then(|memory| memory.odd_record.as_ref());
-    let is_overtaken = lag.deleted() > Some(0) && list.has_received_nothing();
+    unread: &[&PartitionVerdict<'_>],
+    since: Time,
+) -> DiagnosedProblem {
+    let (name, topic) = (&group.group, list.topic.unwrap_or_default());
+    let indexes = Vec::from_iter(unread.iter().map(|verdict| verdict.lag.partition));
+    let waiting = unread.iter().map(|verdict| verdict.waiting()).sum();
+    let mut text = format!(
+        "No member that subscribes to {topic} is assigned its partition{} {}, with {} waiting.",
+        if indexes.len() == 1 { "" } else { "s" },
+        join_at_most(&indexes, MAX_NAMED),
+        pluralize(waiting, "record")
+    );
 
-    match odd {
-        _ if lag.owner.is_none() && group.state == "Stable" => (
-            BLOCKED,
-            "No member has that partition.".to_owned(),
-            "Check that all members have the same subscription.".to_owned(),
-        ),
-        _ if is_overtaken => (
-            SKIPPED_RECORDS,
-            "The records at its committed offset have been deleted, probably by retention.".to_owned(),
-            search.library_of(group).remedy("Reset its offsets, or let it continue with the oldest record", ClientSetting::ReadFromStart),
-        ),
-        _ if list.has_received_nothing() => (
-            BLOCKED,
-            "It has received nothing, so it may have paused the partition or stopped polling.".to_owned(),
-            "Check that it polls, and resumes what it pauses.".to_owned(),
-        ),
-        Some(odd) => (
-            STUCK_CONSUMER,
-            odd_record_text(odd),
-            "Catch the deserialization error, and skip the record or send it to a dead-letter topic.".to_owned(),
-        ),
-        None if group.offsets.is_empty() => (
-            BLOCKED,
-            "The group has never committed an offset. Either it does not commit, or its handler does not return.".to_owned(),
-            "Commit after processing, or a restart loses its position. If it already does, look at its log and its threads.".to_owned(),
-        ),
-        None if stalled.waiting() == 1 && lag.committed == stalled.next => (
-            BLOCKED,
-            "Only the last record waits, so it may commit each record's own offset, or else not finish that record.".to_owned(),
-            LAST_RECORD_FIX.to_owned(),
-        ),
-        None => (
-            BLOCKED,
-            "It may retry a record in memory, hang in its handler, or have paused the partition.".to_owned(),
-            STALL_FIX.to_owned(),
-        ),
+    let subscriptions = BTreeSet::from_iter(group.members.iter().map(|member| {
+        let topics = Vec::from_iter(BTreeSet::from_iter(&member.subscribed));
+        format!("[{}]", join_at_most(&topics, MAX_NAMED))
+    }));
+    let fix = if subscriptions.len() > 1 {
+        let subscriptions = join_at_most(&Vec::from_iter(subscriptions), MAX_NAMED);
+        text += &format!(" Its members have different subscriptions: {subscriptions}.");
+        list.survey.search.library_of(group).remedy(
+            "Give all members the same subscription, or each subscription a group of its own",
+            ClientSetting::GroupId,
+        )
+    } else {
+        "Restart a member, so that the group rebalances. A group that is older than a partition gets it only once its leader has refreshed its metadata.".to_owned()
+    };
+
+    DiagnosedProblem {
+        severity: ProblemSeverity::Error,
+        title: format!("{name} does not read all of {topic}"),
+        label: format!("{} unread", pluralize(indexes.len() as u64, "partition")),
+        text,
+        fix,
+        ..group_problem(list, group, UNASSIGNED_PARTITIONS, Some(since))
     }
 }
 
@@ -250,7 +298,7 @@ pub(super) fn falling_behind(
     worst: &PartitionVerdict<'_>,
     waiting: u64,
 ) -> DiagnosedProblem {
-    let (now, here) = (list.survey.search.now, worst.waiting().unsigned_abs());
+    let (now, here) = (list.survey.search.now, worst.waiting());
     let partitions = &list.entry.partitions;
     let behind = partitions
         .iter()
@@ -269,8 +317,8 @@ pub(super) fn falling_behind(
     };
 
     DiagnosedProblem {
-        title: format!("{} falls behind", group.group),
-        label: "falls behind".to_owned(),
+        title: format!("{} is falling behind", group.group),
+        label: worst.progress.label.clone(),
         text: format!(
             "Its lag in partition {} of {} has grown for {}, to {}. The whole topic has {} waiting.",
             worst.lag.partition,
@@ -291,6 +339,14 @@ pub(super) fn shared_group(
     applications: &[usize],
 ) -> Option<DiagnosedProblem> {
     let (survey, topic) = (list.survey, list.topic.filter(|_| applications.len() > 1)?);
+    // If some member does not subscribe to the topic, the applications may have one topic each.
+    let subscribers = (group.members.iter())
+        .filter(|member| member.subscribed.iter().any(|name| name == topic))
+        .count();
+    if subscribers < group.members.len() && subscribers < applications.len() {
+        return None;
+    }
+
     let names: Vec<&str> = applications
         .iter()
         .map(|index| survey.graph.applications[*index].name.as_str())

@@ -12,17 +12,19 @@ pub fn may_be_intended(problem: &DiagnosedProblem) -> bool {
     problem.severity != ProblemSeverity::Error || problem.kind == SKIPPED_RECORDS
 }
 
+pub(super) fn is_intended(snapshot: &ClusterSnapshot, problem: &DiagnosedProblem) -> bool {
+    let mut marks = snapshot.intended_problems.iter();
+    may_be_intended(problem)
+        && marks.any(|mark| mark.id == problem.id && !has_skipped_since(snapshot, problem, mark))
+}
+
 pub(super) fn apply(report: &mut HealthReport, snapshot: &ClusterSnapshot) {
-    let is_intended = |problem: &DiagnosedProblem| {
-        let mut marks = snapshot.intended_problems.iter();
-        may_be_intended(problem)
-            && marks
-                .any(|mark| mark.id == problem.id && !has_skipped_since(snapshot, problem, mark))
-    };
-    report.ended.retain(|problem| !is_intended(problem));
+    report
+        .ended
+        .retain(|problem| !is_intended(snapshot, problem));
     report.intended = report
         .problems
-        .extract_if(.., |problem| is_intended(problem))
+        .extract_if(.., |problem| is_intended(snapshot, problem))
         .collect();
 
     let ids: BTreeSet<&String> = report.intended.iter().map(|problem| &problem.id).collect();

@@ -136,8 +136,10 @@ fn restore_step(report: &mut HealthReport, step: &RememberedStep, id: &str) {
     };
     let (state, outcome) = if step.is_blocked {
         (HealthState::Blocked, StepOutcome::Blocked)
-    } else {
+    } else if id.starts_with(super::explanations::FALLING_BEHIND) {
         (HealthState::FallingBehind, StepOutcome::Slow)
+    } else {
+        (HealthState::Waiting, StepOutcome::Slow)
     };
 
     (entry.state, entry.label) = (state, step.label.clone());

@@ -14,7 +14,6 @@ mod lasting;
 mod monitor;
 mod offset_tracker;
 mod partitions;
-mod positions;
 mod producers;
 mod progress;
 mod refusals;
@@ -102,7 +101,7 @@ impl HealthReport {
             graph: &graph,
             access: &access,
             explanations: ProblemIndex::new(problems.iter().chain(&unlisted), &owners),
-            judge: PartitionJudge::new(&search, &graph),
+            judge: PartitionJudge::new(&search),
             connections,
         };
         let (mut progress, mut candidates) = survey.progress();
@@ -257,7 +256,7 @@ pub fn worst<'a>(progress: impl Iterator<Item = &'a TopicProgress>) -> Option<&'
     progress.min_by_key(|progress| progress.state)
 }
 
-/// Gives every blocked step in scope a problem, and returns the ids of all problems that such steps name.
+/// Gives every blocked or waiting step in scope a problem, and returns the ids of all problems that such steps name.
 fn require_problems(
     search: &ProblemSearch<'_>,
     graph: &FlowGraph,
@@ -278,9 +277,11 @@ fn require_problems(
         let Some(application) = in_scope.get(&entry.application) else {
             continue;
         };
-        let is_unexplained =
-            |step: &StepReport| step.outcome == StepOutcome::Blocked && step.problem.is_none();
-        if let Some(index) = entry.steps.iter().position(is_unexplained) {
+        let is_unexplained = |step: &StepReport| {
+            matches!(step.outcome, StepOutcome::Blocked | StepOutcome::Slow)
+                && step.problem.is_none()
+        };
+        if let Some(index) = entry.steps.iter().rposition(is_unexplained) {
             let problem = explanations::symptom(search, application, entry, &entry.steps[index]);
             entry.steps[index].problem = Some(problem.id.clone());
             candidates.push(problem);

@@ -1,19 +1,19 @@
 //! Turns a series of snapshots into their [`HealthMemory`]. Its owner decides when to sample, and reads records for it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, Time};
 use klar_model::{
-    ClusterSnapshot, GroupMember, HealthMemory, MAX_ENDED_PROBLEMS, MAX_LASTING_PROBLEMS,
-    MAX_MONITORED_PARTITIONS, NamedPartition, OddRecord, RememberedProblem,
+    ClientProcess, ClusterSnapshot, GroupMember, GroupSnapshot, HealthMemory, MAX_ENDED_PROBLEMS,
+    MAX_LASTING_PROBLEMS, MAX_MONITORED_PARTITIONS, NamedPartition, OddRecord, RememberedProblem,
 };
 
 use super::HealthReport;
 use super::lasting::{self, ProblemStatus};
-use super::offset_tracker::GroupTracker;
-use super::positions::ReadPositions;
+use super::offset_tracker::{GroupTracker, MAX_RESTART_US};
+use super::partitions::followed_lags;
 use crate::problems::DiagnosisScope;
 
 const MIN_SAMPLE_INTERVAL_US: u64 = 1_000_000;
@@ -24,6 +24,8 @@ const INTERVAL_PER_ITEM_US: u64 = 1_000;
 const MAX_SAMPLE_GAP_US: u64 = 60_000_000;
 /// Texts contain durations, so renewing them with each sample would fill recordings.
 const TEXT_RENEWAL_US: u64 = 10_000_000;
+/// The operating system is asked about at most this many processes for one sample.
+const MAX_CHECKED_PROCESSES: usize = 32;
 const MAX_STANDSTILLS_AT_ONCE: usize = 8;
 /// How many offsets are read before and after a group's position.
 const OFFSETS_BEFORE: i64 = 20;
@@ -37,6 +39,8 @@ pub struct HealthMonitor {
     unwatched: BTreeMap<String, GroupTracker>,
     /// By id, as of the last sample. The texts in `memory` may be older.
     lasting: Vec<Arc<RememberedProblem>>,
+    /// The processes that have left their groups and still run.
+    running_processes: BTreeSet<u32>,
     sampled_at: Time,
     texts_renewed_at: Time,
 }
@@ -68,6 +72,45 @@ impl HealthMonitor {
 
     pub fn is_sample_due(&self, snapshot: &ClusterSnapshot) -> bool {
         snapshot.time.since_us(self.sampled_at) >= HealthMonitor::sample_interval_us(snapshot)
+    }
+
+    /// Call before a sample, to find out whether the last consumers of empty groups still run.
+    pub fn check_processes(
+        &mut self,
+        snapshot: &ClusterSnapshot,
+        is_running: &dyn Fn(&ClientProcess) -> bool,
+    ) {
+        // A process that has ended is soon not asked about any more, because another one may get its id.
+        let vacated = snapshot.groups.iter().filter(|group| {
+            let memory = self.memory.group(&group.group);
+            group.members.is_empty()
+                && (memory.is_some_and(|memory| memory.members_since.is_some())
+                    || snapshot.time.since_us(group.since) < MAX_RESTART_US)
+        });
+        let processes = vacated
+            .filter_map(|group| snapshot.deliveries.group(&group.group))
+            .flat_map(|deliveries| &deliveries.partitions)
+            .filter_map(|partition| partition.consumer.as_ref()?.process.as_deref());
+        let processes = BTreeMap::from_iter(processes.map(|process| (process.id, process)));
+
+        let checked = processes.into_values().take(MAX_CHECKED_PROCESSES);
+        let running = checked.filter(|process| is_running(process));
+        self.running_processes = running.map(|process| process.id).collect();
+    }
+
+    /// Whether the group has members, or a consumer that runs outside it.
+    fn is_running(&self, snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> bool {
+        let deliveries = snapshot.deliveries.group(&group.group);
+        let mut partitions = deliveries.into_iter().flat_map(|known| &known.partitions);
+        !group.members.is_empty()
+            || partitions.any(|partition| {
+                let external = partition.consumer.as_ref().filter(|client| !client.is_own);
+                external.is_some_and(|client| {
+                    let process = client.process.as_ref();
+                    partition.is_consumer_connected
+                        || process.is_some_and(|known| self.running_processes.contains(&known.id))
+                })
+            })
     }
 
     /// Takes a sample and gives the snapshot the new memory. Returns whether that differs in more than texts.
@@ -126,13 +169,12 @@ impl HealthMonitor {
                 .filter(|group| is_current(&group.group)),
         );
         groups.sort_by_key(|group| group.members.is_empty());
-        let positions = ReadPositions::of(snapshot);
         let mut room = MAX_MONITORED_PARTITIONS;
         for group in groups {
             if room == 0 {
                 break;
             }
-            let mut lags = group.lags(snapshot);
+            let mut lags = followed_lags(snapshot, group);
             lags.truncate(room);
             room -= lags.len().max(1);
 
@@ -142,7 +184,9 @@ impl HealthMonitor {
             {
                 tracker = earlier.resume(now, group);
             }
-            tracker.observe(now, group, &lags, &positions);
+            let deliveries = snapshot.deliveries.group(&group.group);
+            let is_running = self.is_running(snapshot, group);
+            tracker.observe(now, group, &lags, deliveries, is_running);
             self.groups.insert(group.group.clone(), tracker);
         }
 

@@ -1,18 +1,19 @@
-//! Follows one group's committed offsets from sample to sample.
+//! Follows one group from sample to sample: since when it runs, how long its records wait, and whether its lag grows.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, Time};
 use klar_model::{
-    GroupLag, GroupMemory, GroupSnapshot, LagGrowth, NamedPartition, PartitionMemory,
+    GroupDeliveries, GroupLag, GroupMemory, GroupSnapshot, LagGrowth, NamedPartition,
+    PartitionMemory,
 };
 
-use super::partitions::{STALL_MS, ordinary_wait_ms};
-use super::positions::ReadPositions;
+use super::partitions::{next_uncommitted, ordinary_wait_ms};
+use crate::problems::search::WAIT_LIMIT_MS;
 
 /// A group that is empty for less than this is restarting.
-const MAX_RESTART_US: u64 = 30_000_000;
+pub(super) const MAX_RESTART_US: u64 = 30_000_000;
 /// A pause in which no record waited may be a commit timer's, up to this length.
 const MAX_COMMIT_INTERVAL_US: u64 = 60_000_000;
 const MIN_LAG_RISES: u32 = 3;
@@ -70,11 +71,12 @@ impl GroupTracker {
         now: Time,
         group: &GroupSnapshot,
         lags: &[GroupLag<'_>],
-        positions: &ReadPositions<'_>,
+        deliveries: Option<&GroupDeliveries>,
+        is_running: bool,
     ) {
         self.membership
             .take_if(|(_, last)| now.since_us(*last) > MAX_RESTART_US);
-        let members_since = (!group.members.is_empty()).then(|| {
+        let members_since = is_running.then(|| {
             let (first, last) = self.membership.get_or_insert((now, now));
             *last = now;
             *first
@@ -86,7 +88,8 @@ impl GroupTracker {
             let mut tracker = before
                 .remove(&key)
                 .unwrap_or_else(|| PartitionTracker::new(lag));
-            let next = positions.next_record(&group.group, lag);
+            let known = deliveries.and_then(|known| known.partition(lag.topic, lag.partition));
+            let next = next_uncommitted(lag, known);
             tracker.observe(
                 now,
                 lag,
@@ -166,11 +169,14 @@ impl PartitionTracker {
         let waited_us = now.since_us(waiting.max(members_since.unwrap_or(waiting)));
         let wait_before_us = std::mem::replace(&mut self.last_wait_us, waited_us);
         let Some(previous) = memory.advanced_at.replace(now) else {
+            // The wait for the very first commit is all that is known of a new group's rhythm.
+            memory.usual_pause_us = memory.committed.is_none().then_some(waited_us);
             return;
         };
 
         // One long wait is a stall. Two in a row are how the group commits.
-        let limit_us = ordinary_wait_ms(memory).max(STALL_MS).unsigned_abs() * 1_000;
+        let limit_ms = ordinary_wait_ms(memory.usual_pause_us).max(WAIT_LIMIT_MS);
+        let limit_us = limit_ms.unsigned_abs() * 1_000;
         if waited_us >= limit_us && wait_before_us < waited_us / 2 {
             return;
         }

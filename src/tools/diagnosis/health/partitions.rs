@@ -1,78 +1,181 @@
-//! Whether a group moves on in each of its partitions, judged by its committed offsets.
+//! A group's state in each of its partitions. Its deliveries say which records wait, and the monitor since when.
+//!
+//! Without deliveries, as on a remote cluster, only the committed offsets count, and nothing is certain.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{Offset, Time};
 use klar_model::{
-    ConsumerSnapshot, ConsumerState, EventKind, GroupLag, GroupSnapshot, PartitionMemory,
-    RemoteState,
+    ClusterSnapshot, ConsumerSnapshot, ConsumerState, DeliveryState, EventKind, GroupLag,
+    GroupSnapshot, OddRecord, PartitionDeliveries, PartitionMemory, RemoteState,
+    UnknownDeliveryReason,
 };
 
-use super::positions::ReadPositions;
+use super::HealthState::{Blocked, FallingBehind, Idle, Unknown, Waiting, Working};
 use super::{HealthState, PartitionProgress};
-use crate::flow::{FlowDirection, FlowGraph, retried_name};
-use crate::problems::search::{ProblemSearch, duration_text};
+use crate::problems::search::{ProblemSearch, WAIT_LIMIT_MS, duration_text, has_never_committed};
+use crate::problems::stuck::{RepeatedRecord, repeated_record};
 
 /// How long progress counts as evidence that a consumer works.
 pub(super) const RECENT_MS: i64 = 20_000;
-/// A consumer that commits once a minute is healthy.
-pub(super) const STALL_MS: i64 = 75_000;
-/// The limit if there is more evidence than silence. Spring's default retries take a quarter of it.
-const EVIDENT_STALL_MS: i64 = 20_000;
-/// The highest limit for a group that commits rarely, and the limit of a retry topic, whose records wait on purpose.
-const MAX_STALL_MS: i64 = 900_000;
-/// Two intervals of the default auto-commit.
-const ORDINARY_COMMIT_MS: i64 = 10_000;
-/// A remote partition has a backlog if it has at least this part of its member's largest lag.
-const REMOTE_BACKLOG_DIVISOR: i64 = 10;
+/// The longest wait that a group's rhythm, or its backlog in another partition, explains.
+const MAX_EXPLAINED_WAIT_MS: i64 = 900_000;
+/// Without deliveries, this much lag may consist of transaction markers.
+const MAX_UNSEEN_MARKERS: i64 = 2;
+/// Without deliveries, a partition is a backlog if it has at least this part of the lag of the one that waits.
+const BACKLOG_DIVISOR: u64 = 10;
 
 pub(super) struct PartitionVerdict<'a> {
     pub lag: GroupLag<'a>,
+    pub deliveries: Option<&'a PartitionDeliveries>,
     pub memory: Option<&'a PartitionMemory>,
     pub progress: PartitionProgress,
     /// The first record that waits.
     pub next: Option<Offset>,
-    /// Since when it has been stuck or falling behind, or without a commit that was due.
+    /// Since when it has needed attention, or been without a commit that was due.
     pub since: Option<Time>,
+    pub repeated: Option<RepeatedRecord>,
+    /// The group never commits, so its fetches are its progress.
+    pub only_fetches: bool,
+    /// Records wait, and no member of its stable group reads it.
+    pub is_unassigned: bool,
 }
 
 impl PartitionVerdict<'_> {
-    pub fn waiting(&self) -> i64 {
-        self.next.map_or(0, |next| self.lag.end - next)
+    pub fn waiting(&self) -> u64 {
+        let Some(next) = self.next else {
+            return 0;
+        };
+        let offsets = (self.lag.end - next).unsigned_abs();
+
+        self.deliveries.map_or(offsets, |known| {
+            let ranges = known.ranges.iter().filter(|range| {
+                range.offsets.end > next && !matches!(range.state, DeliveryState::Skipped(_))
+            });
+            offsets.min(ranges.map(|range| range.records).sum())
+        })
+    }
+
+    pub fn odd_record(&self) -> Option<&OddRecord> {
+        self.memory?.odd_record.as_ref()
     }
 
     pub fn has_odd_record(&self) -> bool {
-        let odd = self.memory.and_then(|memory| memory.odd_record.as_ref());
-        odd.is_some_and(|odd| !odd.is_tombstone)
+        self.odd_record().is_some_and(|odd| !odd.is_tombstone)
     }
 
     pub fn set(&mut self, state: HealthState, label: &str) {
         (self.progress.state, self.progress.label) = (state, label.to_owned());
     }
+
+    fn last_progress(&self) -> Option<Time> {
+        match self.deliveries {
+            Some(known) if self.only_fetches => known.last_fetched,
+            Some(known) => known.last_advanced,
+            None => self.memory?.advanced_at,
+        }
+    }
+
+    /// The wait that the group's own rhythm explains.
+    fn ordinary_wait_ms(&self) -> i64 {
+        // A pause between commits may also be a time without records, which the monitor leaves out.
+        let pauses = [
+            self.deliveries
+                .and_then(|known| known.longest_commit_pause_us),
+            self.memory.and_then(|memory| memory.usual_pause_us),
+        ];
+        ordinary_wait_ms(pauses.into_iter().flatten().min())
+    }
+
+    fn waiting_since(&self) -> Option<Time> {
+        match self.deliveries {
+            Some(known) if self.only_fetches => {
+                known.last_fetched.max(Some(known.next_unfetched?.since))
+            }
+            _ => {
+                let memory = self.memory?;
+                memory
+                    .waiting_since
+                    .filter(|_| memory.committed == self.lag.committed)
+            }
+        }
+    }
+
+    /// Whether its member works through a backlog here, during which clients leave their other partitions waiting.
+    fn delays(&self, other: &PartitionVerdict<'_>) -> bool {
+        let Some(known) = self.deliveries else {
+            return self.waiting() >= other.waiting() / BACKLOG_DIVISOR;
+        };
+
+        let next = known.next_uncommitted.map(|next| next.since);
+        let age_ms = self.ordinary_wait_ms().max(RECENT_MS);
+        next.or(known.last_fetched)
+            .is_some_and(|arrived| Some(arrived.plus_ms(age_ms)) < known.last_advanced)
+    }
 }
 
-/// What one member has done in all its partitions.
-#[derive(Default, Clone, Copy)]
-struct MemberActivity {
-    last_commit: Time,
-    largest_lag: i64,
-    /// It works through a backlog, during which clients leave their other partitions waiting.
-    is_busy: bool,
+/// The group's lags, by topic and index, with the partitions that it has left without a commit.
+pub(super) fn followed_lags<'a>(
+    snapshot: &'a ClusterSnapshot,
+    group: &'a GroupSnapshot,
+) -> Vec<GroupLag<'a>> {
+    let mut lags = group.lags(snapshot);
+    let deliveries = snapshot.deliveries.group(&group.group);
+    let Some(deliveries) = deliveries.filter(|_| group.members.is_empty()) else {
+        return lags;
+    };
+
+    let listed = BTreeSet::from_iter(lags.iter().map(|lag| (lag.topic, lag.partition)));
+    for known in &deliveries.partitions {
+        if known.consumer.is_some()
+            && !listed.contains(&(known.topic.as_str(), known.partition))
+            && let Some(log) = snapshot.partition(&known.topic, known.partition)
+        {
+            lags.push(GroupLag::new(&known.topic, log, None));
+        }
+    }
+    lags.sort_by_key(|lag| (lag.topic, lag.partition));
+    lags
+}
+
+/// The first record that the group has yet to commit, or the end if there is none; `None` if klar cannot tell.
+pub(super) fn next_uncommitted(
+    lag: &GroupLag<'_>,
+    deliveries: Option<&PartitionDeliveries>,
+) -> Option<Offset> {
+    let Some(known) = deliveries else {
+        let next = lag.committed?.max(lag.log_start);
+        let has_records = lag.end - next > MAX_UNSEEN_MARKERS;
+        return Some(if has_records { next } else { lag.end });
+    };
+    if lag.committed.is_none() && is_shared(known) {
+        return None;
+    }
+
+    // The coordinator's report may be newer than the deliveries.
+    let next = known.next_uncommitted.map_or(lag.end, |next| next.offset);
+    Some(next.max(lag.committed.unwrap_or(next)))
+}
+
+fn is_shared(deliveries: &PartitionDeliveries) -> bool {
+    deliveries.unknown_reason == Some(UnknownDeliveryReason::SharedClientId)
+}
+
+/// Twice the longest recent pause between commits.
+pub(super) fn ordinary_wait_ms(pause_us: Option<u64>) -> i64 {
+    let wait_ms = i64::try_from(pause_us.unwrap_or(0) / 500);
+    wait_ms.unwrap_or(i64::MAX).min(MAX_EXPLAINED_WAIT_MS)
 }
 
 pub(super) struct PartitionJudge<'a> {
     search: &'a ProblemSearch<'a>,
-    positions: ReadPositions<'a>,
     /// When each topic was created or last got a new leader.
     topic_changes: BTreeMap<&'a str, Time>,
-    /// Records per second, for the topics that were written recently.
-    write_rates: BTreeMap<&'a str, f64>,
-    retry_topics: BTreeSet<&'a str>,
     own_consumers: BTreeMap<&'a str, &'a ConsumerSnapshot>,
 }
 
 impl<'a> PartitionJudge<'a> {
-    pub fn new(search: &'a ProblemSearch<'a>, graph: &'a FlowGraph) -> PartitionJudge<'a> {
+    pub fn new(search: &'a ProblemSearch<'a>) -> PartitionJudge<'a> {
         let snapshot = search.snapshot;
         let mut topic_changes = BTreeMap::new();
         for event in &snapshot.events {
@@ -83,236 +186,211 @@ impl<'a> PartitionJudge<'a> {
             }
         }
 
-        let mut write_rates = BTreeMap::new();
-        for edge in graph
-            .edges
-            .iter()
-            .filter(|edge| edge.direction == FlowDirection::Write)
-            .filter(|edge| edge.last_active > Some(search.now.plus_ms(-STALL_MS)))
-        {
-            *write_rates
-                .entry(graph.topics[edge.topic].name.as_str())
-                .or_default() += edge.rate.unwrap_or(0.0);
-        }
-
-        let names = graph.topics.iter().map(|topic| topic.name.as_str());
+        let own_consumers = snapshot.consumers.iter();
         PartitionJudge {
             search,
-            positions: ReadPositions::of(snapshot),
             topic_changes,
-            write_rates,
-            retry_topics: names.filter(|name| retried_name(name).is_some()).collect(),
-            own_consumers: snapshot
-                .consumers
-                .iter()
+            own_consumers: own_consumers
                 .map(|own| (own.client_id.as_str(), own))
                 .collect(),
         }
     }
 
-    /// Since when neither a rebalance nor an election has interrupted the group's reading of a topic.
-    pub fn undisturbed_since(&self, group: &GroupSnapshot, topic: &str) -> Time {
-        let changed = self.topic_changes.get(topic);
-        // The departure of the last member is no rebalance that will end.
-        let rebalanced = (!group.members.is_empty()).then_some(group.since);
-        changed.copied().max(rebalanced).unwrap_or_default()
-    }
-
-    /// By topic and index. `running_since` is `None` if no consumer of the group runs.
-    pub fn judge(
-        &self,
-        group: &'a GroupSnapshot,
-        running_since: Option<Time>,
-    ) -> Vec<PartitionVerdict<'a>> {
-        let snapshot = self.search.snapshot;
+    /// By topic and index.
+    pub fn judge(&self, group: &'a GroupSnapshot) -> Vec<PartitionVerdict<'a>> {
+        let (search, snapshot) = (self.search, self.search.snapshot);
         let is_current = snapshot
             .remote
             .as_ref()
             .is_none_or(|remote| matches!(remote.state, RemoteState::Connected));
-        let memory = snapshot
-            .health_memory
-            .group(&group.group)
-            .filter(|_| is_current);
-        let lags = group.lags(snapshot).into_iter();
-        let mut verdicts: Vec<_> = lags
-            .map(|lag| {
-                let memory = memory.and_then(|memory| memory.partition(lag.topic, lag.partition));
-                self.verdict_from_commits(group, lag, memory)
-            })
-            .collect();
+        let memory = snapshot.health_memory.group(&group.group);
+        let memory = memory.filter(|_| is_current);
+        let running_since = (memory.and_then(|memory| memory.members_since))
+            .or((!group.members.is_empty()).then_some(search.now));
 
-        let Some(running_since) = running_since else {
-            for verdict in &mut verdicts {
-                verdict.set(HealthState::Idle, "no members");
-            }
-            return verdicts;
-        };
+        let lags = followed_lags(snapshot, group).into_iter();
+        let mut verdicts = Vec::from_iter(lags.map(|lag| {
+            let memory = memory.and_then(|memory| memory.partition(lag.topic, lag.partition));
+            self.first_verdict(group, lag, memory)
+        }));
 
-        if verdicts.iter().any(|verdict| verdict.next.is_some()) {
-            let members = self.member_activities(group, &verdicts);
-            for verdict in verdicts.iter_mut().filter(|verdict| verdict.next.is_some()) {
-                let member = members[&owner_id(verdict)];
-                self.check_stall(group, verdict, member, running_since);
+        let mut moving: BTreeMap<_, Vec<usize>> = BTreeMap::new();
+        for (index, verdict) in verdicts.iter().enumerate() {
+            if matches!(verdict.progress.state, Working | FallingBehind) {
+                moving.entry(owner_id(verdict)).or_default().push(index);
             }
+        }
+
+        for index in 0..verdicts.len() {
+            let waiting = &verdicts[index];
+            let mut others = moving.get(&owner_id(waiting)).into_iter().flatten();
+            let waits_its_turn = waiting.progress.state == Unknown
+                && waiting.odd_record().is_none()
+                && others.any(|other| verdicts[*other].delays(waiting));
+
+            let verdict = &mut verdicts[index];
+            let is_read = !group.members.is_empty()
+                || (verdict.deliveries).is_some_and(|known| known.consumer.is_some());
+            match running_since.filter(|_| is_read) {
+                Some(since) => self.check_wait(group, verdict, since, waits_its_turn),
+                None => verdict.set(Idle, "no members"),
+            }
+            self.check_facts(group, verdict);
         }
         verdicts
     }
 
-    fn has_advanced(&self, lag: &GroupLag<'_>, memory: &PartitionMemory, within_ms: i64) -> bool {
-        lag.committed > memory.committed
-            || memory
-                .advanced_at
-                .is_some_and(|at| !self.search.has_reached(at.plus_ms(within_ms)))
-    }
-
-    fn verdict_from_commits(
+    fn first_verdict(
         &self,
         group: &GroupSnapshot,
         lag: GroupLag<'a>,
         memory: Option<&'a PartitionMemory>,
     ) -> PartitionVerdict<'a> {
-        let next = self.positions.next_record(&group.group, &lag);
-        let waits = next.unwrap_or(lag.log_start) < lag.end;
-        let is_moving = lag.committed > Some(Offset(0))
-            && memory.is_some_and(|memory| {
-                let ordinary_wait_ms = if waits {
-                    ordinary_wait_ms(memory).min(STALL_MS)
-                } else {
-                    0
-                };
-                self.has_advanced(&lag, memory, ordinary_wait_ms.max(RECENT_MS))
-            });
-        let growth = memory.and_then(|memory| memory.lag_growth.as_ref());
-        let growth =
-            growth.filter(|_| is_moving && waits && !self.retry_topics.contains(lag.topic));
-
-        let (state, label) = match (is_moving, waits) {
-            _ if growth.is_some() => (HealthState::FallingBehind, "falls behind"),
-            (true, true) if self.has_backlog(&lag) => (HealthState::Working, "makes progress"),
-            (true, _) => (HealthState::Working, "keeps up"),
-            (false, true) => (HealthState::Unknown, "no recent commit"),
-            (false, false) => (HealthState::Idle, "nothing to read"),
-        };
-        PartitionVerdict {
+        let search = self.search;
+        let deliveries =
+            (search.snapshot.deliveries).partition(&group.group, lag.topic, lag.partition);
+        let mut next = next_uncommitted(&lag, deliveries);
+        let mut verdict = PartitionVerdict {
             progress: PartitionProgress {
                 partition: lag.partition,
-                state,
-                label: label.to_owned(),
-                position: self.positions.position(&group.group, &lag),
+                state: Idle,
+                label: "nothing to read".to_owned(),
+                position: lag.committed.or(next),
             },
-            next: next.filter(|_| waits),
-            since: growth.map(|growth| growth.since),
             lag,
+            deliveries,
             memory,
-        }
-    }
+            next: None,
+            since: None,
+            repeated: None,
+            only_fetches: false,
+            is_unassigned: false,
+        };
 
-    /// Whether it has more lag than new records cause between two commits. Without new records, any progress means
-    /// that it works through a backlog.
-    fn has_backlog(&self, lag: &GroupLag<'_>) -> bool {
-        self.write_rates.get(lag.topic).is_none_or(|rate| {
-            lag.to_receive().unwrap_or(0) as f64 > rate * ORDINARY_COMMIT_MS as f64 / 1e3
-        })
-    }
-
-    fn member_activities(
-        &self,
-        group: &GroupSnapshot,
-        verdicts: &[PartitionVerdict<'a>],
-    ) -> BTreeMap<Option<&'a str>, MemberActivity> {
-        let offsets = group.offsets.iter();
-        let commits: BTreeMap<_, _> = offsets
-            .map(|offset| ((offset.topic.as_str(), offset.partition), offset.at))
-            .collect();
-        let mut members: BTreeMap<_, MemberActivity> = BTreeMap::new();
-        for verdict in verdicts {
-            let member = members.entry(owner_id(verdict)).or_default();
-            let commit = commits.get(&(verdict.lag.topic, verdict.lag.partition));
-            member.last_commit = member.last_commit.max(commit.copied().unwrap_or_default());
-            member.largest_lag = member.largest_lag.max(verdict.waiting());
+        // A group whose handler hangs on its first batch has never committed either.
+        if let Some(known) = deliveries.filter(|known| !is_shared(known))
+            && has_never_committed(group)
+            && !verdict.has_odd_record()
+        {
+            let unfetched = known.next_unfetched.map(|next| next.offset);
+            next = unfetched.or(Some(verdict.lag.end));
+            verdict.only_fetches = true;
         }
 
-        for verdict in verdicts {
-            let member = members.entry(owner_id(verdict)).or_default();
-            member.is_busy |= match verdict.progress.state {
-                HealthState::FallingBehind => true,
-                HealthState::Working if self.search.snapshot.remote.is_some() => {
-                    verdict.waiting() >= member.largest_lag / REMOTE_BACKLOG_DIVISOR
-                }
-                HealthState::Working => self.has_backlog(&verdict.lag),
-                _ => false,
-            };
+        let lag = &verdict.lag;
+        let waits = next.unwrap_or(lag.log_start) < lag.end;
+        let rhythm_ms = verdict.ordinary_wait_ms().min(WAIT_LIMIT_MS);
+        let recent_ms = RECENT_MS.max(if waits { rhythm_ms } else { 0 });
+        let is_recent = |time: Time| !search.has_reached(time.plus_ms(recent_ms));
+        let is_moving = (verdict.only_fetches || lag.committed > Some(Offset(0)))
+            && (memory.is_some_and(|memory| lag.committed > memory.committed)
+                || verdict.last_progress().is_some_and(is_recent));
+        let growth = memory.and_then(|memory| memory.lag_growth);
+
+        verdict.next = next.filter(|_| waits);
+        match (is_moving, waits, growth) {
+            (true, true, Some(growth)) => {
+                verdict.since = Some(growth.since);
+                verdict.set(FallingBehind, FallingBehind.name());
+            }
+            (true, ..) => verdict.set(Working, Working.name()),
+            (false, true, _) if verdict.only_fetches => verdict.set(Unknown, "no recent fetch"),
+            (false, true, _) => verdict.set(Unknown, "no recent commit"),
+            (false, false, _) => {}
         }
-        members
+        verdict
     }
 
-    fn check_stall(
+    /// Marks a wait that has lasted too long.
+    fn check_wait(
         &self,
         group: &GroupSnapshot,
         verdict: &mut PartitionVerdict<'_>,
-        member: MemberActivity,
         running_since: Time,
+        waits_its_turn: bool,
     ) {
         let (search, lag) = (self.search, &verdict.lag);
+        if verdict.next.is_none() {
+            return;
+        }
         let own = lag
             .owner
             .and_then(|owner| self.own_consumers.get(owner.client_id.as_str()));
         if let Some(own) = own.filter(|own| own.state == ConsumerState::Paused) {
             verdict.since = Some(own.since);
-            return verdict.set(HealthState::Blocked, "paused");
+            return verdict.set(Waiting, "paused");
         }
-
-        let memory = verdict
-            .memory
-            .filter(|memory| memory.committed == lag.committed);
-        let Some((memory, since)) =
-            memory.and_then(|memory| Some((memory, memory.waiting_since?.max(running_since))))
-        else {
+        let Some(since) = verdict.waiting_since().map(|at| at.max(running_since)) else {
             return;
         };
-        let is_unknown = verdict.progress.state == HealthState::Unknown;
-        let turn_ms = if memory.odd_record.is_some() {
-            STALL_MS
-        } else {
-            MAX_STALL_MS
-        };
-        if member.is_busy && is_unknown && !search.has_reached(since.plus_ms(turn_ms)) {
-            return verdict.set(HealthState::Unknown, "waits its turn");
-        }
 
-        let undisturbed = since.max(self.undisturbed_since(group, lag.topic));
-        let is_odd = verdict.has_odd_record();
-        let limit_ms = if self.retry_topics.contains(lag.topic) {
-            MAX_STALL_MS
-        } else if !member.is_busy
-            && member.last_commit >= undisturbed.plus_ms(EVIDENT_STALL_MS)
-            && !search.forwards_failures(group, lag.topic)
-        {
-            EVIDENT_STALL_MS
+        // Rebalances and elections delay a consumer, but those that never end must not excuse it for ever.
+        let rebalanced = (!group.members.is_empty()).then_some(group.since);
+        let disturbed = self.topic_changes.get(lag.topic).copied().max(rebalanced);
+        let start = (disturbed.unwrap_or(since)).clamp(since, since.plus_ms(WAIT_LIMIT_MS));
+        let limit_ms = if waits_its_turn {
+            MAX_EXPLAINED_WAIT_MS
         } else {
-            ordinary_wait_ms(memory).max(if is_odd { EVIDENT_STALL_MS } else { STALL_MS })
+            verdict.ordinary_wait_ms().max(WAIT_LIMIT_MS)
         };
-        // Rebalances that never end must not excuse it for ever.
-        let deadline = undisturbed.min(since.plus_ms(STALL_MS)).plus_ms(limit_ms);
         let is_processing =
             own.is_some_and(|own| own.state == ConsumerState::Running && own.in_hand > 0);
 
-        if !is_processing && search.has_reached(deadline) {
+        if !is_processing && search.has_reached(start.plus_ms(limit_ms)) {
             verdict.since = Some(since);
-            let label = format!("stuck for {}", duration_text(search.now.since_us(since)));
-            verdict.set(HealthState::Blocked, &label);
-        } else if is_unknown && search.has_reached(since.plus_ms(ORDINARY_COMMIT_MS)) {
-            verdict.since = Some(since);
+            verdict.set(Waiting, &self.lasting_label(Waiting, since));
+        } else if verdict.progress.state == Unknown {
+            let due = since.plus_ms(verdict.ordinary_wait_ms().clamp(RECENT_MS, WAIT_LIMIT_MS));
+            verdict.since = search.has_reached(due).then_some(since);
+            if waits_its_turn {
+                verdict.set(Unknown, "waits its turn");
+            }
         }
+    }
+
+    /// Marks what the deliveries prove: a record that is fetched again and again, or one that no member will fetch.
+    fn check_facts(&self, group: &GroupSnapshot, verdict: &mut PartitionVerdict<'_>) {
+        let Some(known) = verdict.deliveries else {
+            return;
+        };
+
+        if let Some(repeated) = repeated_record(self.search, group, known) {
+            let state = if repeated.is_certain {
+                Blocked
+            } else {
+                Waiting
+            };
+            verdict.set(state, &self.lasting_label(state, repeated.first));
+            (verdict.since, verdict.next) = (Some(repeated.first), Some(repeated.offset));
+            verdict.repeated = Some(repeated);
+            return;
+        }
+
+        // kafkajs assigns its leader's topics to every member, and those that have not subscribed ignore them.
+        let subscribes = |topics: &[String]| topics.contains(&known.topic);
+        let is_unread = (verdict.lag.owner).is_none_or(|owner| !subscribes(&owner.subscribed))
+            && group.state == "Stable"
+            && !group.orphaned
+            && (group.members.iter()).any(|member| subscribes(&member.subscribed));
+        let next = known.next_unfetched.filter(|_| !is_shared(known));
+        if let Some(next) = next.filter(|_| is_unread) {
+            let since = next.since.max(group.since);
+            if self.search.has_reached(since.plus_ms(RECENT_MS)) {
+                (verdict.since, verdict.is_unassigned) = (Some(since), true);
+                verdict.set(Blocked, "no member reads it");
+            } else if verdict.lag.owner.is_none() && verdict.progress.state != Waiting {
+                verdict.since = Some(since);
+                verdict.set(Unknown, "no member yet");
+            }
+        }
+    }
+
+    fn lasting_label(&self, state: HealthState, since: Time) -> String {
+        let duration = duration_text(self.search.now.since_us(since));
+        format!("{} for {duration}", state.name())
     }
 }
 
 fn owner_id<'a>(verdict: &PartitionVerdict<'a>) -> Option<&'a str> {
     verdict.lag.owner.map(|owner| owner.id.as_str())
-}
-
-/// The wait that is still ordinary for this partition: twice the longest recent one.
-pub(super) fn ordinary_wait_ms(memory: &PartitionMemory) -> i64 {
-    let pause_ms = memory.usual_pause_us.unwrap_or(0) / 1_000;
-    i64::try_from(2 * pause_ms).map_or(MAX_STALL_MS, |ms| ms.min(MAX_STALL_MS))
 }

@@ -161,7 +161,7 @@ impl<'a> ProducerSteps<'a> {
             (.., Some(last)) if self.search.has_reached(last.plus_ms(RECENT_RECORD_MS)) => {
                 (HealthState::Idle, "idle")
             }
-            _ => (HealthState::Working, "writes"),
+            _ => (HealthState::Working, HealthState::Working.name()),
         };
 
         TopicProgress {

@@ -5,7 +5,7 @@
 //! [`DiagnosisScope`] decides which clients can have problems.
 //!
 //! `problem` has the types and `search` what the rules share. The rules are in `stuck`, `waiting`, `topics`,
-//! `members`, `skipped`, `unavailable` and `reported`.
+//! `members`, `skipped`, `uncommitted`, `unavailable` and `reported`.
 
 mod members;
 pub(crate) mod near_name;
@@ -14,12 +14,13 @@ mod problem;
 mod reported;
 pub(crate) mod search;
 mod skipped;
-mod stuck;
+pub(crate) mod stuck;
 pub(crate) mod suspects;
 #[cfg(test)]
 mod tests;
 pub(crate) mod topics;
 mod unavailable;
+mod uncommitted;
 mod waiting;
 
 use klar_base::ids::Time;
@@ -69,6 +70,7 @@ pub(crate) fn detect(search: &ProblemSearch<'_>) -> Vec<DiagnosedProblem> {
     stuck::find(search, &mut problems);
     waiting::find(search, &mut problems);
     skipped::find(search, &mut problems);
+    uncommitted::find(search, &mut problems);
     topics::find(search, &diagnoses, &mut problems);
     reported::find(search, &diagnoses, &mut problems);
     members::find(search, &mut problems);

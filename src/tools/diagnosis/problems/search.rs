@@ -2,17 +2,18 @@
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_model::amounts::count;
 use klar_model::{
-    ClientLibrary, ClusterSnapshot, ConnectionSnapshot, GroupSnapshot, OddRecord, TopicSnapshot,
-    is_broker_name,
+    ClientLibrary, ClusterSnapshot, ConnectionSnapshot, GroupSnapshot, OddRecord,
+    PartitionDeliveries, TopicSnapshot, is_broker_name,
 };
 
 use super::DiagnosisScope;
 use super::problem::{DiagnosedProblem, ProblemSeverity, ProblemSubject};
-use crate::flow::{chosen_name, retried_name};
+use crate::flow::chosen_name;
 
 /// How long a group or a client must have been in a state before it counts. Programs start in any order, and a rebalance
 /// takes several steps.
@@ -22,8 +23,9 @@ pub(crate) const SETTLING_MS: i64 = 5_000;
 pub(crate) const AFTER_EXIT_MS: i64 = 60_000;
 /// The time for an election and for the client's reconnect backoff.
 pub(crate) const MAX_RECONNECT_US: u64 = 30_000_000;
-/// How long a record in a retry or dead-letter topic shows that an error handler works.
-const RECENT_FORWARD_MS: i64 = 15_000;
+/// How long records must wait before that is a problem, unless the group's rhythm explains more. A consumer that
+/// commits once a minute is healthy.
+pub(crate) const WAIT_LIMIT_MS: i64 = 75_000;
 
 /// The connections with one client id from one process, or from one host where the process is not known.
 #[derive(Default)]
@@ -220,30 +222,23 @@ impl<'a> ProblemSearch<'a> {
         ClientLibrary::of_any(connections)
     }
 
-    /// Whether a group's program has just moved a failed record of this topic to a retry or dead-letter topic. Spring
-    /// then seeks back in its other partitions, which get the same records again until it is their turn.
-    pub fn forwards_failures(&self, group: &GroupSnapshot, topic: &str) -> bool {
-        let is_for_failures = |name: &str| {
-            let suffix = name
-                .strip_prefix(topic)
-                .and_then(|rest| rest.strip_prefix(['-', '.', '_']));
-            let suffix = suffix.unwrap_or_default().to_lowercase();
-            retried_name(name) == Some(topic)
-                || ["dlt", "dlq"].iter().any(|word| suffix.starts_with(word))
-        };
-        let is_recent = |time: Time| !self.has_reached(time.plus_ms(RECENT_FORWARD_MS));
+    /// Whether the group is diagnosed. The brokers forget the connections of an application that has stopped.
+    pub fn covers(&self, group: &GroupSnapshot, partition: &PartitionDeliveries) -> bool {
+        let consumer = partition.consumer.as_ref();
+        consumer.is_some_and(|client| !client.is_own) || self.clients_of(group).next().is_some()
+    }
 
-        self.snapshot.connections.iter().any(|producer| {
-            let mut produced = producer.contact.activity.produced.iter();
-            produced.any(|written| {
-                is_for_failures(&written.topic) && written.last_record.is_some_and(is_recent)
-            }) && self
-                .clients_of(group)
-                .flat_map(DiagnosedClient::open_connections)
-                .any(|consumer| {
-                    consumer.host() == producer.host()
-                        && consumer.contact.process == producer.contact.process
-                })
+    /// The deliveries of each group in each of its topics.
+    pub fn deliveries_by_topic(
+        &self,
+    ) -> impl Iterator<Item = (&'a GroupSnapshot, &'a [Arc<PartitionDeliveries>])> + use<'a> {
+        let snapshot = self.snapshot;
+        let groups = snapshot.deliveries.groups.iter();
+        let groups =
+            groups.filter_map(move |known| Some((&**snapshot.group(&known.group)?, known)));
+        groups.flat_map(|(group, known)| {
+            let topics = known.partitions.chunk_by(|a, b| a.topic == b.topic);
+            topics.map(move |partitions| (group, partitions))
         })
     }
 
@@ -370,6 +365,33 @@ pub(crate) fn subscriptions(group: &GroupSnapshot) -> BTreeSet<&str> {
 pub(crate) fn subscribes_to(group: &GroupSnapshot, topic: &str) -> bool {
     let mut members = group.members.iter();
     members.any(|member| member.subscribed.iter().any(|name| name == topic))
+}
+
+pub(crate) fn has_never_committed(group: &GroupSnapshot) -> bool {
+    group.offsets.is_empty() && group.pending.is_empty()
+}
+
+/// Whether its last member has gone. Consumers that assign their partitions themselves commit without being members.
+pub(crate) fn has_left_group(group: &GroupSnapshot) -> bool {
+    group.members.is_empty()
+        && !group.protocol_type.is_empty()
+        && group.offsets.iter().all(|offset| offset.at <= group.since)
+}
+
+/// What is known of a consumer that has left its group and still runs, as sentences that follow another one.
+pub(crate) fn departure_text(partition: &PartitionDeliveries) -> String {
+    let process = (partition.consumer.as_ref()).and_then(|client| client.process.as_ref());
+    let mut text = match process {
+        Some(process) => format!(
+            " It has left its group, and {} (process {}) still runs.",
+            process.program, process.id
+        ),
+        None => " It has left its group, and is still connected.".to_owned(),
+    };
+    if let Some(codec) = &partition.last_codec {
+        text += &format!(" The last records that it was sent were compressed with {codec}.");
+    }
+    text
 }
 
 /// Whether nothing was ever written to the topic.

@@ -1,130 +1,148 @@
-//! Records that a group passed over without asking to, although it may work well now.
+//! Records that a group passed over without fetching them, although it may work well now.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
+use klar_base::ids::Time;
 use klar_model::amounts::pluralize;
-use klar_model::{ClientSetting, GroupSnapshot, OffsetSpan, ReadHistory, SKIP_REPORTED_MS};
+use klar_model::{
+    ClientSetting, DeliveryEvent, DeliveryEventKind, GroupSnapshot, PartitionDeliveries,
+    RefetchReason, SKIP_REPORTED_MS, SkipReason,
+};
 
-use super::SKIPPED_RECORDS;
-use super::problem::{DiagnosedProblem, ProblemLink};
+use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity};
 use super::search::{ProblemSearch, SETTLING_MS, subscribes_to};
-use super::waiting::{MAX_START_DELAY_MS, start_at_end_problem};
+use super::{SKIPPED_RECORDS, STARTED_AT_END};
+use crate::deliveries::event_text;
 
-/// Runs after `waiting`, whose problem about the same start at the end says more and is kept.
+type TopicSkip<'a> = (&'a PartitionDeliveries, &'a DeliveryEvent, SkipReason);
+
 pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProblem>) {
-    for client in &search.clients {
-        let reads: Vec<&ReadHistory> = client
-            .all_connections()
-            .map(|connection| &connection.contact.reads)
-            .collect();
-        let spans = |list: fn(&ReadHistory) -> &[OffsetSpan]| {
-            let mut topics: BTreeMap<&str, Vec<&OffsetSpan>> = BTreeMap::new();
-            for span in reads.iter().flat_map(|history| list(history)) {
-                topics.entry(&span.topic).or_default().push(span);
-            }
-            topics
-        };
-        // A fetch names no group, so it counts only if one group of the client fits.
-        let group_of = |topic: &str| {
-            let groups = client
-                .groups
-                .iter()
-                .filter_map(|name| search.snapshot.group(name));
-            let mut groups = groups.filter(|group| subscribes_to(group, topic));
-            groups.next().filter(|_| groups.next().is_none())
-        };
+    for (group, partitions) in search.deliveries_by_topic() {
+        let events = partitions.iter().flat_map(|partition| {
+            let events = partition.events.iter();
+            events.map(move |event| (&**partition, event))
+        });
 
-        for (topic, resets) in spans(|history| &history.resets) {
-            problems.extend(group_of(topic).and_then(|group| out_of_range(search, group, resets)));
-        }
-        if client.open_connections().next().is_some() {
-            for (topic, lookups) in spans(|history| &history.end_lookups) {
-                problems.extend(
-                    group_of(topic).and_then(|group| began_at_end(search, group, &reads, lookups)),
-                );
+        // Whoever resets the offsets has decided what becomes of the earlier records.
+        let resets = events.clone().filter(|(_, event)| is_reset(event));
+        let reset = resets.map(|(_, event)| event.time).max();
+        let skips = events.filter_map(|(partition, event)| match event.kind {
+            DeliveryEventKind::Skipped(reason)
+                if Some(event.time) > reset
+                    && event.records > 0
+                    && search.covers(group, partition) =>
+            {
+                Some((partition, event, reason))
             }
-        }
+            _ => None,
+        });
+        let (starts, mut losses): (Vec<_>, Vec<_>) =
+            skips.partition(|(.., reason)| *reason == SkipReason::StartAtEnd);
+
+        losses.retain(|(partition, event, reason)| match reason {
+            // Retention also passes a group that nobody uses any more.
+            SkipReason::Retention => {
+                subscribes_to(group, &partition.topic) || partition.committed != event.committed
+            }
+            _ => event.committed.is_some(),
+        });
+        problems.extend(lost_records(search, group, &losses));
+        problems.extend(began_at_end(search, group, partitions, &starts));
     }
 }
 
-fn is_recent(search: &ProblemSearch<'_>, span: &OffsetSpan) -> bool {
-    !search.has_reached(span.time.plus_ms(SKIP_REPORTED_MS))
+fn is_reset(event: &DeliveryEvent) -> bool {
+    match event.kind {
+        DeliveryEventKind::Skipped(reason) => reason == SkipReason::Reset,
+        DeliveryEventKind::FetchedAgain { reason, .. } => reason == RefetchReason::Reset,
+    }
 }
 
-/// The group had no offsets, asked for the end of the log, and began to fetch exactly there.
+fn skipped_text(skips: &[TopicSkip<'_>]) -> String {
+    let records = skips.iter().map(|(_, event, _)| event.records).sum();
+    let is_exact = skips.iter().all(|(partition, ..)| partition.is_exact);
+    let bound = if is_exact { "" } else { "up to " };
+    format!("{bound}{}", pluralize(records, "record"))
+}
+
+fn skip_problem(
+    search: &ProblemSearch<'_>,
+    group: &GroupSnapshot,
+    kind: &str,
+    topic: &str,
+    since: Time,
+) -> DiagnosedProblem {
+    DiagnosedProblem {
+        subject: search.group_subject(group, Some(topic)),
+        links: vec![
+            ProblemLink::Topic(topic.to_owned()),
+            ProblemLink::Group(group.group.clone()),
+        ],
+        ..search.problem(kind, &[&group.group, topic], since)
+    }
+}
+
+/// A first start at the end is often intended, so it is a warning, which ends some time after records have come.
 fn began_at_end(
     search: &ProblemSearch<'_>,
     group: &GroupSnapshot,
-    reads: &[&ReadHistory],
-    mut lookups: Vec<&OffsetSpan>,
+    partitions: &[Arc<PartitionDeliveries>],
+    starts: &[TopicSkip<'_>],
 ) -> Option<DiagnosedProblem> {
-    let topic = &*lookups.first()?.topic;
-    let mut starts = reads.iter().flat_map(|history| &history.fresh_starts);
-    let start = starts
-        .find(|start| start.group == group.group && start.topic == topic)?
-        .time;
-    let fetches = reads
-        .iter()
-        .flat_map(|history| &history.partitions)
-        .filter(|read| *read.topic == *topic);
-    // A consumer that has gone back since has read them after all.
-    let fetches = fetches.filter(|read| {
-        read.repeated
-            .is_none_or(|again| again.offset >= read.first_offset)
-    });
-    let mut first_offsets: BTreeSet<_> = fetches
-        .map(|read| (read.partition, read.first_offset))
-        .collect();
+    let (partition, first, _) = starts.iter().min_by_key(|(_, event, _)| event.time)?;
+    let (name, topic) = (&group.group, partition.topic.as_str());
+    let is_own = first.client.as_ref().is_some_and(|client| client.is_own);
+    let has_received = (partitions.iter()).any(|known| known.last_fetched >= Some(first.time));
+    if is_own
+        || !subscribes_to(group, topic)
+        || !search.has_settled(first.time.plus_ms(SETTLING_MS))
+        || has_received && search.has_reached(first.time.plus_ms(SKIP_REPORTED_MS))
+    {
+        return None;
+    }
 
-    lookups.retain(|lookup| {
-        (start..=start.plus_ms(MAX_START_DELAY_MS)).contains(&lookup.time)
-            && first_offsets.remove(&(lookup.partition, lookup.to))
-            && is_recent(search, lookup)
-    });
-    let since = lookups.iter().map(|lookup| lookup.time).min()?;
-    let skipped = lookups
-        .iter()
-        .map(|lookup| (lookup.to - lookup.from).unsigned_abs())
-        .sum();
-    let is_due = search.has_reached(since.plus_ms(SETTLING_MS));
-    is_due.then(|| start_at_end_problem(search, group, topic, skipped, since))
+    let mut label = "began at the end".to_owned();
+    if !has_received {
+        label += ", has received nothing";
+    }
+    let remedy = search.library_of(group).remedy(
+        "To read what is there, begin at the start",
+        ClientSetting::ReadFromStart,
+    );
+    Some(DiagnosedProblem {
+        title: format!("{name} began at the end"),
+        label,
+        text: format!(
+            "It had no committed offsets, so it began at the end of {topic} and skipped {}.",
+            skipped_text(starts)
+        ),
+        fix: format!("{remedy} If the group has committed since, also reset its offsets."),
+        ..skip_problem(search, group, STARTED_AT_END, topic, first.time)
+    })
 }
 
-fn out_of_range(
+fn lost_records(
     search: &ProblemSearch<'_>,
     group: &GroupSnapshot,
-    mut resets: Vec<&OffsetSpan>,
+    losses: &[TopicSkip<'_>],
 ) -> Option<DiagnosedProblem> {
-    let skips_existing = |reset: &OffsetSpan| {
-        let partition = search.snapshot.partition(&reset.topic, reset.partition);
-        partition.is_some_and(|partition| reset.to > partition.log_start)
-    };
-    resets.retain(|reset| {
-        (reset.from < reset.to || skips_existing(reset)) && is_recent(search, reset)
-    });
-    let first = resets.iter().min_by_key(|reset| reset.time)?;
-    let (name, topic) = (&group.group, &*first.topic);
+    let &(partition, first, reason) = losses.iter().min_by_key(|(_, event, _)| event.time)?;
+    let skipped = skipped_text(losses);
+    let mut text = event_text(partition, first);
+    if losses.len() > 1 {
+        text += &format!(" In all, it has skipped {skipped} of {}.", partition.topic);
+    }
 
-    let (reason, mut fix) = if first.from < first.to {
-        let skipped = resets
-            .iter()
-            .map(|reset| (reset.to - reset.from).max(0).unsigned_abs());
-        (
-            format!(
-                "had been deleted, probably by retention. It skipped {}",
-                pluralize(skipped.sum(), "offset")
-            ),
-            "Raise the topic's retention.ms or retention.bytes, or read the records sooner."
-                .to_owned(),
-        )
-    } else {
-        (
-            "was beyond the end of the log. It did not go back to the records that are there"
-                .to_owned(),
-            "Reset the group's offsets to read them.".to_owned(),
-        )
-    };
-    if skips_existing(first) {
+    let mut fix = match reason {
+        SkipReason::Retention => "Raise the topic's retention.ms or retention.bytes, or read the records sooner.",
+        SkipReason::Seek => "Reset the group's offsets to read them. Let it start at its committed offset, and commit only what it has fetched.",
+        _ => "Reset the group's offsets to read them.",
+    }
+    .to_owned();
+    let log = search
+        .snapshot
+        .partition(&partition.topic, partition.partition);
+    if reason != SkipReason::Seek && log.is_some_and(|log| first.offsets.end > log.log_start) {
         let advice = " Let it continue with the oldest record instead of the end";
         fix += &search
             .library_of(group)
@@ -132,18 +150,11 @@ fn out_of_range(
     }
 
     Some(DiagnosedProblem {
-        title: format!("{name} skipped records"),
-        label: "skipped records".to_owned(),
-        text: format!(
-            "Its offset {} in partition {} of {topic} was out of range: it {reason}, and went on at offset {}.",
-            first.from, first.partition, first.to
-        ),
+        severity: ProblemSeverity::Error,
+        title: format!("{} skipped records", group.group),
+        label: format!("skipped {skipped}"),
+        text,
         fix,
-        subject: search.group_subject(group, Some(topic)),
-        links: vec![
-            ProblemLink::Topic(topic.to_owned()),
-            ProblemLink::Group(name.clone()),
-        ],
-        ..search.problem(SKIPPED_RECORDS, &[name, topic], first.time)
+        ..skip_problem(search, group, SKIPPED_RECORDS, &partition.topic, first.time)
     })
 }

@@ -5,16 +5,10 @@ use klar_model::{ClusterSnapshot, RecordAddress};
 use super::stuck::RETRY_FIX;
 use super::{DiagnosedProblem, ProblemLink, STUCK_CONSUMER};
 
-// The fixes of the unexplained stalls that a record may have caused.
-pub(crate) const STALL_FIX: &str =
-    "Look at that record, and at the application's log and its threads.";
-pub(crate) const LAST_RECORD_FIX: &str = "Commit the offset of the processed record plus one. If it already does, look at that record and at its log.";
-
 const ODD_FORMAT: &str =
     "Its format differs from its neighbours', so it probably cannot be deserialized.";
 const RETRIED: &str = "The application fetches it again and again.";
 const RETRIED_WITH_OTHERS: &str = "The application fetches it again and again, but also records of other partitions. Its log says which one fails.";
-const FIRST_UNCOMMITTED: &str = "It is the first uncommitted record of its partition, but another one may be failing. The application's log says which.";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SuspectRecord {
@@ -28,17 +22,17 @@ pub fn suspect_records(
     snapshot: &ClusterSnapshot,
     problem: &DiagnosedProblem,
 ) -> Vec<SuspectRecord> {
+    // A problem's first link is a record only if there is evidence against it.
     let blames_record = problem.kind == STUCK_CONSUMER
-        || [STALL_FIX, LAST_RECORD_FIX].contains(&problem.fix.as_str());
+        && matches!(problem.links.first(), Some(ProblemLink::Record { .. }));
     let Some(group) = problem.subject.group.as_deref().filter(|_| blames_record) else {
         return Vec::new();
     };
 
     let is_retrying = problem.fix == RETRY_FIX;
     let evidence = match problem.links.len() {
-        _ if !is_retrying => FIRST_UNCOMMITTED,
-        1 => RETRIED,
-        _ => RETRIED_WITH_OTHERS,
+        2.. if is_retrying => RETRIED_WITH_OTHERS,
+        _ => RETRIED,
     };
     let linked = Vec::from_iter(problem.links.iter().filter_map(|link| match link {
         ProblemLink::Record {

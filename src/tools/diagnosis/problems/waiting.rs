@@ -1,128 +1,30 @@
-//! Consumers that work and still get nothing: they began at the end, have no partitions, or wait for a transaction.
-
-use std::collections::BTreeMap;
+//! Consumers that work and still get nothing: they have no partitions, or wait for a transaction.
 
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
 use klar_model::amounts::{count, pluralize};
 use klar_model::{
     ClientSetting, ConnectionSnapshot, GroupMember, GroupSnapshot, Isolation, OpenTransaction,
-    PartitionRead, PartitionSnapshot, TopicSnapshot, TransactionSnapshot,
+    PartitionSnapshot, TopicSnapshot, TransactionSnapshot,
 };
 
 use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity};
 use super::search::{
     DiagnosedClient, ProblemSearch, SETTLING_MS, client_subject, duration_text,
-    is_closed_by_client, subscribes_to, subscriptions,
+    is_closed_by_client, subscriptions,
 };
-use super::{IDLE_MEMBER, OPEN_TRANSACTION, STARTED_AT_END};
+use super::{IDLE_MEMBER, OPEN_TRANSACTION};
 
-/// A first fetch that comes later than this after the group found no offsets has another reason, such as a new leader.
-pub(super) const MAX_START_DELAY_MS: i64 = 30_000;
 /// A transaction is overdue when it is half as old again as the longest recent one, and at least this old.
 const MIN_TRANSACTION_AGE_MS: i64 = 2 * SETTLING_MS;
 
 pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProblem>) {
-    let mut fresh_starts: BTreeMap<&str, BTreeMap<&str, Vec<Time>>> = BTreeMap::new();
-    for client in &search.clients {
-        let starts = client
-            .all_connections()
-            .flat_map(|connection| &connection.contact.reads.fresh_starts);
-        for start in starts.filter(|start| client.groups.contains(start.group.as_str())) {
-            let topics = fresh_starts.entry(&start.group).or_default();
-            topics.entry(&start.topic).or_default().push(start.time);
-        }
-    }
-
     for group in search.running_groups() {
         problems.extend(idle_members(search, group));
-        for (topic, times) in fresh_starts
-            .remove(group.group.as_str())
-            .unwrap_or_default()
-        {
-            problems.extend(started_at_end(search, group, topic, &times));
-        }
     }
 
     for client in &search.clients {
         find_open_transactions(search, client, problems);
-    }
-}
-
-/// `fresh_starts` are the times at which the group was found to have no offsets in the topic.
-fn started_at_end(
-    search: &ProblemSearch<'_>,
-    group: &GroupSnapshot,
-    topic: &str,
-    fresh_starts: &[Time],
-) -> Option<DiagnosedProblem> {
-    let connections = || {
-        search
-            .clients_of(group)
-            .flat_map(DiagnosedClient::open_or_interrupted)
-    };
-    let mut fetched = connections().flat_map(|one| &one.contact.activity.fetched);
-    let has_fetched = fetched.any(|one| *one.topic == *topic && one.records > 0);
-    // An interrupted connection does not show what the consumer has done since.
-    let is_unchanged = !has_fetched && subscribes_to(group, topic);
-    let current = connections().filter(|one| one.contact.ended.is_none() || is_unchanged);
-    let is_fresh = |read: &PartitionRead| {
-        let mut starts = fresh_starts.iter();
-        starts.any(|at| (*at..=at.plus_ms(MAX_START_DELAY_MS)).contains(&read.first_fetch))
-    };
-    let reads = current.flat_map(|one| &one.contact.reads.partitions);
-    let waiting: Vec<&PartitionRead> = reads
-        .filter(|read| *read.topic == *topic && !read.has_received && is_fresh(read))
-        .collect();
-    let since = waiting.iter().map(|read| read.first_fetch).min()?;
-    let mut skipped = 0;
-    for partition in &search.snapshot.topic(topic)?.partitions {
-        if partition.last_stable > partition.log_start {
-            let mut reads = waiting
-                .iter()
-                .filter(|read| read.partition == partition.index);
-            reads.find(|read| read.first_offset >= partition.last_stable)?;
-            skipped += (partition.last_stable - partition.log_start).unsigned_abs();
-        }
-    }
-    // Where programs cannot be told apart, the waiting connections may be those of another group.
-    let has_read = has_fetched && group.offsets.iter().any(|offset| offset.topic == topic);
-    if skipped == 0 || has_read || !search.has_reached(since.plus_ms(SETTLING_MS)) {
-        return None;
-    }
-
-    let mut problem = start_at_end_problem(search, group, topic, skipped, since);
-    problem.label += ", has received nothing";
-    problem.text += " Nothing has been written there since.";
-    Some(problem)
-}
-
-pub(super) fn start_at_end_problem(
-    search: &ProblemSearch<'_>,
-    group: &GroupSnapshot,
-    topic: &str,
-    skipped: u64,
-    since: Time,
-) -> DiagnosedProblem {
-    let name = &group.group;
-    let remedy = search.library_of(group).remedy(
-        "To read what is there, begin at the start",
-        ClientSetting::ReadFromStart,
-    );
-    DiagnosedProblem {
-        title: format!("{name} began at the end"),
-        label: "began at the end".to_owned(),
-        text: format!(
-            "It had no committed offsets, so it began at the end of {topic} and skipped {}.",
-            pluralize(skipped, "offset")
-        ),
-        fix: format!("{remedy} If the group has committed since, also reset its offsets."),
-        subject: search.group_subject(group, Some(topic)),
-        links: vec![
-            ProblemLink::Topic(topic.to_owned()),
-            ProblemLink::Group(name.clone()),
-        ],
-        ..search.problem(STARTED_AT_END, &[name, topic], since)
     }
 }
 
