@@ -2,10 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use klar_model::{ClusterSnapshot, DeliveryEventKind, IntendedProblem};
+use klar_base::wall_clock::WallTime;
+use klar_model::ClusterSnapshot;
 
-use super::{HealthReport, HealthState, StepOutcome, TopicProgress};
-use crate::problems::{DiagnosedProblem, ProblemSeverity, SKIPPED_RECORDS};
+use super::StepOutcome::{Blocked, Pending, Slow};
+use super::{HealthReport, HealthState, TopicProgress};
+use crate::problems::{DiagnosedProblem, ProblemSeverity, SKIPPED_RECORDS, STARTED_AT_END};
 
 /// Any other error is always wrong.
 pub fn may_be_intended(problem: &DiagnosedProblem) -> bool {
@@ -18,14 +20,29 @@ pub(super) fn is_intended(snapshot: &ClusterSnapshot, problem: &DiagnosedProblem
         && marks.any(|mark| mark.id == problem.id && !has_skipped_since(snapshot, problem, mark))
 }
 
+/// A mark accepts only the skips that had happened by then.
+pub(crate) fn accepts_skip(snapshot: &ClusterSnapshot, id: &str, time: WallTime) -> bool {
+    let mut marks = snapshot.intended_problems.iter();
+    marks.any(|mark| mark.id == id && time.0 <= mark.marked_us)
+}
+
+fn is_intended(snapshot: &ClusterSnapshot, problem: &DiagnosedProblem) -> bool {
+    if problem.kind == SKIPPED_RECORDS {
+        return accepts_skip(snapshot, &problem.id, problem.first_seen);
+    }
+    let mut marks = snapshot.intended_problems.iter();
+    may_be_intended(problem) && marks.any(|mark| mark.id == problem.id)
+}
+
+/// An intended skip lies in the past, so its group is judged by what it does now.
+pub(super) fn may_explain(snapshot: &ClusterSnapshot, problem: &DiagnosedProblem) -> bool {
+    !([SKIPPED_RECORDS, STARTED_AT_END].contains(&&*problem.kind) && is_intended(snapshot, problem))
+}
+
 pub(super) fn apply(report: &mut HealthReport, snapshot: &ClusterSnapshot) {
-    report
-        .ended
-        .retain(|problem| !is_intended(snapshot, problem));
-    report.intended = report
-        .problems
-        .extract_if(.., |problem| is_intended(snapshot, problem))
-        .collect();
+    let is_marked = |problem: &mut DiagnosedProblem| is_intended(snapshot, problem);
+    report.ended.retain_mut(|problem| !is_marked(problem));
+    report.intended = report.problems.extract_if(.., is_marked).collect();
 
     let ids: BTreeSet<&String> = report.intended.iter().map(|problem| &problem.id).collect();
     for entry in &mut report.progress {
@@ -33,46 +50,16 @@ pub(super) fn apply(report: &mut HealthReport, snapshot: &ClusterSnapshot) {
     }
 }
 
-/// A mark accepts only the skips that had happened by then.
-fn has_skipped_since(
-    snapshot: &ClusterSnapshot,
-    problem: &DiagnosedProblem,
-    mark: &IntendedProblem,
-) -> bool {
-    let subject = &problem.subject;
-    let group = subject
-        .group
-        .as_ref()
-        .and_then(|group| snapshot.deliveries.group(group));
-    let partitions = group.into_iter().flat_map(|group| &group.partitions);
-    let events = partitions
-        .filter(|partition| {
-            subject
-                .topic
-                .as_ref()
-                .is_none_or(|topic| *topic == partition.topic)
-        })
-        .flat_map(|partition| &partition.events);
-    let skips = events.filter(|event| matches!(event.kind, DeliveryEventKind::Skipped(_)));
-    let mut times = skips
-        .map(|event| snapshot.wall_time_at(event.time))
-        .chain([problem.first_seen]);
-
-    problem.kind == SKIPPED_RECORDS && times.any(|time| time.0 > mark.marked_us)
-}
-
 /// The state becomes unknown and not working, because a mark is no evidence.
 fn remove_colour(entry: &mut TopicProgress, intended: &BTreeSet<&String>) {
     let mut has_changed = false;
     for step in &mut entry.steps {
         if step.problem.take_if(|id| intended.contains(&*id)).is_some() {
-            (step.outcome, has_changed) = (StepOutcome::Pending, true);
+            (step.outcome, has_changed) = (Pending, true);
         }
     }
-    let has_other_reason = entry
-        .steps
-        .iter()
-        .any(|step| matches!(step.outcome, StepOutcome::Slow | StepOutcome::Blocked));
+    let mut outcomes = entry.steps.iter().map(|step| step.outcome);
+    let has_other_reason = outcomes.any(|outcome| matches!(outcome, Slow | Blocked));
     if !has_changed || has_other_reason {
         return;
     }

@@ -10,7 +10,7 @@ use crate::flow::FlowDirection;
 use crate::problems::search::AFTER_EXIT_MS;
 use crate::problems::{
     DiagnosedProblem, IDLE_MEMBER, OPEN_TRANSACTION, ProblemLink, REBALANCE_LOOP, REBALANCE_WAITS,
-    SLOW_PROCESSING,
+    SKIPPED_RECORDS, SLOW_PROCESSING,
 };
 
 /// No restart wipes out the evidence of these kinds, so their cause is gone when they are no longer found.
@@ -104,7 +104,9 @@ fn is_undecided(report: &HealthReport, step: &RememberedStep, has_left: bool) ->
 }
 
 pub(super) fn backdate(report: &mut HealthReport, id: &str, remembered: &RememberedProblem) {
-    if let Some(listed) = report.problems.iter_mut().find(|listed| listed.id == id) {
+    // The time of a skip is known, and tells a new one from those that are intended.
+    let listed = report.problems.iter_mut().find(|listed| listed.id == id);
+    if let Some(listed) = listed.filter(|listed| listed.kind != SKIPPED_RECORDS) {
         listed.first_seen = listed.first_seen.min(remembered.problem.first_seen);
     }
 }

@@ -37,6 +37,7 @@ pub use doctor::ClientVerdict;
 pub(crate) use doctor::is_of_diagnosis;
 use explanations::ProblemIndex;
 pub use explanations::has_cause;
+pub(crate) use intended::accepts_skip;
 pub use intended::may_be_intended;
 pub use lasting::steps_of_problem;
 pub use monitor::*;
@@ -96,11 +97,13 @@ impl HealthReport {
             }
         }
 
+        let causes = problems.iter().chain(&unlisted);
+        let causes = causes.filter(|problem| intended::may_explain(snapshot, problem));
         let survey = ConsumerSurvey {
             search: &search,
             graph: &graph,
             access: &access,
-            explanations: ProblemIndex::new(problems.iter().chain(&unlisted), &owners),
+            explanations: ProblemIndex::new(causes, &owners),
             judge: PartitionJudge::new(&search),
             connections,
         };

@@ -13,6 +13,7 @@ use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity};
 use super::search::{ProblemSearch, SETTLING_MS, subscribes_to};
 use super::{SKIPPED_RECORDS, STARTED_AT_END};
 use crate::deliveries::event_text;
+use crate::health::accepts_skip;
 
 type TopicSkip<'a> = (&'a PartitionDeliveries, &'a DeliveryEvent, SkipReason);
 
@@ -46,7 +47,15 @@ pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProbl
             }
             _ => event.committed.is_some(),
         });
-        problems.extend(lost_records(search, group, &losses));
+
+        // Skips that the user has accepted are listed only until there is a new one.
+        let mut problem = lost_records(search, group, &losses);
+        if let Some(all) = &problem {
+            let time = |event: &DeliveryEvent| search.snapshot.wall_time_at(event.time);
+            losses.retain(|(_, event, _)| !accepts_skip(search.snapshot, &all.id, time(event)));
+            problem = lost_records(search, group, &losses).or(problem);
+        }
+        problems.extend(problem);
         problems.extend(began_at_end(search, group, partitions, &starts));
     }
 }

@@ -1,6 +1,7 @@
 //! The advice about a consumer that reads only some partitions, and problems that are marked as intended.
 
 use super::*;
+use crate::health::{HealthMonitor, HealthState};
 
 /// A consumer without a group has one connection for each of these partitions of three.
 fn reading(partitions: &[i32]) -> ClusterSnapshot {
@@ -46,4 +47,63 @@ fn reading_only_some_partitions_is_advice_once_every_fetch_is_known() {
         edit(&mut snapshot.connections[1]);
         assert!(!ids(&snapshot).contains(&problem.id));
     }
+}
+
+/// Marks the only problem `seconds` ago, and returns the group's state then.
+fn mark(snapshot: &mut ClusterSnapshot, seconds: i64) -> HealthState {
+    let (id, title, marked_us) = (only(snapshot).id, String::new(), ago(seconds).0);
+    let mark = IntendedProblem {
+        id,
+        title,
+        marked_us,
+    };
+    snapshot.intended_problems = Arc::new(vec![mark]);
+
+    let report = HealthReport::of(snapshot, NOW, DiagnosisScope::External);
+    assert_eq!((report.problems.len(), report.intended.len()), (0, 1));
+    report.progress[0].state
+}
+
+#[test]
+fn an_intended_wait_is_neither_amber_nor_green() {
+    let mut snapshot = system("payments");
+    commit(&mut snapshot, 7);
+    snapshot.connections[0].contact.activity.fetched = activity("payments");
+    let mut monitor = HealthMonitor::default();
+    for seconds in (0..100).rev() {
+        snapshot.time = ago(seconds);
+        monitor.observe(&mut snapshot);
+    }
+    assert_eq!(mark(&mut snapshot, 1_000), HealthState::Unknown);
+}
+
+#[test]
+fn a_skip_after_an_intended_one_is_reported_by_itself() {
+    let mut snapshot = system("payments");
+    commit(&mut snapshot, 50);
+    let skip = |snapshot: &mut ClusterSnapshot, skips: &[(i64, u64)]| {
+        let events = skips.iter().map(|&(seconds, records)| DeliveryEvent {
+            time: ago(seconds),
+            kind: DeliveryEventKind::Skipped(SkipReason::Seek),
+            offsets: Offset(5)..Offset(30),
+            records,
+            committed: Some(Offset(5)),
+            client: None,
+        });
+        let partitions = vec![Arc::new(PartitionDeliveries {
+            topic: "payments".into(),
+            is_exact: true,
+            events: events.collect(),
+            ..PartitionDeliveries::default()
+        })];
+        let group = "billing".into();
+        let deliveries = Arc::new(GroupDeliveries { group, partitions });
+        Arc::make_mut(&mut snapshot.deliveries).groups = vec![deliveries];
+    };
+
+    skip(&mut snapshot, &[(30, 20)]);
+    assert_eq!(mark(&mut snapshot, 20), HealthState::Idle);
+    HealthMonitor::default().observe(&mut snapshot);
+    skip(&mut snapshot, &[(30, 20), (10, 3)]);
+    assert_eq!(only(&snapshot).label, "skipped 3 records");
 }
