@@ -278,7 +278,10 @@ pub(super) fn unassigned(
             ClientSetting::GroupId,
         )
     } else {
-        "Restart a member, so that the group rebalances. A group that is older than a partition gets it only once its leader has refreshed its metadata.".to_owned()
+        list.survey.search.library_of(group).remedy(
+            "Restart a member, so that the group rebalances. To notice new partitions sooner, let the members look for them",
+            ClientSetting::NewPartitions,
+        )
     };
 
     DiagnosedProblem {

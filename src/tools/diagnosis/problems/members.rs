@@ -271,7 +271,7 @@ fn expelled(
             ),
         ),
         MemberRemoval::PollTimeout => (
-            "did not poll within max.poll.interval.ms".to_owned(),
+            "did not poll in time".to_owned(),
             library.remedy(
                 "Do less work between two polls, or allow more time",
                 ClientSetting::ProcessingTime,

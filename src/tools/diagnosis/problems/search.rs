@@ -7,7 +7,7 @@ use std::sync::Arc;
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_model::amounts::count;
 use klar_model::{
-    ClientLibrary, ClusterSnapshot, ConnectionSnapshot, GroupSnapshot, OddRecord,
+    AdvisedClient, ClientLibrary, ClusterSnapshot, ConnectionSnapshot, GroupSnapshot, OddRecord,
     PartitionDeliveries, TopicSnapshot, is_broker_name,
 };
 
@@ -215,11 +215,17 @@ impl<'a> ProblemSearch<'a> {
         self.has_reached(self.now.plus_ms(1_000));
     }
 
-    pub fn library_of(&self, group: &GroupSnapshot) -> ClientLibrary {
+    /// The library and the protocol of the group's members. A KIP-848 group may have only classic members left.
+    pub fn library_of(&self, group: &GroupSnapshot) -> AdvisedClient {
         let connections = self
             .clients_of(group)
             .flat_map(DiagnosedClient::all_connections);
-        ClientLibrary::of_any(connections)
+        let mut protocols = group.members.iter().map(|member| member.protocol);
+        let protocol = match protocols.next() {
+            Some(first) if protocols.all(|other| other == first) => first,
+            _ => group.kind,
+        };
+        ClientLibrary::of_any(connections).with(protocol)
     }
 
     /// Whether the group is diagnosed. The brokers forget the connections of an application that has stopped.

@@ -59,7 +59,7 @@ fn idle_members(search: &ProblemSearch<'_>, group: &GroupSnapshot) -> Option<Dia
         ),
         _ if partitions < members => (
             format!("{counts}, and each partition goes to only one member."),
-            format!("Unless the others are standbys, add partitions or run fewer consumers. A consumer that needs every record needs a {} of its own.", search.library_of(group).setting(ClientSetting::GroupId)),
+            search.library_of(group).remedy("Unless the others are standbys, add partitions or run fewer consumers. A consumer that needs every record needs a group of its own", ClientSetting::GroupId),
         ),
         _ => (
             format!(
