@@ -14,6 +14,7 @@ use klar_model::{
 use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::config::{ConnectionIdentity, ConnectionInfo};
+use crate::delivery_facts::{DeliveryFact, DeliveryJournal, GroupMembership, ReportedClient};
 use crate::event_rate::EventRateLimiter;
 use crate::partition_key::PartitionKey;
 use crate::principal::KafkaPrincipal;
@@ -52,11 +53,15 @@ pub(super) struct ConnectionRecord {
     pub errors: u64,
     pub last_api: Option<(ApiKey, i16)>,
     pub reads: ReadTracker,
+    /// The member that sent its last SyncGroup, ConsumerGroupHeartbeat, LeaveGroup or commit.
+    pub membership: Option<GroupMembership>,
+    /// Whether the delivery journal knows it.
+    pub is_reported: bool,
     client_id: String,
     software: String,
     /// Statistics per API, in order of first use, at most [`MAX_TRACKED_APIS`].
     api_stats: Vec<ApiUsage>,
-    isolation: Option<Isolation>,
+    pub isolation: Option<Isolation>,
     advertised: Option<Arc<AdvertisedBrokers>>,
     /// Why it is about to close, if the driver has reported a reason.
     close_reason: Option<String>,
@@ -90,6 +95,8 @@ impl ConnectionTable {
             errors: 0,
             last_api: None,
             reads: ReadTracker::default(),
+            membership: None,
+            is_reported: false,
             client_id: String::new(),
             software: String::new(),
             api_stats: Vec::new(),
@@ -233,6 +240,21 @@ impl ConnectionTable {
         }
     }
 
+    /// Records as which member a client acts. An empty member id stands for none.
+    pub fn on_member_request(&mut self, id: ConnectionId, group: &str, member: &str) {
+        let Some(connection) = self.open.get_mut(&id) else {
+            return;
+        };
+
+        let known = connection.membership.as_ref();
+        if !known.is_some_and(|known| (&*known.group, &*known.member) == (group, member)) {
+            connection.membership = (!member.is_empty()).then(|| GroupMembership {
+                group: group.into(),
+                member: member.into(),
+            });
+        }
+    }
+
     pub fn on_transactional_request(&mut self, id: ConnectionId, transactional_id: &str) {
         if let Some(activity) = self.activity_mut(id) {
             activity.on_transactional_request(transactional_id);
@@ -321,6 +343,25 @@ impl ConnectionRecord {
         if self.client_id != client_id {
             self.client_id = sanitize_name(client_id);
         }
+    }
+
+    /// Makes it known to the journal before its first fact. Returns false for another broker's connection.
+    pub fn report_once(
+        &mut self,
+        now: Time,
+        id: ConnectionId,
+        journal: &mut DeliveryJournal,
+    ) -> bool {
+        if !self.is_reported && !self.is_from_broker() {
+            let client = ReportedClient {
+                client_id: self.client_id.clone(),
+                peer: self.info.peer,
+                local: self.info.local,
+                is_own: self.is_own_client(),
+            };
+            self.is_reported = journal.record(now, DeliveryFact::Connected(id, Box::new(client)));
+        }
+        self.is_reported
     }
 
     /// Decides whether the state of its login lets the connection send a request to this API.

@@ -7,14 +7,14 @@
 //! The modules form layers, and none imports from a layer with a higher number:
 //!
 //! 1. Shared types: `config`, `effect`, `request` (the request context and its routing), `principal`, `partition_key`,
-//!    `event_rate`.
+//!    `event_rate`, `delivery_facts`.
 //! 2. What every part may use: `node` (settings, the applied metadata, the disk) with `peers` and `loopback`.
 //! 3. The parts, which own their state and their methods: `control/` (quorum and controller), `replicas/` (partitions and their
 //!    logs), `coordinators/` (groups and transactions), `txn_verification`, `connections`, `read_tracker`, `fetch_sessions`, `authorizer`, `timers`,
 //!    `fetch_watch`, `share_partitions/` and `share_sessions` (a leader's side of share groups),
 //!    `parked/` (requests that wait), `quotas/` and `snapshot/` (snapshots for the window).
 //! 4. `state`: the [`Broker`] that holds the parts.
-//! 5. Functions that coordinate several parts: `responses`, `control_steps/`, `coordinator_steps/`, the ACL checks in
+//! 5. Functions that coordinate several parts: `responses`, `delivery_tracking`, `control_steps/`, `coordinator_steps/`, the ACL checks in
 //!    `authorization/`, and the handlers in `api/`.
 //! 6. Routing: `dispatch` (frames), `peer_responses`, `syncs`, `disk_checks`, and `settle` (the work that follows every
 //!    input).
@@ -43,6 +43,8 @@ mod control;
 mod control_steps;
 mod coordinator_steps;
 mod coordinators;
+pub mod delivery_facts;
+mod delivery_tracking;
 mod disk_checks;
 mod dispatch;
 pub mod effect;
@@ -81,6 +83,7 @@ pub use config::{
     ConnectionInfo,
 };
 pub use connections::MAX_CONNECTIONS_IN_SNAPSHOT;
+pub use delivery_facts::DeliveryReport;
 pub use event_rate::EventRateLimiter;
 pub use fetch_watch::{FetchEvidence, WatchedFetch, WatchedOffsetFetch};
 pub use klar_state::group::{AppliedReset, LiveResetError, ResetOffset};
@@ -89,5 +92,6 @@ pub use klar_state::metadata::{
     BrokerSettings, RACKS_SETTING, ignored_with_reasons, is_broker_config, parse_racks,
 };
 pub use node::FATAL_STOP_PREFIX;
+pub use partition_key::PartitionKey;
 pub use snapshot::BrokerStateSnapshot;
 pub use state::Broker;

@@ -17,6 +17,7 @@ use klar_storage::{BrokerDir, Disk as _, ReservingDisk};
 use rand::rngs::SmallRng;
 
 use crate::config::BrokerConfig;
+use crate::delivery_facts::DeliveryJournal;
 use crate::effect::BrokerEffect;
 use crate::loopback::{LoopbackQueue, loopback_channel};
 use crate::peers::{PeerRequestPurpose, PeerRequests};
@@ -48,6 +49,7 @@ pub(super) struct BrokerNode {
     pub epoch: Option<BrokerEpoch>,
     /// The effects that the driver has yet to execute.
     pub effects: Vec<BrokerEffect>,
+    pub deliveries: DeliveryJournal,
 }
 
 impl BrokerNode {
@@ -78,6 +80,7 @@ impl BrokerNode {
             loopback: LoopbackQueue::default(),
             epoch: None,
             effects: Vec::new(),
+            deliveries: DeliveryJournal::default(),
         }
     }
 

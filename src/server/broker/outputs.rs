@@ -8,6 +8,7 @@ use klar_model::{
     WaitReason,
 };
 
+use crate::delivery_facts::DeliveryReport;
 use crate::effect::BrokerEffect;
 use crate::parked::ParkedRequest;
 use crate::settle::check_cheap_invariants;
@@ -56,6 +57,16 @@ impl Broker {
     /// Takes the effects that the driver must execute, in order. Call it after every input.
     pub fn take_effects(&mut self) -> Vec<BrokerEffect> {
         std::mem::take(&mut self.node.effects)
+    }
+
+    /// Takes the facts about deliveries. Call it before each snapshot, so that they explain what the snapshot shows.
+    pub fn take_delivery_report(&mut self, now: Time) -> DeliveryReport {
+        self.node.deliveries.take_report(now)
+    }
+
+    /// Whether so many facts have piled up that their report should not wait for a snapshot.
+    pub fn is_delivery_report_due(&self) -> bool {
+        self.node.deliveries.is_report_due()
     }
 
     /// A counter that increases whenever a new snapshot would differ from the last one.

@@ -3,4 +3,4 @@
 use klar_base::ids::TopicId;
 
 /// Identifies a partition within a broker: topic id and index.
-pub(crate) type PartitionKey = (TopicId, i32);
+pub type PartitionKey = (TopicId, i32);

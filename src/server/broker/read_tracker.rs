@@ -4,6 +4,7 @@
 //! paused only stops fetching. The tracker records this and draws no conclusion.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
@@ -16,6 +17,8 @@ use crate::partition_key::PartitionKey;
 
 /// Further partitions of a connection are not followed.
 const MAX_TRACKED_READS: usize = 1_024;
+/// The empty fetches of further partitions are all reported.
+const MAX_TRACKED_POSITIONS: usize = 16_384;
 const MAX_FRESH_STARTS: usize = 16;
 /// A group with a longer id is not followed.
 const MAX_GROUP_ID_BYTES: usize = 512;
@@ -42,6 +45,8 @@ struct TrackedRead {
 #[derive(Debug, Default)]
 pub(crate) struct ReadTracker {
     reads: BTreeMap<PartitionKey, TrackedRead>,
+    /// Where each partition's last response ended.
+    positions: BTreeMap<PartitionKey, Offset>,
     fresh_starts: Vec<FreshGroupStart>,
     marker_spans: BTreeMap<PartitionKey, OffsetSpan>,
     /// The offsets that were out of range, until the partition's next successful fetch.
@@ -122,6 +127,13 @@ impl ReadTracker {
                 });
             }
         }
+    }
+
+    /// Notes a response's offsets. Returns false if it had no records and the fetch was at the known position.
+    pub fn advance(&mut self, key: PartitionKey, sent: &Range<Offset>) -> bool {
+        let before = has_room(&self.positions, key, MAX_TRACKED_POSITIONS)
+            .then(|| self.positions.insert(key, sent.end));
+        !sent.is_empty() || before != Some(Some(sent.start))
     }
 
     fn track_spans(&mut self, now: Time, topic: &Arc<str>, fetched: &FetchedPartition) {

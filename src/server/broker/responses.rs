@@ -11,6 +11,7 @@ use klar_model::{EventKind, RequestRefusal};
 use klar_traffic::{MessageFormat, refusals_in_response};
 
 use crate::control::ControlPlane;
+use crate::delivery_facts::DeliveryFact;
 use crate::parked::{MetadataCommitWait, ParkedRequest, ParkedRequests, PropagationWait};
 use crate::request::{Disposition, HandlerResult, RequestContext};
 use crate::state::Broker;
@@ -116,6 +117,13 @@ pub(crate) fn close_connection(broker: &mut Broker, now: Time, id: ConnectionId,
 }
 
 pub(crate) fn remove_connection(broker: &mut Broker, now: Time, id: ConnectionId, why: &str) {
+    if broker
+        .connections
+        .get(id)
+        .is_some_and(|connection| connection.is_reported)
+    {
+        broker.node.deliveries.record(now, DeliveryFact::Closed(id));
+    }
     broker
         .connections
         .remove(now, broker.node.config.id, id, why);

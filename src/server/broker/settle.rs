@@ -19,6 +19,7 @@ use crate::coordinator_steps::share_state::{
     create_share_state_topic_if_needed, send_share_state_requests,
 };
 use crate::coordinator_steps::waits::send_committed_coordinator_responses;
+use crate::delivery_tracking::record_high_watermarks;
 use crate::disk_checks::report_disk_change;
 use crate::dispatch::{
     drive_forwards, drive_txn_verifications, retry_requests_awaiting_coordinator,
@@ -35,6 +36,7 @@ pub(crate) fn after_input(broker: &mut Broker, now: Time) {
     while process_loopback(broker, now) {
         run_pending_work(broker, now);
     }
+    record_high_watermarks(broker, now);
     report_disk_change(broker, now);
     broker.quotas.throttle_responses(&mut broker.node, now);
     if cfg!(debug_assertions) {

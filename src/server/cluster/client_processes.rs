@@ -114,6 +114,11 @@ impl ClientProcesses {
         }
     }
 
+    pub fn find(&self, key: ConnectionKey) -> Option<Arc<ClientProcess>> {
+        let found = self.current.get(&key).or_else(|| self.previous.get(&key));
+        found.cloned()
+    }
+
     pub fn process_of(&mut self, connection: &ConnectionSnapshot) -> Option<Arc<ClientProcess>> {
         let local: SocketAddr = connection.contact.dialed.parse().ok()?;
         let key = (connection.id, connection.peer.parse().ok()?, local.port());

@@ -4,6 +4,7 @@
 //! It owns all of the cluster's state. An iteration blocks at most until a thread has started, or has exited after its
 //! last report.
 
+mod deliveries;
 mod disk_problems;
 mod health;
 mod propagation;
@@ -23,6 +24,7 @@ use klar_runtime::{BrokerReport, ClusterClock};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use self::deliveries::DeliveryKeeper;
 use self::disk_problems::HeldRecords;
 use self::health::HealthSampler;
 use self::propagation::PropagationWaiters;
@@ -74,6 +76,7 @@ pub struct ClusterLoop {
     merged_share_groups: MergedShareGroups,
     client_processes: ClientProcesses,
     lost_connections: LostConnections,
+    deliveries: DeliveryKeeper,
     health: HealthSampler,
     intended: IntendedList,
     /// Selects the details that snapshots contain.
@@ -139,6 +142,7 @@ impl ClusterLoop {
             merged_share_groups: MergedShareGroups::default(),
             client_processes: ClientProcesses::default(),
             lost_connections: LostConnections::default(),
+            deliveries: DeliveryKeeper::default(),
             health: HealthSampler::new(job_requests.clone()),
             focus: SnapshotFocus::default(),
             viewers: ViewerInterests::default(),
@@ -266,6 +270,9 @@ impl ClusterLoop {
                 self.publisher.mark_client_polls();
                 return self.on_idle_snapshot(broker, sequence);
             }
+            BrokerUpdate::Deliveries(broker, report, is_last) => {
+                return self.deliveries.on_report(broker, report, is_last);
+            }
             BrokerUpdate::Unchanged(broker) => {
                 self.publisher.on_broker_responded(broker);
                 return;
@@ -273,6 +280,8 @@ impl ClusterLoop {
             BrokerUpdate::Stopped(broker, ended) => {
                 self.on_broker_snapshot(broker, u64::MAX);
                 self.keep_lost_connections(broker);
+                self.deliveries
+                    .on_broker_stopped(self.clock.now(), broker, &ended);
                 let views = self.brokers.views();
                 self.merged_security.on_broker_stopped(broker, &views);
                 self.shutdown.on_broker_stopped(&self.brokers, &ended);

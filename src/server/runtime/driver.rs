@@ -44,7 +44,7 @@ pub struct BrokerDriver {
     slots: RefCell<HashMap<ConnectionId, Rc<ConnectionSlot>>>,
     pub(super) flush: FlushThread,
     pub(super) cleaner: CleanerQueue,
-    reports: ReportSender,
+    pub(super) reports: ReportSender,
     peers: Rc<PeerConnections>,
     pub(super) kill_switch: Arc<KillSwitch>,
     pub(super) snapshots: SnapshotScheduler,
@@ -150,6 +150,9 @@ impl BrokerDriver {
                 broker.on_long_stall(stalled_us);
             }
             let result = call(&mut broker, now);
+            if broker.is_delivery_report_due() && !self.reports.is_backed_up() {
+                self.reports.send_deliveries(&mut broker, now, false);
+            }
             let effects = broker.take_effects();
             self.snapshots.broker_changed(broker.change_count());
             let expected_brokers = self.expected_brokers.get();
@@ -406,6 +409,9 @@ impl BrokerDriver {
         let Ok(mut broker) = self.broker.try_borrow_mut() else {
             return;
         };
+        self.reports
+            .send_deliveries(&mut broker, self.clock.now(), true);
+
         let focus = self.snapshots.focus();
         let built = catch_unwind(AssertUnwindSafe(|| {
             broker.build_snapshot(self.clock.now(), &focus)

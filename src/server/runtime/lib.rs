@@ -52,7 +52,7 @@ pub use intercept::{
     hold_channel, trace_channel,
 };
 use klar_base::ids::{BrokerId, Time};
-use klar_broker::BrokerStateSnapshot;
+use klar_broker::{Broker, BrokerStateSnapshot, DeliveryReport};
 use klar_model::{EventKind, HeldMessage};
 pub use limits::SNAPSHOT_INTERVAL;
 pub use listener::{BindError, BoundPortRange, ListenSockets, ReservedPort, bind_port_range};
@@ -78,6 +78,11 @@ pub enum BrokerThreadEvent {
     Snapshot {
         snapshot: Box<BrokerStateSnapshot>,
         request_id: u64,
+    },
+    /// It precedes every snapshot. `is_last` is set if the broker will do nothing more.
+    Deliveries {
+        report: DeliveryReport,
+        is_last: bool,
     },
     /// A snapshot was requested, and nothing has changed since the last one.
     Unchanged,
@@ -115,6 +120,19 @@ impl ReportSender {
     /// Returns false if the queue did not accept the report.
     fn send(&self, report: BrokerThreadEvent) -> bool {
         self.queue.try_send(self.wrap(report)).is_ok()
+    }
+
+    /// If the queue is full, the broker keeps its facts.
+    fn send_deliveries(&self, broker: &mut Broker, now: Time, is_last: bool) {
+        if let Ok(permit) = self.queue.try_reserve() {
+            let report = broker.take_delivery_report(now);
+            permit.send(self.wrap(BrokerThreadEvent::Deliveries { report, is_last }));
+        }
+    }
+
+    /// Whether the cluster is so far behind that large reports should wait.
+    fn is_backed_up(&self) -> bool {
+        self.queue.max_capacity() - self.queue.capacity() >= limits::MAX_QUEUED_DELIVERY_REPORTS
     }
 
     fn wrap(&self, event: BrokerThreadEvent) -> BrokerReport {

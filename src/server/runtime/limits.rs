@@ -131,3 +131,6 @@ pub const TLS_WRITE_BYTES: usize = 128 * 1024;
 pub const MAX_UNPROVEN_CONNECTIONS: usize = 16;
 /// How long each of them may wait.
 pub const PROOF_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// While this many reports wait for the cluster, brokers send their delivery facts only with a snapshot.
+pub const MAX_QUEUED_DELIVERY_REPORTS: usize = 256;

@@ -113,6 +113,7 @@ pub async fn publish(driver: &BrokerDriver) {
             if rebuild {
                 broker.invalidate_topic_snapshots();
             }
+            driver.reports.send_deliveries(broker, now, false);
             let has_work_left = broker.sample_dead_letters(now);
             let snapshot = broker.build_snapshot(now, &focus);
             (snapshot, (!has_work_left).then_some(broker.change_count()))

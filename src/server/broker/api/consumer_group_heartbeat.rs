@@ -21,6 +21,7 @@ use crate::coordinator_steps::groups::{group_shard_index, update_group_shard};
 use crate::coordinator_steps::waits::respond_once_committed;
 use crate::coordinators::group_responses::{GroupResponse, group_error_code};
 use crate::coordinators::groups::ShardLookupError;
+use crate::delivery_tracking::record_assignment;
 use crate::request::{
     Disposition, HandlerResult, RequestContext, check_entry_count, check_nested_entry_count,
 };
@@ -66,11 +67,35 @@ pub(super) fn handle(
     match result {
         Err(error) => refuse(error),
         Ok(result) => {
+            track_assignment(broker, context, &request.group_id, &result);
             let response = GroupResponse::ConsumerHeartbeat(success_response(result));
             respond_once_committed(broker, context, response, vec![barrier]);
             Ok(Disposition::Parked)
         }
     }
+}
+
+fn track_assignment(
+    broker: &mut Broker,
+    context: &RequestContext,
+    group: &str,
+    result: &ConsumerHeartbeatResult,
+) {
+    // A member that leaves gets a negative epoch, and no assignment.
+    if result.assignment.is_none() && result.epoch >= 0 {
+        return;
+    }
+
+    let topics = result.assignment.iter().flat_map(PartitionSet::topics);
+    let partitions = topics.flat_map(|(id, indexes)| indexes.iter().map(move |index| (id, *index)));
+    let connections = &mut broker.connections;
+    connections.on_member_request(context.connection, group, &result.member_id);
+    record_assignment(
+        broker,
+        context.now,
+        context.connection,
+        partitions.collect(),
+    );
 }
 
 fn error_response(error: GroupError) -> ConsumerGroupHeartbeatResponse {

@@ -24,14 +24,14 @@ use klar_base::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionIndex
 use klar_base::plants::{PlantedBug, is_planted};
 use klar_model::Isolation;
 use klar_protocol::messages::fetch::{FetchRequest, FetchResponse};
-use klar_protocol::records::GapMarker;
+use klar_protocol::records::{CompressionCodec, GapMarker};
 use klar_protocol::{ErrorCode, RecordRanges, WireReader};
 use klar_state::quorum::QuorumFetchRequest;
 use klar_storage::ConsumerRead;
 
 use super::fetch_bytes::bytes_towards_min_bytes;
 use super::fetch_from_follower::redirect_to_rack;
-use super::fetch_log::{read_log_for_fetch, trailing_markers};
+use super::fetch_log::{first_codec, read_log_for_fetch, trailing_markers};
 use super::fetch_response::build_fetch_response;
 use super::replica_fetch::{fetching_follower, validate_follower_fetch};
 use super::{check_is_leader, check_leader_epoch};
@@ -74,6 +74,8 @@ pub(super) struct PartitionFetchResult {
     pub record_count: u64,
     pub records_end: Option<Offset>,
     pub trailing_markers: Option<(Offset, Offset)>,
+    /// That of the first batch for a consumer.
+    pub codec: Option<CompressionCodec>,
     /// The current leader, if it is another broker.
     pub current_leader: Option<(BrokerId, LeaderEpoch)>,
     /// Whether the response has a list of aborted transactions, as opposed to null.
@@ -478,6 +480,7 @@ fn read_fetch_partition(
     PartitionFetchResult {
         read_from: Some(key),
         trailing_markers: trailing_markers(&batches, &aborted, read.from),
+        codec: (!is_follower).then(|| first_codec(&batches)).flatten(),
         records: RecordRanges::from(batches.pieces),
         record_count: batches.record_count,
         records_end: batches.end,

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::Offset;
 use klar_protocol::ErrorCode;
-use klar_protocol::records::batches;
+use klar_protocol::records::{CompressionCodec, batches};
 use klar_storage::{AbortedTransaction, ConsumerBatches, ConsumerRead, Disk, Log};
 
 use super::read_error_code;
@@ -41,6 +41,11 @@ pub(super) fn read_log_for_fetch(
     // Without this list the consumer could not filter out aborted records.
     let aborted = log.aborted_transactions_for(disk, read.from, &found.pieces);
     Ok((found, aborted.map_err(|_| ErrorCode::KafkaStorageError)?))
+}
+
+pub(super) fn first_codec(found: &ConsumerBatches) -> Option<CompressionCodec> {
+    let first = batches(found.pieces.first()?).next()?.ok()?;
+    first.header().codec().ok()
 }
 
 /// Where the markers and aborted records at the end of these batches begin and end. `from` is the fetch offset.

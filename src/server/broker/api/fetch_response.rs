@@ -14,6 +14,7 @@ use klar_protocol::messages::fetch::{
 
 use super::fetch::{PartitionFetchResult, resolve_fetch_topic};
 use super::metadata::{AdvertisedEndpoint, advertised_endpoints};
+use crate::delivery_facts::{DeliveryFact, SentOffsets};
 use crate::fetch_sessions::{
     FetchContext, FetchTopicRef, PartitionResultSummary, RequestedPartition,
 };
@@ -135,6 +136,25 @@ fn track_reads(
             connection
                 .reads
                 .on_fetch(context.now, &topic.name, &fetched);
+
+            let journal = &mut broker.node.deliveries;
+            let offsets = from..result.sent_end(from);
+            if connection.reads.advance(key, &offsets)
+                && let Some(partition) = topic.partition(key.1)
+                && connection.report_once(context.now, context.connection, journal)
+            {
+                let sent = SentOffsets {
+                    offsets,
+                    leader_epoch: partition.leader_epoch,
+                    markers_from: result.trailing_markers.map(|(first, _)| first),
+                    isolation: connection.isolation,
+                    codec: result.codec,
+                };
+                journal.record(
+                    context.now,
+                    DeliveryFact::Sent(context.connection, key, sent),
+                );
+            }
         } else if result.error == Some(ErrorCode::OffsetOutOfRange)
             && let Ok(id) = resolve_fetch_topic(&broker.node, &broker.replicas, &requested.topic)
         {
@@ -147,6 +167,14 @@ fn track_reads(
 }
 
 impl PartitionFetchResult {
+    /// Where the consumer fetches next. A marker that stands for compacted offsets takes it further, too.
+    fn sent_end(&self, fetch_offset: Offset) -> Offset {
+        let end = self
+            .records_end
+            .max(self.trailing_markers.map(|(_, end)| end));
+        end.map_or(fetch_offset, |end| end.max(fetch_offset))
+    }
+
     fn into_data(self, context: &RequestContext, partition_index: i32) -> PartitionData {
         let aborted = self.aborted.iter().map(|requested| AbortedTransaction {
             producer_id: requested.producer.0,

@@ -12,6 +12,7 @@ use crate::coordinator_steps::groups::{group_shard_index, update_group_shard};
 use crate::coordinator_steps::waits::respond_once_committed;
 use crate::coordinators::group_responses::{GroupResponse, group_error_code, group_result_code};
 use crate::coordinators::groups::ShardLookupError;
+use crate::delivery_tracking::record_assignment;
 use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
 use crate::state::Broker;
 
@@ -54,6 +55,16 @@ pub(super) fn handle(
         Ok(_) => return refuse(GroupError::NotAvailable),
         Err(error) => return refuse(error),
     };
+    for (leaver, _) in leaving
+        .iter()
+        .zip(&results)
+        .filter(|(_, left)| left.is_ok())
+    {
+        let connections = &mut broker.connections;
+        connections.on_member_request(context.connection, &request.group_id, &leaver.member_id);
+        record_assignment(broker, context.now, context.connection, Vec::new());
+    }
+
     let mut response = LeaveGroupResponse::default();
     if context.version >= FIRST_BATCHED_VERSION {
         let members = leaving.into_iter().zip(&results);

@@ -48,6 +48,8 @@ pub(super) fn handle(
         context.version >= FIRST_VERSION_WITH_TOPIC_IDS,
         &request,
     );
+    let connections = &mut broker.connections;
+    connections.on_member_request(context.connection, &request.group_id, &request.member_id);
     let committer = CommitIdentity {
         member_id: &request.member_id,
         instance_id: request.group_instance_id.as_deref(),

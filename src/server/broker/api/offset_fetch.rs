@@ -21,6 +21,8 @@ use crate::coordinator_steps::waits::respond_once_committed;
 use crate::coordinators::group_responses::{GroupResponse, group_error_code};
 use crate::coordinators::groups::{DuplicateLimiter, GroupCoordinator, ShardLookupError};
 use crate::coordinators::waits::CommitBarrier;
+use crate::delivery_facts::DeliveryFact;
+use crate::delivery_tracking::reported_connection;
 use crate::node::BrokerNode;
 use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_entry_count};
 use crate::state::Broker;
@@ -78,6 +80,10 @@ pub(super) fn handle(
         let (topics, error_code) = match result {
             Ok((topics, barrier)) => {
                 track_fresh_starts(broker, context, &group.group_id, &topics);
+                // Only tools ask for all of a group's offsets.
+                if group.topics.is_some() {
+                    track_lookups(broker, context, &group.group_id, &topics);
+                }
                 if let Some(client) = broker.connections.get(context.connection) {
                     let watches = &mut broker.fetch_watches;
                     watches.on_offset_fetch(context.now, client, &group.group_id);
@@ -105,6 +111,38 @@ pub(super) fn handle(
         barriers,
     );
     Ok(Disposition::Parked)
+}
+
+fn track_lookups(
+    broker: &mut Broker,
+    context: &RequestContext,
+    group: &str,
+    topics: &[OffsetFetchResponseTopics],
+) {
+    let Some(connection) = reported_connection(broker, context.now, context.connection) else {
+        return;
+    };
+
+    let (node, group) = (&mut broker.node, std::sync::Arc::<str>::from(group));
+    for topic in topics {
+        let by_id = node.image.topic(topic.topic_id);
+        let Some(known) = by_id.or_else(|| node.image.topic_by_name(&topic.name)) else {
+            continue;
+        };
+        for partition in topic.partitions.iter().filter(|one| one.error_code == 0) {
+            let index = klar_base::ids::PartitionIndex(partition.partition_index);
+            let offset = partition.committed_offset;
+            if known.partition(index).is_some() {
+                let fact = DeliveryFact::LookedUp {
+                    connection,
+                    group: std::sync::Arc::clone(&group),
+                    key: (known.id, index.0),
+                    committed: (offset >= 0).then_some(klar_base::ids::Offset(offset)),
+                };
+                node.deliveries.record(context.now, fact);
+            }
+        }
+    }
 }
 
 /// Records on an external connection the topics in which the group has none of the requested offsets.

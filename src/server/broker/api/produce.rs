@@ -40,6 +40,8 @@ use super::produce_transactional::{
     check_partition_verified, produce_in_transaction, transactional_producer,
 };
 use crate::connections::ConnectionTable;
+use crate::delivery_facts::{AppendedContent, AppendedOffsets, DeliveryFact};
+use crate::delivery_tracking::reported_connection;
 use crate::node::BrokerNode;
 use crate::parked::ParkedRequest;
 use crate::parked::produce::{DelayedProduce, PendingAck, ReceivedProduce};
@@ -419,6 +421,17 @@ fn append_as_leader(
         if let Some(activity) = broker.connections.activity_mut(context.connection) {
             activity.on_produced(context.now, &topic.name, count, header.producer_id);
         }
+        let content = AppendedContent::Records {
+            writer: reported_connection(broker, context.now, context.connection),
+            transaction: header.is_transactional().then_some(header.producer_id),
+        };
+        let written = AppendedOffsets {
+            offsets: appended.base..appended.last + 1,
+            leader_epoch,
+            content,
+        };
+        let fact = DeliveryFact::Appended(key, written);
+        broker.node.deliveries.record(context.now, fact);
         broker.totals.records_in += count;
         broker.totals.bytes_in += bytes as u64;
         broker

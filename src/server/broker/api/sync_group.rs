@@ -38,6 +38,8 @@ pub(super) fn handle(
         Err(ShardLookupError::RetryLater) => return Ok(Disposition::RetryLater),
         Err(ShardLookupError::Rejected(error)) => return refuse(error),
     };
+    let connections = &mut broker.connections;
+    connections.on_member_request(context.connection, &request.group_id, &request.member_id);
     let synced = update_group_shard(broker, context, index, true, |shard, caller| {
         shard.sync(caller, &request)
     });

@@ -42,6 +42,8 @@ pub(super) fn handle(
         .connections
         .on_transactional_request(context.connection, &request.transactional_id);
     check_nested_entry_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
+    let connections = &mut broker.connections;
+    connections.on_member_request(context.connection, &request.group_id, &request.member_id);
     let has_topic_ids = context.version >= FIRST_VERSION_WITH_TOPIC_IDS;
     let offsets = take_as_offset_commit(&mut request);
     let (response, commits, positions) =

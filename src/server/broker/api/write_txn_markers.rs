@@ -19,6 +19,7 @@ use klar_storage::MarkerAppend;
 
 use super::append_error_code;
 use crate::connections::ConnectionTable;
+use crate::delivery_facts::{AppendedContent, AppendedOffsets, DeliveryFact};
 use crate::node::BrokerNode;
 use crate::parked::markers::{AppendedMarker, DelayedTxnMarkers, MarkerKey};
 use crate::parked::{ParkedRequest, ParkedRequests};
@@ -140,14 +141,28 @@ fn append_txn_marker(
     broker
         .txn_verifications
         .deny_writes_after_marker(key, marker);
-    if name == OFFSETS_TOPIC {
-        broker.groups.on_offsets_txn_marker(
-            &broker.replicas,
-            key,
-            marker.producer,
-            marker.end.committed,
-        );
-    }
+
+    let (producer, is_committed) = (marker.producer, marker.end.committed);
+    let fact = if name == OFFSETS_TOPIC {
+        let groups = &mut broker.groups;
+        groups.on_offsets_txn_marker(&broker.replicas, key, producer, is_committed);
+        DeliveryFact::CommitsDecided {
+            transaction: (producer, key.1),
+            is_committed,
+        }
+    } else {
+        let written = AppendedOffsets {
+            offsets: appended.base..appended.last + 1,
+            leader_epoch,
+            content: AppendedContent::Marker {
+                producer,
+                is_committed,
+            },
+        };
+        DeliveryFact::Appended(key, written)
+    };
+    broker.node.deliveries.record(now, fact);
+
     Ok(AppendedMarker {
         marker_key: marker_key.clone(),
         key,

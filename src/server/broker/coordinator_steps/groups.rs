@@ -15,6 +15,7 @@ use crate::coordinators::groups::{ShardLookupError, report_group_event};
 use crate::coordinators::lookup::local_shard_index;
 use crate::coordinators::waits::CommitBarrier;
 use crate::coordinators::writing::can_write_shard;
+use crate::delivery_tracking::record_group_output;
 use crate::request::RequestContext;
 use crate::state::Broker;
 
@@ -109,6 +110,9 @@ pub(super) fn apply_group_output(
         index,
         &output,
     );
+    if written.is_ok() {
+        record_group_output(broker, now, index, &output, asks);
+    }
     let GroupOutput {
         replies, events, ..
     } = output;

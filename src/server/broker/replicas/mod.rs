@@ -97,6 +97,8 @@ pub(super) struct ReplicaManager {
 /// Changes during the current input that parked requests or coordinators wait for.
 #[derive(Debug, Default)]
 pub(super) struct PendingWakeups {
+    /// The new high watermarks of leaders, for the delivery journal.
+    pub high_watermarks: Vec<(PartitionKey, klar_base::ids::Offset)>,
     /// Partitions that fetches wait for and that have more to read.
     pub new_data: Vec<NewReadableData>,
     /// Delayed fetches to complete with whatever is readable.

@@ -307,6 +307,8 @@ impl ReplicaManager {
         };
         if let PartitionRole::Leader(leader) = &partition.role {
             partition.high_watermark = leader.high_watermark();
+            let advanced = &mut self.pending_wakeups.high_watermarks;
+            advanced.push((key, partition.high_watermark));
             if let Some(log) = &mut partition.log {
                 log.on_replicated(partition.high_watermark);
             }

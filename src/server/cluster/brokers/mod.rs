@@ -92,6 +92,8 @@ pub enum BrokerUpdate {
     IdleTraffic(BrokerId, u64),
     /// A snapshot that adds only the empty fetches and heartbeats of applications.
     ClientPolls(BrokerId, u64),
+    /// The broker's facts about deliveries, and whether they are its last.
+    Deliveries(BrokerId, klar_broker::DeliveryReport, bool),
     /// The broker's last snapshot is still current.
     Unchanged(BrokerId),
     /// The set of held messages between brokers has changed.
@@ -231,6 +233,9 @@ impl BrokerSupervisor {
                     SnapshotChange::ClientPolls | SnapshotChange::Visible => BrokerUpdate::Snapshot,
                 };
                 update(broker, request_id)
+            }
+            BrokerThreadEvent::Deliveries { report, is_last } => {
+                BrokerUpdate::Deliveries(broker, report, is_last)
             }
             BrokerThreadEvent::Unchanged => BrokerUpdate::Unchanged(broker),
             BrokerThreadEvent::Held { ticket, message } => {

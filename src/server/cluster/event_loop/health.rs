@@ -145,8 +145,12 @@ impl ClusterLoop {
         }
 
         if std::mem::take(&mut self.health.are_brokers_queried) {
+            let deliveries = std::sync::Arc::clone(self.deliveries.ledger.snapshot());
+            self.deliveries.end_rest();
             let snapshot = self.build_snapshot();
-            if self.health.sample(snapshot) {
+
+            let has_delivered = !std::sync::Arc::ptr_eq(&deliveries, &snapshot.deliveries);
+            if self.health.sample(snapshot) || has_delivered {
                 self.publisher.mark_changed();
             }
         } else {

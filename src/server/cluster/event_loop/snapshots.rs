@@ -57,6 +57,7 @@ impl ClusterLoop {
         let mut snapshot = None;
         let is_running = |id| self.brokers.is_running(id);
         for (reply, late_broker) in self.snapshot_waiters.take_due(Instant::now(), is_running) {
+            self.deliveries.end_rest();
             let snapshot = snapshot.get_or_insert_with(|| Arc::new(self.build_snapshot()));
             // The caller may have hung up.
             let _ = reply.send(FreshSnapshot {
@@ -75,6 +76,9 @@ impl ClusterLoop {
             let snapshot = Arc::new(self.build_snapshot());
             self.recorder.observe(&snapshot);
             self.publisher.publish(snapshot);
+            if self.deliveries.is_behind {
+                self.publisher.mark_changed();
+            }
         }
     }
 
@@ -129,6 +133,8 @@ impl ClusterLoop {
         merged.last_reset = lost.last_reset;
         merged.gone.retain(|one| !lost.ended_before_reset(one));
         self.client_processes.complete_snapshot(&mut merged);
+        self.deliveries
+            .complete_snapshot(&mut merged, &self.client_processes);
         let mut snapshot = self.schemas.complete_snapshot(merged);
         snapshot.record_labels = self.commands.label_lanes(self.iteration_time, &snapshot);
         snapshot

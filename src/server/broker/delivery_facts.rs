@@ -1,0 +1,152 @@
+//! The facts from which the cluster derives deliveries: who wrote and was sent which offsets, and what groups were
+//! assigned and committed.
+//!
+//! A broker only appends them to a list, whether or not requests are traced. It draws no conclusion, because a group's
+//! coordinator and its partitions' leaders are usually different brokers.
+
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::sync::Arc;
+
+use klar_base::ids::{ConnectionId, LeaderEpoch, Offset, ProducerId, Time};
+use klar_model::Isolation;
+use klar_protocol::records::CompressionCodec;
+
+use crate::partition_key::PartitionKey;
+
+/// With this many facts, the driver should take a report without waiting for the next snapshot.
+const FACTS_PER_REPORT: usize = 2_048;
+/// Further facts are lost, and the next report says so.
+const MAX_UNREPORTED_FACTS: usize = 131_072;
+
+/// What a broker has done since its previous report.
+#[derive(Debug, Default)]
+pub struct DeliveryReport {
+    /// Every fact from before this time is in this report or an earlier one.
+    pub until: Time,
+    pub has_lost_facts: bool,
+    /// The oldest first.
+    pub facts: Vec<(Time, DeliveryFact)>,
+}
+
+#[derive(Debug)]
+pub enum DeliveryFact {
+    /// It precedes the first fact that names the connection.
+    Connected(ConnectionId, Box<ReportedClient>),
+    Closed(ConnectionId),
+    Appended(PartitionKey, AppendedOffsets),
+    /// A leader's high watermark has advanced.
+    Replicated(PartitionKey, Offset),
+    /// A fetch without records is reported only if it is at a new offset.
+    Sent(ConnectionId, PartitionKey, SentOffsets),
+    /// All partitions that a member now has, which are none once it has left.
+    Assigned {
+        connection: ConnectionId,
+        membership: GroupMembership,
+        partitions: Vec<PartitionKey>,
+    },
+    /// A client has asked for a group's offset in this very partition.
+    LookedUp {
+        connection: ConnectionId,
+        group: Arc<str>,
+        key: PartitionKey,
+        committed: Option<Offset>,
+    },
+    Committed(Box<ReportedCommit>),
+    /// A marker has ended a producer's transaction in this partition of `__consumer_offsets`.
+    CommitsDecided {
+        transaction: (ProducerId, i32),
+        is_committed: bool,
+    },
+}
+
+#[derive(Debug, Clone)]
+pub struct ReportedClient {
+    pub client_id: String,
+    pub peer: SocketAddr,
+    pub local: SocketAddr,
+    pub is_own: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GroupMembership {
+    pub group: Arc<str>,
+    pub member: Arc<str>,
+}
+
+#[derive(Debug, Clone)]
+pub struct AppendedOffsets {
+    pub offsets: Range<Offset>,
+    pub leader_epoch: LeaderEpoch,
+    pub content: AppendedContent,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub enum AppendedContent {
+    Records {
+        /// `None` for a broker, which writes the dead letters of share groups.
+        writer: Option<ConnectionId>,
+        transaction: Option<ProducerId>,
+    },
+    Marker {
+        producer: ProducerId,
+        is_committed: bool,
+    },
+}
+
+#[derive(Debug, Clone)]
+pub struct SentOffsets {
+    /// From the fetch offset to the end of the response.
+    pub offsets: Range<Offset>,
+    pub leader_epoch: LeaderEpoch,
+    /// Where the markers and aborted records at the end of the response begin.
+    pub markers_from: Option<Offset>,
+    pub isolation: Option<Isolation>,
+    /// That of the first batch.
+    pub codec: Option<CompressionCodec>,
+}
+
+#[derive(Debug, Clone)]
+pub struct ReportedCommit {
+    /// `None` for a live reset, and for an offset that has expired.
+    pub connection: Option<ConnectionId>,
+    pub group: Arc<str>,
+    /// `None` if the client has not committed as a member.
+    pub member: Option<Arc<str>>,
+    pub key: PartitionKey,
+    /// `None` if the offset was deleted.
+    pub offset: Option<Offset>,
+    /// The producer and the partition of `__consumer_offsets` whose marker decides on the commit.
+    pub transaction: Option<(ProducerId, i32)>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct DeliveryJournal {
+    facts: Vec<(Time, DeliveryFact)>,
+    has_lost_facts: bool,
+}
+
+impl DeliveryJournal {
+    /// Returns false if there was no room.
+    pub fn record(&mut self, now: Time, fact: DeliveryFact) -> bool {
+        let has_room = self.facts.len() < MAX_UNREPORTED_FACTS;
+        if has_room {
+            self.facts.push((now, fact));
+        }
+        self.has_lost_facts |= !has_room;
+        has_room
+    }
+
+    pub fn is_report_due(&self) -> bool {
+        self.facts.len() >= FACTS_PER_REPORT
+    }
+
+    pub fn take_report(&mut self, now: Time) -> DeliveryReport {
+        let next = Vec::with_capacity(self.facts.len().min(FACTS_PER_REPORT));
+        DeliveryReport {
+            until: now,
+            has_lost_facts: std::mem::take(&mut self.has_lost_facts),
+            facts: std::mem::replace(&mut self.facts, next),
+        }
+    }
+}

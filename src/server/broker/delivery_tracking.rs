@@ -1,0 +1,108 @@
+//! Turns what a broker does for clients into delivery facts.
+
+use std::sync::Arc;
+
+use klar_base::ids::{ConnectionId, Time};
+use klar_state::group::{GroupOutput, GroupRecord, GroupReply, assigned_partitions};
+use klar_state::metadata::decide::is_internal;
+
+use crate::delivery_facts::{DeliveryFact, ReportedCommit};
+use crate::partition_key::PartitionKey;
+use crate::state::Broker;
+
+/// Makes a client's connection known to the journal. Returns `None` for another broker's.
+pub(crate) fn reported_connection(
+    broker: &mut Broker,
+    now: Time,
+    id: ConnectionId,
+) -> Option<ConnectionId> {
+    let connection = broker.connections.get_mut(id)?;
+    let is_reported = connection.report_once(now, id, &mut broker.node.deliveries);
+    is_reported.then_some(id)
+}
+
+/// Records the partitions of the member that has last spoken on this connection.
+pub(crate) fn record_assignment(
+    broker: &mut Broker,
+    now: Time,
+    id: ConnectionId,
+    partitions: Vec<PartitionKey>,
+) {
+    if let Some(connection) = reported_connection(broker, now, id)
+        && let Some(client) = broker.connections.get(id)
+        && let Some(membership) = client.membership.clone()
+    {
+        let fact = DeliveryFact::Assigned {
+            connection,
+            membership,
+            partitions,
+        };
+        broker.node.deliveries.record(now, fact);
+    }
+}
+
+/// Records the commits and assignments of an operation whose records were written.
+pub(crate) fn record_group_output(
+    broker: &mut Broker,
+    now: Time,
+    offsets_partition: i32,
+    output: &GroupOutput,
+    requester: Option<ConnectionId>,
+) {
+    for record in &output.records {
+        let GroupRecord::Offset {
+            group,
+            topic,
+            partition,
+            committed,
+        } = record
+        else {
+            continue;
+        };
+        let Some(id) = broker.node.image.topic_by_name(topic).map(|topic| topic.id) else {
+            continue;
+        };
+
+        let connection = requester.and_then(|id| reported_connection(broker, now, id));
+        let membership = connection
+            .and_then(|id| broker.connections.get(id)?.membership.as_ref())
+            .filter(|membership| *membership.group == **group);
+        let commit = ReportedCommit {
+            connection,
+            group: membership.map_or_else(|| (**group).into(), |known| Arc::clone(&known.group)),
+            member: membership.map(|known| Arc::clone(&known.member)),
+            key: (id, *partition),
+            offset: committed.as_ref().map(|committed| committed.offset),
+            transaction: (output.transaction).map(|(producer, _)| (producer, offsets_partition)),
+        };
+        let fact = DeliveryFact::Committed(Box::new(commit));
+        broker.node.deliveries.record(now, fact);
+    }
+
+    for (to, reply) in &output.replies {
+        if let GroupReply::Synced(Ok(synced)) = reply {
+            let mut partitions = Vec::new();
+            for (name, indexes) in assigned_partitions(&synced.assignment) {
+                // The group's leader may assign partitions that do not exist.
+                if let Some(topic) = broker.node.image.topic_by_name(&name) {
+                    let existing = (0..).zip(&topic.partitions).map(|(index, _)| index);
+                    let indexes = std::collections::BTreeSet::from_iter(indexes);
+                    let assigned = existing.filter(|index| indexes.contains(index));
+                    partitions.extend(assigned.map(|index| (topic.id, index)));
+                }
+            }
+            record_assignment(broker, now, *to, partitions);
+        }
+    }
+}
+
+/// Call at the end of an input, which gives these advances their time.
+pub(crate) fn record_high_watermarks(broker: &mut Broker, now: Time) {
+    for (key, high_watermark) in broker.replicas.pending_wakeups.high_watermarks.drain(..) {
+        let topic = broker.replicas.topics.get(&key.0);
+        if topic.is_some_and(|topic| !is_internal(&topic.name)) {
+            let fact = DeliveryFact::Replicated(key, high_watermark);
+            broker.node.deliveries.record(now, fact);
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! Feeds the brokers' facts into the delivery ledger, and puts the deliveries into snapshots.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use klar_base::ids::{BrokerId, Time};
+use klar_broker::DeliveryReport;
+use klar_deliveries::{DeliveryLedger, LedgerView};
+use klar_model::ClusterSnapshot;
+use klar_runtime::BrokerExit;
+use tokio::time::Instant;
+
+use crate::client_processes::ClientProcesses;
+
+/// After a refresh, the window's snapshots do without another for this many times as long as it took.
+const REST_FACTOR: u32 = 9;
+/// A quicker refresh needs no rest.
+const MIN_COSTLY_REFRESH: Duration = Duration::from_millis(3);
+
+#[derive(Default)]
+pub struct DeliveryKeeper {
+    pub ledger: DeliveryLedger,
+    /// The brokers that have sent their last report, and have not stopped yet.
+    finished: BTreeSet<BrokerId>,
+    rests_until: Option<Instant>,
+    /// Whether the last snapshot's deliveries may have been out of date.
+    pub is_behind: bool,
+}
+
+impl DeliveryKeeper {
+    pub fn on_report(&mut self, broker: BrokerId, report: DeliveryReport, is_last: bool) {
+        self.ledger.on_report(broker, report);
+        if is_last {
+            self.finished.insert(broker);
+        }
+    }
+
+    pub fn on_broker_stopped(&mut self, now: Time, broker: BrokerId, exit: &BrokerExit) {
+        let has_served = !matches!(exit, BrokerExit::Failed { .. });
+        let has_lost_facts = !self.finished.remove(&broker) && has_served;
+        self.ledger.on_broker_down(broker, now, has_lost_facts);
+    }
+
+    /// Makes the next snapshot's deliveries current, whatever that costs.
+    pub fn end_rest(&mut self) {
+        self.rests_until = None;
+    }
+
+    pub fn complete_snapshot(
+        &mut self,
+        snapshot: &mut ClusterSnapshot,
+        processes: &ClientProcesses,
+    ) {
+        let began = Instant::now();
+        self.is_behind = self.rests_until.is_some_and(|until| began < until);
+        if !self.is_behind {
+            self.ledger.identify_processes(|id, client| {
+                processes.find((id, client.peer, client.local.port()))
+            });
+            self.ledger.refresh(&LedgerView {
+                now: snapshot.time,
+                topics: &snapshot.topics,
+                groups: &snapshot.groups,
+            });
+
+            let took = began.elapsed();
+            self.rests_until =
+                (took >= MIN_COSTLY_REFRESH).then(|| began + took * (REST_FACTOR + 1));
+        }
+        snapshot.deliveries = Arc::clone(self.ledger.snapshot());
+    }
+}

@@ -1,0 +1,99 @@
+//! The evidence that a client reads a partition for a group, and from when to when.
+
+use std::sync::Arc;
+
+use klar_base::ids::{Offset, Time};
+
+use crate::connection::ClientConnection;
+use crate::read::ConnectionRead;
+
+/// Beyond this, the claim that was renewed longest ago is dropped, an ended one first.
+const MAX_CLAIMS: usize = 16;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ClaimKind {
+    /// The partition is assigned to the member with this id.
+    Assigned(Arc<str>),
+    /// The client commits without being a member.
+    Committed,
+    /// The client has asked for the group's offset, as consumers do, but also tools.
+    LookedUp,
+}
+
+#[derive(Debug)]
+pub struct PartitionClaim {
+    pub kind: ClaimKind,
+    /// The connection to the coordinator.
+    pub connection: Arc<ClientConnection>,
+    pub since: Time,
+    pub renewed: Time,
+    /// When the member lost the partition.
+    pub revoked: Option<Time>,
+    /// The committed offset and the log's end when it was renewed.
+    pub committed: Option<Offset>,
+    pub log_end: Offset,
+}
+
+impl PartitionClaim {
+    pub fn is_assignment(&self) -> bool {
+        matches!(self.kind, ClaimKind::Assigned(_))
+    }
+
+    pub fn until(&self) -> Option<Time> {
+        if self.is_assignment() {
+            self.revoked
+        } else {
+            self.connection.closed()
+        }
+    }
+
+    /// Whether the read is by this client and falls into the claim's time.
+    pub fn covers(&self, read: &ConnectionRead) -> bool {
+        let has_reached = match self.kind {
+            // A consumer that assigns itself partitions may fetch before the group hears of it.
+            ClaimKind::Committed => read.connection().was_open_at(self.since),
+            _ => read.latest.time >= self.since,
+        };
+        has_reached
+            && self.until().is_none_or(|until| read.began <= until)
+            && self.connection.may_be_same_client(read.connection())
+    }
+
+    /// Whether the read began where the group's consumer would; `None` if that could be anywhere.
+    pub fn expects(&self, read: &ConnectionRead) -> Option<bool> {
+        let committed = self.committed.filter(|_| read.began >= self.renewed)?;
+        Some(committed == read.first_offset)
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct PartitionClaims(pub Vec<PartitionClaim>);
+
+impl PartitionClaims {
+    pub fn of_member(&mut self, member: &str) -> Option<&mut PartitionClaim> {
+        let mut claims = self.0.iter_mut();
+        claims.find(|claim| matches!(&claim.kind, ClaimKind::Assigned(id) if **id == *member))
+    }
+
+    pub fn add(&mut self, mut added: PartitionClaim) {
+        let same = self.0.iter().position(|claim| {
+            claim.kind == added.kind
+                && (added.is_assignment() || claim.connection.is_same_client(&added.connection))
+        });
+
+        if let Some(index) = same {
+            added.since = added.since.min(self.0.remove(index).since);
+        } else if self.0.len() == MAX_CLAIMS {
+            let ended = self.0.iter().position(|claim| claim.until().is_some());
+            self.0.remove(ended.unwrap_or(0));
+        }
+        self.0.push(added);
+    }
+
+    pub fn covering<'a>(
+        &'a self,
+        read: &'a ConnectionRead,
+    ) -> impl Iterator<Item = &'a PartitionClaim> {
+        self.0.iter().filter(|claim| claim.covers(read))
+    }
+}

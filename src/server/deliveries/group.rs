@@ -1,0 +1,89 @@
+//! What is known about a group as a whole: which clients have acted for it, and which partitions it has.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use klar_base::ids::Time;
+use klar_broker::PartitionKey;
+use klar_model::{GroupDeliveries, GroupSnapshot};
+
+use crate::claims::ClaimKind;
+use crate::connection::ClientConnection;
+
+/// Beyond this, any client could be the group's.
+const MAX_GROUP_CLIENTS: usize = 256;
+
+#[derive(Debug, Default)]
+pub struct GroupLedger {
+    /// Its snapshot at the last refresh. A group whose consumers neither join nor commit has none.
+    pub snapshot: Option<Arc<GroupSnapshot>>,
+    pub partitions: BTreeSet<PartitionKey>,
+    pub shown: Option<Arc<GroupDeliveries>>,
+    /// Whether a read has ever fallen under one of its claims.
+    pub has_fetched: bool,
+    /// It has committed without a member, so its consumers may have read before anything named the group.
+    is_self_assigned: bool,
+    clients: Vec<Arc<ClientConnection>>,
+    has_forgotten_clients: bool,
+    first_claim: Option<Time>,
+    pub last_claim: Time,
+}
+
+impl GroupLedger {
+    /// Returns whether that may change which connections could be the group's.
+    pub fn on_claim(
+        &mut self,
+        time: Time,
+        kind: &ClaimKind,
+        connection: &Arc<ClientConnection>,
+    ) -> bool {
+        self.first_claim = Some(self.first_claim.map_or(time, |first| first.min(time)));
+        self.last_claim = self.last_claim.max(time);
+        let was_self_assigned = self.is_self_assigned;
+        self.is_self_assigned |= *kind == ClaimKind::Committed && !connection.client().is_own;
+
+        let is_known = self.clients.iter().rev().any(|known| known == connection);
+        if !is_known {
+            self.add_client(connection);
+        }
+        !is_known || was_self_assigned != self.is_self_assigned
+    }
+
+    fn add_client(&mut self, connection: &Arc<ClientConnection>) {
+        // An open connection's process may still be found, so only a closed one can be a duplicate.
+        self.clients.retain(|known| {
+            let is_replaced = known.closed().is_some() || known.origin.is_none();
+            !(is_replaced && known.is_same_client(connection))
+        });
+
+        if self.clients.len() == MAX_GROUP_CLIENTS {
+            self.clients.remove(0);
+            self.has_forgotten_clients = true;
+        }
+        self.clients.push(Arc::clone(connection));
+    }
+
+    pub fn has_open_connection(&self) -> bool {
+        let mut clients = self.clients.iter();
+        clients.any(|client| client.origin.is_some() && client.closed().is_none())
+    }
+
+    /// Whether a connection that is certainly no other group's could be this one's.
+    pub fn may_own(&self, connection: &ClientConnection) -> bool {
+        let Some(first_claim) = self.first_claim else {
+            return false;
+        };
+        if !self.is_self_assigned && !connection.was_open_at(first_claim) {
+            return false;
+        }
+
+        // Some frameworks commit from one process and fetch from others, and some proxies fork for each connection.
+        let is_unmatched = !self.has_fetched
+            && !connection.client().is_own
+            && self.clients.iter().any(|client| !client.client().is_own);
+        let mut clients = self.clients.iter();
+        is_unmatched
+            || self.has_forgotten_clients
+            || clients.any(|client| client.may_be_same_client(connection))
+    }
+}

@@ -1,0 +1,382 @@
+//! One group's history in one partition: its commits, what its closed connections were sent, and why it jumped.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use klar_base::ids::{Offset, Time};
+use klar_model::{
+    DeliveryEvent, DeliveryEventKind, PartitionDeliveries, RefetchReason, SkipReason,
+};
+
+use crate::claims::{ClaimKind, PartitionClaim, PartitionClaims};
+use crate::connection::ClientConnection;
+use crate::log_history::LogHistory;
+use crate::offset_set::OffsetSet;
+use crate::read::{ConnectionRead, FetchSeek, LatestFetch};
+use crate::recent_ranges::RecentRanges;
+
+/// Further commits between two refreshes replace the last one.
+const MAX_PENDING_COMMITS: usize = 32;
+/// Beyond this, the oldest is dropped, and a later one gives its offsets their reason.
+const MAX_JUMPS: usize = 32;
+const MAX_REFETCHES: usize = 16;
+const MAX_COMMIT_PAUSES: usize = 8;
+/// For how many closed connections the times of their responses are kept.
+const MAX_FOLDED_TIMES: usize = 2;
+
+/// What a group was sent.
+#[derive(Debug, Clone, Default)]
+pub struct SentToGroup {
+    pub fetched: OffsetSet,
+    pub fetched_again: OffsetSet,
+    /// What connections that could be the group's were sent.
+    pub possibly_fetched: OffsetSet,
+    pub latest: Option<LatestFetch>,
+}
+
+impl SentToGroup {
+    pub fn add(&mut self, read: &ConnectionRead) {
+        self.fetched_again
+            .insert_all(&self.fetched.intersection(&read.sent));
+        self.fetched_again.insert_all(&read.sent_again);
+        self.fetched.insert_all(&read.sent);
+        if self
+            .latest
+            .as_ref()
+            .is_none_or(|latest| latest.time <= read.latest.time)
+        {
+            self.latest = Some(read.latest.clone());
+        }
+    }
+}
+
+/// The group has moved to an offset. That explains the offsets below it that it was never sent.
+#[derive(Debug, Clone)]
+pub struct PositionJump {
+    pub to: Offset,
+    pub time: Time,
+    pub reason: SkipReason,
+    pub committed: Option<Offset>,
+    pub connection: Option<Arc<ClientConnection>>,
+}
+
+#[derive(Debug, Clone)]
+pub struct PendingCommit {
+    pub time: Time,
+    pub offset: Option<Offset>,
+    pub before: Option<Offset>,
+    pub connection: Option<Arc<ClientConnection>>,
+    /// It was made by a member or in a transaction.
+    pub is_by_consumer: bool,
+}
+
+#[derive(Debug, Default)]
+pub struct GroupPartition {
+    pub claims: PartitionClaims,
+    pub folded: SentToGroup,
+    pub folded_times: VecDeque<RecentRanges<Time>>,
+    /// The log's start when the group began. It has not lost what was deleted earlier.
+    pub began_at: Option<Offset>,
+    /// It had no offset when its first consumer asked, so it cannot have read anything before klar started.
+    pub is_new: bool,
+    /// The group was reading when an earlier topic with this name was deleted.
+    pub follows_deleted_topic: bool,
+    /// What was sent before this offset is unknown, because the ledger did not follow the group.
+    pub unknown_below: Offset,
+    /// The committed offset according to the facts; the outer `None` until there is one.
+    pub last_commit: Option<Option<Offset>>,
+    /// The committed offset in the group's snapshot.
+    pub committed: Option<Offset>,
+    pub commit_times: RecentRanges<Time>,
+    pub last_advanced: Option<Time>,
+    pub commit_pauses_us: VecDeque<u64>,
+    pub pending_commits: Vec<PendingCommit>,
+    pub last_reset: Option<(Time, Option<Offset>)>,
+    pub jumps: Vec<PositionJump>,
+    pub refetches: Vec<DeliveryEvent>,
+    /// When a connection of the group last began to read.
+    last_start: Option<Time>,
+    pub shown: Option<Arc<PartitionDeliveries>>,
+}
+
+impl GroupPartition {
+    pub fn claim(
+        &mut self,
+        time: Time,
+        kind: ClaimKind,
+        connection: &Arc<ClientConnection>,
+        log_end: Offset,
+    ) {
+        self.claims.add(PartitionClaim {
+            kind,
+            connection: Arc::clone(connection),
+            since: time,
+            renewed: time,
+            revoked: None,
+            committed: self.last_commit.flatten(),
+            log_end,
+        });
+    }
+
+    /// Learns the committed offset from a lookup or a snapshot, unless its commit was seen.
+    pub fn on_existing_offset(&mut self, committed: Option<Offset>) {
+        if self.last_commit.is_none() {
+            self.last_commit = Some(committed);
+            self.is_new = committed.is_none() && self.last_start.is_none();
+            self.unknown_below = self.unknown_below.max(committed.unwrap_or_default());
+        }
+    }
+
+    pub fn on_commit(&mut self, mut commit: PendingCommit, time_limit: usize) {
+        commit.before = self.last_commit.replace(commit.offset).flatten();
+        if commit.offset == commit.before && commit.is_by_consumer {
+            return;
+        }
+
+        // A deleted group has no further snapshot that could say so.
+        self.committed = self.committed.filter(|_| commit.offset.is_some());
+
+        let offset = commit.offset.unwrap_or_default();
+        self.commit_times.truncate(offset);
+        if commit.offset > commit.before {
+            let passed = commit.before.unwrap_or_default()..offset;
+            self.commit_times.push(passed, commit.time, time_limit);
+            if let Some(previous) = self.last_advanced.replace(commit.time) {
+                self.commit_pauses_us.truncate(MAX_COMMIT_PAUSES - 1);
+                self.commit_pauses_us
+                    .push_front(commit.time.since_us(previous));
+            }
+        }
+
+        if self.pending_commits.len() == MAX_PENDING_COMMITS
+            && let Some(replaced) = self.pending_commits.pop()
+        {
+            commit.before = replaced.before;
+        }
+        self.pending_commits.push(commit);
+    }
+
+    /// Explains the commits and seeks that lie before `settled`, in the order in which they happened.
+    pub fn explain_moves(
+        &mut self,
+        mut seeks: Vec<(usize, FetchSeek)>,
+        reads: &[&ConnectionRead],
+        log: &LogHistory,
+        settled: Time,
+    ) {
+        seeks.sort_by_key(|(_, seek)| seek.time);
+        for (index, seek) in seeks {
+            self.explain_commits(seek.time, reads, log);
+            self.explain_seek(index, &seek, reads, log);
+        }
+        self.explain_commits(settled, reads, log);
+    }
+
+    fn explain_commits(&mut self, until: Time, reads: &[&ConnectionRead], log: &LogHistory) {
+        let due = self
+            .pending_commits
+            .partition_point(|commit| commit.time < until);
+        for commit in Vec::from_iter(self.pending_commits.drain(..due)) {
+            let is_reading = |read: &&ConnectionRead| {
+                let connection = read.connection();
+                connection.was_open_at(commit.time)
+                    && (commit.connection.as_ref())
+                        .is_some_and(|own| own.may_be_same_client(connection))
+            };
+            let reason = if commit.is_by_consumer || reads.iter().any(is_reading) {
+                self.jump_reason(
+                    commit.time,
+                    commit.before,
+                    commit.before,
+                    commit.offset,
+                    log,
+                )
+            } else {
+                self.last_reset = Some((commit.time, commit.offset));
+                SkipReason::Reset
+            };
+
+            self.jumps.extend(commit.offset.map(|to| PositionJump {
+                to,
+                time: commit.time,
+                reason,
+                committed: commit.before,
+                connection: commit.connection,
+            }));
+        }
+    }
+
+    fn explain_seek(
+        &mut self,
+        index: usize,
+        seek: &FetchSeek,
+        reads: &[&ConnectionRead],
+        log: &LogHistory,
+    ) {
+        let connection = reads[index].connection();
+        // The commits that are still pending were made after the seek.
+        let committed =
+            (self.pending_commits.first()).map_or(self.last_commit.flatten(), |next| next.before);
+        let previous = seek.from.or(committed);
+        self.jumps.push(PositionJump {
+            to: seek.to,
+            time: seek.time,
+            reason: self.jump_reason(seek.time, previous, committed, Some(seek.to), log),
+            committed,
+            connection: Some(Arc::clone(connection)),
+        });
+
+        let others = (0..)
+            .zip(reads)
+            .filter(|(other, read)| *other != index && read.began < seek.time);
+        let earlier = others
+            .map(|(_, read)| &read.sent)
+            .chain([&self.folded.fetched]);
+        let earlier_end = earlier
+            .filter_map(|sent| Some(sent.range_at(seek.to)?.end))
+            .max();
+        if let Some(end) = earlier_end
+            .max(seek.resent_end)
+            .filter(|_| seek.deliveries > 0)
+        {
+            let kind = DeliveryEventKind::FetchedAgain {
+                reason: self.refetch_reason(seek),
+                times: seek.deliveries + 1,
+                last: seek.last,
+            };
+            self.add_refetch(DeliveryEvent {
+                time: seek.time,
+                kind,
+                offsets: seek.to..end,
+                records: 0,
+                committed,
+                client: Some(Arc::clone(connection.client())),
+            });
+        }
+
+        if seek.from.is_none() {
+            self.last_start = Some(seek.time);
+        }
+    }
+
+    /// Why a consumer that was at `previous` went on at `to`.
+    fn jump_reason(
+        &self,
+        time: Time,
+        previous: Option<Offset>,
+        committed: Option<Offset>,
+        to: Option<Offset>,
+        log: &LogHistory,
+    ) -> SkipReason {
+        let to = to.unwrap_or_default();
+        let mut claims = self.claims.0.iter().rev();
+        let is_at_end = claims
+            .find(|claim| claim.since <= time)
+            .is_some_and(|claim| {
+                let appended = log.appended.get(to);
+                appended.map_or(to >= claim.log_end, |appended| *appended >= claim.since)
+                    || to >= claim.log_end
+            });
+
+        match previous {
+            _ if self.follows_deleted_topic && self.last_start.is_none() => {
+                SkipReason::RecreatedTopic
+            }
+            Some(previous) if previous < log.start => SkipReason::Retention,
+            Some(previous) if previous > log.end => SkipReason::OutOfRange,
+            _ if committed.is_none() && is_at_end && self.is_starting(time) => {
+                SkipReason::StartAtEnd
+            }
+            _ => SkipReason::Seek,
+        }
+    }
+
+    /// Whether a consumer has got the partition, or asked for its offset, since a connection last began to read.
+    fn is_starting(&self, time: Time) -> bool {
+        let mut claims = self.claims.0.iter();
+        self.last_start.is_none()
+            || claims.any(|claim| {
+                claim.kind != ClaimKind::Committed
+                    && Some(claim.renewed) > self.last_start
+                    && claim.since <= time
+            })
+    }
+
+    fn refetch_reason(&self, seek: &FetchSeek) -> RefetchReason {
+        let is_reset = self.last_reset.is_some_and(|(time, offset)| {
+            let is_explained =
+                |event: &DeliveryEvent| event.time >= time && event.offsets.start == seek.to;
+            offset.is_none_or(|offset| offset == seek.to)
+                && !self.refetches.iter().any(is_explained)
+        });
+
+        match seek.from {
+            _ if is_reset => RefetchReason::Reset,
+            Some(_) => RefetchReason::Seek,
+            None if self.is_starting(seek.time) => RefetchReason::NewConsumer,
+            None => RefetchReason::Reconnect,
+        }
+    }
+
+    fn add_refetch(&mut self, mut added: DeliveryEvent) {
+        let same = self
+            .refetches
+            .iter()
+            .rposition(|event| event.offsets.start == added.offsets.start);
+        if let Some(index) = same
+            && let DeliveryEventKind::FetchedAgain { reason, times, .. } = &mut added.kind
+            && let DeliveryEventKind::FetchedAgain {
+                reason: earlier_reason,
+                times: earlier_times,
+                ..
+            } = self.refetches[index].kind
+            && ![*reason, earlier_reason].contains(&RefetchReason::Reset)
+        {
+            let earlier = self.refetches.remove(index);
+            *times += earlier_times - 1;
+            added.time = earlier.time;
+            added.offsets.end = added.offsets.end.max(earlier.offsets.end);
+        }
+
+        if self.refetches.len() == MAX_REFETCHES {
+            self.refetches.remove(0);
+        }
+        self.refetches.push(added);
+    }
+
+    /// Keeps the jumps that `is_needed` names by their index.
+    pub fn retain_jumps(&mut self, is_needed: &[bool]) {
+        let mut is_needed = is_needed.iter();
+        self.jumps.retain(|_| is_needed.next() == Some(&true));
+        self.jumps
+            .drain(..self.jumps.len().saturating_sub(MAX_JUMPS));
+    }
+
+    /// Records that the log now begins later. Deletions that follow each other are one jump.
+    pub fn on_log_start(&mut self, now: Time, start: Offset) {
+        if self.jumps.iter().any(|jump| jump.to >= start) {
+            return;
+        }
+
+        match self.jumps.last_mut() {
+            Some(last) if last.connection.is_none() && last.reason == SkipReason::Retention => {
+                last.to = start
+            }
+            _ => self.jumps.push(PositionJump {
+                to: start,
+                time: now,
+                reason: SkipReason::Retention,
+                committed: self.committed,
+                connection: None,
+            }),
+        }
+    }
+
+    pub fn fold(&mut self, read: ConnectionRead) {
+        self.folded.add(&read);
+        if !read.sent.ranges().is_empty() {
+            self.folded_times.truncate(MAX_FOLDED_TIMES - 1);
+            self.folded_times.push_front(read.sent_times);
+        }
+    }
+}

@@ -1,0 +1,461 @@
+//! The ledger's state, and how it takes in the facts that brokers report.
+
+mod refresh;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, ProducerId, Time};
+use klar_broker::delivery_facts::{
+    AppendedContent, DeliveryFact, GroupMembership, ReportedClient, ReportedCommit, SentOffsets,
+};
+use klar_broker::{DeliveryReport, PartitionKey};
+use klar_model::{ClientProcess, DeliverySnapshot, RecordWay, TopicSnapshot};
+pub use refresh::LedgerView;
+
+use crate::claims::ClaimKind;
+use crate::connection::ClientConnection;
+use crate::group_partition::{GroupPartition, PendingCommit};
+use crate::partition::{ConnectionKey, FOLD_DELAY_MS, GroupLedgers, PartitionLedger};
+
+/// The most partitions over all groups. Further ones have no deliveries.
+const MAX_GROUP_PARTITIONS: usize = 20_000;
+/// The most partitions over all connections. What further ones are sent is unknown for every group.
+const MAX_READS: usize = 60_000;
+const MAX_UNIDENTIFIED_CONNECTIONS: usize = 4_096;
+/// Beyond this, the commits of the transaction with the lowest producer id are forgotten.
+const MAX_OPEN_TRANSACTIONS: usize = 1_024;
+const MAX_COMMITS_PER_TRANSACTION: usize = 1_024;
+/// How many times of batches, responses and commits are kept. Partitions, reads and groups share them evenly.
+const MAX_TIMES: usize = 500_000;
+const TIMES_PER_LIST: std::ops::RangeInclusive<usize> = 4..=4_096;
+
+#[derive(Debug, Default)]
+pub struct DeliveryLedger {
+    brokers: BTreeMap<BrokerId, ReportingBroker>,
+    /// The connections whose process may still be found.
+    unidentified: VecDeque<Arc<ClientConnection>>,
+    partitions: BTreeMap<PartitionKey, PartitionLedger>,
+    groups: GroupLedgers,
+    /// By name, as of the last refresh.
+    topics: BTreeMap<String, Arc<TopicSnapshot>>,
+    /// The groups that were reading a topic when it was deleted, by its name.
+    deleted_topics: BTreeMap<String, BTreeSet<Arc<str>>>,
+    undecided_commits: BTreeMap<(ProducerId, i32), Vec<UndecidedCommit>>,
+    group_partitions: usize,
+    reads: usize,
+    /// A group's partition was refused at the limit, so one that is added later may have a past.
+    has_refused_partitions: bool,
+    /// The groups whose part of the snapshot is out of date.
+    changed_groups: BTreeSet<Arc<str>>,
+    /// The cluster was reset since the last refresh.
+    was_reset: bool,
+    refreshed: Time,
+    snapshot: Arc<DeliverySnapshot>,
+}
+
+type UndecidedCommit = (ReportedCommit, Option<Arc<ClientConnection>>);
+
+#[derive(Debug, Default)]
+struct ReportingBroker {
+    /// `None` while it is down.
+    reported_until: Option<Time>,
+    stops: u32,
+    connections: BTreeMap<ConnectionId, OpenConnection>,
+}
+
+#[derive(Debug)]
+struct OpenConnection {
+    connection: Arc<ClientConnection>,
+    /// The partitions that it has read or claimed.
+    partitions: BTreeSet<PartitionKey>,
+}
+
+impl DeliveryLedger {
+    pub fn snapshot(&self) -> &Arc<DeliverySnapshot> {
+        &self.snapshot
+    }
+
+    /// A record's way as of the last refresh; `None` if nothing is known about its partition.
+    pub fn record_way(
+        &self,
+        topic: &str,
+        partition: PartitionIndex,
+        offset: Offset,
+    ) -> Option<RecordWay> {
+        let ledger = self
+            .partitions
+            .get(&(self.topics.get(topic)?.id, partition.0))?;
+        ledger.record_way(offset, |group| {
+            self.snapshot.partition(group, topic, partition).is_some()
+        })
+    }
+
+    pub fn on_report(&mut self, broker: BrokerId, report: DeliveryReport) {
+        self.brokers.entry(broker).or_default().reported_until = Some(report.until);
+        let lists = 3 * self.partitions.len() + self.reads + self.group_partitions;
+        let time_limit =
+            (MAX_TIMES / lists.max(1)).clamp(*TIMES_PER_LIST.start(), *TIMES_PER_LIST.end());
+
+        for (time, fact) in report.facts {
+            self.on_fact(broker, time, fact, time_limit);
+        }
+        if report.has_lost_facts {
+            self.on_facts_lost();
+        }
+    }
+
+    pub fn on_broker_down(&mut self, broker: BrokerId, now: Time, has_lost_facts: bool) {
+        let stopped = self.brokers.entry(broker).or_default();
+        stopped.reported_until = None;
+        stopped.stops = stopped.stops.wrapping_add(1);
+
+        for open in std::mem::take(&mut stopped.connections).into_values() {
+            self.on_closed(now, &open);
+        }
+        if has_lost_facts {
+            self.on_facts_lost();
+        }
+    }
+
+    /// Asks for the processes of the connections that have none yet.
+    pub fn identify_processes(
+        &mut self,
+        find: impl Fn(ConnectionId, &ReportedClient) -> Option<Arc<ClientProcess>>,
+    ) {
+        let mut identified = Vec::new();
+        self.unidentified.retain(|connection| {
+            let origin = connection.origin.as_ref();
+            let process = origin.and_then(|(_, id, client)| find(*id, client));
+            if let Some(process) = process {
+                connection.identify(process);
+                identified.extend(origin.map(|(broker, id, _)| (*broker, *id)));
+                return false;
+            }
+            connection.was_open_at(self.refreshed.plus_ms(-FOLD_DELAY_MS))
+        });
+
+        // The partitions of a closed connection are refreshed anyway, until it is folded.
+        for (broker, id) in identified {
+            let open = self
+                .brokers
+                .get(&broker)
+                .and_then(|broker| broker.connections.get(&id));
+            mark_stale(
+                &mut self.partitions,
+                open.iter().flat_map(|open| &open.partitions),
+            );
+        }
+    }
+
+    /// Call after a reset of the cluster, so that the next test's topics do not count as recreated.
+    pub fn forget_deleted_topics(&mut self) {
+        self.deleted_topics.clear();
+        self.was_reset = true;
+    }
+
+    fn on_facts_lost(&mut self) {
+        for partition in self.partitions.values_mut() {
+            partition.log.on_facts_lost();
+            partition.is_stale = true;
+            for entry in partition.groups.values_mut() {
+                entry.is_new = false;
+            }
+        }
+    }
+
+    fn on_fact(&mut self, broker: BrokerId, time: Time, fact: DeliveryFact, time_limit: usize) {
+        match fact {
+            DeliveryFact::Connected(id, client) => self.on_connected(broker, id, *client),
+            DeliveryFact::Closed(id) => {
+                if let Some(open) = self
+                    .brokers
+                    .entry(broker)
+                    .or_default()
+                    .connections
+                    .remove(&id)
+                {
+                    self.on_closed(time, &open);
+                }
+            }
+            DeliveryFact::Appended(key, appended) => {
+                let writer = match appended.content {
+                    AppendedContent::Records { writer, .. } => writer,
+                    AppendedContent::Marker { .. } => None,
+                };
+                let writer = writer.and_then(|id| self.brokers.get(&broker)?.connections.get(&id));
+                let log = &mut touch(&mut self.partitions, key, time).log;
+                log.on_appended(
+                    time,
+                    appended,
+                    writer.map(|open| &open.connection),
+                    time_limit,
+                );
+            }
+            DeliveryFact::Replicated(key, high_watermark) => {
+                if let Some(partition) = self.partitions.get_mut(&key) {
+                    partition
+                        .log
+                        .on_replicated(time, high_watermark, time_limit);
+                }
+            }
+            DeliveryFact::Sent(id, key, sent) => {
+                self.on_sent((broker, id), time, key, &sent, time_limit)
+            }
+            DeliveryFact::Assigned {
+                connection,
+                membership,
+                partitions,
+            } => {
+                self.on_assigned((broker, connection), time, &membership, partitions);
+            }
+            DeliveryFact::LookedUp {
+                connection,
+                group,
+                key,
+                committed,
+            } => {
+                if let Some(connection) = self.use_connection((broker, connection), key) {
+                    if let Some(entry) = self.entry(&group, key, time) {
+                        entry.on_existing_offset(committed);
+                    }
+                    self.claim(&group, key, time, ClaimKind::LookedUp, &connection);
+                }
+            }
+            DeliveryFact::Committed(commit) => self.on_committed(broker, time, *commit, time_limit),
+            DeliveryFact::CommitsDecided {
+                transaction,
+                is_committed,
+            } => {
+                let commits = self.undecided_commits.remove(&transaction);
+                for (commit, connection) in commits.filter(|_| is_committed).unwrap_or_default() {
+                    self.apply_commit(time, &commit, connection, time_limit);
+                }
+            }
+        }
+    }
+
+    fn on_connected(&mut self, broker: BrokerId, id: ConnectionId, client: ReportedClient) {
+        let connection = Arc::new(ClientConnection::new(broker, id, client));
+        if !connection.client().is_own {
+            if self.unidentified.len() == MAX_UNIDENTIFIED_CONNECTIONS {
+                self.unidentified.pop_front();
+            }
+            self.unidentified.push_back(Arc::clone(&connection));
+        }
+
+        let open = OpenConnection {
+            connection,
+            partitions: BTreeSet::new(),
+        };
+        self.brokers
+            .entry(broker)
+            .or_default()
+            .connections
+            .insert(id, open);
+    }
+
+    fn on_closed(&mut self, time: Time, open: &OpenConnection) {
+        open.connection.close(time);
+        mark_stale(&mut self.partitions, &open.partitions);
+    }
+
+    fn use_connection(
+        &mut self,
+        (broker, id): (BrokerId, ConnectionId),
+        key: PartitionKey,
+    ) -> Option<Arc<ClientConnection>> {
+        let open = self.brokers.get_mut(&broker)?.connections.get_mut(&id)?;
+        open.partitions.insert(key);
+        Some(Arc::clone(&open.connection))
+    }
+
+    fn on_sent(
+        &mut self,
+        (broker, id): (BrokerId, ConnectionId),
+        time: Time,
+        key: PartitionKey,
+        sent: &SentOffsets,
+        time_limit: usize,
+    ) {
+        let reporter = self.brokers.entry(broker).or_default();
+        let connection_key: ConnectionKey = (broker, reporter.stops, id);
+        let open = reporter.connections.get_mut(&id);
+
+        let connection = (connection_key, open.as_ref().map(|open| &open.connection));
+        let limits = (time_limit, self.reads < MAX_READS);
+        if touch(&mut self.partitions, key, time).on_sent(time, connection, sent, limits)
+            && let Some(open) = open
+        {
+            open.partitions.insert(key);
+            self.reads += 1;
+        }
+    }
+
+    fn on_assigned(
+        &mut self,
+        origin: (BrokerId, ConnectionId),
+        time: Time,
+        GroupMembership { group, member }: &GroupMembership,
+        partitions: Vec<PartitionKey>,
+    ) {
+        let assigned = BTreeSet::from_iter(partitions);
+        let known = self
+            .groups
+            .get(group)
+            .into_iter()
+            .flat_map(|known| &known.partitions);
+        for key in known.filter(|key| !assigned.contains(*key)) {
+            if let Some(partition) = self.partitions.get_mut(key)
+                && let Some(claim) = (partition.groups.get_mut(group))
+                    .and_then(|entry| entry.claims.of_member(member))
+            {
+                claim.revoked.get_or_insert(time);
+                partition.is_stale = true;
+            }
+        }
+
+        for key in assigned {
+            if let Some(connection) = self.use_connection(origin, key) {
+                self.claim(
+                    group,
+                    key,
+                    time,
+                    ClaimKind::Assigned(Arc::clone(member)),
+                    &connection,
+                );
+            }
+        }
+    }
+
+    fn on_committed(
+        &mut self,
+        broker: BrokerId,
+        time: Time,
+        commit: ReportedCommit,
+        time_limit: usize,
+    ) {
+        let connection = commit
+            .connection
+            .and_then(|id| self.use_connection((broker, id), commit.key));
+        let Some(transaction) = commit.transaction else {
+            return self.apply_commit(time, &commit, connection, time_limit);
+        };
+
+        let commits = self.undecided_commits.entry(transaction).or_default();
+        commits.retain(|(known, _)| (&known.group, known.key) != (&commit.group, commit.key));
+        if commits.len() < MAX_COMMITS_PER_TRANSACTION {
+            commits.push((commit, connection));
+        }
+        if self.undecided_commits.len() > MAX_OPEN_TRANSACTIONS {
+            self.undecided_commits.pop_first();
+        }
+    }
+
+    fn apply_commit(
+        &mut self,
+        time: Time,
+        commit: &ReportedCommit,
+        connection: Option<Arc<ClientConnection>>,
+        time_limit: usize,
+    ) {
+        let (group, key) = (&commit.group, commit.key);
+        let is_known = self
+            .partitions
+            .get(&key)
+            .is_some_and(|partition| partition.groups.contains_key(group));
+        if commit.offset.is_none() && !is_known {
+            return;
+        }
+        let Some(entry) = self.entry(group, key, time) else {
+            return;
+        };
+
+        let pending = PendingCommit {
+            time,
+            offset: commit.offset,
+            before: None,
+            connection: connection.clone(),
+            is_by_consumer: commit.member.is_some() || commit.transaction.is_some(),
+        };
+        entry.on_commit(pending, time_limit);
+
+        // A member's claim comes from its assignment, and a transaction's commit comes from the producer's connection.
+        if let Some(connection) =
+            connection.filter(|_| commit.member.is_none() && commit.offset.is_some())
+        {
+            self.claim(group, key, time, ClaimKind::Committed, &connection);
+        }
+    }
+
+    /// A group's history in a partition; `None` at the limit.
+    fn entry(
+        &mut self,
+        group: &Arc<str>,
+        key: PartitionKey,
+        time: Time,
+    ) -> Option<&mut GroupPartition> {
+        let partition = touch(&mut self.partitions, key, time);
+        if !partition.groups.contains_key(group) {
+            if self.group_partitions >= MAX_GROUP_PARTITIONS {
+                self.has_refused_partitions = true;
+                return None;
+            }
+
+            let mut entry = GroupPartition::default();
+            if self.has_refused_partitions {
+                entry.unknown_below = partition.log.end;
+            }
+            partition.groups.insert(Arc::clone(group), entry);
+            self.group_partitions += 1;
+        }
+
+        let ledger = self.groups.entry(Arc::clone(group)).or_default();
+        if ledger.partitions.insert(key) {
+            self.changed_groups.insert(Arc::clone(group));
+        }
+        partition.groups.get_mut(group)
+    }
+
+    fn claim(
+        &mut self,
+        group: &Arc<str>,
+        key: PartitionKey,
+        time: Time,
+        kind: ClaimKind,
+        connection: &Arc<ClientConnection>,
+    ) {
+        let log_end = touch(&mut self.partitions, key, time).log.end;
+        let Some(entry) = self.entry(group, key, time) else {
+            return;
+        };
+        entry.claim(time, kind.clone(), connection, log_end);
+
+        if let Some(ledger) = self.groups.get_mut(group)
+            && ledger.on_claim(time, &kind, connection)
+        {
+            mark_stale(&mut self.partitions, &ledger.partitions);
+        }
+    }
+}
+
+fn touch(
+    partitions: &mut BTreeMap<PartitionKey, PartitionLedger>,
+    key: PartitionKey,
+    time: Time,
+) -> &mut PartitionLedger {
+    let partition = partitions.entry(key).or_default();
+    (partition.is_stale, partition.last_fact) = (true, partition.last_fact.max(time));
+    partition
+}
+
+fn mark_stale<'a>(
+    partitions: &mut BTreeMap<PartitionKey, PartitionLedger>,
+    keys: impl IntoIterator<Item = &'a PartitionKey>,
+) {
+    for key in keys {
+        if let Some(partition) = partitions.get_mut(key) {
+            partition.is_stale = true;
+        }
+    }
+}

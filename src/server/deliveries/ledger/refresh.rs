@@ -1,0 +1,340 @@
+//! Compares the ledger with the cluster's topics and groups, and derives the deliveries of what has changed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use klar_base::ids::{PartitionIndex, Time, TopicId};
+use klar_broker::PartitionKey;
+use klar_model::{DeliverySnapshot, GroupDeliveries, GroupSnapshot, TopicSnapshot};
+
+use super::DeliveryLedger;
+use crate::claims::ClaimKind;
+use crate::connection::ClientConnection;
+use crate::group_partition::GroupPartition;
+use crate::partition::{FOLD_DELAY_MS, PartitionLedger};
+
+/// Beyond this, a deleted topic's successor does not count as recreated.
+const MAX_DELETED_TOPICS: usize = 256;
+
+/// The cluster at one moment. Each broker's report must have been passed on before its snapshot was taken into this.
+#[derive(Debug, Clone, Copy)]
+pub struct LedgerView<'a> {
+    pub now: Time,
+    /// By name.
+    pub topics: &'a [Arc<TopicSnapshot>],
+    /// By name.
+    pub groups: &'a [Arc<GroupSnapshot>],
+}
+
+impl DeliveryLedger {
+    /// Returns whether the snapshot has changed.
+    pub fn refresh(&mut self, view: &LedgerView<'_>) -> bool {
+        self.refreshed = view.now;
+        let has_new_partitions = self.follow_topics(view);
+        self.follow_groups(view, has_new_partitions);
+
+        let by_id = BTreeMap::from_iter(view.topics.iter().map(|topic| (topic.id, &**topic)));
+        let mut longest_transactions_us = BTreeMap::new();
+        let mut deleted = Vec::new();
+        self.reads = 0;
+        for (key, partition) in &mut self.partitions {
+            let topic = by_id.get(&key.0);
+            let Some((topic, log)) =
+                topic.and_then(|topic| Some((topic, topic.partition(PartitionIndex(key.1))?)))
+            else {
+                // Facts about a new topic may arrive before a snapshot that has it.
+                if partition.name.is_some() || partition.last_fact.plus_ms(FOLD_DELAY_MS) < view.now
+                {
+                    deleted.push(*key);
+                }
+                continue;
+            };
+
+            if partition.name.is_none() {
+                partition.name = Some((topic.name.clone(), log.index));
+            }
+            if partition.log.on_snapshot(log) || partition.is_stale {
+                // Only a replica can have sent its records.
+                let replicas = log.replicas.iter();
+                let reported = replicas
+                    .filter_map(|replica| self.brokers.get(&replica.broker)?.reported_until);
+                let times = (view.now, reported.min().unwrap_or(view.now));
+
+                mark_successors(partition, self.deleted_topics.get(&topic.name));
+                let mut on_change =
+                    |group: &Arc<str>| _ = self.changed_groups.insert(Arc::clone(group));
+                partition.refresh(times, &mut self.groups, &mut on_change);
+            }
+
+            self.reads += partition.read_count();
+            if let Some(open_us) = partition.log.longest_transaction_us() {
+                let longest: &mut u64 = longest_transactions_us
+                    .entry(topic.name.clone())
+                    .or_default();
+                *longest = open_us.max(*longest);
+            }
+        }
+
+        for key in deleted {
+            self.remove_partition(key);
+        }
+        self.publish(longest_transactions_us)
+    }
+
+    /// Returns whether a topic or a partition was added.
+    fn follow_topics(&mut self, view: &LedgerView<'_>) -> bool {
+        let shape = |topic: &Arc<TopicSnapshot>| (topic.id, topic.partitions.len());
+        let was_reset = std::mem::take(&mut self.was_reset);
+        if self
+            .topics
+            .values()
+            .map(shape)
+            .eq(view.topics.iter().map(shape))
+        {
+            return false;
+        }
+
+        let current = view
+            .topics
+            .iter()
+            .map(|topic| (topic.name.clone(), Arc::clone(topic)));
+        let before = std::mem::replace(&mut self.topics, current.collect());
+        for (name, topic) in before {
+            let is_deleted = self
+                .topics
+                .get(&name)
+                .is_none_or(|current| current.id != topic.id);
+            if is_deleted && !was_reset {
+                self.remember_readers(name, topic.id);
+            }
+        }
+        true
+    }
+
+    fn remember_readers(&mut self, topic: String, id: TopicId) {
+        let partitions = self.partitions.range((id, 0)..=(id, i32::MAX));
+        let entries = partitions.flat_map(|(_, partition)| &partition.groups);
+        let readers = entries.filter(|(_, entry)| {
+            entry
+                .shown
+                .as_ref()
+                .is_some_and(|shown| shown.is_consumer_connected)
+        });
+        let readers = BTreeSet::from_iter(readers.map(|(group, _)| Arc::clone(group)));
+
+        if readers.is_empty() {
+            self.deleted_topics.remove(&topic);
+        } else if self.deleted_topics.len() < MAX_DELETED_TOPICS {
+            self.deleted_topics.insert(topic, readers);
+        }
+    }
+
+    fn follow_groups(&mut self, view: &LedgerView<'_>, has_new_partitions: bool) {
+        for group in view.groups {
+            let known = self
+                .groups
+                .get(group.group.as_str())
+                .and_then(|known| known.snapshot.as_ref());
+            if has_new_partitions
+                || !known.is_some_and(|known| Arc::ptr_eq(known, group) || known == group)
+            {
+                self.follow_group(view.now, group);
+            }
+        }
+
+        // A group that has no snapshot lasts as long as its clients are connected.
+        let is_listed = |name: &str| {
+            view.groups
+                .binary_search_by(|group| group.group.as_str().cmp(name))
+                .is_ok()
+        };
+        let ended = self.groups.iter().filter(|(name, group)| {
+            let is_recent =
+                group.snapshot.is_none() && group.last_claim.plus_ms(FOLD_DELAY_MS) > view.now;
+            !is_listed(name) && !is_recent && !group.has_open_connection()
+        });
+        for name in Vec::from_iter(ended.map(|(name, _)| Arc::clone(name))) {
+            self.remove_group(&name);
+        }
+
+        for (name, group) in &mut self.groups {
+            if !is_listed(name) && group.snapshot.take().is_some() {
+                self.changed_groups.insert(Arc::clone(name));
+            }
+        }
+    }
+
+    fn follow_group(&mut self, now: Time, group: &Arc<GroupSnapshot>) {
+        let name: Arc<str> = group.group.as_str().into();
+        let ledger = self.groups.entry(Arc::clone(&name)).or_default();
+        ledger.snapshot = Some(Arc::clone(group));
+        self.changed_groups.insert(Arc::clone(&name));
+
+        let offsets = group.offsets.iter();
+        let offsets = BTreeMap::from_iter(
+            offsets.map(|offset| ((offset.topic.as_str(), offset.partition), offset.committed)),
+        );
+        let members = BTreeSet::from_iter(group.members.iter().map(|member| member.id.as_str()));
+        let known = ledger
+            .partitions
+            .iter()
+            .filter_map(|key| Some(&self.partitions.get(key)?.name.as_ref()?.0));
+        let mut topics = BTreeSet::from_iter(known.cloned());
+        topics.extend(topics_of(group).into_iter().map(str::to_owned));
+
+        for topic in Vec::from_iter(
+            topics
+                .iter()
+                .filter_map(|topic| self.topics.get(topic).cloned()),
+        ) {
+            for log in &topic.partitions {
+                if let Some(entry) = self.entry(&name, (topic.id, log.index.0), now) {
+                    entry.committed = offsets.get(&(topic.name.as_str(), log.index)).copied();
+                    if entry.committed.is_some() {
+                        entry.on_existing_offset(entry.committed);
+                    }
+                    revoke_claims_of_former_members(entry, &members, group.since.min(now), now);
+                }
+            }
+        }
+        self.claim_for_unreported_members(now, &name, group);
+    }
+
+    /// After a restart, members keep their partitions without being assigned them again.
+    fn claim_for_unreported_members(&mut self, now: Time, name: &Arc<str>, group: &GroupSnapshot) {
+        for member in &group.members {
+            let mut connection = None;
+            for owned in member.owned() {
+                let Some(id) = self.topics.get(&owned.topic).map(|topic| topic.id) else {
+                    continue;
+                };
+                for key in owned.partitions.iter().map(|index| (id, index.0)) {
+                    let entry = self
+                        .partitions
+                        .get_mut(&key)
+                        .and_then(|partition| partition.groups.get_mut(name));
+                    if entry.is_some_and(|entry| entry.claims.of_member(&member.id).is_none()) {
+                        let connection = connection
+                            .get_or_insert_with(|| Arc::new(ClientConnection::of_member(member)));
+                        let kind = ClaimKind::Assigned(member.id.as_str().into());
+                        self.claim(name, key, group.since.min(now), kind, connection);
+                    }
+                }
+            }
+        }
+    }
+
+    fn remove_group(&mut self, name: &Arc<str>) {
+        for key in self
+            .groups
+            .remove(name)
+            .into_iter()
+            .flat_map(|group| group.partitions)
+        {
+            if let Some(partition) = self.partitions.get_mut(&key)
+                && partition.groups.remove(name).is_some()
+            {
+                self.group_partitions -= 1;
+            }
+        }
+        self.changed_groups.insert(Arc::clone(name));
+    }
+
+    fn remove_partition(&mut self, key: PartitionKey) {
+        for (name, _) in self
+            .partitions
+            .remove(&key)
+            .into_iter()
+            .flat_map(|partition| partition.groups)
+        {
+            if let Some(group) = self.groups.get_mut(&name) {
+                group.partitions.remove(&key);
+            }
+            self.group_partitions -= 1;
+            self.changed_groups.insert(name);
+        }
+    }
+
+    fn publish(&mut self, longest_transactions_us: BTreeMap<String, u64>) -> bool {
+        let mut has_changed = longest_transactions_us != self.snapshot.longest_transactions_us;
+        for name in std::mem::take(&mut self.changed_groups) {
+            let deliveries = self.group_deliveries(&name);
+            has_changed |= deliveries.as_ref() != self.snapshot.group(&name);
+            if let Some(group) = self.groups.get_mut(&name)
+                && deliveries.as_ref() != group.shown.as_deref()
+            {
+                group.shown = deliveries.map(Arc::new);
+            }
+        }
+
+        if has_changed {
+            let groups = self.groups.values().filter_map(|group| group.shown.clone());
+            self.snapshot = Arc::new(DeliverySnapshot {
+                groups: groups.collect(),
+                longest_transactions_us,
+            });
+        }
+        has_changed
+    }
+
+    /// A topic in which somebody has only looked the group's offsets up is left out.
+    fn group_deliveries(&self, name: &Arc<str>) -> Option<GroupDeliveries> {
+        let group = self.groups.get(name)?;
+        let entries = group
+            .partitions
+            .iter()
+            .filter_map(|key| self.partitions.get(key)?.groups.get(name));
+        let mut partitions = Vec::from_iter(entries.filter_map(|entry| entry.shown.as_ref()));
+
+        let mut topics = group.snapshot.as_deref().map(topics_of).unwrap_or_default();
+        let read = partitions
+            .iter()
+            .copied()
+            .filter(|shown| shown.position.is_some());
+        topics.extend(read.map(|shown| shown.topic.as_str()));
+        partitions.retain(|shown| topics.contains(shown.topic.as_str()));
+        partitions.sort_by_key(|&shown| (&shown.topic, shown.partition));
+
+        (!partitions.is_empty()).then(|| GroupDeliveries {
+            group: name.to_string(),
+            partitions: partitions.into_iter().cloned().collect(),
+        })
+    }
+}
+
+fn topics_of(group: &GroupSnapshot) -> BTreeSet<&str> {
+    let mut topics = BTreeSet::from_iter(group.offsets.iter().map(|offset| offset.topic.as_str()));
+    topics.extend(group.pending.iter().map(|pending| pending.topic.as_str()));
+    for member in &group.members {
+        topics.extend(member.subscribed.iter().map(String::as_str));
+        topics.extend(member.owned().map(|owned| owned.topic.as_str()));
+    }
+    topics
+}
+
+/// A member that has timed out gets no last assignment. One that was assigned after `changed` is missing only because
+/// the snapshot is older.
+fn revoke_claims_of_former_members(
+    entry: &mut GroupPartition,
+    members: &BTreeSet<&str>,
+    changed: Time,
+    now: Time,
+) {
+    for claim in &mut entry.claims.0 {
+        // The snapshot's time has whole milliseconds.
+        if let ClaimKind::Assigned(member) = &claim.kind
+            && !members.contains(&**member)
+            && claim.renewed < changed.plus_ms(1)
+        {
+            claim.revoked.get_or_insert(now);
+        }
+    }
+}
+
+fn mark_successors(partition: &mut PartitionLedger, readers: Option<&BTreeSet<Arc<str>>>) {
+    for reader in readers.into_iter().flatten() {
+        if let Some(entry) = partition.groups.get_mut(reader) {
+            entry.follows_deleted_topic = true;
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! Keeps the deliveries of every group: which offsets it was sent, committed, passed over or still has ahead.
+//!
+//! Brokers report facts at different times, and a Fetch request names no group. So the [`DeliveryLedger`] keeps each
+//! connection's reading apart, and decides again at every refresh whose it is. Only a closed connection is folded into
+//! its group for good.
+//!
+//! Guarantees:
+//!
+//! - An offset is *fetched* only if no other consumer can have been the one that was sent it.
+//! - An offset is *skipped* or *waiting* only if no connection that could be the group's was sent it. A skip is declared
+//!   once all of the partition's running replicas have reported up to its time.
+//! - Everything is bounded and in memory. What was never seen or had to be forgotten is *unknown*.
+//!
+//! Read `ledger` first, then `partition`, `attribution`, `group_partition` and `states`.
+
+#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+
+mod attribution;
+mod claims;
+mod connection;
+mod group;
+mod group_partition;
+mod hidden_offsets;
+mod ledger;
+mod log_history;
+mod offset_set;
+mod partition;
+mod read;
+mod recent_ranges;
+mod states;
+#[cfg(test)]
+mod tests;
+
+pub use ledger::{DeliveryLedger, LedgerView};

@@ -1,0 +1,269 @@
+//! What was written to one partition: by whom and when, which offsets hold no record, and which were overwritten.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+use std::sync::Arc;
+
+use klar_base::ids::{LeaderEpoch, Offset, ProducerId, Time};
+use klar_broker::delivery_facts::{AppendedContent, AppendedOffsets, SentOffsets};
+use klar_model::PartitionSnapshot;
+
+use crate::connection::ClientConnection;
+use crate::hidden_offsets::HiddenOffsets;
+use crate::offset_set::OffsetSet;
+use crate::recent_ranges::RecentRanges;
+
+const MAX_EPOCHS: usize = 64;
+/// If more batches wait for their markers, the counts below the oldest become upper bounds.
+const MAX_UNDECIDED_RANGES: usize = 4_096;
+const MAX_RECENT_MARKERS: usize = 32;
+
+#[derive(Debug, Default)]
+pub struct LogHistory {
+    pub start: Offset,
+    pub high_watermark: Offset,
+    pub last_stable: Offset,
+    /// The highest end that a snapshot or a write has shown since the last truncation.
+    pub end: Offset,
+    is_compacted: bool,
+    first_write: Option<Offset>,
+    /// Brokers have lost facts about the offsets below this.
+    lost_below: Offset,
+    /// Facts were lost, and no leader has said since how far the log reaches.
+    is_loss_pending: bool,
+    pub hidden: HiddenOffsets,
+    /// The offsets that were sent to a consumer and then got other records.
+    pub overwritten: OffsetSet,
+    pub writers: RecentRanges<Arc<ClientConnection>>,
+    pub appended: RecentRanges<Time>,
+    pub replicated: RecentRanges<Time>,
+    epochs: BTreeMap<LeaderEpoch, EpochOffsets>,
+    undecided: VecDeque<UndecidedBatches>,
+    markers: VecDeque<RecentMarker>,
+}
+
+#[derive(Debug, Default, Clone, Copy)]
+struct EpochOffsets {
+    first_write: Option<Offset>,
+    sent_end: Offset,
+}
+
+#[derive(Debug)]
+struct UndecidedBatches {
+    producer: ProducerId,
+    offsets: Range<Offset>,
+    since: Time,
+}
+
+#[derive(Debug)]
+struct RecentMarker {
+    producer: ProducerId,
+    offset: Offset,
+    is_committed: bool,
+    open_us: Option<u64>,
+}
+
+impl LogHistory {
+    /// Returns whether anything has changed.
+    pub fn on_snapshot(&mut self, log: &PartitionSnapshot) -> bool {
+        let bounds = |known: &LogHistory| {
+            let offsets = (known.start, known.high_watermark, known.last_stable);
+            (offsets, known.is_compacted, known.is_loss_pending)
+        };
+        let before = bounds(self);
+
+        self.start = log.log_start.max(Offset::ZERO);
+        self.high_watermark = log.high_watermark.max(self.start);
+        self.last_stable = log.last_stable.clamp(self.start, self.high_watermark);
+        self.end = self.end.max(log.log_end).max(self.high_watermark);
+        self.is_compacted |= log.cleaning.as_ref().is_some_and(|cleaning| {
+            cleaning.first_dirty > log.log_start || cleaning.progress.is_some()
+        });
+        if self.is_loss_pending {
+            self.lost_below = self.end;
+            self.is_loss_pending = !log.has_live_leader();
+        }
+
+        before != bounds(self)
+    }
+
+    pub fn on_facts_lost(&mut self) {
+        self.is_loss_pending = true;
+    }
+
+    /// Below this, records were written or may have been sent without the ledger seeing it.
+    pub fn observed_from(&self) -> Offset {
+        self.lost_below.max(self.first_write.unwrap_or(self.end))
+    }
+
+    pub fn are_counts_exact(&self) -> bool {
+        let exact_from = self.observed_from().max(self.hidden.forgotten_below);
+        self.start == self.high_watermark || exact_from <= self.start && !self.is_compacted
+    }
+
+    pub fn longest_transaction_us(&self) -> Option<u64> {
+        let committed = self.markers.iter().filter(|marker| marker.is_committed);
+        committed.filter_map(|marker| marker.open_us).max()
+    }
+
+    pub fn on_appended(
+        &mut self,
+        time: Time,
+        appended: AppendedOffsets,
+        writer: Option<&Arc<ClientConnection>>,
+        time_limit: usize,
+    ) {
+        let mut offsets = appended.offsets;
+        self.note_write(appended.leader_epoch, offsets.start);
+        // A former leader may report late, and its last writes may not have survived.
+        offsets.end = offsets.end.min(self.end_of_epoch(appended.leader_epoch));
+        if offsets.is_empty() {
+            return;
+        }
+
+        self.end = self.end.max(offsets.end);
+        self.appended.push(offsets.clone(), time, time_limit);
+        if let Some(writer) = writer {
+            self.writers
+                .push(offsets.clone(), Arc::clone(writer), time_limit);
+        }
+        match appended.content {
+            AppendedContent::Records {
+                transaction: None, ..
+            } => {}
+            AppendedContent::Records {
+                transaction: Some(producer),
+                ..
+            } => {
+                self.on_transactional_batch(time, producer, offsets);
+            }
+            AppendedContent::Marker {
+                producer,
+                is_committed,
+            } => {
+                self.on_marker(time, producer, offsets.start, is_committed);
+            }
+        }
+    }
+
+    pub fn on_replicated(&mut self, time: Time, high_watermark: Offset, time_limit: usize) {
+        if let Some(first) = self.first_write {
+            self.replicated
+                .push(first..high_watermark, time, time_limit);
+        }
+    }
+
+    pub fn on_sent(&mut self, sent: &SentOffsets) {
+        if sent.offsets.is_empty() {
+            return;
+        }
+
+        let (end, survived_end) = (sent.offsets.end, self.end_of_epoch(sent.leader_epoch));
+        self.overwritten.insert(survived_end..end);
+        if let Some(from) = sent.markers_from {
+            self.hidden.insert(from..end.min(survived_end));
+        }
+
+        let epoch = self.epoch_mut(sent.leader_epoch);
+        epoch.sent_end = epoch.sent_end.max(end);
+    }
+
+    fn epoch_mut(&mut self, epoch: LeaderEpoch) -> &mut EpochOffsets {
+        if self.epochs.len() > MAX_EPOCHS {
+            self.epochs.pop_first();
+        }
+        self.epochs.entry(epoch).or_default()
+    }
+
+    /// The lowest offset that a later leader has written.
+    fn end_of_epoch(&self, epoch: LeaderEpoch) -> Offset {
+        let later = self
+            .epochs
+            .iter()
+            .rev()
+            .take_while(|(known, _)| **known > epoch);
+        let first_writes = later.filter_map(|(_, offsets)| offsets.first_write);
+        first_writes.min().unwrap_or(Offset(i64::MAX))
+    }
+
+    /// An epoch's first write replaces whatever earlier leaders had from there on.
+    fn note_write(&mut self, epoch: LeaderEpoch, offset: Offset) {
+        self.first_write = Some(self.first_write.map_or(offset, |first| first.min(offset)));
+        let known = self.epoch_mut(epoch);
+        if known.first_write.is_some() {
+            return;
+        }
+        known.first_write = Some(offset);
+
+        let earlier = self.epochs.range(..epoch);
+        let sent_end = earlier.map(|(_, offsets)| offsets.sent_end).max();
+        self.overwritten.insert(offset..sent_end.unwrap_or(offset));
+
+        if self.end_of_epoch(epoch) == Offset(i64::MAX) {
+            self.end = offset;
+            self.hidden.truncate(offset);
+            self.writers.truncate(offset);
+            self.appended.truncate(offset);
+            self.replicated.truncate(offset);
+            self.markers.retain(|marker| marker.offset < offset);
+            self.undecided.retain_mut(|batches| {
+                batches.offsets.end = batches.offsets.end.min(offset);
+                !batches.offsets.is_empty()
+            });
+        }
+    }
+
+    fn on_transactional_batch(&mut self, time: Time, producer: ProducerId, offsets: Range<Offset>) {
+        // After a failover, the new leader may report the marker first.
+        let markers = self.markers.iter();
+        let later =
+            markers.filter(|marker| marker.producer == producer && marker.offset >= offsets.end);
+        if let Some(marker) = later.min_by_key(|marker| marker.offset) {
+            if !marker.is_committed {
+                self.hidden.insert(offsets);
+            }
+            return;
+        }
+
+        match self.undecided.back_mut() {
+            Some(last) if last.producer == producer && last.offsets.end == offsets.start => {
+                last.offsets.end = offsets.end;
+            }
+            _ => self.undecided.push_back(UndecidedBatches {
+                producer,
+                offsets,
+                since: time,
+            }),
+        }
+        if self.undecided.len() > MAX_UNDECIDED_RANGES
+            && let Some(oldest) = self.undecided.pop_front()
+        {
+            self.hidden.forgotten_below = self.hidden.forgotten_below.max(oldest.offsets.end);
+        }
+    }
+
+    fn on_marker(&mut self, time: Time, producer: ProducerId, offset: Offset, is_committed: bool) {
+        let mut open_us = None;
+        self.undecided.retain(|batches| {
+            let is_decided = batches.producer == producer && batches.offsets.start < offset;
+            if is_decided {
+                open_us = open_us.max(Some(time.since_us(batches.since)));
+                if !is_committed {
+                    self.hidden.insert(batches.offsets.clone());
+                }
+            }
+            !is_decided
+        });
+        self.hidden.insert(offset..offset + 1);
+
+        if self.markers.len() == MAX_RECENT_MARKERS {
+            self.markers.pop_front();
+        }
+        self.markers.push_back(RecentMarker {
+            producer,
+            offset,
+            is_committed,
+            open_us,
+        });
+    }
+}

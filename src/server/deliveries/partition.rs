@@ -1,0 +1,368 @@
+//! One partition's writes, reads and groups, and the refresh that brings them together.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, Time};
+use klar_broker::delivery_facts::SentOffsets;
+use klar_model::{DeliveryState, PartitionDeliveries, RecordDelivery, RecordWay};
+
+use crate::attribution::{ReadAttribution, attribute};
+use crate::connection::ClientConnection;
+use crate::group::GroupLedger;
+use crate::group_partition::{GroupPartition, SentToGroup};
+use crate::log_history::LogHistory;
+use crate::offset_set::OffsetSet;
+use crate::read::ConnectionRead;
+use crate::states::StateEvidence;
+
+/// What further connections are sent is unknown for every group.
+const MAX_PARTITION_READS: usize = 2_048;
+/// Beyond this, what the oldest of these clients was sent is unknown for every group.
+const MAX_STRAY_CLIENTS: usize = 32;
+/// A closed connection is folded after this time, by which its process has been found if it ever is.
+pub const FOLD_DELAY_MS: i64 = 5_000;
+
+pub type GroupLedgers = BTreeMap<Arc<str>, GroupLedger>;
+/// A restarted broker uses its ids again, so the number of its earlier stops is part of the key.
+pub type ConnectionKey = (BrokerId, u32, ConnectionId);
+
+#[derive(Debug, Default)]
+pub struct PartitionLedger {
+    /// `None` until a snapshot has shown the topic.
+    pub name: Option<(String, PartitionIndex)>,
+    pub last_fact: Time,
+    pub log: LogHistory,
+    pub groups: BTreeMap<Arc<str>, GroupPartition>,
+    /// Whether the next refresh has something to do.
+    pub is_stale: bool,
+    reads: BTreeMap<ConnectionKey, ConnectionRead>,
+    /// Each read's group at the last refresh.
+    owners: BTreeMap<ConnectionKey, Arc<str>>,
+    /// What closed connections without a certain group were sent, by client.
+    strays: Vec<(Arc<ClientConnection>, OffsetSet)>,
+    sent_to_anybody: OffsetSet,
+}
+
+impl PartitionLedger {
+    pub fn read_count(&self) -> usize {
+        self.reads.len()
+    }
+
+    /// Returns whether it is the connection's first fetch. `has_room` is false if the ledger follows too many reads.
+    pub fn on_sent(
+        &mut self,
+        time: Time,
+        (key, connection): (ConnectionKey, Option<&Arc<ClientConnection>>),
+        sent: &SentOffsets,
+        (time_limit, has_room): (usize, bool),
+    ) -> bool {
+        self.log.on_sent(sent);
+        if let Some(read) = self.reads.get_mut(&key) {
+            read.on_sent(time, sent, time_limit);
+            return false;
+        }
+
+        let Some(connection) =
+            connection.filter(|_| has_room && self.reads.len() < MAX_PARTITION_READS)
+        else {
+            self.sent_to_anybody.insert(sent.offsets.clone());
+            return false;
+        };
+        let mut read = ConnectionRead::new(connection, time, sent.offsets.start);
+        read.on_sent(time, sent, time_limit);
+        self.reads.insert(key, read);
+        true
+    }
+
+    /// Derives every group's deliveries, and calls `on_change` for those that differ. All replicas have reported up to
+    /// `settled`.
+    pub fn refresh(
+        &mut self,
+        (now, settled): (Time, Time),
+        groups: &mut GroupLedgers,
+        on_change: &mut dyn FnMut(&Arc<str>),
+    ) {
+        let reads = Vec::from_iter(self.reads.values());
+        let claims = Vec::from_iter(self.groups.values().map(|entry| &entry.claims));
+        let attributions = attribute(&reads, &claims);
+
+        let names = Vec::from_iter(self.groups.keys().cloned());
+        for candidate in attributions
+            .iter()
+            .flat_map(|attribution| &attribution.candidates)
+        {
+            if let Some(group) = groups.get_mut(&names[*candidate]) {
+                group.has_fetched = true;
+            }
+        }
+        let owners = self.reads.keys().zip(&attributions);
+        self.owners = owners
+            .filter_map(|(key, attribution)| Some((*key, Arc::clone(&names[attribution.owner?]))))
+            .collect();
+
+        let has_pending_moves = self.explain_moves(&attributions, settled);
+        let sent = self.sent_to_groups(&attributions, groups);
+        self.is_stale = has_pending_moves.contains(&true);
+        for (index, (name, entry)) in self.groups.iter_mut().enumerate() {
+            entry.began_at.get_or_insert(self.log.start);
+            entry.on_log_start(now, self.log.start);
+
+            let evidence = StateEvidence::new(
+                now,
+                entry,
+                &self.log,
+                &sent[index],
+                has_pending_moves[index],
+            );
+            let (topic, partition) = self.name.clone().unwrap_or_default();
+            let deliveries = PartitionDeliveries {
+                topic,
+                partition,
+                ..evidence.deliveries()
+            };
+            let needed_jumps = evidence.needed_jumps();
+
+            entry.retain_jumps(&needed_jumps);
+            if entry.shown.as_deref() != Some(&deliveries) {
+                entry.shown = Some(Arc::new(deliveries));
+                on_change(name);
+            }
+        }
+
+        self.fold_closed_reads(attributions, &names, settled);
+    }
+
+    /// Returns for each group whether it has moves that have to wait for a broker's report.
+    fn explain_moves(&mut self, attributions: &[ReadAttribution], settled: Time) -> Vec<bool> {
+        let mut seeks = vec![Vec::new(); self.groups.len()];
+        let mut counts = vec![0; self.groups.len()];
+        for (read, attribution) in self.reads.values_mut().zip(attributions) {
+            if let Some(owner) = attribution.owner {
+                let due = read.seeks.partition_point(|seek| seek.time < settled);
+                seeks[owner].extend(read.seeks.drain(..due).map(|seek| (counts[owner], seek)));
+                counts[owner] += 1;
+            }
+        }
+
+        let mut owned = vec![Vec::new(); self.groups.len()];
+        for (read, attribution) in self.reads.values().zip(attributions) {
+            if let Some(owner) = attribution.owner {
+                owned[owner].push(read);
+            }
+        }
+
+        let entries = self.groups.values_mut().zip(seeks).zip(owned);
+        let explain =
+            |((entry, seeks), reads): ((&mut GroupPartition, _), Vec<&ConnectionRead>)| {
+                entry.explain_moves(seeks, &reads, &self.log, settled);
+                !entry.pending_commits.is_empty() || reads.iter().any(|read| !read.seeks.is_empty())
+            };
+        entries.map(explain).collect()
+    }
+
+    fn sent_to_groups(
+        &self,
+        attributions: &[ReadAttribution],
+        groups: &GroupLedgers,
+    ) -> Vec<SentToGroup> {
+        let mut sent = Vec::from_iter(self.groups.values().map(|entry| entry.folded.clone()));
+        let mut ownerless = Vec::from_iter(
+            self.strays
+                .iter()
+                .map(|(connection, sent)| (connection, sent)),
+        );
+        for (read, attribution) in self.reads.values().zip(attributions) {
+            match attribution.owner {
+                Some(owner) => sent[owner].add(read),
+                None if read.sent.ranges().is_empty() => {}
+                None => ownerless.push((read.connection(), &read.sent)),
+            }
+            for candidate in attribution
+                .candidates
+                .iter()
+                .filter(|group| Some(**group) != attribution.owner)
+            {
+                sent[*candidate].possibly_fetched.insert_all(&read.sent);
+            }
+        }
+
+        // These come last, so that a read's own offsets do not count as fetched again.
+        for (sharers, offsets) in attributions
+            .iter()
+            .filter_map(|attribution| attribution.shared.as_ref())
+        {
+            for sharer in sharers {
+                sent[*sharer].fetched.insert_all(offsets);
+            }
+        }
+
+        for (name, sent) in self.groups.keys().zip(&mut sent) {
+            sent.possibly_fetched.insert_all(&self.sent_to_anybody);
+            for (connection, offsets) in &ownerless {
+                if groups
+                    .get(name)
+                    .is_some_and(|group| group.may_own(connection))
+                {
+                    sent.possibly_fetched.insert_all(offsets);
+                }
+            }
+        }
+        sent
+    }
+
+    fn fold_closed_reads(
+        &mut self,
+        attributions: Vec<ReadAttribution>,
+        names: &[Arc<str>],
+        settled: Time,
+    ) {
+        let keys = Vec::from_iter(self.reads.keys().copied());
+        for (key, attribution) in keys.iter().zip(attributions) {
+            let Some(closed) = self.reads[key].connection().closed() else {
+                continue;
+            };
+            let is_due = closed.plus_ms(FOLD_DELAY_MS) < settled;
+            self.is_stale |= !is_due;
+            let Some(read) = is_due.then(|| self.reads.remove(key)).flatten() else {
+                continue;
+            };
+
+            for rival in &attribution.rivals {
+                if let Some(rival) = self.reads.get_mut(&keys[*rival]) {
+                    rival.had_rival = true;
+                }
+            }
+            for candidate in attribution
+                .candidates
+                .iter()
+                .filter(|group| Some(**group) != attribution.owner)
+            {
+                if let Some(entry) = self.groups.get_mut(&names[*candidate]) {
+                    entry.folded.possibly_fetched.insert_all(&read.sent);
+                    if let Some((_, offsets)) = attribution
+                        .shared
+                        .as_ref()
+                        .filter(|(sharers, _)| sharers.contains(candidate))
+                    {
+                        entry.folded.fetched.insert_all(offsets);
+                    }
+                }
+            }
+
+            match attribution
+                .owner
+                .and_then(|owner| self.groups.get_mut(&names[owner]))
+            {
+                Some(entry) => entry.fold(read),
+                None => self.add_stray(read),
+            }
+        }
+    }
+
+    fn add_stray(&mut self, read: ConnectionRead) {
+        let (connection, mut sent) = (read.latest.connection, read.sent);
+        if sent.ranges().is_empty() {
+            return;
+        }
+
+        let mut kept = connection;
+        if let Some(index) = self
+            .strays
+            .iter()
+            .position(|(known, _)| known.is_same_client(&kept))
+        {
+            let (earlier, offsets) = self.strays.remove(index);
+            sent.insert_all(&offsets);
+            // The later end stands for both.
+            if earlier.closed() > kept.closed() {
+                kept = earlier;
+            }
+        } else if self.strays.len() == MAX_STRAY_CLIENTS {
+            self.sent_to_anybody.insert_all(&self.strays.remove(0).1);
+        }
+        self.strays.push((kept, sent));
+    }
+
+    /// `is_shown` says whether a group's deliveries in this partition are in the snapshot.
+    pub fn record_way(&self, offset: Offset, is_shown: impl Fn(&str) -> bool) -> Option<RecordWay> {
+        let ((topic, partition), log) = (self.name.clone()?, &self.log);
+        let groups = self.groups.iter().filter(|(name, _)| is_shown(name));
+        let appended = log.appended.get(offset).copied();
+
+        Some(RecordWay {
+            topic,
+            partition,
+            offset,
+            producer: log
+                .writers
+                .get(offset)
+                .map(|writer| Arc::clone(writer.client())),
+            appended,
+            replicated: log
+                .replicated
+                .get(offset)
+                .copied()
+                .filter(|time| appended.is_some_and(|appended| appended <= *time)),
+            groups: groups
+                .filter_map(|(name, entry)| self.record_delivery(name, entry, offset))
+                .collect(),
+        })
+    }
+
+    fn record_delivery(
+        &self,
+        group: &Arc<str>,
+        entry: &GroupPartition,
+        offset: Offset,
+    ) -> Option<RecordDelivery> {
+        let shown = entry.shown.as_ref()?;
+        let is_unreplicated = offset >= self.log.high_watermark;
+        let state = shown
+            .state_at(offset)
+            .or(is_unreplicated.then_some(DeliveryState::Waiting))?;
+        let is_fetched = matches!(state, DeliveryState::Fetched | DeliveryState::Committed);
+        let is_fetched_again = shown
+            .fetched_again
+            .iter()
+            .any(|again| again.offsets.contains(&offset));
+
+        let owned = self.owners.iter().filter(|(_, owner)| *owner == group);
+        let open = owned.filter_map(|(key, _)| Some(&self.reads.get(key)?.sent_times));
+        let times = Vec::from_iter(
+            open.chain(&entry.folded_times)
+                .filter_map(|times| times.get(offset)),
+        );
+        // The only time that is left may be that of a repetition.
+        let is_first_known =
+            !is_fetched_again || times.len() > 1 || !entry.folded.fetched.contains(offset);
+
+        let waiting = shown
+            .ranges
+            .iter()
+            .filter(|range| range.state == DeliveryState::Waiting);
+        let before =
+            waiting.map(|range| range.offsets.start.min(offset)..range.offsets.end.min(offset));
+        Some(RecordDelivery {
+            group: group.to_string(),
+            state,
+            unknown_reason: shown
+                .unknown_reason
+                .filter(|_| state == DeliveryState::Unknown),
+            is_fetched_again,
+            fetched: times
+                .into_iter()
+                .min()
+                .copied()
+                .filter(|_| is_fetched && is_first_known),
+            committed: entry
+                .commit_times
+                .get(offset)
+                .copied()
+                .filter(|_| Some(offset) < shown.committed),
+            waiting_before: before
+                .map(|offsets| self.log.hidden.count_records(&offsets))
+                .sum(),
+        })
+    }
+}

@@ -1,0 +1,145 @@
+//! What one connection was sent of one partition, whoever it belongs to.
+
+use std::sync::Arc;
+
+use klar_base::ids::{Offset, Time};
+use klar_broker::delivery_facts::SentOffsets;
+use klar_model::Isolation;
+
+use crate::connection::ClientConnection;
+use crate::offset_set::OffsetSet;
+use crate::recent_ranges::RecentRanges;
+
+/// Further seeks between two refreshes get no event.
+const MAX_PENDING_SEEKS: usize = 64;
+
+#[derive(Debug)]
+pub struct ConnectionRead {
+    pub latest: LatestFetch,
+    pub began: Time,
+    pub first_offset: Offset,
+    /// The time of the response before the latest.
+    previously_active: Time,
+    pub sent: OffsetSet,
+    pub sent_again: OffsetSet,
+    pub sent_times: RecentRanges<Time>,
+    /// They wait until it is known whose they are.
+    pub seeks: Vec<FetchSeek>,
+    /// A read that made this one doubtful has been folded.
+    pub had_rival: bool,
+}
+
+#[derive(Debug, Clone)]
+pub struct LatestFetch {
+    pub connection: Arc<ClientConnection>,
+    pub time: Time,
+    pub position: Offset,
+    pub isolation: Option<Isolation>,
+    pub received: Option<Time>,
+    pub codec: Option<&'static str>,
+}
+
+/// A connection's first fetch, or one that did not continue the previous response.
+#[derive(Debug, Clone)]
+pub struct FetchSeek {
+    pub time: Time,
+    pub from: Option<Offset>,
+    pub to: Offset,
+    /// How often in a row it went there and was sent records, and when it last did.
+    pub deliveries: u64,
+    pub last: Time,
+    /// The end of what this connection had been sent from there on.
+    pub resent_end: Option<Offset>,
+}
+
+impl ConnectionRead {
+    pub fn new(connection: &Arc<ClientConnection>, time: Time, offset: Offset) -> ConnectionRead {
+        ConnectionRead {
+            latest: LatestFetch {
+                connection: Arc::clone(connection),
+                time,
+                position: Offset::NONE,
+                isolation: None,
+                received: None,
+                codec: None,
+            },
+            began: time,
+            first_offset: offset,
+            previously_active: time,
+            sent: OffsetSet::default(),
+            sent_again: OffsetSet::default(),
+            sent_times: RecentRanges::default(),
+            seeks: Vec::new(),
+            had_rival: false,
+        }
+    }
+
+    pub fn connection(&self) -> &Arc<ClientConnection> {
+        &self.latest.connection
+    }
+
+    pub fn on_sent(&mut self, time: Time, sent: &SentOffsets, time_limit: usize) {
+        let offsets = &sent.offsets;
+        if offsets.start != self.latest.position {
+            self.on_seek(time, sent);
+        }
+
+        if self.sent.end() > Some(offsets.start) {
+            for part in self.sent.within(offsets.clone()) {
+                self.sent_again.insert(part);
+            }
+        }
+        self.sent.insert(offsets.clone());
+        self.sent_times.push(offsets.clone(), time, time_limit);
+
+        self.previously_active = std::mem::replace(&mut self.latest.time, time);
+        (self.latest.position, self.latest.isolation) = (offsets.end, sent.isolation);
+        if !offsets.is_empty() {
+            self.latest.received = Some(time);
+            self.latest.codec = sent.codec.map(|codec| codec.name());
+        }
+    }
+
+    fn on_seek(&mut self, time: Time, sent: &SentOffsets) {
+        let to = sent.offsets.start;
+        let deliveries = u64::from(!sent.offsets.is_empty());
+        let resent_end = self.sent.range_at(to).map(|range| range.end);
+
+        if let Some(last) = self.seeks.last_mut()
+            && last.to == to
+            && last.resent_end.is_some()
+        {
+            (last.deliveries, last.last) = (last.deliveries + deliveries, time);
+            last.resent_end = last.resent_end.max(resent_end);
+        } else if self.seeks.len() < MAX_PENDING_SEEKS {
+            self.seeks.push(FetchSeek {
+                time,
+                from: Some(self.latest.position).filter(|from| *from != Offset::NONE),
+                to,
+                deliveries,
+                last: time,
+                resent_end,
+            });
+        }
+    }
+
+    /// Whether it was still fetching when a later read began, so that they are those of two consumers.
+    ///
+    /// A broker may answer one more fetch on a connection that its client has already given up, and a consumer leaves its
+    /// connection to a former leader open.
+    fn outlasts_start_of(&self, later: &ConnectionRead) -> bool {
+        let is_continued = later.first_offset == self.latest.position;
+        self.previously_active > later.began
+            || self.connection().closed().is_none()
+                && self.connection().broker() == later.connection().broker()
+                && !(is_continued && self.latest.time <= later.began)
+    }
+
+    pub fn is_concurrent_with(&self, other: &ConnectionRead) -> bool {
+        if self.began <= other.began {
+            self.outlasts_start_of(other)
+        } else {
+            other.outlasts_start_of(self)
+        }
+    }
+}

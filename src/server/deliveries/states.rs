@@ -1,0 +1,319 @@
+//! Gives every offset of a partition its state for one group.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::Arc;
+
+use klar_base::ids::{Offset, Time};
+use klar_model::{
+    CountedOffsets, DeliveryEvent, DeliveryEventKind, DeliveryRange, DeliveryState, Isolation,
+    PartitionDeliveries, RecordSince, SkipReason, UnknownDeliveryReason,
+};
+
+use crate::group_partition::{GroupPartition, SentToGroup};
+use crate::log_history::LogHistory;
+use crate::offset_set::OffsetSet;
+
+pub struct StateEvidence<'a> {
+    now: Time,
+    entry: &'a GroupPartition,
+    log: &'a LogHistory,
+    sent: &'a SentToGroup,
+    /// Whether a commit or seek is not explained yet, because a broker has not reported up to its time.
+    has_pending_moves: bool,
+    /// Nothing is known about what was sent below this.
+    observed_from: Offset,
+    /// The group has passed the offsets below this.
+    frontier: Offset,
+    /// The offsets that it has passed without being sent them, each with the index of the jump that explains them.
+    skips: Vec<(Range<Offset>, usize)>,
+}
+
+impl<'a> StateEvidence<'a> {
+    pub fn new(
+        now: Time,
+        entry: &'a GroupPartition,
+        log: &'a LogHistory,
+        sent: &'a SentToGroup,
+        has_pending_moves: bool,
+    ) -> StateEvidence<'a> {
+        let unobserved = if entry.is_new {
+            Offset::ZERO
+        } else {
+            log.observed_from()
+        };
+        let forgotten = [&sent.fetched, &sent.possibly_fetched, &log.overwritten]
+            .map(OffsetSet::forgotten_below);
+        let observed_from = forgotten.into_iter().fold(
+            unobserved.max(entry.unknown_below.min(log.end)),
+            Offset::max,
+        );
+
+        // A reset overrules the position of the consumer before it, and an offset beyond the end is not followed.
+        let latest = sent.latest.as_ref();
+        let latest =
+            latest.filter(|latest| entry.last_reset.is_none_or(|(time, _)| time < latest.time));
+        let committed = entry.committed.filter(|committed| *committed <= log.end);
+        let position = committed.max(latest.map(|latest| latest.position));
+
+        let mut evidence = StateEvidence {
+            now,
+            entry,
+            log,
+            sent,
+            has_pending_moves,
+            observed_from,
+            frontier: position
+                .unwrap_or_default()
+                .clamp(log.start, log.high_watermark),
+            skips: Vec::new(),
+        };
+        evidence.find_skips();
+        evidence
+    }
+
+    /// The earliest jump beyond an offset explains it.
+    fn find_skips(&mut self) {
+        let mut covered = self.sent.fetched.clone();
+        covered.insert_all(&self.sent.possibly_fetched);
+        covered.insert_all(&self.log.overwritten);
+
+        let mut from = self
+            .observed_from
+            .max(self.entry.began_at.unwrap_or_default());
+        for (index, jump) in self.entry.jumps.iter().enumerate() {
+            let to = jump.to.min(self.frontier);
+            if from < to {
+                self.skips
+                    .extend(covered.gaps(from..to).into_iter().map(|gap| (gap, index)));
+                from = to;
+            }
+        }
+    }
+
+    /// For each jump, whether it explains anything, or may once the snapshots have caught up with the facts.
+    pub fn needed_jumps(&self) -> Vec<bool> {
+        let last = self.entry.jumps.len().saturating_sub(1);
+        let jumps = self.entry.jumps.iter().enumerate();
+        let mut is_needed =
+            Vec::from_iter(jumps.map(|(index, jump)| index == last && jump.to > self.frontier));
+        for (_, index) in &self.skips {
+            is_needed[*index] = true;
+        }
+        is_needed
+    }
+
+    pub fn deliveries(&self) -> PartitionDeliveries {
+        let (entry, log, latest) = (self.entry, self.log, self.sent.latest.as_ref());
+        let ranges = self.ranges();
+        let again = self
+            .sent
+            .fetched_again
+            .within(log.start..log.high_watermark);
+        let again = again
+            .flat_map(|offsets| log.overwritten.gaps(offsets))
+            .map(|offsets| CountedOffsets {
+                records: log.hidden.count_records(&offsets),
+                offsets,
+            });
+
+        let is_waiting = |range: &&DeliveryRange| {
+            range.state == DeliveryState::Waiting && range.offsets.end > self.frontier
+        };
+        let is_unfinished = |range: &&DeliveryRange| {
+            !matches!(range.state, DeliveryState::Skipped(_))
+                && Some(range.offsets.end) > entry.committed
+        };
+        let shown = entry.shown.as_deref();
+        let next_unfetched = self.first_record(
+            ranges.iter().filter(is_waiting),
+            self.frontier,
+            shown.and_then(|shown| shown.next_unfetched),
+        );
+        let next_uncommitted = self.first_record(
+            ranges.iter().filter(is_unfinished),
+            entry.committed.unwrap_or_default(),
+            shown.and_then(|shown| shown.next_uncommitted),
+        );
+
+        PartitionDeliveries {
+            fetched_again: again.filter(|again| again.records > 0).collect(),
+            deleted_unfetched: self.deleted_unfetched(),
+            is_exact: log.are_counts_exact(),
+            unknown_reason: (ranges.iter().rev())
+                .find(|range| range.state == DeliveryState::Unknown && range.records > 0)
+                .map(|range| self.unknown_reason(Offset(range.offsets.end.0 - 1))),
+            ranges,
+            committed: entry.committed,
+            position: latest.map(|latest| latest.position),
+            consumer: latest.map(|latest| Arc::clone(latest.connection.client())),
+            is_consumer_connected: latest
+                .is_some_and(|latest| latest.connection.closed().is_none()),
+            isolation: latest.and_then(|latest| latest.isolation),
+            last_fetched: latest.and_then(|latest| latest.received),
+            last_codec: (latest.and_then(|latest| latest.codec))
+                .filter(|codec| *codec != "none")
+                .map(str::to_owned),
+            last_advanced: entry.last_advanced,
+            longest_commit_pause_us: entry.commit_pauses_us.iter().copied().max(),
+            next_unfetched,
+            next_uncommitted,
+            events: self.events(),
+            ..PartitionDeliveries::default()
+        }
+    }
+
+    fn state_at(&self, offset: Offset) -> DeliveryState {
+        let skip = || self.skips.iter().find(|(gap, _)| gap.contains(&offset));
+        if self.log.overwritten.contains(offset) || offset < self.log.overwritten.forgotten_below()
+        {
+            DeliveryState::Unknown
+        } else if self.sent.fetched.contains(offset) && Some(offset) < self.entry.committed {
+            DeliveryState::Committed
+        } else if self.sent.fetched.contains(offset) {
+            DeliveryState::Fetched
+        } else if offset < self.observed_from || self.sent.possibly_fetched.contains(offset) {
+            DeliveryState::Unknown
+        } else if let Some((_, jump)) = skip() {
+            DeliveryState::Skipped(self.entry.jumps[*jump].reason)
+        } else if offset >= self.frontier || self.has_pending_moves {
+            DeliveryState::Waiting
+        } else {
+            DeliveryState::Unknown
+        }
+    }
+
+    fn unknown_reason(&self, offset: Offset) -> UnknownDeliveryReason {
+        if self.log.overwritten.contains(offset) {
+            UnknownDeliveryReason::Truncated
+        } else if self.sent.possibly_fetched.contains(offset) {
+            UnknownDeliveryReason::SharedClientId
+        } else {
+            UnknownDeliveryReason::NotObserved
+        }
+    }
+
+    fn ranges(&self) -> Vec<DeliveryRange> {
+        let (log, sent) = (self.log, self.sent);
+        let sets = [&sent.fetched, &sent.possibly_fetched, &log.overwritten];
+        let known = sets
+            .into_iter()
+            .flat_map(OffsetSet::ranges)
+            .chain(self.skips.iter().map(|(gap, _)| gap));
+        let committed = self.entry.committed.unwrap_or_default();
+        let forgotten = log.overwritten.forgotten_below();
+        let edges = known.flat_map(|range| [range.start, range.end]).chain([
+            log.start,
+            log.high_watermark,
+            self.observed_from,
+            self.frontier,
+            committed,
+            forgotten,
+        ]);
+        let edges =
+            BTreeSet::from_iter(edges.map(|edge| edge.clamp(log.start, log.high_watermark)));
+
+        let mut ranges: Vec<DeliveryRange> = Vec::new();
+        for (start, end) in edges.iter().zip(edges.iter().skip(1)) {
+            let (state, records) = (
+                self.state_at(*start),
+                log.hidden.count_records(&(*start..*end)),
+            );
+            // Markers take the state of the fetched records before them, since most clients never commit past them.
+            let is_absorbed = |last: &DeliveryRange| {
+                records == 0
+                    && matches!(
+                        last.state,
+                        DeliveryState::Committed | DeliveryState::Fetched
+                    )
+            };
+            match ranges.last_mut() {
+                Some(last) if last.state == state || is_absorbed(last) => {
+                    (last.offsets.end, last.records) = (*end, last.records + records);
+                }
+                _ => ranges.push(DeliveryRange {
+                    offsets: *start..*end,
+                    records,
+                    state,
+                }),
+            }
+        }
+        ranges
+    }
+
+    /// The first record from `from` on in these ranges that the group may read.
+    fn first_record<'r>(
+        &self,
+        mut ranges: impl Iterator<Item = &'r DeliveryRange>,
+        from: Offset,
+        before: Option<RecordSince>,
+    ) -> Option<RecordSince> {
+        let (log, latest) = (self.log, self.sent.latest.as_ref());
+        let readable_end = match latest.and_then(|latest| latest.isolation) {
+            Some(Isolation::ReadCommitted) => log.last_stable,
+            _ => log.high_watermark,
+        };
+        let offset = ranges.find_map(|range| {
+            let first = log.hidden.skip(range.offsets.start.max(from));
+            (first < range.offsets.end.min(readable_end)).then_some(first)
+        })?;
+
+        // The times of old batches are forgotten, so the first answer is the best.
+        let since = log
+            .appended
+            .at_or_after(offset)
+            .map_or(self.now, |(_, time)| *time);
+        before
+            .filter(|before| before.offset == offset)
+            .or(Some(RecordSince { offset, since }))
+    }
+
+    fn deleted_unfetched(&self) -> u64 {
+        let skips = self.skips.iter();
+        let deleted =
+            skips.filter(|(_, jump)| self.entry.jumps[*jump].reason == SkipReason::Retention);
+        let count = |gap: &Range<Offset>| {
+            let deleted = gap.start.min(self.log.start)..gap.end.min(self.log.start);
+            self.log.hidden.count_records(&deleted)
+        };
+        deleted.map(|(gap, _)| count(gap)).sum()
+    }
+
+    fn events(&self) -> Vec<DeliveryEvent> {
+        let hidden = &self.log.hidden;
+        let mut events = Vec::new();
+        for gaps in self
+            .skips
+            .chunk_by(|(_, first), (_, second)| first == second)
+        {
+            let ((first, index), (last, _)) = (&gaps[0], &gaps[gaps.len() - 1]);
+            let jump = &self.entry.jumps[*index];
+            events.push(DeliveryEvent {
+                time: jump.time,
+                kind: DeliveryEventKind::Skipped(jump.reason),
+                offsets: first.start..last.end,
+                records: gaps.iter().map(|(gap, _)| hidden.count_records(gap)).sum(),
+                committed: jump.committed,
+                client: jump
+                    .connection
+                    .as_ref()
+                    .map(|connection| Arc::clone(connection.client())),
+            });
+        }
+
+        for refetch in &self.entry.refetches {
+            if let Some(again) = self.sent.fetched_again.range_at(refetch.offsets.start) {
+                let offsets = refetch.offsets.start..refetch.offsets.end.min(again.end);
+                events.push(DeliveryEvent {
+                    records: hidden.count_records(&offsets),
+                    offsets,
+                    ..refetch.clone()
+                });
+            }
+        }
+
+        events.retain(|event| event.records > 0);
+        events.sort_by_key(|event| event.time);
+        events
+    }
+}

@@ -1,0 +1,466 @@
+//! The states that the ledger gives to short stories of one partition.
+
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::sync::Arc;
+
+use klar_base::ids::{
+    BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionIndex, ProducerId, Time, TopicId,
+};
+use klar_broker::delivery_facts::{
+    AppendedContent, AppendedOffsets, DeliveryFact, GroupMembership, ReportedClient,
+    ReportedCommit, SentOffsets,
+};
+use klar_broker::{DeliveryReport, PartitionKey};
+use klar_model::DeliveryState::{Committed, Fetched, Skipped, Unknown, Waiting};
+use klar_model::{
+    ClientProcess, DeliveryEventKind, DeliveryState, GroupOffset, GroupSnapshot, GroupType,
+    PartitionDeliveries, PartitionSnapshot, RefetchReason, SkipReason, TopicSnapshot,
+};
+
+use crate::{DeliveryLedger, LedgerView};
+
+const BROKER: BrokerId = BrokerId(1);
+
+/// Every fact takes a millisecond. A connection's process is its id divided by 10.
+#[derive(Default)]
+struct PartitionStory {
+    ledger: DeliveryLedger,
+    now: Time,
+    topic: TopicId,
+    epoch: LeaderEpoch,
+    log: Range<i64>,
+    groups: std::collections::BTreeMap<&'static str, Option<i64>>,
+}
+
+impl PartitionStory {
+    fn with_records(records: i64) -> PartitionStory {
+        let mut story = PartitionStory::default();
+        story.write(records);
+        story
+    }
+
+    fn key(&self) -> PartitionKey {
+        (self.topic, 0)
+    }
+
+    fn report(&mut self, fact: DeliveryFact) {
+        self.now = self.now.plus_ms(1);
+        let report = DeliveryReport {
+            until: self.now.plus_us(1),
+            has_lost_facts: false,
+            facts: vec![(self.now, fact)],
+        };
+        self.ledger.on_report(BROKER, report);
+    }
+
+    fn append(&mut self, count: i64, content: AppendedContent) {
+        let offsets = Offset(self.log.end)..Offset(self.log.end + count);
+        self.log.end += count;
+        let appended = AppendedOffsets {
+            offsets,
+            leader_epoch: self.epoch,
+            content,
+        };
+        self.report(DeliveryFact::Appended(self.key(), appended));
+    }
+
+    fn write(&mut self, count: i64) {
+        self.append(
+            count,
+            AppendedContent::Records {
+                writer: None,
+                transaction: None,
+            },
+        );
+    }
+
+    fn connect(&mut self, connection: u64) {
+        let address = SocketAddr::from(([127, 0, 0, 1], 9092));
+        let client = ReportedClient {
+            client_id: "rdkafka".to_owned(),
+            peer: address,
+            local: address,
+            is_own: false,
+        };
+        self.report(DeliveryFact::Connected(
+            ConnectionId(connection),
+            Box::new(client),
+        ));
+    }
+
+    fn assign(&mut self, connection: u64, group: &'static str, partitions: Vec<PartitionKey>) {
+        let membership = GroupMembership {
+            group: group.into(),
+            member: connection.to_string().into(),
+        };
+        self.report(DeliveryFact::Assigned {
+            connection: ConnectionId(connection),
+            membership,
+            partitions,
+        });
+    }
+
+    fn join(&mut self, connection: u64, group: &'static str) {
+        self.connect(connection);
+        self.assign(connection, group, vec![self.key()]);
+        let committed = self.groups.entry(group).or_default().map(Offset);
+        self.report(DeliveryFact::LookedUp {
+            connection: ConnectionId(connection),
+            group: group.into(),
+            key: self.key(),
+            committed,
+        });
+    }
+
+    fn leave(&mut self, connection: u64, group: &'static str) {
+        self.assign(connection, group, Vec::new());
+        self.report(DeliveryFact::Closed(ConnectionId(connection)));
+    }
+
+    fn fetch(&mut self, connection: u64, offsets: Range<i64>) {
+        let sent = SentOffsets {
+            offsets: Offset(offsets.start)..Offset(offsets.end),
+            leader_epoch: self.epoch,
+            markers_from: None,
+            isolation: None,
+            codec: None,
+        };
+        self.report(DeliveryFact::Sent(
+            ConnectionId(connection),
+            self.key(),
+            sent,
+        ));
+    }
+
+    /// Without a connection, it is a live reset.
+    fn commit(&mut self, connection: Option<u64>, group: &'static str, offset: i64) {
+        self.groups.insert(group, Some(offset));
+        self.report(DeliveryFact::Committed(Box::new(ReportedCommit {
+            connection: connection.map(ConnectionId),
+            group: group.into(),
+            member: connection.map(|connection| connection.to_string().into()),
+            key: self.key(),
+            offset: Some(Offset(offset)),
+            transaction: None,
+        })));
+    }
+
+    fn group_snapshot(group: &str, committed: Option<i64>) -> Arc<GroupSnapshot> {
+        let offset = |committed| GroupOffset {
+            topic: "orders".to_owned(),
+            partition: PartitionIndex(0),
+            committed: Offset(committed),
+            leader_epoch: LeaderEpoch::NONE,
+            metadata: String::new(),
+            at: Time(0),
+        };
+        let pending = klar_model::PendingOffset {
+            producer_id: ProducerId(0),
+            topic: "orders".to_owned(),
+            partition: PartitionIndex(0),
+            offset: Offset::ZERO,
+        };
+
+        // The pending offset stands for a subscription.
+        Arc::new(GroupSnapshot {
+            group: group.to_owned(),
+            kind: GroupType::Classic,
+            coordinator: BROKER,
+            orphaned: false,
+            offsets_partition: PartitionIndex(0),
+            state: String::new(),
+            since: Time(0),
+            protocol_type: String::new(),
+            assignor: String::new(),
+            generation: 1,
+            leader: None,
+            cause: String::new(),
+            members: Vec::new(),
+            offsets: committed.map(offset).into_iter().collect(),
+            pending: vec![pending],
+            awaited: Vec::new(),
+        })
+    }
+
+    fn refresh(&mut self) {
+        let end = Offset(self.log.end);
+        let log = PartitionSnapshot {
+            log_start: Offset(self.log.start),
+            high_watermark: end,
+            last_stable: end,
+            log_end: end,
+            ..PartitionSnapshot::default()
+        };
+        let topic = TopicSnapshot {
+            name: "orders".to_owned(),
+            id: self.topic,
+            partitions: vec![log],
+            ..TopicSnapshot::default()
+        };
+        let groups = self
+            .groups
+            .iter()
+            .map(|(group, committed)| PartitionStory::group_snapshot(group, *committed));
+
+        self.now = self.now.plus_ms(1);
+        self.ledger.identify_processes(|id, _| {
+            let id = u32::try_from(id.0 / 10).unwrap();
+            Some(Arc::new(ClientProcess {
+                id,
+                ..ClientProcess::default()
+            }))
+        });
+        self.ledger.refresh(&LedgerView {
+            now: self.now,
+            topics: &[Arc::new(topic)],
+            groups: &Vec::from_iter(groups),
+        });
+    }
+
+    fn deliveries(&mut self, group: &str) -> PartitionDeliveries {
+        self.refresh();
+        let deliveries = self
+            .ledger
+            .snapshot()
+            .partition(group, "orders", PartitionIndex(0));
+        deliveries.unwrap().clone()
+    }
+
+    /// The states with their counts, which folding the closed connections must not change.
+    fn states(&mut self, group: &str) -> Vec<(DeliveryState, u64)> {
+        let before = self.deliveries(group);
+        self.now = self.now.plus_ms(60_000);
+        self.refresh();
+        assert_eq!(self.deliveries(group), before);
+
+        before
+            .ranges
+            .iter()
+            .map(|range| (range.state, range.records))
+            .collect()
+    }
+}
+
+#[test]
+fn a_steady_consumer_has_committed_fetched_and_waiting_records() {
+    let mut story = PartitionStory::with_records(100);
+    story.join(10, "billing");
+    story.fetch(10, 0..40);
+    story.fetch(10, 40..70);
+    story.commit(Some(10), "billing", 40);
+
+    assert_eq!(
+        story.states("billing"),
+        [(Committed, 40), (Fetched, 30), (Waiting, 30)]
+    );
+    let deliveries = story.deliveries("billing");
+    assert_eq!(
+        deliveries.next_unfetched.map(|next| next.offset),
+        Some(Offset(70))
+    );
+    assert_eq!(
+        deliveries.next_uncommitted.map(|next| next.offset),
+        Some(Offset(40))
+    );
+    assert!(deliveries.is_exact && deliveries.events.is_empty());
+
+    let way = story
+        .ledger
+        .record_way("orders", PartitionIndex(0), Offset(5))
+        .unwrap();
+    let times = [way.appended, way.groups[0].fetched, way.groups[0].committed];
+    assert_eq!(times, [1, 5, 7].map(|ms| Some(Time::from_ms(ms))));
+}
+
+#[test]
+fn a_restart_beyond_the_commit_skips_until_the_group_goes_back() {
+    let mut story = PartitionStory::with_records(410);
+    story.join(10, "billing");
+    story.fetch(10, 0..410);
+    story.commit(Some(10), "billing", 410);
+    story.leave(10, "billing");
+    story.write(68);
+    story.join(20, "billing");
+    story.fetch(20, 478..478);
+
+    assert_eq!(
+        story.states("billing"),
+        [(Committed, 410), (Skipped(SkipReason::Seek), 68)]
+    );
+    assert_eq!(
+        story.deliveries("billing").events[0].committed,
+        Some(Offset(410))
+    );
+
+    story.fetch(20, 410..478);
+    assert_eq!(story.states("billing"), [(Committed, 410), (Fetched, 68)]);
+    assert_eq!(story.deliveries("billing").events, []);
+}
+
+#[test]
+fn each_skip_has_its_reason() {
+    let mut story = PartitionStory::with_records(10);
+    story.join(10, "billing");
+    story.fetch(10, 10..10);
+    story.leave(10, "billing");
+    story.write(20);
+    story.commit(None, "billing", 30);
+    let reasons = [
+        (Skipped(SkipReason::StartAtEnd), 10),
+        (Skipped(SkipReason::Reset), 20),
+    ];
+    assert_eq!(story.states("billing"), reasons);
+
+    story.write(20);
+    story.log.start = 35;
+    story.refresh();
+    story.join(20, "billing");
+    story.fetch(20, 50..50);
+    assert_eq!(
+        story.states("billing"),
+        [(Skipped(SkipReason::Retention), 15)]
+    );
+    assert_eq!(story.deliveries("billing").deleted_unfetched, 5);
+
+    (story.topic, story.log) = (TopicId([1; 16]), 0..0);
+    story.groups.insert("billing", None);
+    story.write(60);
+    story.assign(20, "billing", vec![story.key()]);
+    story.fetch(20, 50..60);
+    assert_eq!(
+        story.states("billing"),
+        [(Skipped(SkipReason::RecreatedTopic), 50), (Fetched, 10)]
+    );
+}
+
+#[test]
+fn restarts_at_one_offset_are_one_event() {
+    let mut story = PartitionStory::with_records(10);
+    for connection in [10, 20, 30] {
+        story.join(connection, "billing");
+        story.fetch(connection, 0..10);
+        story.leave(connection, "billing");
+    }
+
+    assert_eq!(story.states("billing"), [(Fetched, 10)]);
+    let deliveries = story.deliveries("billing");
+    assert_eq!(deliveries.counts().fetched_again, 10);
+    let kinds = Vec::from_iter(deliveries.events.iter().map(|event| event.kind));
+    assert!(matches!(
+        kinds[..],
+        [DeliveryEventKind::FetchedAgain {
+            reason: RefetchReason::NewConsumer,
+            times: 3,
+            ..
+        }]
+    ));
+}
+
+#[test]
+fn processes_tell_groups_with_one_client_id_apart() {
+    let mut story = PartitionStory::with_records(10);
+    story.join(10, "billing");
+    story.join(20, "mailer");
+    story.fetch(10, 0..10);
+    story.fetch(20, 0..4);
+
+    assert_eq!(story.states("billing"), [(Fetched, 10)]);
+    assert_eq!(story.states("mailer"), [(Fetched, 4), (Waiting, 6)]);
+}
+
+#[test]
+fn two_groups_of_one_process_were_both_sent_only_what_both_connections_were() {
+    let mut story = PartitionStory::with_records(12);
+    story.join(10, "billing");
+    story.join(11, "mailer");
+    story.fetch(10, 0..10);
+    story.fetch(11, 0..4);
+
+    for group in ["billing", "mailer"] {
+        assert_eq!(
+            story.states(group),
+            [(Fetched, 4), (Unknown, 6), (Waiting, 2)]
+        );
+    }
+}
+
+#[test]
+fn what_another_consumer_of_the_same_process_was_sent_is_not_skipped_or_fetched() {
+    let mut story = PartitionStory::with_records(10);
+    story.join(10, "billing");
+    story.fetch(10, 10..10);
+    story.connect(11);
+    story.fetch(11, 0..10);
+
+    assert_eq!(story.states("billing"), [(Unknown, 10)]);
+}
+
+#[test]
+fn what_happened_before_the_start_or_in_lost_facts_is_unknown() {
+    let mut story = PartitionStory {
+        log: 0..50,
+        ..PartitionStory::default()
+    };
+    story.groups.insert("billing", Some(20));
+    story.join(10, "billing");
+    story.write(10);
+    story.fetch(10, 55..60);
+    assert_eq!(
+        story.states("billing"),
+        [(Unknown, 50), (Skipped(SkipReason::Seek), 5), (Fetched, 5)]
+    );
+    assert!(!story.deliveries("billing").is_exact);
+
+    story.log.end = 70;
+    story.ledger.on_broker_down(BROKER, story.now, true);
+    assert_eq!(
+        story.states("billing"),
+        [(Unknown, 55), (Fetched, 5), (Unknown, 10)]
+    );
+}
+
+#[test]
+fn markers_and_aborted_records_are_not_counted() {
+    let mut story = PartitionStory::default();
+    for (producer, is_committed) in [(ProducerId(1), true), (ProducerId(2), false)] {
+        story.append(
+            5,
+            AppendedContent::Records {
+                writer: None,
+                transaction: Some(producer),
+            },
+        );
+        story.append(
+            1,
+            AppendedContent::Marker {
+                producer,
+                is_committed,
+            },
+        );
+    }
+    story.join(10, "billing");
+    story.fetch(10, 0..12);
+    story.commit(Some(10), "billing", 5);
+
+    assert_eq!(story.states("billing"), [(Committed, 5)]);
+    assert_eq!(story.deliveries("billing").next_uncommitted, None);
+    assert_eq!(
+        story.ledger.snapshot().longest_transactions_us["orders"],
+        1_000
+    );
+}
+
+#[test]
+fn offsets_that_got_other_records_are_unknown() {
+    let mut story = PartitionStory::with_records(10);
+    story.join(10, "billing");
+    story.fetch(10, 0..10);
+    (story.epoch, story.log.end) = (LeaderEpoch(1), 6);
+    story.write(8);
+
+    assert_eq!(
+        story.states("billing"),
+        [(Fetched, 6), (Unknown, 4), (Waiting, 4)]
+    );
+}
