@@ -8,6 +8,7 @@ mod deliveries;
 mod disk_problems;
 mod health;
 mod propagation;
+mod record_ways;
 mod shutdown;
 mod snapshots;
 mod updates;

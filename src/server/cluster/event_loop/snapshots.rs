@@ -136,6 +136,7 @@ impl ClusterLoop {
         self.deliveries
             .complete_snapshot(&mut merged, &self.client_processes);
         let mut snapshot = self.schemas.complete_snapshot(merged);
+        snapshot.record_ways = self.record_ways(&snapshot);
         snapshot.record_labels = self.commands.label_lanes(self.iteration_time, &snapshot);
         snapshot
     }

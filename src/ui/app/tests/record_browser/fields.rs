@@ -48,6 +48,38 @@ fn a_record_lists_its_groups_and_folds_its_batch() {
 }
 
 #[test]
+fn a_record_shows_its_way_and_says_what_is_unknown() {
+    let fixture = avro_shop();
+    fixture.add_edit(|snapshot| {
+        let Some(RecordLookup::Found(record)) = snapshot.record.as_deref() else {
+            return;
+        };
+        let at = |ms: i64| Time::from_ms(record.timestamp_ms + ms);
+        let way = serde_json::json!({
+            "topic": "orders", "partition": record.partition, "offset": record.offset,
+            "producer": {"client_id": "checkout"}, "appended": at(1_004), "replicated": at(1_005),
+            "groups": [
+                {"group": "archive", "state": "waiting", "is_fetched_again": false, "waiting_before": 212},
+                {"group": "billing", "state": "committed", "is_fetched_again": false, "waiting_before": 0,
+                 "fetched": at(1_008), "committed": at(2_158)},
+                {"group": "mailer", "state": "unknown", "is_fetched_again": false, "waiting_before": 0,
+                 "unknown_reason": "shared_client_id"},
+            ],
+        });
+        snapshot.record_ways = vec![serde_json::from_value(way).unwrap()];
+    });
+
+    let mut window = open_records_in(&fixture, SIZES[2], true);
+    select_order(&mut window, 2);
+    for label in ["checkout", "1,004 ms", "1.0 ms", "3.0 ms", "1,150 ms"] {
+        window.get_by_label(label);
+    }
+    window.get_by_label("Waiting: 212 records are ahead of it.");
+    assert!(shows(&window, "Unknown: several consumers"));
+    assert!(!shows(&window, "has committed past it"));
+}
+
+#[test]
 fn an_undecodable_record_shows_its_bytes() {
     let mut window = open_records_in(&avro_shop(), SIZES[1], true);
     window.get_by_label_contains("Cannot decode: ").click();

@@ -1,0 +1,50 @@
+//! Chooses the records whose ways a snapshot has: the focused one, and the matches around it in a search of all topics.
+//!
+//! A followed key's path focuses its first record, and has only records that are near that one in their topics.
+
+use std::sync::Arc;
+
+use klar_model::{BrowseRow, ClusterSnapshot, RecordWay};
+
+use super::ClusterLoop;
+
+const MAX_RECORD_WAYS: usize = 128;
+/// How many matches of each topic are taken before the focused record's timestamp, and how many from it on.
+const MAX_NEAR_MATCHES: usize = 12;
+
+impl ClusterLoop {
+    /// The focused record's way comes first.
+    pub(super) fn record_ways(&self, snapshot: &ClusterSnapshot) -> Vec<Arc<RecordWay>> {
+        let Some(focused) = &self.focus.record else {
+            return Vec::new();
+        };
+        let focused = (focused.topic.as_str(), focused.partition, focused.offset);
+        let rows = snapshot.browse.iter().flat_map(|search| &search.rows);
+        let mut rows: Vec<(&str, &BrowseRow)> = rows
+            .filter_map(|row| Some((row.topic.as_deref()?, &**row)))
+            .collect();
+
+        let mut near = Vec::new();
+        let is_focused =
+            |(topic, row): &(&str, &BrowseRow)| (*topic, row.partition, row.offset) == focused;
+        if let Some(index) = rows.iter().position(is_focused) {
+            let from_ms = rows.swap_remove(index).1.timestamp_ms;
+            rows.sort_unstable_by_key(|(topic, row)| (*topic, row.timestamp_ms, row.offset));
+            for of_topic in rows.chunk_by(|one, next| one.0 == next.0) {
+                let middle = of_topic.partition_point(|(_, row)| row.timestamp_ms < from_ms);
+                let (before, after) = of_topic.split_at(middle);
+                near.extend(after.iter().take(MAX_NEAR_MATCHES).enumerate());
+                near.extend(before.iter().rev().take(MAX_NEAR_MATCHES).enumerate());
+            }
+        }
+        near.sort_by_key(|(distance, _)| *distance);
+
+        let near = near.into_iter();
+        let near = near.map(|(_, (topic, row))| (*topic, row.partition, row.offset));
+        let records = [focused].into_iter().chain(near).take(MAX_RECORD_WAYS);
+        let ledger = &self.deliveries.ledger;
+        let ways =
+            records.filter_map(|(topic, index, offset)| ledger.record_way(topic, index, offset));
+        ways.map(Arc::new).collect()
+    }
+}
