@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, ProducerId, Time};
+use klar_base::plants::{PlantedBug, is_planted};
 use klar_broker::delivery_facts::{
     AppendedContent, DeliveryFact, GroupMembership, ReportedClient, ReportedCommit, SentOffsets,
 };
@@ -92,6 +93,10 @@ impl DeliveryLedger {
     }
 
     pub fn on_report(&mut self, broker: BrokerId, report: DeliveryReport) {
+        if is_planted(PlantedBug::DropsDeliveryReports) && report.until.0 % 8 == 1 {
+            return;
+        }
+
         self.brokers.entry(broker).or_default().reported_until = Some(report.until);
         let lists = 3 * self.partitions.len() + self.reads + self.group_partitions;
         let time_limit =

@@ -87,6 +87,11 @@ impl SimWorld {
 
     fn handle_request(&mut self, id: ConnectionId, to: BrokerId, frame: Bytes) {
         self.repeat_late(id, &frame);
+        if let Some(checker) = &mut self.deliveries {
+            checker
+                .sniffer
+                .on_request(id, self.net.open[&id].caller, &frame);
+        }
         self.sniffer.on_request(id, &frame, &mut self.counters);
         self.trace.event(self.now, &[5, id.0], Some(&frame), || {
             format!(
@@ -125,6 +130,9 @@ impl SimWorld {
             BrokerMessage::Response(frame) => Some(frame.clone()),
             _ => None,
         };
+        if let (Some(checker), Some(frame)) = (&mut self.deliveries, &bytes) {
+            checker.sniffer.on_received(id, frame);
+        }
         self.trace.event(self.now, &[6, id.0], bytes.as_ref(), || {
             let what = match &message {
                 BrokerMessage::Accepted => "accepted".to_owned(),

@@ -56,7 +56,8 @@ impl SimWorld {
                 if is_justified_stop(&what) {
                     self.counters.count("stopped itself");
                     self.trace.text(self.now, &format!("broker {id}: {what}"));
-                    return self.kill(id, STOPPED_MS);
+                    node.broker = None;
+                    return self.on_broker_down(id, STOPPED_MS, None);
                 }
                 self.report_violation("panic", format!("broker {id} panicked: {what}"));
             }
@@ -68,6 +69,9 @@ impl SimWorld {
             BrokerEffect::Reply { to, parts } => {
                 let frame = strip_length_prefix(parts);
                 self.check_late_commit(from, to, &frame);
+                if let Some(checker) = &mut self.deliveries {
+                    checker.sniffer.on_sent(to, &frame);
+                }
                 if let Some(answer) = self.sniffer.on_response(to, &frame, &mut self.counters) {
                     self.trace.event(self.now, &[15, to.0], None, || {
                         format!(

@@ -4,6 +4,7 @@ use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use klar_base::ids::{BrokerId, ConnectionId};
+use klar_broker::Broker;
 use klar_model::{Acks, Compression, Durability};
 use rand::Rng as _;
 
@@ -84,10 +85,9 @@ impl SimWorld {
         let Some(node) = self.nodes.get_mut(&id) else {
             return;
         };
-        if node.broker.take().is_none() {
-            return;
+        if let Some(killed) = node.broker.take() {
+            self.on_broker_down(id, down_ms, Some(killed));
         }
-        self.on_broker_down(id, down_ms);
     }
 
     pub(super) fn kill_in_disk_operation(&mut self, id: BrokerId) {
@@ -97,10 +97,14 @@ impl SimWorld {
         };
         let (_, down_ms) = node.dies_at.take().unwrap_or_default();
         node.broker = None;
-        self.on_broker_down(id, down_ms);
+        self.on_broker_down(id, down_ms, None);
     }
 
-    fn on_broker_down(&mut self, id: BrokerId, down_ms: i64) {
+    /// `killed` is the broker, if it can still report its last deliveries.
+    pub(super) fn on_broker_down(&mut self, id: BrokerId, down_ms: i64, killed: Option<Broker>) {
+        if let Some(checker) = &mut self.deliveries {
+            checker.on_broker_down(id, killed, self.now);
+        }
         self.trace
             .text(self.now, &format!("broker {id} is gone for {down_ms} ms"));
         let Some(node) = self.nodes.get_mut(&id) else {
@@ -258,13 +262,13 @@ impl SimWorld {
         }
         self.drop_all_in_flight();
         for id in self.nodes.keys().copied().collect::<Vec<_>>() {
-            let seed = self.rng.disk.random();
+            let seed: u64 = self.rng.disk.random();
             if let Some(node) = self.nodes.get_mut(&id) {
-                let was_up = node.broker.take().is_some();
+                let killed = node.broker.take();
                 node.disk.lose_power(seed);
                 node.stopped_clean = false;
-                if was_up {
-                    self.on_broker_down(id, down_ms);
+                if killed.is_some() {
+                    self.on_broker_down(id, down_ms, killed.filter(|_| seed % 2 == 0));
                 }
             }
         }

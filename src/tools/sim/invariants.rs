@@ -19,7 +19,7 @@ use super::node::SimNode;
 use super::schedule::SimSchedule;
 
 /// The most bytes that a simulated batch decompresses to.
-const RECORD_BYTES: usize = 16 * 1024 * 1024;
+pub(super) const RECORD_BYTES: usize = 16 * 1024 * 1024;
 
 /// A topic name and a partition index. Schedules never reuse a topic name.
 pub(super) type SimPartitionName = (String, PartitionIndex);
@@ -291,7 +291,7 @@ fn metadata_partition() -> SimPartitionName {
 }
 
 /// The segment files of a log with their contents, in the order of their offsets.
-fn segments(disk: &MemoryDisk, dir: &Path) -> Result<Vec<(PathBuf, Bytes)>, String> {
+pub(super) fn segments(disk: &MemoryDisk, dir: &Path) -> Result<Vec<(PathBuf, Bytes)>, String> {
     let read = |path: PathBuf| {
         let file = read_file(disk, &path).map_err(|error| error.to_string())?;
         Ok((path, file))

@@ -11,7 +11,7 @@
 //!
 //! Reading order: `schedule`, `plan`, `world` (the loop), `node` (one simulated broker), `connections`, `faults`, `bit_rot`,
 //! `wall_clock`, `clients`, `txn_producer`, `history`, `checker`, `compaction_model`, `txn_checker`, `share_consumer`, `share_checker`,
-//! then `invariants`, `isr_invariants` and `txn_invariants` (what holds between brokers), and `shrink`.
+//! then `invariants`, `isr_invariants` and `txn_invariants` (what holds between brokers), `delivery_checker` and `shrink`.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
@@ -23,9 +23,11 @@ mod compaction_model;
 mod connections;
 mod consumer;
 mod deliver;
+mod delivery_checker;
 mod drive;
 mod ending;
 mod faults;
+mod fetch_sniffer;
 mod full_disk;
 mod group_history;
 mod history;

@@ -83,6 +83,8 @@ pub const COVERAGE_COUNTERS: &[&str] = &[
     "partitions revoked",
     "member died",
     "member told to leave",
+    "deliveries seen as fetched again",
+    "deliveries seen as unknown",
     "share deliveries repeated",
     "share acknowledgements confirmed",
     "share acknowledgements refused",

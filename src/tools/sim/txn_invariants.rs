@@ -203,7 +203,7 @@ fn may_hang(clock: &SimWallClock, now: Time, open: &OpenTransaction, cut: Option
 }
 
 /// For a transaction marker, whether it is a commit. `None` for any other batch.
-fn marker_is_commit(batch: &BatchView<'_>) -> Option<bool> {
+pub(super) fn marker_is_commit(batch: &BatchView<'_>) -> Option<bool> {
     if !batch.header().is_control() || !batch.header().has_producer() {
         return None;
     }

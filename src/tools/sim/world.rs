@@ -18,6 +18,7 @@ use super::checker::{self, LogGuarantees};
 use super::clients::{SimClient, SimWorkload};
 use super::connections::{BrokerMessage, CallerMessage, ConnectionOwner, SimNetwork};
 use super::consumer::SimConsumer;
+use super::delivery_checker::DeliveryChecker;
 use super::history::{ClientHistory, SimPartitionId};
 use super::invariants::ClusterInvariants;
 use super::live_resets::SimResets;
@@ -103,6 +104,7 @@ pub(super) struct SimWorld {
     pub resets: SimResets,
     pub sniffer: ProduceSniffer,
     pub invariants: ClusterInvariants,
+    pub deliveries: Option<DeliveryChecker>,
     /// Connections whose next request may be taken.
     pub ready: VecDeque<ConnectionId>,
     /// The topics that exist and are not being deleted, with the ids of their partitions.
@@ -144,6 +146,7 @@ impl SimWorld {
             resets: SimResets::default(),
             sniffer: ProduceSniffer::default(),
             invariants: ClusterInvariants::new(schedule),
+            deliveries: DeliveryChecker::new(schedule),
             ready: VecDeque::new(),
             topics: BTreeMap::new(),
             partition_counts: BTreeMap::new(),
@@ -278,6 +281,16 @@ impl SimWorld {
         }
     }
 
+    fn check_deliveries(&mut self, is_end: bool) {
+        let counters = &mut self.counters;
+        if let Some(checker) = &mut self.deliveries
+            && checker.take_reports(&mut self.nodes, self.now, is_end)
+            && let Err(what) = checker.check(&self.nodes, &self.invariants, counters, is_end)
+        {
+            self.report_violation("C6", format!("C6: {what}"));
+        }
+    }
+
     /// Queues an event for this time.
     pub(super) fn schedule_at(&mut self, at: Time, what: SimEvent) {
         self.next_number += 1;
@@ -343,6 +356,7 @@ impl SimWorld {
         self.resume_ready_connections();
         if self.trace.events().is_multiple_of(CHECK_EVERY) {
             self.check_invariants(false);
+            self.check_deliveries(false);
         }
         self.advance_phase();
     }
@@ -396,6 +410,7 @@ impl SimWorld {
     /// Checks the clients' history against the final logs.
     fn final_check(&mut self) {
         self.check_invariants(true);
+        self.check_deliveries(true);
         self.counters
             .add("simulated ms", (self.now.since_us(START)) / 1000);
         let os = self.schedule.durability != Durability::Batch;
