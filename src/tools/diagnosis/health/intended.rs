@@ -7,17 +7,11 @@ use klar_model::ClusterSnapshot;
 
 use super::StepOutcome::{Blocked, Pending, Slow};
 use super::{HealthReport, HealthState, TopicProgress};
-use crate::problems::{DiagnosedProblem, ProblemSeverity, SKIPPED_RECORDS, STARTED_AT_END};
+use crate::problems::{DiagnosedProblem, ProblemSeverity, SKIPPED_RECORDS};
 
 /// Any other error is always wrong.
 pub fn may_be_intended(problem: &DiagnosedProblem) -> bool {
     problem.severity != ProblemSeverity::Error || problem.kind == SKIPPED_RECORDS
-}
-
-pub(super) fn is_intended(snapshot: &ClusterSnapshot, problem: &DiagnosedProblem) -> bool {
-    let mut marks = snapshot.intended_problems.iter();
-    may_be_intended(problem)
-        && marks.any(|mark| mark.id == problem.id && !has_skipped_since(snapshot, problem, mark))
 }
 
 /// A mark accepts only the skips that had happened by then.
@@ -26,17 +20,12 @@ pub(crate) fn accepts_skip(snapshot: &ClusterSnapshot, id: &str, time: WallTime)
     marks.any(|mark| mark.id == id && time.0 <= mark.marked_us)
 }
 
-fn is_intended(snapshot: &ClusterSnapshot, problem: &DiagnosedProblem) -> bool {
+pub(super) fn is_intended(snapshot: &ClusterSnapshot, problem: &DiagnosedProblem) -> bool {
     if problem.kind == SKIPPED_RECORDS {
         return accepts_skip(snapshot, &problem.id, problem.first_seen);
     }
     let mut marks = snapshot.intended_problems.iter();
     may_be_intended(problem) && marks.any(|mark| mark.id == problem.id)
-}
-
-/// An intended skip lies in the past, so its group is judged by what it does now.
-pub(super) fn may_explain(snapshot: &ClusterSnapshot, problem: &DiagnosedProblem) -> bool {
-    !([SKIPPED_RECORDS, STARTED_AT_END].contains(&&*problem.kind) && is_intended(snapshot, problem))
 }
 
 pub(super) fn apply(report: &mut HealthReport, snapshot: &ClusterSnapshot) {

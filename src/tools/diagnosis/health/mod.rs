@@ -97,13 +97,11 @@ impl HealthReport {
             }
         }
 
-        let causes = problems.iter().chain(&unlisted);
-        let causes = causes.filter(|problem| intended::may_explain(snapshot, problem));
         let survey = ConsumerSurvey {
             search: &search,
             graph: &graph,
             access: &access,
-            explanations: ProblemIndex::new(causes, &owners),
+            explanations: ProblemIndex::new(problems.iter().chain(&unlisted), &owners),
             judge: PartitionJudge::new(&search),
             connections,
         };
