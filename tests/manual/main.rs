@@ -59,6 +59,17 @@ fn code(text: &str) -> String {
     format!("`{text}`")
 }
 
+/// A page full of timers shows that the diagnosis guesses where it could use facts.
+#[test]
+fn the_page_of_findings_names_at_most_20_durations() {
+    let text = fs::read_to_string(root().join("docs/reference/findings.md")).unwrap();
+    let number = r"\d+|an?|every|one|two|three|four|five|six|ten|twenty|thirty";
+    let duration = format!(r"\b({number})\s+(ms|s|min|h|(second|minute|hour|day)s?)\b");
+    let found = Regex::new(&duration).unwrap();
+    let found = Vec::from_iter(found.find_iter(&text).map(|duration| duration.as_str()));
+    assert!(found.len() <= 20, "{found:?}");
+}
+
 #[test]
 fn the_manual_has_every_key() {
     let mut lines = vec![row(&["key", "does", "works in"]), "|---|---|---|".into()];

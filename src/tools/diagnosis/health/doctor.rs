@@ -8,7 +8,7 @@ use klar_model::{ClientDiagnosis, ClientFinding, ClusterSnapshot, ConnectionSnap
 use serde::Serialize;
 
 use super::access::{MAYBE_UNREACHABLE, OR_METADATA_ONLY, is_about, unreachable_severity};
-use super::producers::RECENT_RECORD_MS;
+use super::partitions::RECENT_MS;
 use super::refusals::REFUSED_REQUEST;
 use super::{HealthReport, HealthState, TopicProgress, worst};
 use crate::flow::FlowDirection;
@@ -110,7 +110,7 @@ impl HealthReport {
             }
             (_, None) => (HealthState::Idle, "no records yet"),
             (Some(entry), _) if entry.state == HealthState::Unknown => (entry.state, &entry.label),
-            (_, Some(last)) if now < last.plus_ms(RECENT_RECORD_MS) => {
+            (_, Some(last)) if now < last.plus_ms(RECENT_MS) => {
                 (HealthState::Working, finding.label())
             }
             _ => (HealthState::Idle, "idle"),

@@ -8,15 +8,13 @@ use klar_model::{Requester, WaitReason};
 use super::ProgressStep::{GetAcknowledged, ReachLeader};
 use super::StepOutcome::{Blocked, Passed, Pending, Slow};
 use super::access::{ClientAccess, blocked_by};
+use super::partitions::RECENT_MS;
 use super::refusals::is_consumer;
 use super::{HealthState, StepReport, TopicProgress};
 use crate::AvailabilityCheck;
 use crate::flow::{FlowDirection, FlowEdge, FlowGraph, is_admin};
 use crate::problems::search::{ProblemSearch, SETTLING_MS, is_closed_by_client};
 use crate::problems::{DiagnosedProblem, MISSING_TOPIC, OFFLINE_PARTITIONS, UNDER_MIN_ISR};
-
-/// For this long after its last record, a client is working rather than idle.
-pub(super) const RECENT_RECORD_MS: i64 = 30_000;
 
 /// Adds the entries of all producers, and one for each held-up application that no other entry shows as such.
 pub(super) fn add_progress(
@@ -158,7 +156,7 @@ impl<'a> ProducerSteps<'a> {
             _ if application.is_stopped => (HealthState::Idle, "stopped"),
             (_, Some(pending), _) => (HealthState::Unknown, &*steps[pending].1),
             (.., None) => (HealthState::Unknown, "has written"),
-            (.., Some(last)) if self.search.has_reached(last.plus_ms(RECENT_RECORD_MS)) => {
+            (.., Some(last)) if self.search.has_reached(last.plus_ms(RECENT_MS)) => {
                 (HealthState::Idle, "idle")
             }
             _ => (HealthState::Working, HealthState::Working.name()),
@@ -277,9 +275,7 @@ impl<'a> ProducerSteps<'a> {
             refusal.is_write()
                 && refusal.topic.as_deref() == Some(topic)
                 && Some(refusal.last) > edge.last_active
-                && !self
-                    .search
-                    .has_reached(refusal.last.plus_ms(RECENT_RECORD_MS))
+                && !self.search.has_reached(refusal.last.plus_ms(RECENT_MS))
         }) {
             return pending("Its last write was refused", "last write refused");
         }
