@@ -28,7 +28,7 @@ pub const LIBRARIES: [(&str, &str); 3] = [
     ),
 ];
 
-/// Longer than klar waits for a commit before it calls a consumer blocked.
+/// Longer than klar waits for a commit before it reports the wait.
 const WATCH_TIME: Duration = Duration::from_secs(100);
 /// Thirty JVMs that start together leave the broker of a small machine no CPU time.
 const STARTED_AT_ONCE: usize = 6;
@@ -118,7 +118,8 @@ pub fn json_lines(klar: &ClusterUnderTest, command: &str) -> Vec<Value> {
 }
 
 pub fn needs_attention(progress: &Value) -> bool {
-    progress["state"] == "blocked" || progress["state"] == "falling_behind"
+    let state = progress["state"].as_str();
+    matches!(state, Some("blocked" | "waiting" | "falling_behind"))
 }
 
 pub fn is_counted(finding: &Value) -> bool {
@@ -248,6 +249,7 @@ impl<'a> MistakeRun<'a> {
             |finding: &Value, kinds: &[String]| kinds.iter().any(|kind| finding["kind"] == *kind);
         let is_wrong = |finding: &Value| {
             let fits = finding["kind"] == "blocked"
+                || finding["kind"] == "waiting"
                 || has_kind(finding, &mistake.kinds)
                 || has_kind(finding, &mistake.also);
             // Before its handshake, a client has not shown its library, so the fix may cover several.

@@ -54,13 +54,8 @@ impl RepeatedRecord {
             return None;
         };
         let is_restart = reason == RefetchReason::NewConsumer;
-        let min_times = if is_restart {
-            MIN_RESTARTS
-        } else {
-            MIN_DELIVERIES
-        };
 
-        (reason != RefetchReason::Reset && times >= min_times).then_some(RepeatedRecord {
+        (reason != RefetchReason::Reset).then_some(RepeatedRecord {
             offset: event.offsets.start,
             first: event.time,
             last,
@@ -75,8 +70,17 @@ impl RepeatedRecord {
         committed > Some(self.offset + i64::from(!self.is_restart))
     }
 
-    /// Whether it has been repeated for long enough since that time, and still is.
-    fn goes_on(&self, search: &ProblemSearch<'_>, since: Time) -> bool {
+    /// Whether it has been repeated often and long enough, and still is.
+    fn goes_on(&self, search: &ProblemSearch<'_>) -> bool {
+        let min_times = if self.is_restart {
+            MIN_RESTARTS
+        } else {
+            MIN_DELIVERIES
+        };
+        if self.times < min_times || self.last.since_us(self.first) < MIN_RETRYING_US {
+            return false;
+        }
+
         let pause_us = self.last.since_us(self.first) / (self.times - 1);
         let usual_us = pause_us.saturating_mul(PAUSES_UNTIL_ENDED);
         let silence_us = match (self.is_restart, self.is_certain) {
@@ -84,8 +88,7 @@ impl RepeatedRecord {
             (true, false) => MIN_RESTART_SILENCE_US,
             (false, _) => usual_us.max(MIN_RETRYING_US),
         };
-        self.last >= since.plus_us(MIN_RETRYING_US)
-            && !search.has_reached(self.last.plus_us(silence_us))
+        !search.has_reached(self.last.plus_us(silence_us))
     }
 
     fn text(&self, topic: &str, partition: PartitionIndex) -> String {
@@ -117,15 +120,31 @@ pub(crate) fn repeated_record(
         return None;
     }
 
-    // To retry one record, some clients go back in all their partitions. That is harmless if the retries end.
-    let others = &search.snapshot.deliveries.group(&group.group)?.partitions;
-    let ended = others.iter().flat_map(|other| {
+    let memory = &search.snapshot.health_memory;
+    let memory = memory.partition(&group.group, &partition.topic, partition.partition);
+    let has_odd_record = memory.is_some_and(|memory| memory.odd_record.is_some());
+    let is_stuck = repeated.goes_on(search)
+        && (has_odd_record || !gets_on_elsewhere(search, group, &repeated));
+    is_stuck.then_some(repeated)
+}
+
+/// Whether the group has meanwhile gone back in another partition too, and got further there. A consumer that restarts,
+/// pauses or retries a record fetches all its partitions again, including those whose turn has not come.
+fn gets_on_elsewhere(
+    search: &ProblemSearch<'_>,
+    group: &GroupSnapshot,
+    repeated: &RepeatedRecord,
+) -> bool {
+    // A consumer that fails for good may still finish its other partitions at first.
+    let since = (repeated.first).plus_us(repeated.last.since_us(repeated.first) / 4);
+    let deliveries = search.snapshot.deliveries.group(&group.group);
+    let mut partitions = deliveries.into_iter().flat_map(|known| &known.partitions);
+
+    partitions.any(|other| {
         let events = other.events.iter();
-        let retries = events.filter_map(|event| RepeatedRecord::of(group, event));
-        retries.filter(move |retry| retry.is_passed(other.committed))
-    });
-    let since = ended.fold(repeated.first, |since, retry| since.max(retry.last));
-    repeated.goes_on(search, since).then_some(repeated)
+        let mut returns = events.filter_map(|event| RepeatedRecord::of(group, event));
+        returns.any(|earlier| earlier.last > since && earlier.is_passed(other.committed))
+    })
 }
 
 pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProblem>) {
@@ -229,9 +248,7 @@ fn standalone_problem(
 
         // A program that keeps going back to the start is reading the whole topic again.
         let log = search.snapshot.partition(&read.topic, read.partition)?;
-        let is_stuck = repeated.times >= MIN_DELIVERIES
-            && repeated.offset > log.log_start
-            && repeated.goes_on(search, repeated.first);
+        let is_stuck = repeated.offset > log.log_start && repeated.goes_on(search);
         is_stuck.then_some((read, repeated))
     })?;
 

@@ -5,6 +5,7 @@
 mod advice;
 mod broker_failures;
 mod consumer_steps;
+mod deliveries;
 mod live_reset;
 mod monitor;
 mod refusals;
@@ -16,6 +17,7 @@ use klar_base::ids::*;
 use klar_model::*;
 
 use super::*;
+use deliveries::*;
 
 const NOW: Time = Time(1_800_000_000_000_000);
 
@@ -206,30 +208,28 @@ fn assert_healthy(snapshot: &ClusterSnapshot) {
     assert_eq!(ids(snapshot), [""; 0]);
 }
 
-fn retrying(deliveries: u64, first: Time, last: Time) -> ClusterSnapshot {
+fn repeating(reason: RefetchReason, times: u64, first: Time, last: Time) -> ClusterSnapshot {
     let mut snapshot = system("payments");
-    let repeated = RepeatedFetch {
-        offset: Offset(7),
-        deliveries,
-        first,
-        last,
-        longest_pause_us: 500_000,
-    };
-    let read = PartitionRead {
-        repeated: Some(repeated),
-        ..read(0, ago(90), true)
-    };
-    snapshot.connections[0].contact.reads.partitions = vec![read];
     commit(&mut snapshot, 7);
+    fetch_up_to(&mut snapshot, 50);
+    update_deliveries(&mut snapshot);
+
+    let known = delivered(&mut snapshot, 0);
+    known.events = vec![event(first, fetched_again(reason, times, last), 7)];
+    known.last_advanced = Some(ago(90));
     snapshot
+}
+
+fn retrying(deliveries: u64, first: Time, last: Time) -> ClusterSnapshot {
+    repeating(RefetchReason::Seek, deliveries, first, last)
 }
 
 #[test]
 fn a_consumer_that_keeps_seeking_back_is_stuck_until_it_commits_further() {
     let mut snapshot = retrying(40, ago(20), NOW);
     let problem = only(&snapshot);
-    assert_eq!(problem.title, "billing is stuck");
-    assert_eq!(problem.label, "stuck at partition 0, offset 7");
+    assert_eq!(problem.title, "billing is blocked");
+    assert_eq!(problem.label, "blocked at partition 0, offset 7");
     let record = ProblemLink::Record {
         topic: "payments".into(),
         partition: PartitionIndex(0),
@@ -247,31 +247,33 @@ fn a_consumer_that_keeps_seeking_back_is_stuck_until_it_commits_further() {
 }
 
 #[test]
-fn a_partition_that_only_waits_behind_the_failing_record_is_named_second() {
-    for (other_began, label) in [
-        (ago(21).plus_ms(500), "stuck at partition 0, offset 7"),
-        (ago(30), "stuck at partition 1, offset 0"),
+fn going_back_in_every_partition_is_harmless_while_the_group_gets_on() {
+    use RefetchReason::{NewConsumer, Seek};
+    for (reason, last_return, is_passed, records) in [
+        (Seek, NOW, false, Some(2)),
+        (Seek, ago(2), true, None),
+        (Seek, ago(19), true, Some(1)),
+        (NewConsumer, ago(5), true, None),
     ] {
-        let mut snapshot = retrying(40, ago(20), NOW);
+        let mut snapshot = repeating(reason, 40, ago(20), NOW);
         let partitions = &mut Arc::make_mut(&mut snapshot.topics[0]).partitions;
         partitions.push(partitions[0].clone());
         partitions[1].index = PartitionIndex(1);
+        let other = delivered(&mut snapshot, 1);
+        other.events = vec![event(ago(21), fetched_again(reason, 9, last_return), 0)];
+        other.committed = is_passed.then_some(Offset(5));
 
-        let reads = &mut snapshot.connections[0].contact.reads.partitions;
-        reads.push(reads[0].clone());
-        reads[1].partition = PartitionIndex(1);
-        let repeated = reads[1].repeated.as_mut().unwrap();
-        (repeated.offset, repeated.first) = (Offset(0), other_began);
-
-        let problem = only(&snapshot);
-        assert_eq!((problem.label.as_str(), problem.links.len()), (label, 2));
-        assert!(problem.text.ends_with("the failing record may be there."));
+        let problems = find_problems(&snapshot, NOW);
+        assert_eq!(problems.first().map(|problem| problem.links.len()), records);
+        for problem in problems {
+            assert_eq!(problem.label, "blocked at partition 0, offset 7");
+        }
     }
 }
 
 /// The offsets that are offered for skipping, if the record at `odd` has another format than its neighbours.
 fn suspects(snapshot: &ClusterSnapshot, odd: Option<i64>) -> Vec<i64> {
-    let (problem, mut snapshot) = (only(snapshot), snapshot.clone());
+    let mut snapshot = snapshot.clone();
     let partition = PartitionMemory {
         topic: "payments".into(),
         odd_record: odd.map(|offset| OddRecord {
@@ -286,7 +288,7 @@ fn suspects(snapshot: &ClusterSnapshot, odd: Option<i64>) -> Vec<i64> {
         partitions: vec![partition],
     })];
 
-    let found = super::suspect_records(&snapshot, &problem);
+    let found = super::suspect_records(&snapshot, &only(&snapshot));
     found
         .iter()
         .map(|suspect| suspect.address.offset.0)
@@ -328,69 +330,88 @@ fn a_slow_consumer_and_retries_that_end_are_not_stuck() {
 
 #[test]
 fn a_program_that_keeps_restarting_at_its_committed_offset_is_stuck() {
-    let mut snapshot = system("payments");
-    commit(&mut snapshot, 7);
-    for run in 1..=3 {
-        assert_healthy(&snapshot);
-        let (mut closed, at) = (connection(10 + run), ago(80 - 20 * run as i64));
-        closed.contact.reads.partitions = vec![read(7, at, true)];
-        end(&mut closed, at, "");
-        snapshot.gone.push(closed);
-    }
+    assert_healthy(&repeating(RefetchReason::NewConsumer, 2, ago(20), ago(20)));
+    assert_healthy(&repeating(RefetchReason::Reset, 9, ago(60), ago(20)));
+
+    let mut snapshot = repeating(RefetchReason::NewConsumer, 3, ago(40), ago(20));
+    group(&mut snapshot).members.clear();
+    snapshot.connections.clear();
     assert_eq!(only(&snapshot).label, "restarts at partition 0, offset 7");
-    assert_eq!(find_problems(&snapshot, ago(-60)), []);
-    assert_eq!(suspects(&snapshot, None), [7]);
+    assert_eq!(only(&snapshot).severity, ProblemSeverity::Error);
+    assert_eq!(find_problems(&snapshot, ago(-40)), []);
+
+    // It may fail on any record of its first fetch.
+    assert_eq!(suspects(&snapshot, None), [0; 0]);
     assert_eq!(suspects(&snapshot, Some(9)), [9]);
 
-    // It stays when the broker has forgotten the earlier runs.
-    crate::health::HealthMonitor::default().observe(&mut snapshot);
-    snapshot.gone.drain(..2);
-    group(&mut snapshot).members.clear();
-    assert_eq!(only(&snapshot).label, "restarts at partition 0, offset 7");
     commit(&mut snapshot, 8);
     assert_healthy(&snapshot);
+    group(&mut snapshot).offsets.clear();
+    assert_eq!(only(&snapshot).severity, ProblemSeverity::Warning);
 }
 
 #[test]
-fn a_crash_loop_first_suspects_the_partition_of_the_last_commit() {
-    let (mut snapshot, partition) = (system("payments"), PartitionIndex(1));
-    let logs = &mut Arc::make_mut(&mut snapshot.topics[0]).partitions;
-    logs.push(logs[0].clone());
-    logs[1].index = partition;
-    commit(&mut snapshot, 7);
-    group(&mut snapshot).offsets[0].partition = partition;
-
-    for run in 1..=3 {
-        let (mut closed, at) = (connection(10 + run), ago(80 - 20 * run as i64));
-        let failing = PartitionRead {
-            partition,
-            ..read(7, at, true)
-        };
-        closed.contact.reads.partitions = vec![read(0, at, true), failing];
-        end(&mut closed, at, "");
-        snapshot.gone.push(closed);
-    }
-
-    assert_eq!(suspects(&snapshot, None), [7, 0]);
-}
-
-#[test]
-fn without_its_lookup_a_start_at_the_end_shows_only_until_a_record_comes() {
+fn a_consumer_without_a_group_is_judged_by_its_connection() {
     let mut snapshot = system("payments");
-    snapshot.connections[0].contact.reads.partitions = vec![read(50, ago(89), false)];
-    // Java commits its position although it has received nothing, so this is also how a resumed group looks.
-    commit(&mut snapshot, 50);
-    assert_healthy(&snapshot);
-    let start = FreshGroupStart {
-        group: "billing".into(),
-        topic: "payments".into(),
-        time: ago(90),
+    snapshot.groups.clear();
+    let repeated = RepeatedFetch {
+        offset: Offset(7),
+        deliveries: 40,
+        first: ago(20),
+        last: NOW,
+        longest_pause_us: 500_000,
     };
-    snapshot.connections[0].contact.reads.fresh_starts = vec![start];
-    assert!(only(&snapshot).text.contains("skipped 50 offsets"));
+    let contact = &mut snapshot.connections[0].contact;
+    contact.activity.groups.clear();
+    contact.reads.partitions = vec![PartitionRead {
+        repeated: Some(repeated),
+        ..read(0, ago(90), true)
+    }];
+    assert_eq!(only(&snapshot).label, "repeats partition 0, offset 7");
+}
+
+#[test]
+fn a_start_at_the_end_is_listed_until_some_time_after_a_record_comes() {
+    let mut snapshot = system("payments");
+    let skip = DeliveryEventKind::Skipped(SkipReason::StartAtEnd);
+    delivered(&mut snapshot, 0).events = vec![event(ago(90), skip, 0)];
+    assert!(only(&snapshot).text.contains("skipped 50 records"));
     assert_eq!(find_problems(&snapshot, ago(88)), []);
-    snapshot.topics = vec![topic("payments", 51)];
-    assert_healthy(&snapshot);
+    assert_eq!(find_problems(&snapshot, ago(-3_600)).len(), 1);
+
+    fetch_up_to(&mut snapshot, 51);
+    assert_eq!(only(&snapshot).label, "began at the end");
+    assert_eq!(find_problems(&snapshot, ago(-3_600)), []);
+}
+
+#[test]
+fn a_skip_after_a_commit_is_an_error_unless_somebody_resets_the_group() {
+    use SkipReason::{Reset, Retention, Seek};
+    for (reasons, has_members, is_listed) in [
+        (&[Seek][..], true, true),
+        (&[Seek], false, true),
+        (&[Retention], true, true),
+        (&[Retention], false, false),
+        (&[Reset], true, false),
+        (&[Seek, Reset], true, false),
+        (&[Reset, Seek], true, true),
+    ] {
+        let mut snapshot = system("payments");
+        commit(&mut snapshot, 7);
+        group(&mut snapshot).members.truncate(has_members.into());
+        update_deliveries(&mut snapshot);
+        let events = (0..).zip(reasons);
+        delivered(&mut snapshot, 0).events = Vec::from_iter(
+            events.map(|(nth, reason)| event(ago(9 - nth), DeliveryEventKind::Skipped(*reason), 7)),
+        );
+
+        let problems = find_problems(&snapshot, NOW);
+        let found = problems
+            .first()
+            .map(|found| (found.severity, &*found.label));
+        let expected = (ProblemSeverity::Error, "skipped 43 records");
+        assert_eq!(found, is_listed.then_some(expected), "{reasons:?}");
+    }
 }
 
 fn asks_for(connection: &mut ConnectionSnapshot, topic: &str, errors: u64) {

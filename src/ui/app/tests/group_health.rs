@@ -14,7 +14,8 @@ use crate::groups::{commit, group, member};
 use crate::harness::{SIZES, Window, a_second_later, check_themes_and_sizes, open, screen_text};
 use crate::legibility::{is_fully_visible, texts_within};
 
-/// `billing` keeps up in partition 0 and falls behind in 1. If it is stuck, that is in partition 2.
+/// `billing` works in partition 0 and falls behind in 1. If it is stuck, that is in partition 2: it fetches an odd
+/// record again and again, or else only waits.
 fn billing(is_stuck: bool, has_odd_record: bool) -> Fixture {
     let topics = vec![
         fake_topic("orders", 3, 41_042, 15.0),
@@ -63,6 +64,10 @@ fn billing(is_stuck: bool, has_odd_record: bool) -> Fixture {
                 format: "JSON".into(),
                 usual_format: "Avro".into(),
             });
+            if has_odd_record {
+                let offset = billing.offsets[2].committed.0;
+                crate::groups::retry_record(snapshot, ("billing", "orders", 2), offset);
+            }
         }
 
         snapshot.groups = vec![Arc::new(billing)];
@@ -140,13 +145,16 @@ fn a_stuck_group_across_themes_and_sizes() {
         window.run();
         let row = window.get_by_label_contains("billing, classic").rect();
         let cells = texts_within(window, row);
-        assert!(cells.iter().any(|text| text.contains("stuck")), "{cells:?}");
+        assert!(
+            cells.iter().any(|text| text.contains("waiting")),
+            "{cells:?}"
+        );
     });
 }
 
 #[test]
 fn bars_mean_lag_and_their_colours_come_with_words() {
-    let window = page(&billing(true, false));
+    let window = page(&billing(true, true));
     let bars = [0, 1, 2].map(|partition| health_marks(&window, cell(&window, partition)));
     let full = bars[1][0].1;
     assert_eq!(
@@ -158,7 +166,7 @@ fn bars_mean_lag_and_their_colours_come_with_words() {
         ]
     );
 
-    for (partition, words) in (0..).zip(["keeps up", "falls behind", "stuck for 2 min"]) {
+    for (partition, words) in (0..).zip(["working", "falling behind", "blocked for 20 s"]) {
         let texts = texts_within(&window, cell(&window, partition));
         assert!(texts.iter().any(|text| text == words), "{texts:?}");
     }
@@ -180,10 +188,14 @@ fn a_problem_appears_once_and_is_called_a_cause_only_if_it_has_one() {
         window.get_by_label("Reading orders");
         assert!(
             window
-                .query_by_label_contains("It does not get past")
+                .query_by_label_contains("It has not committed further")
                 .is_none()
         );
-        window.get_by_label_contains("blocked: Does not get past partition 2");
+        window.get_by_label_contains(if has_cause {
+            "blocked: Fetches partition 2"
+        } else {
+            "slow: Records wait from partition 2"
+        });
         assert_eq!(
             window
                 .query_all_by_label_contains("Show the record: ")
@@ -197,7 +209,7 @@ fn a_problem_appears_once_and_is_called_a_cause_only_if_it_has_one() {
 #[test]
 fn the_sidebar_marks_what_needs_attention() {
     for (is_stuck, color) in [(true, DARK.bad), (false, DARK.warning)] {
-        let window = page(&billing(is_stuck, false));
+        let window = page(&billing(true, is_stuck));
         let dots = ["Flow", "Groups", "orders", "payments"].map(|name| dot(&window, name));
         assert_eq!(dots, [Some(color), Some(color), Some(color), None]);
     }

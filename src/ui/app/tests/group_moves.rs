@@ -85,7 +85,7 @@ fn a_stuck_record_is_skipped_in_two_clicks_and_put_back() {
         let fixture = with_mistakes();
         let mut window = open(&fixture, size, dark, |_| {});
         click(&mut window, "2 problems");
-        click(&mut window, "Skip it: analytics is stuck");
+        click(&mut window, "Skip it: analytics is blocked");
         window.get_by_label("orders, partition 2, offset 811");
         assert!(shows(&window, "records before it are skipped too"));
         save_and_check(&mut window, "group-move-skip", dark, size);
@@ -115,10 +115,8 @@ fn each_of_several_suspects_is_named_by_its_link() {
     fixture.edit(move |snapshot| {
         snapshot.groups.clone_from(&before.groups);
         snapshot.connections.clone_from(&before.connections);
-        for connection in &mut snapshot.connections {
-            let (reads, partition) = (&mut connection.contact.reads.partitions, PartitionIndex(0));
-            let retried = reads.first().cloned();
-            reads.extend(retried.map(|read| PartitionRead { partition, ..read }));
+        for index in [0, 2] {
+            crate::groups::retry_record(snapshot, ("analytics", "orders", index), 811);
         }
     });
 
@@ -127,7 +125,7 @@ fn each_of_several_suspects_is_named_by_its_link() {
     assert!(shows(&window, "Skip partition 0, offset 811") && !shows(&window, "Skip it"));
     click(
         &mut window,
-        "Skip partition 2, offset 811: analytics is stuck",
+        "Skip partition 2, offset 811: analytics is blocked",
     );
     window.get_by_label("orders, partition 2, offset 811");
 }

@@ -89,6 +89,49 @@ pub fn commit(
     }
 }
 
+/// Adds an event to a group's deliveries. Partitions must be added in order.
+pub fn add_delivery_event(
+    snapshot: &mut ClusterSnapshot,
+    (group, topic, index): (&str, &str, i32),
+    kind: klar_model::DeliveryEventKind,
+    offsets: std::ops::Range<i64>,
+) {
+    let event = klar_model::DeliveryEvent {
+        time: Time::from_ms(NOW_MS - 20_000),
+        kind,
+        records: (offsets.end - offsets.start).unsigned_abs(),
+        offsets: Offset(offsets.start)..Offset(offsets.end),
+        committed: None,
+        client: None,
+    };
+    let partition = klar_model::PartitionDeliveries {
+        topic: topic.into(),
+        partition: PartitionIndex(index),
+        is_exact: true,
+        events: vec![event],
+        ..Default::default()
+    };
+
+    let groups = &mut Arc::make_mut(&mut snapshot.deliveries).groups;
+    let place = groups.partition_point(|other| *other.group < *group);
+    if groups.get(place).is_none_or(|other| other.group != group) {
+        groups.insert(place, Arc::default());
+    }
+    let deliveries = Arc::make_mut(&mut groups[place]);
+    deliveries.group = group.into();
+    deliveries.partitions.push(Arc::new(partition));
+}
+
+/// Makes a group fetch one record again and again.
+pub fn retry_record(snapshot: &mut ClusterSnapshot, place: (&str, &str, i32), offset: i64) {
+    let kind = klar_model::DeliveryEventKind::FetchedAgain {
+        reason: klar_model::RefetchReason::Seek,
+        times: 40,
+        last: Time::from_ms(NOW_MS),
+    };
+    add_delivery_event(snapshot, place, kind, offset..offset + 1);
+}
+
 /// The lag of a partition of orders: a wave, with a peak while c2 was away.
 fn billing_lag(partition: i32, ms: i64) -> i64 {
     let s = ms as f64 / 1_000.0;

@@ -37,27 +37,13 @@ fn add_mistakes(snapshot: &mut ClusterSnapshot) {
     let analytics = member("analytics", &["orders"], &[("orders", &[0, 1, 2])]);
     let mailer = member("mailer", &["odrers"], &[]);
     snapshot.groups.clear();
+    snapshot.deliveries = Arc::default();
+    crate::groups::retry_record(snapshot, ("analytics", "orders", 2), 811);
     for (id, member) in (900..).zip([analytics, mailer]) {
         let name = member.client_id.clone();
         let mut connection = snapshot.connections[0].clone();
         (connection.id, connection.client_id) = (ConnectionId(id), name.clone());
         connection.contact.activity.groups = vec![name.clone()];
-        if name == "analytics" {
-            connection.contact.reads.partitions = vec![PartitionRead {
-                topic: "orders".into(),
-                partition: PartitionIndex(2),
-                first_offset: Offset(0),
-                first_fetch: connection.since,
-                has_received: true,
-                repeated: Some(RepeatedFetch {
-                    offset: Offset(811),
-                    deliveries: 40,
-                    first: Time::from_ms(NOW_MS - 20_000),
-                    last: Time::from_ms(NOW_MS),
-                    longest_pause_us: 500_000,
-                }),
-            }];
-        }
         snapshot.connections.push(connection);
         snapshot.groups.push(Arc::new(group(&name, vec![member])));
     }
@@ -98,14 +84,14 @@ fn a_problem_of_a_stuck_consumer_leads_to_its_record() {
         state.go_to(ViewKey::Storage)
     });
     click(&mut window, "2 problems");
-    click(&mut window, "Show the record: analytics is stuck");
+    click(&mut window, "Show the record: analytics is blocked");
     let state = window.state_mut().state_mut();
     let record = SelectedItem::Record("orders".into(), PartitionIndex(2), Offset(811));
     assert_eq!(
         (state.location.view, &state.location.selection),
         (ViewKey::Topics, &record)
     );
-    assert!(window.query_by_label("analytics is stuck").is_none());
+    assert!(window.query_by_label("analytics is blocked").is_none());
 }
 
 #[test]
@@ -207,9 +193,9 @@ fn ended_problems_are_folded_and_not_counted() {
     check_themes_and_sizes("problems-ended", &fixture, |window| {
         crate::cluster::palette(window, "show problems");
         window.get_by_label("0 problems");
-        assert!(window.query_by_label("analytics is stuck").is_none());
+        assert!(window.query_by_label("analytics is blocked").is_none());
 
         click(window, "Show ended (2)");
-        window.get_by_label("analytics is stuck");
+        window.get_by_label("analytics is blocked");
     });
 }

@@ -17,7 +17,7 @@ fn partitions(snapshot: &mut ClusterSnapshot) -> &mut [PartitionSnapshot] {
     &mut Arc::make_mut(&mut snapshot.topics[0]).partitions
 }
 
-/// Partitions of 81, 1,454 and 80 records in turn. `audit` has read them all, and `billing` is stuck in partition 1.
+/// Partitions of 81, 1,454 and 80 records in turn. `audit` has read them all, and `billing` waits in partition 1.
 pub fn skewed(partition_count: i32) -> Fixture {
     Fixture::new(vec![fake_topic("orders", partition_count, 80, 0.0)]).with_groups(
         move |snapshot| {
@@ -120,7 +120,7 @@ fn all_partitions_and_the_worst_groups_lag_have_one_scale() {
             "1,454 records",
             "865",
             "lag 589",
-            "stuck for 2 min",
+            "waiting for 2 min",
             "Lag of billing",
         ] {
             assert!(is_fully_visible(window, text), "{text}");
@@ -142,7 +142,7 @@ fn counts_and_lag_stay_visible_when_zoomed_in() {
 
                 assert_eq!(bar(window, 1), None);
                 assert!(is_fully_visible(window, "81 records"));
-                window.get_by_label("billing in partition 1: lag 589, stuck for 2 min");
+                window.get_by_label("billing in partition 1: lag 589, waiting for 2 min");
             },
         );
     }

@@ -48,47 +48,17 @@ fn kinds_after(snapshot: &ClusterSnapshot, seconds: i64) -> Vec<String> {
 }
 
 #[test]
-fn a_start_at_the_end_outlasts_the_coordinator_and_the_leader() {
-    let mut snapshot = system("payments");
-    let reads = &mut snapshot.connections[0].contact.reads;
-    reads.partitions = vec![read(50, ago(89), false)];
-    reads.fresh_starts = vec![FreshGroupStart {
-        group: "billing".into(),
-        topic: "payments".into(),
-        time: ago(90),
-    }];
-    let before = only(&snapshot);
-    kill_broker(&mut snapshot);
-    assert_eq!(only(&snapshot).id, before.id);
-    partition(&mut snapshot).leader = Some(BrokerId(2));
-    assert_eq!(kinds_after(&snapshot, 3_600), ["started-at-end"]);
-    snapshot.connections[0].contact.activity.fetched = activity("payments");
-    assert_healthy(&snapshot);
-}
-
-#[test]
-fn a_consumer_stays_stuck_during_an_outage_and_at_the_next_leader() {
+fn what_the_deliveries_show_outlasts_the_coordinator_and_the_leader() {
     let mut snapshot = retrying(40, ago(20), NOW);
-    let before = only(&snapshot);
+    let skip = DeliveryEventKind::Skipped(SkipReason::StartAtEnd);
+    (delivered(&mut snapshot, 0).events).push(event(ago(90), skip, 0));
+    let before = ids(&snapshot);
+    assert_eq!(before.len(), 2);
+
     kill_broker(&mut snapshot);
-    assert_eq!(only(&snapshot).id, before.id);
-    assert_eq!(
-        kinds_after(&snapshot, 600),
-        ["offline-partitions", "stuck-consumer"]
-    );
+    assert_eq!(ids(&snapshot), before);
     partition(&mut snapshot).leader = Some(BrokerId(2));
-    assert_eq!(kinds_after(&snapshot, 29), ["stuck-consumer"]);
-    assert_eq!(kinds_after(&snapshot, 31), [""; 0]);
-    let resumed = retrying(2, ago(-28), ago(-29)).connections.remove(0);
-    snapshot.connections[0].contact = resumed.contact;
-    let after = find_problems(&snapshot, ago(-31)).remove(0);
-    assert!(after.text.contains("42 times in 49 s"), "{}", after.text);
-    assert_eq!(
-        (after.links, after.first_seen),
-        (before.links, before.first_seen)
-    );
-    commit(&mut snapshot, 9);
-    assert_healthy(&snapshot);
+    assert_eq!(kinds_after(&snapshot, 30), ["started-at-end"]);
 }
 
 #[test]

@@ -6,6 +6,8 @@ use super::*;
 use crate::health::HealthState::{self, *};
 use crate::health::{HealthMonitor, worst};
 
+const RUNNING_PROCESS: u32 = 41;
+
 /// Changes the snapshot in the given second.
 type Scenario = fn(&mut ClusterSnapshot, i64);
 
@@ -16,6 +18,10 @@ fn play(scenario: impl Fn(&mut ClusterSnapshot, i64)) -> BTreeMap<i64, HealthRep
     let report = |second: i64| {
         snapshot.time = ago(-second);
         scenario(&mut snapshot, second);
+        if snapshot.remote.is_none() && !snapshot.groups.is_empty() {
+            update_deliveries(&mut snapshot);
+        }
+        monitor.check_processes(&snapshot, &|process| process.id == RUNNING_PROCESS);
         monitor.observe(&mut snapshot);
         let report = HealthReport::of(&snapshot, snapshot.time, DiagnosisScope::External);
         (second, report)
@@ -48,18 +54,22 @@ fn commit_every(snapshot: &mut ClusterSnapshot, second: i64, interval: i64, offs
     }
 }
 
-fn reads(snapshot: &mut ClusterSnapshot) -> &mut ReadHistory {
-    &mut snapshot.connections[0].contact.reads
+/// The member leaves, and its process has this id.
+fn leave(snapshot: &mut ClusterSnapshot, time: Time, id: u32) {
+    let group = group(snapshot);
+    group.members.clear();
+    (group.state, group.since) = ("Empty".into(), time);
+    snapshot.connections.clear();
+    delivered(snapshot, 0).consumer = Some(Arc::new(DeliveryClient {
+        process: process(id, "billing.js"),
+        ..DeliveryClient::default()
+    }));
 }
 
-fn span(from: i64, to: i64) -> Vec<OffsetSpan> {
-    vec![OffsetSpan {
-        topic: "payments".into(),
-        partition: PartitionIndex(0),
-        from: Offset(from),
-        to: Offset(to),
-        time: NOW,
-    }]
+/// A member reads partition 0 to its end, while partition 1 is written too.
+fn read_one_of_two(snapshot: &mut ClusterSnapshot, second: i64) {
+    write_two_partitions(snapshot, 50 + second);
+    commit_every(snapshot, second, 5, 50 + second);
 }
 
 fn lose_member(snapshot: &mut ClusterSnapshot, time: Time, cause: &str) {
@@ -94,36 +104,35 @@ const HEALTHY: &[(&str, HealthState, Scenario)] = &[
         },
     ),
     (
-        "aborted records, and at last a real one",
-        Unknown,
+        "a commit every four minutes",
+        Working,
         |snapshot, second| {
-            commit(snapshot, 40);
-            reads(snapshot).marker_spans = span(40, 50);
-            write_up_to(snapshot, 50 + second / 295);
+            write_up_to(snapshot, 50 + second);
+            fetch_up_to(snapshot, 50 + second);
+            commit_every(snapshot, second, 240, 50 + second);
         },
     ),
-    ("a stopped group", Idle, |snapshot, _| {
-        commit(snapshot, 7);
-        group(snapshot).members.clear();
-        group(snapshot).state = "Empty".into();
-        snapshot.connections.clear();
+    ("a level lag", Working, |snapshot, second| {
+        write_up_to(snapshot, 500 + second);
+        commit_every(snapshot, second, 5, second);
     }),
-    ("an unsubscribed consumer", Unknown, |snapshot, _| {
-        commit(snapshot, 7);
-        let group = group(snapshot);
-        group.members.clear();
-        (group.state, group.since, group.cause) = ("Empty".into(), NOW, "rdkafka left".into());
+    ("a cache", Working, |snapshot, second| {
+        write_up_to(snapshot, 50 + second);
+        fetch_up_to(snapshot, 50 + second);
     }),
-    ("a retry topic's backoff", Unknown, |snapshot, _| {
-        snapshot.topics = vec![topic("payments-retry-600000", 1)];
-        snapshot.groups = system("payments-retry-600000").groups;
+    ("a shared client id", Unknown, |snapshot, _| {
+        delivered(snapshot, 0).unknown_reason = Some(UnknownDeliveryReason::SharedClientId);
+    }),
+    ("a program that has exited", Idle, |snapshot, _| {
+        commit(snapshot, 7);
+        leave(snapshot, NOW, RUNNING_PROCESS + 1);
     }),
     (
         "a backlog, one partition after the other",
-        Working,
+        Unknown,
         |snapshot, second| {
             write_two_partitions(snapshot, 1_000);
-            commit_every(snapshot, second, 5, second);
+            commit_both(snapshot, second, 0);
         },
     ),
 ];
@@ -133,7 +142,8 @@ fn healthy_consumers_raise_no_alarm_in_five_minutes() {
     for (case, last_state, scenario) in HEALTHY {
         let reports = play(scenario);
         for (second, report) in &reports {
-            assert_eq!(report.problems, [], "{case}, second {second}");
+            let counted = report.problems.iter().find(|problem| problem.is_counted());
+            assert_eq!(counted, None, "{case}, second {second}");
             assert!(!state(report).needs_attention(), "{case}, second {second}");
         }
         assert_eq!(state(&reports[&300]), *last_state, "{case}");
@@ -143,44 +153,45 @@ fn healthy_consumers_raise_no_alarm_in_five_minutes() {
 /// The kind, a part of its text, the second from which it is listed, and the state from then on.
 const MISTAKES: &[(&str, &str, i64, HealthState, Scenario)] = &[
     (
-        "blocked",
-        "partition 0, offset 7",
+        "waiting",
+        "for 75 s, with 43 records waiting. It has fetched up to offset 19. Its committed offset is 7.",
         75,
-        Blocked,
-        |snapshot, _| commit(snapshot, 7),
+        Waiting,
+        |snapshot, _| {
+            commit(snapshot, 7);
+            fetch_up_to(snapshot, 20);
+        },
     ),
-    ("blocked", "own offset", 75, Blocked, |snapshot, _| {
+    ("waiting", "1 record waiting", 75, Waiting, |snapshot, _| {
         commit(snapshot, 49)
     }),
+    ("waiting", "not fetched further", 75, Waiting, |_, _| {}),
     // A hung librdkafka consumer leaves without a reason at its poll timeout.
-    ("blocked", "offset 8", 75, Blocked, |snapshot, second| {
+    ("waiting", "offset is 8", 75, Waiting, |snapshot, second| {
         commit(snapshot, 8);
-        if second == 100 {
-            let group = group(snapshot);
-            group.members.clear();
-            (group.state, group.since, group.cause) =
-                ("Empty".into(), ago(-second), "rdkafka left".into());
+        if second >= 100 {
+            leave(snapshot, ago(-100), RUNNING_PROCESS);
         }
     }),
-    ("blocked", "never committed", 75, Blocked, |_, _| {}),
     (
-        "blocked",
-        "retry a record in memory",
-        25,
-        Blocked,
-        |snapshot, second| commit_every(snapshot, second, 5, 7),
+        "waiting",
+        "billing.js (process 41) still runs. The last records that it was sent were compressed with snappy.",
+        75,
+        Waiting,
+        |snapshot, _| {
+            fetch_up_to(snapshot, 20);
+            delivered(snapshot, 0).last_codec = Some("snappy".into());
+            leave(snapshot, NOW, RUNNING_PROCESS);
+        },
     ),
     (
-        "blocked",
-        "Has left its group",
+        "unassigned-partitions",
+        "is assigned its partition 0, with 50 records waiting",
         20,
         Blocked,
         |snapshot, _| {
-            commit(snapshot, 7);
-            let group = group(snapshot);
-            group.members.clear();
-            (group.state, group.since) = ("Empty".into(), NOW);
-            group.cause = "a left (consumer poll timeout has expired.)".into();
+            let member = &mut group(snapshot).members[0];
+            member.assigned[0].partitions = vec![PartitionIndex(1)];
         },
     ),
     (
@@ -197,7 +208,7 @@ const MISTAKES: &[(&str, &str, i64, HealthState, Scenario)] = &[
         "rebalance-waits",
         "goes on without it in 35 s",
         10,
-        Blocked,
+        Waiting,
         |snapshot, _| {
             let group = group(snapshot);
             (group.state, group.since) = ("PreparingRebalance".into(), NOW);
@@ -205,34 +216,6 @@ const MISTAKES: &[(&str, &str, i64, HealthState, Scenario)] = &[
                 id: "rdkafka-1".into(),
                 session_deadline: ago(-45),
                 rebalance_deadline: Some(ago(-300)),
-            }];
-        },
-    ),
-    (
-        "skipped-records",
-        "skipped 43 offsets",
-        0,
-        Idle,
-        |snapshot, _| {
-            commit(snapshot, 7);
-            Arc::make_mut(&mut snapshot.topics[0]).partitions[0].log_start = Offset(20);
-            reads(snapshot).resets = span(7, 50);
-        },
-    ),
-    (
-        "started-at-end",
-        "skipped 50 offsets",
-        5,
-        Working,
-        |snapshot, second| {
-            write_up_to(snapshot, 50 + second);
-            commit_every(snapshot, second, 1, 50 + second);
-            let reads = reads(snapshot);
-            (reads.partitions, reads.end_lookups) = (vec![read(50, NOW, true)], span(0, 50));
-            reads.fresh_starts = vec![FreshGroupStart {
-                group: "billing".into(),
-                topic: "payments".into(),
-                time: NOW,
             }];
         },
     ),
@@ -256,9 +239,15 @@ fn each_mistake_is_one_problem_that_stays() {
         );
 
         for (_, report) in reports.range(first..) {
+            let listed = report.problems_by_effect();
+            let counted = listed.iter().filter(|listed| listed.is_counted());
+            let severity = match expected {
+                Blocked => ProblemSeverity::Error,
+                _ => ProblemSeverity::Warning,
+            };
             assert_eq!(
-                Vec::from_iter(report.problems.iter().map(|listed| &listed.id)),
-                [&problem.id]
+                Vec::from_iter(counted.map(|listed| (&listed.id, listed.severity))),
+                [(&problem.id, severity)]
             );
             let partition = report
                 .of_partition("billing", "payments", PartitionIndex(0))
@@ -295,7 +284,7 @@ fn a_killed_consumer_is_no_longer_working() {
 
 #[test]
 fn a_stall_goes_on_while_its_group_is_out_of_view() {
-    for (later_offset, expected) in [(7, Blocked), (9, Unknown)] {
+    for (later_offset, expected) in [(7, Waiting), (9, Unknown)] {
         let (mut snapshot, mut monitor) = (system("payments"), HealthMonitor::default());
         for (second, offset, is_in_view) in [(0, 7, true), (5, 7, false), (100, later_offset, true)]
         {
@@ -326,16 +315,68 @@ fn falling_behind_does_not_change_the_doctors_finding() {
 }
 
 #[test]
-fn receiving_records_is_progress_only_without_a_group() {
-    let receive = |snapshot: &mut ClusterSnapshot, second: i64| {
-        snapshot.connections[0].contact.activity.fetched[0].add(ago(-second), 1);
-    };
-    assert!(
-        play(receive)
-            .values()
-            .all(|report| state(report) != Working)
+fn a_group_that_never_commits_gets_advice() {
+    let reports = play(|snapshot, _| fetch_up_to(snapshot, 50));
+    assert_eq!(reports[&70].problems, []);
+    let advice = &reports[&75].problems[0];
+    assert_eq!(
+        (advice.is_counted(), &*advice.text),
+        (
+            false,
+            "It has fetched 50 records of payments, and has never committed an offset."
+        )
     );
+    assert_eq!(
+        [0, 300].map(|second| state(&reports[&second])),
+        [Working, Idle]
+    );
+}
 
+#[test]
+fn a_group_that_has_skipped_records_is_not_green_although_it_works_again() {
+    for (reason, from, expected) in [
+        (SkipReason::Seek, 7, Blocked),
+        (SkipReason::StartAtEnd, 0, Waiting),
+    ] {
+        let reports = play(|snapshot, second| {
+            write_up_to(snapshot, 50 + second);
+            commit_every(snapshot, second, 5, 50 + second);
+            let skip = event(NOW, DeliveryEventKind::Skipped(reason), from);
+            delivered(snapshot, 0).events = vec![skip];
+        });
+        let report = &reports[&300];
+        assert_eq!((state(report), report.problems.len()), (expected, 1));
+        assert_eq!(report.progress[0].partitions[0].state, Working);
+    }
+}
+
+#[test]
+fn different_subscriptions_are_named_if_they_leave_a_partition_unread() {
+    let reports = play(|snapshot, second| {
+        read_one_of_two(snapshot, second);
+        let members = &mut group(snapshot).members;
+        members.resize(2, members[0].clone());
+        members[1].subscribed = vec!["refunds".into()];
+        for (index, member) in (0..).zip(members) {
+            member.assigned[0].partitions = vec![PartitionIndex(index)];
+        }
+    });
+
+    let report = &reports[&300];
+    let states = report.progress[0]
+        .partitions
+        .iter()
+        .map(|known| known.state);
+    assert!(states.eq([Working, Blocked]));
+    assert!(
+        report.problems[0]
+            .text
+            .ends_with("subscriptions: [payments] and [refunds].")
+    );
+}
+
+#[test]
+fn a_consumer_without_a_group_works_while_it_receives_records() {
     let standalone = play(|snapshot, _| snapshot.groups.clear());
     assert_eq!(
         [0, 300].map(|second| standalone[&second].progress[0].state),
@@ -381,16 +422,18 @@ fn a_record_in_another_format_explains_a_stall() {
         is_tombstone: false,
     });
 
-    let problem = find_problems(&snapshot, ago(-20)).remove(0);
+    let problem = find_problems(&snapshot, ago(-75)).remove(0);
+    assert_eq!(problem.severity, ProblemSeverity::Warning);
     assert_eq!(problem.id, "stuck-consumer/billing/payments");
     assert!(
         problem
             .text
             .contains("offset 8 is JSON, while its neighbours are Avro")
     );
-
-    // By now the other partition, which has more lag, is stuck too.
-    assert_eq!(find_problems(&snapshot, ago(-100))[0].id, problem.id);
+    assert_eq!(
+        suspect_records(&snapshot, &problem)[0].address.offset,
+        Offset(8)
+    );
 }
 
 #[test]
@@ -463,19 +506,6 @@ fn process(id: u32, program: &str) -> Option<Arc<ClientProcess>> {
 }
 
 #[test]
-fn the_retries_of_one_process_add_up_across_its_connections() {
-    let mut snapshot = retrying(3, ago(3), NOW);
-    snapshot.gone = retrying(6, ago(20), ago(12)).connections;
-    snapshot.gone[0].id = ConnectionId(2);
-    end(&mut snapshot.gone[0], ago(12), "");
-    assert_healthy(&snapshot);
-
-    snapshot.gone[0].contact.process = process(1, "worker.js");
-    snapshot.connections[0].contact.process = process(1, "worker.js");
-    assert!(only(&snapshot).text.contains("9 times in 20 s"));
-}
-
-#[test]
 fn two_programs_in_one_group_are_a_problem_and_two_instances_are_not() {
     let mut snapshot = system("payments");
     let mut second = snapshot.groups[0].members[0].clone();
@@ -501,9 +531,9 @@ fn two_programs_in_one_group_are_a_problem_and_two_instances_are_not() {
 #[test]
 fn a_share_group_works_only_if_it_finishes_records() {
     for (accepted, finished_s, silent_s, expected) in [
-        (0, 0, 0, Blocked),
+        (0, 0, 0, Waiting),
         (1, 0, 0, Working),
-        (1, 80, 80, Blocked),
+        (1, 80, 80, Waiting),
         (1, 80, 0, Unknown),
     ] {
         let counts = ShareDeliveryCounts {
@@ -555,14 +585,14 @@ fn a_share_group_works_only_if_it_finishes_records() {
         let report = HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
         assert_eq!(
             (state(&report), report.problems.is_empty()),
-            (expected, expected != Blocked)
+            (expected, expected != Waiting)
         );
     }
 }
 
 #[test]
 fn a_remote_group_is_judged_by_its_offsets_alone() {
-    for (committed, expected) in [(Some(7), Blocked), (Some(49), Idle), (None, Unknown)] {
+    for (committed, expected) in [(Some(7), Waiting), (Some(49), Idle), (None, Unknown)] {
         let reports = play(|snapshot, _| {
             snapshot.connections.clear();
             let remote = RemoteSnapshot {
@@ -587,7 +617,7 @@ fn a_remote_group_is_judged_by_its_offsets_alone() {
 }
 
 #[test]
-fn a_member_that_drops_out_before_its_first_commit_is_one_blocked_entry() {
+fn a_member_that_drops_out_before_its_first_commit_is_one_waiting_entry() {
     let mut snapshot = system("payments");
     snapshot.connections[0].contact.activity.fetched = activity("payments");
     group(&mut snapshot).members.clear();
@@ -596,41 +626,20 @@ fn a_member_that_drops_out_before_its_first_commit_is_one_blocked_entry() {
     with_findings(&mut snapshot, vec![slow]);
 
     let report = HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
-    assert_eq!((report.progress.len(), state(&report)), (1, Blocked));
+    assert_eq!((report.progress.len(), state(&report)), (1, Waiting));
 }
 
 #[test]
-fn rare_records_in_one_partition_do_not_excuse_a_stall_in_another() {
-    let reports = play(|snapshot, second| {
-        write_two_partitions(snapshot, 50 + second / 15);
-        commit_every(snapshot, second, 15, 50 + second / 15);
-        let activity = &mut snapshot.connections[0].contact.activity;
-        activity.on_produced(
-            snapshot.time,
-            &"payments".into(),
-            (second % 15 == 0).into(),
-            ProducerId::NONE,
-        );
-    });
-    assert!(
-        reports
-            .range(30..)
-            .all(|(_, report)| state(report) == Blocked)
-    );
+fn progress_in_one_partition_does_not_excuse_a_wait_in_another() {
+    let reports = play(read_one_of_two);
+    let states = [10, 30, 80, 300].map(|second| state(&reports[&second]));
+    assert_eq!(states, [Working, Unknown, Waiting, Waiting]);
 }
 
 #[test]
-fn crashes_before_the_first_commit_block_the_group_and_explain_its_rebalances() {
-    let mut snapshot = system("payments");
-    snapshot.connections.clear();
+fn crashes_explain_the_rebalances_of_their_group() {
+    let mut snapshot = repeating(RefetchReason::NewConsumer, 3, ago(20), ago(5));
     group(&mut snapshot).members.clear();
-    for run in 1..=3 {
-        let (mut closed, at) = (connection(run), ago(20 - 5 * run as i64));
-        closed.contact.reads.partitions = vec![read(0, at, true)];
-        closed.contact.activity.fetched = activity("payments");
-        end(&mut closed, at, "");
-        snapshot.gone.push(closed);
-    }
     let mut rebalances = finding(REBALANCE_LOOP, "payments");
     rebalances.group = Some("billing".into());
     with_findings(&mut snapshot, vec![rebalances]);
@@ -640,30 +649,6 @@ fn crashes_before_the_first_commit_block_the_group_and_explain_its_rebalances() 
         state(&HealthReport::of(&snapshot, NOW, DiagnosisScope::External)),
         Blocked
     );
-}
-
-#[test]
-fn seeks_are_no_evidence_while_failed_records_are_forwarded() {
-    for (written, blocked_from) in [
-        ("payments-retry-2000", 75),
-        ("payments.DLT", 75),
-        ("payments-done", 0),
-    ] {
-        let reports = play(|snapshot, second| {
-            snapshot.connections = retrying(9, ago(23), snapshot.time).connections;
-            commit(snapshot, 7);
-            commit_every(snapshot, second, 5, 7);
-            let activity = &mut snapshot.connections[0].contact.activity;
-            activity.on_produced(snapshot.time, &written.into(), 1, ProducerId::NONE);
-        });
-
-        let first = reports.iter().find(|(_, report)| state(report) == Blocked);
-        assert_eq!(
-            first.map(|(second, _)| *second),
-            Some(blocked_from),
-            "{written}"
-        );
-    }
 }
 
 #[test]

@@ -119,6 +119,7 @@ fn a_problem_outlasts_a_restart_until_a_repair_or_the_end_of_the_grace_time() {
         assert_eq!(stuck[0].kind, "stuck-consumer");
 
         billing.snapshot.connections = vec![connection(2)];
+        billing.snapshot.deliveries = Arc::default();
         for seconds in [0, 1, 30] {
             billing.pass(seconds, 7, 50);
             let report = billing.report();

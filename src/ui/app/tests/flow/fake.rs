@@ -6,7 +6,7 @@ use klar_base::ids::{ConnectionId, Offset, PartitionIndex, Time, murmur2};
 use klar_model::*;
 
 use crate::fixture::{Fixture, NOW_MS, fake_topic, scatter};
-use crate::groups::{commit, group, member};
+use crate::groups::{add_delivery_event, commit, group, member, retry_record};
 use crate::shop::{COMPLETED, DEAD_LETTERS, ORDERS, PRODUCTS, REQUESTED, SHIPMENTS, TOPICS};
 
 pub const MISSPELT: &str = "com.acme.shop.payment.completed.v1";
@@ -90,7 +90,7 @@ pub fn shop_with(more: impl Fn(&mut ClusterSnapshot) + 'static) -> Fixture {
             &[(SHIPMENTS, 9)],
         );
         add_service(snapshot, "analytics", &[(ORDERS, 562)], &[]);
-        retry_one_record(snapshot, ORDERS);
+        retry_record(snapshot, ("analytics", ORDERS, 2), 811);
         add_service(snapshot, "catalog", &[(PRODUCTS, 0)], &[]);
         begin_at_the_end(snapshot);
         add_service(snapshot, "mailer", &[(MISSPELT, 0)], &[]);
@@ -100,41 +100,11 @@ pub fn shop_with(more: impl Fn(&mut ClusterSnapshot) + 'static) -> Fixture {
     fixture
 }
 
-fn read_from(topic: &str, partition: i32, offset: i64) -> PartitionRead {
-    PartitionRead {
-        topic: topic.into(),
-        partition: PartitionIndex(partition),
-        first_offset: Offset(offset),
-        first_fetch: Time::from_ms(NOW_MS - 60_000),
-        has_received: false,
-        repeated: None,
-    }
-}
-
-/// Makes the service that was added last fetch one record again and again.
-fn retry_one_record(snapshot: &mut ClusterSnapshot, topic: &str) {
-    let mut read = read_from(topic, 2, 0);
-    read.has_received = true;
-    read.repeated = Some(RepeatedFetch {
-        offset: Offset(811),
-        deliveries: 40,
-        first: Time::from_ms(NOW_MS - 20_000),
-        last: snapshot.time,
-        longest_pause_us: 500_000,
-    });
-    let connection = snapshot.connections.last_mut().unwrap();
-    connection.contact.reads.partitions = vec![read];
-}
-
-/// Makes the service that was added last skip all products.
 fn begin_at_the_end(snapshot: &mut ClusterSnapshot) {
-    let reads = &mut snapshot.connections.last_mut().unwrap().contact.reads;
-    reads.partitions = (0..3).map(|index| read_from(PRODUCTS, index, 7)).collect();
-    reads.fresh_starts = vec![FreshGroupStart {
-        group: "catalog".into(),
-        topic: PRODUCTS.into(),
-        time: reads.partitions[0].first_fetch,
-    }];
+    let skip = DeliveryEventKind::Skipped(SkipReason::StartAtEnd);
+    for index in 0..3 {
+        add_delivery_event(snapshot, ("catalog", PRODUCTS, index), skip, 0..7);
+    }
 }
 
 /// Makes a search of all topics find the second newest record of partition 1 in three topics.
@@ -246,7 +216,7 @@ pub fn blocked_services() -> Fixture {
         ];
         let writes = [2, 3, 4].map(|index| (topics[index], 1));
         add_service(snapshot, "mailer", &reads, &writes);
-        retry_one_record(snapshot, topics[4]);
+        retry_record(snapshot, ("mailer", topics[4], 2), 811);
 
         add_service(snapshot, "uploader", &[], &[]);
         let uploader = &mut snapshot.connections.last_mut().unwrap().contact;
