@@ -217,7 +217,7 @@ pub enum RequestsCommand {
     Flow(FlowArguments),
     /// Print the requests that clients sent, one line each with its result, or one request in full
     Traffic(TrafficArguments),
-    /// Print the problems of clients, such as a stuck consumer, with the evidence and the fix
+    /// Print the problems of clients, such as a blocked consumer, with the evidence and the fix
     Findings {
         /// Print the problems that have ended instead, the latest first
         #[arg(long)]
