@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use klar_base::ids::Time;
+use klar_base::ids::{LeaderEpoch, Time};
 use klar_broker::PartitionKey;
 use klar_model::{GroupDeliveries, GroupSnapshot};
 
@@ -17,6 +17,10 @@ const MAX_GROUP_CLIENTS: usize = 256;
 pub struct GroupLedger {
     /// Its snapshot at the last refresh. A group whose consumers neither join nor commit has none.
     pub snapshot: Option<Arc<GroupSnapshot>>,
+    /// The leader epoch and the number of earlier stops of the running coordinator that listed it last.
+    pub coordinator_term: Option<(LeaderEpoch, u32)>,
+    /// Since when no snapshot has listed it because its coordinator is changing.
+    pub moving_since: Option<Time>,
     pub partitions: BTreeSet<PartitionKey>,
     pub shown: Option<Arc<GroupDeliveries>>,
     /// Whether a read has ever fallen under one of its claims.

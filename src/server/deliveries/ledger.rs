@@ -47,6 +47,7 @@ pub struct DeliveryLedger {
     reads: usize,
     /// A group's partition was refused at the limit, so one that is added later may have a past.
     has_refused_partitions: bool,
+    has_lost_facts: bool,
     /// The groups whose part of the snapshot is out of date.
     changed_groups: BTreeSet<Arc<str>>,
     /// The cluster was reset since the last refresh.
@@ -160,12 +161,10 @@ impl DeliveryLedger {
     }
 
     fn on_facts_lost(&mut self) {
+        self.has_lost_facts = true;
         for partition in self.partitions.values_mut() {
             partition.log.on_facts_lost();
             partition.is_stale = true;
-            for entry in partition.groups.values_mut() {
-                entry.is_new = false;
-            }
         }
     }
 

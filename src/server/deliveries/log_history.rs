@@ -27,6 +27,8 @@ pub struct LogHistory {
     pub end: Offset,
     is_compacted: bool,
     first_write: Option<Offset>,
+    /// A broker has lost facts at some time. They may have named groups and members that the ledger never saw.
+    pub has_lost_facts: bool,
     /// Brokers have lost facts about the offsets below this.
     lost_below: Offset,
     /// Facts were lost, and no leader has said since how far the log reaches.

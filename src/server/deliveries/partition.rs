@@ -200,9 +200,10 @@ impl PartitionLedger {
         for (name, sent) in self.groups.keys().zip(&mut sent) {
             sent.possibly_fetched.insert_all(&self.sent_to_anybody);
             for (connection, offsets) in &ownerless {
-                if groups
-                    .get(name)
-                    .is_some_and(|group| group.may_own(connection))
+                if self.log.has_lost_facts
+                    || groups
+                        .get(name)
+                        .is_some_and(|group| group.may_own(connection))
                 {
                     sent.possibly_fetched.insert_all(offsets);
                 }

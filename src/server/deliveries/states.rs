@@ -37,7 +37,7 @@ impl<'a> StateEvidence<'a> {
         sent: &'a SentToGroup,
         has_pending_moves: bool,
     ) -> StateEvidence<'a> {
-        let unobserved = if entry.is_new {
+        let unobserved = if entry.is_new && !log.has_lost_facts {
             Offset::ZERO
         } else {
             log.observed_from()

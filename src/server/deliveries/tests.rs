@@ -29,6 +29,7 @@ struct PartitionStory {
     now: Time,
     topic: TopicId,
     epoch: LeaderEpoch,
+    coordinator_epoch: LeaderEpoch,
     log: Range<i64>,
     groups: std::collections::BTreeMap<&'static str, Option<i64>>,
 }
@@ -198,6 +199,16 @@ impl PartitionStory {
             partitions: vec![log],
             ..TopicSnapshot::default()
         };
+        let offsets_topic = TopicSnapshot {
+            name: "__consumer_offsets".to_owned(),
+            id: TopicId([0xff; 16]),
+            partitions: vec![PartitionSnapshot {
+                leader: Some(BROKER),
+                leader_epoch: self.coordinator_epoch,
+                ..PartitionSnapshot::default()
+            }],
+            ..TopicSnapshot::default()
+        };
         let groups = self
             .groups
             .iter()
@@ -213,7 +224,7 @@ impl PartitionStory {
         });
         self.ledger.refresh(&LedgerView {
             now: self.now,
-            topics: &[Arc::new(topic)],
+            topics: &[Arc::new(offsets_topic), Arc::new(topic)],
             groups: &Vec::from_iter(groups),
         });
     }
@@ -418,6 +429,39 @@ fn what_happened_before_the_start_or_in_lost_facts_is_unknown() {
         story.states("billing"),
         [(Unknown, 55), (Fetched, 5), (Unknown, 10)]
     );
+}
+
+#[test]
+fn lost_facts_may_have_named_a_group_or_its_member() {
+    let mut story = PartitionStory::default();
+    story.ledger.on_broker_down(BROKER, story.now, true);
+    story.log.end = 10;
+    story.write(10);
+    story.join(10, "billing");
+    story.fetch(10, 0..0);
+    story.connect(20);
+    story.fetch(20, 10..15);
+
+    assert_eq!(story.states("billing"), [(Unknown, 15), (Waiting, 5)]);
+}
+
+#[test]
+fn a_group_outlives_a_change_of_its_coordinator_but_not_its_deletion() {
+    let mut story = PartitionStory::with_records(10);
+    story.join(10, "billing");
+    story.fetch(10, 0..10);
+    story.leave(10, "billing");
+    assert_eq!(story.states("billing"), [(Fetched, 10)]);
+
+    let groups = std::mem::take(&mut story.groups);
+    story.coordinator_epoch = LeaderEpoch(1);
+    story.refresh();
+    story.groups = groups;
+    assert_eq!(story.states("billing"), [(Fetched, 10)]);
+
+    story.groups.clear();
+    story.refresh();
+    assert_eq!(story.ledger.snapshot().group("billing"), None);
 }
 
 #[test]

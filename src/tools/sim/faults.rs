@@ -268,7 +268,8 @@ impl SimWorld {
                 node.disk.lose_power(seed);
                 node.stopped_clean = false;
                 if killed.is_some() {
-                    self.on_broker_down(id, down_ms, killed.filter(|_| seed % 2 == 0));
+                    let reporting = killed.filter(|_| seed.is_multiple_of(2));
+                    self.on_broker_down(id, down_ms, reporting);
                 }
             }
         }

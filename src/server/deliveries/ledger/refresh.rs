@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use klar_base::ids::{PartitionIndex, Time, TopicId};
+use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex, Time, TopicId};
 use klar_broker::PartitionKey;
 use klar_model::{DeliverySnapshot, GroupDeliveries, GroupSnapshot, TopicSnapshot};
 
-use super::DeliveryLedger;
+use super::{DeliveryLedger, ReportingBroker};
 use crate::claims::ClaimKind;
 use crate::connection::ClientConnection;
 use crate::group_partition::GroupPartition;
@@ -15,6 +15,8 @@ use crate::partition::{FOLD_DELAY_MS, PartitionLedger};
 
 /// Beyond this, a deleted topic's successor does not count as recreated.
 const MAX_DELETED_TOPICS: usize = 256;
+/// A group that no new coordinator has listed by then was deleted meanwhile.
+const MAX_COORDINATOR_CHANGE_MS: i64 = 600_000;
 
 /// The cluster at one moment. Each broker's report must have been passed on before its snapshot was taken into this.
 #[derive(Debug, Clone, Copy)]
@@ -53,6 +55,7 @@ impl DeliveryLedger {
             if partition.name.is_none() {
                 partition.name = Some((topic.name.clone(), log.index));
             }
+            partition.log.has_lost_facts = self.has_lost_facts;
             if partition.log.on_snapshot(log) || partition.is_stale {
                 // Only a replica can have sent its records.
                 let replicas = log.replicas.iter();
@@ -142,16 +145,31 @@ impl DeliveryLedger {
             }
         }
 
-        // A group that has no snapshot lasts as long as its clients are connected.
         let is_listed = |name: &str| {
             view.groups
                 .binary_search_by(|group| group.group.as_str().cmp(name))
                 .is_ok()
         };
+        for (name, group) in &mut self.groups {
+            let Some(last) = &group.snapshot else {
+                continue;
+            };
+            // Only the coordinator that listed a group shows that it was deleted. Another may not have loaded it yet.
+            let term = coordinator_term(view, &self.brokers, last);
+            if is_listed(name) {
+                (group.coordinator_term, group.moving_since) = (term, None);
+            } else if term.is_none() || term != group.coordinator_term {
+                group.moving_since = Some(view.now);
+            }
+        }
+
+        // A group that has no snapshot lasts as long as its clients are connected.
         let ended = self.groups.iter().filter(|(name, group)| {
+            let is_moving = (group.moving_since)
+                .is_some_and(|since| since.plus_ms(MAX_COORDINATOR_CHANGE_MS) > view.now);
             let is_recent =
                 group.snapshot.is_none() && group.last_claim.plus_ms(FOLD_DELAY_MS) > view.now;
-            !is_listed(name) && !is_recent && !group.has_open_connection()
+            !is_listed(name) && !is_recent && !is_moving && !group.has_open_connection()
         });
         for name in Vec::from_iter(ended.map(|(name, _)| Arc::clone(name))) {
             self.remove_group(&name);
@@ -300,6 +318,20 @@ impl DeliveryLedger {
             partitions: partitions.into_iter().cloned().collect(),
         })
     }
+}
+
+/// `None` unless the group's coordinator runs and leads its partition of `__consumer_offsets`.
+fn coordinator_term(
+    view: &LedgerView<'_>,
+    brokers: &BTreeMap<BrokerId, ReportingBroker>,
+    group: &GroupSnapshot,
+) -> Option<(LeaderEpoch, u32)> {
+    let by_name = |topic: &Arc<TopicSnapshot>| topic.name.as_str().cmp("__consumer_offsets");
+    let topic = &view.topics[view.topics.binary_search_by(by_name).ok()?];
+    let log = topic.partition(group.offsets_partition)?;
+    let broker = brokers.get(&group.coordinator)?;
+    let is_current = log.leader == Some(group.coordinator) && broker.reported_until.is_some();
+    is_current.then_some((log.leader_epoch, broker.stops))
 }
 
 fn topics_of(group: &GroupSnapshot) -> BTreeSet<&str> {
