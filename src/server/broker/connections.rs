@@ -247,7 +247,7 @@ impl ConnectionTable {
         };
 
         let known = connection.membership.as_ref();
-        if !known.is_some_and(|known| (&*known.group, &*known.member) == (group, member)) {
+        if known.is_none_or(|known| (&*known.group, &*known.member) != (group, member)) {
             connection.membership = (!member.is_empty()).then(|| GroupMembership {
                 group: group.into(),
                 member: member.into(),

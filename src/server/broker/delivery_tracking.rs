@@ -1,13 +1,17 @@
 //! Turns what a broker does for clients into delivery facts.
 
+use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
-use klar_base::ids::{ConnectionId, Time};
+use klar_base::ids::{ConnectionId, LeaderEpoch, Offset, Time};
+use klar_protocol::records::BatchHeader;
 use klar_state::group::{GroupOutput, GroupRecord, GroupReply, assigned_partitions};
 use klar_state::metadata::decide::is_internal;
 
-use crate::delivery_facts::{DeliveryFact, ReportedCommit};
+use crate::delivery_facts::{AppendedContent, AppendedOffsets, DeliveryFact, ReportedCommit};
 use crate::partition_key::PartitionKey;
+use crate::request::RequestContext;
 use crate::state::Broker;
 
 /// Makes a client's connection known to the journal. Returns `None` for another broker's.
@@ -19,6 +23,26 @@ pub(crate) fn reported_connection(
     let connection = broker.connections.get_mut(id)?;
     let is_reported = connection.report_once(now, id, &mut broker.node.deliveries);
     is_reported.then_some(id)
+}
+
+pub(crate) fn record_produced(
+    broker: &mut Broker,
+    context: &RequestContext,
+    key: PartitionKey,
+    (offsets, leader_epoch): (Range<Offset>, LeaderEpoch),
+    header: &BatchHeader,
+) {
+    let content = AppendedContent::Records {
+        writer: reported_connection(broker, context.now, context.connection),
+        transaction: header.is_transactional().then_some(header.producer_id),
+    };
+    let appended = AppendedOffsets {
+        offsets,
+        leader_epoch,
+        content,
+    };
+    let fact = DeliveryFact::Appended(key, appended);
+    broker.node.deliveries.record(context.now, fact);
 }
 
 /// Records the partitions of the member that has last spoken on this connection.
@@ -86,7 +110,7 @@ pub(crate) fn record_group_output(
                 // The group's leader may assign partitions that do not exist.
                 if let Some(topic) = broker.node.image.topic_by_name(&name) {
                     let existing = (0..).zip(&topic.partitions).map(|(index, _)| index);
-                    let indexes = std::collections::BTreeSet::from_iter(indexes);
+                    let indexes = BTreeSet::from_iter(indexes);
                     let assigned = existing.filter(|index| indexes.contains(index));
                     partitions.extend(assigned.map(|index| (topic.id, index)));
                 }

@@ -7,7 +7,9 @@
 //! Differs from Apache Kafka: a request may name 10 groups twice, and in each group 10 partitions with metadata;
 //! further duplicates get INVALID_REQUEST.
 
-use klar_base::ids::{Offset, TopicId};
+use std::sync::Arc;
+
+use klar_base::ids::{Offset, PartitionIndex, TopicId};
 use klar_protocol::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
@@ -80,10 +82,7 @@ pub(super) fn handle(
         let (topics, error_code) = match result {
             Ok((topics, barrier)) => {
                 track_fresh_starts(broker, context, &group.group_id, &topics);
-                // Only tools ask for all of a group's offsets.
-                if group.topics.is_some() {
-                    track_lookups(broker, context, &group.group_id, &topics);
-                }
+                track_lookups(broker, context, &group, &topics);
                 if let Some(client) = broker.connections.get(context.connection) {
                     let watches = &mut broker.fetch_watches;
                     watches.on_offset_fetch(context.now, client, &group.group_id);
@@ -116,28 +115,32 @@ pub(super) fn handle(
 fn track_lookups(
     broker: &mut Broker,
     context: &RequestContext,
-    group: &str,
+    requested: &OffsetFetchRequestGroup,
     topics: &[OffsetFetchResponseTopics],
 ) {
+    // Only tools ask for all of a group's offsets.
+    if requested.topics.is_none() {
+        return;
+    }
     let Some(connection) = reported_connection(broker, context.now, context.connection) else {
         return;
     };
 
-    let (node, group) = (&mut broker.node, std::sync::Arc::<str>::from(group));
+    let (node, group) = (&mut broker.node, Arc::<str>::from(&*requested.group_id));
     for topic in topics {
         let by_id = node.image.topic(topic.topic_id);
         let Some(known) = by_id.or_else(|| node.image.topic_by_name(&topic.name)) else {
             continue;
         };
         for partition in topic.partitions.iter().filter(|one| one.error_code == 0) {
-            let index = klar_base::ids::PartitionIndex(partition.partition_index);
+            let index = PartitionIndex(partition.partition_index);
             let offset = partition.committed_offset;
             if known.partition(index).is_some() {
                 let fact = DeliveryFact::LookedUp {
                     connection,
-                    group: std::sync::Arc::clone(&group),
+                    group: Arc::clone(&group),
                     key: (known.id, index.0),
-                    committed: (offset >= 0).then_some(klar_base::ids::Offset(offset)),
+                    committed: (offset >= 0).then_some(Offset(offset)),
                 };
                 node.deliveries.record(context.now, fact);
             }

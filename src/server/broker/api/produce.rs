@@ -40,8 +40,7 @@ use super::produce_transactional::{
     check_partition_verified, produce_in_transaction, transactional_producer,
 };
 use crate::connections::ConnectionTable;
-use crate::delivery_facts::{AppendedContent, AppendedOffsets, DeliveryFact};
-use crate::delivery_tracking::reported_connection;
+use crate::delivery_tracking::record_produced;
 use crate::node::BrokerNode;
 use crate::parked::ParkedRequest;
 use crate::parked::produce::{DelayedProduce, PendingAck, ReceivedProduce};
@@ -421,17 +420,8 @@ fn append_as_leader(
         if let Some(activity) = broker.connections.activity_mut(context.connection) {
             activity.on_produced(context.now, &topic.name, count, header.producer_id);
         }
-        let content = AppendedContent::Records {
-            writer: reported_connection(broker, context.now, context.connection),
-            transaction: header.is_transactional().then_some(header.producer_id),
-        };
-        let written = AppendedOffsets {
-            offsets: appended.base..appended.last + 1,
-            leader_epoch,
-            content,
-        };
-        let fact = DeliveryFact::Appended(key, written);
-        broker.node.deliveries.record(context.now, fact);
+        let offsets = appended.base..appended.last + 1;
+        record_produced(broker, context, key, (offsets, leader_epoch), &header);
         broker.totals.records_in += count;
         broker.totals.bytes_in += bytes as u64;
         broker

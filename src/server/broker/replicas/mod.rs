@@ -34,7 +34,7 @@ use cleaning::CleanerScheduler;
 use deletions::PendingDeletions;
 use first_acks::FirstAckWatch;
 use flush::FlushScheduler;
-use klar_base::ids::{BrokerId, ConnectionId, Time, TopicId};
+use klar_base::ids::{BrokerId, ConnectionId, Offset, Time, TopicId};
 use klar_replica::{
     IsrProposal, IsrProposalId, IsrRemovalReason, ReplicaFetchLimits, ReplicaFetcher,
 };
@@ -98,7 +98,7 @@ pub(super) struct ReplicaManager {
 #[derive(Debug, Default)]
 pub(super) struct PendingWakeups {
     /// The new high watermarks of leaders, for the delivery journal.
-    pub high_watermarks: Vec<(PartitionKey, klar_base::ids::Offset)>,
+    pub high_watermarks: Vec<(PartitionKey, Offset)>,
     /// Partitions that fetches wait for and that have more to read.
     pub new_data: Vec<NewReadableData>,
     /// Delayed fetches to complete with whatever is readable.
