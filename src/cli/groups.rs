@@ -210,7 +210,16 @@ fn described_lags<'a>(
 ) -> Vec<GroupLag<'a>> {
     let mut lags = group.lags(snapshot);
     let listed = BTreeSet::from_iter(lags.iter().map(|lag| (lag.topic, lag.partition)));
-    let topics = BTreeSet::from_iter(listed.iter().map(|(topic, _)| *topic));
+    let mut topics = BTreeSet::from_iter(listed.iter().map(|(topic, _)| *topic));
+    if let Some(delivered) = snapshot.deliveries.group(&group.group) {
+        topics.extend(
+            delivered
+                .partitions
+                .iter()
+                .map(|known| known.topic.as_str()),
+        );
+    }
+
     for topic in topics.into_iter().filter_map(|name| snapshot.topic(name)) {
         let others = topic.partitions.iter().filter(|log| {
             log.log_start < log.high_watermark

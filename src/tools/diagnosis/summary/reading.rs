@@ -126,7 +126,7 @@ impl ClientReads<'_> {
         // A consumer that never joins or commits has no deliveries, so only its offset lookups show where it began.
         let fresh_starts = histories.flat_map(|history| &history.fresh_starts);
         let mut fresh_starts = fresh_starts.filter(|start| start.topic == self.topic.name);
-        let began_at_end = fresh_starts.any(|start| {
+        let began_at_end = fresh_starts.find(|start| {
             let group = snapshot.deliveries.group(&start.group);
             let partitions = group.map_or(&[][..], |group| group.of_topic(&start.topic));
             let mut events = partitions.iter().flat_map(|partition| &partition.events);
@@ -134,10 +134,11 @@ impl ClientReads<'_> {
                 || events
                     .any(|event| event.kind == DeliveryEventKind::Skipped(SkipReason::StartAtEnd))
         });
-        if began_at_end {
+        if let Some(start) = began_at_end {
             let library = ClientLibrary::of_any(self.connections.iter().copied());
             return Some(format!(
-                " It had no committed offsets, so it began at the end. {}",
+                " Its group {} had no committed offsets, so it began at the end. {}",
+                start.group,
                 library.remedy("Let it begin at the start", ClientSetting::ReadFromStart)
             ));
         }
