@@ -237,6 +237,11 @@ fn each_mistake_is_one_problem_that_stays() {
             problem.kind == kind && problem.text.contains(text),
             "{problem:?}"
         );
+        // None of these is evidence against a record, so none offers to skip one.
+        assert_eq!(
+            crate::problems::suspect_records(&system("payments"), problem),
+            []
+        );
 
         for (_, report) in reports.range(first..) {
             let listed = report.problems_by_effect();
