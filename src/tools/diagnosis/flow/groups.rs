@@ -44,7 +44,19 @@ fn consumer_group<'a>(snapshot: &'a ClusterSnapshot, group: &'a GroupSnapshot) -
         .clone()
         .flat_map(|one| &one.subscribed)
         .chain(assigned);
+
+    // A consumer that has left before its first commit and still runs is known only by what it fetched.
+    let memory = snapshot.health_memory.group(&group.group);
+    let is_running = memory.is_some_and(|memory| memory.members_since.is_some());
+    let deliveries = snapshot
+        .deliveries
+        .group(&group.group)
+        .filter(|_| is_running);
+    let partitions = deliveries.into_iter().flat_map(|known| &known.partitions);
+    let fetched = partitions.filter(|partition| partition.last_fetched.is_some());
     let committed = group.offsets.iter().map(|offset| &offset.topic);
+    let committed = committed.chain(fetched.map(|partition| &partition.topic));
+
     let lags = group.lags(snapshot);
     let by_topic = lags.chunk_by(|one, next| one.topic == next.topic);
     let lags = by_topic.map(|lags| (lags[0].topic, LagSum::of(lags).number()));

@@ -56,16 +56,15 @@ impl<'a> ConsumerSurvey<'a> {
             .iter()
             .filter(|edge| edge.direction == FlowDirection::Read)
         {
-            let topic = self.graph.topics[edge.topic].name.as_str();
             let group = edge.group.as_deref().or_else(|| self.vacated_group(edge));
-            let list = self.checklist(edge.application, group, Some(topic), Some(edge));
+            let list = self.checklist(edge.application, group, Some(edge));
             by_group.entry(list.group).or_default().push(list);
         }
         for (index, application) in self.graph.applications.iter().enumerate() {
             for group in &application.groups {
                 by_group
                     .entry(Some(group.as_str()))
-                    .or_insert_with(|| self.checklists_without_edges(index, group));
+                    .or_insert_with(|| vec![self.checklist(index, Some(group), None)]);
             }
         }
 
@@ -86,24 +85,6 @@ impl<'a> ConsumerSurvey<'a> {
             }
         }
         (progress, problems)
-    }
-
-    /// One for each topic that the group has fetched, or else one without a topic.
-    fn checklists_without_edges(
-        &'a self,
-        application: usize,
-        group: &'a str,
-    ) -> Vec<ConsumerChecklist<'a>> {
-        let deliveries = self.search.snapshot.deliveries.group(group).into_iter();
-        let partitions = deliveries.flat_map(|known| &known.partitions);
-        let fetched = partitions.filter(|partition| partition.last_fetched.is_some());
-        let mut topics = BTreeSet::from_iter(fetched.map(|known| Some(known.topic.as_str())));
-        if topics.is_empty() {
-            topics.insert(None);
-        }
-
-        let checklist = |topic| self.checklist(application, Some(group), topic, None);
-        topics.into_iter().map(checklist).collect()
     }
 
     /// The application's only group, if that names no topic because its members have left before their first commit.
@@ -134,7 +115,7 @@ impl<'a> ConsumerSurvey<'a> {
             applications.filter(|(_, application)| !listed.contains(application.id.as_str()));
         let entries: Vec<_> = remaining
             .map(|(index, _)| {
-                let mut list = self.checklist(index, None, None, None);
+                let mut list = self.checklist(index, None, None);
                 if may_be_idle_producer(&self.connections[index]) {
                     list.conclude(Unknown, "may be idle");
                 }
@@ -148,9 +129,9 @@ impl<'a> ConsumerSurvey<'a> {
         &'a self,
         application: usize,
         group: Option<&'a str>,
-        topic: Option<&'a str>,
         edge: Option<&'a FlowEdge>,
     ) -> ConsumerChecklist<'a> {
+        let topic = edge.map(|edge| self.graph.topics[edge.topic].name.as_str());
         let entry = TopicProgress {
             application: self.graph.applications[application].id.clone(),
             topic: topic.map(str::to_owned),

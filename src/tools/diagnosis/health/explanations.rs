@@ -23,7 +23,8 @@ const BLOCKED: &str = "blocked";
 pub(super) const FALLING_BEHIND: &str = "falling-behind";
 const SHARED_GROUP: &str = "shared-group";
 const UNASSIGNED_PARTITIONS: &str = "unassigned-partitions";
-const WAITING: &str = "waiting";
+/// The kind of a wait that nothing explains.
+pub const WAITING: &str = "waiting";
 /// The most partitions, topics or subscriptions that a text names.
 const MAX_NAMED: usize = 6;
 /// A partition with this many times the lag of all others together is hot, even if its member's other ones lag too.
@@ -260,7 +261,7 @@ pub(super) fn unassigned(
     let indexes = Vec::from_iter(unread.iter().map(|verdict| verdict.lag.partition));
     let waiting = unread.iter().map(|verdict| verdict.waiting()).sum();
     let mut text = format!(
-        "No member that subscribes to {topic} is assigned its partition{} {}, with {} waiting.",
+        "No member reads partition{} {} of {topic}, with {} waiting.",
         if indexes.len() == 1 { "" } else { "s" },
         join_at_most(&indexes, MAX_NAMED),
         pluralize(waiting, "record")

@@ -36,7 +36,7 @@ use consumers::ConsumerSurvey;
 pub use doctor::ClientVerdict;
 pub(crate) use doctor::is_of_diagnosis;
 use explanations::ProblemIndex;
-pub use explanations::has_cause;
+pub use explanations::{WAITING, has_cause};
 pub(crate) use intended::accepts_skip;
 pub use intended::may_be_intended;
 pub use lasting::steps_of_problem;

@@ -51,6 +51,7 @@ fn report(fixture: &Fixture, group: &str, state: GroupResetState) {
     fixture.edit(move |snapshot| {
         snapshot.groups.clone_from(&before.groups);
         snapshot.connections.clone_from(&before.connections);
+        snapshot.deliveries.clone_from(&before.deliveries);
         snapshot.remote.clone_from(&before.remote);
         snapshot.group_resets = vec![Arc::clone(&reset)];
     });

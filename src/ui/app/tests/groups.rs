@@ -104,10 +104,35 @@ pub fn add_delivery_event(
         committed: None,
         client: None,
     };
+    let log = snapshot.partition(topic, PartitionIndex(index)).unwrap();
+    let ranges = [
+        (
+            log.log_start..event.offsets.start,
+            klar_model::DeliveryState::Committed,
+        ),
+        (
+            event.offsets.start..log.high_watermark,
+            match kind {
+                klar_model::DeliveryEventKind::Skipped(reason) => {
+                    klar_model::DeliveryState::Skipped(reason)
+                }
+                klar_model::DeliveryEventKind::FetchedAgain { .. } => {
+                    klar_model::DeliveryState::Fetched
+                }
+            },
+        ),
+    ];
+    let ranges = ranges.map(|(offsets, state)| klar_model::DeliveryRange {
+        records: (offsets.end - offsets.start).max(0).unsigned_abs(),
+        offsets,
+        state,
+    });
     let partition = klar_model::PartitionDeliveries {
         topic: topic.into(),
         partition: PartitionIndex(index),
         is_exact: true,
+        ranges: Vec::from(ranges),
+        consumer: Some(Arc::default()),
         events: vec![event],
         ..Default::default()
     };

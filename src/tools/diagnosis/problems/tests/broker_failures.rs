@@ -69,7 +69,7 @@ fn a_client_that_loses_its_only_connection_keeps_its_problems_while_it_may_recon
     snapshot.connections.clear();
     assert_eq!(
         kinds_after(&snapshot, 1),
-        ["missing-topic", "stuck-consumer"]
+        ["stuck-consumer", "missing-topic"]
     );
     assert_eq!(kinds_after(&snapshot, 30), ["offline-partitions"]);
 }

@@ -186,7 +186,7 @@ const MISTAKES: &[(&str, &str, i64, HealthState, Scenario)] = &[
     ),
     (
         "unassigned-partitions",
-        "is assigned its partition 0, with 50 records waiting",
+        "No member reads partition 0 of payments, with 50 records waiting",
         20,
         Blocked,
         |snapshot, _| {
