@@ -47,6 +47,7 @@ pub struct LogHistory {
 #[derive(Debug, Default, Clone, Copy)]
 struct EpochOffsets {
     first_write: Option<Offset>,
+    last_write: Offset,
     sent_end: Offset,
 }
 
@@ -86,11 +87,13 @@ impl LogHistory {
             self.is_loss_pending = !log.has_live_leader();
         }
 
-        before != bounds(self)
+        self.drop_replaced_epochs(&log.epochs) || before != bounds(self)
     }
 
     pub fn on_facts_lost(&mut self) {
         self.is_loss_pending = true;
+        // Their markers may be among the lost facts, and a later one would then decide on them.
+        self.undecided.clear();
     }
 
     /// Below this, records were written or may have been sent without the ledger seeing it.
@@ -188,18 +191,17 @@ impl LogHistory {
         first_writes.min().unwrap_or(Offset(i64::MAX))
     }
 
-    /// An epoch's first write replaces whatever earlier leaders had from there on.
+    /// An epoch's first write replaces whatever earlier leaders had from there on. So does one that goes back: a lone
+    /// broker uses an epoch again if a power loss has destroyed the metadata record.
     fn note_write(&mut self, epoch: LeaderEpoch, offset: Offset) {
         self.first_write = Some(self.first_write.map_or(offset, |first| first.min(offset)));
         let known = self.epoch_mut(epoch);
-        if known.first_write.is_some() {
+        let previous = std::mem::replace(&mut known.last_write, offset);
+        if known.first_write.is_some() && previous < offset {
             return;
         }
-        known.first_write = Some(offset);
-
-        let earlier = self.epochs.range(..epoch);
-        let sent_end = earlier.map(|(_, offsets)| offsets.sent_end).max();
-        self.overwritten.insert(offset..sent_end.unwrap_or(offset));
+        known.first_write = Some(known.first_write.map_or(offset, |first| first.min(offset)));
+        self.overwrite_sent(offset, epoch);
 
         if self.end_of_epoch(epoch) == Offset(i64::MAX) {
             self.end = offset;
@@ -213,6 +215,33 @@ impl LogHistory {
                 !batches.offsets.is_empty()
             });
         }
+    }
+
+    /// What leaders up to this epoch have sent from this offset on is no longer in the log.
+    fn overwrite_sent(&mut self, from: Offset, epoch: LeaderEpoch) {
+        let earlier = self.epochs.range(..=epoch);
+        let sent_end = earlier.map(|(_, offsets)| offsets.sent_end).max();
+        self.overwritten.insert(from..sent_end.unwrap_or(from));
+    }
+
+    /// An unclean election can bring back older records in place of an epoch's, without any write at their offsets.
+    fn drop_replaced_epochs(&mut self, starts: &[(LeaderEpoch, Offset)]) -> bool {
+        let replaced = Vec::from_iter(self.epochs.iter_mut().filter_map(|(epoch, known)| {
+            let (next, start) = starts.iter().find(|(listed, _)| listed >= epoch)?;
+            let is_replaced =
+                |first: &mut Offset| next > epoch && (self.start..*start).contains(first);
+            Some((
+                known.first_write.take_if(is_replaced)?,
+                LeaderEpoch(next.0 - 1),
+            ))
+        }));
+
+        for (from, epoch) in &replaced {
+            self.overwrite_sent(*from, *epoch);
+            self.hidden.truncate(*from);
+            self.hidden.forgotten_below = self.hidden.forgotten_below.max(self.end);
+        }
+        !replaced.is_empty()
     }
 
     fn on_transactional_batch(&mut self, time: Time, producer: ProducerId, offsets: Range<Offset>) {

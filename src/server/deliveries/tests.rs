@@ -29,6 +29,7 @@ struct PartitionStory {
     now: Time,
     topic: TopicId,
     epoch: LeaderEpoch,
+    epoch_starts: Vec<(LeaderEpoch, Offset)>,
     coordinator_epoch: LeaderEpoch,
     log: Range<i64>,
     groups: std::collections::BTreeMap<&'static str, Option<i64>>,
@@ -191,6 +192,7 @@ impl PartitionStory {
             high_watermark: end,
             last_stable: end,
             log_end: end,
+            epochs: self.epoch_starts.clone(),
             ..PartitionSnapshot::default()
         };
         let topic = TopicSnapshot {
@@ -453,6 +455,12 @@ fn a_group_outlives_a_change_of_its_coordinator_but_not_its_deletion() {
     story.leave(10, "billing");
     assert_eq!(story.states("billing"), [(Fetched, 10)]);
 
+    let (now, topics, groups) = (story.now, &[], &[]);
+    story.ledger.refresh(&LedgerView {
+        now,
+        topics,
+        groups,
+    });
     let groups = std::mem::take(&mut story.groups);
     story.coordinator_epoch = LeaderEpoch(1);
     story.refresh();
@@ -497,14 +505,57 @@ fn markers_and_aborted_records_are_not_counted() {
 
 #[test]
 fn offsets_that_got_other_records_are_unknown() {
+    for epoch in [LeaderEpoch(0), LeaderEpoch(1)] {
+        let mut story = PartitionStory::with_records(6);
+        story.write(4);
+        story.join(10, "billing");
+        story.fetch(10, 0..10);
+        (story.epoch, story.log.end) = (epoch, 6);
+        story.write(8);
+
+        assert_eq!(
+            story.states("billing"),
+            [(Fetched, 6), (Unknown, 4), (Waiting, 4)]
+        );
+    }
+}
+
+#[test]
+fn records_that_an_unclean_election_brings_back_were_not_fetched() {
     let mut story = PartitionStory::with_records(10);
-    story.join(10, "billing");
-    story.fetch(10, 0..10);
     (story.epoch, story.log.end) = (LeaderEpoch(1), 6);
-    story.write(8);
+    story.write(2);
+    story.join(10, "billing");
+    story.fetch(10, 0..8);
+    story.log.end = 10;
+    story.epoch_starts = vec![(LeaderEpoch(0), Offset(0)), (LeaderEpoch(2), Offset(10))];
 
     assert_eq!(
         story.states("billing"),
-        [(Fetched, 6), (Unknown, 4), (Waiting, 4)]
+        [(Fetched, 6), (Unknown, 2), (Waiting, 2)]
     );
+}
+
+#[test]
+fn a_marker_after_lost_facts_does_not_decide_on_earlier_records() {
+    let (mut story, producer) = (PartitionStory::default(), ProducerId(1));
+    story.append(
+        5,
+        AppendedContent::Records {
+            writer: None,
+            transaction: Some(producer),
+        },
+    );
+    story.join(10, "billing");
+    story.fetch(10, 0..5);
+    story.ledger.on_broker_down(BROKER, story.now, true);
+    story.append(
+        1,
+        AppendedContent::Marker {
+            producer,
+            is_committed: false,
+        },
+    );
+
+    assert_eq!(story.states("billing"), [(Fetched, 5)]);
 }

@@ -32,6 +32,11 @@ impl DeliveryLedger {
     /// Returns whether the snapshot has changed.
     pub fn refresh(&mut self, view: &LedgerView<'_>) -> bool {
         self.refreshed = view.now;
+        // After all brokers were down, the first one lists no topics until it has caught up with the metadata.
+        if view.topics.is_empty() && !self.groups.is_empty() {
+            return false;
+        }
+
         let has_new_partitions = self.follow_topics(view);
         self.follow_groups(view, has_new_partitions);
 
