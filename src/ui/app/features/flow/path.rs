@@ -120,7 +120,7 @@ impl KeyPath {
             for edge in edges.filter(|edge| edge.direction == FlowDirection::Read) {
                 let id = &graph.applications[edge.application].id;
                 let has_passed_it_on = steps[nth + 1..].iter().any(|step| step.is_written_by(id));
-                let progress = read_progress(snapshot, edge, &steps[nth], has_passed_it_on);
+                let progress = read_progress(snapshot, graph, edge, &steps[nth], has_passed_it_on);
                 path.add_read(graph, edge, progress);
             }
         }
@@ -253,11 +253,15 @@ enum ReadProgress {
 
 fn read_progress(
     snapshot: &ClusterSnapshot,
+    graph: &FlowGraph,
     edge: &FlowEdge,
     step: &PathStep,
     has_passed_it_on: bool,
 ) -> ReadProgress {
-    let delivery = edge.group.as_ref().and_then(|group| step.delivery(group));
+    // The edge of a group that has left without a commit names no group.
+    let groups = graph.applications[edge.application].groups.iter();
+    let mut groups = groups.filter(|group| edge.group.as_ref().is_none_or(|own| own == *group));
+    let delivery = groups.find_map(|group| step.delivery(group));
     let Some((way, delivery)) = step.way.as_ref().zip(delivery) else {
         return match committed_progress(snapshot, edge, step) {
             _ if has_passed_it_on => ReadProgress::Done,
