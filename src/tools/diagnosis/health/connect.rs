@@ -114,7 +114,7 @@ fn failure_problem(
             client_id: None,
             ..client_subject(workers, None)
         },
-        links: vec![record, ProblemLink::Topic(topic.clone())],
+        links: vec![record],
         first_seen: since.min(search.snapshot.wall_time()),
         ..search.problem(CONNECT_FAILED, &[topic, name], search.now)
     }

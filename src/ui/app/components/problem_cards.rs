@@ -304,7 +304,7 @@ fn draw_skip_links(ui: &mut Ui, view: &mut ViewContext<'_>, problem: &DiagnosedP
 fn with_short_topics(view: &ViewContext<'_>, problem: &DiagnosedProblem, text: &str) -> String {
     let names = view.topic_names();
     let linked = problem.links.iter().filter_map(|link| match link {
-        ProblemLink::Topic(topic) => Some(topic.as_str()),
+        ProblemLink::Topic(topic) | ProblemLink::Record { topic, .. } => Some(topic.as_str()),
         _ => None,
     });
     let topics: Vec<&str> = linked.chain(problem.subject.topic.as_deref()).collect();

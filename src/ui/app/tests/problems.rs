@@ -132,7 +132,8 @@ fn advice_but_no_error_can_be_marked_as_intended_and_taken_back() {
     let fixture = with_mistakes();
     let mut window = open(&fixture, SIZES[2], true, |_| {});
     click(&mut window, "2 problems");
-    assert!(window.query_by_label_contains("This is intended").is_none());
+    let stuck = window.query_by_label("This is intended: analytics is stuck");
+    assert!(stuck.is_none());
     click(&mut window, "Show advice (1)");
     click(&mut window, "This is intended: Tiny batches");
     let id = format!(

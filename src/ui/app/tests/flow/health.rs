@@ -34,7 +34,7 @@ fn flow_shows_symptoms_on_arrows_and_nodes() {
     );
     assert_eq!(
         node_texts(&window, "Application reports")[1],
-        "may be cut off"
+        "may not reach the brokers"
     );
 
     state(&mut window).go_to(ViewKey::Clients);
