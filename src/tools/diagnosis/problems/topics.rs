@@ -81,13 +81,10 @@ fn find_failed_lookups(
             .asked
             .iter()
             .filter_map(|usage| usage.missing_topic());
-        let topics: BTreeSet<&str> = last
-            .chain(history.activity.missing_topics.iter().map(String::as_str))
-            .collect();
-        for topic in topics
-            .into_iter()
-            .filter(|topic| search.snapshot.topic(topic).is_none())
-        {
+        let earlier = history.activity.missing_topics.iter().map(String::as_str);
+        let mut topics: BTreeSet<&str> = last.chain(earlier).collect();
+        topics.retain(|topic| search.snapshot.topic(topic).is_none());
+        for topic in topics {
             requesters.entry(topic).or_default().push(connection);
         }
     }
