@@ -1,6 +1,6 @@
 //! Turns a series of snapshots into their [`HealthMemory`]. Its owner decides when to sample, and reads records for it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -39,8 +39,8 @@ pub struct HealthMonitor {
     unwatched: BTreeMap<String, GroupTracker>,
     /// By id, as of the last sample. The texts in `memory` may be older.
     lasting: Vec<Arc<RememberedProblem>>,
-    /// The processes that have left their groups and still run.
-    running_processes: BTreeSet<u32>,
+    /// For each empty group, a process that has left it and still runs.
+    running_processes: BTreeMap<String, Arc<ClientProcess>>,
     sampled_at: Time,
     texts_renewed_at: Time,
 }
@@ -80,22 +80,34 @@ impl HealthMonitor {
         snapshot: &ClusterSnapshot,
         is_running: &dyn Fn(&ClientProcess) -> bool,
     ) {
-        // A process that has ended is soon not asked about any more, because another one may get its id.
-        let vacated = snapshot.groups.iter().filter(|group| {
-            let memory = self.memory.group(&group.group);
-            group.members.is_empty()
-                && (memory.is_some_and(|memory| memory.members_since.is_some())
-                    || snapshot.time.since_us(group.since) < MAX_RESTART_US)
-        });
-        let processes = vacated
-            .filter_map(|group| snapshot.deliveries.group(&group.group))
-            .flat_map(|deliveries| &deliveries.partitions)
-            .filter_map(|partition| partition.consumer.as_ref()?.process.as_deref());
-        let processes = BTreeMap::from_iter(processes.map(|process| (process.id, process)));
+        let mut before = std::mem::take(&mut self.running_processes);
+        let mut checked = BTreeMap::new();
+        let mut still_runs = |process: &Arc<ClientProcess>| {
+            (checked.len() < MAX_CHECKED_PROCESSES || checked.contains_key(&process.id))
+                && *checked
+                    .entry(process.id)
+                    .or_insert_with(|| is_running(process))
+        };
 
-        let checked = processes.into_values().take(MAX_CHECKED_PROCESSES);
-        let running = checked.filter(|process| is_running(process));
-        self.running_processes = running.map(|process| process.id).collect();
+        for group in snapshot
+            .groups
+            .iter()
+            .filter(|group| group.members.is_empty())
+        {
+            // A process that has ended is soon not asked about any more, because another one may get its id.
+            let memory = self.memory.group(&group.group);
+            if memory.is_some_and(|memory| memory.members_since.is_some())
+                || snapshot.time.since_us(group.since) < MAX_RESTART_US
+            {
+                let known = before.remove(&group.group).filter(&mut still_runs);
+                let running = known.or_else(|| {
+                    let processes = last_processes(snapshot, &group.group);
+                    processes.into_iter().find(&mut still_runs)
+                });
+                self.running_processes
+                    .extend(running.map(|process| (group.group.clone(), process)));
+            }
+        }
     }
 
     /// Whether the group has members, or a consumer that runs outside it.
@@ -103,13 +115,10 @@ impl HealthMonitor {
         let deliveries = snapshot.deliveries.group(&group.group);
         let mut partitions = deliveries.into_iter().flat_map(|known| &known.partitions);
         !group.members.is_empty()
+            || self.running_processes.contains_key(&group.group)
             || partitions.any(|partition| {
-                let external = partition.consumer.as_ref().filter(|client| !client.is_own);
-                external.is_some_and(|client| {
-                    let process = client.process.as_ref();
-                    partition.is_consumer_connected
-                        || process.is_some_and(|known| self.running_processes.contains(&known.id))
-                })
+                let consumer = partition.consumer.as_ref();
+                partition.is_consumer_connected && consumer.is_some_and(|client| !client.is_own)
             })
     }
 
@@ -300,6 +309,27 @@ impl HealthMonitor {
             tracker.memory.odd_record = Some(record);
         }
     }
+}
+
+/// The processes that fetched for the group last.
+fn last_processes(snapshot: &ClusterSnapshot, group: &str) -> Vec<Arc<ClientProcess>> {
+    let deliveries = snapshot.deliveries.group(group).into_iter();
+    let partitions = deliveries.flat_map(|known| &known.partitions);
+    let mut consumers = Vec::from_iter(partitions.filter_map(|known| known.consumer.as_deref()));
+    consumers.retain(|consumer| !consumer.is_own);
+    consumers.dedup();
+    let mut processes = Vec::from_iter(consumers.iter().filter_map(|known| known.process.clone()));
+
+    // A consumer that fails at its first fetch may close that connection before its process is found.
+    if let Some(unidentified) = consumers.iter().find(|known| known.process.is_none()) {
+        let closed = snapshot.gone.iter().filter(|connection| {
+            let activity = &connection.contact.activity;
+            let mut groups = activity.groups.iter().chain(&activity.looked_up_groups);
+            connection.client_id == unidentified.client_id && groups.any(|name| name == group)
+        });
+        processes.extend(closed.filter_map(|connection| connection.contact.process.clone()));
+    }
+    processes
 }
 
 /// What decides whether these problems are held.

@@ -392,7 +392,7 @@ pub(crate) fn departure_text(partition: &PartitionDeliveries) -> String {
             " It has left its group, and {} (process {}) still runs.",
             process.program, process.id
         ),
-        None => " It has left its group, and is still connected.".to_owned(),
+        None => " It has left its group, and still runs.".to_owned(),
     };
     if let Some(codec) = &partition.last_codec {
         text += &format!(" The last records that it was sent were compressed with {codec}.");

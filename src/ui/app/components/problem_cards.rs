@@ -2,7 +2,7 @@
 
 use egui::{Color32, Label, Popup, RichText, Ui};
 use klar_base::ids::BrokerId;
-use klar_diagnosis::health::{StepReport, has_cause, may_be_intended};
+use klar_diagnosis::health::{StepReport, WAITING, has_cause, may_be_intended};
 use klar_diagnosis::problems::{DiagnosedProblem, ProblemLink, ProblemSeverity, suspect_records};
 use klar_model::{Command, RequestSelection, one_line};
 use klar_query::faults::{self, ClusterOperation, OperationKind};
@@ -167,6 +167,9 @@ pub fn draw_explanation(
                 let after_symptom = problem.text.split_once(&format!(": {}. ", step.detail));
                 let cause = after_symptom.map_or(problem.text.as_str(), |(_, cause)| cause);
                 draw_evidence(ui, view, problem, cause);
+            } else if problem.kind == WAITING {
+                widgets::heading(ui, "What klar has seen");
+                draw_evidence(ui, view, problem, &problem.text);
             } else {
                 widgets::heading(ui, "What to check");
             }

@@ -186,11 +186,8 @@ fn a_problem_appears_once_and_is_called_a_cause_only_if_it_has_one() {
     for has_cause in [true, false] {
         let window = page(&billing(true, has_cause));
         window.get_by_label("Reading orders");
-        assert!(
-            window
-                .query_by_label_contains("It has not committed further")
-                .is_none()
-        );
+        let observation = window.query_by_label_contains("It has not committed further");
+        assert_eq!(observation.is_some(), !has_cause);
         window.get_by_label_contains(if has_cause {
             "blocked: Fetches partition 2"
         } else {

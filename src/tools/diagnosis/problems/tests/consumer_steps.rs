@@ -320,6 +320,35 @@ fn falling_behind_does_not_change_the_doctors_finding() {
 }
 
 #[test]
+fn a_process_that_has_left_is_also_found_by_another_of_its_connections_until_it_exits() {
+    let mut snapshot = system("payments");
+    let mut closed = connection(1);
+    (closed.client_id, closed.contact.process) = (String::new(), process(7, "billing.js"));
+    end(&mut closed, NOW, "");
+    leave(&mut snapshot, NOW, 7);
+    delivered(&mut snapshot, 0).consumer = Some(Arc::default());
+    snapshot.gone.push(closed);
+
+    // The broker forgets the connection, and another process gets the id.
+    let mut monitor = HealthMonitor::default();
+    for (second, has_id, runs) in [
+        (0, true, true),
+        (40, true, true),
+        (41, false, false),
+        (42, true, false),
+    ] {
+        snapshot.time = ago(-second);
+        monitor.check_processes(&snapshot, &|_| has_id);
+        monitor.observe(&mut snapshot);
+        assert_eq!(
+            snapshot.health_memory.groups[0].members_since.is_some(),
+            runs
+        );
+        snapshot.gone.clear();
+    }
+}
+
+#[test]
 fn a_group_that_never_commits_gets_advice() {
     let reports = play(|snapshot, _| fetch_up_to(snapshot, 50));
     assert_eq!(reports[&70].problems, []);
