@@ -244,12 +244,17 @@ fn held_back(
         ),
         None => (format!("producer {}", blocking.open.producer_id), None),
     };
+    let action = if blocking.is_abandoned {
+        "Start the producer again with the same transactional id, or abort the transaction"
+    } else {
+        "Commit or abort the transaction"
+    };
     let fix = match blocking.coordinated.and_then(TransactionSnapshot::limit_ms) {
         Some(limit_ms) => format!(
-            "Commit or abort the transaction. Otherwise its coordinator aborts it when it is {} old.",
+            "{action}. Otherwise its coordinator aborts it when it is {} old.",
             duration_text(limit_ms * 1_000)
         ),
-        None => "Commit or abort the transaction; no timeout will end it.".to_owned(),
+        None => format!("{action}; no timeout will end it."),
     };
 
     let severity = if blocking.is_abandoned && blocking.longest_us.is_some() {
