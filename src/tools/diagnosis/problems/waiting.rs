@@ -115,6 +115,21 @@ impl BlockingTransaction<'_> {
         }
     }
 
+    fn fix(&self) -> String {
+        let action = if self.is_abandoned {
+            "Start the producer again with the same transactional id, or abort the transaction"
+        } else {
+            "Commit or abort the transaction"
+        };
+        match self.coordinated.and_then(TransactionSnapshot::limit_ms) {
+            Some(limit_ms) => format!(
+                "{action}. Otherwise its coordinator aborts it when it is {} old.",
+                duration_text(limit_ms * 1_000)
+            ),
+            None => format!("{action}; no timeout will end it."),
+        }
+    }
+
     fn start_date(&self, search: &ProblemSearch<'_>) -> WallTime {
         match self.coordinated {
             Some(transaction) => search
@@ -244,18 +259,6 @@ fn held_back(
         ),
         None => (format!("producer {}", blocking.open.producer_id), None),
     };
-    let action = if blocking.is_abandoned {
-        "Start the producer again with the same transactional id, or abort the transaction"
-    } else {
-        "Commit or abort the transaction"
-    };
-    let fix = match blocking.coordinated.and_then(TransactionSnapshot::limit_ms) {
-        Some(limit_ms) => format!(
-            "{action}. Otherwise its coordinator aborts it when it is {} old.",
-            duration_text(limit_ms * 1_000)
-        ),
-        None => format!("{action}; no timeout will end it."),
-    };
 
     let severity = if blocking.is_abandoned && blocking.longest_us.is_some() {
         ProblemSeverity::Error
@@ -277,7 +280,7 @@ fn held_back(
             count(blocking.open.first.0.unsigned_abs()),
             blocking.remark()
         ),
-        fix,
+        fix: blocking.fix(),
         subject,
         links: link.into_iter().chain([first_record]).collect(),
         first_seen: blocking.start_date(search),
