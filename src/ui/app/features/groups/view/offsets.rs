@@ -19,6 +19,9 @@ use crate::components::remedies;
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 
+/// The width of the lag column while it says that a commit is beyond the end.
+const BEYOND_END_WIDTH: f32 = 100.0;
+
 const PARTITION: TableColumn = TableColumn::text("partition");
 const COMMITTED: TableColumn = TableColumn::number("committed", 72.0);
 const PENDING: TableColumn = TableColumn::number("pending", 64.0);
@@ -102,7 +105,12 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
     };
     let topics = shown.iter().map(|lag| lag.topic);
     let width = widgets::name_column_width(ui, topics, widgets::PARTITION_SUFFIX, &theme::body());
-    let columns = widgets::with_name_width(ui, columns, width);
+    let mut columns = widgets::with_name_width(ui, columns, width);
+    if let Some(column) = columns.iter_mut().find(|column| column.name == LAG.name)
+        && shown.iter().any(|lag| lag.committed > Some(lag.end))
+    {
+        column.width = Some(BEYOND_END_WIDTH);
+    }
     let table = DataTable::ruled(&columns);
     table.header(ui);
     let rows = TableRows {

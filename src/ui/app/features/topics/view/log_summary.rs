@@ -103,9 +103,10 @@ fn total_text(facts: &LogFacts<'_>) -> Option<String> {
     let partitions = facts.topic.partitions.iter().filter_map(offset_count);
     let partitions = format::pluralize(partitions.count() as u64, "partition");
     let mut total = format!("{} in {partitions}", with_record_noun(&count));
-    if !facts.deliveries.is_empty() {
+    // The deliveries are a little older than the log, so the two totals would not always agree.
+    if let Some(group) = facts.group.filter(|_| !facts.deliveries.is_empty()) {
         let (counts, is_exact) = facts.delivery_counts();
-        total = format!("{total}: {}", counts_text(counts, is_exact));
+        total = format!("{}: {}", group.name(), counts_text(counts, is_exact));
     }
 
     // Lanes begin at the log start, so they do not show that something came before it.
