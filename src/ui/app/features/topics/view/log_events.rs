@@ -22,8 +22,8 @@ use crate::context::state::TopicTab;
 
 const MAX_ROWS: usize = 50;
 const MAX_VISIBLE_ROWS: usize = 3;
-/// The filter of a row's link has a condition for each partition.
-const MAX_PARTITIONS_PER_ROW: usize = 64;
+/// The filter of a row's link has a condition for each partition, and must stay within the length of an expression.
+const MAX_PARTITIONS_PER_ROW: usize = 32;
 /// Events with one cause are one row if they are at most this far apart.
 const SAME_EVENT_US: u64 = 2_000_000;
 
