@@ -1,6 +1,8 @@
 //! `klar ctl groups`: shows the running klar's consumer groups and resets their offsets. Share groups plan their resets
 //! here, too.
 
+mod deliveries;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
@@ -10,13 +12,13 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_diagnosis::deliveries::{LagSum, counts_text, event_text};
 use klar_diagnosis::{ResetRow, ResetTo, reset_effect};
 use klar_model::{
-    ClusterSnapshot, Command, DeliveryEvent, DeliveryEventKind, GroupLag, GroupOffset,
-    GroupSnapshot, GroupType, NamedPartition, PartitionDeliveries, ShareGroupSnapshot,
-    TopicSnapshot,
+    ClusterSnapshot, Command, GroupLag, GroupOffset, GroupSnapshot, GroupType, NamedPartition,
+    ShareGroupSnapshot, TopicSnapshot,
 };
 use klar_start_file::parse_duration_ms;
 use serde_json::{Value, json};
 
+use self::deliveries::{deliveries_json, described_lags};
 use super::control::{
     CtlError, execute, execute_and_print, fetch_snapshot, parse_topic_partition,
     require_confirmation,
@@ -203,54 +205,8 @@ fn protocol_name(protocol: GroupType) -> &'static str {
     }
 }
 
-/// The group's partitions, and the other partitions of their topics that have records.
-fn described_lags<'a>(
-    snapshot: &'a ClusterSnapshot,
-    group: &'a GroupSnapshot,
-) -> Vec<GroupLag<'a>> {
-    let mut lags = group.lags(snapshot);
-    let listed = BTreeSet::from_iter(lags.iter().map(|lag| (lag.topic, lag.partition)));
-    let mut topics = BTreeSet::from_iter(listed.iter().map(|(topic, _)| *topic));
-    if let Some(delivered) = snapshot.deliveries.group(&group.group) {
-        topics.extend(
-            delivered
-                .partitions
-                .iter()
-                .map(|known| known.topic.as_str()),
-        );
-    }
-
-    for topic in topics.into_iter().filter_map(|name| snapshot.topic(name)) {
-        let others = topic.partitions.iter().filter(|log| {
-            log.log_start < log.high_watermark
-                && !listed.contains(&(topic.name.as_str(), log.index))
-        });
-        lags.extend(others.map(|log| GroupLag::new(&topic.name, log, None)));
-    }
-    lags.sort_by_key(|lag| (lag.topic, lag.partition));
-    lags
-}
-
 fn total_lag(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Option<i64> {
     LagSum::of(&group.lags(snapshot)).number()
-}
-
-fn deliveries_json(snapshot: &ClusterSnapshot, known: &PartitionDeliveries) -> Value {
-    let event_json = |event: &DeliveryEvent| {
-        let (kind, reason) = match event.kind {
-            DeliveryEventKind::Skipped(reason) => ("skipped", json!(reason)),
-            DeliveryEventKind::FetchedAgain { reason, .. } => ("fetched_again", json!(reason)),
-        };
-        json!({
-            "kind": kind, "reason": reason, "time": snapshot.wall_time_at(event.time).to_iso(),
-            "from": event.offsets.start, "to": event.offsets.end, "records": event.records,
-            "sentence": event_text(known, event),
-        })
-    };
-    json!({
-        "counts": known.counts(), "is_exact": known.is_exact, "unknown_reason": known.unknown_reason,
-        "events": Value::from_iter(known.events.iter().map(event_json)),
-    })
 }
 
 /// Prints the group's snapshot, with its `lag` and its `partitions` added.
