@@ -25,8 +25,6 @@ pub const LEGEND_LINE: f32 = 20.0;
 /// The height of an event, and the width of its link.
 pub const EVENT_ROW: f32 = 34.0;
 pub const EVENT_LINK: f32 = 76.0;
-/// The height that the lag chart leaves to the legend and the events.
-pub const BELOW_DELIVERIES: f32 = 154.0;
 /// The width of a partition's name, and of the stub for deleted offsets.
 pub const NAME: f32 = 98.0;
 pub const DELETED: f32 = 36.0;

@@ -271,7 +271,7 @@ fn draw_lag_chart(
     let events = if facts.deliveries.is_empty() {
         0.0
     } else {
-        measure::BELOW_DELIVERIES
+        measure::LEGEND_LINE + log_events::max_height(facts)
     };
     let room = rect.height() - events - measure::COLUMN_TITLES - space::M;
     let spare = |row: f32| room - row * facts.topic.partitions.len() as f32;

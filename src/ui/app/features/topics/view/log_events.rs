@@ -73,6 +73,13 @@ fn event_rows<'a>(facts: &LogFacts<'a>) -> Vec<EventRow<'a>> {
     rows
 }
 
+/// The height of the list with its heading, if no events share a row.
+pub fn max_height(facts: &LogFacts<'_>) -> f32 {
+    let events = facts.deliveries.iter().flat_map(|known| &known.events);
+    let rows = events.take(MAX_VISIBLE_ROWS).count().max(1);
+    measure::EVENT_ROW * rows as f32 + size::CONTROL + space::XS
+}
+
 /// Draws the list at the bottom of `rect`, and returns the space above it.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, facts: &LogFacts<'_>, rect: Rect) -> Rect {
     let (theme, rows) = (ColorTheme::of(ui), event_rows(facts));
