@@ -262,8 +262,9 @@ fn each_mistake_is_one_problem_that_stays() {
                 (expected, expected),
                 "{text}"
             );
-            let step = report.progress[0].steps.last().unwrap();
-            assert_eq!(step.problem.is_some(), expected.needs_attention(), "{text}");
+            let mut steps = report.progress[0].steps.iter();
+            let named = steps.find_map(|step| step.problem.as_ref());
+            assert_eq!(named, Some(&problem.id), "{text}");
         }
     }
 }
