@@ -126,7 +126,7 @@ pub struct TopicProgress {
     pub state: HealthState,
     /// The symptom in a few words, such as `writes refused`.
     pub label: String,
-    /// They end with the first blocked one. Steps that do not apply, or that the source cannot see, are left out.
+    /// They end with the first blocked one, but go on after a slow one. Steps that do not apply, or that the source cannot see, are left out.
     pub steps: Vec<StepReport>,
     /// By index, for a consumer group.
     pub partitions: Vec<PartitionProgress>,
