@@ -101,10 +101,10 @@ fn a_consumer_that_waits_for_a_missing_topic_is_named_after_its_group() {
     let graph = graph_where(&klar, "the edge", |graph| edges(graph) == expected);
     assert_eq!(graph["topics"][0]["exists"], false);
 
-    let graph = graph_where(&klar, "it is blocked", |graph| {
-        graph["edges"][0]["state"] == "blocked"
+    let graph = graph_where(&klar, "it is waiting", |graph| {
+        graph["edges"][0]["state"] == "waiting"
     });
-    assert_eq!(graph["applications"][0]["state"], "blocked");
+    assert_eq!(graph["applications"][0]["state"], "waiting");
     assert!(graph["applications"][0]["symptom"].is_string());
 }
 
