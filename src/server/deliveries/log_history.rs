@@ -42,6 +42,10 @@ pub struct LogHistory {
     epochs: BTreeMap<LeaderEpoch, EpochOffsets>,
     undecided: VecDeque<UndecidedBatches>,
     markers: VecDeque<RecentMarker>,
+    /// When a new leader first wrote, until its predecessors have reported up to that time.
+    leader_changed: Option<Time>,
+    /// The markers since then, by offset. An earlier one may still be reported, and decide on the same batches.
+    deferred_markers: BTreeMap<Offset, (Time, ProducerId, bool)>,
 }
 
 #[derive(Debug, Default, Clone, Copy)]
@@ -119,6 +123,10 @@ impl LogHistory {
         time_limit: usize,
     ) {
         let mut offsets = appended.offsets;
+        let is_first_write = self.epoch_mut(appended.leader_epoch).first_write.is_none();
+        if is_first_write && self.first_write.is_some() {
+            self.leader_changed = self.leader_changed.max(Some(time));
+        }
         self.note_write(appended.leader_epoch, offsets.start);
         // A former leader may report late, and its last writes may not have survived.
         offsets.end = offsets.end.min(self.end_of_epoch(appended.leader_epoch));
@@ -146,8 +154,34 @@ impl LogHistory {
                 producer,
                 is_committed,
             } => {
-                self.on_marker(time, producer, offsets.start, is_committed);
+                self.deferred_markers
+                    .insert(offsets.start, (time, producer, is_committed));
+                self.hidden.insert(offsets);
+                if self.leader_changed.is_none()
+                    || self.deferred_markers.len() > MAX_UNDECIDED_RANGES
+                {
+                    self.apply_markers();
+                }
             }
+        }
+    }
+
+    /// All replicas have reported up to `settled`. Returns whether markers still wait for a report.
+    pub fn on_settled(&mut self, settled: Time) -> bool {
+        if self
+            .leader_changed
+            .take_if(|changed| *changed <= settled)
+            .is_some()
+        {
+            self.apply_markers();
+        }
+        !self.deferred_markers.is_empty()
+    }
+
+    fn apply_markers(&mut self) {
+        while let Some((offset, (time, producer, is_committed))) = self.deferred_markers.pop_first()
+        {
+            self.on_marker(time, producer, offset, is_committed);
         }
     }
 
@@ -210,6 +244,7 @@ impl LogHistory {
             self.appended.truncate(offset);
             self.replicated.truncate(offset);
             self.markers.retain(|marker| marker.offset < offset);
+            self.deferred_markers.retain(|marker, _| *marker < offset);
             self.undecided.retain_mut(|batches| {
                 batches.offsets.end = batches.offsets.end.min(offset);
                 !batches.offsets.is_empty()
@@ -285,7 +320,6 @@ impl LogHistory {
             }
             !is_decided
         });
-        self.hidden.insert(offset..offset + 1);
 
         if self.markers.len() == MAX_RECENT_MARKERS {
             self.markers.pop_front();

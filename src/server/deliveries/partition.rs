@@ -101,9 +101,10 @@ impl PartitionLedger {
             .filter_map(|(key, attribution)| Some((*key, Arc::clone(&names[attribution.owner?]))))
             .collect();
 
+        let has_deferred_markers = self.log.on_settled(settled);
         let has_pending_moves = self.explain_moves(&attributions, settled);
         let sent = self.sent_to_groups(&attributions, groups);
-        self.is_stale = has_pending_moves.contains(&true);
+        self.is_stale = has_deferred_markers || has_pending_moves.contains(&true);
         for (index, (name, entry)) in self.groups.iter_mut().enumerate() {
             entry.began_at.get_or_insert(self.log.start);
             entry.on_log_start(now, self.log.start);

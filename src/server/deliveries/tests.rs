@@ -537,6 +537,29 @@ fn records_that_an_unclean_election_brings_back_were_not_fetched() {
 }
 
 #[test]
+fn a_former_leaders_marker_decides_although_it_is_reported_late() {
+    let (mut story, producer) = (PartitionStory::default(), ProducerId(1));
+    let records = AppendedContent::Records {
+        writer: None,
+        transaction: Some(producer),
+    };
+    let marker = |is_committed| AppendedContent::Marker {
+        producer,
+        is_committed,
+    };
+    story.append(5, records);
+    (story.epoch, story.log.end) = (LeaderEpoch(1), 6);
+    story.append(2, records);
+    story.append(1, marker(false));
+    (story.epoch, story.log.end) = (LeaderEpoch(0), 5);
+    story.append(1, marker(true));
+    story.log.end = 9;
+    story.join(10, "billing");
+
+    assert_eq!(story.states("billing"), [(Waiting, 5)]);
+}
+
+#[test]
 fn a_marker_after_lost_facts_does_not_decide_on_earlier_records() {
     let (mut story, producer) = (PartitionStory::default(), ProducerId(1));
     story.append(
