@@ -49,6 +49,7 @@ pub use clients::intended::*;
 #[doc(hidden)]
 pub use clients::libraries::*;
 pub use clients::problem::*;
+pub use clients::producers::*;
 pub use clients::reads::*;
 #[doc(hidden)]
 pub use clients::refusals::*;

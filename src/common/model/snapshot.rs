@@ -4,15 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klar_base::ids::{
-    BrokerEpoch, BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionIndex, ProducerId, Time,
-    TopicId,
+    BrokerEpoch, BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId,
 };
 use serde::{Deserialize, Serialize};
 
 use super::static_str::{self, StaticStr};
 use super::{
     BrokerFiles, BrowseSnapshot, CleaningSnapshot, ClusterEvent, CommandOutcome, CreatedResources,
-    GroupSnapshot, ListenerSnapshot, OpenTransaction, ProducerPlan, RecordLane, RecordLookup,
+    GroupSnapshot, ListenerSnapshot, OpenTransaction, ProducerSnapshot, RecordLane, RecordLookup,
     SegmentDetail, TransactionSnapshot, TransferSnapshot,
 };
 
@@ -680,41 +679,4 @@ pub struct IdleRequestCount {
     /// The connection from the other broker.
     pub connection: ConnectionId,
     pub requests: u64,
-}
-
-/// The client id of one of klar's own producers.
-pub fn producer_client_id(id: u64) -> String {
-    format!("klar-producer-{id}")
-}
-
-impl ProducerSnapshot {
-    /// The producer's client id.
-    pub fn client_id(&self) -> String {
-        producer_client_id(self.id)
-    }
-}
-
-/// One of klar's own producers.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct ProducerSnapshot {
-    pub id: u64,
-    /// The user as whom it writes. `None` is klar itself, to which ACLs and quotas do not apply.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub user: Option<String>,
-    pub plan: ProducerPlan,
-    pub running: bool,
-    pub sent: u64,
-    pub acked: u64,
-    pub failed: u64,
-    pub last_error: Option<super::Failure>,
-    pub producer_id: ProducerId,
-    /// Milliseconds from send to ack, of the newest acked batch.
-    pub latency_ms: f64,
-    /// Set for a transactional producer.
-    #[serde(default)]
-    pub transactional: Option<super::TransactionalSnapshot>,
-    /// Set if the producer encodes its records with registered schemas.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
-    pub subjects: Option<super::RecordSubjects>,
 }

@@ -4,6 +4,7 @@
 //! It owns all of the cluster's state. An iteration blocks at most until a thread has started, or has exited after its
 //! last report.
 
+mod broker_reports;
 mod deliveries;
 mod disk_problems;
 mod health;
@@ -32,7 +33,7 @@ use self::propagation::PropagationWaiters;
 use self::shutdown::ClusterShutdown;
 use self::viewers::{OWN_WINDOW, ViewerInterests};
 use super::brokers::offline_logs::BackgroundResult;
-use super::brokers::{BrokerCommand, BrokerSupervisor, BrokerUpdate};
+use super::brokers::{BrokerCommand, BrokerSupervisor};
 use super::client_processes::ClientProcesses;
 use super::clients::admin::placement::PlacementStep;
 use super::clients::admin::topics::TopicCommand;
@@ -252,49 +253,6 @@ impl ClusterLoop {
     pub fn record_event(&mut self, broker: Option<BrokerId>, time: Time, kind: EventKind) {
         self.event_log.push_event(broker, time, kind);
         self.publisher.mark_changed();
-    }
-
-    fn on_report(&mut self, report: BrokerReport) {
-        match self.brokers.on_report(report) {
-            BrokerUpdate::Stale => return,
-            BrokerUpdate::Ready(broker) => self.on_ready(broker),
-            BrokerUpdate::Joined | BrokerUpdate::HeldMessagesChanged => {}
-            BrokerUpdate::Event(broker, time, kind) => {
-                self.follow_disk_event(broker, &kind);
-                self.record_event(Some(broker), time, kind);
-            }
-            BrokerUpdate::Snapshot(broker, sequence) => self.on_broker_snapshot(broker, sequence),
-            BrokerUpdate::IdleTraffic(broker, sequence) => {
-                return self.on_idle_snapshot(broker, sequence);
-            }
-            BrokerUpdate::ClientPolls(broker, sequence) => {
-                self.publisher.mark_client_polls();
-                return self.on_idle_snapshot(broker, sequence);
-            }
-            BrokerUpdate::Deliveries(broker, report, is_last) => {
-                return self.deliveries.on_report(broker, report, is_last);
-            }
-            BrokerUpdate::Unchanged(broker) => {
-                self.publisher.on_broker_responded(broker);
-                return;
-            }
-            BrokerUpdate::Stopped(broker, ended) => {
-                self.on_broker_snapshot(broker, u64::MAX);
-                self.keep_lost_connections(broker);
-                self.deliveries
-                    .on_broker_stopped(self.clock.now(), broker, &ended);
-                let views = self.brokers.views();
-                self.merged_security.on_broker_stopped(broker, &views);
-                self.shutdown.on_broker_stopped(&self.brokers, &ended);
-            }
-        }
-        self.publisher.mark_changed();
-    }
-
-    fn on_ready(&mut self, broker: BrokerId) {
-        self.commands.set_bootstrap(self.brokers.addresses());
-        self.brokers
-            .request_snapshot(broker, Some(&self.focus), None);
     }
 
     fn on_request(&mut self, request: ClusterRequest) {

@@ -10,6 +10,7 @@ pub(crate) mod health_memory;
 pub(crate) mod intended;
 pub(crate) mod libraries;
 pub(crate) mod problem;
+pub(crate) mod producers;
 pub(crate) mod reads;
 pub(crate) mod refusals;
 pub(crate) mod share_consumers;

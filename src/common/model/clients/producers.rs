@@ -1,0 +1,43 @@
+//! klar's own producers as they appear in snapshots.
+
+use klar_base::ids::ProducerId;
+use serde::{Deserialize, Serialize};
+
+use crate::ProducerPlan;
+
+/// The client id of one of klar's own producers.
+pub fn producer_client_id(id: u64) -> String {
+    format!("klar-producer-{id}")
+}
+
+impl ProducerSnapshot {
+    /// The producer's client id.
+    pub fn client_id(&self) -> String {
+        producer_client_id(self.id)
+    }
+}
+
+/// One of klar's own producers.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ProducerSnapshot {
+    pub id: u64,
+    /// The user as whom it writes. `None` is klar itself, to which ACLs and quotas do not apply.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    pub plan: ProducerPlan,
+    pub running: bool,
+    pub sent: u64,
+    pub acked: u64,
+    pub failed: u64,
+    pub last_error: Option<crate::Failure>,
+    pub producer_id: ProducerId,
+    /// Milliseconds from send to ack, of the newest acked batch.
+    pub latency_ms: f64,
+    /// Set for a transactional producer.
+    #[serde(default)]
+    pub transactional: Option<crate::TransactionalSnapshot>,
+    /// Set if the producer encodes its records with registered schemas.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub subjects: Option<crate::RecordSubjects>,
+}
