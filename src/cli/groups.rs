@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_diagnosis::deliveries::{LagSum, counts_text, event_text};
+use klar_diagnosis::deliveries::{LagSum, counts_text, described_lags, event_text};
 use klar_diagnosis::{ResetRow, ResetTo, reset_effect};
 use klar_model::{
     ClusterSnapshot, Command, GroupLag, GroupOffset, GroupSnapshot, GroupType, NamedPartition,
@@ -18,7 +18,7 @@ use klar_model::{
 use klar_start_file::parse_duration_ms;
 use serde_json::{Value, json};
 
-use self::deliveries::{deliveries_json, described_lags};
+use self::deliveries::deliveries_json;
 use super::control::{
     CtlError, execute, execute_and_print, fetch_snapshot, parse_topic_partition,
     require_confirmation,
@@ -206,7 +206,7 @@ fn protocol_name(protocol: GroupType) -> &'static str {
 }
 
 fn total_lag(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Option<i64> {
-    LagSum::of(&group.lags(snapshot)).number()
+    LagSum::of(&described_lags(snapshot, group)).number()
 }
 
 /// Prints the group's snapshot, with its `lag` and its `partitions` added.

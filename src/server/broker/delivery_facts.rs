@@ -114,7 +114,7 @@ pub struct ReportedCommit {
     /// `None` if the client has not committed as a member.
     pub member: Option<Arc<str>>,
     pub key: PartitionKey,
-    /// `None` if the offset was deleted.
+    /// `None` if the offset was deleted or is negative.
     pub offset: Option<Offset>,
     /// The producer and the partition of `__consumer_offsets` whose marker decides on the commit.
     pub transaction: Option<(ProducerId, i32)>,

@@ -45,7 +45,7 @@ pub(crate) fn record_produced(
     broker.node.deliveries.record(context.now, fact);
 }
 
-/// Records the partitions of the member that has last spoken on this connection.
+/// Records the partitions of the member that sent this connection's last request.
 pub(crate) fn record_assignment(
     broker: &mut Broker,
     now: Time,
@@ -91,12 +91,13 @@ pub(crate) fn record_group_output(
         let membership = connection
             .and_then(|id| broker.connections.get(id)?.membership.as_ref())
             .filter(|membership| *membership.group == **group);
+        let offset = committed.as_ref().map(|committed| committed.offset);
         let commit = ReportedCommit {
             connection,
             group: membership.map_or_else(|| (**group).into(), |known| Arc::clone(&known.group)),
             member: membership.map(|known| Arc::clone(&known.member)),
             key: (id, *partition),
-            offset: committed.as_ref().map(|committed| committed.offset),
+            offset: offset.filter(|offset| *offset >= Offset::ZERO),
             transaction: (output.transaction).map(|(producer, _)| (producer, offsets_partition)),
         };
         let fact = DeliveryFact::Committed(Box::new(commit));

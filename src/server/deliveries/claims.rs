@@ -29,6 +29,8 @@ pub struct PartitionClaim {
     pub renewed: Time,
     /// When the member lost the partition.
     pub revoked: Option<Time>,
+    /// Whether the member is no longer in the group.
+    pub has_left: bool,
     /// The committed offset and the log's end when it was renewed.
     pub committed: Option<Offset>,
     pub log_end: Offset,

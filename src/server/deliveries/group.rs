@@ -26,10 +26,10 @@ pub struct GroupLedger {
     /// Whether a read has ever fallen under one of its claims.
     pub has_fetched: bool,
     /// It has committed without a member, so its consumers may have read before anything named the group.
-    is_self_assigned: bool,
+    pub is_self_assigned: bool,
     clients: Vec<Arc<ClientConnection>>,
     has_forgotten_clients: bool,
-    first_claim: Option<Time>,
+    pub first_claim: Option<Time>,
     pub last_claim: Time,
 }
 

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use klar_base::ids::{Offset, Time};
 use klar_model::{
-    DeliveryEvent, DeliveryEventKind, PartitionDeliveries, RefetchReason, SkipReason,
+    DeliveryClient, DeliveryEvent, DeliveryEventKind, PartitionDeliveries, RefetchReason,
+    SkipReason,
 };
 
 use crate::claims::{ClaimKind, PartitionClaim, PartitionClaims};
@@ -31,6 +32,8 @@ pub struct SentToGroup {
     pub fetched_again: OffsetSet,
     /// What connections that could be the group's were sent.
     pub possibly_fetched: OffsetSet,
+    /// Such a connection has passed the offsets below this.
+    pub possibly_passed: Offset,
     pub latest: Option<LatestFetch>,
 }
 
@@ -75,18 +78,24 @@ pub struct GroupPartition {
     pub claims: PartitionClaims,
     pub folded: SentToGroup,
     pub folded_times: VecDeque<RecentRanges<Time>>,
+    /// The times of a closed connection that was sent offsets below this were dropped.
+    pub times_dropped_below: Offset,
     /// The log's start when the group began. It has not lost what was deleted earlier.
     pub began_at: Option<Offset>,
     /// It had no offset when its first consumer asked, so it cannot have read anything before klar started.
     pub is_new: bool,
-    /// The group was reading when an earlier topic with this name was deleted.
-    pub follows_deleted_topic: bool,
+    /// The group existed before klar started, so it is not new even without an offset.
+    pub predates_start: bool,
+    /// The consumer that was reading when an earlier topic with this name was deleted.
+    pub consumer_of_deleted_topic: Option<Arc<DeliveryClient>>,
     /// What was sent before this offset is unknown, because the ledger did not follow the group.
     pub unknown_below: Offset,
     /// The committed offset according to the facts; the outer `None` until there is one.
     pub last_commit: Option<Option<Offset>>,
     /// The committed offset in the group's snapshot.
     pub committed: Option<Offset>,
+    /// Whether the last commit that all replicas have reported up to was beyond the log's end.
+    pub was_commit_beyond_end: bool,
     pub commit_times: RecentRanges<Time>,
     pub last_advanced: Option<Time>,
     pub commit_pauses_us: VecDeque<u64>,
@@ -96,6 +105,8 @@ pub struct GroupPartition {
     pub refetches: Vec<DeliveryEvent>,
     /// When a connection of the group last began to read.
     last_start: Option<Time>,
+    /// The member that had the partition then.
+    last_member: Option<ClaimKind>,
     pub shown: Option<Arc<PartitionDeliveries>>,
 }
 
@@ -113,6 +124,7 @@ impl GroupPartition {
             since: time,
             renewed: time,
             revoked: None,
+            has_left: false,
             committed: self.last_commit.flatten(),
             log_end,
         });
@@ -137,7 +149,6 @@ impl GroupPartition {
         self.committed = self.committed.filter(|_| commit.offset.is_some());
 
         let offset = commit.offset.unwrap_or_default();
-        self.commit_times.truncate(offset);
         if commit.offset > commit.before {
             let passed = commit.before.unwrap_or_default()..offset;
             self.commit_times.push(passed, commit.time, time_limit);
@@ -196,6 +207,7 @@ impl GroupPartition {
                 SkipReason::Reset
             };
 
+            self.was_commit_beyond_end = commit.offset > Some(log.end);
             self.jumps.extend(commit.offset.map(|to| PositionJump {
                 to,
                 time: commit.time,
@@ -255,11 +267,14 @@ impl GroupPartition {
         }
 
         if seek.from.is_none() {
+            let mut claims = self.claims.0.iter().rev();
+            let member = claims.find(|claim| claim.is_assignment() && claim.covers(reads[index]));
+            self.last_member = member.map(|claim| claim.kind.clone());
             self.last_start = Some(seek.time);
         }
     }
 
-    /// Why a consumer that was at `previous` went on at `to`.
+    /// Why a consumer that was at `previous` continued at `to`.
     fn jump_reason(
         &self,
         time: Time,
@@ -278,10 +293,12 @@ impl GroupPartition {
                     || to >= claim.log_end
             });
 
+        let has_outlived_topic = self.claims.0.iter().any(|claim| {
+            Some(claim.connection.client()) == self.consumer_of_deleted_topic.as_ref()
+        });
+
         match previous {
-            _ if self.follows_deleted_topic && self.last_start.is_none() => {
-                SkipReason::RecreatedTopic
-            }
+            _ if has_outlived_topic && self.last_start.is_none() => SkipReason::RecreatedTopic,
             Some(previous) if previous < log.start => SkipReason::Retention,
             Some(previous) if previous > log.end => SkipReason::OutOfRange,
             _ if committed.is_none() && is_at_end && self.is_starting(time) => {
@@ -310,27 +327,34 @@ impl GroupPartition {
                 && !self.refetches.iter().any(is_explained)
         });
 
+        let mut claims = self.claims.0.iter();
+        let is_predecessor_member =
+            claims.any(|claim| Some(&claim.kind) == self.last_member.as_ref() && !claim.has_left);
+
         match seek.from {
             _ if is_reset => RefetchReason::Reset,
             Some(_) => RefetchReason::Seek,
-            None if self.is_starting(seek.time) => RefetchReason::NewConsumer,
-            None => RefetchReason::Reconnect,
+            None if !self.is_starting(seek.time) => RefetchReason::Reconnect,
+            None if is_predecessor_member => RefetchReason::Rebalance,
+            None => RefetchReason::NewConsumer,
         }
     }
 
     fn add_refetch(&mut self, mut added: DeliveryEvent) {
-        let same = self
-            .refetches
-            .iter()
-            .rposition(|event| event.offsets.start == added.offsets.start);
-        if let Some(index) = same
-            && let DeliveryEventKind::FetchedAgain { reason, times, .. } = &mut added.kind
+        let reason = |event: &DeliveryEvent| match event.kind {
+            DeliveryEventKind::FetchedAgain { reason, .. } => Some(reason),
+            DeliveryEventKind::Skipped(_) => None,
+        };
+        let same = self.refetches.iter().position(|event| {
+            (event.offsets.start, reason(event)) == (added.offsets.start, reason(&added))
+        });
+
+        if let Some(index) = same.filter(|_| reason(&added) != Some(RefetchReason::Reset))
+            && let DeliveryEventKind::FetchedAgain { times, .. } = &mut added.kind
             && let DeliveryEventKind::FetchedAgain {
-                reason: earlier_reason,
                 times: earlier_times,
                 ..
             } = self.refetches[index].kind
-            && ![*reason, earlier_reason].contains(&RefetchReason::Reset)
         {
             let earlier = self.refetches.remove(index);
             *times += earlier_times - 1;
@@ -353,14 +377,18 @@ impl GroupPartition {
     }
 
     /// Records that the log now begins later. Deletions that follow each other are one jump.
-    pub fn on_log_start(&mut self, now: Time, start: Offset) {
+    pub fn on_log_start(&mut self, now: Time, start: Offset, fetched: &OffsetSet) {
         if self.jumps.iter().any(|jump| jump.to >= start) {
             return;
         }
 
         match self.jumps.last_mut() {
             Some(last) if last.connection.is_none() && last.reason == SkipReason::Retention => {
-                last.to = start
+                // A further loss is news to somebody who has accepted the earlier one.
+                if !fetched.gaps(last.to..start).is_empty() {
+                    last.time = now;
+                }
+                last.to = start;
             }
             _ => self.jumps.push(PositionJump {
                 to: start,
@@ -375,8 +403,13 @@ impl GroupPartition {
     pub fn fold(&mut self, read: ConnectionRead) {
         self.folded.add(&read);
         if !read.sent.ranges().is_empty() {
-            self.folded_times.truncate(MAX_FOLDED_TIMES - 1);
             self.folded_times.push_front(read.sent_times);
+        }
+
+        if self.folded_times.len() > MAX_FOLDED_TIMES
+            && let Some(end) = self.folded_times.pop_back().and_then(|times| times.end())
+        {
+            self.times_dropped_below = self.times_dropped_below.max(end);
         }
     }
 }

@@ -11,7 +11,7 @@ use klar_broker::delivery_facts::{
     AppendedContent, DeliveryFact, GroupMembership, ReportedClient, ReportedCommit, SentOffsets,
 };
 use klar_broker::{DeliveryReport, PartitionKey};
-use klar_model::{ClientProcess, DeliverySnapshot, RecordWay, TopicSnapshot};
+use klar_model::{ClientProcess, DeliveryClient, DeliverySnapshot, RecordWay, TopicSnapshot};
 pub use refresh::LedgerView;
 
 use crate::claims::ClaimKind;
@@ -41,7 +41,7 @@ pub struct DeliveryLedger {
     /// By name, as of the last refresh.
     topics: BTreeMap<String, Arc<TopicSnapshot>>,
     /// The groups that were reading a topic when it was deleted, by its name.
-    deleted_topics: BTreeMap<String, BTreeSet<Arc<str>>>,
+    deleted_topics: BTreeMap<String, GroupConsumers>,
     undecided_commits: BTreeMap<(ProducerId, i32), Vec<UndecidedCommit>>,
     group_partitions: usize,
     reads: usize,
@@ -56,6 +56,7 @@ pub struct DeliveryLedger {
     snapshot: Arc<DeliverySnapshot>,
 }
 
+type GroupConsumers = BTreeMap<Arc<str>, Arc<DeliveryClient>>;
 type UndecidedCommit = (ReportedCommit, Option<Arc<ClientConnection>>);
 
 #[derive(Debug, Default)]
@@ -154,10 +155,11 @@ impl DeliveryLedger {
         }
     }
 
-    /// Call after a reset of the cluster, so that the next test's topics do not count as recreated.
-    pub fn forget_deleted_topics(&mut self) {
+    /// Call after a reset of the cluster, so that the next test's topics do not count as recreated, and begin without doubts.
+    pub fn on_cluster_reset(&mut self) {
         self.deleted_topics.clear();
         self.was_reset = true;
+        (self.has_lost_facts, self.has_refused_partitions) = (false, false);
     }
 
     fn on_facts_lost(&mut self) {
@@ -286,9 +288,10 @@ impl DeliveryLedger {
         let connection_key: ConnectionKey = (broker, reporter.stops, id);
         let open = reporter.connections.get_mut(&id);
 
-        let connection = (connection_key, open.as_ref().map(|open| &open.connection));
-        let limits = (time_limit, self.reads < MAX_READS);
-        if touch(&mut self.partitions, key, time).on_sent(time, connection, sent, limits)
+        let followed = open.as_ref().filter(|_| self.reads < MAX_READS);
+        let connection = followed.map(|open| &open.connection);
+        let partition = touch(&mut self.partitions, key, time);
+        if partition.on_sent(time, connection_key, connection, sent, time_limit)
             && let Some(open) = open
         {
             open.partitions.insert(key);
@@ -384,7 +387,7 @@ impl DeliveryLedger {
         };
         entry.on_commit(pending, time_limit);
 
-        // A member's claim comes from its assignment, and a transaction's commit comes from the producer's connection.
+        // A member's claim comes from its assignment. Any other commit may be that of a consumer that assigns itself.
         if let Some(connection) =
             connection.filter(|_| commit.member.is_none() && commit.offset.is_some())
         {

@@ -18,7 +18,7 @@ use crate::states::StateEvidence;
 
 /// What further connections are sent is unknown for every group.
 const MAX_PARTITION_READS: usize = 2_048;
-/// Beyond this, what the oldest of these clients was sent is unknown for every group.
+/// Beyond this, the oldest of these clients is folded into the groups that it could belong to.
 const MAX_STRAY_CLIENTS: usize = 32;
 /// A closed connection is folded after this time, by which its process has been found if it ever is.
 pub const FOLD_DELAY_MS: i64 = 5_000;
@@ -41,6 +41,8 @@ pub struct PartitionLedger {
     owners: BTreeMap<ConnectionKey, Arc<str>>,
     /// What closed connections without a certain group were sent, by client.
     strays: Vec<(Arc<ClientConnection>, OffsetSet)>,
+    /// What those beyond the limit were sent. A group that commits without members may yet turn out to be theirs.
+    sent_to_forgotten: OffsetSet,
     sent_to_anybody: OffsetSet,
 }
 
@@ -49,13 +51,14 @@ impl PartitionLedger {
         self.reads.len()
     }
 
-    /// Returns whether it is the connection's first fetch. `has_room` is false if the ledger follows too many reads.
+    /// Returns whether it is the connection's first fetch. Without a connection, no new read is followed.
     pub fn on_sent(
         &mut self,
         time: Time,
-        (key, connection): (ConnectionKey, Option<&Arc<ClientConnection>>),
+        key: ConnectionKey,
+        connection: Option<&Arc<ClientConnection>>,
         sent: &SentOffsets,
-        (time_limit, has_room): (usize, bool),
+        time_limit: usize,
     ) -> bool {
         self.log.on_sent(sent);
         if let Some(read) = self.reads.get_mut(&key) {
@@ -63,9 +66,7 @@ impl PartitionLedger {
             return false;
         }
 
-        let Some(connection) =
-            connection.filter(|_| has_room && self.reads.len() < MAX_PARTITION_READS)
-        else {
+        let Some(connection) = connection.filter(|_| self.reads.len() < MAX_PARTITION_READS) else {
             self.sent_to_anybody.insert(sent.offsets.clone());
             return false;
         };
@@ -79,7 +80,8 @@ impl PartitionLedger {
     /// `settled`.
     pub fn refresh(
         &mut self,
-        (now, settled): (Time, Time),
+        now: Time,
+        settled: Time,
         groups: &mut GroupLedgers,
         on_change: &mut dyn FnMut(&Arc<str>),
     ) {
@@ -107,7 +109,7 @@ impl PartitionLedger {
         self.is_stale = has_deferred_markers || has_pending_moves.contains(&true);
         for (index, (name, entry)) in self.groups.iter_mut().enumerate() {
             entry.began_at.get_or_insert(self.log.start);
-            entry.on_log_start(now, self.log.start);
+            entry.on_log_start(now, self.log.start, &sent[index].fetched);
 
             let evidence = StateEvidence::new(
                 now,
@@ -131,7 +133,7 @@ impl PartitionLedger {
             }
         }
 
-        self.fold_closed_reads(attributions, &names, settled);
+        self.fold_closed_reads(attributions, &names, groups, settled);
     }
 
     /// Returns for each group whether it has moves that have to wait for a broker's report.
@@ -184,7 +186,11 @@ impl PartitionLedger {
                 .iter()
                 .filter(|group| Some(**group) != attribution.owner)
             {
-                sent[*candidate].possibly_fetched.insert_all(&read.sent);
+                let sent = &mut sent[*candidate];
+                sent.possibly_fetched.insert_all(&read.sent);
+                if attribution.owner.is_none() {
+                    sent.possibly_passed = sent.possibly_passed.max(read.latest.position);
+                }
             }
         }
 
@@ -199,13 +205,14 @@ impl PartitionLedger {
         }
 
         for (name, sent) in self.groups.keys().zip(&mut sent) {
+            let group = groups.get(name);
             sent.possibly_fetched.insert_all(&self.sent_to_anybody);
+            if self.log.has_lost_facts || group.is_some_and(|group| group.is_self_assigned) {
+                sent.possibly_fetched.insert_all(&self.sent_to_forgotten);
+            }
+
             for (connection, offsets) in &ownerless {
-                if self.log.has_lost_facts
-                    || groups
-                        .get(name)
-                        .is_some_and(|group| group.may_own(connection))
-                {
+                if self.log.has_lost_facts || group.is_some_and(|group| group.may_own(connection)) {
                     sent.possibly_fetched.insert_all(offsets);
                 }
             }
@@ -217,6 +224,7 @@ impl PartitionLedger {
         &mut self,
         attributions: Vec<ReadAttribution>,
         names: &[Arc<str>],
+        groups: &GroupLedgers,
         settled: Time,
     ) {
         let keys = Vec::from_iter(self.reads.keys().copied());
@@ -257,12 +265,12 @@ impl PartitionLedger {
                 .and_then(|owner| self.groups.get_mut(&names[owner]))
             {
                 Some(entry) => entry.fold(read),
-                None => self.add_stray(read),
+                None => self.add_stray(read, groups),
             }
         }
     }
 
-    fn add_stray(&mut self, read: ConnectionRead) {
+    fn add_stray(&mut self, read: ConnectionRead, groups: &GroupLedgers) {
         let (connection, mut sent) = (read.latest.connection, read.sent);
         if sent.ranges().is_empty() {
             return;
@@ -281,7 +289,13 @@ impl PartitionLedger {
                 kept = earlier;
             }
         } else if self.strays.len() == MAX_STRAY_CLIENTS {
-            self.sent_to_anybody.insert_all(&self.strays.remove(0).1);
+            let (oldest, offsets) = self.strays.remove(0);
+            self.sent_to_forgotten.insert_all(&offsets);
+            for (name, entry) in &mut self.groups {
+                if groups.get(name).is_some_and(|group| group.may_own(&oldest)) {
+                    entry.folded.possibly_fetched.insert_all(&offsets);
+                }
+            }
         }
         self.strays.push((kept, sent));
     }
@@ -331,13 +345,16 @@ impl PartitionLedger {
 
         let owned = self.owners.iter().filter(|(_, owner)| *owner == group);
         let open = owned.filter_map(|(key, _)| Some(&self.reads.get(key)?.sent_times));
-        let times = Vec::from_iter(
-            open.chain(&entry.folded_times)
-                .filter_map(|times| times.get(offset)),
-        );
+        let times = open
+            .chain(&entry.folded_times)
+            .filter_map(|times| times.get(offset));
         // The only time that is left may be that of a repetition.
-        let is_first_known =
-            !is_fetched_again || times.len() > 1 || !entry.folded.fetched.contains(offset);
+        let is_first_known = !is_fetched_again || offset >= entry.times_dropped_below;
+        let fetched = times
+            .min()
+            .copied()
+            .filter(|_| is_fetched && is_first_known);
+        let committed = entry.commit_times.get(offset).copied();
 
         let waiting = shown
             .ranges
@@ -352,16 +369,9 @@ impl PartitionLedger {
                 .unknown_reason
                 .filter(|_| state == DeliveryState::Unknown),
             is_fetched_again,
-            fetched: times
-                .into_iter()
-                .min()
-                .copied()
-                .filter(|_| is_fetched && is_first_known),
-            committed: entry
-                .commit_times
-                .get(offset)
-                .copied()
-                .filter(|_| Some(offset) < shown.committed),
+            fetched,
+            committed: committed
+                .filter(|time| Some(offset) < shown.committed && fetched <= Some(*time)),
             waiting_before: before
                 .map(|offsets| self.log.hidden.count_records(&offsets))
                 .sum(),

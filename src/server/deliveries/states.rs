@@ -37,7 +37,7 @@ impl<'a> StateEvidence<'a> {
         sent: &'a SentToGroup,
         has_pending_moves: bool,
     ) -> StateEvidence<'a> {
-        let unobserved = if entry.is_new && !log.has_lost_facts {
+        let unobserved = if entry.is_new && !entry.predates_start && !log.has_lost_facts {
             Offset::ZERO
         } else {
             log.observed_from()
@@ -145,6 +145,8 @@ impl<'a> StateEvidence<'a> {
                 .map(|range| self.unknown_reason(Offset(range.offsets.end.0 - 1))),
             ranges,
             committed: entry.committed,
+            is_commit_beyond_end: entry.committed > Some(log.end)
+                && (entry.was_commit_beyond_end || entry.pending_commits.is_empty()),
             position: latest.map(|latest| latest.position),
             consumer: latest.map(|latest| Arc::clone(latest.connection.client())),
             is_consumer_connected: latest
@@ -176,7 +178,9 @@ impl<'a> StateEvidence<'a> {
             DeliveryState::Unknown
         } else if let Some((_, jump)) = skip() {
             DeliveryState::Skipped(self.entry.jumps[*jump].reason)
-        } else if offset >= self.frontier || self.has_pending_moves {
+        } else if offset >= self.sent.possibly_passed
+            && (offset >= self.frontier || self.has_pending_moves)
+        {
             DeliveryState::Waiting
         } else {
             DeliveryState::Unknown
@@ -186,8 +190,9 @@ impl<'a> StateEvidence<'a> {
     fn unknown_reason(&self, offset: Offset) -> UnknownDeliveryReason {
         if self.log.overwritten.contains(offset) {
             UnknownDeliveryReason::Truncated
-        } else if self.sent.possibly_fetched.contains(offset) {
-            UnknownDeliveryReason::SharedClientId
+        } else if self.sent.possibly_fetched.contains(offset) || offset < self.sent.possibly_passed
+        {
+            UnknownDeliveryReason::AmbiguousConsumer
         } else {
             UnknownDeliveryReason::NotObserved
         }

@@ -33,6 +33,7 @@ struct PartitionStory {
     coordinator_epoch: LeaderEpoch,
     log: Range<i64>,
     groups: std::collections::BTreeMap<&'static str, Option<i64>>,
+    members: Vec<(&'static str, u64)>,
 }
 
 impl PartitionStory {
@@ -105,6 +106,7 @@ impl PartitionStory {
 
     fn join(&mut self, connection: u64, group: &'static str) {
         self.connect(connection);
+        self.members.push((group, connection));
         self.assign(connection, group, vec![self.key()]);
         let committed = self.groups.entry(group).or_default().map(Offset);
         self.report(DeliveryFact::LookedUp {
@@ -116,6 +118,7 @@ impl PartitionStory {
     }
 
     fn leave(&mut self, connection: u64, group: &'static str) {
+        self.members.retain(|(_, member)| *member != connection);
         self.assign(connection, group, Vec::new());
         self.report(DeliveryFact::Closed(ConnectionId(connection)));
     }
@@ -148,7 +151,7 @@ impl PartitionStory {
         })));
     }
 
-    fn group_snapshot(group: &str, committed: Option<i64>) -> Arc<GroupSnapshot> {
+    fn group_snapshot(&self, group: &str, committed: Option<i64>) -> Arc<GroupSnapshot> {
         let offset = |committed| GroupOffset {
             topic: "orders".to_owned(),
             partition: PartitionIndex(0),
@@ -163,8 +166,22 @@ impl PartitionStory {
             partition: PartitionIndex(0),
             offset: Offset::ZERO,
         };
+        let members = self.members.iter().filter(|(name, _)| *name == group);
+        let member = |(_, connection): &(_, u64)| klar_model::GroupMember {
+            id: connection.to_string(),
+            instance: None,
+            client_id: "rdkafka".to_owned(),
+            host: "/127.0.0.1".to_owned(),
+            protocol: GroupType::Classic,
+            subscribed: Vec::new(),
+            assigned: Vec::new(),
+            session_timeout_ms: 0,
+            rebalance_timeout_ms: 0,
+            epoch: 1,
+            reconciliation: None,
+        };
 
-        // The pending offset stands for a subscription.
+        // The pending offset keeps the topic listed after the members have left.
         Arc::new(GroupSnapshot {
             group: group.to_owned(),
             kind: GroupType::Classic,
@@ -172,13 +189,13 @@ impl PartitionStory {
             orphaned: false,
             offsets_partition: PartitionIndex(0),
             state: String::new(),
-            since: Time(0),
+            since: self.now,
             protocol_type: String::new(),
             assignor: String::new(),
             generation: 1,
             leader: None,
             cause: String::new(),
-            members: Vec::new(),
+            members: members.map(member).collect(),
             offsets: committed.map(offset).into_iter().collect(),
             pending: vec![pending],
             awaited: Vec::new(),
@@ -214,7 +231,8 @@ impl PartitionStory {
         let groups = self
             .groups
             .iter()
-            .map(|(group, committed)| PartitionStory::group_snapshot(group, *committed));
+            .map(|(group, committed)| self.group_snapshot(group, *committed));
+        let groups = Vec::from_iter(groups);
 
         self.now = self.now.plus_ms(1);
         self.ledger.identify_processes(|id, _| {
@@ -227,7 +245,7 @@ impl PartitionStory {
         self.ledger.refresh(&LedgerView {
             now: self.now,
             topics: &[Arc::new(offsets_topic), Arc::new(topic)],
-            groups: &Vec::from_iter(groups),
+            groups: &groups,
         });
     }
 
@@ -581,4 +599,74 @@ fn a_marker_after_lost_facts_does_not_decide_on_earlier_records() {
     );
 
     assert_eq!(story.states("billing"), [(Fetched, 5)]);
+}
+
+#[test]
+fn a_rebalance_is_no_restart() {
+    let mut story = PartitionStory::with_records(10);
+    story.join(10, "billing");
+    story.fetch(10, 0..10);
+    story.assign(10, "billing", Vec::new());
+    story.join(20, "billing");
+    story.fetch(20, 0..10);
+    story.refresh();
+    story.leave(20, "billing");
+    story.join(30, "billing");
+    story.fetch(30, 0..10);
+
+    let events = story.deliveries("billing").events.into_iter();
+    let reasons = events.filter_map(|event| match event.kind {
+        DeliveryEventKind::FetchedAgain { reason, times, .. } => Some((reason, times)),
+        DeliveryEventKind::Skipped(_) => None,
+    });
+    assert_eq!(
+        Vec::from_iter(reasons),
+        [
+            (RefetchReason::Rebalance, 2),
+            (RefetchReason::NewConsumer, 2)
+        ]
+    );
+}
+
+#[test]
+fn many_consumers_without_a_group_do_not_hide_a_skip() {
+    let mut story = PartitionStory::with_records(10);
+    story.join(10, "billing");
+    story.fetch(10, 10..10);
+    for connection in (20..1_000).step_by(10) {
+        story.connect(connection);
+        story.fetch(connection, 0..10);
+        story.report(DeliveryFact::Closed(ConnectionId(connection)));
+    }
+
+    story.now = story.now.plus_ms(60_000);
+    story.write(1);
+    story.refresh();
+    story.write(1);
+    assert_eq!(
+        story.states("billing"),
+        [(Skipped(SkipReason::StartAtEnd), 10), (Waiting, 2)]
+    );
+}
+
+#[test]
+fn what_an_ambiguous_consumer_has_passed_does_not_wait() {
+    let mut story = PartitionStory::with_records(10);
+    story.join(10, "billing");
+    story.join(11, "mailer");
+    story.fetch(10, 10..10);
+    story.fetch(11, 10..10);
+
+    assert_eq!(story.states("billing"), [(Unknown, 10)]);
+}
+
+#[test]
+fn a_commit_beyond_the_end_skips_nothing() {
+    let mut story = PartitionStory::with_records(10);
+    story.join(10, "billing");
+    story.fetch(10, 0..4);
+    story.commit(Some(10), "billing", i64::MAX);
+
+    assert_eq!(story.states("billing"), [(Committed, 4), (Waiting, 6)]);
+    assert!(story.deliveries("billing").is_commit_beyond_end);
 }

@@ -2,14 +2,15 @@
 //!
 //! A sentence says only what the facts show. "Fetched" never means that the application processed a record.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 
 use klar_base::ids::Offset;
 use klar_model::amounts::{count, pluralize};
 use klar_model::{
-    DeliveryCounts, DeliveryEvent, DeliveryEventKind, DeliveryState, GroupLag, PartitionDeliveries,
-    RefetchReason, SkipReason, UnknownDeliveryReason, one_line,
+    ClusterSnapshot, DeliveryCounts, DeliveryEvent, DeliveryEventKind, DeliveryState, GroupLag,
+    GroupSnapshot, PartitionDeliveries, RefetchReason, SkipReason, UnknownDeliveryReason, one_line,
 };
 
 const NO_COMMIT: &str = "no commit";
@@ -29,8 +30,8 @@ pub fn state_name(state: DeliveryState) -> &'static str {
 pub fn unknown_text(reason: UnknownDeliveryReason) -> &'static str {
     match reason {
         UnknownDeliveryReason::NotObserved => "klar did not see it, or no longer remembers it",
-        UnknownDeliveryReason::SharedClientId => {
-            "several consumers fetch this partition with one client id"
+        UnknownDeliveryReason::AmbiguousConsumer => {
+            "klar cannot tell which of the partition's consumers is the group's"
         }
         UnknownDeliveryReason::Truncated => "the log was truncated and written again",
     }
@@ -60,7 +61,8 @@ pub fn counts_text(counts: DeliveryCounts, is_exact: bool) -> String {
     }
 }
 
-fn bound(is_exact: bool) -> &'static str {
+/// What precedes a count that may be an upper bound.
+pub fn bound(is_exact: bool) -> &'static str {
     if is_exact { "" } else { "up to " }
 }
 
@@ -120,7 +122,7 @@ pub fn event_sentence(event: &DeliveryEvent, records: &str) -> String {
                 }
                 SkipReason::RecreatedTopic => "The topic was deleted and created again",
                 SkipReason::OutOfRange => "The group's offset was beyond the end of the log",
-                SkipReason::Seek => &format!("{client} went on at a later offset"),
+                SkipReason::Seek => &format!("{client} continued at a later offset"),
             };
             format!("{cause}, so the group skipped {records}.")
         }
@@ -128,12 +130,50 @@ pub fn event_sentence(event: &DeliveryEvent, records: &str) -> String {
             let cause = match reason {
                 RefetchReason::Reset => "The committed offset was reset",
                 RefetchReason::NewConsumer => &format!("{client} took over at an earlier offset"),
+                RefetchReason::Rebalance => &format!("{client} got the partition in a rebalance"),
                 RefetchReason::Reconnect => &format!("{client} reconnected and went back"),
                 RefetchReason::Seek => &format!("{client} went back"),
             };
             format!("{cause}, so the group fetched {records} again.")
         }
     }
+}
+
+/// Whether a skip is a loss. `committed` is the group's offset before it. A reset and a first start at the end are somebody's choice.
+pub fn is_loss(reason: SkipReason, committed: Option<Offset>) -> bool {
+    match reason {
+        SkipReason::Reset | SkipReason::StartAtEnd => false,
+        SkipReason::Seek => committed.is_some(),
+        SkipReason::Retention | SkipReason::RecreatedTopic | SkipReason::OutOfRange => true,
+    }
+}
+
+/// The group's partitions, and the other partitions of their topics that have records.
+pub fn described_lags<'a>(
+    snapshot: &'a ClusterSnapshot,
+    group: &'a GroupSnapshot,
+) -> Vec<GroupLag<'a>> {
+    let mut lags = group.lags(snapshot);
+    let listed = BTreeSet::from_iter(lags.iter().map(|lag| (lag.topic, lag.partition)));
+    let mut topics = BTreeSet::from_iter(listed.iter().map(|(topic, _)| *topic));
+    if let Some(delivered) = snapshot.deliveries.group(&group.group) {
+        topics.extend(
+            delivered
+                .partitions
+                .iter()
+                .map(|known| known.topic.as_str()),
+        );
+    }
+
+    for topic in topics.into_iter().filter_map(|name| snapshot.topic(name)) {
+        let others = topic.partitions.iter().filter(|log| {
+            log.log_start < log.high_watermark
+                && !listed.contains(&(topic.name.as_str(), log.index))
+        });
+        lags.extend(others.map(|log| GroupLag::new(&topic.name, log, None)));
+    }
+    lags.sort_by_key(|lag| (lag.topic, lag.partition));
+    lags
 }
 
 /// `30`, `no commit` or `beyond the end`.

@@ -46,6 +46,8 @@ pub struct PartitionDeliveries {
     /// Why offsets are unknown, if any are.
     pub unknown_reason: Option<UnknownDeliveryReason>,
     pub committed: Option<Offset>,
+    /// Whether the log certainly ends before the committed offset. A high watermark may just be older than a commit.
+    pub is_commit_beyond_end: bool,
     /// The offset at which its consumer fetches next, if klar knows which connection is the group's.
     pub position: Option<Offset>,
     /// The client that fetched for the group last.
@@ -129,8 +131,10 @@ pub enum SkipReason {
 pub enum RefetchReason {
     /// Somebody other than its consumers moved the committed offset back.
     Reset,
-    /// A consumer took the partition over, and began before the end of what its predecessor was sent.
+    /// A consumer has ended, and its successor began before the end of what it was sent.
     NewConsumer,
+    /// A rebalance gave the partition to a member, which began before the end of what a remaining member was sent.
+    Rebalance,
     /// The same consumer went back on a new connection.
     Reconnect,
     /// The consumer went back on the same connection, as it does to retry, to pause and after a rebalance.
@@ -142,8 +146,8 @@ pub enum RefetchReason {
 pub enum UnknownDeliveryReason {
     /// It happened before klar started, or klar has had to forget it.
     NotObserved,
-    /// Several consumers fetch the partition with one client id, and klar cannot tell which is the group's.
-    SharedClientId,
+    /// klar cannot tell whether a consumer of the partition is the group's, usually because of a shared client id.
+    AmbiguousConsumer,
     /// The log was truncated, so these offsets have had two different records.
     Truncated,
 }
@@ -167,10 +171,10 @@ pub struct DeliveryEvent {
 pub enum DeliveryEventKind {
     /// It is withdrawn if the group goes back to those records.
     Skipped(SkipReason),
-    /// Returns to one offset are one event, whose `time` is that of the first.
+    /// Returns to one offset for one reason are one event, whose `time` is that of the first.
     FetchedAgain {
         reason: RefetchReason,
-        /// How often the first of the offsets was sent, so at least 2.
+        /// How often the first of the offsets was sent: once at first, and then for this reason.
         times: u64,
         last: Time,
     },

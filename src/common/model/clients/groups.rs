@@ -5,9 +5,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ClusterSnapshot, DetailLevel, PartitionSnapshot};
 
-/// While a partition's records were sent this recently, its leader may have more than it has reported.
-const UNREPORTED_RECORDS_US: u64 = 500_000;
-
 /// A topic name and a partition index.
 pub type NamedPartition = (String, PartitionIndex);
 
@@ -166,7 +163,8 @@ impl<'a> GroupLag<'a> {
             topic,
             partition: partition.index,
             owner: None,
-            committed,
+            // Clients read a negative offset as none.
+            committed: committed.filter(|offset| *offset >= Offset::ZERO),
             log_start: partition.log_start,
             end: partition.high_watermark,
         }
@@ -237,15 +235,12 @@ impl GroupSnapshot {
             return lag;
         };
 
-        let is_recent = |time| snapshot.time.since_us(time) < UNREPORTED_RECORDS_US;
         let is_end_older = match snapshot
             .deliveries
             .partition(&self.group, topic, partition.index)
         {
             _ if snapshot.remote.is_none() && partition.leader == Some(self.coordinator) => false,
-            Some(known) => {
-                known.committed != committed || known.last_fetched.is_some_and(is_recent)
-            }
+            Some(known) => !known.is_commit_beyond_end,
             None => !self.members.is_empty() && partition.records_in > 0,
         };
         let end = if is_end_older { ahead } else { lag.end };

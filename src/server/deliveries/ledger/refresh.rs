@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex, Time, TopicId};
 use klar_broker::PartitionKey;
-use klar_model::{DeliverySnapshot, GroupDeliveries, GroupSnapshot, TopicSnapshot};
+use klar_model::{DeliverySnapshot, GroupDeliveries, GroupSnapshot, GroupType, TopicSnapshot};
 
-use super::{DeliveryLedger, ReportingBroker};
+use super::{DeliveryLedger, GroupConsumers, ReportingBroker};
 use crate::claims::ClaimKind;
 use crate::connection::ClientConnection;
 use crate::group_partition::GroupPartition;
@@ -66,12 +66,12 @@ impl DeliveryLedger {
                 let replicas = log.replicas.iter();
                 let reported = replicas
                     .filter_map(|replica| self.brokers.get(&replica.broker)?.reported_until);
-                let times = (view.now, reported.min().unwrap_or(view.now));
+                let settled = reported.min().unwrap_or(view.now);
 
                 mark_successors(partition, self.deleted_topics.get(&topic.name));
                 let mut on_change =
                     |group: &Arc<str>| _ = self.changed_groups.insert(Arc::clone(group));
-                partition.refresh(times, &mut self.groups, &mut on_change);
+                partition.refresh(view.now, settled, &mut self.groups, &mut on_change);
             }
 
             self.reads += partition.read_count();
@@ -122,13 +122,13 @@ impl DeliveryLedger {
     fn remember_readers(&mut self, topic: String, id: TopicId) {
         let partitions = self.partitions.range((id, 0)..=(id, i32::MAX));
         let entries = partitions.flat_map(|(_, partition)| &partition.groups);
-        let readers = entries.filter(|(_, entry)| {
-            entry
+        let readers = GroupConsumers::from_iter(entries.filter_map(|(group, entry)| {
+            let shown = entry
                 .shown
                 .as_ref()
-                .is_some_and(|shown| shown.is_consumer_connected)
-        });
-        let readers = BTreeSet::from_iter(readers.map(|(group, _)| Arc::clone(group)));
+                .filter(|shown| shown.is_consumer_connected)?;
+            Some((Arc::clone(group), shown.consumer.clone()?))
+        }));
 
         if readers.is_empty() {
             self.deleted_topics.remove(&topic);
@@ -190,7 +190,8 @@ impl DeliveryLedger {
     fn follow_group(&mut self, now: Time, group: &Arc<GroupSnapshot>) {
         let name: Arc<str> = group.group.as_str().into();
         let ledger = self.groups.entry(Arc::clone(&name)).or_default();
-        ledger.snapshot = Some(Arc::clone(group));
+        let is_first_sight = ledger.snapshot.replace(Arc::clone(group)).is_none();
+        let predates_start = is_first_sight && has_unseen_past(group, ledger.first_claim.is_some());
         self.changed_groups.insert(Arc::clone(&name));
 
         let offsets = group.offsets.iter();
@@ -213,6 +214,8 @@ impl DeliveryLedger {
             for log in &topic.partitions {
                 if let Some(entry) = self.entry(&name, (topic.id, log.index.0), now) {
                     entry.committed = offsets.get(&(topic.name.as_str(), log.index)).copied();
+                    entry.committed.take_if(|committed| committed.0 < 0);
+                    entry.predates_start |= predates_start;
                     if entry.committed.is_some() {
                         entry.on_existing_offset(entry.committed);
                     }
@@ -339,6 +342,15 @@ fn coordinator_term(
     is_current.then_some((log.leader_epoch, broker.stops))
 }
 
+/// Whether a group that the ledger sees for the first time has had members of which no broker has reported.
+fn has_unseen_past(group: &GroupSnapshot, has_claims: bool) -> bool {
+    if has_claims {
+        group.kind == GroupType::Classic && group.generation > 1 && !group.members.is_empty()
+    } else {
+        group.generation > 0 && matches!(group.state.as_str(), "Stable" | "Empty")
+    }
+}
+
 fn topics_of(group: &GroupSnapshot) -> BTreeSet<&str> {
     let mut topics = BTreeSet::from_iter(group.offsets.iter().map(|offset| offset.topic.as_str()));
     topics.extend(group.pending.iter().map(|pending| pending.topic.as_str()));
@@ -364,14 +376,15 @@ fn revoke_claims_of_former_members(
             && claim.renewed < changed.plus_ms(1)
         {
             claim.revoked.get_or_insert(now);
+            claim.has_left = true;
         }
     }
 }
 
-fn mark_successors(partition: &mut PartitionLedger, readers: Option<&BTreeSet<Arc<str>>>) {
-    for reader in readers.into_iter().flatten() {
-        if let Some(entry) = partition.groups.get_mut(reader) {
-            entry.follows_deleted_topic = true;
+fn mark_successors(partition: &mut PartitionLedger, readers: Option<&GroupConsumers>) {
+    for (group, consumer) in readers.into_iter().flatten() {
+        if let Some(entry) = partition.groups.get_mut(group) {
+            entry.consumer_of_deleted_topic = Some(Arc::clone(consumer));
         }
     }
 }

@@ -14,7 +14,7 @@ use klar_model::{
 use super::HealthState::{Blocked, FallingBehind, Idle, Unknown, Waiting, Working};
 use super::{HealthState, PartitionProgress};
 use crate::problems::search::{ProblemSearch, WAIT_LIMIT_MS, duration_text, has_never_committed};
-use crate::problems::stuck::{RepeatedRecord, repeated_record};
+use crate::problems::stuck::{MAX_COMPARED_PARTITIONS, RepeatedRecord, repeated_record};
 
 /// How long progress counts as evidence that a consumer works.
 pub(super) const RECENT_MS: i64 = 20_000;
@@ -148,8 +148,12 @@ pub(super) fn next_uncommitted(
         let has_records = lag.end - next > MAX_UNSEEN_MARKERS;
         return Some(if has_records { next } else { lag.end });
     };
-    if lag.committed.is_none() && is_shared(known) {
+    if lag.committed.is_none() && is_ambiguous(known) {
         return None;
+    }
+
+    if known.is_commit_beyond_end {
+        return Some(known.next_unfetched.map_or(lag.end, |next| next.offset));
     }
 
     // The coordinator's report may be newer than the deliveries.
@@ -157,8 +161,8 @@ pub(super) fn next_uncommitted(
     Some(next.max(lag.committed.unwrap_or(next)))
 }
 
-fn is_shared(deliveries: &PartitionDeliveries) -> bool {
-    deliveries.unknown_reason == Some(UnknownDeliveryReason::SharedClientId)
+fn is_ambiguous(deliveries: &PartitionDeliveries) -> bool {
+    deliveries.unknown_reason == Some(UnknownDeliveryReason::AmbiguousConsumer)
 }
 
 /// Twice the longest recent pause between commits.
@@ -223,10 +227,12 @@ impl<'a> PartitionJudge<'a> {
 
         for index in 0..verdicts.len() {
             let waiting = &verdicts[index];
-            let mut others = moving.get(&owner_id(waiting)).into_iter().flatten();
+            let others = moving.get(&owner_id(waiting)).into_iter().flatten();
             let waits_its_turn = waiting.progress.state == Unknown
                 && waiting.odd_record().is_none()
-                && others.any(|other| verdicts[*other].delays(waiting));
+                && others
+                    .take(MAX_COMPARED_PARTITIONS)
+                    .any(|other| verdicts[*other].delays(waiting));
 
             let verdict = &mut verdicts[index];
             let is_read = !group.members.is_empty()
@@ -268,7 +274,7 @@ impl<'a> PartitionJudge<'a> {
         };
 
         // A group whose handler hangs on its first batch has never committed either.
-        if let Some(known) = deliveries.filter(|known| !is_shared(known))
+        if let Some(known) = deliveries.filter(|known| !is_ambiguous(known))
             && has_never_committed(group)
             && !verdict.has_odd_record()
         {
@@ -372,7 +378,7 @@ impl<'a> PartitionJudge<'a> {
             && group.state == "Stable"
             && !group.orphaned
             && (group.members.iter()).any(|member| subscribes(&member.subscribed));
-        let next = known.next_unfetched.filter(|_| !is_shared(known));
+        let next = known.next_unfetched.filter(|_| !is_ambiguous(known));
         if let Some(next) = next.filter(|_| is_unread) {
             let since = next.since.max(group.since);
             if self.search.has_reached(since.plus_ms(RECENT_MS)) {

@@ -12,7 +12,7 @@ use klar_model::{
 use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity};
 use super::search::{ProblemSearch, SETTLING_MS, subscribes_to};
 use super::{SKIPPED_RECORDS, STARTED_AT_END};
-use crate::deliveries::event_text;
+use crate::deliveries::{bound, event_text, is_loss};
 use crate::health::accepts_skip;
 
 type TopicSkip<'a> = (&'a PartitionDeliveries, &'a DeliveryEvent, SkipReason);
@@ -24,12 +24,9 @@ pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProbl
             events.map(move |event| (&**partition, event))
         });
 
-        // Whoever resets the offsets has decided what becomes of the earlier records.
-        let resets = events.clone().filter(|(_, event)| is_reset(event));
-        let reset = resets.map(|(_, event)| event.time).max();
         let skips = events.filter_map(|(partition, event)| match event.kind {
             DeliveryEventKind::Skipped(reason)
-                if Some(event.time) > reset
+                if Some(event.time) > last_reset(partition)
                     && event.records > 0
                     && search.covers(group, partition) =>
             {
@@ -45,7 +42,7 @@ pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProbl
             SkipReason::Retention => {
                 subscribes_to(group, &partition.topic) || partition.committed != event.committed
             }
-            _ => event.committed.is_some(),
+            _ => is_loss(*reason, event.committed),
         });
 
         // Skips that the user has accepted are listed only until there is a new one.
@@ -60,6 +57,12 @@ pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProbl
     }
 }
 
+/// Whoever resets a partition's offset has decided what becomes of its earlier records.
+fn last_reset(partition: &PartitionDeliveries) -> Option<Time> {
+    let resets = partition.events.iter().filter(|event| is_reset(event));
+    resets.map(|event| event.time).max()
+}
+
 fn is_reset(event: &DeliveryEvent) -> bool {
     match event.kind {
         DeliveryEventKind::Skipped(reason) => reason == SkipReason::Reset,
@@ -70,8 +73,7 @@ fn is_reset(event: &DeliveryEvent) -> bool {
 fn skipped_text(skips: &[TopicSkip<'_>]) -> String {
     let records = skips.iter().map(|(_, event, _)| event.records).sum();
     let is_exact = skips.iter().all(|(partition, ..)| partition.is_exact);
-    let bound = if is_exact { "" } else { "up to " };
-    format!("{bound}{}", pluralize(records, "record"))
+    format!("{}{}", bound(is_exact), pluralize(records, "record"))
 }
 
 fn skip_problem(

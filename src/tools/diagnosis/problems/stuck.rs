@@ -25,6 +25,8 @@ const MIN_RETRYING_US: u64 = 10_000_000;
 const PAUSES_UNTIL_ENDED: u64 = 3;
 /// The successor of a crashed member waits for the end of its session, by default 45 s.
 const MIN_RESTART_SILENCE_US: u64 = 60_000_000;
+/// Keeps a report linear in the number of partitions.
+pub(crate) const MAX_COMPARED_PARTITIONS: usize = 256;
 const MAX_LINKED_RECORDS: usize = 3;
 pub(super) const RETRY_FIX: &str =
     "Limit the retries, and then skip the record or send it to a dead-letter topic.";
@@ -55,14 +57,17 @@ impl RepeatedRecord {
         };
         let is_restart = reason == RefetchReason::NewConsumer;
 
-        (reason != RefetchReason::Reset).then_some(RepeatedRecord {
-            offset: event.offsets.start,
-            first: event.time,
-            last,
-            times,
-            is_restart,
-            is_certain: !(is_restart && has_never_committed(group)),
-        })
+        // A slow consumer is sent its uncommitted records again after each rebalance.
+        (!matches!(reason, RefetchReason::Reset | RefetchReason::Rebalance)).then_some(
+            RepeatedRecord {
+                offset: event.offsets.start,
+                first: event.time,
+                last,
+                times,
+                is_restart,
+                is_certain: !(is_restart && has_never_committed(group)),
+            },
+        )
     }
 
     fn is_passed(&self, committed: Option<Offset>) -> bool {
@@ -93,7 +98,7 @@ impl RepeatedRecord {
 
     fn text(&self, topic: &str, partition: PartitionIndex) -> String {
         format!(
-            "It has fetched the record at {} of {topic} {} times in {} without getting past it.",
+            "It has fetched the record at {} of {topic} {} times, and has not got past it for {}.",
             place_text(partition, self.offset),
             count(self.times),
             duration_text(self.last.since_us(self.first))
@@ -138,9 +143,9 @@ fn gets_on_elsewhere(
     // A consumer that fails for good may still finish its other partitions at first.
     let since = (repeated.first).plus_us(repeated.last.since_us(repeated.first) / 4);
     let deliveries = search.snapshot.deliveries.group(&group.group);
-    let mut partitions = deliveries.into_iter().flat_map(|known| &known.partitions);
+    let partitions = deliveries.into_iter().flat_map(|known| &known.partitions);
 
-    partitions.any(|other| {
+    partitions.take(MAX_COMPARED_PARTITIONS).any(|other| {
         let events = other.events.iter();
         let mut returns = events.filter_map(|event| RepeatedRecord::of(group, event));
         returns.any(|earlier| earlier.last > since && earlier.is_passed(other.committed))

@@ -121,7 +121,7 @@ const HEALTHY: &[(&str, HealthState, Scenario)] = &[
         fetch_up_to(snapshot, 50 + second);
     }),
     ("a shared client id", Unknown, |snapshot, _| {
-        delivered(snapshot, 0).unknown_reason = Some(UnknownDeliveryReason::SharedClientId);
+        delivered(snapshot, 0).unknown_reason = Some(UnknownDeliveryReason::AmbiguousConsumer);
     }),
     ("a program that has exited", Idle, |snapshot, _| {
         commit(snapshot, 7);

@@ -63,7 +63,7 @@ fn a_record_shows_its_way_and_says_what_is_unknown() {
                 {"group": "billing", "state": "committed", "is_fetched_again": false, "waiting_before": 0,
                  "fetched": at(1_008), "committed": at(2_158)},
                 {"group": "mailer", "state": "unknown", "is_fetched_again": false, "waiting_before": 0,
-                 "unknown_reason": "shared_client_id"},
+                 "unknown_reason": "ambiguous_consumer"},
             ],
         });
         snapshot.record_ways = vec![serde_json::from_value(way).unwrap()];

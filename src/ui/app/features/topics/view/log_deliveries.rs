@@ -4,10 +4,10 @@
 use egui::{Align2, Color32, Rangef, Rect, Ui, pos2, vec2};
 use klar_base::ids::Offset;
 use klar_base::word_lists::join_at_most;
-use klar_diagnosis::deliveries::{offsets_text, state_name, unknown_text};
+use klar_diagnosis::deliveries::{is_loss, offsets_text, state_name, unknown_text};
 use klar_model::{
-    DeliveryRange, DeliveryState, PartitionDeliveries, PartitionSnapshot, SkipReason,
-    TransactionOutcome,
+    DeliveryEventKind, DeliveryRange, DeliveryState, PartitionDeliveries, PartitionSnapshot,
+    SkipReason, TransactionOutcome,
 };
 use klar_query::any_group::AnyGroup;
 use klar_query::format;
@@ -22,20 +22,18 @@ use crate::context::ViewContext;
 
 const MAX_NAMED_PARTITIONS: usize = 4;
 
-/// Whether a skip is a loss. A reset and a first start at the end are somebody's choice.
-pub fn is_loss(reason: SkipReason, committed: Option<Offset>) -> bool {
-    match reason {
-        SkipReason::Reset | SkipReason::StartAtEnd => false,
-        SkipReason::Seek => committed.is_some(),
-        SkipReason::Retention | SkipReason::RecreatedTopic | SkipReason::OutOfRange => true,
-    }
-}
-
 /// The skipped ranges that have records, each with whether it is a loss.
 fn skips(known: &PartitionDeliveries) -> impl Iterator<Item = (&DeliveryRange, bool)> {
     known.ranges.iter().filter_map(|range| match range.state {
         DeliveryState::Skipped(reason) if range.records > 0 => {
-            Some((range, is_loss(reason, known.committed)))
+            let event = known.events.iter().find(|event| {
+                event.kind == DeliveryEventKind::Skipped(reason)
+                    && event.offsets.contains(&range.offsets.start)
+            });
+            Some((
+                range,
+                is_loss(reason, event.and_then(|event| event.committed)),
+            ))
         }
         _ => None,
     })

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use egui::{Align, Layout, Rect, Ui, UiBuilder, vec2};
 use klar_base::ids::PartitionIndex;
-use klar_diagnosis::deliveries::{event_sentence, event_text};
+use klar_diagnosis::deliveries::{event_sentence, event_text, is_loss};
 use klar_model::DeliveryEventKind::{FetchedAgain, Skipped};
 use klar_model::{DeliveryEvent, PartitionDeliveries, RefetchReason, SkipReason};
 use klar_query::record_count::with_record_noun;
@@ -15,7 +15,7 @@ use klar_query::record_search::{BrowseStart, RecordSearchOptions};
 use klar_widgets::theme::{self, ColorTheme, log as measure, size, space};
 use klar_widgets::{self as widgets, ScrollingRows};
 
-use super::log_deliveries::{amount, is_loss};
+use super::log_deliveries::amount;
 use super::log_facts::LogFacts;
 use crate::context::ViewContext;
 use crate::context::state::TopicTab;
