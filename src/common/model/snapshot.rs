@@ -172,7 +172,7 @@ pub struct ClusterSnapshot {
     /// The ways of the records that the window asks about.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
-    pub record_ways: Vec<Arc<super::RecordWay>>,
+    pub record_timelines: Vec<Arc<super::RecordTimeline>>,
 }
 
 /// The most events that a snapshot carries.

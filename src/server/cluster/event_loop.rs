@@ -9,7 +9,7 @@ mod deliveries;
 mod disk_problems;
 mod health;
 mod propagation;
-mod record_ways;
+mod record_timelines;
 mod shutdown;
 mod snapshots;
 mod updates;
@@ -26,7 +26,7 @@ use klar_runtime::{BrokerReport, ClusterClock};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use self::deliveries::DeliveryKeeper;
+use self::deliveries::DeliveryRefresher;
 use self::disk_problems::HeldRecords;
 use self::health::HealthSampler;
 use self::propagation::PropagationWaiters;
@@ -78,7 +78,7 @@ pub struct ClusterLoop {
     merged_share_groups: MergedShareGroups,
     client_processes: ClientProcesses,
     lost_connections: LostConnections,
-    deliveries: DeliveryKeeper,
+    deliveries: DeliveryRefresher,
     health: HealthSampler,
     intended: IntendedList,
     /// Selects the details that snapshots contain.
@@ -144,7 +144,7 @@ impl ClusterLoop {
             merged_share_groups: MergedShareGroups::default(),
             client_processes: ClientProcesses::default(),
             lost_connections: LostConnections::default(),
-            deliveries: DeliveryKeeper::default(),
+            deliveries: DeliveryRefresher::default(),
             health: HealthSampler::new(job_requests.clone()),
             focus: SnapshotFocus::default(),
             viewers: ViewerInterests::default(),

@@ -17,7 +17,7 @@ pub struct ReadAttribution {
     /// The groups with a claim that covers it.
     pub candidates: Vec<usize>,
     /// The concurrent reads of the same client, if they are more than the owner's members explain.
-    pub rivals: Vec<usize>,
+    pub competing_reads: Vec<usize>,
     /// The offsets that all of these groups were sent, whichever of the concurrent reads is whose.
     pub shared: Option<(Vec<usize>, OffsetSet)>,
 }
@@ -42,7 +42,7 @@ pub fn attribute(reads: &[&ConnectionRead], groups: &[&PartitionClaims]) -> Vec<
     }
 
     let attribute_read = |(index, read): (usize, &&ConnectionRead)| {
-        let (namesakes, claimants) = &by_client_id[read.connection().client_id()];
+        let (same_client_id, claimants) = &by_client_id[read.connection().client_id()];
         let is_candidate = |group: &usize| groups[*group].covering(read).next().is_some();
         let candidates = Vec::from_iter(claimants.iter().copied().filter(is_candidate));
         if candidates.is_empty() {
@@ -56,7 +56,7 @@ pub fn attribute(reads: &[&ConnectionRead], groups: &[&PartitionClaims]) -> Vec<
                     .may_be_same_client(read.connection())
                 && reads[*other].is_concurrent_with(read)
         };
-        let concurrent = namesakes.iter().copied().filter(is_concurrent);
+        let concurrent = same_client_id.iter().copied().filter(is_concurrent);
         let evidence = ReadEvidence {
             read,
             reads,
@@ -82,18 +82,18 @@ impl ReadEvidence<'_> {
         let single = narrowed.first().copied().filter(|_| narrowed.len() == 1);
 
         let is_crowded = self.concurrent.len() >= self.consumer_count(&consumers);
-        let is_contested = is_crowded || self.read.had_rival;
+        let is_contested = is_crowded || self.read.had_competing_read;
         let owner = single.filter(|group| !is_contested || self.expectation(*group) == Some(true));
 
         let shared = owner
             .is_none()
             .then(|| self.sent_to_all(consumers.len()))
             .flatten();
-        let has_rivals = owner.is_none() && (is_crowded || consumers.len() > 1);
+        let has_competing_reads = owner.is_none() && (is_crowded || consumers.len() > 1);
         ReadAttribution {
             owner,
             candidates,
-            rivals: if has_rivals {
+            competing_reads: if has_competing_reads {
                 self.concurrent
             } else {
                 Vec::new()

@@ -22,7 +22,7 @@ pub struct GroupLedger {
     /// Since when no snapshot has listed it because its coordinator is changing.
     pub moving_since: Option<Time>,
     pub partitions: BTreeSet<PartitionKey>,
-    pub shown: Option<Arc<GroupDeliveries>>,
+    pub published: Option<Arc<GroupDeliveries>>,
     /// Whether a read has ever fallen under one of its claims.
     pub has_fetched: bool,
     /// It has committed without a member, so its consumers may have read before anything named the group.

@@ -107,7 +107,7 @@ pub struct GroupPartition {
     last_start: Option<Time>,
     /// The member that had the partition then.
     last_member: Option<ClaimKind>,
-    pub shown: Option<Arc<PartitionDeliveries>>,
+    pub published: Option<Arc<PartitionDeliveries>>,
 }
 
 impl GroupPartition {
@@ -139,7 +139,7 @@ impl GroupPartition {
         }
     }
 
-    pub fn on_commit(&mut self, mut commit: PendingCommit, time_limit: usize) {
+    pub fn on_commit(&mut self, mut commit: PendingCommit, max_times: usize) {
         commit.before = self.last_commit.replace(commit.offset).flatten();
         if commit.offset == commit.before && commit.is_by_consumer {
             return;
@@ -151,7 +151,7 @@ impl GroupPartition {
         let offset = commit.offset.unwrap_or_default();
         if commit.offset > commit.before {
             let passed = commit.before.unwrap_or_default()..offset;
-            self.commit_times.push(passed, commit.time, time_limit);
+            self.commit_times.push(passed, commit.time, max_times);
             if let Some(previous) = self.last_advanced.replace(commit.time) {
                 self.commit_pauses_us.truncate(MAX_COMMIT_PAUSES - 1);
                 self.commit_pauses_us

@@ -11,7 +11,7 @@ use klar_broker::delivery_facts::{
     AppendedContent, DeliveryFact, GroupMembership, ReportedClient, ReportedCommit, SentOffsets,
 };
 use klar_broker::{DeliveryReport, PartitionKey};
-use klar_model::{ClientProcess, DeliveryClient, DeliverySnapshot, RecordWay, TopicSnapshot};
+use klar_model::{ClientProcess, DeliveryClient, DeliverySnapshot, RecordTimeline, TopicSnapshot};
 pub use refresh::LedgerView;
 
 use crate::claims::ClaimKind;
@@ -80,16 +80,16 @@ impl DeliveryLedger {
     }
 
     /// A record's way as of the last refresh; `None` if nothing is known about its partition.
-    pub fn record_way(
+    pub fn record_timeline(
         &self,
         topic: &str,
         partition: PartitionIndex,
         offset: Offset,
-    ) -> Option<RecordWay> {
+    ) -> Option<RecordTimeline> {
         let ledger = self
             .partitions
             .get(&(self.topics.get(topic)?.id, partition.0))?;
-        ledger.record_way(offset, |group| {
+        ledger.record_timeline(offset, |group| {
             self.snapshot.partition(group, topic, partition).is_some()
         })
     }
@@ -101,11 +101,11 @@ impl DeliveryLedger {
 
         self.brokers.entry(broker).or_default().reported_until = Some(report.until);
         let lists = 3 * self.partitions.len() + self.reads + self.group_partitions;
-        let time_limit =
+        let max_times =
             (MAX_TIMES / lists.max(1)).clamp(*TIMES_PER_LIST.start(), *TIMES_PER_LIST.end());
 
         for (time, fact) in report.facts {
-            self.on_fact(broker, time, fact, time_limit);
+            self.on_fact(broker, time, fact, max_times);
         }
         if report.has_lost_facts {
             self.on_facts_lost();
@@ -170,7 +170,7 @@ impl DeliveryLedger {
         }
     }
 
-    fn on_fact(&mut self, broker: BrokerId, time: Time, fact: DeliveryFact, time_limit: usize) {
+    fn on_fact(&mut self, broker: BrokerId, time: Time, fact: DeliveryFact, max_times: usize) {
         match fact {
             DeliveryFact::Connected(id, client) => self.on_connected(broker, id, *client),
             DeliveryFact::Closed(id) => {
@@ -190,23 +190,21 @@ impl DeliveryLedger {
                     AppendedContent::Marker { .. } => None,
                 };
                 let writer = writer.and_then(|id| self.brokers.get(&broker)?.connections.get(&id));
-                let log = &mut touch(&mut self.partitions, key, time).log;
+                let log = &mut stale_partition_mut(&mut self.partitions, key, time).log;
                 log.on_appended(
                     time,
                     appended,
                     writer.map(|open| &open.connection),
-                    time_limit,
+                    max_times,
                 );
             }
             DeliveryFact::Replicated(key, high_watermark) => {
                 if let Some(partition) = self.partitions.get_mut(&key) {
-                    partition
-                        .log
-                        .on_replicated(time, high_watermark, time_limit);
+                    partition.log.on_replicated(time, high_watermark, max_times);
                 }
             }
             DeliveryFact::Sent(id, key, sent) => {
-                self.on_sent((broker, id), time, key, &sent, time_limit)
+                self.on_sent((broker, id), time, key, &sent, max_times)
             }
             DeliveryFact::Assigned {
                 connection,
@@ -228,14 +226,14 @@ impl DeliveryLedger {
                     self.claim(&group, key, time, ClaimKind::LookedUp, &connection);
                 }
             }
-            DeliveryFact::Committed(commit) => self.on_committed(broker, time, *commit, time_limit),
+            DeliveryFact::Committed(commit) => self.on_committed(broker, time, *commit, max_times),
             DeliveryFact::CommitsDecided {
                 transaction,
                 is_committed,
             } => {
                 let commits = self.undecided_commits.remove(&transaction);
                 for (commit, connection) in commits.filter(|_| is_committed).unwrap_or_default() {
-                    self.apply_commit(time, &commit, connection, time_limit);
+                    self.apply_commit(time, &commit, connection, max_times);
                 }
             }
         }
@@ -282,7 +280,7 @@ impl DeliveryLedger {
         time: Time,
         key: PartitionKey,
         sent: &SentOffsets,
-        time_limit: usize,
+        max_times: usize,
     ) {
         let reporter = self.brokers.entry(broker).or_default();
         let connection_key: ConnectionKey = (broker, reporter.stops, id);
@@ -290,8 +288,8 @@ impl DeliveryLedger {
 
         let followed = open.as_ref().filter(|_| self.reads < MAX_READS);
         let connection = followed.map(|open| &open.connection);
-        let partition = touch(&mut self.partitions, key, time);
-        if partition.on_sent(time, connection_key, connection, sent, time_limit)
+        let partition = stale_partition_mut(&mut self.partitions, key, time);
+        if partition.on_sent(time, connection_key, connection, sent, max_times)
             && let Some(open) = open
         {
             open.partitions.insert(key);
@@ -340,13 +338,13 @@ impl DeliveryLedger {
         broker: BrokerId,
         time: Time,
         commit: ReportedCommit,
-        time_limit: usize,
+        max_times: usize,
     ) {
         let connection = commit
             .connection
             .and_then(|id| self.use_connection((broker, id), commit.key));
         let Some(transaction) = commit.transaction else {
-            return self.apply_commit(time, &commit, connection, time_limit);
+            return self.apply_commit(time, &commit, connection, max_times);
         };
 
         let commits = self.undecided_commits.entry(transaction).or_default();
@@ -364,7 +362,7 @@ impl DeliveryLedger {
         time: Time,
         commit: &ReportedCommit,
         connection: Option<Arc<ClientConnection>>,
-        time_limit: usize,
+        max_times: usize,
     ) {
         let (group, key) = (&commit.group, commit.key);
         let is_known = self
@@ -385,7 +383,7 @@ impl DeliveryLedger {
             connection: connection.clone(),
             is_by_consumer: commit.member.is_some() || commit.transaction.is_some(),
         };
-        entry.on_commit(pending, time_limit);
+        entry.on_commit(pending, max_times);
 
         // A member's claim comes from its assignment. Any other commit may be that of a consumer that assigns itself.
         if let Some(connection) =
@@ -402,7 +400,7 @@ impl DeliveryLedger {
         key: PartitionKey,
         time: Time,
     ) -> Option<&mut GroupPartition> {
-        let partition = touch(&mut self.partitions, key, time);
+        let partition = stale_partition_mut(&mut self.partitions, key, time);
         if !partition.groups.contains_key(group) {
             if self.group_partitions >= MAX_GROUP_PARTITIONS {
                 self.has_refused_partitions = true;
@@ -432,7 +430,7 @@ impl DeliveryLedger {
         kind: ClaimKind,
         connection: &Arc<ClientConnection>,
     ) {
-        let log_end = touch(&mut self.partitions, key, time).log.end;
+        let log_end = stale_partition_mut(&mut self.partitions, key, time).log.end;
         let Some(entry) = self.entry(group, key, time) else {
             return;
         };
@@ -446,7 +444,7 @@ impl DeliveryLedger {
     }
 }
 
-fn touch(
+fn stale_partition_mut(
     partitions: &mut BTreeMap<PartitionKey, PartitionLedger>,
     key: PartitionKey,
     time: Time,

@@ -36,7 +36,7 @@ pub struct LogHistory {
     pub hidden: HiddenOffsets,
     /// The offsets that were sent to a consumer and then got other records.
     pub overwritten: OffsetSet,
-    pub writers: RecentRanges<Arc<ClientConnection>>,
+    pub producers: RecentRanges<Arc<ClientConnection>>,
     pub appended: RecentRanges<Time>,
     pub replicated: RecentRanges<Time>,
     epochs: BTreeMap<LeaderEpoch, EpochOffsets>,
@@ -120,7 +120,7 @@ impl LogHistory {
         time: Time,
         appended: AppendedOffsets,
         writer: Option<&Arc<ClientConnection>>,
-        time_limit: usize,
+        max_times: usize,
     ) {
         let mut offsets = appended.offsets;
         let is_first_write = self.epoch_mut(appended.leader_epoch).first_write.is_none();
@@ -135,10 +135,10 @@ impl LogHistory {
         }
 
         self.end = self.end.max(offsets.end);
-        self.appended.push(offsets.clone(), time, time_limit);
+        self.appended.push(offsets.clone(), time, max_times);
         if let Some(writer) = writer {
-            self.writers
-                .push(offsets.clone(), Arc::clone(writer), time_limit);
+            self.producers
+                .push(offsets.clone(), Arc::clone(writer), max_times);
         }
         match appended.content {
             AppendedContent::Records {
@@ -185,10 +185,9 @@ impl LogHistory {
         }
     }
 
-    pub fn on_replicated(&mut self, time: Time, high_watermark: Offset, time_limit: usize) {
+    pub fn on_replicated(&mut self, time: Time, high_watermark: Offset, max_times: usize) {
         if let Some(first) = self.first_write {
-            self.replicated
-                .push(first..high_watermark, time, time_limit);
+            self.replicated.push(first..high_watermark, time, max_times);
         }
     }
 
@@ -240,7 +239,7 @@ impl LogHistory {
         if self.end_of_epoch(epoch) == Offset(i64::MAX) {
             self.end = offset;
             self.hidden.truncate(offset);
-            self.writers.truncate(offset);
+            self.producers.truncate(offset);
             self.appended.truncate(offset);
             self.replicated.truncate(offset);
             self.markers.retain(|marker| marker.offset < offset);

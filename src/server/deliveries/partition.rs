@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, Time};
 use klar_broker::delivery_facts::SentOffsets;
-use klar_model::{DeliveryState, PartitionDeliveries, RecordDelivery, RecordWay};
+use klar_model::{DeliveryState, PartitionDeliveries, RecordDelivery, RecordTimeline};
 
 use crate::attribution::{ReadAttribution, attribute};
 use crate::connection::ClientConnection;
@@ -19,7 +19,7 @@ use crate::states::StateEvidence;
 /// What further connections are sent is unknown for every group.
 const MAX_PARTITION_READS: usize = 2_048;
 /// Beyond this, the oldest of these clients is folded into the groups that it could belong to.
-const MAX_STRAY_CLIENTS: usize = 32;
+const MAX_UNATTRIBUTED_CLIENTS: usize = 32;
 /// A closed connection is folded after this time, by which its process has been found if it ever is.
 pub const FOLD_DELAY_MS: i64 = 5_000;
 
@@ -40,7 +40,7 @@ pub struct PartitionLedger {
     /// Each read's group at the last refresh.
     owners: BTreeMap<ConnectionKey, Arc<str>>,
     /// What closed connections without a certain group were sent, by client.
-    strays: Vec<(Arc<ClientConnection>, OffsetSet)>,
+    unattributed: Vec<(Arc<ClientConnection>, OffsetSet)>,
     /// What those beyond the limit were sent. A group that commits without members may yet turn out to be theirs.
     sent_to_forgotten: OffsetSet,
     sent_to_anybody: OffsetSet,
@@ -58,11 +58,11 @@ impl PartitionLedger {
         key: ConnectionKey,
         connection: Option<&Arc<ClientConnection>>,
         sent: &SentOffsets,
-        time_limit: usize,
+        max_times: usize,
     ) -> bool {
         self.log.on_sent(sent);
         if let Some(read) = self.reads.get_mut(&key) {
-            read.on_sent(time, sent, time_limit);
+            read.on_sent(time, sent, max_times);
             return false;
         }
 
@@ -71,7 +71,7 @@ impl PartitionLedger {
             return false;
         };
         let mut read = ConnectionRead::new(connection, time, sent.offsets.start);
-        read.on_sent(time, sent, time_limit);
+        read.on_sent(time, sent, max_times);
         self.reads.insert(key, read);
         true
     }
@@ -127,8 +127,8 @@ impl PartitionLedger {
             let needed_jumps = evidence.needed_jumps();
 
             entry.retain_jumps(&needed_jumps);
-            if entry.shown.as_deref() != Some(&deliveries) {
-                entry.shown = Some(Arc::new(deliveries));
+            if entry.published.as_deref() != Some(&deliveries) {
+                entry.published = Some(Arc::new(deliveries));
                 on_change(name);
             }
         }
@@ -171,7 +171,7 @@ impl PartitionLedger {
     ) -> Vec<SentToGroup> {
         let mut sent = Vec::from_iter(self.groups.values().map(|entry| entry.folded.clone()));
         let mut ownerless = Vec::from_iter(
-            self.strays
+            self.unattributed
                 .iter()
                 .map(|(connection, sent)| (connection, sent)),
         );
@@ -238,9 +238,9 @@ impl PartitionLedger {
                 continue;
             };
 
-            for rival in &attribution.rivals {
-                if let Some(rival) = self.reads.get_mut(&keys[*rival]) {
-                    rival.had_rival = true;
+            for competing in &attribution.competing_reads {
+                if let Some(competing) = self.reads.get_mut(&keys[*competing]) {
+                    competing.had_competing_read = true;
                 }
             }
             for candidate in attribution
@@ -265,12 +265,12 @@ impl PartitionLedger {
                 .and_then(|owner| self.groups.get_mut(&names[owner]))
             {
                 Some(entry) => entry.fold(read),
-                None => self.add_stray(read, groups),
+                None => self.add_unattributed(read, groups),
             }
         }
     }
 
-    fn add_stray(&mut self, read: ConnectionRead, groups: &GroupLedgers) {
+    fn add_unattributed(&mut self, read: ConnectionRead, groups: &GroupLedgers) {
         let (connection, mut sent) = (read.latest.connection, read.sent);
         if sent.ranges().is_empty() {
             return;
@@ -278,18 +278,18 @@ impl PartitionLedger {
 
         let mut kept = connection;
         if let Some(index) = self
-            .strays
+            .unattributed
             .iter()
             .position(|(known, _)| known.is_same_client(&kept))
         {
-            let (earlier, offsets) = self.strays.remove(index);
+            let (earlier, offsets) = self.unattributed.remove(index);
             sent.insert_all(&offsets);
             // The later end stands for both.
             if earlier.closed() > kept.closed() {
                 kept = earlier;
             }
-        } else if self.strays.len() == MAX_STRAY_CLIENTS {
-            let (oldest, offsets) = self.strays.remove(0);
+        } else if self.unattributed.len() == MAX_UNATTRIBUTED_CLIENTS {
+            let (oldest, offsets) = self.unattributed.remove(0);
             self.sent_to_forgotten.insert_all(&offsets);
             for (name, entry) in &mut self.groups {
                 if groups.get(name).is_some_and(|group| group.may_own(&oldest)) {
@@ -297,21 +297,25 @@ impl PartitionLedger {
                 }
             }
         }
-        self.strays.push((kept, sent));
+        self.unattributed.push((kept, sent));
     }
 
-    /// `is_shown` says whether a group's deliveries in this partition are in the snapshot.
-    pub fn record_way(&self, offset: Offset, is_shown: impl Fn(&str) -> bool) -> Option<RecordWay> {
+    /// `is_published` says whether a group's deliveries in this partition are in the snapshot.
+    pub fn record_timeline(
+        &self,
+        offset: Offset,
+        is_published: impl Fn(&str) -> bool,
+    ) -> Option<RecordTimeline> {
         let ((topic, partition), log) = (self.name.clone()?, &self.log);
-        let groups = self.groups.iter().filter(|(name, _)| is_shown(name));
+        let groups = self.groups.iter().filter(|(name, _)| is_published(name));
         let appended = log.appended.get(offset).copied();
 
-        Some(RecordWay {
+        Some(RecordTimeline {
             topic,
             partition,
             offset,
             producer: log
-                .writers
+                .producers
                 .get(offset)
                 .map(|writer| Arc::clone(writer.client())),
             appended,
@@ -332,7 +336,7 @@ impl PartitionLedger {
         entry: &GroupPartition,
         offset: Offset,
     ) -> Option<RecordDelivery> {
-        let shown = entry.shown.as_ref()?;
+        let published = entry.published.as_ref()?;
         let is_unreplicated = offset >= self.log.high_watermark;
         let state = shown
             .state_at(offset)
@@ -371,7 +375,7 @@ impl PartitionLedger {
             is_fetched_again,
             fetched,
             committed: committed
-                .filter(|time| Some(offset) < shown.committed && fetched <= Some(*time)),
+                .filter(|time| Some(offset) < published.committed && fetched <= Some(*time)),
             waiting_before: before
                 .map(|offsets| self.log.hidden.count_records(&offsets))
                 .sum(),

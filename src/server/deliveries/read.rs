@@ -26,7 +26,7 @@ pub struct ConnectionRead {
     /// They wait until it is known whose they are.
     pub seeks: Vec<FetchSeek>,
     /// A read that made this one doubtful has been folded.
-    pub had_rival: bool,
+    pub had_competing_read: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -70,7 +70,7 @@ impl ConnectionRead {
             sent_again: OffsetSet::default(),
             sent_times: RecentRanges::default(),
             seeks: Vec::new(),
-            had_rival: false,
+            had_competing_read: false,
         }
     }
 
@@ -78,7 +78,7 @@ impl ConnectionRead {
         &self.latest.connection
     }
 
-    pub fn on_sent(&mut self, time: Time, sent: &SentOffsets, time_limit: usize) {
+    pub fn on_sent(&mut self, time: Time, sent: &SentOffsets, max_times: usize) {
         let offsets = &sent.offsets;
         if offsets.start != self.latest.position {
             self.on_seek(time, sent);
@@ -90,7 +90,7 @@ impl ConnectionRead {
             }
         }
         self.sent.insert(offsets.clone());
-        self.sent_times.push(offsets.clone(), time, time_limit);
+        self.sent_times.push(offsets.clone(), time, max_times);
 
         self.previously_active = std::mem::replace(&mut self.latest.time, time);
         (self.latest.position, self.latest.isolation) = (offsets.end, sent.isolation);

@@ -124,16 +124,16 @@ impl<'a> StateEvidence<'a> {
             !matches!(range.state, DeliveryState::Skipped(_))
                 && Some(range.offsets.end) > entry.committed
         };
-        let shown = entry.shown.as_deref();
+        let published = entry.published.as_deref();
         let next_unfetched = self.first_record(
             ranges.iter().filter(is_waiting),
             self.frontier,
-            shown.and_then(|shown| shown.next_unfetched),
+            published.and_then(|published| published.next_unfetched),
         );
         let next_uncommitted = self.first_record(
             ranges.iter().filter(is_unfinished),
             entry.committed.unwrap_or_default(),
-            shown.and_then(|shown| shown.next_uncommitted),
+            published.and_then(|published| published.next_uncommitted),
         );
 
         PartitionDeliveries {

@@ -298,7 +298,7 @@ fn a_steady_consumer_has_committed_fetched_and_waiting_records() {
 
     let way = story
         .ledger
-        .record_way("orders", PartitionIndex(0), Offset(5))
+        .record_timeline("orders", PartitionIndex(0), Offset(5))
         .unwrap();
     let times = [way.appended, way.groups[0].fetched, way.groups[0].committed];
     assert_eq!(times, [1, 5, 7].map(|ms| Some(Time::from_ms(ms))));

@@ -34,7 +34,7 @@ pub mod record_fields;
 pub mod record_search;
 pub mod record_sort;
 pub mod record_text;
-pub mod record_way;
+pub mod record_timeline;
 pub mod replicas;
 pub mod reported;
 pub mod requests;

@@ -206,7 +206,7 @@ pub struct DeliveryCounts {
 /// One record's way from its producer to each group. Times are known only for recent records.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct RecordWay {
+pub struct RecordTimeline {
     pub topic: String,
     pub partition: PartitionIndex,
     pub offset: Offset,

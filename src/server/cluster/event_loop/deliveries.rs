@@ -19,16 +19,16 @@ const REST_FACTOR: u32 = 9;
 const MIN_COSTLY_REFRESH: Duration = Duration::from_millis(3);
 
 #[derive(Default)]
-pub struct DeliveryKeeper {
+pub struct DeliveryRefresher {
     pub ledger: DeliveryLedger,
     /// The brokers that have sent their last report, and have not stopped yet.
     finished: BTreeSet<BrokerId>,
-    rests_until: Option<Instant>,
+    throttled_until: Option<Instant>,
     /// Whether the last snapshot's deliveries may have been out of date.
     pub is_behind: bool,
 }
 
-impl DeliveryKeeper {
+impl DeliveryRefresher {
     pub fn on_report(&mut self, broker: BrokerId, report: DeliveryReport, is_last: bool) {
         self.ledger.on_report(broker, report);
         if is_last {
@@ -43,8 +43,8 @@ impl DeliveryKeeper {
     }
 
     /// Makes the next snapshot's deliveries current, whatever that costs.
-    pub fn end_rest(&mut self) {
-        self.rests_until = None;
+    pub fn force_refresh(&mut self) {
+        self.throttled_until = None;
     }
 
     pub fn complete_snapshot(
@@ -53,7 +53,7 @@ impl DeliveryKeeper {
         processes: &ClientProcesses,
     ) {
         let began = Instant::now();
-        self.is_behind = self.rests_until.is_some_and(|until| began < until);
+        self.is_behind = self.throttled_until.is_some_and(|until| began < until);
         if !self.is_behind {
             self.ledger.identify_processes(|id, client| {
                 processes.find((id, client.peer, client.local.port()))
@@ -65,7 +65,7 @@ impl DeliveryKeeper {
             });
 
             let took = began.elapsed();
-            self.rests_until =
+            self.throttled_until =
                 (took >= MIN_COSTLY_REFRESH).then(|| began + took * (REST_FACTOR + 1));
         }
         snapshot.deliveries = Arc::clone(self.ledger.snapshot());

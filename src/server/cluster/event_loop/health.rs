@@ -146,7 +146,7 @@ impl ClusterLoop {
 
         if std::mem::take(&mut self.health.are_brokers_queried) {
             let deliveries = std::sync::Arc::clone(self.deliveries.ledger.snapshot());
-            self.deliveries.end_rest();
+            self.deliveries.force_refresh();
             let snapshot = self.build_snapshot();
 
             let has_delivered = !std::sync::Arc::ptr_eq(&deliveries, &snapshot.deliveries);

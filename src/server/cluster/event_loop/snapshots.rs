@@ -57,7 +57,7 @@ impl ClusterLoop {
         let mut snapshot = None;
         let is_running = |id| self.brokers.is_running(id);
         for (reply, late_broker) in self.snapshot_waiters.take_due(Instant::now(), is_running) {
-            self.deliveries.end_rest();
+            self.deliveries.force_refresh();
             let snapshot = snapshot.get_or_insert_with(|| Arc::new(self.build_snapshot()));
             // The caller may have hung up.
             let _ = reply.send(FreshSnapshot {
@@ -136,7 +136,7 @@ impl ClusterLoop {
         self.deliveries
             .complete_snapshot(&mut merged, &self.client_processes);
         let mut snapshot = self.schemas.complete_snapshot(merged);
-        snapshot.record_ways = self.record_ways(&snapshot);
+        snapshot.record_timelines = self.record_timelines(&snapshot);
         snapshot.record_labels = self.commands.label_lanes(self.iteration_time, &snapshot);
         snapshot
     }

@@ -113,27 +113,27 @@ impl DeliveryLedger {
                 .get(&name)
                 .is_none_or(|current| current.id != topic.id);
             if is_deleted && !was_reset {
-                self.remember_readers(name, topic.id);
+                self.remember_consumers(name, topic.id);
             }
         }
         true
     }
 
-    fn remember_readers(&mut self, topic: String, id: TopicId) {
+    fn remember_consumers(&mut self, topic: String, id: TopicId) {
         let partitions = self.partitions.range((id, 0)..=(id, i32::MAX));
         let entries = partitions.flat_map(|(_, partition)| &partition.groups);
-        let readers = GroupConsumers::from_iter(entries.filter_map(|(group, entry)| {
-            let shown = entry
-                .shown
+        let consumers = GroupConsumers::from_iter(entries.filter_map(|(group, entry)| {
+            let published = entry
+                .published
                 .as_ref()
-                .filter(|shown| shown.is_consumer_connected)?;
-            Some((Arc::clone(group), shown.consumer.clone()?))
+                .filter(|published| published.is_consumer_connected)?;
+            Some((Arc::clone(group), published.consumer.clone()?))
         }));
 
-        if readers.is_empty() {
+        if consumers.is_empty() {
             self.deleted_topics.remove(&topic);
         } else if self.deleted_topics.len() < MAX_DELETED_TOPICS {
-            self.deleted_topics.insert(topic, readers);
+            self.deleted_topics.insert(topic, consumers);
         }
     }
 
@@ -287,14 +287,17 @@ impl DeliveryLedger {
             let deliveries = self.group_deliveries(&name);
             has_changed |= deliveries.as_ref() != self.snapshot.group(&name);
             if let Some(group) = self.groups.get_mut(&name)
-                && deliveries.as_ref() != group.shown.as_deref()
+                && deliveries.as_ref() != group.published.as_deref()
             {
-                group.shown = deliveries.map(Arc::new);
+                group.published = deliveries.map(Arc::new);
             }
         }
 
         if has_changed {
-            let groups = self.groups.values().filter_map(|group| group.shown.clone());
+            let groups = self
+                .groups
+                .values()
+                .filter_map(|group| group.published.clone());
             self.snapshot = Arc::new(DeliverySnapshot {
                 groups: groups.collect(),
                 longest_transactions_us,
@@ -310,16 +313,16 @@ impl DeliveryLedger {
             .partitions
             .iter()
             .filter_map(|key| self.partitions.get(key)?.groups.get(name));
-        let mut partitions = Vec::from_iter(entries.filter_map(|entry| entry.shown.as_ref()));
+        let mut partitions = Vec::from_iter(entries.filter_map(|entry| entry.published.as_ref()));
 
         let mut topics = group.snapshot.as_deref().map(topics_of).unwrap_or_default();
         let read = partitions
             .iter()
             .copied()
-            .filter(|shown| shown.position.is_some());
-        topics.extend(read.map(|shown| shown.topic.as_str()));
-        partitions.retain(|shown| topics.contains(shown.topic.as_str()));
-        partitions.sort_by_key(|&shown| (&shown.topic, shown.partition));
+            .filter(|published| published.position.is_some());
+        topics.extend(read.map(|published| published.topic.as_str()));
+        partitions.retain(|published| topics.contains(published.topic.as_str()));
+        partitions.sort_by_key(|&published| (&published.topic, published.partition));
 
         (!partitions.is_empty()).then(|| GroupDeliveries {
             group: name.to_string(),
@@ -381,8 +384,8 @@ fn revoke_claims_of_former_members(
     }
 }
 
-fn mark_successors(partition: &mut PartitionLedger, readers: Option<&GroupConsumers>) {
-    for (group, consumer) in readers.into_iter().flatten() {
+fn mark_successors(partition: &mut PartitionLedger, consumers: Option<&GroupConsumers>) {
+    for (group, consumer) in consumers.into_iter().flatten() {
         if let Some(entry) = partition.groups.get_mut(group) {
             entry.consumer_of_deleted_topic = Some(Arc::clone(consumer));
         }

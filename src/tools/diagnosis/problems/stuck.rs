@@ -76,7 +76,7 @@ impl RepeatedRecord {
     }
 
     /// Whether it has been repeated often and long enough, and still is.
-    fn goes_on(&self, search: &ProblemSearch<'_>) -> bool {
+    fn is_ongoing(&self, search: &ProblemSearch<'_>) -> bool {
         let min_times = if self.is_restart {
             MIN_RESTARTS
         } else {
@@ -128,14 +128,14 @@ pub(crate) fn repeated_record(
     let memory = &search.snapshot.health_memory;
     let memory = memory.partition(&group.group, &partition.topic, partition.partition);
     let has_odd_record = memory.is_some_and(|memory| memory.odd_record.is_some());
-    let is_stuck = repeated.goes_on(search)
-        && (has_odd_record || !gets_on_elsewhere(search, group, &repeated));
+    let is_stuck = repeated.is_ongoing(search)
+        && (has_odd_record || !progresses_in_other_partition(search, group, &repeated));
     is_stuck.then_some(repeated)
 }
 
 /// Whether the group has meanwhile gone back in another partition too, and got further there. A consumer that restarts,
 /// pauses or retries a record fetches all its partitions again, including those whose turn has not come.
-fn gets_on_elsewhere(
+fn progresses_in_other_partition(
     search: &ProblemSearch<'_>,
     group: &GroupSnapshot,
     repeated: &RepeatedRecord,
@@ -253,7 +253,7 @@ fn standalone_problem(
 
         // A program that keeps going back to the start is reading the whole topic again.
         let log = search.snapshot.partition(&read.topic, read.partition)?;
-        let is_stuck = repeated.offset > log.log_start && repeated.goes_on(search);
+        let is_stuck = repeated.offset > log.log_start && repeated.is_ongoing(search);
         is_stuck.then_some((read, repeated))
     })?;
 

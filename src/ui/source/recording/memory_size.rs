@@ -72,7 +72,7 @@ pub fn of_own(snapshot: &ClusterSnapshot) -> usize {
             &snapshot.check,
             &snapshot.share_consumers,
             &snapshot.lost_connections,
-            &snapshot.record_ways,
+            &snapshot.record_timelines,
         ),
     ));
     size_of::<ClusterSnapshot>() + own + queries + lists * size_of::<usize>()

@@ -160,7 +160,7 @@ impl SnapshotRecording {
         snapshot.browse = None;
         snapshot.side_searches.clear();
         // The first is the focused record's, and the others belong to search results.
-        snapshot.record_ways.truncate(1);
+        snapshot.record_timelines.truncate(1);
         snapshot.record_labels = Vec::new();
         snapshot.key_names = Default::default();
         traffic::keep_newest_requests(&mut snapshot);

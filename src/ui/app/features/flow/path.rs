@@ -8,11 +8,11 @@ use std::sync::Arc;
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph};
 use klar_model::{
-    BrowseRow, BrowseSnapshot, ClusterSnapshot, DeliveryState, RecordDelivery, RecordWay,
+    BrowseRow, BrowseSnapshot, ClusterSnapshot, DeliveryState, RecordDelivery, RecordTimeline,
 };
 use klar_query::followed_id::FollowedId;
 use klar_query::record_count::offsets_as_records;
-use klar_query::record_way::{self, ROUNDING_US, step_text};
+use klar_query::record_timeline::{self, ROUNDING_US, step_text};
 use klar_query::share_groups::{RecordPhase, ShareGroupRecord};
 
 /// With more records than this, a path has only one record of each topic.
@@ -26,7 +26,7 @@ pub struct PathStep {
     pub partition: PartitionIndex,
     pub offset: Offset,
     pub timestamp_ms: i64,
-    pub way: Option<Arc<RecordWay>>,
+    pub way: Option<Arc<RecordTimeline>>,
     pub producer_name: Option<String>,
     application_id: Option<String>,
     /// Where the time before its arrival went.
@@ -73,7 +73,7 @@ impl KeyPath {
     pub fn new(
         followed: &FollowedId,
         results: &BrowseSnapshot,
-        ways: &[Arc<RecordWay>],
+        ways: &[Arc<RecordTimeline>],
         graph: &FlowGraph,
         snapshot: &ClusterSnapshot,
     ) -> KeyPath {
@@ -92,15 +92,17 @@ impl KeyPath {
 
         let mut steps = Vec::from_iter(rows.iter().map(|(topic, row)| {
             let topic = graph.topics[*topic].name.clone();
-            let way = record_way::find(ways, &topic, row.partition, row.offset);
-            let application = way.and_then(|way| record_way::application(way, graph, snapshot));
+            let way = record_timeline::find(ways, &topic, row.partition, row.offset);
+            let application =
+                way.and_then(|way| record_timeline::application(way, graph, snapshot));
             PathStep {
                 topic,
                 partition: row.partition,
                 offset: row.offset,
                 timestamp_ms: row.timestamp_ms,
                 way: way.cloned(),
-                producer_name: way.and_then(|way| record_way::producer_name(way, graph, snapshot)),
+                producer_name: way
+                    .and_then(|way| record_timeline::producer_name(way, graph, snapshot)),
                 application_id: application.map(|application| application.id.clone()),
                 delays: Vec::new(),
             }
@@ -236,7 +238,7 @@ fn delays(
         .iter()
         .all(|input| input.timestamp_ms != step.timestamp_ms)
         && let Ok(us @ ROUNDING_US..) =
-            record_way::time_in_producer(snapshot, step.timestamp_ms, appended)
+            record_timeline::time_in_producer(snapshot, step.timestamp_ms, appended)
     {
         delays.push(format!("≈ {} in the producer", step_text(us)));
     }
@@ -274,7 +276,7 @@ fn read_progress(
         DeliveryState::Fetched if has_passed_it_on => ReadProgress::Done,
         DeliveryState::Fetched => ReadProgress::Waiting("fetched, but not committed".to_owned()),
         DeliveryState::Waiting => {
-            ReadProgress::Waiting(record_way::place_text(snapshot, way, delivery))
+            ReadProgress::Waiting(record_timeline::place_text(snapshot, way, delivery))
         }
         DeliveryState::Skipped(_) => ReadProgress::Skipped,
         DeliveryState::Unknown => ReadProgress::Unknown,

@@ -12,7 +12,7 @@ use klar_widgets::{self as widgets, header};
 
 use super::fields::{self, InspectedRecord};
 use super::loaded_record::{LoadedRecord, find_detail, selected_address};
-use super::way::WayChart;
+use super::way::TimingChart;
 use super::{read_again, reader, written_by};
 use crate::components::key_placement;
 use crate::context::ViewContext;
@@ -97,7 +97,7 @@ fn draw_found(ui: &mut Ui, view: &mut ViewContext<'_>, detail: &RecordDetail) {
     });
 
     let way = written_by::way_of(view, detail);
-    let chart = way.map(|way| WayChart::new(view.snapshot, detail, way, MAX_LISTED_GROUPS));
+    let chart = way.map(|way| TimingChart::new(view.snapshot, detail, way, MAX_LISTED_GROUPS));
     if chart.is_some() || written_by::can_be_traced(view, detail) {
         section(ui, |ui| {
             written_by::draw(ui, view, detail);
@@ -128,7 +128,7 @@ fn draw_consumer_groups(
     ui: &mut Ui,
     view: &mut ViewContext<'_>,
     record: &RecordDetail,
-    chart: Option<&WayChart<'_>>,
+    chart: Option<&TimingChart<'_>>,
 ) {
     view.mark_consuming_groups_visible(&record.topic);
     let snapshot = view.snapshot;

@@ -4,11 +4,11 @@ use egui::{Align, Layout, Rect, RichText, Sense, Ui, vec2};
 use klar_base::ids::Time;
 use klar_diagnosis::deliveries::{event_text, state_name, unknown_text};
 use klar_model::{
-    ClusterSnapshot, DeliveryEventKind, DeliveryState, RecordDelivery, RecordDetail, RecordWay,
-    UnknownDeliveryReason,
+    ClusterSnapshot, DeliveryEventKind, DeliveryState, RecordDelivery, RecordDetail,
+    RecordTimeline, UnknownDeliveryReason,
 };
 use klar_query::format;
-use klar_query::record_way::{place_text, step_text, time_in_producer};
+use klar_query::record_timeline::{place_text, step_text, time_in_producer};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 
@@ -17,16 +17,16 @@ use crate::context::ViewContext;
 const BAR_HEIGHT: f32 = 6.0;
 const NO_TIMES: &str = "klar has times only for recent records.";
 
-struct WayStep {
+struct TimingStep {
     name: &'static str,
     from: Time,
     to: Time,
 }
 
-impl WayStep {
-    fn between(name: &'static str, from: Option<Time>, to: Option<Time>) -> Option<WayStep> {
+impl TimingStep {
+    fn between(name: &'static str, from: Option<Time>, to: Option<Time>) -> Option<TimingStep> {
         let (from, to) = (from?, to?.max(from?));
-        Some(WayStep { name, from, to })
+        Some(TimingStep { name, from, to })
     }
 
     fn length_us(&self) -> u64 {
@@ -36,27 +36,27 @@ impl WayStep {
 
 /// The steps whose times are known, and sentences about the rest.
 #[derive(Default)]
-struct WayStage {
-    steps: Vec<WayStep>,
+struct TimingStage {
+    steps: Vec<TimingStep>,
     notes: Vec<String>,
 }
 
 /// The stages of a way, which are drawn to one scale.
-pub struct WayChart<'a> {
-    writing: WayStage,
-    groups: Vec<(&'a RecordDelivery, WayStage)>,
+pub struct TimingChart<'a> {
+    writing: TimingStage,
+    groups: Vec<(&'a RecordDelivery, TimingStage)>,
 }
 
-impl<'a> WayChart<'a> {
+impl<'a> TimingChart<'a> {
     pub fn new(
         snapshot: &ClusterSnapshot,
         record: &RecordDetail,
-        way: &'a RecordWay,
+        way: &'a RecordTimeline,
         max_groups: usize,
-    ) -> WayChart<'a> {
+    ) -> TimingChart<'a> {
         let groups = way.groups.iter().take(max_groups);
         let groups = groups.map(|group| (group, reading_stage(snapshot, way, group)));
-        WayChart {
+        TimingChart {
             writing: writing_stage(snapshot, record, way),
             groups: groups.collect(),
         }
@@ -80,11 +80,11 @@ impl<'a> WayChart<'a> {
         }
     }
 
-    fn draw_steps(&self, ui: &mut Ui, stage: &WayStage) {
+    fn draw_steps(&self, ui: &mut Ui, stage: &TimingStage) {
         let theme = ColorTheme::of(ui);
         let read = self.groups.iter().flat_map(|(_, stage)| &stage.steps);
         let all = self.writing.steps.iter().chain(read);
-        let longest_us = all.clone().map(WayStep::length_us).max();
+        let longest_us = all.clone().map(TimingStep::length_us).max();
         let start = all.clone().map(|step| step.from).min().unwrap_or(Time(0));
         let whole_us = all.map(|step| step.to.since_us(start)).fold(1, u64::max);
 
@@ -113,8 +113,12 @@ impl<'a> WayChart<'a> {
     }
 }
 
-fn writing_stage(snapshot: &ClusterSnapshot, record: &RecordDetail, way: &RecordWay) -> WayStage {
-    let mut stage = WayStage::default();
+fn writing_stage(
+    snapshot: &ClusterSnapshot,
+    record: &RecordDetail,
+    way: &RecordTimeline,
+) -> TimingStage {
+    let mut stage = TimingStage::default();
     let Some(to) = way.appended else {
         stage.notes.push(NO_TIMES.to_owned());
         return stage;
@@ -127,13 +131,13 @@ fn writing_stage(snapshot: &ClusterSnapshot, record: &RecordDetail, way: &Record
     stage.notes.push(match in_producer {
         Ok(us) => {
             let (name, from) = ("In the producer ≈", Time(to.0.saturating_sub_unsigned(us)));
-            stage.steps.push(WayStep { name, from, to });
+            stage.steps.push(TimingStep { name, from, to });
             "The first step compares the record's timestamp with its arrival.".to_owned()
         }
         Err(why) => format!("The time in the producer is unknown: {why}."),
     });
 
-    match WayStep::between("In replication", way.appended, way.replicated) {
+    match TimingStep::between("In replication", way.appended, way.replicated) {
         Some(step) => stage.steps.push(step),
         None => {
             let log = snapshot.partition(&way.topic, way.partition);
@@ -149,11 +153,15 @@ fn writing_stage(snapshot: &ClusterSnapshot, record: &RecordDetail, way: &Record
     stage
 }
 
-fn reading_stage(snapshot: &ClusterSnapshot, way: &RecordWay, group: &RecordDelivery) -> WayStage {
+fn reading_stage(
+    snapshot: &ClusterSnapshot,
+    way: &RecordTimeline,
+    group: &RecordDelivery,
+) -> TimingStage {
     let readable = way.replicated.or(way.appended);
     let steps = [
-        WayStep::between("Waited for a fetch", readable, group.fetched),
-        WayStep::between("Until the commit", group.fetched, group.committed),
+        TimingStep::between("Waited for a fetch", readable, group.fetched),
+        TimingStep::between("Until the commit", group.fetched, group.committed),
     ];
     let is_complete = steps.iter().all(Option::is_some);
 
@@ -176,13 +184,13 @@ fn reading_stage(snapshot: &ClusterSnapshot, way: &RecordWay, group: &RecordDeli
         .is_fetched_again
         .then(|| "It was fetched again.".to_owned());
 
-    WayStage {
+    TimingStage {
         steps: steps.into_iter().flatten().collect(),
         notes: note.into_iter().chain(again).collect(),
     }
 }
 
-fn skip_sentence(snapshot: &ClusterSnapshot, way: &RecordWay, group: &str) -> Option<String> {
+fn skip_sentence(snapshot: &ClusterSnapshot, way: &RecordTimeline, group: &str) -> Option<String> {
     let partition = (snapshot.deliveries).partition(group, &way.topic, way.partition)?;
     let event = partition.events.iter().rfind(|event| {
         matches!(event.kind, DeliveryEventKind::Skipped(_)) && event.offsets.contains(&way.offset)

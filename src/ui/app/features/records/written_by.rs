@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use egui::{Id, Ui};
-use klar_model::{CellKind, RecordDetail, RecordWay, RequestSelection, one_line};
-use klar_query::record_way;
+use klar_model::{CellKind, RecordDetail, RecordTimeline, RequestSelection, one_line};
+use klar_query::record_timeline;
 use klar_widgets as widgets;
 use klar_widgets::theme::{size, space};
 
@@ -49,19 +49,19 @@ pub fn can_be_traced(view: &ViewContext<'_>, record: &RecordDetail) -> bool {
     is_produced(record) && view.is_tracing() && view.snapshot.traffic.is_some()
 }
 
-pub fn way_of<'a>(view: &ViewContext<'a>, record: &RecordDetail) -> Option<&'a RecordWay> {
-    let ways = &view.snapshot.record_ways;
-    let way = record_way::find(ways, &record.topic, record.partition, record.offset)?;
+pub fn way_of<'a>(view: &ViewContext<'a>, record: &RecordDetail) -> Option<&'a RecordTimeline> {
+    let ways = &view.snapshot.record_timelines;
+    let way = record_timeline::find(ways, &record.topic, record.partition, record.offset)?;
     is_produced(record).then_some(&**way)
 }
 
-fn name_in_way(view: &ViewContext<'_>, record: &RecordDetail) -> Option<String> {
-    record_way::producer_name(way_of(view, record)?, &view.recent_flow(), view.snapshot)
+fn name_in_timeline(view: &ViewContext<'_>, record: &RecordDetail) -> Option<String> {
+    record_timeline::producer_name(way_of(view, record)?, &view.recent_flow(), view.snapshot)
 }
 
 /// The name of the client that wrote the record, if it is known.
 pub fn name(ui: &Ui, view: &mut ViewContext<'_>, record: &RecordDetail) -> Option<String> {
-    name_in_way(view, record).or_else(|| {
+    name_in_timeline(view, record).or_else(|| {
         match can_be_traced(view, record).then(|| find_writer(ui, view, record).writer)? {
             WritingClient::Named(name) if !name.is_empty() => Some(name),
             _ => None,

@@ -147,7 +147,7 @@ fn find_key(snapshot: &mut ClusterSnapshot) {
             committed: None,
             waiting_before: 0,
         };
-        Arc::new(RecordWay {
+        Arc::new(RecordTimeline {
             topic: row.topic.as_deref().unwrap().into(),
             partition: row.partition,
             offset: row.offset,
@@ -158,7 +158,7 @@ fn find_key(snapshot: &mut ClusterSnapshot) {
         })
     };
     let services = ["web", "order-service", "payment-service"];
-    snapshot.record_ways = rows.iter().zip(services).map(way).collect();
+    snapshot.record_timelines = rows.iter().zip(services).map(way).collect();
     if let Some(browse) = snapshot.browse.as_mut().map(Arc::make_mut) {
         (browse.rows, browse.state) = (rows.into(), BrowseState::Complete);
         (browse.scanned, browse.of, browse.elapsed_ms) = (16_266, 16_266, 40);

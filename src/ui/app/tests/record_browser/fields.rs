@@ -66,7 +66,7 @@ fn a_record_shows_its_way_and_says_what_is_unknown() {
                  "unknown_reason": "ambiguous_consumer"},
             ],
         });
-        snapshot.record_ways = vec![serde_json::from_value(way).unwrap()];
+        snapshot.record_timelines = vec![serde_json::from_value(way).unwrap()];
     });
 
     let mut window = open_records_in(&fixture, SIZES[2], true);

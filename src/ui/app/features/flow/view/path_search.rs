@@ -62,7 +62,7 @@ impl PathSearch {
         let Some(results) = newer.or(self.results.clone()) else {
             return publish(view, note("Searching…"));
         };
-        ask_for_ways(view);
+        ask_for_timelines(view);
         let graph = view.flow();
         let has_same_results =
             (self.results.as_ref()).is_some_and(|old| Arc::ptr_eq(old, &results));
@@ -77,7 +77,7 @@ impl PathSearch {
 
         // A snapshot has no ways for the path while the search is repeated.
         let shown = &view.state.features.get::<FlowViewState>().report.path;
-        let mut ways = view.snapshot.record_ways.clone();
+        let mut ways = view.snapshot.record_timelines.clone();
         ways.extend(shown.steps.iter().filter_map(|step| step.way.clone()));
         let path = KeyPath::new(&followed, &results, &ways, &graph, view.snapshot);
 
@@ -113,7 +113,7 @@ impl PathSearch {
 }
 
 /// Focuses the path's first record unless another is inspected. The cluster adds the ways of the matches around it.
-fn ask_for_ways(view: &mut ViewContext<'_>) {
+fn ask_for_timelines(view: &mut ViewContext<'_>) {
     let steps = &view.state.features.get::<FlowViewState>().report.path.steps;
     let first = steps.iter().min_by_key(|step| step.timestamp_ms);
     let first = first.map(|step| RecordAddress {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_base::wall_clock::WallTime;
 use klar_diagnosis::flow::{FlowApplication, FlowGraph};
-use klar_model::{ClusterSnapshot, ConnectionSnapshot, RecordDelivery, RecordWay, one_line};
+use klar_model::{ClusterSnapshot, ConnectionSnapshot, RecordDelivery, RecordTimeline, one_line};
 
 use crate::format;
 
@@ -17,18 +17,18 @@ pub const ROUNDING_US: u64 = 3_000;
 
 /// The way of a record, if it is among these.
 pub fn find<'a>(
-    ways: &'a [Arc<RecordWay>],
+    ways: &'a [Arc<RecordTimeline>],
     topic: &str,
     partition: PartitionIndex,
     offset: Offset,
-) -> Option<&'a Arc<RecordWay>> {
+) -> Option<&'a Arc<RecordTimeline>> {
     let mut ways = ways.iter();
     ways.find(|way| (way.offset, way.partition, &*way.topic) == (offset, partition, topic))
 }
 
 /// The application whose client wrote the record, unless the graph no longer has it or several could be meant.
 pub fn application<'a>(
-    way: &RecordWay,
+    way: &RecordTimeline,
     graph: &'a FlowGraph,
     snapshot: &ClusterSnapshot,
 ) -> Option<&'a FlowApplication> {
@@ -61,7 +61,7 @@ pub fn application<'a>(
 
 /// The application's name, or else the client id with the program that used it.
 pub fn producer_name(
-    way: &RecordWay,
+    way: &RecordTimeline,
     graph: &FlowGraph,
     snapshot: &ClusterSnapshot,
 ) -> Option<String> {
@@ -96,7 +96,11 @@ pub fn time_in_producer(
 }
 
 /// Where the record is among the waiting ones of a group.
-pub fn place_text(snapshot: &ClusterSnapshot, way: &RecordWay, group: &RecordDelivery) -> String {
+pub fn place_text(
+    snapshot: &ClusterSnapshot,
+    way: &RecordTimeline,
+    group: &RecordDelivery,
+) -> String {
     let known = (snapshot.deliveries).partition(&group.group, &way.topic, way.partition);
     let is_bound = known.is_some_and(|known| !known.is_exact);
     let bound = if is_bound { "up to " } else { "" };

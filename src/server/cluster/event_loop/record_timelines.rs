@@ -4,17 +4,17 @@
 
 use std::sync::Arc;
 
-use klar_model::{BrowseRow, ClusterSnapshot, RecordWay};
+use klar_model::{BrowseRow, ClusterSnapshot, RecordTimeline};
 
 use super::ClusterLoop;
 
-const MAX_RECORD_WAYS: usize = 128;
+const MAX_RECORD_TIMELINES: usize = 128;
 /// How many matches of each topic are taken before the focused record's timestamp, and how many from it on.
 const MAX_NEAR_MATCHES: usize = 12;
 
 impl ClusterLoop {
     /// The focused record's way comes first.
-    pub(super) fn record_ways(&self, snapshot: &ClusterSnapshot) -> Vec<Arc<RecordWay>> {
+    pub(super) fn record_timelines(&self, snapshot: &ClusterSnapshot) -> Vec<Arc<RecordTimeline>> {
         let Some(focused) = &self.focus.record else {
             return Vec::new();
         };
@@ -41,10 +41,10 @@ impl ClusterLoop {
 
         let near = near.into_iter();
         let near = near.map(|(_, (topic, row))| (*topic, row.partition, row.offset));
-        let records = [focused].into_iter().chain(near).take(MAX_RECORD_WAYS);
+        let records = [focused].into_iter().chain(near).take(MAX_RECORD_TIMELINES);
         let ledger = &self.deliveries.ledger;
-        let ways =
-            records.filter_map(|(topic, index, offset)| ledger.record_way(topic, index, offset));
+        let ways = records
+            .filter_map(|(topic, index, offset)| ledger.record_timeline(topic, index, offset));
         ways.map(Arc::new).collect()
     }
 }
