@@ -338,11 +338,11 @@ impl PartitionLedger {
     ) -> Option<RecordDelivery> {
         let published = entry.published.as_ref()?;
         let is_unreplicated = offset >= self.log.high_watermark;
-        let state = shown
+        let state = published
             .state_at(offset)
             .or(is_unreplicated.then_some(DeliveryState::Waiting))?;
         let is_fetched = matches!(state, DeliveryState::Fetched | DeliveryState::Committed);
-        let is_fetched_again = shown
+        let is_fetched_again = published
             .fetched_again
             .iter()
             .any(|again| again.offsets.contains(&offset));
@@ -360,7 +360,7 @@ impl PartitionLedger {
             .filter(|_| is_fetched && is_first_known);
         let committed = entry.commit_times.get(offset).copied();
 
-        let waiting = shown
+        let waiting = published
             .ranges
             .iter()
             .filter(|range| range.state == DeliveryState::Waiting);
@@ -369,7 +369,7 @@ impl PartitionLedger {
         Some(RecordDelivery {
             group: group.to_string(),
             state,
-            unknown_reason: shown
+            unknown_reason: published
                 .unknown_reason
                 .filter(|_| state == DeliveryState::Unknown),
             is_fetched_again,

@@ -212,6 +212,7 @@ impl<'a> StateEvidence<'a> {
             log.high_watermark,
             self.observed_from,
             self.frontier,
+            sent.possibly_passed,
             committed,
             forgotten,
         ]);
