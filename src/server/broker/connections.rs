@@ -57,6 +57,7 @@ pub(super) struct ConnectionRecord {
     pub membership: Option<GroupMembership>,
     /// Whether the delivery journal knows it.
     pub is_reported: bool,
+    pub has_client_closed: bool,
     client_id: String,
     software: String,
     /// Statistics per API, in order of first use, at most [`MAX_TRACKED_APIS`].
@@ -97,6 +98,7 @@ impl ConnectionTable {
             reads: ReadTracker::default(),
             membership: None,
             is_reported: false,
+            has_client_closed: false,
             client_id: String::new(),
             software: String::new(),
             api_stats: Vec::new(),

@@ -510,6 +510,7 @@ impl ClientConnection<'_> {
                         SlotReadiness::Closing => continue,
                         // A throttled producer with acks=0 may close before its requests have had their turn.
                         SlotReadiness::Readable if stream.is_read_closed() && !self.driver.is_muted(id) => {
+                            self.driver.on_client_closed(id);
                             let outcome = timeout(HALF_CLOSED_WAIT, slot.wait_for_response()).await;
                             return outcome.ok().flatten().ok_or(DisconnectReason::ClientLeft);
                         }

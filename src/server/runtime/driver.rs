@@ -307,6 +307,11 @@ impl BrokerDriver {
         let _ = self.drive(|broker, _| broker.on_bad_frame(id, reason));
     }
 
+    pub fn on_client_closed(&self, id: ConnectionId) {
+        // This fails only after a crash, when it no longer matters.
+        let _ = self.drive(|broker, _| broker.on_client_closed(id));
+    }
+
     /// Tells the broker that a connection is closed.
     pub fn disconnect(&self, id: ConnectionId) {
         self.slots.borrow_mut().remove(&id);

@@ -112,7 +112,8 @@ fn track_reads(
     results: &[PartitionFetchResult],
 ) {
     let connection = broker.connections.get_mut(context.connection);
-    let Some(connection) = connection.filter(|one| !one.is_from_broker()) else {
+    let consumer = connection.filter(|open| !open.is_from_broker() && !open.has_client_closed);
+    let Some(connection) = consumer else {
         return;
     };
     for (requested, result) in wanted.iter().zip(results) {

@@ -46,9 +46,7 @@ pub(super) fn handle(
     } else {
         vec![to_batched_group(request)]
     };
-    let named = groups
-        .iter()
-        .flat_map(|group| group.topics.iter().flatten());
+    let named = groups.iter().flat_map(|group| &group.topics).flatten();
     check_nested_entry_count(named.map(|topic| topic.partition_indexes.len()))?;
     crate::request::check_entry_count(groups.len())?;
     let requested_topics = if context.version < FIRST_VERSION_WITH_TOP_LEVEL_ERROR {

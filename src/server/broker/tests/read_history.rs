@@ -1,6 +1,7 @@
 //! What a broker records about where a connection's fetches begin and which of them it repeats.
 
 use klar_base::ids::{ConnectionId, Offset};
+use klar_broker::delivery_facts::DeliveryFact;
 use klar_model::{ReadHistory, SnapshotFocus};
 use klar_protocol::messages::fetch::FetchResponse;
 
@@ -42,6 +43,25 @@ fn going_back_to_one_offset_is_counted_despite_prefetching() {
     let history = fetch_each(&mut rig, connection, &[3, 3]);
     let repeated = history.partitions[0].repeated.unwrap();
     assert_eq!((repeated.offset, repeated.deliveries), (Offset(3), 2));
+}
+
+#[test]
+fn the_facts_have_what_was_sent_but_no_idle_polls_and_nothing_for_a_client_that_has_closed() {
+    let (mut rig, connection) = with_orders();
+    fetch_each(&mut rig, connection, &[2, 5, 5, 0]);
+    rig.broker.on_client_closed(connection);
+    rig.produce("orders", 0, &["f"]);
+    fetch_each(&mut rig, connection, &[5]);
+
+    let facts = rig.broker.take_delivery_report(rig.now).facts;
+    let sent = facts.into_iter().filter_map(|(_, fact)| match fact {
+        DeliveryFact::Sent(_, _, sent) => Some(sent.offsets),
+        _ => None,
+    });
+    assert_eq!(
+        Vec::from_iter(sent),
+        [Offset(2)..Offset(5), Offset(0)..Offset(5)]
+    );
 }
 
 #[test]
