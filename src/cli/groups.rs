@@ -332,9 +332,9 @@ fn to_receive_text(lag: &GroupLag<'_>) -> String {
     };
     match lag.deleted() {
         _ if lag.lag().is_none() => "the committed offset is beyond the end".to_owned(),
-        Some(1) => format!("receives up to {up_to}, 1 was deleted before it was read"),
+        Some(1) => format!("receives up to {up_to}, 1 was deleted before it was committed"),
         Some(deleted @ 2..) => {
-            format!("receives up to {up_to}, {deleted} were deleted before they were read")
+            format!("receives up to {up_to}, {deleted} were deleted before they were committed")
         }
         _ => format!("receives up to {up_to}"),
     }
@@ -593,7 +593,7 @@ mod tests {
             (Some(5_001), "the committed offset is beyond the end"),
             (
                 Some(1_000),
-                "receives up to 1000, 3000 were deleted before they were read",
+                "receives up to 1000, 3000 were deleted before they were committed",
             ),
             (
                 None,

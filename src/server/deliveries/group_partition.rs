@@ -302,7 +302,10 @@ impl GroupPartition {
             Some(previous) if previous < log.start => SkipReason::Retention,
             Some(previous) if previous > log.end => SkipReason::OutOfRange,
             _ if committed.is_none() && is_at_end && self.is_starting(time) => {
-                SkipReason::StartAtEnd
+                match self.last_start {
+                    Some(_) => SkipReason::RestartAtEnd,
+                    None => SkipReason::StartAtEnd,
+                }
             }
             _ => SkipReason::Seek,
         }

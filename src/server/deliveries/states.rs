@@ -288,17 +288,13 @@ impl<'a> StateEvidence<'a> {
     fn events(&self) -> Vec<DeliveryEvent> {
         let hidden = &self.log.hidden;
         let mut events = Vec::new();
-        for gaps in self
-            .skips
-            .chunk_by(|(_, first), (_, second)| first == second)
-        {
-            let ((first, index), (last, _)) = (&gaps[0], &gaps[gaps.len() - 1]);
+        for (offsets, index) in &self.skips {
             let jump = &self.entry.jumps[*index];
             events.push(DeliveryEvent {
                 time: jump.time,
                 kind: DeliveryEventKind::Skipped(jump.reason),
-                offsets: first.start..last.end,
-                records: gaps.iter().map(|(gap, _)| hidden.count_records(gap)).sum(),
+                offsets: offsets.clone(),
+                records: hidden.count_records(offsets),
                 committed: jump.committed,
                 client: jump
                     .connection

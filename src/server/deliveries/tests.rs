@@ -670,3 +670,20 @@ fn a_commit_beyond_the_end_skips_nothing() {
     assert_eq!(story.states("billing"), [(Committed, 4), (Waiting, 6)]);
     assert!(story.deliveries("billing").is_commit_beyond_end);
 }
+
+#[test]
+fn a_second_start_at_the_end_has_its_own_reason() {
+    let mut story = PartitionStory::with_records(10);
+    story.join(10, "billing");
+    story.fetch(10, 10..10);
+    story.leave(10, "billing");
+    story.write(5);
+    story.join(20, "billing");
+    story.fetch(20, 15..15);
+
+    let (first, second) = (SkipReason::StartAtEnd, SkipReason::RestartAtEnd);
+    assert_eq!(
+        story.states("billing"),
+        [(Skipped(first), 10), (Skipped(second), 5)]
+    );
+}

@@ -120,6 +120,9 @@ pub fn event_sentence(event: &DeliveryEvent, records: &str) -> String {
                 SkipReason::StartAtEnd => {
                     &format!("{client} had no committed offset and began at the end")
                 }
+                SkipReason::RestartAtEnd => {
+                    &format!("{client} had no committed offset and began at the end again")
+                }
                 SkipReason::RecreatedTopic => "The topic was deleted and created again",
                 SkipReason::OutOfRange => "The group's offset was beyond the end of the log",
                 SkipReason::Seek => &format!("{client} continued at a later offset"),
@@ -139,10 +142,10 @@ pub fn event_sentence(event: &DeliveryEvent, records: &str) -> String {
     }
 }
 
-/// Whether a skip is a loss. `committed` is the group's offset before it. A reset and a first start at the end are somebody's choice.
+/// Whether a skip is a loss. `committed` is the group's offset before it. A reset and a start at the end are somebody's choice.
 pub fn is_loss(reason: SkipReason, committed: Option<Offset>) -> bool {
     match reason {
-        SkipReason::Reset | SkipReason::StartAtEnd => false,
+        SkipReason::Reset | SkipReason::StartAtEnd | SkipReason::RestartAtEnd => false,
         SkipReason::Seek => committed.is_some(),
         SkipReason::Retention | SkipReason::RecreatedTopic | SkipReason::OutOfRange => true,
     }

@@ -117,6 +117,8 @@ pub enum SkipReason {
     Retention,
     /// It had no committed offset, and began at the end.
     StartAtEnd,
+    /// The same, after an earlier consumer of the group had read the partition.
+    RestartAtEnd,
     /// It kept reading while the topic was deleted and created again.
     RecreatedTopic,
     /// Its offset was beyond the log's end, and `auto.offset.reset` moved it.

@@ -329,6 +329,19 @@ fn last_processes(snapshot: &ClusterSnapshot, group: &str) -> Vec<Arc<ClientProc
         });
         processes.extend(closed.filter_map(|connection| connection.contact.process.clone()));
     }
+
+    // A former member may have handed its partitions to a consumer that has ended since.
+    let former_members = snapshot.connections.iter().filter(|connection| {
+        let mut apis = connection.contact.asked.iter();
+        connection
+            .contact
+            .activity
+            .groups
+            .iter()
+            .any(|name| name == group)
+            && apis.any(|usage| usage.api == "JoinGroup" || usage.api == "ConsumerGroupHeartbeat")
+    });
+    processes.extend(former_members.filter_map(|connection| connection.contact.process.clone()));
     processes
 }
 

@@ -17,6 +17,8 @@ pub(super) const MAX_RESTART_US: u64 = 30_000_000;
 /// A pause in which no record waited may be a commit timer's, up to this length.
 const MAX_COMMIT_INTERVAL_US: u64 = 60_000_000;
 const MIN_LAG_RISES: u32 = 3;
+/// A lag that has grown by less than this part is level.
+const LAG_GROWTH_DIVISOR: i64 = 10;
 /// A lag grows once it has risen for this long, and until it has not risen for as long.
 const LAG_TREND_US: u64 = 10_000_000;
 /// Just above the default `auto.commit.interval.ms`.
@@ -48,6 +50,8 @@ struct LagTrend {
     peak: i64,
     peak_at: Time,
     rises: u32,
+    /// The lag of all the topic's partitions at the start.
+    topic_from: i64,
     /// The high watermark at the last advance.
     end: Offset,
 }
@@ -82,6 +86,12 @@ impl GroupTracker {
             *first
         });
 
+        let mut topic_lags: BTreeMap<&str, i64> = BTreeMap::new();
+        for lag in lags {
+            let sum = topic_lags.entry(lag.topic).or_default();
+            *sum = sum.saturating_add(lag.lag().unwrap_or(0));
+        }
+
         let mut before = std::mem::take(&mut self.partitions);
         for lag in lags {
             let key = (lag.topic.to_owned(), lag.partition);
@@ -93,6 +103,7 @@ impl GroupTracker {
             tracker.observe(
                 now,
                 lag,
+                topic_lags[lag.topic],
                 next.is_some_and(|next| next < lag.end),
                 members_since,
             );
@@ -138,13 +149,14 @@ impl PartitionTracker {
         &mut self,
         now: Time,
         lag: &GroupLag<'_>,
+        topic_lag: i64,
         has_lag: bool,
         members_since: Option<Time>,
     ) {
         let has_advanced = lag.committed > self.memory.committed;
         if has_advanced {
             self.measure_pause(now, members_since);
-            self.follow_trend(now, lag);
+            self.follow_trend(now, lag, topic_lag);
             self.memory.committed = lag.committed;
         } else if lag.committed < self.memory.committed {
             *self = PartitionTracker::new(lag);
@@ -186,7 +198,7 @@ impl PartitionTracker {
         memory.usual_pause_us = Some(pause_us.max(waited_us).max(faded_us));
     }
 
-    fn follow_trend(&mut self, now: Time, lag: &GroupLag<'_>) {
+    fn follow_trend(&mut self, now: Time, lag: &GroupLag<'_>, topic_lag: i64) {
         let behind = lag.lag().unwrap_or(0);
         let continued = self.trend.filter(|trend| {
             let has_caught_up = lag.committed >= Some(trend.end) || behind < trend.start.from;
@@ -201,6 +213,7 @@ impl PartitionTracker {
             peak: behind,
             peak_at: now,
             rises: 0,
+            topic_from: topic_lag,
             end: lag.end,
         }));
 
@@ -211,7 +224,9 @@ impl PartitionTracker {
         }
 
         let has_lasted = trend.peak_at.since_us(trend.start.since) >= LAG_TREND_US;
+        // A level lag wanders between the partitions by chance, so the topic's must have grown too.
+        let has_grown = topic_lag - trend.topic_from > trend.topic_from / LAG_GROWTH_DIVISOR;
         self.memory.lag_growth =
-            (has_lasted && trend.rises >= MIN_LAG_RISES).then_some(trend.start);
+            (has_lasted && has_grown && trend.rises >= MIN_LAG_RISES).then_some(trend.start);
     }
 }

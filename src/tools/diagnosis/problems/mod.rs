@@ -5,7 +5,7 @@
 //! [`DiagnosisScope`] decides which clients can have problems.
 //!
 //! `problem` has the types and `search` what the rules share. The rules are in `stuck`, `waiting`, `topics`,
-//! `members`, `skipped`, `uncommitted`, `unavailable` and `reported`.
+//! `members`, `skipped`, `uncommitted`, `unusual_reading`, `unavailable` and `reported`.
 
 mod members;
 pub(crate) mod near_name;
@@ -21,6 +21,7 @@ mod tests;
 pub(crate) mod topics;
 mod unavailable;
 mod uncommitted;
+mod unusual_reading;
 mod waiting;
 
 use klar_base::ids::Time;
@@ -33,6 +34,7 @@ pub use suspects::{SuspectRecord, suspect_records};
 use crate::health::HealthReport;
 
 // The kinds that explain a step.
+pub(crate) const ABANDONED_TOPIC: &str = "abandoned-topic";
 pub(crate) const DENIED: &str = "denied";
 pub(crate) const EXPELLED_MEMBER: &str = "expelled-member";
 pub(crate) const IDLE_MEMBER: &str = "idle-member";
@@ -71,6 +73,7 @@ pub(crate) fn detect(search: &ProblemSearch<'_>) -> Vec<DiagnosedProblem> {
     waiting::find(search, &mut problems);
     skipped::find(search, &mut problems);
     uncommitted::find(search, &mut problems);
+    unusual_reading::find(search, &mut problems);
     topics::find(search, &diagnoses, &mut problems);
     reported::find(search, &diagnoses, &mut problems);
     members::find(search, &mut problems);

@@ -34,8 +34,9 @@ pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProbl
             }
             _ => None,
         });
-        let (starts, mut losses): (Vec<_>, Vec<_>) =
-            skips.partition(|(.., reason)| *reason == SkipReason::StartAtEnd);
+        let (starts, mut losses): (Vec<_>, Vec<_>) = skips.partition(|(.., reason)| {
+            matches!(reason, SkipReason::StartAtEnd | SkipReason::RestartAtEnd)
+        });
 
         losses.retain(|(partition, event, reason)| match reason {
             // Retention also passes a group that nobody uses any more.
@@ -93,21 +94,22 @@ fn skip_problem(
     }
 }
 
-/// A first start at the end is often intended, so it is a warning, which ends some time after records have come.
+/// A start at the end is often intended, so it ends some time after records have come. Once they have, only the records
+/// that were missed between two runs are worth a warning.
 fn began_at_end(
     search: &ProblemSearch<'_>,
     group: &GroupSnapshot,
     partitions: &[Arc<PartitionDeliveries>],
     starts: &[TopicSkip<'_>],
 ) -> Option<DiagnosedProblem> {
-    let (partition, first, _) = starts.iter().min_by_key(|(_, event, _)| event.time)?;
+    let (partition, latest, reason) = starts.iter().max_by_key(|(_, event, _)| event.time)?;
     let (name, topic) = (&group.group, partition.topic.as_str());
-    let is_own = first.client.as_ref().is_some_and(|client| client.is_own);
-    let has_received = (partitions.iter()).any(|known| known.last_fetched >= Some(first.time));
+    let is_own = latest.client.as_ref().is_some_and(|client| client.is_own);
+    let has_received = (partitions.iter()).any(|known| known.last_fetched >= Some(latest.time));
     if is_own
         || !subscribes_to(group, topic)
-        || !search.has_settled(first.time.plus_ms(SETTLING_MS))
-        || has_received && search.has_reached(first.time.plus_ms(SKIP_REPORTED_MS))
+        || !search.has_settled(latest.time.plus_ms(SETTLING_MS))
+        || has_received && search.has_reached(latest.time.plus_ms(SKIP_REPORTED_MS))
     {
         return None;
     }
@@ -120,7 +122,13 @@ fn began_at_end(
         "To read what is there, begin at the start",
         ClientSetting::ReadFromStart,
     );
+    let severity = if has_received && *reason == SkipReason::StartAtEnd {
+        ProblemSeverity::Advice
+    } else {
+        ProblemSeverity::Warning
+    };
     Some(DiagnosedProblem {
+        severity,
         title: format!("{name} began at the end"),
         label,
         text: format!(
@@ -128,7 +136,7 @@ fn began_at_end(
             skipped_text(starts)
         ),
         fix: format!("{remedy} If the group has committed since, also reset its offsets."),
-        ..skip_problem(search, group, STARTED_AT_END, topic, first.time)
+        ..skip_problem(search, group, STARTED_AT_END, topic, latest.time)
     })
 }
 
@@ -145,7 +153,7 @@ fn lost_records(
     }
 
     let mut fix = match reason {
-        SkipReason::Retention => "Raise the topic's retention.ms or retention.bytes, or read the records sooner.",
+        SkipReason::Retention => "Raise the topic's retention.ms or retention.bytes, or read the records sooner. Retention goes by the records' timestamps, so check that those are recent and in milliseconds.",
         SkipReason::Seek => "Reset the group's offsets to read them. Let it start at its committed offset, and commit only what it has fetched.",
         _ => "Reset the group's offsets to read them.",
     }

@@ -368,10 +368,12 @@ fn a_group_that_never_commits_gets_advice() {
 }
 
 #[test]
-fn a_group_that_has_skipped_records_is_not_green_although_it_works_again() {
+fn a_group_that_has_skipped_records_is_green_again_only_after_a_first_start() {
     for (reason, from, expected) in [
         (SkipReason::Seek, 7, Blocked),
-        (SkipReason::StartAtEnd, 0, Waiting),
+        (SkipReason::RecreatedTopic, 0, Blocked),
+        (SkipReason::RestartAtEnd, 0, Waiting),
+        (SkipReason::StartAtEnd, 0, Working),
     ] {
         let reports = play(|snapshot, second| {
             write_up_to(snapshot, 50 + second);
@@ -743,5 +745,56 @@ fn a_group_has_received_what_its_stopped_own_consumer_read() {
         }]);
         let health = HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
         assert_eq!(health.progress[0].label, label);
+    }
+}
+
+#[test]
+fn a_topic_that_a_running_group_has_dropped_is_a_warning() {
+    let mut snapshot = system("payments");
+    commit(&mut snapshot, 7);
+    update_deliveries(&mut snapshot);
+    let known = delivered(&mut snapshot, 0);
+    known.last_fetched = Some(ago(80));
+    known.next_unfetched = Some(klar_model::RecordSince {
+        offset: Offset(7),
+        since: ago(80),
+    });
+    let is_listed = |snapshot: &ClusterSnapshot| {
+        let mut problems = find_problems(snapshot, NOW).into_iter();
+        problems.any(|problem| problem.kind == "abandoned-topic")
+    };
+    assert!(!is_listed(&snapshot));
+
+    let member = &mut group(&mut snapshot).members[0];
+    (member.subscribed, member.assigned) = (vec!["refunds".into()], Vec::new());
+    assert!(is_listed(&snapshot));
+}
+
+#[test]
+fn going_back_behind_the_commit_is_advice_unless_it_was_a_reset() {
+    use klar_model::RefetchReason::{Reset, Seek};
+    for (reason, committed, expected) in [(Seek, 50, true), (Seek, 0, false), (Reset, 50, false)] {
+        let mut snapshot = system("payments");
+        commit(&mut snapshot, 50);
+        update_deliveries(&mut snapshot);
+        let kind = DeliveryEventKind::FetchedAgain {
+            reason,
+            times: 2,
+            last: ago(5),
+        };
+        let known = delivered(&mut snapshot, 0);
+        known.is_consumer_connected = true;
+        known.fetched_again = vec![klar_model::CountedOffsets {
+            offsets: Offset(0)..Offset(50),
+            records: 50,
+        }];
+        known.events = vec![event(ago(5), kind, 0)];
+        known.events[0].committed = Some(Offset(committed));
+
+        let mut problems = find_problems(&snapshot, NOW).into_iter();
+        assert_eq!(
+            problems.any(|problem| problem.kind == "fetched-again"),
+            expected
+        );
     }
 }

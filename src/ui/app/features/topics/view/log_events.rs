@@ -36,7 +36,11 @@ fn has_same_cause(one: &DeliveryEvent, other: &DeliveryEvent) -> bool {
     let is_same_client = one.client == other.client;
     match (one.kind, other.kind) {
         (Skipped(reason), Skipped(second)) if reason == second => {
-            is_same_client || !matches!(reason, SkipReason::Seek | SkipReason::StartAtEnd)
+            is_same_client
+                || !matches!(
+                    reason,
+                    SkipReason::Seek | SkipReason::StartAtEnd | SkipReason::RestartAtEnd
+                )
         }
         (FetchedAgain { reason, .. }, FetchedAgain { reason: second, .. }) => {
             reason == second && (is_same_client || reason == RefetchReason::Reset)
