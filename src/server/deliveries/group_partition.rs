@@ -293,12 +293,10 @@ impl GroupPartition {
                     || to >= claim.log_end
             });
 
-        let has_outlived_topic = self.claims.0.iter().any(|claim| {
-            Some(claim.connection.client()) == self.consumer_of_deleted_topic.as_ref()
-        });
-
         match previous {
-            _ if has_outlived_topic && self.last_start.is_none() => SkipReason::RecreatedTopic,
+            _ if self.has_outlived_topic() && self.last_start.is_none() => {
+                SkipReason::RecreatedTopic
+            }
             Some(previous) if previous < log.start => SkipReason::Retention,
             Some(previous) if previous > log.end => SkipReason::OutOfRange,
             _ if committed.is_none() && is_at_end && self.is_starting(time) => {
@@ -309,6 +307,22 @@ impl GroupPartition {
             }
             _ => SkipReason::Seek,
         }
+    }
+
+    /// Whether the consumer of the deleted topic still has the partition. One that was not assigned it again is known only
+    /// from the group's snapshot, without its process.
+    fn has_outlived_topic(&self) -> bool {
+        let current = self.claims.0.iter().filter(|claim| claim.until().is_none());
+        let mut clients = current.map(|claim| claim.connection.client());
+
+        self.consumer_of_deleted_topic
+            .as_ref()
+            .is_some_and(|earlier| {
+                clients.any(|client| {
+                    client.client_id == earlier.client_id
+                        && (client.process.is_none() || client.process == earlier.process)
+                })
+            })
     }
 
     /// Whether a consumer has got the partition, or asked for its offset, since a connection last began to read.

@@ -178,13 +178,13 @@ pub(super) fn wait(
     stalled: &PartitionVerdict<'_>,
 ) -> DiagnosedProblem {
     let (search, lag) = (list.survey.search, &stalled.lag);
+    let (step, state) = if stalled.only_fetches {
+        ("fetched", "waiting")
+    } else {
+        ("committed", "uncommitted")
+    };
     let mut text = format!(
-        "It has not {} further in partition {} of {} for {}, with {} waiting. {}",
-        if stalled.only_fetches {
-            "fetched"
-        } else {
-            "committed"
-        },
+        "It has not {step} further in partition {} of {} for {}, with {} {state}. {}",
         lag.partition,
         lag.topic,
         duration_text(search.now.since_us(stalled.since.unwrap_or(search.now))),
@@ -211,6 +211,9 @@ pub(super) fn wait(
     } else if let Some(known) = stalled.deliveries.filter(|_| has_left_group(group)) {
         text += &departure_text(known);
         "If it should still be reading, its log says why its consumer has stopped."
+    } else if group.pending_offset(lag.topic, lag.partition).is_some() {
+        text += " An open transaction holds a new offset for that partition, and a consumer cannot start there until it ends.";
+        "Let that transaction's producer commit, or abort the transaction."
     } else if lag.owner.is_none() && group.state == "Stable" {
         text += " No member has that partition.";
         "Check that all members have the same subscription."

@@ -15,6 +15,9 @@ use super::{SKIPPED_RECORDS, STARTED_AT_END};
 use crate::deliveries::{bound, event_text, is_loss};
 use crate::health::accepts_skip;
 
+/// Keeps a report linear in the number of groups.
+const MAX_COMPARED_GROUPS: usize = 256;
+
 type TopicSkip<'a> = (&'a PartitionDeliveries, &'a DeliveryEvent, SkipReason);
 
 pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProblem>) {
@@ -122,7 +125,18 @@ fn began_at_end(
         "To read what is there, begin at the start",
         ClientSetting::ReadFromStart,
     );
-    let severity = if has_received && *reason == SkipReason::StartAtEnd {
+    let mut text = format!(
+        "It had no committed offsets, so it began at the end of {topic} and skipped {}.",
+        skipped_text(starts)
+    );
+    let mut fix = format!("{remedy} If the group has committed since, also reset its offsets.");
+    let earlier_group = earlier_group(search, name, partition);
+    if let Some(earlier) = earlier_group {
+        text += &format!(" An earlier run of the program used the group {earlier}.");
+        fix = format!("To continue where the last run stopped, keep one group id. {fix}");
+    }
+
+    let severity = if has_received && *reason == SkipReason::StartAtEnd && earlier_group.is_none() {
         ProblemSeverity::Advice
     } else {
         ProblemSeverity::Warning
@@ -131,12 +145,34 @@ fn began_at_end(
         severity,
         title: format!("{name} began at the end"),
         label,
-        text: format!(
-            "It had no committed offsets, so it began at the end of {topic} and skipped {}.",
-            skipped_text(starts)
-        ),
-        fix: format!("{remedy} If the group has committed since, also reset its offsets."),
+        text,
+        fix,
         ..skip_problem(search, group, STARTED_AT_END, topic, latest.time)
+    })
+}
+
+/// Another group in which a process of the same program read this partition, and has stopped.
+fn earlier_group<'a>(
+    search: &ProblemSearch<'a>,
+    group: &str,
+    partition: &PartitionDeliveries,
+) -> Option<&'a str> {
+    let process = partition.consumer.as_ref()?.process.as_ref()?;
+    let mut others = search
+        .snapshot
+        .deliveries
+        .groups
+        .iter()
+        .take(MAX_COMPARED_GROUPS);
+
+    others.find_map(|other| {
+        let known = other.partition(&partition.topic, partition.partition)?;
+        let earlier = known.consumer.as_ref()?.process.as_ref()?;
+        let is_earlier_run = other.group != group
+            && !known.is_consumer_connected
+            && earlier.id != process.id
+            && earlier.program == process.program;
+        is_earlier_run.then_some(other.group.as_str())
     })
 }
 

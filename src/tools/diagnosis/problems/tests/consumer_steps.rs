@@ -154,7 +154,7 @@ fn healthy_consumers_raise_no_alarm_in_five_minutes() {
 const MISTAKES: &[(&str, &str, i64, HealthState, Scenario)] = &[
     (
         "waiting",
-        "for 75 s, with 43 records waiting. It has fetched up to offset 19. Its committed offset is 7.",
+        "for 75 s, with 43 records uncommitted. It has fetched up to offset 19. Its committed offset is 7.",
         75,
         Waiting,
         |snapshot, _| {
@@ -162,9 +162,13 @@ const MISTAKES: &[(&str, &str, i64, HealthState, Scenario)] = &[
             fetch_up_to(snapshot, 20);
         },
     ),
-    ("waiting", "1 record waiting", 75, Waiting, |snapshot, _| {
-        commit(snapshot, 49)
-    }),
+    (
+        "waiting",
+        "1 record uncommitted",
+        75,
+        Waiting,
+        |snapshot, _| commit(snapshot, 49),
+    ),
     ("waiting", "not fetched further", 75, Waiting, |_, _| {}),
     // A hung librdkafka consumer leaves without a reason at its poll timeout.
     ("waiting", "offset is 8", 75, Waiting, |snapshot, second| {
@@ -378,6 +382,7 @@ fn a_group_that_has_skipped_records_is_green_again_only_after_a_first_start() {
         let reports = play(|snapshot, second| {
             write_up_to(snapshot, 50 + second);
             commit_every(snapshot, second, 5, 50 + second);
+            fetch_up_to(snapshot, 50 + second);
             let skip = event(NOW, DeliveryEventKind::Skipped(reason), from);
             delivered(snapshot, 0).events = vec![skip];
         });
@@ -797,4 +802,43 @@ fn going_back_behind_the_commit_is_advice_unless_it_was_a_reset() {
             expected
         );
     }
+}
+
+#[test]
+fn a_start_at_the_end_stays_a_warning_if_an_earlier_run_had_another_group() {
+    let client = |id| {
+        let process = klar_model::ClientProcess {
+            id,
+            ..Default::default()
+        };
+        Some(Arc::new(klar_model::DeliveryClient {
+            process: Some(Arc::new(process)),
+            ..Default::default()
+        }))
+    };
+    let mut snapshot = system("payments");
+    fetch_up_to(&mut snapshot, 51);
+    let known = delivered(&mut snapshot, 0);
+    known.events = vec![event(
+        ago(90),
+        DeliveryEventKind::Skipped(SkipReason::StartAtEnd),
+        0,
+    )];
+    known.consumer = client(2);
+    let earlier = klar_model::PartitionDeliveries {
+        consumer: client(1),
+        is_consumer_connected: false,
+        ..known.clone()
+    };
+    assert_eq!(only(&snapshot).severity, ProblemSeverity::Advice);
+
+    Arc::make_mut(&mut snapshot.deliveries)
+        .groups
+        .push(Arc::new(klar_model::GroupDeliveries {
+            group: "billing-old".to_owned(),
+            partitions: vec![Arc::new(earlier)],
+        }));
+    let problem = only(&snapshot);
+    assert_eq!(problem.severity, ProblemSeverity::Warning);
+    assert!(problem.text.ends_with("used the group billing-old."));
 }
