@@ -125,18 +125,19 @@ impl ConnectionRead {
 
     /// Whether it was still fetching when a later read began, so that they are those of two consumers.
     ///
-    /// A broker may answer one more fetch on a connection that its client has already given up, and a consumer leaves its
-    /// connection to a former leader open.
+    /// A broker may answer one more fetch on a connection that its client has already given up.
     fn outlasts_start_of(&self, later: &ConnectionRead) -> bool {
         let is_continued = later.first_offset == self.latest.position;
         self.previously_active > later.began
             || self.connection().closed().is_none()
-                && self.connection().broker() == later.connection().broker()
                 && !(is_continued && self.latest.time <= later.began)
     }
 
     pub fn is_concurrent_with(&self, other: &ConnectionRead) -> bool {
-        if self.began <= other.began {
+        // One consumer follows the leader back and forth on connections that stay open. Two meet at each leader.
+        if self.connection().broker() != other.connection().broker() {
+            false
+        } else if self.began <= other.began {
             self.outlasts_start_of(other)
         } else {
             other.outlasts_start_of(self)

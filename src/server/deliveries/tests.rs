@@ -34,6 +34,7 @@ struct PartitionStory {
     log: Range<i64>,
     groups: std::collections::BTreeMap<&'static str, Option<i64>>,
     members: Vec<(&'static str, u64)>,
+    reporter: Option<BrokerId>,
 }
 
 impl PartitionStory {
@@ -54,7 +55,8 @@ impl PartitionStory {
             has_lost_facts: false,
             facts: vec![(self.now, fact)],
         };
-        self.ledger.on_report(BROKER, report);
+        self.ledger
+            .on_report(self.reporter.unwrap_or(BROKER), report);
     }
 
     fn append(&mut self, count: i64, content: AppendedContent) {
@@ -686,4 +688,19 @@ fn a_second_start_at_the_end_has_its_own_reason() {
         story.states("billing"),
         [(Skipped(first), 10), (Skipped(second), 5)]
     );
+}
+
+#[test]
+fn a_consumer_that_follows_the_leader_away_and_back_is_one_consumer() {
+    let mut story = PartitionStory::with_records(12);
+    story.join(10, "billing");
+    story.fetch(10, 0..3);
+    story.reporter = Some(BrokerId(2));
+    story.connect(11);
+    story.fetch(11, 3..6);
+    story.reporter = None;
+    story.fetch(10, 6..9);
+    story.fetch(10, 9..12);
+
+    assert_eq!(story.states("billing"), [(Fetched, 12)]);
 }
