@@ -75,7 +75,7 @@ fn a_record_shows_its_way_and_says_what_is_unknown() {
         window.get_by_label(label);
     }
     window.get_by_label("Waiting: 212 records are ahead of it.");
-    assert!(shows(&window, "Unknown: several consumers"));
+    assert!(shows(&window, "Unknown: klar cannot tell which"));
     assert!(!shows(&window, "has committed past it"));
 }
 
