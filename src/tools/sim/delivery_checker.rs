@@ -33,6 +33,8 @@ const MAX_REPORT_INTERVAL_MS: i64 = 600;
 const MAX_CHECK_INTERVAL_MS: i64 = 6_000;
 /// The share of records that may end as unknown in a run that lost neither facts nor records.
 const MAX_UNKNOWN_PERCENT: u64 = 5;
+/// A member that a live reset has removed may go on fetching on a new connection, which nothing ties to its group.
+const MAX_UNKNOWN_PERCENT_WITH_RESETS: u64 = 25;
 
 /// The records and markers of a log, each with whether it counts: markers and aborted records do not.
 type LogRecords = BTreeMap<LogRecordId, bool>;
@@ -215,7 +217,11 @@ impl DeliveryChecker {
         counters.add(&name, records);
         counters.add(&format!("{name}, unknown"), unknown);
 
-        if !has_losses && unknown * 100 > records * MAX_UNKNOWN_PERCENT {
+        let max_percent = match counters.get("fault: live reset") {
+            0 => MAX_UNKNOWN_PERCENT,
+            _ => MAX_UNKNOWN_PERCENT_WITH_RESETS,
+        };
+        if !has_losses && unknown * 100 > records * max_percent {
             let stated = self.ledger.snapshot();
             return Err(format!("{unknown} of {records} are unknown: {stated:?}"));
         }
