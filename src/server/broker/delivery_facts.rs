@@ -101,6 +101,8 @@ pub struct SentOffsets {
     pub leader_epoch: LeaderEpoch,
     /// Where the markers and aborted records at the end of the response begin.
     pub markers_from: Option<Offset>,
+    /// Whether compaction has removed some of these records from this replica.
+    pub has_gaps: bool,
     pub isolation: Option<Isolation>,
     /// That of the first batch.
     pub codec: Option<CompressionCodec>,

@@ -47,12 +47,11 @@ impl HiddenOffsets {
         }
     }
 
-    /// Forgets this offset and all later ones.
+    /// Call when the log has lost this offset and all later ones. A lost marker may have aborted any earlier record.
     pub fn truncate(&mut self, from: Offset) {
-        let kept = self.ranges.partition_point(|(range, _)| range.start < from);
-        self.ranges.truncate(kept);
-        if let Some((last, _)) = self.ranges.back_mut() {
-            last.end = last.end.min(from);
+        if self.ranges.back().is_some_and(|(last, _)| last.end > from) {
+            self.ranges.clear();
+            self.forgotten_below = self.forgotten_below.max(from);
         }
     }
 

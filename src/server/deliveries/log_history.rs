@@ -39,6 +39,8 @@ pub struct LogHistory {
     pub producers: RecentRanges<Arc<ClientConnection>>,
     pub appended: RecentRanges<Time>,
     pub replicated: RecentRanges<Time>,
+    /// Responses from which compaction had removed records, and the epoch of the first. Another replica may still have them.
+    sent_with_gaps: Option<(LeaderEpoch, OffsetSet)>,
     epochs: BTreeMap<LeaderEpoch, EpochOffsets>,
     undecided: VecDeque<UndecidedBatches>,
     markers: VecDeque<RecentMarker>,
@@ -91,7 +93,23 @@ impl LogHistory {
             self.is_loss_pending = !log.has_live_leader();
         }
 
-        self.drop_replaced_epochs(&log.epochs) || before != bounds(self)
+        let overwritten = self.overwritten.ranges().to_vec();
+        self.follow_leaders(log);
+        self.drop_replaced_epochs(&log.epochs)
+            || before != bounds(self)
+            || overwritten != self.overwritten.ranges()
+    }
+
+    /// Finds what earlier leaders have sent that differs from the present log, even if the facts about its writes are lost.
+    fn follow_leaders(&mut self, log: &PartitionSnapshot) {
+        for (epoch, start) in &log.epochs {
+            self.overwrite_sent(*start, LeaderEpoch(epoch.0 - 1));
+        }
+
+        let is_former = |(epoch, _): &mut (LeaderEpoch, _)| *epoch < log.leader_epoch;
+        if let Some((_, offsets)) = self.sent_with_gaps.take_if(is_former) {
+            self.overwritten.insert_all(&offsets);
+        }
     }
 
     pub fn on_facts_lost(&mut self) {
@@ -200,6 +218,14 @@ impl LogHistory {
         self.overwritten.insert(survived_end..end);
         if let Some(from) = sent.markers_from {
             self.hidden.insert(from..end.min(survived_end));
+        }
+
+        if sent.has_gaps {
+            let (epoch, offsets) = self
+                .sent_with_gaps
+                .get_or_insert((sent.leader_epoch, OffsetSet::default()));
+            *epoch = sent.leader_epoch.min(*epoch);
+            offsets.insert(sent.offsets.clone());
         }
 
         let epoch = self.epoch_mut(sent.leader_epoch);

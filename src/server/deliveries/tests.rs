@@ -130,6 +130,7 @@ impl PartitionStory {
             offsets: Offset(offsets.start)..Offset(offsets.end),
             leader_epoch: self.epoch,
             markers_from: None,
+            has_gaps: false,
             isolation: None,
             codec: None,
         };

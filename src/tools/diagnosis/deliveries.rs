@@ -33,7 +33,7 @@ pub fn unknown_text(reason: UnknownDeliveryReason) -> &'static str {
         UnknownDeliveryReason::AmbiguousConsumer => {
             "klar cannot tell which of the partition's consumers is the group's"
         }
-        UnknownDeliveryReason::Truncated => "the log was truncated and written again",
+        UnknownDeliveryReason::Truncated => "the log was truncated, or differs between its leaders",
     }
 }
 

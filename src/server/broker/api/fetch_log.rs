@@ -43,9 +43,9 @@ pub(super) fn read_log_for_fetch(
     Ok((found, aborted.map_err(|_| ErrorCode::KafkaStorageError)?))
 }
 
-pub(super) fn first_codec(found: &ConsumerBatches) -> Option<CompressionCodec> {
+pub(super) fn first_batch(found: &ConsumerBatches) -> Option<(Offset, CompressionCodec)> {
     let first = batches(found.pieces.first()?).next()?.ok()?;
-    first.header().codec().ok()
+    Some((first.header().base_offset, first.header().codec().ok()?))
 }
 
 /// Where the markers and aborted records at the end of these batches begin and end. `from` is the fetch offset.

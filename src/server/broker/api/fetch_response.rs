@@ -144,12 +144,14 @@ fn track_reads(
                 && let Some(partition) = topic.partition(key.1)
                 && connection.report_once(context.now, context.connection, journal)
             {
+                let first = result.first_batch.map_or(from, |(base, _)| base.min(from));
                 let sent = SentOffsets {
+                    has_gaps: result.record_count < (offsets.end - first).unsigned_abs(),
                     offsets,
                     leader_epoch: partition.leader_epoch,
                     markers_from: result.trailing_markers.map(|(first, _)| first),
                     isolation: connection.isolation,
-                    codec: result.codec,
+                    codec: result.first_batch.map(|(_, codec)| codec),
                 };
                 journal.record(
                     context.now,
