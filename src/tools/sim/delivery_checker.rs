@@ -192,7 +192,11 @@ impl DeliveryChecker {
                     counters.add("deliveries seen as skipped", counts.skipped);
                     counters.add("deliveries seen as fetched again", counts.fetched_again);
                     counters.add("deliveries seen as unknown", counts.unknown);
-                    (records, unknown) = (records + in_log, unknown + counts.unknown.min(in_log));
+                    // What a former leader sent of a compacted log is rightly unknown.
+                    if partition.cleaning.is_none() {
+                        (records, unknown) =
+                            (records + in_log, unknown + counts.unknown.min(in_log));
+                    }
                 }
             }
         }
