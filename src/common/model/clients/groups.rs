@@ -241,7 +241,10 @@ impl GroupSnapshot {
         {
             _ if snapshot.remote.is_none() && partition.leader == Some(self.coordinator) => false,
             Some(known) => !known.is_commit_beyond_end,
-            None => !self.members.is_empty() && partition.records_in > 0,
+            // A high watermark cannot be behind by more than was seen to be written.
+            None => {
+                !self.members.is_empty() && (ahead - lag.end).unsigned_abs() <= partition.records_in
+            }
         };
         let end = if is_end_older { ahead } else { lag.end };
         GroupLag { end, ..lag }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_model::{ClusterSnapshot, GroupSnapshot, ShareGroupSnapshot};
 
-use crate::deliveries::LagSum;
+use crate::deliveries::{LagSum, described_lags};
 
 #[derive(Debug, Clone, Default)]
 pub struct ReadingGroup<'a> {
@@ -57,7 +57,7 @@ fn consumer_group<'a>(snapshot: &'a ClusterSnapshot, group: &'a GroupSnapshot) -
     let committed = group.offsets.iter().map(|offset| &offset.topic);
     let committed = committed.chain(fetched.map(|partition| &partition.topic));
 
-    let lags = group.lags(snapshot);
+    let lags = described_lags(snapshot, group);
     let by_topic = lags.chunk_by(|one, next| one.topic == next.topic);
     let lags = by_topic.map(|lags| (lags[0].topic, LagSum::of(lags).number()));
     ReadingGroup {
