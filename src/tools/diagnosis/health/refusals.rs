@@ -37,7 +37,7 @@ const REMEDIES: &[(&[&str], &str, Option<ClientSetting>)] = &[
     (FENCING_ERRORS, "End each transaction before its timeout, and give each running producer its own id", Some(ClientSetting::TransactionalId)),
     (&["INVALID_TRANSACTION_TIMEOUT"], "Keep the timeout within the broker's transaction.max.timeout.ms", Some(ClientSetting::TransactionTimeout)),
     (&["INVALID_SESSION_TIMEOUT"], "Keep the timeout between the broker's group.min.session.timeout.ms and group.max.session.timeout.ms", Some(ClientSetting::SessionTimeout)),
-    (&["INCONSISTENT_GROUP_PROTOCOL"], "Give all members of the group an assignor in common", Some(ClientSetting::Assignor)),
+    (&["INCONSISTENT_GROUP_PROTOCOL"], "Members of different libraries may have no assignor in common, and then need a group each. Otherwise give them the same one", Some(ClientSetting::Assignor)),
     (&["UNSUPPORTED_ASSIGNOR"], "Name an assignor from the broker's group.consumer.assignors, uniform or range by default", Some(ClientSetting::Assignor)),
     (&["INVALID_GROUP_ID", "GROUP_ID_NOT_FOUND"], "Name a group that no other kind of client uses", Some(ClientSetting::GroupId)),
     (&["UNKNOWN_MEMBER_ID"], "Commit only as a member of the group, or while the group has none", None),

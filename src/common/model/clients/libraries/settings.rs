@@ -35,7 +35,7 @@ macro_rules! client_settings {
 client_settings! {
     BatchedCommits => [
         "call commitSync() once after the records of each poll()",
-        "`enable.auto.offset.store=false`, and store each offset after processing instead of committing it",
+        "`enable.auto.offset.store=false` with automatic commits on, and store each offset after processing instead of committing it",
         "call commit() once after the records of each poll()", "call commit() once after the records of each getmany()",
         "`kgo.AutoCommitMarks()`, and MarkCommitRecords after processing",
         "call MarkMessage after processing, and Commit once for many messages",
