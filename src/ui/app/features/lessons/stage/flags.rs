@@ -29,12 +29,18 @@ fn flags(canvas: &StageCanvas<'_>, partition: &PartitionSnapshot) -> Vec<OffsetF
         let known = canvas.snapshot.group(group);
         let committed = known.and_then(|known| known.offset(name, partition.index));
         if let Some(offset) = committed.map(|one| one.committed) {
-            let lag = (partition.high_watermark - offset).max(0);
             if canvas.shows(StageDetail::Lag) {
-                let color = if lag > 1 { theme.warning } else { theme.ok };
+                let lag = known.and_then(|known| {
+                    known
+                        .lag_in(canvas.snapshot, name, partition, Some(offset))
+                        .lag()
+                });
+                let is_behind = lag.is_none_or(|lag| lag > 1);
+                let color = if is_behind { theme.warning } else { theme.ok };
+                let lag = lag.map_or("beyond the end".to_owned(), |lag| format!("lag {lag}"));
                 flags.push(OffsetFlag {
                     offset,
-                    label: format!("{group}: lag {lag}"),
+                    label: format!("{group}: {lag}"),
                     color,
                 });
             } else if canvas.shows(StageDetail::CommittedOffsets) {
