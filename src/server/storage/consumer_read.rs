@@ -35,8 +35,8 @@ pub struct ConsumerBatches {
     pub record_count: u64,
     /// The offset behind the last stored batch that was read.
     pub end: Option<Offset>,
-    /// False only if the last batch has ordinary records.
-    pub may_end_with_marker: bool,
+    /// False only if all batches have ordinary records.
+    pub may_have_markers: bool,
 }
 
 impl Log {
@@ -70,7 +70,7 @@ impl Log {
             pieces: Vec::from_iter(fits.then(|| marker.into())),
             record_count: 0,
             end: None,
-            may_end_with_marker: true,
+            may_have_markers: true,
         })
     }
 
@@ -99,7 +99,7 @@ impl Log {
 
 /// The stored batches that have records.
 fn non_empty_batches(stored: Vec<Bytes>, read: ConsumerRead) -> ConsumerBatches {
-    let (mut record_count, mut end, mut may_end_with_marker) = (0, None, false);
+    let (mut record_count, mut end, mut may_have_markers) = (0, None, false);
     for batch in stored.iter().flat_map(|piece| batches(piece)).flatten() {
         let header = batch.header();
         if has_removed_records(header) {
@@ -107,13 +107,13 @@ fn non_empty_batches(stored: Vec<Bytes>, read: ConsumerRead) -> ConsumerBatches 
         }
         record_count += u64::try_from(header.record_count).unwrap_or(0);
         end = Some(header.next_offset());
-        may_end_with_marker = header.is_control();
+        may_have_markers |= header.is_control();
     }
     ConsumerBatches {
         pieces: stored,
         record_count,
         end,
-        may_end_with_marker,
+        may_have_markers,
     }
 }
 
@@ -124,7 +124,7 @@ fn has_removed_records(header: &BatchHeader) -> bool {
 /// As [`non_empty_batches`], for batches that compaction has changed. Neighbours stay in one piece.
 fn without_empty_batches(stored: &[Bytes], read: ConsumerRead) -> ConsumerBatches {
     let (mut found, mut end) = (ConsumerBatches::default(), None);
-    found.may_end_with_marker = true;
+    found.may_have_markers = true;
     for piece in stored {
         let (mut start, mut at) = (0, 0);
         for batch in batches(piece).flatten() {

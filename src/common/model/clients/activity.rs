@@ -27,6 +27,7 @@ pub struct ClientActivity {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub produced: Vec<TopicActivity>,
     /// By topic, including those whose fetches returned nothing. A record counts each time that it is sent.
+    /// Markers do not count, and neither do the aborted records that a `read_committed` consumer leaves out.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub fetched: Vec<TopicActivity>,
     /// The topics that did not exist when Metadata was asked for them.

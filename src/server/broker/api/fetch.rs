@@ -31,7 +31,7 @@ use klar_storage::ConsumerRead;
 
 use super::fetch_bytes::bytes_towards_min_bytes;
 use super::fetch_from_follower::redirect_to_rack;
-use super::fetch_log::{first_batch, read_log_for_fetch, trailing_markers};
+use super::fetch_log::{VisibleRecords, first_batch, read_log_for_fetch, visible_records};
 use super::fetch_response::build_fetch_response;
 use super::replica_fetch::{fetching_follower, validate_follower_fetch};
 use super::{check_is_leader, check_leader_epoch};
@@ -73,7 +73,7 @@ pub(super) struct PartitionFetchResult {
     /// How many records a consumer gets. Those for followers are not counted.
     pub record_count: u64,
     pub records_end: Option<Offset>,
-    pub trailing_markers: Option<(Offset, Offset)>,
+    pub visible: VisibleRecords,
     /// The base offset and the codec of the first batch for a consumer.
     pub first_batch: Option<(Offset, CompressionCodec)>,
     /// The current leader, if it is another broker.
@@ -479,7 +479,7 @@ fn read_fetch_partition(
         };
     PartitionFetchResult {
         read_from: Some(key),
-        trailing_markers: trailing_markers(&batches, &aborted, read.from),
+        visible: visible_records(&batches, &aborted, read.from),
         first_batch: (!is_follower).then(|| first_batch(&batches)).flatten(),
         records: RecordRanges::from(batches.pieces),
         record_count: batches.record_count,

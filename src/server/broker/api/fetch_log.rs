@@ -48,20 +48,32 @@ pub(super) fn first_batch(found: &ConsumerBatches) -> Option<(Offset, Compressio
     Some((first.header().base_offset, first.header().codec().ok()?))
 }
 
-/// Where the markers and aborted records at the end of these batches begin and end. `from` is the fetch offset.
-pub(super) fn trailing_markers(
+/// What a consumer hands to its application, and what it leaves out.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct VisibleRecords {
+    /// Without markers, aborted records and the records of the first batch that lie before the fetch offset.
+    pub count: u64,
+    /// Where the markers and aborted records at the end of the batches begin and end.
+    pub trailing_markers: Option<(Offset, Offset)>,
+}
+
+pub(super) fn visible_records(
     found: &ConsumerBatches,
     aborted: &[AbortedTransaction],
-    mut from: Offset,
-) -> Option<(Offset, Offset)> {
-    if !found.may_end_with_marker && aborted.is_empty() {
-        return None;
+    fetch_offset: Offset,
+) -> VisibleRecords {
+    let offsets_until = |end: Offset| u64::try_from(end - fetch_offset).unwrap_or(0);
+    if !found.may_have_markers && aborted.is_empty() {
+        return VisibleRecords {
+            count: found.record_count.min(found.end.map_or(0, offsets_until)),
+            trailing_markers: None,
+        };
     }
 
     let first_offsets: BTreeMap<_, _> = (aborted.iter())
         .map(|txn| ((txn.producer, txn.marker_offset), txn.first_offset))
         .collect();
-    let mut to = from;
+    let (mut count, mut from, mut to) = (0, fetch_offset, fetch_offset);
     for batch in found
         .pieces
         .iter()
@@ -75,10 +87,15 @@ pub(super) fn trailing_markers(
         let is_aborted = next_abort.is_some_and(|((producer, _), first)| {
             *producer == header.producer_id && *first <= header.base_offset
         });
+
         to = header.next_offset();
         if header.record_count > 0 && !header.is_control() && !is_aborted {
+            count += u64::from(header.record_count.unsigned_abs()).min(offsets_until(to));
             from = to;
         }
     }
-    (from < to).then_some((from, to))
+    VisibleRecords {
+        count,
+        trailing_markers: (from < to).then_some((from, to)),
+    }
 }

@@ -122,7 +122,7 @@ fn track_reads(
         {
             connection
                 .activity
-                .on_fetched(context.now, &topic.name, result.record_count);
+                .on_fetched(context.now, &topic.name, result.visible.count);
             let (partition, from) = (PartitionIndex(key.1), Offset(requested.fetch_offset));
             let sent = from..result.records_end.unwrap_or(from);
             connection.activity.on_sent(&topic.name, partition, sent);
@@ -131,7 +131,7 @@ fn track_reads(
                 fetch_offset: Offset(requested.fetch_offset),
                 log_start: Offset(result.log_start),
                 has_records: !result.records.is_empty(),
-                trailing_markers: result.trailing_markers,
+                trailing_markers: result.visible.trailing_markers,
                 is_own: connection.is_own_client(),
             };
             connection
@@ -149,7 +149,7 @@ fn track_reads(
                     has_gaps: result.record_count < (offsets.end - first).unsigned_abs(),
                     offsets,
                     leader_epoch: partition.leader_epoch,
-                    markers_from: result.trailing_markers.map(|(first, _)| first),
+                    markers_from: result.visible.trailing_markers.map(|(first, _)| first),
                     isolation: connection.isolation,
                     codec: result.first_batch.map(|(_, codec)| codec),
                 };
@@ -174,7 +174,7 @@ impl PartitionFetchResult {
     fn sent_end(&self, fetch_offset: Offset) -> Offset {
         let end = self
             .records_end
-            .max(self.trailing_markers.map(|(_, end)| end));
+            .max(self.visible.trailing_markers.map(|(_, end)| end));
         end.map_or(fetch_offset, |end| end.max(fetch_offset))
     }
 

@@ -475,6 +475,14 @@ fn a_commit_reaches_the_partition_of_another_broker() {
     let (bytes, last_stable) = cluster.read_committed(&topic);
     assert!(bytes > 0);
     assert_eq!(last_stable, 2, "the record and the marker");
+
+    let leader = cluster.leader(coordinator, &topic).unwrap();
+    let connections = cluster.snapshot(leader).connections;
+    let fetched = connections
+        .iter()
+        .flat_map(|one| &one.contact.activity.fetched);
+    let records: u64 = fetched.map(|topic| topic.records).sum();
+    assert_eq!(records, 1, "the marker is no fetched record");
 }
 
 #[test]
