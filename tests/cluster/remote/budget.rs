@@ -195,3 +195,33 @@ fn visible_groups_follow_their_topics_even_with_kafka_1_versions() {
         );
     }
 }
+
+#[test]
+fn a_commit_is_beyond_the_end_only_if_the_end_was_read_after_it() {
+    let mut harness = SurveyHarness::new(1);
+    harness.set_visible_rows(groups(&["a1"]));
+    harness.run(4_000);
+    let run_briefly = |harness: &mut SurveyHarness| {
+        let (snapshot, _) = harness.run(50);
+        let lag = snapshot.group("a1").unwrap().lags(&snapshot).remove(0);
+        (lag.committed.unwrap().0, lag.lag())
+    };
+
+    let mut shown = COMMITTED;
+    for end in RECORDS..RECORDS + 400 {
+        (harness.mock.end, harness.mock.committed) = (end, end);
+        let (committed, lag) = run_briefly(&mut harness);
+        assert!(lag.is_some() && committed >= shown, "{committed} at {end}");
+        shown = committed;
+    }
+    assert!(
+        shown > RECORDS + 200,
+        "a busy group's commits are shown: {shown}"
+    );
+
+    harness.mock.committed += 1;
+    let seen = Vec::from_iter((0..400).map(|_| run_briefly(&mut harness)));
+    let beyond = (harness.mock.committed, None);
+    assert!(!seen.contains(&(beyond.0, Some(0))));
+    assert_eq!(seen.last(), Some(&beyond));
+}

@@ -25,6 +25,9 @@ pub struct Mock {
     pub throttle_ms: i32,
     pub groups_error: ErrorCode,
     pub value_bytes: usize,
+    /// Every partition's high watermark, and every group's offset.
+    pub end: i64,
+    pub committed: i64,
 }
 
 pub fn topic_name(number: usize) -> String {
@@ -51,6 +54,8 @@ impl Mock {
             throttle_ms: 0,
             groups_error: ErrorCode::None,
             value_bytes: 10,
+            end: RECORDS,
+            committed: COMMITTED,
         }
     }
 
@@ -74,9 +79,11 @@ impl Mock {
             ApiKey::Metadata => self
                 .metadata(MetadataRequest::decode(reader, version).unwrap())
                 .encode(out, version),
-            ApiKey::ListOffsets => {
-                ends(ListOffsetsRequest::decode(reader, version).unwrap()).encode(out, version)
-            }
+            ApiKey::ListOffsets => ends(
+                ListOffsetsRequest::decode(reader, version).unwrap(),
+                self.end,
+            )
+            .encode(out, version),
             ApiKey::Fetch => self
                 .records(FetchRequest::decode(reader, version).unwrap())
                 .encode(out, version),
@@ -85,9 +92,11 @@ impl Mock {
                 members(DescribeGroupsRequest::decode(reader, version).unwrap())
                     .encode(out, version)
             }
-            ApiKey::OffsetFetch => {
-                committed(OffsetFetchRequest::decode(reader, version).unwrap()).encode(out, version)
-            }
+            ApiKey::OffsetFetch => committed(
+                OffsetFetchRequest::decode(reader, version).unwrap(),
+                self.committed,
+            )
+            .encode(out, version),
             // Only a garbled list of versions leads here.
             _ => Ok(()),
         };
@@ -188,10 +197,10 @@ impl Mock {
     }
 }
 
-fn ends(request: ListOffsetsRequest) -> ListOffsetsResponse {
+fn ends(request: ListOffsetsRequest, end: i64) -> ListOffsetsResponse {
     let partition = |wanted: &ListOffsetsPartition| ListOffsetsPartitionResponse {
         partition_index: wanted.partition_index,
-        offset: if wanted.timestamp == -2 { 0 } else { RECORDS },
+        offset: if wanted.timestamp == -2 { 0 } else { end },
         ..Default::default()
     };
     let topic = |topic: ListOffsetsTopic| ListOffsetsTopicResponse {
@@ -217,11 +226,11 @@ fn members(request: DescribeGroupsRequest) -> DescribeGroupsResponse {
 }
 
 /// Every group has committed the first partition of the first topic.
-fn committed(request: OffsetFetchRequest) -> OffsetFetchResponse {
+fn committed(request: OffsetFetchRequest, committed_offset: i64) -> OffsetFetchResponse {
     let mut answer = OffsetFetchResponse::default();
     if request.groups.is_empty() {
         let partitions = vec![OffsetFetchResponsePartition {
-            committed_offset: COMMITTED,
+            committed_offset,
             ..Default::default()
         }];
         answer.topics.push(OffsetFetchResponseTopic {
@@ -231,7 +240,7 @@ fn committed(request: OffsetFetchRequest) -> OffsetFetchResponse {
     }
     for group in request.groups {
         let partitions = vec![OffsetFetchResponsePartitions {
-            committed_offset: COMMITTED,
+            committed_offset,
             ..Default::default()
         }];
         let topics = vec![OffsetFetchResponseTopics {

@@ -11,6 +11,7 @@ use klar_protocol::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse,
 };
 
+use super::held_commits::{HeldCommits, hold_commits};
 use super::{
     ProbeDecodeResult, ProbeDecoder, ProbeEncodeResult, ProbeEncoder, ProbeSubject, share_groups,
     valid_offset,
@@ -32,6 +33,7 @@ pub struct SurveyedGroup {
     pub(super) protocol: Option<GroupType>,
     pub(super) has_members: bool,
     has_offsets: bool,
+    pub(super) held_commits: HeldCommits,
 }
 
 impl SurveyedGroup {
@@ -61,6 +63,7 @@ impl SurveyedGroup {
             protocol: None,
             has_members: false,
             has_offsets: false,
+            held_commits: HeldCommits::new(),
         }
     }
 
@@ -87,6 +90,7 @@ impl SurveyedGroup {
     pub fn forget_details(&mut self) {
         let snapshot = Arc::make_mut(&mut self.snapshot);
         (snapshot.members, snapshot.offsets) = (Vec::new(), Vec::new());
+        self.held_commits.clear();
         (
             self.offsets_requested_at,
             self.has_members,
@@ -290,10 +294,13 @@ pub fn handle_offsets(
         ));
     }
     for (name, code, mut offsets) in groups {
-        if record_group_code(model, decoder, code)
-            && let Some(group) = model.groups.get_mut(&name)
-        {
-            offsets.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+        if !record_group_code(model, decoder, code) {
+            continue;
+        }
+
+        offsets.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+        hold_commits(model, decoder.now, &name, &mut offsets);
+        if let Some(group) = model.groups.get_mut(&name) {
             group.offsets_received_at = Some(decoder.now);
             update(&mut group.has_offsets, true, &mut model.changes);
             group.edit(decoder.now, &mut model.changes, |snapshot| {

@@ -29,6 +29,16 @@ pub struct PolledOffsets {
     stable: Option<Offset>,
     /// When all three were last known.
     last_complete: Time,
+    /// When the high watermark was last requested, and when the request was sent that `end` is the response to.
+    requested: Time,
+    end_requested: Time,
+}
+
+impl PolledOffsets {
+    /// Whether the high watermark that is shown was requested after this time.
+    pub(super) fn is_newer_than(&self, time: Time) -> bool {
+        self.end_requested > time && self.stable.is_some()
+    }
 }
 
 pub fn request_log_starts(
@@ -47,6 +57,16 @@ pub fn request_high_watermarks(
     model: &mut RemoteClusterModel,
     encoder: ProbeEncoder<'_>,
 ) -> ProbeEncodeResult {
+    for (name, details) in &mut model.details {
+        let topic = model.topics.get(name);
+        for (index, ends) in &mut details.ends {
+            let leader = topic.and_then(|topic| topic.partition(*index)?.leader);
+            if leader == Some(encoder.broker) {
+                ends.requested = encoder.now;
+            }
+        }
+    }
+
     request_offsets(model, encoder, (LATEST, Isolation::ReadUncommitted), |_| {
         true
     })
@@ -106,6 +126,7 @@ pub fn handle_high_watermarks(
     decoder: &mut ProbeDecoder,
 ) -> ProbeDecodeResult {
     handle_offsets(model, decoder, |ends, end| {
+        ends.end_requested = ends.requested;
         if ends.end.replace(end) != Some(end) {
             ends.stable = None;
         }
@@ -162,6 +183,7 @@ fn handle_offsets(
     if model.changes != before {
         model.update_lanes();
     }
+    super::held_commits::release_held_commits(model, decoder.now);
     Ok(())
 }
 

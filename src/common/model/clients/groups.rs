@@ -221,7 +221,8 @@ impl GroupSnapshot {
     /// The lag of the group's committed offset in a partition, without an owner.
     ///
     /// The coordinator and the leader report at different moments, so a commit can be newer than the high watermark.
-    /// Where that may be so, the log is taken to reach the committed offset.
+    /// Where the deliveries show that, the log is taken to reach the committed offset. The survey of a remote cluster
+    /// holds such a commit back until it has read the high watermark again.
     #[doc(hidden)]
     pub fn lag_in<'a>(
         &self,
@@ -235,17 +236,10 @@ impl GroupSnapshot {
             return lag;
         };
 
-        let is_end_older = match snapshot
-            .deliveries
-            .partition(&self.group, topic, partition.index)
-        {
-            _ if snapshot.remote.is_none() && partition.leader == Some(self.coordinator) => false,
-            Some(known) => !known.is_commit_beyond_end,
-            // A high watermark cannot be behind by more than was seen to be written.
-            None => {
-                !self.members.is_empty() && (ahead - lag.end).unsigned_abs() <= partition.records_in
-            }
-        };
+        let is_reported_together = partition.leader == Some(self.coordinator);
+        let known = (snapshot.deliveries).partition(&self.group, topic, partition.index);
+        let is_end_older =
+            !is_reported_together && known.is_some_and(|known| !known.is_commit_beyond_end);
         let end = if is_end_older { ahead } else { lag.end };
         GroupLag { end, ..lag }
     }
