@@ -5,7 +5,6 @@ mod deliveries;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use klar_base::ids::{Offset, PartitionIndex};
@@ -15,7 +14,6 @@ use klar_model::{
     ClusterSnapshot, Command, GroupLag, GroupOffset, GroupSnapshot, GroupType, NamedPartition,
     ShareGroupSnapshot, TopicSnapshot,
 };
-use klar_start_file::parse_duration_ms;
 use serde_json::{Value, json};
 
 use self::deliveries::deliveries_json;
@@ -23,6 +21,7 @@ use super::control::{
     CtlError, execute, execute_and_print, fetch_snapshot, parse_topic_partition,
     require_confirmation,
 };
+use super::live_reset::LiveResetOptions;
 use super::print::{
     counted, is_json, labelled, print_as_json, print_line, print_section, print_table,
 };
@@ -43,12 +42,8 @@ pub enum GroupsCommand {
         /// Print what would change without changing it
         #[arg(long)]
         dry_run: bool,
-        /// Move a running group: its members are removed and rejoin. Succeeds once they fetch from the new offsets
-        #[arg(long)]
-        live: bool,
-        /// How long --live waits for that fetch
-        #[arg(long, requires = "live", value_name = "DURATION", default_value = "30s", value_parser = parse_duration_ms)]
-        timeout: u64,
+        #[command(flatten)]
+        live: LiveResetOptions,
     },
     /// Delete a group with its offsets; refused while it has members
     #[command(visible_alias = "remove")]
@@ -121,14 +116,12 @@ pub fn run(dir: &Path, groups: GroupsCommand) -> Result<(), CtlError> {
             arguments,
             dry_run,
             live,
-            timeout,
         } => {
             let (snapshot, group) = (fetch_snapshot(dir)?, &arguments.group);
             refuse_share_group(&snapshot, group)?;
             let rows = plan_reset(dir, &snapshot, &arguments)?;
-            if live {
-                let timeout = Duration::from_millis(timeout);
-                return super::live_reset::run(dir, &snapshot, group, rows, dry_run, timeout);
+            if live.live {
+                return super::live_reset::run(dir, &snapshot, group, rows, dry_run, &live);
             }
 
             // A reset that is refused prints no table, which would read as if it had happened.

@@ -3,10 +3,12 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use clap::Args;
 use klar_diagnosis::{LiveResetPreview, ResetRow};
 use klar_model::{
     ClusterSnapshot, Command, Failure, GroupReset, GroupResetMode, GroupResetState, one_line,
 };
+use klar_start_file::parse_duration_ms;
 use serde_json::json;
 
 use super::control::{CtlError, execute, fetch_snapshot};
@@ -15,13 +17,26 @@ use super::print::{is_json, print_as_json, print_line};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+#[derive(Debug, Args)]
+pub struct LiveResetOptions {
+    /// Move a running group through a rebalance. Succeeds once it fetches from the new offsets
+    #[arg(long)]
+    pub live: bool,
+    /// Remove the members instead, and let them rejoin. An application that commits by hand may end
+    #[arg(long, requires = "live")]
+    remove_members: bool,
+    /// How long --live waits for the fetch from the new offsets
+    #[arg(long, requires = "live", value_name = "DURATION", default_value = "30s", value_parser = parse_duration_ms)]
+    timeout: u64,
+}
+
 pub fn run(
     dir: &Path,
     snapshot: &ClusterSnapshot,
     group: &str,
     mut rows: Vec<ResetRow>,
     dry_run: bool,
-    timeout: Duration,
+    options: &LiveResetOptions,
 ) -> Result<(), CtlError> {
     // A target that equals the committed offset still moves an application that has read further.
     let target = |row: &ResetRow| Some((row.topic.clone(), row.partition, row.becomes?));
@@ -29,15 +44,22 @@ pub fn run(
     if offsets.is_empty() {
         return print_reset(snapshot, group, &rows, "Nothing changes.");
     }
-    let mut preview = LiveResetPreview::of(snapshot, group, &offsets);
+    let mode = if options.remove_members {
+        GroupResetMode::RemoveMembers
+    } else {
+        GroupResetMode::Live
+    };
+    let mut preview = LiveResetPreview::of(snapshot, group, &offsets, mode);
+    let refusal = preview.refusal.as_ref().filter(|_| dry_run);
+    preview.warnings.extend(refusal.map(Failure::sentence));
+    if !is_json() {
+        for warning in &preview.warnings {
+            eprintln!("klar: warning: {}", one_line(warning));
+        }
+    }
 
     let mut reset = None;
-    if dry_run {
-        preview
-            .warnings
-            .extend(preview.refusal.iter().map(Failure::sentence));
-    } else {
-        let mode = GroupResetMode::Live;
+    if !dry_run {
         execute(
             dir,
             Command::ResetGroup {
@@ -60,12 +82,9 @@ pub fn run(
 
     if !is_json() {
         print_reset(snapshot, group, &rows, &preview.sentence())?;
-        for warning in &preview.warnings {
-            eprintln!("klar: warning: {}", one_line(warning));
-        }
     }
     let reset = reset
-        .map(|reset| await_verdict(dir, reset, timeout))
+        .map(|reset| await_verdict(dir, reset, Duration::from_millis(options.timeout)))
         .transpose()?;
     let sentence = reset
         .as_ref()
@@ -78,7 +97,7 @@ pub fn run(
             .map_or(json!({"state": "dry_run"}), |reset| json!(reset.state));
         json["sentence"] = json!(sentence);
         json["partitions"] = reset_json(snapshot, group, &rows);
-        json["members"] = json!(reset.map_or(preview.members, |reset| reset.removed_members));
+        json["members"] = json!(reset.map_or(preview.members, |reset| reset.members));
         json["uncommitted"] = json!(preview.uncommitted);
         json["uncommitted_elsewhere"] = json!(preview.uncommitted_elsewhere);
         json["warnings"] = json!(preview.warnings);

@@ -78,6 +78,8 @@ pub enum PlantedBug {
     CommitsStaleGenerations,
     /// A member that a live reset removed commits without a generation (C5).
     CommitsAfterLiveReset,
+    /// The commit of a position from before a live reset is written (C5).
+    CommitsOldPositions,
     /// Coordinators respond before their changes are replicated (C2).
     TellsUncommitted,
     /// A new coordinator loads no offsets (C2).

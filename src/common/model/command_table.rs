@@ -62,7 +62,7 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
         ReassignPartitions { .. } => (LocalOnly, &[Destructive]),
 
         CommitOffsets { .. } | DeleteOffsets { .. } => (Writes, &[Destructive, LessonScoped]),
-        ResetGroup { mode: super::GroupResetMode::Live, .. } => (LocalOnly, &[Destructive]),
+        ResetGroup { mode: super::GroupResetMode::Live | super::GroupResetMode::RemoveMembers, .. } => (LocalOnly, &[Destructive]),
         ResetGroup { mode: super::GroupResetMode::WhenStopped, .. } => (Writes, &[Destructive]),
         DismissGroupReset { .. } | SetIntended(_) => (Reads, &[Quiet]),
         DeleteGroup { .. } | AbortTransaction { .. } | AbortHanging { .. } => (Writes, &[Destructive]),

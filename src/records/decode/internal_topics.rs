@@ -68,6 +68,7 @@ fn group_record_type_name(record_type: i16) -> Option<&'static str> {
         14 => "ShareGroupCurrentMemberAssignment",
         15 => "ShareGroupStatePartitionMetadata",
         16 => "ConsumerGroupRegularExpression",
+        1000 => "LiveReset",
         _ => return None,
     })
 }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use klar_base::ids::{ConnectionId, LeaderEpoch, Offset, ProducerId, Time};
 use klar_model::Isolation;
 use klar_protocol::records::CompressionCodec;
+use klar_state::group::OffsetWriter;
 
 use crate::partition_key::PartitionKey;
 
@@ -39,6 +40,8 @@ pub enum DeliveryFact {
     Replicated(PartitionKey, Offset),
     /// A fetch without records is reported only if it is at a new offset.
     Sent(ConnectionId, PartitionKey, SentOffsets),
+    /// A fetch has arrived at an offset that a live reset watches.
+    Requested(ConnectionId, PartitionKey, Offset),
     /// All partitions that a member now has, which are none once it has left.
     Assigned {
         connection: ConnectionId,
@@ -110,7 +113,8 @@ pub struct SentOffsets {
 
 #[derive(Debug, Clone)]
 pub struct ReportedCommit {
-    /// `None` for a live reset, and for an offset that has expired.
+    pub writer: OffsetWriter,
+    /// `None` unless the writer is a requester, and for an offset that has expired.
     pub connection: Option<ConnectionId>,
     pub group: Arc<str>,
     /// `None` if the client has not committed as a member.

@@ -45,6 +45,21 @@ pub(crate) fn record_produced(
     broker.node.deliveries.record(context.now, fact);
 }
 
+/// Records the arrival of a consumer's fetch, if a live reset watches its offset.
+pub(crate) fn record_watched_fetch(
+    broker: &mut Broker,
+    context: &RequestContext,
+    key: PartitionKey,
+    offset: Offset,
+) {
+    if broker.fetch_watches.is_watched(key, offset)
+        && let Some(connection) = reported_connection(broker, context.now, context.connection)
+    {
+        let fact = DeliveryFact::Requested(connection, key, offset);
+        broker.node.deliveries.record(context.now, fact);
+    }
+}
+
 /// Records the partitions of the member that sent this connection's last request.
 pub(crate) fn record_assignment(
     broker: &mut Broker,
@@ -93,6 +108,7 @@ pub(crate) fn record_group_output(
             .filter(|membership| *membership.group == **group);
         let offset = committed.as_ref().map(|committed| committed.offset);
         let commit = ReportedCommit {
+            writer: output.offset_writer,
             connection,
             group: membership.map_or_else(|| (**group).into(), |known| Arc::clone(&known.group)),
             member: membership.map(|known| Arc::clone(&known.member)),

@@ -7,7 +7,7 @@ use klar_base::wall_clock::WallOffset;
 use klar_model::{AuthorizerSettings, CloseReason, EventKind, LoginFailure};
 use klar_protocol::WireReader;
 use klar_protocol::request::decode_header;
-use klar_state::group::ResetOffset;
+use klar_state::group::{GuardedPartition, LiveResetRequest, ResetOffset};
 use klar_state::quorum::QuorumChannel;
 use klar_storage::CleanerRun;
 use klar_traffic::{InjectedError, MessageFormat};
@@ -15,10 +15,9 @@ use klar_traffic::{InjectedError, MessageFormat};
 use crate::api::sasl::{fail_login, handle_bare_token};
 use crate::config::{ConnectionIdentity, ConnectionInfo};
 use crate::control_steps::quorum_log::on_quorum_request_failed;
-use crate::coordinator_steps::live_resets::begin_live_reset;
+use crate::coordinator_steps::live_resets::{begin_live_reset, guard_live_reset};
 use crate::dispatch::dispatch_request;
 use crate::effect::{BrokerEffect, PeerChannel};
-use crate::fetch_watch::FetchEvidence;
 use crate::parked::ParkedRequest;
 use crate::peer_responses::{receive_peer_frame, route_peer_failure};
 use crate::principal::KafkaPrincipal;
@@ -246,10 +245,10 @@ impl Broker {
         begun
     }
 
-    /// Writes a group's offsets and removes its members, in one step. A [`BrokerEffect::GroupReset`] with this token
+    /// Writes a group's offsets, and begins to move its members to them. A [`BrokerEffect::GroupReset`] with this token
     /// follows, from this call or a later one.
-    pub fn reset_group(&mut self, now: Time, token: u64, group: &str, offsets: &[ResetOffset]) {
-        if let Err(error) = begin_live_reset(self, now, token, group, offsets) {
+    pub fn reset_group(&mut self, now: Time, token: u64, request: &LiveResetRequest) {
+        if let Err(error) = begin_live_reset(self, now, token, request) {
             let result = Err(error);
             self.node
                 .effects
@@ -259,18 +258,25 @@ impl Broker {
         after_input(self, now);
     }
 
-    /// Returns where clients have fetched these partitions since the first call with this `id`. Call it before a
-    /// group's reset, and then at least once a minute.
-    pub fn watch_fetches(
-        &mut self,
-        now: Time,
-        id: u64,
-        group: &str,
-        targets: &[ResetOffset],
-    ) -> FetchEvidence {
-        let (image, connections) = (&self.node.image, &mut self.connections);
-        self.fetch_watches
-            .poll_watch(now, image, connections, (id, group), targets)
+    /// Reports what a group has been sent since its reset with this id. Call it every few seconds, for as long as the
+    /// commits of these partitions are to be guarded.
+    pub fn guard_reset(&mut self, now: Time, group: &str, id: i64, guarded: &[GuardedPartition]) {
+        guard_live_reset(self, now, (group, id), guarded);
+        after_input(self, now);
+    }
+
+    /// Makes every fetch at these offsets a delivery fact. Call it before a group's reset, and then at least once a minute.
+    pub fn watch_fetches(&mut self, now: Time, targets: &[ResetOffset]) {
+        for target in targets {
+            // A broker that has just started may not know the topic at the first call.
+            let topic = self.node.image.topic_by_name(&target.topic);
+            let key = topic.map(|topic| (topic.id, target.partition));
+            if let Some((key, offset)) = key.zip(target.offset)
+                && self.fetch_watches.watch(now, key, offset)
+            {
+                self.connections.forget_repeated_fetches(key);
+            }
+        }
     }
 
     /// Turns the authorizer on or off, or changes its settings, for all requests from now on. The ACLs are kept.

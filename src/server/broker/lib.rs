@@ -85,8 +85,10 @@ pub use config::{
 pub use connections::MAX_CONNECTIONS_IN_SNAPSHOT;
 pub use delivery_facts::DeliveryReport;
 pub use event_rate::EventRateLimiter;
-pub use fetch_watch::{FetchEvidence, WatchedFetch, WatchedOffsetFetch};
-pub use klar_state::group::{AppliedReset, LiveResetError, ResetOffset};
+pub use klar_state::group::{
+    AppliedReset, GuardedPartition, LiveResetError, LiveResetRequest, OffsetWriter, ResetMethod,
+    ResetOffset, SentSinceReset,
+};
 pub use klar_state::metadata::security_configs;
 pub use klar_state::metadata::{
     BrokerSettings, RACKS_SETTING, ignored_with_reasons, is_broker_config, parse_racks,

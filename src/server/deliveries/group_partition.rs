@@ -15,6 +15,7 @@ use crate::log_history::LogHistory;
 use crate::offset_set::OffsetSet;
 use crate::read::{ConnectionRead, FetchSeek, LatestFetch};
 use crate::recent_ranges::RecentRanges;
+use crate::reset::FollowedReset;
 
 /// Further commits between two refreshes replace the last one.
 const MAX_PENDING_COMMITS: usize = 32;
@@ -101,6 +102,7 @@ pub struct GroupPartition {
     pub commit_pauses_us: VecDeque<u64>,
     pub pending_commits: Vec<PendingCommit>,
     pub last_reset: Option<(Time, Option<Offset>)>,
+    pub followed_reset: Option<FollowedReset>,
     pub jumps: Vec<PositionJump>,
     pub refetches: Vec<DeliveryEvent>,
     /// When a connection of the group last began to read.
@@ -118,6 +120,9 @@ impl GroupPartition {
         connection: &Arc<ClientConnection>,
         log_end: Offset,
     ) {
+        if let (ClaimKind::Assigned(_), Some(reset)) = (&kind, &mut self.followed_reset) {
+            reset.on_assigned(time, connection);
+        }
         self.claims.add(PartitionClaim {
             kind,
             connection: Arc::clone(connection),

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, ProducerId, Time};
 use klar_base::plants::{PlantedBug, is_planted};
 use klar_broker::delivery_facts::{
-    AppendedContent, DeliveryFact, GroupMembership, ReportedClient, ReportedCommit, SentOffsets,
+    AppendedContent, DeliveryFact, GroupMembership, ReportedClient, ReportedCommit,
 };
-use klar_broker::{DeliveryReport, PartitionKey};
+use klar_broker::{DeliveryReport, OffsetWriter, PartitionKey};
 use klar_model::{ClientProcess, DeliveryClient, DeliverySnapshot, RecordTimeline, TopicSnapshot};
 pub use refresh::LedgerView;
 
@@ -18,6 +18,7 @@ use crate::claims::ClaimKind;
 use crate::connection::ClientConnection;
 use crate::group_partition::{GroupPartition, PendingCommit};
 use crate::partition::{ConnectionKey, FOLD_DELAY_MS, GroupLedgers, PartitionLedger};
+use crate::reset::FollowedReset;
 
 /// The most partitions over all groups. Further ones have no deliveries.
 const MAX_GROUP_PARTITIONS: usize = 20_000;
@@ -204,7 +205,13 @@ impl DeliveryLedger {
                 }
             }
             DeliveryFact::Sent(id, key, sent) => {
-                self.on_sent((broker, id), time, key, &sent, max_times)
+                let (partition, read) =
+                    self.follow_read((broker, id), key, (time, sent.offsets.start));
+                partition.on_sent(time, read, &sent, max_times);
+            }
+            DeliveryFact::Requested(id, key, offset) => {
+                let (partition, read) = self.follow_read((broker, id), key, (time, offset));
+                partition.on_requested(time, read, offset);
             }
             DeliveryFact::Assigned {
                 connection,
@@ -274,27 +281,25 @@ impl DeliveryLedger {
         Some(Arc::clone(&open.connection))
     }
 
-    fn on_sent(
+    /// Follows a connection's reading of a partition from this fetch on, unless there are too many.
+    fn follow_read(
         &mut self,
         (broker, id): (BrokerId, ConnectionId),
-        time: Time,
         key: PartitionKey,
-        sent: &SentOffsets,
-        max_times: usize,
-    ) {
+        (time, offset): (Time, Offset),
+    ) -> (&mut PartitionLedger, ConnectionKey) {
         let reporter = self.brokers.entry(broker).or_default();
-        let connection_key: ConnectionKey = (broker, reporter.stops, id);
+        let connection_key = (broker, reporter.stops, id);
         let open = reporter.connections.get_mut(&id);
 
-        let followed = open.as_ref().filter(|_| self.reads < MAX_READS);
-        let connection = followed.map(|open| &open.connection);
         let partition = stale_partition_mut(&mut self.partitions, key, time);
-        if partition.on_sent(time, connection_key, connection, sent, max_times)
-            && let Some(open) = open
+        if let Some(open) = open.filter(|_| self.reads < MAX_READS)
+            && partition.begin_read(connection_key, &open.connection, time, offset)
         {
             open.partitions.insert(key);
             self.reads += 1;
         }
+        (partition, connection_key)
     }
 
     fn on_assigned(
@@ -381,9 +386,14 @@ impl DeliveryLedger {
             offset: commit.offset,
             before: None,
             connection: connection.clone(),
-            is_by_consumer: commit.member.is_some() || commit.transaction.is_some(),
+            is_by_consumer: commit.member.is_some()
+                || commit.transaction.is_some()
+                || commit.writer == OffsetWriter::HeldCommit,
         };
         entry.on_commit(pending, max_times);
+        if commit.writer == OffsetWriter::LiveReset {
+            entry.followed_reset = commit.offset.map(|target| FollowedReset::new(time, target));
+        }
 
         // A member's claim comes from its assignment. Any other commit may be that of a consumer that assigns itself.
         if let Some(connection) =

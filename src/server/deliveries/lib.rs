@@ -27,6 +27,7 @@ mod offset_set;
 mod partition;
 mod read;
 mod recent_ranges;
+mod reset;
 mod states;
 #[cfg(test)]
 mod tests;

@@ -14,6 +14,7 @@ use crate::group_partition::{GroupPartition, SentToGroup};
 use crate::log_history::LogHistory;
 use crate::offset_set::OffsetSet;
 use crate::read::ConnectionRead;
+use crate::reset::CandidateRead;
 use crate::states::StateEvidence;
 
 /// What further connections are sent is unknown for every group.
@@ -51,29 +52,40 @@ impl PartitionLedger {
         self.reads.len()
     }
 
-    /// Returns whether it is the connection's first fetch. Without a connection, no new read is followed.
+    /// Returns whether this is the connection's first fetch, and there is room to follow it.
+    pub fn begin_read(
+        &mut self,
+        key: ConnectionKey,
+        connection: &Arc<ClientConnection>,
+        time: Time,
+        offset: Offset,
+    ) -> bool {
+        let is_new = self.reads.len() < MAX_PARTITION_READS && !self.reads.contains_key(&key);
+        if is_new {
+            let read = ConnectionRead::new(connection, time, offset);
+            self.reads.insert(key, read);
+        }
+        is_new
+    }
+
+    pub fn on_requested(&mut self, time: Time, key: ConnectionKey, offset: Offset) {
+        if let Some(read) = self.reads.get_mut(&key) {
+            read.on_requested(time, offset);
+        }
+    }
+
     pub fn on_sent(
         &mut self,
         time: Time,
         key: ConnectionKey,
-        connection: Option<&Arc<ClientConnection>>,
         sent: &SentOffsets,
         max_times: usize,
-    ) -> bool {
+    ) {
         self.log.on_sent(sent);
-        if let Some(read) = self.reads.get_mut(&key) {
-            read.on_sent(time, sent, max_times);
-            return false;
+        match self.reads.get_mut(&key) {
+            Some(read) => read.on_sent(time, sent, max_times),
+            None => self.sent_to_anybody.insert(sent.offsets.clone()),
         }
-
-        let Some(connection) = connection.filter(|_| self.reads.len() < MAX_PARTITION_READS) else {
-            self.sent_to_anybody.insert(sent.offsets.clone());
-            return false;
-        };
-        let mut read = ConnectionRead::new(connection, time, sent.offsets.start);
-        read.on_sent(time, sent, max_times);
-        self.reads.insert(key, read);
-        true
     }
 
     /// Derives every group's deliveries, and calls `on_change` for those that differ. All replicas have reported up to
@@ -111,6 +123,9 @@ impl PartitionLedger {
             entry.began_at.get_or_insert(self.log.start);
             entry.on_log_start(now, self.log.start, &sent[index].fetched);
 
+            let since_reset = entry.followed_reset.as_mut().map(|reset| {
+                reset.refresh(&candidate_reads(self.reads.values(), &attributions, index))
+            });
             let evidence = StateEvidence::new(
                 now,
                 entry,
@@ -122,6 +137,7 @@ impl PartitionLedger {
             let deliveries = PartitionDeliveries {
                 topic,
                 partition,
+                since_reset,
                 ..evidence.deliveries()
             };
             let needed_jumps = evidence.needed_jumps();
@@ -381,4 +397,18 @@ impl PartitionLedger {
                 .sum(),
         })
     }
+}
+
+/// The reads that are the group's, or that no other group certainly owns.
+fn candidate_reads<'a>(
+    reads: impl Iterator<Item = &'a ConnectionRead>,
+    attributions: &[ReadAttribution],
+    group: usize,
+) -> Vec<CandidateRead<'a>> {
+    let candidates = reads.zip(attributions).filter_map(|(read, attribution)| {
+        let is_certain = attribution.owner == Some(group);
+        let is_possible = attribution.owner.is_none() && attribution.candidates.contains(&group);
+        (is_certain || is_possible).then_some(CandidateRead { read, is_certain })
+    });
+    candidates.collect()
 }

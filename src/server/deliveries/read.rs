@@ -1,8 +1,9 @@
 //! What one connection was sent of one partition, whoever it belongs to.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klar_base::ids::{Offset, Time};
+use klar_base::ids::{LeaderEpoch, Offset, Time};
 use klar_broker::delivery_facts::SentOffsets;
 use klar_model::Isolation;
 
@@ -12,6 +13,8 @@ use crate::recent_ranges::RecentRanges;
 
 /// Further seeks between two refreshes get no event.
 const MAX_PENDING_SEEKS: usize = 64;
+/// Beyond this, the watched offset that was requested longest ago is forgotten.
+const MAX_WATCHED_OFFSETS: usize = 8;
 
 #[derive(Debug)]
 pub struct ConnectionRead {
@@ -27,6 +30,17 @@ pub struct ConnectionRead {
     pub seeks: Vec<FetchSeek>,
     /// A read that made this one doubtful has been folded.
     pub had_competing_read: bool,
+    pub watched: BTreeMap<Offset, WatchedFetch>,
+}
+
+/// The fetches at an offset that a live reset watches.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct WatchedFetch {
+    pub latest: Time,
+    /// When it last came there from elsewhere, or with its first fetch.
+    pub jumped: Option<Time>,
+    /// When it was last sent the records just before.
+    pub reached: Time,
 }
 
 #[derive(Debug, Clone)]
@@ -71,11 +85,41 @@ impl ConnectionRead {
             sent_times: RecentRanges::default(),
             seeks: Vec::new(),
             had_competing_read: false,
+            watched: BTreeMap::new(),
         }
     }
 
     pub fn connection(&self) -> &Arc<ClientConnection> {
         &self.latest.connection
+    }
+
+    /// A fetch has arrived at a watched offset. It moves the position like a response without records.
+    pub fn on_requested(&mut self, time: Time, offset: Offset) {
+        if self.watched.len() == MAX_WATCHED_OFFSETS && !self.watched.contains_key(&offset) {
+            let oldest = self.watched.iter().min_by_key(|(_, fetch)| fetch.latest);
+            let oldest = oldest.map(|(offset, _)| *offset);
+            self.watched.retain(|offset, _| Some(*offset) != oldest);
+        }
+
+        let fetch = self.watched.entry(offset).or_default();
+        fetch.latest = time;
+        if offset == self.latest.position {
+            // Records from before its last jump did not lead here.
+            let received = self.latest.received.filter(|at| Some(*at) > fetch.jumped);
+            fetch.reached = received.unwrap_or_default();
+        } else {
+            (fetch.jumped, fetch.reached) = (Some(time), Time::default());
+        }
+
+        let empty = SentOffsets {
+            offsets: offset..offset,
+            leader_epoch: LeaderEpoch::NONE,
+            markers_from: None,
+            has_gaps: false,
+            isolation: self.latest.isolation,
+            codec: None,
+        };
+        self.on_sent(time, &empty, 0);
     }
 
     pub fn on_sent(&mut self, time: Time, sent: &SentOffsets, max_times: usize) {

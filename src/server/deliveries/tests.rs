@@ -1,5 +1,7 @@
 //! The states that the ledger gives to short stories of one partition.
 
+mod resets;
+
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::Arc;
@@ -11,7 +13,7 @@ use klar_broker::delivery_facts::{
     AppendedContent, AppendedOffsets, DeliveryFact, GroupMembership, ReportedClient,
     ReportedCommit, SentOffsets,
 };
-use klar_broker::{DeliveryReport, PartitionKey};
+use klar_broker::{DeliveryReport, OffsetWriter, PartitionKey};
 use klar_model::DeliveryState::{Committed, Fetched, Skipped, Unknown, Waiting};
 use klar_model::{
     ClientProcess, DeliveryEventKind, DeliveryState, GroupOffset, GroupSnapshot, GroupType,
@@ -145,6 +147,7 @@ impl PartitionStory {
     fn commit(&mut self, connection: Option<u64>, group: &'static str, offset: i64) {
         self.groups.insert(group, Some(offset));
         self.report(DeliveryFact::Committed(Box::new(ReportedCommit {
+            writer: connection.map_or(OffsetWriter::LiveReset, |_| OffsetWriter::Requester),
             connection: connection.map(ConnectionId),
             group: group.into(),
             member: connection.map(|connection| connection.to_string().into()),

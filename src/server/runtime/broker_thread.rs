@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use klar_broker::{Broker, BrokerConfig, FetchEvidence, ResetOffset};
+use klar_broker::{Broker, BrokerConfig, GuardedPartition, LiveResetRequest, ResetOffset};
 use klar_connection::TlsServer;
 use klar_model::{AuthorizerSettings, SnapshotFocus};
 use klar_storage::{Disk, MemoryDisk, MemoryFiles, SyncMarks, SyncTrackingDisk, UnsyncedFiles};
@@ -158,18 +158,21 @@ pub enum BrokerThreadCommand {
         topic: Option<String>,
         saved: oneshot::Sender<Result<u64, String>>,
     },
-    /// Write a group's offsets and remove its members in one step, and reply once that is committed.
+    /// Begin a live reset, and reply once its offsets are committed.
     ResetGroup {
-        group: String,
-        offsets: Vec<ResetOffset>,
+        request: LiveResetRequest,
         done: ResetResultSender,
     },
-    /// Reply with the result of [`Broker::watch_fetches`].
+    /// Call [`Broker::watch_fetches`], and reply once that applies.
     WatchFetches {
-        id: u64,
-        group: String,
         targets: Vec<ResetOffset>,
-        seen: oneshot::Sender<FetchEvidence>,
+        applied: oneshot::Sender<()>,
+    },
+    /// Call [`Broker::guard_reset`].
+    GuardReset {
+        group: String,
+        id: i64,
+        guarded: Vec<GuardedPartition>,
     },
     /// Turn the authorizer on or off, and reply once that applies.
     SetAuthorizer {
@@ -488,21 +491,16 @@ async fn handle_commands(
                     driver.cleaner.register_waiter(begun, saved);
                 }
             }
-            Some(BrokerThreadCommand::ResetGroup {
-                group,
-                offsets,
-                done,
-            }) => driver.reset_group(&group, &offsets, done),
-            Some(BrokerThreadCommand::WatchFetches {
-                id,
-                group,
-                targets,
-                seen,
-            }) => {
-                let evidence =
-                    driver.drive(|broker, now| broker.watch_fetches(now, id, &group, &targets));
-                // The requester may have stopped waiting.
-                let _ = seen.send(evidence.unwrap_or_default());
+            Some(BrokerThreadCommand::ResetGroup { request, done }) => {
+                driver.reset_group(&request, done)
+            }
+            Some(BrokerThreadCommand::WatchFetches { targets, applied }) => {
+                // A broker that has crashed watches nothing, and the requester may have stopped waiting.
+                let _ = driver.drive(|broker, now| broker.watch_fetches(now, &targets));
+                let _ = applied.send(());
+            }
+            Some(BrokerThreadCommand::GuardReset { group, id, guarded }) => {
+                let _ = driver.drive(|broker, now| broker.guard_reset(now, &group, id, &guarded));
             }
             Some(BrokerThreadCommand::SetAuthorizer { settings, applied }) => {
                 if driver

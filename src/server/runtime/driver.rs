@@ -14,7 +14,7 @@ use bytes::Bytes;
 use klar_base::ids::{ConnectionId, Time};
 use klar_broker::effect::BrokerEffect;
 use klar_broker::{
-    AppliedReset, Broker, ConnectionInfo, EventRateLimiter, LiveResetError, ResetOffset,
+    AppliedReset, Broker, ConnectionInfo, EventRateLimiter, LiveResetError, LiveResetRequest,
 };
 use klar_model::EventKind;
 use tokio::sync::Notify;
@@ -187,10 +187,10 @@ impl BrokerDriver {
     }
 
     /// Begins a live reset. If the broker goes down first, `done` is dropped with the driver.
-    pub fn reset_group(&self, group: &str, offsets: &[ResetOffset], done: ResetResultSender) {
+    pub fn reset_group(&self, request: &LiveResetRequest, done: ResetResultSender) {
         let token = self.next_reset.replace(self.next_reset.get() + 1);
         self.reset_waiters.borrow_mut().insert(token, done);
-        let _ = self.drive(|broker, now| broker.reset_group(now, token, group, offsets));
+        let _ = self.drive(|broker, now| broker.reset_group(now, token, request));
     }
 
     /// Requests a report once this broker, and `expected_brokers` in all, are live.

@@ -1,20 +1,26 @@
-//! What moving a running group would repeat and skip, for the window and for `klar ctl groups reset --live`.
+//! What moving a running group would repeat and skip, and whom it may hurt, for the window and for
+//! `klar ctl groups reset --live`.
 //!
 //! A broker knows what it has sent, but not what the application has processed, so uncommitted work is an upper bound.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
+use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_base::word_lists::join_at_most;
 use klar_model::amounts::pluralize;
 use klar_model::{
-    ClusterSnapshot, ConnectionSnapshot, Failure, GroupLag, GroupSnapshot, NamedPartition, one_line,
+    ClientLibrary, ClusterSnapshot, DeliveryState, Failure, GroupResetMode, GroupSnapshot,
+    GroupType, PartitionDeliveries, one_line,
 };
 
 const MAX_NAMED_PARTITIONS: usize = 3;
+const COOPERATIVE_ASSIGNOR: &str = "cooperative-sticky";
 const STREAMS_WARNING: &str = "This is a Kafka Streams application. Its state stores and internal topics are not rewound, \
     so repeated records count twice in aggregations and joins, and skipped ones are missing.";
+const REMOVAL_WARNING: &str = "The next commit of a removed member fails. An application that commits by hand and does \
+    not catch that error ends.";
+const COOPERATIVE_JAVA_WARNING: &str = "Java's cooperative consumer refuses commitSync() during any rebalance. An \
+    application that does not catch RebalanceInProgressException may end.";
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LiveResetPreview {
@@ -24,7 +30,7 @@ pub struct LiveResetPreview {
     pub skipped: i64,
     /// Records of the moved partitions that were sent but not committed, and are delivered again.
     pub uncommitted: i64,
-    /// The same for the other partitions, which go back to their committed offsets when the members are removed.
+    /// The same for the other partitions, if the members give those up too.
     pub uncommitted_elsewhere: i64,
     pub warnings: Vec<String>,
     /// Why the coordinator would refuse the reset at this moment.
@@ -36,39 +42,49 @@ impl LiveResetPreview {
         snapshot: &ClusterSnapshot,
         group: &str,
         offsets: &[(String, PartitionIndex, Offset)],
+        mode: GroupResetMode,
     ) -> LiveResetPreview {
         let Some(group) = snapshot.group(group) else {
             return LiveResetPreview::default();
         };
         let mut preview = LiveResetPreview {
             members: group.members.len(),
-            warnings: Vec::from_iter(is_streams(group).then(|| STREAMS_WARNING.to_owned())),
+            warnings: Vec::from_iter(member_warning(snapshot, group, mode).map(str::to_owned)),
             refusal: refusal(group),
             ..LiveResetPreview::default()
         };
         let targets: BTreeMap<_, _> = (offsets.iter())
             .map(|(topic, partition, offset)| ((topic.as_str(), *partition), *offset))
             .collect();
-        let readers = possible_readers(snapshot, &group.group);
+        let keeps_others = keeps_other_partitions(group, mode);
 
         let mut without_offset = Vec::new();
         for lag in group.lags(snapshot) {
             let target = targets.get(&(lag.topic, lag.partition)).copied();
-            let sent = sent_offsets(&readers, &lag);
-            let committed = lag.committed.or_else(|| start_offset(&readers, &lag));
-            let Some(start) = target.or(committed).filter(|start| *start != Offset::NONE) else {
+            if target.is_none() && (keeps_others || lag.owner.is_none()) {
+                continue;
+            }
+            let Some(start) = target
+                .or(lag.committed)
+                .filter(|start| *start != Offset::NONE)
+            else {
                 let has_records = lag.log_start < lag.end;
                 without_offset
                     .extend(has_records.then(|| format!("{}-{}", lag.topic, lag.partition)));
                 continue;
             };
 
+            let known = (snapshot.deliveries).partition(&group.group, lag.topic, lag.partition);
             let start = start.max(lag.log_start);
+            let committed = lag.committed.or_else(|| first_unskipped(known?));
             let committed = committed.unwrap_or(start).min(lag.end).max(lag.log_start);
             // A remote cluster's members stop by themselves, so their work is not cut short.
-            let removed = lag.owner.filter(|_| snapshot.remote.is_none());
-            let reached = sent.map_or(lag.end, |sent| sent.end);
-            let uncommitted = removed.map_or(0, |_| (reached - start.max(committed)).max(0));
+            let interrupted = lag.owner.filter(|_| mode != GroupResetMode::WhenStopped);
+            let reached = known
+                .and_then(|known| known.position)
+                .unwrap_or(lag.end)
+                .min(lag.end);
+            let uncommitted = interrupted.map_or(0, |_| (reached - start.max(committed)).max(0));
             if target.is_some() {
                 preview.repeated += (committed - start).max(0);
                 preview.skipped += (start.min(lag.end) - committed).max(0);
@@ -80,7 +96,8 @@ impl LiveResetPreview {
 
         if !without_offset.is_empty() {
             preview.warnings.push(format!(
-                "Without a committed offset, auto.offset.reset decides whether the records of {} are repeated or skipped.",
+                "The group may lose its position in {}, where it has no committed offset. auto.offset.reset then decides \
+                 whether those records are repeated or skipped.",
                 join_at_most(&without_offset, MAX_NAMED_PARTITIONS)
             ));
         }
@@ -117,6 +134,51 @@ impl LiveResetPreview {
     }
 }
 
+/// Whether a reset in this mode removes the members. Kafka Streams crashes when partitions are withheld from it.
+pub fn removes_members(group: &GroupSnapshot, mode: GroupResetMode) -> bool {
+    mode == GroupResetMode::RemoveMembers || mode == GroupResetMode::Live && is_streams(group)
+}
+
+/// Whether the members keep their positions in the partitions that are not moved.
+fn keeps_other_partitions(group: &GroupSnapshot, mode: GroupResetMode) -> bool {
+    let mut members = group.members.iter();
+    let is_incremental = group.assignor == COOPERATIVE_ASSIGNOR
+        || members.all(|member| member.protocol == GroupType::Consumer);
+    mode == GroupResetMode::Live && is_incremental && !removes_members(group, mode)
+}
+
+/// Where the group began in a partition without a commit.
+fn first_unskipped(known: &PartitionDeliveries) -> Option<Offset> {
+    let mut ranges = known.ranges.iter();
+    let first = ranges.find(|range| !matches!(range.state, DeliveryState::Skipped(_)));
+    let start = first.map(|range| range.offsets.start).or(known.position);
+    start.filter(|_| known.position.is_some())
+}
+
+/// What the reset may do to the application.
+fn member_warning(
+    snapshot: &ClusterSnapshot,
+    group: &GroupSnapshot,
+    mode: GroupResetMode,
+) -> Option<&'static str> {
+    let connections = snapshot.connections.iter().filter(|connection| {
+        let mut members = group.members.iter();
+        members.any(|member| member.client_id == connection.client_id)
+    });
+    let libraries = Vec::from_iter(connections.map(ClientLibrary::of));
+
+    match mode {
+        _ if is_streams(group) => Some(STREAMS_WARNING),
+        GroupResetMode::WhenStopped => None,
+        GroupResetMode::RemoveMembers => (!group.members.is_empty()).then_some(REMOVAL_WARNING),
+        GroupResetMode::Live => {
+            let is_cooperative_java =
+                group.assignor == COOPERATIVE_ASSIGNOR && libraries.contains(&ClientLibrary::Java);
+            is_cooperative_java.then_some(COOPERATIVE_JAVA_WARNING)
+        }
+    }
+}
+
 fn is_streams(group: &GroupSnapshot) -> bool {
     let mut members = group.members.iter();
     group.assignor == "stream"
@@ -137,79 +199,4 @@ pub fn open_transaction_failure(group: &str) -> Failure {
         ),
         "Wait for the transaction to end, or abort it.",
     )
-}
-
-/// The connections that may fetch for a group. A fetch names no group, and applications share default client ids, so this
-/// leaves out those that are known to belong to another group or process.
-pub fn possible_readers<'a>(
-    snapshot: &'a ClusterSnapshot,
-    group: &str,
-) -> Vec<&'a ConnectionSnapshot> {
-    let process = |connection: &ConnectionSnapshot| Some(connection.contact.process.as_ref()?.id);
-    let uses_group = |connection: &&ConnectionSnapshot| {
-        connection
-            .contact
-            .activity
-            .groups
-            .iter()
-            .any(|used| used == group)
-    };
-    let connections = snapshot.connections.iter().chain(&snapshot.gone);
-    let processes: BTreeSet<_> = (connections.clone().filter(uses_group))
-        .filter(|connection| connection.contact.ended.is_none() || process(connection).is_some())
-        .map(|connection| (connection.client_id.as_str(), process(connection)))
-        .collect();
-
-    let readers = connections.filter(|connection| {
-        let has_process = |process| processes.contains(&(connection.client_id.as_str(), process));
-        let may_share_process =
-            process(connection).is_none() || has_process(process(connection)) || has_process(None);
-        uses_group(connection) || connection.contact.activity.groups.is_empty() && may_share_process
-    });
-    readers.collect()
-}
-
-/// Where the members began to read the partitions that have no committed offset. A live reset commits these offsets.
-pub fn uncommitted_starts(
-    snapshot: &ClusterSnapshot,
-    group: &str,
-) -> BTreeMap<NamedPartition, Offset> {
-    let readers = possible_readers(snapshot, group);
-    let lags = snapshot
-        .group(group)
-        .into_iter()
-        .flat_map(|group| group.lags(snapshot));
-    let start = |lag: GroupLag<'_>| {
-        Some((
-            (lag.topic.to_owned(), lag.partition),
-            start_offset(&readers, &lag)?,
-        ))
-    };
-    lags.filter(|lag| lag.committed.is_none())
-        .filter_map(start)
-        .collect()
-}
-
-/// Where `auto.offset.reset` put the partition's owner. A connection that began anywhere else may continue an earlier one,
-/// whose records are not processed yet.
-fn start_offset(readers: &[&ConnectionSnapshot], lag: &GroupLag<'_>) -> Option<Offset> {
-    let (owner, start) = (lag.owner?, sent_offsets(readers, lag)?.start);
-    let began_at_end = (readers.iter())
-        .filter(|reader| reader.client_id == owner.client_id)
-        .flat_map(|reader| &reader.contact.reads.end_lookups)
-        .any(|log| (&*log.topic, log.partition, log.to) == (lag.topic, lag.partition, start));
-
-    (start == lag.log_start || began_at_end).then_some(start)
-}
-
-/// The part of the log that the partition's owner has been sent, if that is known.
-fn sent_offsets(readers: &[&ConnectionSnapshot], lag: &GroupLag<'_>) -> Option<Range<Offset>> {
-    let owner = lag.owner?;
-    let sent = (readers.iter())
-        .filter(|reader| reader.client_id == owner.client_id && reader.contact.ended.is_none())
-        .flat_map(|reader| &reader.contact.activity.fetched)
-        .filter(|activity| *activity.topic == *lag.topic)
-        .filter_map(|activity| activity.sent_offsets(lag.partition))
-        .reduce(|all, next| all.start.min(next.start)..all.end.max(next.end))?;
-    Some(sent.start.min(lag.end).max(lag.log_start)..sent.end.min(lag.end))
 }

@@ -21,7 +21,9 @@ impl SimWorld {
                     SimWorkload::Producer(writer) => writer.is_idle(),
                     SimWorkload::Admin(admin) => admin.is_idle(),
                     SimWorkload::Consumer(_) | SimWorkload::ShareConsumer(_) => true,
-                    SimWorkload::Member(member) => member.is_settled(),
+                    SimWorkload::Member(member) => {
+                        member.is_settled() && member.has_followed_resets(&self.history.groups)
+                    }
                     SimWorkload::TxnProducer(txn_producer) => txn_producer.is_settled(),
                 };
                 let idle = self.clients.iter().all(idle) && self.groups_own_all_partitions();

@@ -32,8 +32,8 @@ pub struct GroupHistory {
     /// The smallest offset of a generation whose commit got no response. It may take effect until that generation ends.
     doubtful: BTreeMap<(SimGroupId, SimPartitionId, u32), (i32, Offset)>,
     owners: BTreeMap<GroupGenerationKey, BTreeMap<(String, PartitionIndex), String>>,
-    /// The token of each group's latest live reset.
-    latest_resets: BTreeMap<SimGroupId, u64>,
+    /// The token of each group's latest live reset, and the last consumer id before it.
+    latest_resets: BTreeMap<SimGroupId, (u64, u32)>,
     /// For a confirmed reset, its generation and the offsets from its target to the furthest read since.
     since_reset: BTreeMap<(SimGroupId, SimPartitionId), (i32, RangeInclusive<Offset>)>,
     readers: u32,
@@ -88,7 +88,8 @@ impl GroupHistory {
 
     /// A live reset was requested. Nothing is known of the group's offsets until it is confirmed.
     pub fn begin_reset(&mut self, group: SimGroupId, token: u64) {
-        self.latest_resets.insert(group, token);
+        let last_consumer = FIRST_GROUP_READER_ID + self.readers;
+        self.latest_resets.insert(group, (token, last_consumer));
         self.since_reset.retain(|(of, _), _| *of != group);
     }
 
@@ -99,7 +100,7 @@ impl GroupHistory {
         generation: i32,
         targets: &BTreeMap<SimPartitionId, Offset>,
     ) {
-        if self.latest_resets.get(&group) == Some(&token) {
+        if self.is_latest_reset(group, token) {
             for (&partition, &target) in targets {
                 self.since_reset
                     .insert((group, partition), (generation, target..=target));
@@ -107,11 +108,28 @@ impl GroupHistory {
         }
     }
 
+    pub fn is_latest_reset(&self, group: SimGroupId, token: u64) -> bool {
+        let latest = self.latest_resets.get(&group);
+        latest.is_some_and(|(latest, _)| *latest == token)
+    }
+
+    /// How far the group has read a partition since its confirmed reset.
+    pub fn read_since_reset(&self, at: (SimGroupId, SimPartitionId)) -> Option<Offset> {
+        self.since_reset.get(&at).map(|(_, read)| *read.end())
+    }
+
+    /// False if a confirmed reset has moved the partition after this consumer got it.
+    pub fn follows_reset(&self, at: (SimGroupId, SimPartitionId), consumer_id: u32) -> bool {
+        let latest = self.latest_resets.get(&at.0);
+        let is_older = latest.is_some_and(|(_, last_consumer)| consumer_id <= *last_consumer);
+        !(is_older && self.since_reset.contains_key(&at))
+    }
+
     pub fn was_reset(&self, group: SimGroupId) -> bool {
         self.latest_resets.contains_key(&group)
     }
 
-    /// Records a poll up to `next` of a partition assigned in `generation`. If that was after a confirmed reset, returns
+    /// Records a poll up to `next` of a partition assigned in `generation`. If that was since a confirmed reset, returns
     /// the offsets at which the poll may begin.
     pub fn record_poll(
         &mut self,
@@ -121,7 +139,7 @@ impl GroupHistory {
     ) -> Option<RangeInclusive<Offset>> {
         let (reset_in, read) = self.since_reset.get_mut(&at)?;
         let extended = *read.start()..=next.max(*read.end());
-        (generation > *reset_in).then(|| std::mem::replace(read, extended))
+        (generation >= *reset_in).then(|| std::mem::replace(read, extended))
     }
 
     /// What the group has certainly committed in this era.

@@ -1,14 +1,18 @@
 //! Plans and runs live resets, and sends the late commits that klar's own consumer never would (C5).
 //!
-//! After a confirmed reset, every coordinator is asked for a while to commit in the name of the removed members, and
-//! must refuse. `group_history` checks where the members read on.
+//! After a confirmed reset, every coordinator is asked for a while to commit offset 0 in the name of the earlier members.
+//! It must refuse that for a removed member, and must not write it for any other. `group_history` checks where the
+//! members read on.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klar_base::ids::{BrokerId, ConnectionId, Offset, Time};
-use klar_broker::{AppliedReset, LiveResetError, ResetOffset};
+use klar_base::ids::{BrokerId, ConnectionId, Offset};
+use klar_broker::{
+    AppliedReset, GuardedPartition, LiveResetError, LiveResetRequest, ResetMethod, ResetOffset,
+    SentSinceReset,
+};
 use klar_model::{GroupMember, GroupSnapshot, SnapshotFocus};
 use klar_protocol::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -34,13 +38,17 @@ const LATE_COMMIT_DELAYS_MS: [i64; 6] = [0, 3, 10, 50, 450, 2_000];
 /// Late commits bypass the network, whose connections have lower ids.
 const FIRST_CONNECTION: u64 = 1 << 40;
 const COORDINATOR_DOWN_MS: i64 = 400;
+const GUARD_INTERVAL_MS: i64 = 200;
+/// Afterwards the coordinator has to end the reset by itself.
+const GUARDED_MS: i64 = 6_000;
 
 #[derive(Default)]
 pub(super) struct SimResets {
     /// A reset's token is its index.
     attempts: Vec<ResetAttempt>,
     last_confirmed: Option<u64>,
-    late_commits: BTreeSet<ConnectionId>,
+    /// Each with whether it must be refused.
+    late_commits: BTreeMap<ConnectionId, bool>,
 }
 
 #[derive(Clone)]
@@ -48,8 +56,8 @@ struct ResetAttempt {
     group: SimGroupId,
     before: Arc<GroupSnapshot>,
     targets: BTreeMap<SimPartitionId, Offset>,
-    /// When it was applied, and the generation after it.
-    confirmed: Option<(Time, i32)>,
+    method: ResetMethod,
+    confirmed: Option<AppliedReset>,
 }
 
 pub(super) fn plan(schedule: &mut SimSchedule, mut at_ms: i64, last_ms: i64) {
@@ -63,7 +71,13 @@ pub(super) fn plan(schedule: &mut SimSchedule, mut at_ms: i64, last_ms: i64) {
         let fault = SimFault::LiveReset {
             group: schedule.members[rng.random_range(0..schedule.members.len())].group,
             percent: rng.random_range(0..=100),
-            kill_after_ms: rng.random_ratio(1, 3).then(|| rng.random_range(0..40)),
+            kill_after_ms: rng.random_ratio(1, 3).then(|| {
+                // The coordinator dies around the reset's batch, or during its rebalances.
+                let latest_ms = if rng.random() { 40 } else { 1_500 };
+                rng.random_range(0..latest_ms)
+            }),
+            rebalances: rng.random_ratio(2, 3),
+            is_partial: rng.random_ratio(1, 3),
         };
         schedule.faults.push(ScheduledFault { at_ms, fault });
         at_ms += rng.random_range(1..2_500);
@@ -90,6 +104,8 @@ impl SimWorld {
             group,
             percent,
             kill_after_ms,
+            rebalances,
+            is_partial,
         } = *fault
         else {
             return;
@@ -100,7 +116,8 @@ impl SimWorld {
         };
 
         let mut targets = BTreeMap::new();
-        for poll in &self.history.polls {
+        let polls = self.history.polls.iter();
+        for poll in polls.filter(|poll| !is_partial || poll.partition.0 % 2 == 0) {
             let target = targets.entry(poll.partition).or_insert(Offset::ZERO);
             *target = Offset(poll.next.0 * i64::from(percent) / 100).max(*target);
         }
@@ -112,19 +129,28 @@ impl SimWorld {
                 offset: Some(*target),
             }
         });
-        let offsets: Vec<ResetOffset> = offsets.collect();
+        let request = LiveResetRequest {
+            group: before.group.clone(),
+            offsets: offsets.collect(),
+            method: if rebalances {
+                ResetMethod::Rebalance
+            } else {
+                ResetMethod::Removal
+            },
+        };
 
         let token = self.resets.attempts.len() as u64;
-        let (coordinator, name) = (before.coordinator, before.group.clone());
+        let coordinator = before.coordinator;
         self.resets.attempts.push(ResetAttempt {
             group,
             before,
             targets,
+            method: request.method,
             confirmed: None,
         });
         self.history.groups.begin_reset(group, token);
         self.drive(coordinator, |broker, now| {
-            broker.reset_group(now, token, &name, &offsets)
+            broker.reset_group(now, token, &request)
         });
         if let Some(ms) = kill_after_ms {
             self.schedule_after_ms(ms, SimEvent::KillCoordinator(coordinator));
@@ -151,11 +177,43 @@ impl SimWorld {
 
         self.counters.count("live reset confirmed");
         let attempt = &mut self.resets.attempts[token as usize];
-        attempt.confirmed = Some((applied.time, applied.generation));
         let groups = &mut self.history.groups;
         groups.confirm_reset(attempt.group, token, applied.generation, &attempt.targets);
+        attempt.confirmed = Some(applied);
         self.resets.last_confirmed = Some(token);
         self.schedule_late_commits();
+        self.schedule_after_ms(GUARD_INTERVAL_MS, SimEvent::GuardReset(token));
+    }
+
+    /// Does what the cluster's job does with the deliveries, from the members' own polls.
+    pub(super) fn guard_reset(&mut self, token: u64) {
+        let attempt = self.resets.attempts[token as usize].clone();
+        let applied = attempt.confirmed.expect("reports follow a confirmation");
+        if !self.history.groups.is_latest_reset(attempt.group, token) {
+            return;
+        }
+
+        let guarded = Vec::from_iter(attempt.targets.keys().map(|id| {
+            let (topic, partition) = self.history.partitions[usize::from(id.0)].clone();
+            let position = self.history.groups.read_since_reset((attempt.group, *id));
+            GuardedPartition {
+                topic,
+                partition: partition.0,
+                sent: position.map(|position| SentSinceReset {
+                    since: applied.time,
+                    position,
+                }),
+            }
+        }));
+        for view in self.coordinator_views(attempt.group) {
+            self.drive(view.coordinator, |broker, now| {
+                broker.guard_reset(now, &view.group, applied.id, &guarded)
+            });
+        }
+
+        if self.now < applied.time.plus_ms(GUARDED_MS) {
+            self.schedule_after_ms(GUARD_INTERVAL_MS, SimEvent::GuardReset(token));
+        }
     }
 
     pub(super) fn schedule_late_commits(&mut self) {
@@ -170,21 +228,24 @@ impl SimWorld {
         let ResetAttempt {
             group,
             before,
+            method,
             confirmed,
             ..
         } = self.resets.attempts[token as usize].clone();
-        let (time, generation) = confirmed.expect("late commits follow a confirmation");
-        // A new coordinator knows only the stored members, and counts their timeouts by the wall clock.
-        let is_fence_certain = before.state == "Stable" && self.schedule.clock_jumps.is_empty();
+        let applied = confirmed.expect("late commits follow a confirmation");
+        let is_removal = method == ResetMethod::Removal;
+        // A new coordinator counts the members' timeouts by the wall clock.
+        let is_fence_certain = is_removal && self.schedule.clock_jumps.is_empty();
 
         for view in self.coordinator_views(group) {
             for member in before.members.iter().filter(|member| member.epoch > 0) {
-                self.send_late_commit(&view, member, member.epoch);
+                self.send_late_commit(&view, member, member.epoch, is_removal);
 
                 let timeout_ms = member.session_timeout_ms.max(member.rebalance_timeout_ms);
-                let is_in_time = self.now < time.plus_ms(i64::from(timeout_ms) - 1);
-                if is_fence_certain && is_in_time && view.generation == generation {
-                    self.send_late_commit(&view, member, -1);
+                let is_in_time = self.now < applied.time.plus_ms(i64::from(timeout_ms) - 1);
+                let is_still_empty = view.generation == applied.generation - 1;
+                if is_fence_certain && is_in_time && is_still_empty {
+                    self.send_late_commit(&view, member, -1, true);
                     if view.coordinator != before.coordinator {
                         self.counters.count("reset fence tried after a failover");
                     }
@@ -193,7 +254,13 @@ impl SimWorld {
         }
     }
 
-    fn send_late_commit(&mut self, group: &GroupSnapshot, member: &GroupMember, epoch: i32) {
+    fn send_late_commit(
+        &mut self,
+        group: &GroupSnapshot,
+        member: &GroupMember,
+        epoch: i32,
+        must_fail: bool,
+    ) {
         let header = RequestHeader {
             api_key: ApiKey::OffsetCommit,
             api_version: COMMIT_VERSION,
@@ -217,7 +284,7 @@ impl SimWorld {
         encoded.expect("the simulator's names are short");
 
         let id = ConnectionId(FIRST_CONNECTION + self.resets.late_commits.len() as u64);
-        self.resets.late_commits.insert(id);
+        self.resets.late_commits.insert(id, must_fail);
         self.drive(group.coordinator, |broker, now| {
             broker.on_connected(now, id, connection_facts(group.coordinator, id));
             broker.on_frame(now, id, writer.finish_value());
@@ -226,15 +293,17 @@ impl SimWorld {
 
     /// Checks a response, if it is that of a late commit.
     pub(super) fn check_late_commit(&mut self, from: BrokerId, to: ConnectionId, frame: &Bytes) {
-        if !self.resets.late_commits.contains(&to) {
+        let Some(&must_fail) = self.resets.late_commits.get(&to) else {
             return;
-        }
+        };
 
         let mut reader = WireReader::new(frame.clone());
         let response = response::decode_header(&mut reader, ApiKey::OffsetCommit, COMMIT_VERSION)
             .and_then(|_| OffsetCommitResponse::decode(&mut reader, COMMIT_VERSION));
         if response.expect("a broker encoded it").topics[0].partitions[0].error_code != 0 {
             self.counters.count("late commits refused");
+        } else if !must_fail {
+            self.counters.count("late commits acknowledged");
         } else if !self.history.groups.unclean {
             let what = format!("C5: broker {from} accepted a commit of a removed member");
             self.report_violation("C5", what);

@@ -10,7 +10,7 @@ use klar_client::{
 use klar_model::Durability;
 
 use super::clients::{WorkloadContext, client_config};
-use super::group_history::SimGroupId;
+use super::group_history::{GroupHistory, SimGroupId};
 use super::history::{ConsumerPoll, SimPartitionId};
 use super::payload;
 use super::schedule::SimSchedule;
@@ -181,6 +181,15 @@ impl SimGroupMember {
         self.busy.is_none()
             && self.consumer.state() == MemberState::Stable
             && self.consumer.assignment().iter().all(read)
+    }
+
+    /// C5: whether it has got each of its moved partitions anew since the reset.
+    pub fn has_followed_resets(&self, groups: &GroupHistory) -> bool {
+        self.ownerships.iter().all(|(key, ownership)| {
+            let partition = self.partitions.get(key);
+            partition
+                .is_none_or(|id| groups.follows_reset((self.group, *id), ownership.consumer_id))
+        })
     }
 
     /// The ids of the partitions that it owns.

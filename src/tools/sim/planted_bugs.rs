@@ -74,6 +74,7 @@ pub const PLANTED_BUGS: &[PlantedBugCase] = &[
     case(PlantedBug::OverlooksMetadataDivergence, "overlooks-metadata-divergence", "K2", "cluster", 20),
     case(PlantedBug::CommitsStaleGenerations, "stale-generation-commits", "C2", "groups", 200),
     case(PlantedBug::CommitsAfterLiveReset, "commit-after-live-reset", "C5", "resets", 20),
+    case(PlantedBug::CommitsOldPositions, "old-position-committed", "C5", "resets", 20),
     case(PlantedBug::DropsDeliveryReports, "delivery-reports-dropped", "C6", "resets", 20),
     case(PlantedBug::TellsUncommitted, "group-answers-uncommitted", "C2", "groups", 200),
     case(PlantedBug::ForgetsOffsets, "offsets-lost-on-move", "C2", "groups", 20),

@@ -227,6 +227,12 @@ pub enum SimFault {
         group: u32,
         percent: u32,
         kill_after_ms: Option<i64>,
+        /// Whether the members are moved through a rebalance, instead of being removed.
+        #[serde(default)]
+        rebalances: bool,
+        /// Whether every second partition stays where it is.
+        #[serde(default)]
+        is_partial: bool,
     },
     /// Every connection to a broker is reset.
     Reset { broker: BrokerId },

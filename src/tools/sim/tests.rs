@@ -48,11 +48,10 @@ fn runs_pass_while_the_wall_clock_jumps_both_ways() {
 
 #[test]
 fn live_resets_pass_unless_a_late_commit_slips_in_or_a_delivery_report_is_dropped() {
-    for invariant in ["C5", "C6"] {
-        let case = PLANTED_BUGS.iter().find(|case| case.invariant == invariant);
-        let case = case.unwrap();
+    let cases = PLANTED_BUGS.iter();
+    for case in cases.filter(|case| ["C5", "C6"].contains(&case.invariant)) {
         let caught = (1..=case.budget).find_map(|seed| case.try_seed(seed));
-        assert_eq!(caught.unwrap().violation.kind, invariant);
+        assert_eq!(caught.unwrap().violation.kind, case.invariant);
     }
 }
 

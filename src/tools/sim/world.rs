@@ -59,9 +59,11 @@ pub(super) enum SimEvent {
     /// A broker that was in this incarnation starts again.
     Restart(BrokerId, u32),
     KillCoordinator(BrokerId),
-    /// The members that the live reset with this token removed try to commit.
+    /// The members from before the live reset with this token try to commit.
     LateCommits(u64),
     CloseLateCommit(BrokerId, ConnectionId),
+    /// The coordinators learn how far the group has read since the live reset with this token.
+    GuardReset(u64),
     Heal,
     /// The run has taken too long.
     Deadline,
@@ -382,6 +384,7 @@ impl SimWorld {
             }
             SimEvent::KillCoordinator(id) => self.kill_coordinator(id),
             SimEvent::LateCommits(token) => self.send_late_commits(token),
+            SimEvent::GuardReset(token) => self.guard_reset(token),
             SimEvent::CloseLateCommit(at, id) => {
                 self.drive(at, |broker, now| broker.on_disconnected(now, id))
             }

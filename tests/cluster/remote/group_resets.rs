@@ -88,19 +88,45 @@ fn a_member_without_commits_is_moved_and_put_back_and_misses_nothing() {
         cluster.wait_until("it follows", has_followed).unwrap()
     };
 
-    let now = moved(reset(2, GroupResetMode::Live), 6 + 1 + 3);
-    assert_eq!(committed(&now), [2, 0]);
+    // The other partition keeps its position, and gets no commit.
+    let now = moved(reset(2, GroupResetMode::Live), 6 + 1);
+    assert_eq!(committed(&now), [2]);
     let mut events = now.events.iter().map(|event| event.kind.sentence());
-    assert!(events.any(|text| text == "Reset group g: a-0 0 → 2. Removed 1 member."));
+    assert!(events.any(|text| text == "Reset group g: a-0 none → 2."));
 
-    let now = moved(now.group_resets[0].put_back().unwrap(), 10 + 6);
-    assert_eq!(committed(&now), [0, 0]);
+    cluster
+        .run(now.group_resets[0].put_back().unwrap())
+        .unwrap();
+    let is_back = |now: &ClusterSnapshot| now.consumers[0].records == 7 + 3;
+    assert_eq!(
+        committed(&cluster.wait_until("it is back", is_back).unwrap()),
+        [0; 0]
+    );
+}
+
+#[test]
+fn a_classic_member_stays_in_its_group_and_its_next_commit_is_written() {
+    let cluster = running(CLASSIC, CommitWhen::After);
+    let member = |now: &ClusterSnapshot| now.groups[0].members[0].id.clone();
+    let before = member(&cluster.snapshot().unwrap());
+    cluster.run(reset(1, GroupResetMode::Live)).unwrap();
+
+    let has_followed = |now: &ClusterSnapshot| {
+        is_in("confirmed", now) && committed(now) == [3, 3] && now.consumers[0].records == 6 + 2
+    };
+    let now = cluster.wait_until("it follows", has_followed).unwrap();
+    assert_eq!(
+        (member(&now), &now.consumers[0].last_error),
+        (before, &None)
+    );
 }
 
 #[test]
 fn a_member_whose_commit_was_fenced_shows_no_error_once_it_is_back() {
     let cluster = running(CLASSIC, CommitWhen::After);
-    cluster.run(reset(0, GroupResetMode::Live)).unwrap();
+    cluster
+        .run(reset(0, GroupResetMode::RemoveMembers))
+        .unwrap();
     cluster.produce("b", "late", "v").unwrap();
 
     // The consumer's status may be older than the coordinator's offsets.

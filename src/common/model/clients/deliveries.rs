@@ -71,6 +71,23 @@ pub struct PartitionDeliveries {
     pub next_uncommitted: Option<RecordSince>,
     /// The oldest first.
     pub events: Vec<DeliveryEvent>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub since_reset: Option<ReadSinceReset>,
+}
+
+/// What a group has done in a partition since its last live reset.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ReadSinceReset {
+    pub reset: Time,
+    /// When a member first got the partition again.
+    pub assigned: Option<Time>,
+    /// When such a member started at the new offset.
+    pub fetched_at_target: Option<Time>,
+    /// Where such a member fetches next, once it has fetched.
+    pub position: Option<Offset>,
+    /// False if `position` may be that of another consumer with the same client id.
+    pub is_certain: bool,
 }
 
 /// A record, and a time since which it has been in the log. It may have been there for longer.

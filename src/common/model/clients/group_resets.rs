@@ -13,8 +13,10 @@ const MAX_NAMED_PARTITIONS: usize = 8;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum GroupResetMode {
-    /// klar's coordinator removes them as it writes the offsets.
+    /// klar's coordinator writes the offsets and moves them through a rebalance. Kafka Streams is removed instead.
     Live,
+    /// klar's coordinator removes them as it writes the offsets.
+    RemoveMembers,
     /// The reset waits until they have left.
     WhenStopped,
 }
@@ -27,6 +29,9 @@ pub struct GroupReset {
     pub started: Time,
     /// When it entered its state.
     pub since: Time,
+    /// How many members the group had when the offsets were written.
+    #[serde(default)]
+    pub members: usize,
     pub removed_members: usize,
     pub partitions: Vec<MovedOffset>,
     pub state: GroupResetState,
@@ -36,7 +41,7 @@ pub struct GroupReset {
 pub struct MovedOffset {
     pub topic: String,
     pub partition: PartitionIndex,
-    /// The committed offset that was replaced, or else where the application began. It is unknown until the reset is applied.
+    /// The committed offset that was replaced. It is unknown until the reset is applied.
     pub before: Option<Offset>,
     /// [`Offset::NONE`] deletes the committed offset.
     pub after: Offset,
@@ -47,7 +52,7 @@ pub struct MovedOffset {
 pub enum GroupResetState {
     WaitingForStop,
     WaitingForFetch,
-    /// The application has rejoined, and fetched each moved partition at its new offset.
+    /// The members have got each moved partition again, and fetched it at its new offset.
     Confirmed {
         after_ms: u64,
     },
@@ -59,13 +64,19 @@ pub enum GroupResetState {
         partition: PartitionIndex,
         fetched: Offset,
     },
-    /// The application is still connected.
+    /// The members have not got the partitions again, and the application is not known to have exited.
     NotRejoined,
     NotFetching {
         topic: String,
         partition: PartitionIndex,
     },
+    /// The application's processes have exited.
     Disconnected,
+    /// klar cannot tell the group's fetches from those of another consumer.
+    Unknown {
+        topic: String,
+        partition: PartitionIndex,
+    },
     /// A reset that waited could not be applied.
     Failed {
         failure: Failure,
@@ -115,20 +126,24 @@ impl GroupReset {
                 "Group {group} rejoined, but did not start at the new position: it reads {topic}-{partition} at offset {fetched}. \
                  The application probably keeps its own offsets, so change them there."
             ),
-            NotRejoined if self.removed_members == 0 => format!(
+            NotRejoined if self.members == 0 && self.removed_members == 0 => format!(
                 "The application is connected, but has not joined group {group}. Its handler has not returned, or it assigns \
                  its partitions itself and may overwrite the new offsets. Stop it, and reset again."
             ),
             NotRejoined => format!(
-                "The application is connected, but has not rejoined group {group}, probably because its handler has not \
-                 returned yet. The new offsets apply when it polls again or is restarted."
+                "Group {group} has not taken its partitions again. A handler has not returned yet, or the application has \
+                 closed its consumer. The new offsets apply when it polls again or is restarted."
             ),
             NotFetching { topic, partition } => format!(
                 "Group {group} rejoined, but has not fetched {topic}-{partition}. Its handler has not returned, or the \
                  partition is paused or unavailable."
             ),
             Disconnected => format!(
-                "The application of group {group} has disconnected. The new offsets apply when it is started again."
+                "The application of group {group} has exited. The new offsets apply when it is started again."
+            ),
+            Unknown { topic, partition } => format!(
+                "Group {group} rejoined, but klar cannot tell where it reads {topic}-{partition}, because another consumer has \
+                 the same client id. Give each group a client id of its own."
             ),
             Failed { failure } => {
                 format!("The reset of group {group} failed: {}", failure.sentence())

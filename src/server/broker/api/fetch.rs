@@ -38,6 +38,7 @@ use super::{check_is_leader, check_leader_epoch};
 use crate::authorization::mark_denied_partitions;
 use crate::connections::ConnectionTable;
 use crate::control_steps::quorum_log::handle_metadata_fetch;
+use crate::delivery_tracking::record_watched_fetch;
 use crate::fetch_sessions::{
     self, FetchContext, FetchSessionError, FetchTopicRef, RequestedPartition,
 };
@@ -120,18 +121,15 @@ pub(super) fn handle(
     if limits.is_rack_aware && replica.is_none() {
         redirect_to_rack(node, replicas, &request.rack_id, &partitions, &mut results);
     }
-    if broker.fetch_watches.has_watches()
-        && replica.is_none()
-        && let Some(client) = broker.connections.get(context.connection)
-    {
-        let (watches, client) = (&mut broker.fetch_watches, (context.connection, client));
+    if broker.fetch_watches.has_watches() && replica.is_none() {
         for (requested, result) in partitions.iter().zip(&results) {
             if let Some(key) = result.read_from {
-                watches.on_fetch_arrived(context.now, client, key, Offset(requested.fetch_offset));
+                record_watched_fetch(broker, context, key, Offset(requested.fetch_offset));
             }
         }
     }
 
+    let (node, replicas) = (&mut broker.node, &mut broker.replicas);
     let immediate = (partitions.is_empty() && fetch_context.next_sweep.is_none())
         || request.max_wait_ms <= 0
         || results

@@ -81,10 +81,6 @@ pub(super) fn handle(
             Ok((topics, barrier)) => {
                 track_fresh_starts(broker, context, &group.group_id, &topics);
                 track_lookups(broker, context, &group, &topics);
-                if let Some(client) = broker.connections.get(context.connection) {
-                    let watches = &mut broker.fetch_watches;
-                    watches.on_offset_fetch(context.now, client, &group.group_id);
-                }
                 barriers.push(barrier);
                 (topics, 0)
             }

@@ -1,7 +1,11 @@
 //! Runs a live reset on the group's coordinator, and reports its result once its batch is committed.
 
 use klar_base::ids::Time;
-use klar_state::group::{LiveResetError, OFFSETS_TOPIC, ResetOffset, partition_for_group};
+use klar_state::group::{
+    GroupShard, GuardedPartition, LiveResetError, LiveResetRequest, OFFSETS_TOPIC,
+    partition_for_group,
+};
+use klar_state::metadata::MetadataImage;
 
 use super::groups::apply_group_output;
 use super::waits::coordinator_commit_deadline;
@@ -12,17 +16,16 @@ use crate::coordinators::writing::can_write_shard;
 use crate::effect::BrokerEffect;
 use crate::state::Broker;
 
-pub(crate) fn begin_live_reset(
-    broker: &mut Broker,
-    now: Time,
-    token: u64,
+/// The group's shard with its index, if this broker can write to it.
+fn writable_shard<'a>(
+    broker: &'a mut Broker,
     group: &str,
-    offsets: &[ResetOffset],
-) -> Result<(), LiveResetError> {
+) -> Result<(i32, &'a mut GroupShard, &'a MetadataImage), LiveResetError> {
     let image = &broker.node.image;
     let topic = image.topic_by_name(OFFSETS_TOPIC);
     let partitions = topic.and_then(|topic| i32::try_from(topic.partitions.len()).ok());
     let index = partition_for_group(group, partitions.unwrap_or(0));
+
     let can_write = can_write_shard(&broker.replicas, &broker.groups.shards, index);
     let coordinator = broker.groups.shards.by_partition.get_mut(&index);
     let coordinator = coordinator.filter(|coordinator| coordinator.still_leads(&broker.replicas));
@@ -30,9 +33,31 @@ pub(crate) fn begin_live_reset(
     if coordinator.phase != ShardPhase::Active || !can_write {
         return Err(LiveResetError::NotAvailable);
     }
+    Ok((index, &mut coordinator.shard, image))
+}
 
-    let (applied, output) = coordinator.shard.reset_live(now, image, group, offsets)?;
-    broker.fetch_watches.on_group_reset(group);
+/// Does nothing unless this broker coordinates the group.
+pub(crate) fn guard_live_reset(
+    broker: &mut Broker,
+    now: Time,
+    (group, id): (&str, i64),
+    guarded: &[GuardedPartition],
+) {
+    if let Ok((index, shard, _)) = writable_shard(broker, group) {
+        let output = shard.guard_reset(now, (group, id), guarded);
+        // A failed write reloads the shard, and the next report finds it again.
+        let _ = apply_group_output(broker, now, index, output, None);
+    }
+}
+
+pub(crate) fn begin_live_reset(
+    broker: &mut Broker,
+    now: Time,
+    token: u64,
+    request: &LiveResetRequest,
+) -> Result<(), LiveResetError> {
+    let (index, shard, image) = writable_shard(broker, &request.group)?;
+    let (applied, output) = shard.reset_live(now, image, request)?;
     let written = apply_group_output(broker, now, index, output, None);
     let (_, barrier) = written.map_err(|_| LiveResetError::Unconfirmed)?;
 

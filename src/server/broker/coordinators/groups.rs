@@ -15,6 +15,7 @@ use klar_base::plants::{PlantedBug, is_planted};
 use klar_model::EventKind;
 use klar_state::group::{
     AppliedReset, GroupError, GroupNotice, GroupOutput, GroupRecord, GroupShard, OFFSETS_TOPIC,
+    OffsetWriter,
 };
 
 use super::loading::{CoordinatorShards, ShardPhase, ShardState};
@@ -91,10 +92,6 @@ impl ShardState for GroupShard {
     const TOPIC: &'static str = OFFSETS_TOPIC;
     const SUBJECT: &'static str = "groups";
 
-    fn begin_batch(&mut self, time: Time) {
-        self.begin_loaded_batch(time);
-    }
-
     fn replay(
         &mut self,
         key: &[u8],
@@ -105,7 +102,7 @@ impl ShardState for GroupShard {
             Ok(Some(GroupRecord::Offset { .. })) if is_planted(PlantedBug::ForgetsOffsets) => {}
             Ok(Some(mut read)) => {
                 read.convert_timestamps(to_cluster_ms);
-                self.apply_loaded(&read);
+                self.apply(&read);
             }
             // The record is of another type.
             Ok(None) => {}
@@ -217,7 +214,8 @@ impl GroupCoordinator {
         // A rebalance must not be split over two batches; offsets may be, because each stands alone.
         let may_end = |next: usize| {
             let offset = matches!(records.get(next), Some(GroupRecord::Offset { .. }));
-            (offset && !output.is_one_batch) || decision_ends.binary_search(&next).is_ok()
+            (offset && output.offset_writer != OffsetWriter::LiveReset)
+                || decision_ends.binary_search(&next).is_ok()
         };
         let coordinator = self.shards.by_partition.get(&index);
         let (key, epoch) = coordinator

@@ -33,9 +33,6 @@ pub(crate) trait ShardState {
     /// What those records are about, for events.
     const SUBJECT: &'static str;
 
-    /// Called before the records of a batch that was written at this time.
-    fn begin_batch(&mut self, _time: Time) {}
-
     /// Applies a record of the log. Records of another type are skipped. `to_cluster_ms` converts its timestamps.
     ///
     /// # Errors
@@ -423,7 +420,6 @@ fn apply_batch(
 ) -> Result<(), String> {
     let mut outcome = Ok(());
     let header = *batch.header();
-    shard.begin_batch(Time::from_ms(to_cluster_ms(header.max_timestamp_ms)));
     let records = batch.records(MAX_BATCH_BYTES);
     let mut records = records.map_err(|error| error.to_string())?;
     while let Some(record) = records.next_record().map_err(|error| error.to_string())? {

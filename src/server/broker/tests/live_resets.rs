@@ -1,7 +1,8 @@
-//! Live resets on whole brokers: when they are confirmed, what the next coordinator knows, and the fetch evidence.
+//! Live resets on whole brokers: when they are confirmed, what the next coordinator knows, and the watched fetches.
 
 use klar_base::ids::{BrokerId, Offset};
-use klar_broker::{LiveResetError, ResetOffset};
+use klar_broker::delivery_facts::DeliveryFact;
+use klar_broker::{LiveResetError, LiveResetRequest, ResetMethod, ResetOffset};
 use klar_protocol::{ApiKey, ErrorCode};
 
 use super::cluster::TestCluster;
@@ -16,7 +17,12 @@ fn target(offset: i64) -> [ResetOffset; 1] {
 }
 
 fn reset(cluster: &mut TestCluster, at: BrokerId, offsets: &[ResetOffset]) {
-    cluster.with(at, |broker, now| broker.reset_group(now, 0, "g", offsets));
+    let request = LiveResetRequest {
+        group: "g".to_owned(),
+        offsets: offsets.to_vec(),
+        method: ResetMethod::Removal,
+    };
+    cluster.with(at, |broker, now| broker.reset_group(now, 0, &request));
 }
 
 #[test]
@@ -64,32 +70,24 @@ fn a_reset_that_is_not_replicated_is_not_confirmed() {
 }
 
 #[test]
-fn a_watch_sees_fetches_and_the_offset_fetches_after_the_reset_until_it_expires() {
+fn every_fetch_at_a_watched_offset_is_a_fact_until_the_watch_expires() {
     let (mut cluster, id) = (TestCluster::standalone(), BrokerId(1));
     cluster.wait_until_all_live();
     cluster.create(id, "orders", 1);
-    cluster.coordinator(id);
-    let watch = |cluster: &mut TestCluster, offset: i64| {
-        let mut seen = None;
+    let is_fetch_reported = |cluster: &mut TestCluster| {
+        cluster.fetch(id, "orders");
+        let mut facts = Vec::new();
         cluster.with(id, |broker, now| {
-            seen = Some(broker.watch_fetches(now, offset as u64, "g", &target(offset)));
+            facts = broker.take_delivery_report(now).facts
         });
-        seen.unwrap()
+        (facts.iter()).any(|(_, fact)| matches!(fact, DeliveryFact::Requested(_, _, Offset::ZERO)))
     };
 
-    let (client, nothing) = (cluster.connect(id), watch(&mut cluster, 0));
-    cluster.committed(client);
-    reset(&mut cluster, id, &target(0));
-    assert_eq!(watch(&mut cluster, 0), nothing);
-
-    watch(&mut cluster, 1);
-    cluster.committed(client);
-    cluster.fetch(id, "orders");
-    let (seen, ahead) = (watch(&mut cluster, 0), watch(&mut cluster, 1));
-    assert!(seen.fetches[0].at_target >= Some(seen.offset_fetches[0].first));
-    assert_eq!(ahead.fetches[0].at_target, None);
-    assert_eq!(ahead.fetches[0].below_target, seen.fetches[0].at_target);
+    cluster.with(id, |broker, now| broker.watch_fetches(now, &target(1)));
+    assert!(!is_fetch_reported(&mut cluster));
+    cluster.with(id, |broker, now| broker.watch_fetches(now, &target(0)));
+    assert!(is_fetch_reported(&mut cluster));
 
     cluster.pass_ms(70_000);
-    assert_eq!(watch(&mut cluster, 0), nothing);
+    assert!(!is_fetch_reported(&mut cluster));
 }

@@ -299,7 +299,10 @@ impl ConsumerGroup {
             partitions: stored.targets.get(id).unwrap_or(&nothing),
         };
         let is_free = |topic, index| !stored.owners.contains_key(&(topic, index));
-        let mut next = reconcile(&member.current, &target, is_free, owned);
+        let mut next = match &context.revocation {
+            Some(revocation) => revocation.reconcile(&member.current, &target, is_free, owned),
+            None => reconcile(&member.current, &target, is_free, owned),
+        };
         if next.state == ReconciliationState::UnrevokedPartitions {
             let names = self.subscription(member);
             // The partitions of a deleted topic go with the next target.

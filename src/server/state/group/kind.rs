@@ -3,7 +3,7 @@
 use super::classic::ClassicGroup;
 use super::consumer::ConsumerGroup;
 use super::consumer_record::ConsumerPart;
-use super::live_reset::ResetFence;
+use super::live_reset::LiveReset;
 use super::offsets::OffsetTable;
 use super::output::GroupContext;
 use super::pending::PendingOffsets;
@@ -18,7 +18,7 @@ pub struct GroupEntry {
     pub(super) kind: GroupKind,
     pub(super) offsets: OffsetTable,
     pub(super) pending: PendingOffsets,
-    pub(super) fence: ResetFence,
+    pub(super) reset: Option<LiveReset>,
     pub(super) revision: u64,
 }
 

@@ -14,7 +14,7 @@
 //! Reading order: `record` (what is written), `shard`, `kind`, `offsets`, `pending`, `commit_rules`, `classic*`
 //! (JoinGroup, SyncGroup, Heartbeat, LeaveGroup), `consumer*` and `assignor` (ConsumerGroupHeartbeat: the consumer
 //! protocol, KIP-848; `consumer_classic` and `consumer_migration` handle both protocols in one group), `listing`
-//! (ListGroups, DescribeGroups), `live_reset`, `share*` (share groups, KIP-932).
+//! (ListGroups, DescribeGroups), `live_reset/`, `share*` (share groups, KIP-932).
 
 mod assignor;
 mod classic;
@@ -46,7 +46,6 @@ mod share;
 mod share_heartbeat;
 mod share_record;
 mod share_state_tracking;
-mod stale_owners;
 mod stall;
 mod timers;
 mod topic_pattern;
@@ -68,9 +67,14 @@ pub use consumer_record::{
 pub use error::GroupError;
 pub use kind::{GroupEntry, GroupKind};
 pub use listing::{DescribedGroup, DescribedMember, ListedGroup};
-pub use live_reset::{AppliedReset, LiveResetError, ResetOffset};
+pub use live_reset::{
+    AppliedReset, GuardedPartition, LiveResetError, LiveResetRequest, ResetMethod, ResetOffset,
+    ResetRecord, SentSinceReset,
+};
 pub use offsets::{CommittedOffset, OffsetTable, PartitionCommit};
-pub use output::{GroupCaller, GroupNotice, GroupOutput, GroupReply, ProducerIdAndEpoch};
+pub use output::{
+    GroupCaller, GroupNotice, GroupOutput, GroupReply, OffsetWriter, ProducerIdAndEpoch,
+};
 pub use partitions::PartitionSet;
 pub use pending::PendingOffsets;
 pub use record::{GroupRecord, GroupRecordError, MemberRecord};

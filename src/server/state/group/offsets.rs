@@ -7,6 +7,7 @@ use klar_base::ids::{LeaderEpoch, Offset, Time, TopicId};
 use super::classic::{CONSUMER, ClassicState};
 use super::commit_rules::CommitIdentity;
 use super::kind::{GroupEntry, GroupKind};
+use super::live_reset::CommitSource;
 use super::output::{GroupCaller, GroupOutput, GroupReply, ProducerIdAndEpoch};
 use super::record::GroupRecord;
 use super::shard::{GroupShard, MAX_GROUPS};
@@ -157,24 +158,17 @@ impl GroupShard {
         };
         let max_metadata = self.config.offset_metadata_max_bytes;
         let checked = offsets.iter().filter(|one| !one.is_too_long(max_metadata));
-        let is_full = self.groups.len() >= MAX_GROUPS;
-        let allowed = match (self.groups.get_mut(group), producer) {
-            (Some(group), Some(_)) => group.validate_txn_commit(caller, identity, checked),
-            (Some(group), None) => group.validate_commit(caller, identity, checked),
-            (None, _) if is_full => Err(GroupError::NotAvailable),
-            (None, _) => identity.validate_group_creation(),
-        };
-        let allowed = allowed.and_then(|()| match self.groups.get(group) {
-            Some(group) => group.check_reset_fence(caller, identity, producer.is_some()),
-            None => Ok(()),
-        });
+        let source = self.admit_commit(producer, caller, group, identity, checked);
 
         let mut results = Vec::with_capacity(offsets.len());
         for one in offsets {
-            if let Err(error) = allowed {
-                results.push(Err(error));
-                continue;
-            }
+            let source = match source {
+                Ok(source) => source,
+                Err(error) => {
+                    results.push(Err(error));
+                    continue;
+                }
+            };
             if one.is_too_long(max_metadata) {
                 results.push(Err(GroupError::OffsetMetadataTooLarge));
                 continue;
@@ -190,6 +184,12 @@ impl GroupShard {
                     .map(|ms| caller.now.as_ms().saturating_add(ms)),
                 topic_id: one.topic_id,
             };
+
+            if let Some(entry) = self.groups.get_mut(group)
+                && !entry.should_write(&one.topic, one.partition, &committed, source)
+            {
+                continue;
+            }
             let record = GroupRecord::Offset {
                 group: group.to_owned(),
                 topic: one.topic,
@@ -204,6 +204,34 @@ impl GroupShard {
         }
         output.reply(caller.connection, GroupReply::OffsetsCommitted(results));
         output
+    }
+
+    /// Whether the group acknowledges a commit of these offsets.
+    fn admit_commit<'a>(
+        &mut self,
+        producer: Option<ProducerIdAndEpoch>,
+        caller: &GroupCaller,
+        name: &str,
+        identity: CommitIdentity,
+        offsets: impl Iterator<Item = &'a PartitionCommit>,
+    ) -> Result<CommitSource, GroupError> {
+        let is_full = self.groups.len() >= MAX_GROUPS;
+        let source = producer.map_or(CommitSource::Current, |_| CommitSource::Transaction);
+        let Some(group) = self.groups.get_mut(name) else {
+            if is_full {
+                return Err(GroupError::NotAvailable);
+            }
+            return identity.validate_group_creation().map(|()| source);
+        };
+
+        if producer.is_some() {
+            group.validate_txn_commit(caller, identity, offsets)?;
+        } else if let Err(error) = group.validate_commit(caller, identity, offsets) {
+            let is_tolerated = group.tolerates(identity, error);
+            return is_tolerated.then_some(CommitSource::Stale).ok_or(error);
+        }
+        group.check_reset_fence(caller, identity, producer.is_some())?;
+        Ok(source)
     }
 
     /// Writes tombstones for offsets of one group.

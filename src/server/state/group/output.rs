@@ -5,6 +5,7 @@ use klar_base::ids::{ConnectionId, ProducerEpoch, ProducerId, Time, TopicId};
 use super::classic_join::JoinGroupResult;
 use super::classic_sync::SyncGroupResult;
 use super::consumer_heartbeat::ConsumerHeartbeatResult;
+use super::live_reset::Revocation;
 use super::shard::GroupConfig;
 use super::timers::{GroupTimer, GroupTimers};
 use super::{GroupError, GroupRecord};
@@ -40,6 +41,8 @@ pub(super) struct GroupContext<'a> {
     pub config: &'a GroupConfig,
     /// Grows with every change of topics.
     pub topics_version: u64,
+    /// What a live reset still takes away from the members.
+    pub revocation: Option<Revocation>,
     pub timers: &'a mut GroupTimers,
     pub output: &'a mut GroupOutput,
 }
@@ -67,11 +70,21 @@ pub struct GroupOutput {
     pub records: Vec<GroupRecord>,
     /// The indexes in `records` at which decisions end. The records of one decision are appended atomically.
     pub decision_ends: Vec<usize>,
-    /// Whether even the offsets among the records must be appended atomically.
-    pub is_one_batch: bool,
+    pub offset_writer: OffsetWriter,
     /// Each is sent once everything appended so far is committed.
     pub replies: Vec<(ConnectionId, GroupReply)>,
     pub events: Vec<GroupNotice>,
+}
+
+/// Whose offsets the records of an operation have.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum OffsetWriter {
+    #[default]
+    Requester,
+    /// Its offsets must be appended atomically with its other records.
+    LiveReset,
+    /// A member's commit that a live reset had held.
+    HeldCommit,
 }
 
 /// The response to one request.

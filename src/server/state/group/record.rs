@@ -1,6 +1,6 @@
 //! The records that a coordinator writes, and their format in `__consumer_offsets`.
 //!
-//! Bytes are Kafka's own: a key begins with its kind (also its version) as an int16, a value with its version. A record
+//! Except for those of a live reset, the bytes are Kafka's own: a key begins with its kind (also its version) as an int16, a value with its version. A record
 //! without a value is a tombstone for its key. klar skips kinds that it does not know, as Kafka does: another
 //! coordinator may have written them.
 
@@ -13,6 +13,7 @@ use klar_protocol::messages::offset_commit_value::OffsetCommitValue;
 use klar_protocol::{DecodeError, EncodeError, WireReader, encode_versioned, split_version};
 
 use super::consumer_record::{self, ConsumerPart};
+use super::live_reset::{RESET_KIND, ResetRecord, decode_reset, encode_reset};
 use super::offsets::CommittedOffset;
 use super::share_record::{self, ShareGroupPart};
 
@@ -35,6 +36,11 @@ pub enum GroupRecord {
     Consumer { group: String, part: ConsumerPart },
     /// A part of a share group.
     Share { group: String, part: ShareGroupPart },
+    /// The progress of a live reset; `None` is a tombstone.
+    Reset {
+        group: String,
+        state: Option<ResetRecord>,
+    },
 }
 
 /// A classic group as its last rebalance left it.
@@ -119,7 +125,19 @@ impl GroupRecord {
                     },
                 ..
             } => resolved.at_ms = convert(resolved.at_ms),
+            GroupRecord::Reset {
+                state: Some(state), ..
+            } => {
+                // A time in the future would count as now, so the deadlines keep their distance instead.
+                let written_ms = convert(state.written_ms);
+                let moved_ms = written_ms.saturating_sub(state.written_ms);
+                state.written_ms = written_ms;
+                for deadline_ms in state.fence_deadlines_ms.values_mut() {
+                    *deadline_ms = deadline_ms.saturating_add(moved_ms);
+                }
+            }
             GroupRecord::Offset { .. }
+            | GroupRecord::Reset { .. }
             | GroupRecord::Classic { .. }
             | GroupRecord::Consumer { .. }
             | GroupRecord::Share { .. } => {}
@@ -160,6 +178,7 @@ impl GroupRecord {
             }
             GroupRecord::Consumer { group, part } => part.encode(group),
             GroupRecord::Share { group, part } => part.encode(group),
+            GroupRecord::Reset { group, state } => encode_reset(group, state.as_ref()),
         }
     }
 
@@ -169,13 +188,14 @@ impl GroupRecord {
             GroupRecord::Classic { state, .. } => state.is_none(),
             GroupRecord::Consumer { part, .. } => part.is_tombstone(),
             GroupRecord::Share { part, .. } => part.is_tombstone(),
+            GroupRecord::Reset { state, .. } => state.is_none(),
         }
     }
 
     /// Whether it is the tombstone of the group itself.
     pub(super) fn is_group_tombstone(&self) -> bool {
         let of_group = match self {
-            GroupRecord::Offset { .. } => false,
+            GroupRecord::Offset { .. } | GroupRecord::Reset { .. } => false,
             GroupRecord::Classic { .. } => true,
             GroupRecord::Consumer { part, .. } => matches!(part, ConsumerPart::Group(_)),
             GroupRecord::Share { part, .. } => matches!(part, ShareGroupPart::Group(_)),
@@ -188,7 +208,8 @@ impl GroupRecord {
         let (GroupRecord::Offset { group, .. }
         | GroupRecord::Classic { group, .. }
         | GroupRecord::Consumer { group, .. }
-        | GroupRecord::Share { group, .. }) = self;
+        | GroupRecord::Share { group, .. }
+        | GroupRecord::Reset { group, .. }) = self;
         group
     }
 
@@ -216,6 +237,9 @@ impl GroupRecord {
             let state = value.map(decode_classic).transpose()?;
             let group = key.group;
             return Ok(Some(GroupRecord::Classic { group, state }));
+        }
+        if kind == RESET_KIND {
+            return decode_reset(&mut key, value).map(Some);
         }
         if share_record::is_share_kind(kind) {
             return share_record::decode(kind, &mut key, value).map(Some);

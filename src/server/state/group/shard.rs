@@ -15,7 +15,7 @@ use super::classic_join::JoinAttempt;
 use super::classic_leave::LeavingMember;
 use super::consumer::{ConsumerGroup, ConsumerMember};
 use super::kind::{GroupEntry, GroupKind};
-use super::live_reset::ReplayedBatch;
+use super::live_reset::LiveReset;
 use super::output::{GroupCaller, GroupContext, GroupOutput, GroupReply};
 use super::record::GroupRecord;
 use super::share::ShareGroup;
@@ -133,7 +133,6 @@ pub struct GroupShard {
     pub(super) transactions: BTreeMap<ProducerId, BTreeSet<String>>,
     /// Grows with every change of topics. Groups that have not looked at them yet have seen 0.
     topics_version: u64,
-    pub(super) replayed: ReplayedBatch,
 }
 
 impl GroupShard {
@@ -147,7 +146,6 @@ impl GroupShard {
             revision: 0,
             transactions: BTreeMap::new(),
             topics_version: 1,
-            replayed: ReplayedBatch::default(),
         }
     }
 
@@ -190,6 +188,9 @@ impl GroupShard {
             GroupRecord::Classic { state, .. } => group.apply_classic(state.as_ref()),
             GroupRecord::Consumer { part, .. } => group.apply_consumer(part),
             GroupRecord::Share { part, .. } => group.apply_share(part),
+            GroupRecord::Reset { state, .. } => {
+                group.reset = state.as_ref().map(LiveReset::from_record);
+            }
         }
         // A group without offsets stays until it is deleted or expires.
         if record.is_group_tombstone() && group.is_removable() {
@@ -213,9 +214,11 @@ impl GroupShard {
                 name,
                 config: &self.config,
                 topics_version: self.topics_version,
+                revocation: None,
                 timers: &mut self.timers,
                 output: &mut output,
             };
+            group.resume_reset(context);
             match &mut group.kind {
                 GroupKind::Classic(classic) => classic.resume(context),
                 GroupKind::Consumer(consumer) => consumer.resume(context),
@@ -243,6 +246,11 @@ impl GroupShard {
         let mut output = GroupOutput::default();
         while let Some((name, timer)) = self.timers.take_due(now) {
             output.end_decision();
+            if timer == GroupTimer::Reset {
+                // Every operation advances the reset.
+                self.with_group(now, &name, &mut output, |_, _| ());
+                continue;
+            }
             if self.consumer_group(&name).is_some() {
                 self.with_consumer_group(now, topics, &name, &mut output, |group, context| {
                     group.on_timer(context, topics, timer)
@@ -262,7 +270,7 @@ impl GroupShard {
                 GroupTimer::Pending(id) => classic.on_pending_timer(context, &id),
                 GroupTimer::Rebalance => classic.on_rebalance_timer(context),
                 // Left over from when it was a consumer-protocol group.
-                GroupTimer::MemberRebalance(_) => {}
+                GroupTimer::MemberRebalance(_) | GroupTimer::Reset => {}
             });
         }
         if self.next_expiry_check.is_some_and(|at| at <= now) {
@@ -298,11 +306,13 @@ impl GroupShard {
             name,
             config: &self.config,
             topics_version: self.topics_version,
+            revocation: group.reset.as_ref().and_then(LiveReset::revocation),
             timers: &mut self.timers,
             output,
         };
         let result = operation(group, &mut context);
-        if output.records.len() > written_before {
+        let has_advanced = group.advance_reset(&mut context);
+        if has_advanced || output.records.len() > written_before {
             self.revision += 1;
             group.revision = self.revision;
         }
@@ -440,6 +450,9 @@ impl GroupShard {
             return output;
         }
 
+        let withheld = self.withhold_moved_partitions(request);
+        let request = withheld.as_ref().unwrap_or(request);
+
         let mut output = GroupOutput::default();
         let (now, topics, name) = (caller.now, caller.topics, &request.group_id);
         let synced = self.with_consumer_group(now, topics, name, &mut output, |group, context| {
@@ -472,7 +485,11 @@ impl GroupShard {
                 GroupKind::Share(_) => Err(GroupError::UnknownMember),
             },
         );
-        let result = result.unwrap_or(Err(GroupError::UnknownMember));
+        let result = if self.is_late_member(&request.group_id, &request.member_id) {
+            Err(GroupError::RebalanceInProgress)
+        } else {
+            result.unwrap_or(Err(GroupError::UnknownMember))
+        };
         output.reply(caller.connection, GroupReply::Heartbeat(result));
         output
     }
@@ -538,7 +555,10 @@ impl GroupShard {
 
     /// Writes a group's tombstones, and forgets it unless it has offsets.
     pub(super) fn remove_group(&mut self, output: &mut GroupOutput, now: Time, name: &str) {
-        self.with_group(now, name, output, GroupEntry::write_tombstones);
+        self.with_group(now, name, output, |group, context| {
+            group.end_reset(context);
+            group.write_tombstones(context);
+        });
         if self.groups.get(name).is_some_and(GroupEntry::is_removable) {
             self.groups.remove(name);
         }

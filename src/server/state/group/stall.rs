@@ -9,6 +9,9 @@ impl GroupShard {
     pub fn postpone_deadlines(&mut self, by_us: u64) {
         // Member timers reschedule themselves when they find a later deadline.
         for (name, group) in &mut self.groups {
+            if let Some(reset) = &mut group.reset {
+                reset.postpone_lease(by_us);
+            }
             match &mut group.kind {
                 GroupKind::Classic(classic) => {
                     for member in classic.members.values_mut() {

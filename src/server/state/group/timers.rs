@@ -19,6 +19,8 @@ pub(super) enum GroupTimer {
     Rebalance,
     /// The timeout for this member to revoke its partitions, rejoin or sync.
     MemberRebalance(String),
+    /// The next step of a live reset.
+    Reset,
 }
 
 #[derive(Debug, Default)]

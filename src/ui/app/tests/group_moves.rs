@@ -42,7 +42,8 @@ fn report(fixture: &Fixture, group: &str, state: GroupResetState) {
         mode: Live,
         started: now,
         since: now,
-        removed_members: 1,
+        members: 1,
+        removed_members: 0,
         partitions: vec![moved],
         state,
     });

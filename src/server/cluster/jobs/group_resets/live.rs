@@ -1,12 +1,17 @@
-//! Moves a running group in one step of its coordinator, and then follows the application's fetches.
+//! Has a running group's coordinator begin a reset, and then follows the application's fetches.
+//!
+//! The coordinator holds the commits of the moved partitions until it knows what the group was sent. Only the deliveries
+//! know that, so this job passes it on until the group has committed beyond its new offsets.
 
 use std::mem::discriminant;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klar_base::ids::{BrokerId, Offset, PartitionIndex};
-use klar_broker::{AppliedReset, FetchEvidence, LiveResetError, ResetOffset};
-use klar_diagnosis::{open_transaction_failure, uncommitted_starts};
+use klar_base::ids::{BrokerId, Offset};
+use klar_broker::{
+    AppliedReset, GuardedPartition, LiveResetError, LiveResetRequest, ResetMethod, ResetOffset,
+};
+use klar_diagnosis::{open_transaction_failure, removes_members};
 use klar_model::{ClusterSnapshot, Failure, GroupResetState};
 use klar_runtime::BrokerThreadCommand;
 use tokio::sync::{mpsc, oneshot};
@@ -14,12 +19,15 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::confirmation::ResetConfirmation;
 use super::{ResetJob, reset_failure, when_stopped};
+use crate::client_processes::is_running;
 use crate::jobs::JobContext;
 use crate::link::{ClusterRequest, call, stopping_failure};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// From when on the job polls at the longer interval.
+const LATE_AFTER: Duration = Duration::from_secs(30);
 const LATE_POLL_INTERVAL: Duration = Duration::from_secs(1);
-const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(5);
+const WATCH_TIMEOUT: Duration = Duration::from_secs(5);
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a reset looks for a gap between the transactions of a busy application.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(2);
@@ -58,9 +66,10 @@ pub async fn run(context: &JobContext, job: &mut ResetJob) -> Result<(), Failure
     };
 
     match ResetConfirmation::new(&before, &job.reset, applied.time) {
-        Some(confirmation) => follow(context, job, confirmation).await,
+        Some(confirmation) => follow(context, job, applied.id, confirmation).await,
         None => job.report(context, GroupResetState::Stored).await,
     }
+    report_guards(context, job, applied.id, Vec::new()).await;
     Ok(())
 }
 
@@ -70,30 +79,26 @@ async fn apply(
     before: &ClusterSnapshot,
 ) -> Result<AppliedReset, LiveResetError> {
     // The application may be back before the coordinator has responded, so the brokers begin to watch first.
-    collect_evidence(context, job).await;
-
-    // Without a commit, auto.offset.reset would apply again, and its default skips the backlog.
-    let mut starts = uncommitted_starts(before, &job.reset.group);
-    for moved in &mut job.reset.partitions {
-        moved.before = starts.remove(&(moved.topic.clone(), moved.partition));
+    for applied in watch_fetches(context, job).await {
+        // A broker that hangs sends no records either.
+        let _ = timeout(WATCH_TIMEOUT, applied).await;
     }
-    let mut offsets = targets(job);
-    offsets.extend(
-        starts
-            .iter()
-            .map(|((topic, partition), start)| target(topic, *partition, *start)),
-    );
 
-    let group = job.reset.group.clone();
-    let coordinator = before.group(&group).map(|group| group.coordinator);
-    let (done, response) = oneshot::channel();
-    let order = BrokerThreadCommand::ResetGroup {
-        group,
-        offsets,
-        done,
+    let group = before.group(&job.reset.group);
+    let is_removal = group.is_some_and(|group| removes_members(group, job.reset.mode));
+    let request = LiveResetRequest {
+        group: job.reset.group.clone(),
+        offsets: targets(job),
+        method: if is_removal {
+            ResetMethod::Removal
+        } else {
+            ResetMethod::Rebalance
+        },
     };
+    let (done, response) = oneshot::channel();
+    let order = BrokerThreadCommand::ResetGroup { request, done };
     (running_brokers(context).await.into_iter())
-        .find(|(broker, _)| Some(*broker) == coordinator)
+        .find(|(broker, _)| Some(*broker) == group.map(|group| group.coordinator))
         .and_then(|(_, commands)| commands.try_send(order).ok())
         .ok_or(LiveResetError::NotAvailable)?;
     let applied = match response.await.unwrap_or(Err(LiveResetError::Unconfirmed)) {
@@ -101,79 +106,89 @@ async fn apply(
         result => result?,
     };
 
-    job.reset.removed_members = applied.removed_members;
+    job.reset.members = applied.members;
+    job.reset.removed_members = if is_removal { applied.members } else { 0 };
     for (moved, replaced) in job.reset.partitions.iter_mut().zip(&applied.replaced) {
-        moved.before = replaced.offset.or(moved.before);
+        moved.before = replaced.offset;
     }
     Ok(applied)
 }
 
-async fn follow(context: &JobContext, job: &mut ResetJob, mut confirmation: ResetConfirmation) {
+async fn follow(
+    context: &JobContext,
+    job: &mut ResetJob,
+    id: i64,
+    confirmation: ResetConfirmation,
+) {
     job.report(context, GroupResetState::WaitingForFetch).await;
 
-    while job.reset.state.is_waiting() || job.reset.state.is_trouble() {
-        let is_late = job.reset.state.is_trouble();
+    let begun = Instant::now();
+    loop {
+        let is_late = begun.elapsed() > LATE_AFTER;
         sleep(if is_late {
             LATE_POLL_INTERVAL
         } else {
             POLL_INTERVAL
         })
         .await;
-
-        // The snapshot comes second, so that it has the connections of these fetches.
-        let evidence = collect_evidence(context, job).await;
         let Ok(now) = snapshot(context).await else {
             return;
         };
-        if job.is_cancelled() || is_late && now.time > job.reset.started.plus_ms(MAX_FOLLOWED_MS) {
+
+        let is_confirmed = matches!(job.reset.state, GroupResetState::Confirmed { .. });
+        if !is_confirmed {
+            // A broker that has started meanwhile knows nothing of the watch.
+            watch_fetches(context, job).await;
+            let state = confirmation.observe(&now, is_running);
+            let is_news = discriminant(&state) != discriminant(&job.reset.state);
+            if is_news && !state.is_waiting() && !job.is_cancelled() {
+                job.report(context, state).await;
+            }
+        }
+
+        let guarded = confirmation.guarded_partitions(&now);
+        let is_done = is_confirmed && guarded.is_empty();
+        report_guards(context, job, id, guarded).await;
+        if is_done || job.is_cancelled() || now.time > job.reset.started.plus_ms(MAX_FOLLOWED_MS) {
             return;
         }
-
-        let state = confirmation.observe(&now, &evidence);
-        if !state.is_waiting() && discriminant(&state) != discriminant(&job.reset.state) {
-            job.report(context, state).await;
-        }
-    }
-}
-
-fn target(topic: &str, partition: PartitionIndex, offset: Offset) -> ResetOffset {
-    ResetOffset {
-        topic: topic.to_owned(),
-        partition: partition.0,
-        offset: (offset != Offset::NONE).then_some(offset),
     }
 }
 
 fn targets(job: &ResetJob) -> Vec<ResetOffset> {
     let moves = job.reset.partitions.iter();
-    moves
-        .map(|moved| target(&moved.topic, moved.partition, moved.after))
-        .collect()
+    let targets = moves.map(|moved| ResetOffset {
+        topic: moved.topic.clone(),
+        partition: moved.partition.0,
+        offset: (moved.after != Offset::NONE).then_some(moved.after),
+    });
+    targets.collect()
 }
 
-/// Asks every running broker what it has seen since it was first asked.
-async fn collect_evidence(context: &JobContext, job: &ResetJob) -> Vec<(BrokerId, FetchEvidence)> {
+/// Has every running broker report the fetches at the new offsets. Each receiver ends when its broker does so.
+async fn watch_fetches(context: &JobContext, job: &ResetJob) -> Vec<oneshot::Receiver<()>> {
     let mut responses = Vec::new();
-    for (broker, commands) in running_brokers(context).await {
-        let (id, group, targets) = (job.id.0, job.reset.group.clone(), targets(job));
-        let (seen, response) = oneshot::channel();
+    for (_, commands) in running_brokers(context).await {
+        let (targets, (applied, response)) = (targets(job), oneshot::channel());
         // An order that is not sent drops its sender, which ends the wait for its response.
-        let _ = commands.try_send(BrokerThreadCommand::WatchFetches {
-            id,
-            group,
-            targets,
-            seen,
-        });
-        responses.push((broker, response));
+        let _ = commands.try_send(BrokerThreadCommand::WatchFetches { targets, applied });
+        responses.push(response);
     }
+    responses
+}
 
-    let mut evidence = Vec::new();
-    for (broker, response) in responses {
-        if let Ok(Ok(seen)) = timeout(EVIDENCE_TIMEOUT, response).await {
-            evidence.push((broker, seen));
-        }
+/// The coordinator may have changed since the last snapshot, so every broker gets the report.
+async fn report_guards(
+    context: &JobContext,
+    job: &ResetJob,
+    id: i64,
+    guarded: Vec<GuardedPartition>,
+) {
+    for (_, commands) in running_brokers(context).await {
+        let (group, guarded) = (job.reset.group.clone(), guarded.clone());
+        // A broker whose queue is full gets the next report, or its lease ends.
+        let _ = commands.try_send(BrokerThreadCommand::GuardReset { group, id, guarded });
     }
-    evidence
 }
 
 async fn running_brokers(

@@ -1,6 +1,6 @@
 //! Resets of groups whose application is running. Each is a job, and the event loop keeps each group's latest.
 //!
-//! `live` has klar's coordinator remove the members, and `confirmation` judges what the application does next.
+//! `live` has klar's coordinator move the members, and `confirmation` judges by the deliveries what the application does next.
 //! `when_stopped` uses only Kafka's APIs, so it also serves remote clusters.
 
 mod confirmation;
@@ -86,6 +86,7 @@ impl GroupResets {
                     mode,
                     started: now,
                     since: now,
+                    members: 0,
                     removed_members: 0,
                     partitions: offsets.into_iter().map(moved).collect(),
                     state: GroupResetState::WaitingForStop,
@@ -113,7 +114,9 @@ impl GroupResets {
             wanted,
         };
         let work = async move |context: &JobContext| match job.reset.mode {
-            GroupResetMode::Live => live::run(context, &mut job).await,
+            GroupResetMode::Live | GroupResetMode::RemoveMembers => {
+                live::run(context, &mut job).await
+            }
             GroupResetMode::WhenStopped => when_stopped::run(context, &mut job).await,
         };
         let report = move |ended: Result<_, String>| {

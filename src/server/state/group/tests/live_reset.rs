@@ -1,4 +1,4 @@
-//! Live resets of classic groups.
+//! Live resets that remove the members of a classic group.
 
 use klar_base::ids::{Offset, ProducerEpoch};
 
@@ -16,10 +16,18 @@ pub(super) fn target(partition: i32, offset: Option<i64>) -> [ResetOffset; 1] {
     }]
 }
 
+pub(super) fn request(offsets: &[ResetOffset], method: ResetMethod) -> LiveResetRequest {
+    LiveResetRequest {
+        group: "g".to_owned(),
+        offsets: offsets.to_vec(),
+        method,
+    }
+}
+
 impl ClassicFixture {
     fn reset(&mut self, offsets: &[ResetOffset]) -> Result<AppliedReset, LiveResetError> {
-        let topics = image_with_topic();
-        let (applied, output) = self.shard.reset_live(self.now, &topics, "g", offsets)?;
+        let (topics, request) = (image_with_topic(), request(offsets, ResetMethod::Removal));
+        let (applied, output) = self.shard.reset_live(self.now, &topics, &request)?;
         self.record_output(output);
         Ok(applied)
     }
@@ -60,14 +68,11 @@ fn static_joining_syncing_and_pending_members_are_all_removed() {
         }
         fixture.ask_to_join(&Client::new("pending"));
 
-        assert_eq!(
-            fixture.reset(&target(0, Some(2))).unwrap().removed_members,
-            2
-        );
+        assert_eq!(fixture.reset(&target(0, Some(2))).unwrap().members, 2);
         assert_eq!(fixture.reply(waiting), Some(expected));
         assert_eq!(fixture.heartbeat(&first[0]), FENCED);
         assert!(fixture.shard.groups()["g"].is_empty());
-        assert_eq!(fixture.shard.timers.len(), 0);
+        assert_eq!(fixture.shard.timers.len(), 1, "only that of the reset");
     }
 }
 

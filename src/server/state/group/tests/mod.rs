@@ -2,6 +2,7 @@
 
 mod classic;
 mod consumers;
+mod live_rebalance;
 mod live_reset;
 mod offsets;
 mod replay;

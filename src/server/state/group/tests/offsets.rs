@@ -35,7 +35,7 @@ impl ClassicFixture {
         }
     }
 
-    fn commit(&mut self, client: &Client, offset: i64) -> Result<(), GroupError> {
+    pub(super) fn commit(&mut self, client: &Client, offset: i64) -> Result<(), GroupError> {
         let by = CommitIdentity {
             member_id: &client.member_id,
             instance_id: None,

@@ -29,7 +29,7 @@ fn summarize(shard: &GroupShard) -> OffsetsSummary {
 
 impl ClassicFixture {
     /// Another coordinator that has read what lies in the log.
-    fn successor(&self) -> GroupShard {
+    pub(super) fn successor(&self) -> GroupShard {
         let mut shard = GroupShard::new(config().into());
         for logged in &self.log {
             match logged {

@@ -704,6 +704,7 @@ fn an_application_that_does_not_rejoin_after_a_reset_is_a_problem_while_it_runs(
         mode: GroupResetMode::Live,
         started: ago(20),
         since: ago(5),
+        members: 1,
         removed_members: 1,
         partitions: Vec::new(),
         state: GroupResetState::NotRejoined,

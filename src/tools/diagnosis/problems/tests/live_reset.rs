@@ -1,31 +1,20 @@
 //! The preview of moving a running group.
 
-use super::*;
-use crate::{LiveResetPreview, uncommitted_starts};
+use klar_model::GroupResetMode;
 
-fn reader(id: u32, from: i64, until: i64) -> ConnectionSnapshot {
-    let mut reader = connection(id.into());
-    reader.contact.process = Some(Arc::new(ClientProcess {
-        id,
-        ..ClientProcess::default()
-    }));
-    let activity = &mut reader.contact.activity;
-    activity.on_fetched(NOW, &"payments".into(), 1);
-    activity.on_sent("payments", PartitionIndex(0), Offset(from)..Offset(until));
-    reader
-}
+use super::*;
+use crate::LiveResetPreview;
 
 fn preview(snapshot: &ClusterSnapshot, topic: &str, offset: i64) -> LiveResetPreview {
     let offsets = [(topic.to_owned(), PartitionIndex(0), Offset(offset))];
-    LiveResetPreview::of(snapshot, "billing", &offsets)
+    LiveResetPreview::of(snapshot, "billing", &offsets, GroupResetMode::Live)
 }
 
 #[test]
-fn uncommitted_work_is_what_was_sent_to_the_groups_process() {
+fn uncommitted_work_is_what_was_sent_to_the_group() {
     let mut snapshot = system("payments");
     commit(&mut snapshot, 20);
-    snapshot.connections = vec![reader(1, 0, 30), reader(2, 0, 50)];
-    snapshot.connections[1].contact.activity.groups.clear();
+    fetch_up_to(&mut snapshot, 30);
 
     for (topic, offset, expected) in [
         (
@@ -69,20 +58,23 @@ fn missing_commits_streams_and_open_transactions_are_pointed_out() {
 }
 
 #[test]
-fn the_position_of_a_reconnected_consumer_is_not_committed_as_its_start() {
+fn only_members_that_give_up_all_partitions_may_lose_a_position_without_a_commit() {
     let mut snapshot = system("payments");
-    let starts =
-        |snapshot: &_| Vec::from_iter(uncommitted_starts(snapshot, "billing").into_values());
-    snapshot.connections = vec![reader(1, 30, 40)];
-    assert_eq!(starts(&snapshot), []);
-    assert!(preview(&snapshot, "orders", 0).warnings[0].contains("payments-0"));
+    group(&mut snapshot).assignor = "cooperative-sticky".into();
+    snapshot.connections[0].software = "librdkafka 2.12.0".into();
+    assert_eq!(preview(&snapshot, "orders", 0).warnings, [""; 0]);
 
-    snapshot.connections[0].contact.reads.end_lookups = vec![klar_model::OffsetSpan {
-        topic: "payments".into(),
-        partition: PartitionIndex(0),
-        from: Offset(0),
-        to: Offset(30),
-        time: NOW,
-    }];
-    assert_eq!(starts(&snapshot), [Offset(30)]);
+    let removal = LiveResetPreview::of(&snapshot, "billing", &[], GroupResetMode::RemoveMembers);
+    assert!(removal.warnings[0].contains("commits by hand"));
+    assert!(removal.warnings[1].contains("payments-0"));
+}
+
+#[test]
+fn a_cooperative_java_consumer_is_warned_of() {
+    let mut snapshot = system("payments");
+    snapshot.connections[0].software = "apache-kafka-java 4.4.0".into();
+    assert_eq!(preview(&snapshot, "payments", 0).warnings, [""; 0]);
+
+    group(&mut snapshot).assignor = "cooperative-sticky".into();
+    assert!(preview(&snapshot, "payments", 0).warnings[0].contains("commitSync"));
 }

@@ -133,15 +133,15 @@ pub fn draw_effect(
     rows: &[ResetRow],
 ) {
     let offsets = form.offsets(snapshot, rows);
-    if form.mode(snapshot).is_none() || offsets.is_empty() {
+    let Some(mode) = form.mode(snapshot).filter(|_| !offsets.is_empty()) else {
         return;
-    }
+    };
 
     if let Some(GroupMove::Skip(_, Some(evidence))) = form.fixed_target {
         widgets::small_wrapped(ui, evidence);
     }
 
-    let mut effect = LiveResetPreview::of(snapshot, &form.group, &offsets);
+    let mut effect = LiveResetPreview::of(snapshot, &form.group, &offsets, mode);
     if let (Some(GroupMove::Skip(record, _)), [row]) = (&form.fixed_target, rows) {
         // The group may have no commit, or may have committed the record that it retries.
         effect.skipped = effect.skipped.max(i64::from(row.now <= row.becomes));

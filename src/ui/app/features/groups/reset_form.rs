@@ -46,6 +46,8 @@ pub struct OffsetResetForm {
     pub topic: Option<String>,
     /// Partitions that are left as they are.
     pub excluded: BTreeSet<NamedPartition>,
+    /// Whether the user has chosen to remove the members instead of rebalancing them.
+    pub removes_members: bool,
     /// The lookup of offsets by timestamp: the timestamp, the partitions and the command.
     pub time_lookup: Option<(i64, Vec<NamedPartition>, SentCommand)>,
     /// The commands that restart the built-in members that were stopped from this form.
@@ -89,10 +91,12 @@ impl OffsetResetForm {
         // A group in a crash loop is empty between its runs.
         let may_run =
             !snapshot.group(&self.group)?.members.is_empty() || self.fixed_target.is_some();
-        may_run.then_some(if SourceProfile::of(snapshot).controls_brokers {
-            GroupResetMode::Live
-        } else {
+        may_run.then_some(if !SourceProfile::of(snapshot).controls_brokers {
             GroupResetMode::WhenStopped
+        } else if self.removes_members {
+            GroupResetMode::RemoveMembers
+        } else {
+            GroupResetMode::Live
         })
     }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use egui::Ui;
 use klar_base::word_lists::join_at_most;
+use klar_diagnosis::removes_members;
 use klar_model::{ClusterSnapshot, Command, ConsumerState, GroupResetMode, GroupSnapshot};
 use klar_query::consumers::{AnyConsumer, stoppable_members};
 use klar_query::format;
@@ -26,11 +27,15 @@ pub fn draw(
     group: &GroupSnapshot,
 ) {
     let snapshot = Arc::clone(view.snapshot);
-    if form.mode(&snapshot) == Some(GroupResetMode::Live) {
+    if matches!(
+        form.mode(&snapshot),
+        Some(GroupResetMode::Live | GroupResetMode::RemoveMembers)
+    ) {
         widgets::small_wrapped(
             ui,
             "The application can keep running. With Apache Kafka, you would have to stop it first.",
         );
+        draw_removal_choice(ui, form, group);
     } else if let Some(sentence) = describe_blocking_members(group, &snapshot) {
         ui.add_space(space::XS);
         widgets::paragraph(ui, &sentence);
@@ -59,6 +64,20 @@ pub fn draw(
                 view.send(again);
             }
         }
+    }
+}
+
+/// Kafka Streams is always removed, so it has no choice.
+fn draw_removal_choice(ui: &mut Ui, form: &mut OffsetResetForm, group: &GroupSnapshot) {
+    if group.members.is_empty() || removes_members(group, GroupResetMode::Live) {
+        return;
+    }
+
+    let why =
+        "Otherwise they give up the partitions in a rebalance, which waits for their handlers.";
+    let choice = ui.checkbox(&mut form.removes_members, "Remove the members");
+    if choice.on_hover_text(why).changed() {
+        form.on_changed();
     }
 }
 

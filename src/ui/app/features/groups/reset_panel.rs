@@ -527,7 +527,11 @@ fn ctl_arguments(
         ResetStrategy::Exact => ("--to-offset", Some(form.exact.trim().to_owned())),
         ResetStrategy::Copy => ("--from-group", Some(form.source_group.clone())),
     };
-    let live = if is_live { " --live" } else { "" };
+    let live = match (is_live, form.removes_members) {
+        (true, true) => " --live --remove-members",
+        (true, false) => " --live",
+        (false, _) => "",
+    };
     let mut command = format!("groups reset{live} {option}");
     if let Some(value) = value {
         command += &format!("={}", shell_word(&value));

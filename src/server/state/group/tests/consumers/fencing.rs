@@ -269,15 +269,8 @@ fn a_live_reset_fences_old_commits_even_after_a_rejoin_with_the_same_id() {
         let (mut fixture, mut old) = (ConsumerFixture::new(1), fresh.clone());
         fixture.settle(std::slice::from_mut(&mut old));
 
+        fixture.reset(ResetMethod::Removal);
         let mut successor = fixture.reload();
-        let (now, offsets) = (fixture.now, super::super::live_reset::target(0, Some(2)));
-        let reset = fixture
-            .shard
-            .reset_live(now, &fixture.topics, "g", &offsets);
-        successor.begin_loaded_batch(now);
-        for record in &reset.unwrap().1.records {
-            successor.apply_loaded(record);
-        }
 
         for _ in ["first coordinator", "successor"] {
             for epoch in [old.epoch, 0, -1] {
@@ -299,11 +292,10 @@ fn a_removed_member_may_rejoin_although_the_reset_group_has_become_classic() {
     let (mut fixture, mut old) = (ConsumerFixture::new(1), [Consumer::new("a")]);
     fixture.settle(&mut old);
 
-    let (now, offsets) = (fixture.now, super::super::live_reset::target(0, Some(2)));
-    let (shard, topics) = (&mut fixture.shard, &fixture.topics);
-    let (applied, mut output) = shard.reset_live(now, topics, "g", &offsets).unwrap();
-    shard.with_group(now, "g", &mut output, |group, context| {
-        group.empty_to_classic(context, applied.generation)
+    let generation = fixture.reset(ResetMethod::Removal).generation;
+    let mut output = GroupOutput::default();
+    (fixture.shard).with_group(fixture.now, "g", &mut output, |group, context| {
+        group.empty_to_classic(context, generation)
     });
 
     assert_eq!(
@@ -311,4 +303,46 @@ fn a_removed_member_may_rejoin_although_the_reset_group_has_become_classic() {
         Err(GroupError::UnknownMember)
     );
     fixture.settle(&mut [Consumer::new("a")]);
+}
+
+#[test]
+fn a_live_reset_revokes_only_the_moved_partition_and_returns_it_with_the_acknowledgement() {
+    for changes_coordinator in [false, true] {
+        let (mut fixture, mut all) = (ConsumerFixture::new(2), [Consumer::new("a")]);
+        fixture.settle(&mut all);
+        let ([old], [mut member]) = (all.clone(), all);
+
+        fixture.reset(ResetMethod::Rebalance);
+        if changes_coordinator {
+            fixture.shard = fixture.reload();
+            fixture.shard.activate(fixture.now);
+        }
+        for _ in 0..2 {
+            fixture.heartbeat(&mut member).unwrap();
+            assert_eq!(member.assigned, some("t", &[1]));
+            assert_eq!(fixture.commit(&member, member.epoch), Ok(()));
+        }
+
+        member.adopt_assignment();
+        fixture.heartbeat(&mut member).unwrap();
+        assert_eq!(member.assigned, some("t", &[0, 1]));
+        assert_eq!(fixture.state(), "Stable");
+        for epoch in [old.epoch, member.epoch] {
+            assert_eq!(fixture.commit(&member, epoch), Ok(()));
+        }
+        assert_eq!(fixture.committed(), Some(2));
+    }
+}
+
+impl ConsumerFixture {
+    /// Moves `t-0` to offset 2.
+    fn reset(&mut self, method: ResetMethod) -> AppliedReset {
+        use super::super::live_reset::{request, target};
+
+        let request = request(&target(0, Some(2)), method);
+        let reset = self.shard.reset_live(self.now, &self.topics, &request);
+        let (applied, output) = reset.unwrap();
+        self.record_output(output);
+        applied
+    }
 }

@@ -9,12 +9,12 @@ use std::collections::BTreeSet;
 use klar_protocol::messages::join_group::JoinGroupRequest;
 use klar_protocol::messages::sync_group::SyncGroupRequest;
 
-use super::GroupError;
-use super::classic::read_subscription;
-use super::classic_leave::LeavingMember;
-use super::kind::GroupKind;
-use super::output::{GroupCaller, GroupOutput, GroupReply};
-use super::shard::GroupShard;
+use crate::group::GroupError;
+use crate::group::classic::read_subscription;
+use crate::group::classic_leave::LeavingMember;
+use crate::group::kind::GroupKind;
+use crate::group::output::{GroupCaller, GroupOutput, GroupReply};
+use crate::group::shard::GroupShard;
 
 const LEAVE_REASON: &str = "it still claimed partitions from before the reset";
 
@@ -23,19 +23,25 @@ pub(super) struct StaleOwners {
     /// Instance ids of static members, and member ids of the others.
     ids: BTreeSet<String>,
     /// One for each member that the reset removed, so that a client which never drops its claim still gets in.
-    removals_left: usize,
+    pub removals_left: usize,
 }
 
 impl StaleOwners {
-    pub(super) fn on_reset(&mut self, removed_members: usize) {
-        self.ids.clear();
-        self.removals_left = self.removals_left.max(removed_members);
+    pub fn new(removals_left: usize) -> StaleOwners {
+        StaleOwners {
+            ids: BTreeSet::new(),
+            removals_left,
+        }
     }
 }
 
 impl GroupShard {
     /// Whether a client that a live reset removed claims partitions without being a member.
-    pub(super) fn has_stale_claim(&self, caller: &GroupCaller, request: &JoinGroupRequest) -> bool {
+    pub(in crate::group) fn has_stale_claim(
+        &self,
+        caller: &GroupCaller,
+        request: &JoinGroupRequest,
+    ) -> bool {
         if !self.was_removed_by_reset(&request.group_id, caller) {
             return false;
         }
@@ -51,23 +57,24 @@ impl GroupShard {
         !is_member && claims.any(|claim| !claim.partitions.is_empty())
     }
 
-    pub(super) fn mark_stale_owner(&mut self, request: &JoinGroupRequest) {
+    pub(in crate::group) fn mark_stale_owner(&mut self, request: &JoinGroupRequest) {
         let id = request
             .group_instance_id
             .as_ref()
             .unwrap_or(&request.member_id);
-        let Some(group) = self.groups.get_mut(&request.group_id) else {
+        let group = self.groups.get_mut(&request.group_id);
+        let Some(reset) = group.and_then(|group| group.reset.as_mut()) else {
             return;
         };
 
-        let stale = &mut group.fence.stale_owners;
+        let stale = &mut reset.fence.stale_owners;
         if !id.is_empty() && stale.removals_left > 0 && stale.ids.insert(id.clone()) {
             stale.removals_left -= 1;
         }
     }
 
     /// Removes the member and fails its SyncGroup, if it is marked.
-    pub(super) fn remove_stale_owner(
+    pub(in crate::group) fn remove_stale_owner(
         &mut self,
         caller: &GroupCaller,
         request: &SyncGroupRequest,
@@ -77,7 +84,7 @@ impl GroupShard {
             .as_ref()
             .unwrap_or(&request.member_id);
         let group = self.groups.get_mut(&request.group_id)?;
-        group.fence.stale_owners.ids.take(id)?;
+        group.reset.as_mut()?.fence.stale_owners.ids.take(id)?;
 
         let leaving = LeavingMember {
             member_id: request.member_id.clone(),

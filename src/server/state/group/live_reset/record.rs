@@ -1,0 +1,154 @@
+//! The stored form of a live reset. It is the only record in `__consumer_offsets` that Apache Kafka does not have.
+
+use std::collections::BTreeMap;
+
+use klar_base::ids::{Offset, Time, TopicId};
+use klar_protocol::messages::live_reset_key::LiveResetKey;
+use klar_protocol::messages::live_reset_value::{FencedClient, LiveResetTarget, LiveResetValue};
+use klar_protocol::{EncodeError, WireReader, encode_versioned};
+
+use super::commits::CommitGuard;
+use super::removal::ResetFence;
+use super::stale_owners::StaleOwners;
+use super::{LiveReset, ResetOffset};
+use crate::group::record::{GroupRecord, GroupRecordError, KeyValue, split_value_version};
+
+/// Far beyond Kafka's kinds, which count up from 0.
+pub const RESET_KIND: i16 = 1000;
+const RESET_VERSION: i16 = 0;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ResetRecord {
+    pub id: i64,
+    pub written_ms: i64,
+    pub is_revoking: bool,
+    pub generation: i32,
+    /// The partitions whose commits are guarded.
+    pub targets: Vec<(TopicId, ResetOffset)>,
+    pub fence_generation: i32,
+    pub removed_members: usize,
+    /// By client id, until when a removed member is fenced, in milliseconds.
+    pub fence_deadlines_ms: BTreeMap<String, i64>,
+}
+
+impl LiveReset {
+    pub(super) fn to_record(&self, now: Time) -> ResetRecord {
+        let targets = self.guards.iter();
+        let targets = targets.map(|((topic, partition), guard)| {
+            let target = ResetOffset {
+                topic: topic.clone(),
+                partition: *partition,
+                offset: guard.target,
+            };
+            (guard.topic_id, target)
+        });
+        let deadlines = self.fence.deadlines.iter();
+
+        ResetRecord {
+            id: self.id,
+            written_ms: now.as_ms(),
+            is_revoking: self.is_revoking,
+            generation: self.generation,
+            targets: targets.collect(),
+            fence_generation: self.fence.generation,
+            removed_members: self.fence.stale_owners.removals_left,
+            fence_deadlines_ms: deadlines.map(|(id, at)| (id.clone(), at.as_ms())).collect(),
+        }
+    }
+
+    pub fn from_record(record: &ResetRecord) -> LiveReset {
+        let guards = record.targets.iter().map(|(topic_id, target)| {
+            let key = (target.topic.clone(), target.partition);
+            (key, CommitGuard::new(*topic_id, target.offset))
+        });
+        let deadlines = record.fence_deadlines_ms.iter();
+        let deadlines = deadlines.map(|(id, ms)| (id.clone(), Time::from_ms(*ms)));
+
+        let mut reset = LiveReset {
+            id: record.id,
+            is_revoking: record.is_revoking,
+            generation: record.generation,
+            guards: guards.collect(),
+            fence: ResetFence {
+                generation: record.fence_generation,
+                deadlines: deadlines.collect(),
+                stale_owners: StaleOwners::new(record.removed_members),
+            },
+            ..LiveReset::default()
+        };
+        reset.index_moved_partitions();
+        reset
+    }
+}
+
+pub fn encode_reset(group: &str, state: Option<&ResetRecord>) -> Result<KeyValue, EncodeError> {
+    let key = LiveResetKey {
+        group_id: group.to_owned(),
+    };
+    let key = encode_versioned(RESET_KIND, |writer| key.encode(writer, RESET_KIND))?;
+    let Some(state) = state else {
+        return Ok((key, None));
+    };
+
+    let targets = state
+        .targets
+        .iter()
+        .map(|(topic_id, target)| LiveResetTarget {
+            topic_id: *topic_id,
+            topic: target.topic.clone(),
+            partition: target.partition,
+            offset: target.offset.unwrap_or(Offset::NONE).0,
+        });
+    let clients = state.fence_deadlines_ms.iter();
+    let clients = clients.map(|(client_id, deadline_ms)| FencedClient {
+        client_id: client_id.clone(),
+        deadline_timestamp: *deadline_ms,
+    });
+    let value = LiveResetValue {
+        reset_id: state.id,
+        timestamp: state.written_ms,
+        is_revoking: state.is_revoking,
+        generation: state.generation,
+        targets: targets.collect(),
+        fence_generation: state.fence_generation,
+        removed_members: i32::try_from(state.removed_members).unwrap_or(i32::MAX),
+        fenced_clients: clients.collect(),
+    };
+    let value = encode_versioned(RESET_VERSION, |writer| value.encode(writer, RESET_VERSION))?;
+    Ok((key, Some(value)))
+}
+
+pub fn decode_reset(
+    key: &mut WireReader,
+    value: Option<&[u8]>,
+) -> Result<GroupRecord, GroupRecordError> {
+    let group = LiveResetKey::decode(key, RESET_KIND)?.group_id;
+    let Some(value) = value else {
+        return Ok(GroupRecord::Reset { group, state: None });
+    };
+
+    let (version, mut reader) = split_value_version(value, RESET_KIND, RESET_VERSION)?;
+    let value = LiveResetValue::decode(&mut reader, version)?;
+    let targets = value.targets.into_iter().map(|stored| {
+        let target = ResetOffset {
+            topic: stored.topic,
+            partition: stored.partition,
+            offset: (stored.offset >= 0).then_some(Offset(stored.offset)),
+        };
+        (stored.topic_id, target)
+    });
+    let clients = value.fenced_clients.into_iter();
+    let deadlines = clients.map(|client| (client.client_id, client.deadline_timestamp));
+
+    let state = Some(ResetRecord {
+        id: value.reset_id,
+        written_ms: value.timestamp,
+        is_revoking: value.is_revoking,
+        generation: value.generation,
+        targets: targets.collect(),
+        fence_generation: value.fence_generation,
+        removed_members: usize::try_from(value.removed_members).unwrap_or(0),
+        fence_deadlines_ms: deadlines.collect(),
+    });
+    Ok(GroupRecord::Reset { group, state })
+}
