@@ -96,12 +96,15 @@ fn a_stuck_record_is_skipped_in_two_clicks_and_put_back() {
 
         report(&fixture, "analytics", GroupResetState::NotRejoined);
         window.run();
-        assert!(shows(&window, "has not rejoined") && !shows(&window, "Skip this record"));
+        assert!(
+            shows(&window, "has not taken its partitions again")
+                && !shows(&window, "Skip this record")
+        );
         assert!(shows(&window, "orders-2 from 811 to 812"));
         save_and_check(&mut window, "group-move-outcome", dark, size);
 
         click(&mut window, "Put the offsets back");
-        assert!(!shows(&window, "has not rejoined"));
+        assert!(!shows(&window, "has not taken its partitions again"));
         click(&mut window, "Put them back");
         assert_eq!(
             fixture.commands()[1..],
