@@ -2,6 +2,7 @@
 //! here, too.
 
 mod deliveries;
+mod members;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -65,6 +66,10 @@ pub enum GroupsCommand {
         #[arg(long)]
         yes: bool,
     },
+    /// Remove a member now, so that its group does not wait for its session to expire
+    RemoveMember(members::RemoveMemberArguments),
+    /// Print or set whether a member is removed as soon as its local process has exited; the data directory remembers it
+    RemoveExited(members::RemoveExitedArguments),
 }
 
 #[derive(Debug, Args)]
@@ -128,6 +133,16 @@ pub fn run(dir: &Path, groups: GroupsCommand) -> Result<(), CtlError> {
             let outcome = commit(dir, group, &rows, dry_run)?;
             print_reset(&snapshot, group, &rows, &outcome)
         }
+        GroupsCommand::RemoveMember(arguments) => {
+            let snapshot = fetch_snapshot(dir)?;
+            members::remove(
+                dir,
+                &snapshot,
+                find_group(&snapshot, &arguments.group)?,
+                &arguments,
+            )
+        }
+        GroupsCommand::RemoveExited(arguments) => members::remove_exited(dir, &arguments),
         GroupsCommand::Delete { group, yes } => {
             let what = format!("this would delete group {group} and its committed offsets");
             require_confirmation(&what, yes)?;

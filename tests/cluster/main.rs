@@ -18,6 +18,8 @@ mod decoded_search;
 mod discovery;
 mod doctor;
 mod encoded_records;
+#[cfg(target_os = "linux")]
+mod exited_members;
 mod flow;
 mod groups;
 #[path = "../../src/records/registry/tests/http_call.rs"]

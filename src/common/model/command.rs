@@ -393,6 +393,8 @@ pub enum Command {
     CancelSend(super::CancelSendRequest),
     #[doc(hidden)]
     SetIntended(super::SetIntendedRequest),
+    #[doc(hidden)]
+    RemoveMember(super::RemoveMemberRequest),
     /// Stops the whole program cleanly.
     Stop,
 }

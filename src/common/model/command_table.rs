@@ -64,6 +64,7 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
         CommitOffsets { .. } | DeleteOffsets { .. } => (Writes, &[Destructive, LessonScoped]),
         ResetGroup { mode: super::GroupResetMode::Live | super::GroupResetMode::RemoveMembers, .. } => (LocalOnly, &[Destructive]),
         ResetGroup { mode: super::GroupResetMode::WhenStopped, .. } => (Writes, &[Destructive]),
+        RemoveMember(_) => (LocalOnly, &[Destructive]),
         DismissGroupReset { .. } | SetIntended(_) => (Reads, &[Quiet]),
         DeleteGroup { .. } | AbortTransaction { .. } | AbortHanging { .. } => (Writes, &[Destructive]),
 

@@ -361,6 +361,13 @@ pub enum EventKind {
         group: String,
         change: String,
     },
+    /// klar has removed a member from its group, on request or because its process had exited.
+    #[doc(hidden)]
+    MemberRemoved {
+        group: String,
+        member: String,
+        cause: String,
+    },
     /// Another producer took over a transactional id, so the previous one can no longer write.
     ProducerFenced {
         transactional_id: String,

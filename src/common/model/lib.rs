@@ -41,10 +41,11 @@ pub use clients::connect::*;
 pub use clients::consumers::*;
 #[doc(hidden)]
 pub use clients::deliveries::*;
+#[doc(hidden)]
+pub use clients::exited_members::*;
 pub use clients::group_resets::*;
 pub use clients::groups::*;
 pub use clients::health_memory::*;
-#[doc(hidden)]
 pub use clients::intended::*;
 #[doc(hidden)]
 pub use clients::libraries::*;

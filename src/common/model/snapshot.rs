@@ -165,6 +165,9 @@ pub struct ClusterSnapshot {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
     pub connect_failures: Arc<Vec<super::ConnectFailure>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub exited_members: Vec<super::ExitedMember>,
     /// What became of the records of each group's partitions.
     #[serde(default, skip_serializing_if = "super::DeliverySnapshot::is_empty")]
     #[doc(hidden)]

@@ -15,6 +15,10 @@ pub enum StartFrom {
     Text { name: String, text: String },
 }
 
+/// How the name of a lesson's start file begins.
+#[doc(hidden)]
+pub const LESSON_START_FILE_PREFIX: &str = "the experiment \u{201c}";
+
 impl StartFrom {
     /// The display name: the file name without its directories, or the scene's name.
     pub fn name(&self) -> String {

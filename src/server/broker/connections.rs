@@ -55,6 +55,8 @@ pub(super) struct ConnectionRecord {
     pub reads: ReadTracker,
     /// The member that sent its last SyncGroup, ConsumerGroupHeartbeat, LeaveGroup or commit.
     pub membership: Option<GroupMembership>,
+    /// The members whose sessions it keeps alive, one for each group. A commit may come from another process.
+    pub sessions: Vec<GroupMembership>,
     /// Whether the delivery journal knows it.
     pub is_reported: bool,
     pub has_client_closed: bool,
@@ -97,6 +99,7 @@ impl ConnectionTable {
             last_api: None,
             reads: ReadTracker::default(),
             membership: None,
+            sessions: Vec::new(),
             is_reported: false,
             has_client_closed: false,
             client_id: String::new(),
@@ -255,6 +258,11 @@ impl ConnectionTable {
                 member: member.into(),
             });
         }
+    }
+
+    /// Whether an open connection keeps this member's session alive.
+    pub fn has_session_of(&self, member: &GroupMembership) -> bool {
+        (self.open.values()).any(|connection| connection.sessions.contains(member))
     }
 
     pub fn on_transactional_request(&mut self, id: ConnectionId, transactional_id: &str) {

@@ -3,10 +3,13 @@
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use klar_base::ids::{BrokerId, ConnectionId};
+use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_model::EventKind;
 use klar_state::group::{AppliedReset, LiveResetError};
 use klar_storage::CleanerRun;
+
+use crate::config::ConnectionInfo;
+use crate::delivery_facts::GroupMembership;
 
 /// The purpose of a connection to another broker. Each purpose has its own connection, so that a long poll on one never
 /// delays a heartbeat on another.
@@ -70,6 +73,27 @@ pub enum BrokerEffect {
         token: u64,
         result: Result<AppliedReset, LiveResetError>,
     },
+    /// Only the cluster can find out whether the process behind the connection has exited.
+    MemberConnection(GroupMembership, MemberConnectionChange),
     /// An event to report.
     Event(EventKind),
+}
+
+/// What has become of the connection between a group member of an application and its coordinator.
+#[derive(Debug)]
+pub enum MemberConnectionChange {
+    /// The member has begun to use a connection.
+    Opened,
+    /// Its last connection has closed, and it is still in its group.
+    Closed(ClosedMemberConnection),
+}
+
+#[derive(Debug)]
+pub struct ClosedMemberConnection {
+    pub id: ConnectionId,
+    pub info: ConnectionInfo,
+    pub at: Time,
+    pub session_deadline: Time,
+    /// The value of `klar.remove.exited.members`.
+    pub removes_exited: bool,
 }

@@ -14,8 +14,8 @@
 //!    `fetch_watch`, `share_partitions/` and `share_sessions` (a leader's side of share groups),
 //!    `parked/` (requests that wait), `quotas/` and `snapshot/` (snapshots for the window).
 //! 4. `state`: the [`Broker`] that holds the parts.
-//! 5. Functions that coordinate several parts: `responses`, `delivery_tracking`, `control_steps/`, `coordinator_steps/`, the ACL checks in
-//!    `authorization/`, and the handlers in `api/`.
+//! 5. Functions that coordinate several parts: `responses`, `delivery_tracking`, `member_connections`, `control_steps/`,
+//!    `coordinator_steps/`, the ACL checks in `authorization/`, and the handlers in `api/`.
 //! 6. Routing: `dispatch` (frames), `peer_responses`, `syncs`, `disk_checks`, and `settle` (the work that follows every
 //!    input).
 //! 7. The public methods: `open`, `inputs`, `ticks`, `outputs`.
@@ -53,6 +53,7 @@ mod fetch_sessions;
 mod fetch_watch;
 mod inputs;
 mod loopback;
+mod member_connections;
 mod node;
 mod open;
 mod outputs;

@@ -12,6 +12,7 @@ use klar_traffic::{MessageFormat, refusals_in_response};
 
 use crate::control::ControlPlane;
 use crate::delivery_facts::DeliveryFact;
+use crate::member_connections::report_disconnected_members;
 use crate::parked::{MetadataCommitWait, ParkedRequest, ParkedRequests, PropagationWait};
 use crate::request::{Disposition, HandlerResult, RequestContext};
 use crate::state::Broker;
@@ -117,6 +118,7 @@ pub(crate) fn close_connection(broker: &mut Broker, now: Time, id: ConnectionId,
 }
 
 pub(crate) fn remove_connection(broker: &mut Broker, now: Time, id: ConnectionId, why: &str) {
+    report_disconnected_members(broker, now, id);
     if broker
         .connections
         .get(id)

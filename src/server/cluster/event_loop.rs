@@ -7,6 +7,7 @@
 mod broker_reports;
 mod deliveries;
 mod disk_problems;
+mod exited_members;
 mod health;
 mod propagation;
 mod record_timelines;
@@ -28,6 +29,7 @@ use tokio::time::Instant;
 
 use self::deliveries::DeliveryRefresher;
 use self::disk_problems::HeldRecords;
+use self::exited_members::ExitedMembers;
 use self::health::HealthSampler;
 use self::propagation::PropagationWaiters;
 use self::shutdown::ClusterShutdown;
@@ -78,6 +80,7 @@ pub struct ClusterLoop {
     merged_share_groups: MergedShareGroups,
     client_processes: ClientProcesses,
     lost_connections: LostConnections,
+    exited_members: ExitedMembers,
     deliveries: DeliveryRefresher,
     health: HealthSampler,
     intended: IntendedList,
@@ -144,6 +147,7 @@ impl ClusterLoop {
             merged_share_groups: MergedShareGroups::default(),
             client_processes: ClientProcesses::default(),
             lost_connections: LostConnections::default(),
+            exited_members: ExitedMembers::default(),
             deliveries: DeliveryRefresher::default(),
             health: HealthSampler::new(job_requests.clone()),
             focus: SnapshotFocus::default(),
@@ -212,6 +216,7 @@ impl ClusterLoop {
                     self.commands.on_time(self.iteration_time);
                 }
             }
+            self.check_disconnected_members();
             self.collect_events();
             self.release_held_records();
             self.commands
@@ -245,6 +250,7 @@ impl ClusterLoop {
             self.held_records.next_deadline(),
             self.injections.next_poll(),
             self.health.due,
+            self.exited_members.next_check(),
         ];
         deadlines.into_iter().flatten().min()
     }
@@ -373,6 +379,9 @@ impl ClusterLoop {
             }
             LocalCommand::Broker(command) => self.brokers.run(id, command),
             LocalCommand::RemoveBroker(broker) => self.remove_broker(id, broker),
+            LocalCommand::RemoveMember(request) => {
+                self.remove_member(id, &request.group, &request.member)
+            }
             LocalCommand::SetAuthorizer(settings) => self.brokers.set_authorizer(id, settings),
             LocalCommand::Pace(command) => self.brokers.run_time_command(id, command),
             LocalCommand::ApplyRetention { topic } => self.brokers.apply_retention(id, topic),
@@ -497,6 +506,7 @@ impl ClusterLoop {
     }
 
     fn complete_command(&mut self, result: CommandResult) {
+        self.report_member_removal(&result);
         if let Some(broker) = self.removing.remove(&result.id)
             && result.result.is_ok()
         {

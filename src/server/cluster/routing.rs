@@ -8,8 +8,8 @@ use klar_client::{AbortRequest, AdminRequest, GroupChange};
 use klar_files::RecordEncoders;
 use klar_model::{
     AuthorizerSettings, Command, ExportDecoding, Failure, Isolation, RecordSubjects,
-    RegistryCommand, SearchSlot, SecurityCommand, SetIntendedRequest, ShareCommand, TrafficCommand,
-    check_client_id_prefix,
+    RegistryCommand, RemoveMemberRequest, SearchSlot, SecurityCommand, SetIntendedRequest,
+    ShareCommand, TrafficCommand, check_client_id_prefix,
 };
 use klar_start_file::StartConsumers;
 
@@ -55,6 +55,7 @@ pub enum RoutedCommand {
 pub enum LocalCommand {
     Broker(BrokerCommand),
     RemoveBroker(BrokerId),
+    RemoveMember(RemoveMemberRequest),
     /// Heals all links and removes all injection rules.
     Heal,
     SetAuthorizer(Option<AuthorizerSettings>),
@@ -116,6 +117,7 @@ pub fn route(command: Command) -> RoutedCommand {
         C::CommitOffsets { group, offsets } => groups(GroupCommand::GroupChange(group, GroupChange::CommitOffsets(offsets))),
         C::ResetGroup { group, offsets, mode } => RoutedCommand::GroupReset(GroupResetCommand::Start(group, offsets, mode)),
         C::DismissGroupReset { group } => RoutedCommand::GroupReset(GroupResetCommand::Dismiss(group)),
+        C::RemoveMember(request) => Local(LocalCommand::RemoveMember(request)),
         C::DeleteOffsets { group, partitions } => groups(GroupCommand::GroupChange(group, GroupChange::DeleteOffsets(partitions))),
         C::DeleteGroup { group } => groups(GroupCommand::GroupChange(group, GroupChange::DeleteGroup)),
         C::FindOffsets { time_ms, partitions } => groups(GroupCommand::FindOffsets { time_ms, partitions }),

@@ -472,6 +472,10 @@ impl BrokerDriver {
                     let _ = done.send(result);
                 }
             }
+            BrokerEffect::MemberConnection(member, change) => {
+                // If the queue is full, the member's session expires as in Kafka.
+                self.report(BrokerThreadEvent::MemberConnection(member, change));
+            }
             BrokerEffect::Compacted { token, saved_bytes } => {
                 self.cleaner.complete(token, saved_bytes)
             }

@@ -52,6 +52,8 @@ pub use intercept::{
     hold_channel, trace_channel,
 };
 use klar_base::ids::{BrokerId, Time};
+use klar_broker::delivery_facts::GroupMembership;
+use klar_broker::effect::MemberConnectionChange;
 use klar_broker::{Broker, BrokerStateSnapshot, DeliveryReport};
 use klar_model::{EventKind, HeldMessage};
 pub use limits::SNAPSHOT_INTERVAL;
@@ -84,6 +86,7 @@ pub enum BrokerThreadEvent {
         report: DeliveryReport,
         is_last: bool,
     },
+    MemberConnection(GroupMembership, MemberConnectionChange),
     /// A snapshot was requested, and nothing has changed since the last one.
     Unchanged,
     /// A message to or from another broker is held until it is released. Tickets count up.

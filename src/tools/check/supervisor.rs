@@ -46,6 +46,10 @@ pub fn prepare_run(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
     }
     run.call(Cluster::wait_until_in_sync)?;
     run.refresh_snapshot()?;
+    if run.snapshot.removes_exited_members() {
+        // A killed program must meet what it would meet in production.
+        run.command(Command::set_remove_exited_members(Some(false)))?;
+    }
     let registry = run.snapshot.registry.as_ref();
     run.environment.registry_url = registry.map(|registry| registry.url.clone());
     for topic in &plan.inputs {

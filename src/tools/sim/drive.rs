@@ -126,6 +126,7 @@ impl SimWorld {
             BrokerEffect::Clean { cleaning, .. } => self.queue_cleaning(from, cleaning),
             BrokerEffect::Compacted { .. } => self.counters.count("compacted when asked"),
             BrokerEffect::GroupReset { token, result } => self.on_reset_result(token, result),
+            BrokerEffect::MemberConnection(..) => {}
             BrokerEffect::Event(kind) => self.on_broker_event(from, &kind),
         }
     }

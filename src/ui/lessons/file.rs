@@ -332,7 +332,11 @@ impl Lesson {
 
     /// The start file name under which the cluster records what the lesson created.
     pub fn start_file_name(&self) -> String {
-        format!("the experiment \u{201c}{}\u{201d}", self.title)
+        format!(
+            "{}{}\u{201d}",
+            klar_model::LESSON_START_FILE_PREFIX,
+            self.title
+        )
     }
 
     /// The condition that snapshots show the records that `start` writes to the stage's topic. Steps count new records

@@ -95,6 +95,7 @@ impl Drive {
                     | BrokerEffect::NoReply { .. }
                     | BrokerEffect::Compacted { .. }
                     | BrokerEffect::GroupReset { .. }
+                    | BrokerEffect::MemberConnection(..)
                     | BrokerEffect::Event(_) => {}
                 }
             }

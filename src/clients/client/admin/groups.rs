@@ -40,6 +40,11 @@ pub enum GroupChange {
     DeleteGroup,
     /// Removes the members with these ids from a group of either protocol. A member that is gone is no error.
     RemoveMembers(Vec<String>),
+    /// Removes one member, which must exist, with the reason for the rebalance (KIP-800).
+    RemoveMember {
+        id: String,
+        reason: String,
+    },
     /// Sets the start offsets of a share group that has no members.
     AlterShareOffsets(Vec<(String, PartitionIndex, Offset)>),
     /// Deletes what a share group without members has stored for these topics.
@@ -161,6 +166,7 @@ impl GroupChange {
             GroupChange::DeleteOffsets(_) => (ApiKey::OffsetDelete, 0),
             GroupChange::DeleteGroup => (ApiKey::DeleteGroups, 2),
             GroupChange::RemoveMembers(_) => (ApiKey::LeaveGroup, 4),
+            GroupChange::RemoveMember { .. } => (ApiKey::LeaveGroup, 5),
             GroupChange::AlterShareOffsets(_) => (ApiKey::AlterShareGroupOffsets, 0),
             GroupChange::DeleteShareOffsets(_) => (ApiKey::DeleteShareGroupOffsets, 0),
             GroupChange::AlterConfigs(_) => (ApiKey::IncrementalAlterConfigs, 1),
@@ -194,12 +200,13 @@ impl GroupChange {
                 let groups = DeleteGroupsResponse::decode(reader, version)?.results;
                 groups.iter().map(|group| group.error_code).collect()
             }
-            GroupChange::RemoveMembers(_) => {
+            GroupChange::RemoveMembers(_) | GroupChange::RemoveMember { .. } => {
+                let must_exist = matches!(self, GroupChange::RemoveMember { .. });
                 let response = LeaveGroupResponse::decode(reader, version)?;
                 let codes = response.members.iter().map(|member| member.error_code);
                 let codes = std::iter::once(response.error_code).chain(codes);
                 codes
-                    .filter(|code| *code != ErrorCode::UnknownMemberId.code())
+                    .filter(|code| must_exist || *code != ErrorCode::UnknownMemberId.code())
                     .collect()
             }
             GroupChange::AlterShareOffsets(_) => {
@@ -270,6 +277,19 @@ impl GroupTask {
                 let request = LeaveGroupRequest {
                     group_id,
                     members: ids.iter().map(member).collect(),
+                    ..LeaveGroupRequest::default()
+                };
+                request.encode(writer, version)
+            }
+            GroupChange::RemoveMember { id, reason } => {
+                let member = MemberIdentity {
+                    member_id: id.clone(),
+                    reason: Some(reason.clone()),
+                    ..MemberIdentity::default()
+                };
+                let request = LeaveGroupRequest {
+                    group_id,
+                    members: vec![member],
                     ..LeaveGroupRequest::default()
                 };
                 request.encode(writer, version)

@@ -4,6 +4,7 @@ pub(crate) mod activity;
 pub(crate) mod connect;
 pub(crate) mod consumers;
 pub(crate) mod deliveries;
+pub(crate) mod exited_members;
 pub(crate) mod group_resets;
 pub(crate) mod groups;
 pub(crate) mod health_memory;

@@ -99,6 +99,12 @@ pub enum ProblemLink {
     Denials,
     /// A failed broker that has a replica of an affected partition.
     FailedBroker(BrokerId),
+    /// A member that holds up its group, and can be removed.
+    #[doc(hidden)]
+    Member {
+        group: String,
+        member: String,
+    },
 }
 
 impl DiagnosedProblem {

@@ -130,6 +130,7 @@ impl EventKind {
             | SnapshotDamaged { .. } => EventCategory::Logs,
             GroupChanged { .. }
             | GroupReset { .. }
+            | MemberRemoved { .. }
             | ShareLocksExpired { .. }
             | ShareRecordsArchived { .. }
             | DeadLetterFailed { .. } => EventCategory::Groups,
@@ -155,6 +156,7 @@ impl EventKind {
         match self {
             EventKind::GroupChanged { group, .. }
             | EventKind::GroupReset { group, .. }
+            | EventKind::MemberRemoved { group, .. }
             | EventKind::ShareLocksExpired { group, .. }
             | EventKind::ShareRecordsArchived { group, .. }
             | EventKind::DeadLetterFailed { group, .. } => Some(group),

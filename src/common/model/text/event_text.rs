@@ -457,6 +457,11 @@ impl EventKind {
             } => format!(
                 "Share group {group} cannot write to its dead-letter topic {dead_letter_topic}: {cause}."
             ),
+            MemberRemoved {
+                group,
+                member,
+                cause,
+            } => format!("Removed member {member} from group {group}: {cause}."),
             SecurityChanged { change } | GroupReset { change, .. } => change.clone(),
             LimitReached { what, limit } => format!("Reached the limit of {limit} {what}."),
         }

@@ -85,6 +85,14 @@ pub fn parent_id(id: u32) -> Option<u32> {
     fields.split_ascii_whitespace().nth(1)?.parse().ok()
 }
 
+pub fn has_exited(id: u32) -> bool {
+    match fs::read_to_string(process_dir(id).join("status")) {
+        // A main thread that ends before the others is a zombie too.
+        Ok(status) => status.contains("\nState:\tZ") && status.contains("\nThreads:\t1\n"),
+        Err(error) => error.kind() == std::io::ErrorKind::NotFound,
+    }
+}
+
 pub fn process_details(id: u32) -> Option<ProcessDetails> {
     let dir = process_dir(id);
     let mut line = Vec::new();

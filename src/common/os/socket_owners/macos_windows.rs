@@ -50,6 +50,11 @@ pub fn parent_id(id: u32) -> Option<u32> {
     read_process(id, ProcessRefreshKind::nothing(), Process::parent).map(Pid::as_u32)
 }
 
+/// A zombie has no executable any more.
+pub fn has_exited(id: u32) -> bool {
+    process_details(id).is_none()
+}
+
 pub fn process_details(id: u32) -> Option<ProcessDetails> {
     let fields = ProcessRefreshKind::nothing()
         .with_exe(UpdateKind::Always)

@@ -69,6 +69,12 @@ pub fn running_program(process_id: u32) -> Option<ProgramName> {
     program_of(process_id, MAX_ANCESTORS)
 }
 
+/// Whether a process that owned a connection has certainly exited, even if its parent has not collected it. It is false
+/// for one that has only changed its name, and if another process has got its id since.
+pub fn has_exited(process_id: u32) -> bool {
+    system::has_exited(process_id)
+}
+
 /// An IPv6 socket shows an IPv4 address as a mapped one.
 fn canonical(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(address.ip().to_canonical(), address.port())
@@ -143,6 +149,7 @@ mod tests {
         let id = WaitId::Pid(Pid::from_child(&child));
         waitid(id, WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).unwrap();
         assert_eq!(running_program(child.id()), None);
+        assert!(has_exited(child.id()) && !has_exited(std::process::id()));
         child.wait().unwrap();
     }
 

@@ -22,10 +22,14 @@ use crate::coordinator_steps::waits::respond_once_committed;
 use crate::coordinators::group_responses::{GroupResponse, group_error_code};
 use crate::coordinators::groups::ShardLookupError;
 use crate::delivery_tracking::record_assignment;
+use crate::member_connections::on_session_request;
 use crate::request::{
     Disposition, HandlerResult, RequestContext, check_entry_count, check_nested_entry_count,
 };
 use crate::state::Broker;
+
+/// The longest heartbeat interval while exited members are removed. Only a heartbeat can bring a successor its partitions.
+const SHORT_INTERVAL_MS: i32 = 1_000;
 
 pub(super) fn handle(
     broker: &mut Broker,
@@ -66,13 +70,29 @@ pub(super) fn handle(
     };
     match result {
         Err(error) => refuse(error),
-        Ok(result) => {
+        Ok(mut result) => {
             track_assignment(broker, context, &request.group_id, &result);
+            on_session_request(
+                broker,
+                context.connection,
+                &request.group_id,
+                &result.member_id,
+            );
+            if is_interval_shortened(broker, context) {
+                result.heartbeat_interval_ms = result.heartbeat_interval_ms.min(SHORT_INTERVAL_MS);
+            }
+
             let response = GroupResponse::ConsumerHeartbeat(success_response(result));
             respond_once_committed(broker, context, response, vec![barrier]);
             Ok(Disposition::Parked)
         }
     }
+}
+
+fn is_interval_shortened(broker: &Broker, context: &RequestContext) -> bool {
+    let connection = broker.connections.get(context.connection);
+    connection.is_some_and(|connection| connection.is_external_client())
+        && broker.node.config_flag(klar_model::REMOVE_EXITED_MEMBERS)
 }
 
 fn track_assignment(

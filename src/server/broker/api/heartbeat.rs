@@ -10,6 +10,7 @@ use klar_state::group::{GroupError, GroupReply};
 use crate::coordinator_steps::groups::{group_shard_index, update_group_shard};
 use crate::coordinators::group_responses::{GroupResponse, group_result_code};
 use crate::coordinators::groups::ShardLookupError;
+use crate::member_connections::on_session_request;
 use crate::request::{Disposition, HandlerResult, RequestContext};
 use crate::state::Broker;
 
@@ -36,6 +37,13 @@ pub(super) fn handle(
             }
         }
     };
+    on_session_request(
+        broker,
+        context.connection,
+        &request.group_id,
+        &request.member_id,
+    );
+
     let response = HeartbeatResponse {
         error_code: group_result_code(&result),
         ..HeartbeatResponse::default()

@@ -11,12 +11,13 @@
 
 use klar_protocol::WireReader;
 use klar_protocol::messages::join_group::JoinGroupRequest;
-use klar_state::group::{GroupError, GroupReply};
+use klar_state::group::{GroupError, GroupReply, LeavingMember};
 
 use crate::coordinator_steps::groups::{group_shard_index, update_group_shard};
 use crate::coordinator_steps::waits::{park_for_rebalance, respond_once_committed};
 use crate::coordinators::group_responses::rebalance_response;
 use crate::coordinators::groups::ShardLookupError;
+use crate::member_connections::{on_session_request, session_member};
 use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
 use crate::state::Broker;
 
@@ -39,9 +40,18 @@ pub(super) fn handle(
         Err(ShardLookupError::RetryLater) => return Ok(Disposition::RetryLater),
         Err(ShardLookupError::Rejected(error)) => return refuse(error),
     };
+    if request.member_id.is_empty() && request.group_instance_id.is_none() {
+        remove_abandoned_member(broker, context, index, &request.group_id);
+    }
     let joined = update_group_shard(broker, context, index, true, |shard, caller| {
         shard.join(caller, &request, context.version)
     });
+    on_session_request(
+        broker,
+        context.connection,
+        &request.group_id,
+        &request.member_id,
+    );
     match joined {
         Err(error) => refuse(error),
         Ok((Some(reply @ GroupReply::Joined(_)), barrier)) => {
@@ -60,4 +70,28 @@ pub(super) fn handle(
             Ok(Disposition::Parked)
         }
     }
+}
+
+/// A client that was frozen together with this broker gives up its member id, and joins anew on the same connection. The
+/// time that the stall has added to the old member's session would only make the new one wait.
+fn remove_abandoned_member(broker: &mut Broker, context: &RequestContext, index: i32, group: &str) {
+    let Some(member) = session_member(broker, context.connection, group) else {
+        return;
+    };
+    let is_postponed = broker.groups.read_group_shard(index, 0, |shard| {
+        shard.is_session_postponed(context.now, group, member)
+    });
+    if !matches!(is_postponed, Ok((true, _))) {
+        return;
+    }
+
+    let leaving = [LeavingMember {
+        member_id: member.to_owned(),
+        instance_id: None,
+        reason: Some("it joins as a new member after a stall".to_owned()),
+    }];
+    // If this cannot be written, the join fails too.
+    let _left = update_group_shard(broker, context, index, true, |shard, caller| {
+        shard.leave(caller, group, &leaving)
+    });
 }

@@ -14,6 +14,7 @@ use crate::coordinator_steps::groups::{group_shard_index, update_group_shard};
 use crate::coordinator_steps::waits::{park_for_rebalance, respond_once_committed};
 use crate::coordinators::group_responses::rebalance_response;
 use crate::coordinators::groups::ShardLookupError;
+use crate::member_connections::on_session_request;
 use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
 use crate::state::Broker;
 
@@ -43,6 +44,12 @@ pub(super) fn handle(
     let synced = update_group_shard(broker, context, index, true, |shard, caller| {
         shard.sync(caller, &request)
     });
+    on_session_request(
+        broker,
+        context.connection,
+        &request.group_id,
+        &request.member_id,
+    );
     match synced {
         Err(error) => refuse(error),
         Ok((Some(reply), barrier)) => {

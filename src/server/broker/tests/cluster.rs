@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_base::wall_clock::WallOffset;
-use klar_broker::effect::{BrokerEffect, PeerChannel};
+use klar_broker::effect::{BrokerEffect, MemberConnectionChange, PeerChannel};
 use klar_broker::{
     AppliedReset, Broker, BrokerConfig, BrokerListener, BrokerStateSnapshot, ConnectionIdentity,
     ConnectionInfo, LiveResetError,
@@ -59,6 +59,7 @@ pub struct TestCluster {
     wall_offset: WallOffset,
     /// The events that each broker emitted.
     pub emitted: Vec<(BrokerId, EventKind)>,
+    pub disconnected_members: Vec<String>,
     pub resets: Vec<Result<AppliedReset, LiveResetError>>,
     /// A broker whose syncs fail for files whose path contains this text.
     pub failing_syncs: Option<(BrokerId, &'static str)>,
@@ -87,6 +88,7 @@ impl TestCluster {
             now: START,
             wall_offset: WallOffset::ZERO,
             emitted: Vec::new(),
+            disconnected_members: Vec::new(),
             resets: Vec::new(),
             failing_syncs: None,
             sync_ms: 1,
@@ -314,7 +316,10 @@ impl TestCluster {
                     cleaning.step(disk, 1 << 20, || true);
                     self.schedule(1, ScheduledEvent::Cleaned(id, seed, cleaning));
                 }
-                BrokerEffect::Compacted { .. } => {}
+                BrokerEffect::MemberConnection(member, MemberConnectionChange::Closed(_)) => {
+                    self.disconnected_members.push(member.member.to_string());
+                }
+                BrokerEffect::Compacted { .. } | BrokerEffect::MemberConnection(..) => {}
                 BrokerEffect::GroupReset { result, .. } => self.resets.push(result),
                 BrokerEffect::Event(kind) => self.emitted.push((id, kind)),
             }

@@ -749,3 +749,57 @@ fn only_a_long_stall_extends_a_session() {
         assert_eq!(cluster.heartbeat(client, &member), error.code());
     }
 }
+
+#[test]
+fn a_member_that_joins_anew_loses_only_the_time_that_a_stall_added() {
+    for (stall_ms, is_same_connection, is_removed) in [
+        (0, true, false),
+        (25_000, false, false),
+        (25_000, true, true),
+    ] {
+        let (mut cluster, coordinator) = TestCluster::with_group();
+        let member = cluster.member(coordinator);
+        let (own, other) = (cluster.connect(coordinator), cluster.connect(coordinator));
+        assert_eq!(cluster.heartbeat(own, &member), 0);
+        if stall_ms > 0 {
+            cluster.with(coordinator, |broker, _| broker.on_long_stall(25_000_000));
+            cluster.stall_ms(stall_ms);
+            // This heartbeat may have waited in the socket.
+            assert_eq!(cluster.heartbeat(own, &member), 0);
+        }
+
+        let client = if is_same_connection { own } else { other };
+        let joined: JoinGroupResponse = ask!(
+            cluster,
+            client,
+            JoinGroup,
+            9,
+            join_request(""),
+            JoinGroupResponse
+        );
+        assert_eq!(joined.error_code, ErrorCode::MemberIdRequired.code());
+        let members = cluster.snapshot(coordinator).groups[0].members.len();
+        assert_eq!(members, usize::from(!is_removed));
+    }
+}
+
+#[test]
+fn a_member_is_reported_when_its_last_connection_closes_and_stays_in_its_group() {
+    let (mut cluster, coordinator) = TestCluster::with_group();
+    let member = cluster.member(coordinator);
+    let (second, stranger) = (cluster.connect(coordinator), cluster.connect(coordinator));
+    assert_eq!(cluster.heartbeat(second, &member), 0);
+    assert_ne!(cluster.heartbeat(stranger, "unknown"), 0);
+
+    let connections = cluster.snapshot(coordinator).connections;
+    let first = connections
+        .iter()
+        .find(|connection| connection.successes("SyncGroup") > 0);
+    for id in [first.unwrap().id, stranger.1, second.1] {
+        assert!(cluster.disconnected_members.is_empty());
+        cluster.with(coordinator, |broker, now| broker.on_disconnected(now, id));
+    }
+
+    assert_eq!(cluster.disconnected_members, [member]);
+    assert_eq!(cluster.snapshot(coordinator).groups[0].members.len(), 1);
+}

@@ -170,7 +170,7 @@ impl TestBroker {
                     BrokerEffect::Compacted { token, saved_bytes } => {
                         self.compacted.push((token, saved_bytes));
                     }
-                    BrokerEffect::GroupReset { .. } => {}
+                    BrokerEffect::GroupReset { .. } | BrokerEffect::MemberConnection(..) => {}
                     BrokerEffect::Event(kind) => self.events.push(kind),
                     BrokerEffect::Send { .. } | BrokerEffect::Disconnect { .. } => {
                         panic!("a lone broker asks nobody")

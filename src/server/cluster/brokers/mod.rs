@@ -32,6 +32,8 @@ use idle_traffic::SnapshotChange;
 use klar_base::ids::{BrokerId, Time};
 use klar_base::links::{LinkEndpoint, LinkTable};
 use klar_broker::BrokerConfig;
+use klar_broker::delivery_facts::GroupMembership;
+use klar_broker::effect::MemberConnectionChange;
 use klar_client::BrokerAddress;
 use klar_model::{
     AuthorizerSettings, BrokerFiles, BrokerState, CommandId, Durability, EventKind, Failure,
@@ -94,6 +96,7 @@ pub enum BrokerUpdate {
     ClientPolls(BrokerId, u64),
     /// The broker's facts about deliveries, and whether they are its last.
     Deliveries(BrokerId, klar_broker::DeliveryReport, bool),
+    MemberConnection(GroupMembership, MemberConnectionChange),
     /// The broker's last snapshot is still current.
     Unchanged(BrokerId),
     /// The set of held messages between brokers has changed.
@@ -236,6 +239,9 @@ impl BrokerSupervisor {
             }
             BrokerThreadEvent::Deliveries { report, is_last } => {
                 BrokerUpdate::Deliveries(broker, report, is_last)
+            }
+            BrokerThreadEvent::MemberConnection(who, change) => {
+                BrokerUpdate::MemberConnection(who, change)
             }
             BrokerThreadEvent::Unchanged => BrokerUpdate::Unchanged(broker),
             BrokerThreadEvent::Held { ticket, message } => {

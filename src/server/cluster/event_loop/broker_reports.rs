@@ -27,6 +27,9 @@ impl ClusterLoop {
             BrokerUpdate::Deliveries(broker, report, is_last) => {
                 return self.deliveries.on_report(broker, report, is_last);
             }
+            BrokerUpdate::MemberConnection(member, change) => {
+                return self.exited_members.on_connection(member, change);
+            }
             BrokerUpdate::Unchanged(broker) => {
                 self.publisher.on_broker_responded(broker);
                 return;

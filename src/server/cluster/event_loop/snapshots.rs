@@ -128,6 +128,7 @@ impl ClusterLoop {
         merged.health_memory = Arc::clone(self.health.monitor.memory());
         merged.connect_failures = Arc::clone(&self.health.connect.failures);
         merged.intended_problems = Arc::clone(&self.intended.problems);
+        self.exited_members.complete_snapshot(&mut merged);
         let lost = &self.lost_connections;
         merged.lost_connections = lost.snapshots();
         merged.last_reset = lost.last_reset;

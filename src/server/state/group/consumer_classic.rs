@@ -167,7 +167,12 @@ impl ConsumerGroup {
             let client_id = member.map_or("", |member| member.info.client_id.as_str());
             let first = super::display_name(client_id, first);
             let reason = match removed.len() {
-                1 => format!("{first} left"),
+                1 => {
+                    let given = leaving_members
+                        .first()
+                        .and_then(|leaving| leaving.reason.as_deref());
+                    super::classic_join::with_reason(format!("{first} left"), given)
+                }
                 more => format!("{first} and {} more left", more - 1),
             };
             let ids: Vec<&String> = removed.iter().collect();

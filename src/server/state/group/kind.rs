@@ -1,5 +1,10 @@
 //! One group: its type and its committed offsets.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use klar_base::ids::Time;
+
 use super::classic::ClassicGroup;
 use super::consumer::ConsumerGroup;
 use super::consumer_record::ConsumerPart;
@@ -19,6 +24,8 @@ pub struct GroupEntry {
     pub(super) offsets: OffsetTable,
     pub(super) pending: PendingOffsets,
     pub(super) reset: Option<LiveReset>,
+    /// The time that the last stall added to each member's session.
+    pub(super) postponed_sessions: BTreeMap<String, Range<Time>>,
     pub(super) revision: u64,
 }
 
@@ -51,6 +58,15 @@ impl GroupEntry {
 
     pub fn offsets(&self) -> &OffsetTable {
         &self.offsets
+    }
+
+    /// When the session of a consumer group's member expires; `None` if there is no such member.
+    pub fn session_deadline(&self, member: &str) -> Option<Time> {
+        match &self.kind {
+            GroupKind::Classic(classic) => Some(classic.members.get(member)?.session_deadline),
+            GroupKind::Consumer(consumer) => Some(consumer.deadlines.get(member)?.session_deadline),
+            GroupKind::Share(_) => None,
+        }
     }
 
     /// Whether it has no members, metadata or offsets, and so can be removed.

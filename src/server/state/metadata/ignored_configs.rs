@@ -51,6 +51,7 @@ const INTERNAL: &[&str] = &[
     "internal.metadata.delete.delay.millis",
     "internal.metadata.log.segment.bytes",
     "internal.metadata.max.batch.size.in.bytes",
+    klar_model::REMOVE_EXITED_MEMBERS,
     "log.initial.task.delay.ms",
     "producer.id.expiration.check.interval.ms",
     "remote.log.index.file.cache.ttl.ms",

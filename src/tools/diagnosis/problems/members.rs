@@ -6,7 +6,8 @@ use klar_base::event_cause::MemberRemoval;
 use klar_base::ids::Time;
 use klar_model::amounts::pluralize;
 use klar_model::{
-    AwaitedMember, ClientSetting, EventKind, GroupReset, GroupResetState, GroupSnapshot,
+    AwaitedMember, ClientSetting, EventKind, ExitedMember, GroupReset, GroupResetState,
+    GroupSnapshot,
 };
 
 use super::problem::{DiagnosedProblem, ProblemLink};
@@ -24,6 +25,9 @@ const EXPULSION_REMEMBERED_MS: i64 = 180_000;
 
 /// Runs after the other rules, because an expulsion overrules some of them.
 pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProblem>) {
+    let exited = search.snapshot.exited_members.iter();
+    // Of several problems with one id, the first is kept.
+    problems.extend(exited.filter_map(|exited| exited_member(search, exited)));
     for group in search.running_groups() {
         let mut awaited = group.awaited.iter().filter(|_| !group.orphaned);
         problems.extend(awaited.find_map(|member| waiting_rebalance(search, group, member)));
@@ -162,8 +166,72 @@ fn waiting_rebalance(
         ),
         fix,
         subject: search.group_subject(group, None),
-        links: vec![ProblemLink::Group(name.clone())],
+        links: member_links(name, &member.id),
         ..search.group_problem(REBALANCE_WAITS, &[name], group)
+    })
+}
+
+fn member_links(group: &str, member: &str) -> Vec<ProblemLink> {
+    let (group, member) = (group.to_owned(), member.to_owned());
+    vec![
+        ProblemLink::Member {
+            group: group.clone(),
+            member,
+        },
+        ProblemLink::Group(group),
+    ]
+}
+
+/// A member whose process has exited is a problem as soon as it is in another consumer's way.
+fn exited_member(search: &ProblemSearch<'_>, exited: &ExitedMember) -> Option<DiagnosedProblem> {
+    let (snapshot, name) = (search.snapshot, &exited.group);
+    let group = snapshot.group(name).filter(|group| !group.orphaned)?;
+    let member = group
+        .members
+        .iter()
+        .find(|member| member.id == exited.member)?;
+
+    let has_survivor =
+        (group.members.iter()).any(|other| snapshot.exited_member(name, &other.id).is_none());
+    let was_successor_refused = member.instance.is_some()
+        && (search.clients_of(group))
+            .flat_map(DiagnosedClient::all_connections)
+            .flat_map(|connection| &connection.contact.activity.refusals)
+            .any(|refusal| {
+                refusal.error == "UNRELEASED_INSTANCE_ID" && refusal.last >= exited.disconnected_at
+            });
+    let awaited = group.awaited.iter().find(|awaited| awaited.id == member.id);
+    let effect = if was_successor_refused {
+        "It still has its group.instance.id, so its successor was refused with UNRELEASED_INSTANCE_ID"
+    } else if has_survivor && awaited.is_some() {
+        "The rebalance waits for it"
+    } else if has_survivor && member.owned().next().is_some() {
+        "Nobody reads its partitions"
+    } else {
+        return None;
+    };
+
+    let session = awaited.map_or(exited.session_deadline, |awaited| awaited.session_deadline);
+    let rebalance = awaited.and_then(|awaited| awaited.rebalance_deadline);
+    let deadline = rebalance.map_or(session, |at| at.min(session));
+    search.refresh_durations();
+    Some(DiagnosedProblem {
+        title: format!("{name} waits for a member"),
+        label: "waits for a member".to_owned(),
+        text: format!(
+            "{} (process {}) has exited without leaving the group, and is still member {}. {effect}. The group goes on without it in {}.",
+            exited.process.program,
+            exited.process.id,
+            member.id,
+            duration_text(deadline.since_us(search.now))
+        ),
+        fix: search.library_of(group).remedy(
+            "Close the consumer when the program ends, or shorten its session",
+            ClientSetting::SessionTimeout,
+        ),
+        subject: search.group_subject(group, None),
+        links: member_links(name, &member.id),
+        ..search.problem(REBALANCE_WAITS, &[name], exited.disconnected_at)
     })
 }
 

@@ -13,7 +13,9 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 use super::cluster_operations::perform;
 use crate::context::ViewContext;
 use crate::context::group_move::GroupMove;
-use crate::context::state::{ClientsTab, NavigationTarget, SecurityTab, SelectedItem, ViewKey};
+use crate::context::state::{
+    ClientsTab, DialogKind, NavigationTarget, SecurityTab, SelectedItem, ViewKey,
+};
 
 /// Further cards appear as these are solved or marked as intended.
 const MAX_CARDS: usize = 20;
@@ -254,6 +256,7 @@ fn draw_fix_and_links(ui: &mut Ui, view: &mut ViewContext<'_>, problem: &Diagnos
             }
         }
         draw_skip_links(ui, view, problem);
+        draw_always_remove_link(ui, view, problem);
 
         // The card's severity is raised while the problem blocks a step.
         if view
@@ -266,6 +269,33 @@ fn draw_fix_and_links(ui: &mut Ui, view: &mut ViewContext<'_>, problem: &Diagnos
             draw_intended_link(ui, view, &problem.id, &problem.title, true);
         }
     });
+}
+
+/// Offers to turn on `klar.remove.exited.members` where it would have prevented the problem.
+fn draw_always_remove_link(ui: &mut Ui, view: &mut ViewContext<'_>, problem: &DiagnosedProblem) {
+    let snapshot = view.snapshot;
+    let Some(link @ ProblemLink::Member { group, member }) = problem.links.first() else {
+        return;
+    };
+    if snapshot.exited_member(group, member).is_none()
+        || snapshot.removes_exited_members()
+        || view.state.lesson.is_running
+        || link_text(view, problem, link).is_none()
+    {
+        return;
+    }
+
+    let text = "Always remove exited members";
+    let hint = "Unlike Apache Kafka, klar then removes a member as soon as its process has exited. \
+                It remembers this until you run `klar ctl groups remove-exited off`.";
+    let link = widgets::link(ui, text).accessible_name(format!("{text}: {}", problem.title));
+    if link.on_hover_text(hint).clicked() {
+        Popup::close_id(view.ctx, view.problems_popup());
+        view.send(Command::set_remove_exited_members(Some(true)));
+        for exited in &snapshot.exited_members {
+            view.send(Command::remove_member(&exited.group, &exited.member));
+        }
+    }
 }
 
 /// Offers to skip the record that blocks a group, or each of the records that may.
@@ -385,6 +415,10 @@ fn link_text(
         ProblemLink::Request(_) => "Show an example",
         ProblemLink::Requests(_) => "Show the requests",
         ProblemLink::Doctor(_) => "Show the connections",
+        ProblemLink::Member { .. } if view.present.is_some() || !view.shows_write_controls() => {
+            return None;
+        }
+        ProblemLink::Member { .. } => "Remove this member",
         ProblemLink::Denials => "Show the denials",
         ProblemLink::FailedBroker(broker) => return Some(recovery(view, *broker)?.label),
     };
@@ -427,6 +461,13 @@ fn follow(view: &mut ViewContext<'_>, link: &ProblemLink) {
         ProblemLink::Doctor(_) => {
             state.go_to(ViewKey::Clients);
             state.location.clients_tab = ClientsTab::Doctor;
+        }
+        ProblemLink::Member { group, member } => {
+            if view.snapshot.exited_member(group, member).is_some() {
+                view.send(Command::remove_member(group, member));
+            } else {
+                state.dialog = Some(DialogKind::RemoveMember(group.clone(), member.clone()));
+            }
         }
         ProblemLink::Denials => state.open_security(SecurityTab::Denials),
         ProblemLink::FailedBroker(broker) => {

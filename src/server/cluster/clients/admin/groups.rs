@@ -197,6 +197,9 @@ fn success_message(group: &str, change: &GroupChange) -> String {
             let members = pluralize(ids.len() as u64, "member");
             format!("Removed {members} from group {group}.")
         }
+        GroupChange::RemoveMember { id, .. } => {
+            format!("Removed member {} from group {group}.", one_line(id))
+        }
         GroupChange::AlterShareOffsets(offsets) => {
             let offsets = pluralize(offsets.len() as u64, "start offset");
             format!("Reset {offsets} of share group {group}.")
@@ -225,6 +228,12 @@ fn change_failure(group: &str, change: &GroupChange, error: &ClientError) -> Fai
     {
         failure.what = "one of the topics does not exist, or the group has no state for it".into();
         failure.what_to_do = "`klar ctl share-groups describe` shows which offsets remain.".into();
+    }
+    if matches!(change, GroupChange::RemoveMember { .. })
+        && error.code() == Some(ErrorCode::UnknownMemberId)
+    {
+        failure.what = "the group has no such member".into();
+        failure.what_to_do = "It may have left already, or its session has expired.".into();
     }
     let GroupChange::DeleteOffsets(partitions) = change else {
         return failure;
@@ -266,7 +275,10 @@ fn explain_missing_group(change: &GroupChange) -> Option<(&'static str, &'static
             "there is no such share group",
             "Check its name. For a consumer group, use `klar ctl groups delete-offsets`.",
         ),
-        GroupChange::DeleteGroup | GroupChange::RemoveMembers(_) | GroupChange::AlterConfigs(_) => {
+        GroupChange::DeleteGroup
+        | GroupChange::RemoveMember { .. }
+        | GroupChange::RemoveMembers(_)
+        | GroupChange::AlterConfigs(_) => {
             return None;
         }
     })

@@ -843,3 +843,41 @@ fn a_start_at_the_end_stays_a_warning_if_an_earlier_run_had_another_group() {
     assert_eq!(problem.severity, ProblemSeverity::Warning);
     assert!(problem.text.ends_with("used the group billing-old."));
 }
+
+#[test]
+fn an_exited_member_is_a_problem_at_once_if_it_is_in_the_way() {
+    for has_successor in [false, true] {
+        let mut snapshot = system("payments");
+        let billing = group(&mut snapshot);
+        let mut successor = billing.members[0].clone();
+        let member = std::mem::replace(&mut successor.id, "successor".into());
+        billing.members.extend(has_successor.then_some(successor));
+        snapshot.exited_members = vec![klar_model::ExitedMember {
+            group: "billing".into(),
+            member: member.clone(),
+            process: klar_model::ClientProcess {
+                id: 7,
+                program: "billing.py".into(),
+                language: "Python".into(),
+            },
+            disconnected_at: NOW,
+            session_deadline: ago(-45),
+        }];
+
+        let problems = HealthReport::of(&snapshot, NOW, DiagnosisScope::External).problems;
+        let found = problems
+            .iter()
+            .find(|problem| problem.kind == "rebalance-waits");
+        assert_eq!(found.is_some(), has_successor, "{problems:?}");
+        if let Some(problem) = found {
+            assert!(
+                problem.text.contains("billing.py (process 7) has exited"),
+                "{problem:?}"
+            );
+            assert!(problem.links.contains(&ProblemLink::Member {
+                group: "billing".into(),
+                member
+            }));
+        }
+    }
+}

@@ -1,9 +1,10 @@
-//! The dialogs that confirm deleting a group, its committed offset for a partition, or a share group's offsets.
+//! The dialogs that confirm deleting a group, its committed offset for a partition, or a share group's offsets, and
+//! removing a member.
 
 use egui::Ui;
 use klar_base::ids::PartitionIndex;
 use klar_base::word_lists::comma_list_at_most;
-use klar_model::{Command, GroupSnapshot};
+use klar_model::{Command, GroupSnapshot, one_line};
 use klar_query::format;
 use klar_query::groups::member_names;
 use klar_query::share_groups::{delete_share_offsets_command, group_with_offsets};
@@ -43,6 +44,26 @@ pub fn draw_delete_group(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
         view.send_from_dialog(Command::DeleteGroup {
             group: name.to_owned(),
         });
+    });
+}
+
+/// Asks before a member that may still run is removed.
+pub fn draw_remove_member(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str, member: &str) {
+    let group = view.snapshot.group(name);
+    if !group.is_some_and(|group| group.members.iter().any(|known| known.id == member)) {
+        widgets::paragraph(ui, "The member is no longer in its group.");
+        return;
+    }
+
+    widgets::title(ui, &format!("Remove a member of {}", one_line(name)));
+    let effect = format!(
+        "Member {} may still be running. If so, its next commit fails, which ends some applications, and what it has \
+         not committed is delivered again.",
+        one_line(member)
+    );
+    widgets::paragraph(ui, &effect);
+    draw_confirm_buttons(ui, view, "Remove member", true, |view| {
+        view.send_from_dialog(Command::remove_member(name, member));
     });
 }
 

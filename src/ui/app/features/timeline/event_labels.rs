@@ -102,6 +102,7 @@ pub fn short_label(event: &ClusterEvent) -> String {
         } => format!("group {group} {to} · gen {generation}"),
         ShareLocksExpired { .. } => format!("{place} lock expired"),
         ShareRecordsArchived { cause, .. } => format!("{place} {}", cause.description()),
+        MemberRemoved { group, .. } => format!("group {group} member removed"),
         GroupReset { group, .. } => format!("group {group} reset"),
         DeadLetterFailed { group, .. } => format!("group {group} dead letter failed"),
         ProducerFenced {

@@ -157,6 +157,9 @@ impl DialogHost {
             DialogKind::DeleteShareOffsets(name, topic) => {
                 groups::dialogs::draw_delete_share_offsets(ui, view, name, topic);
             }
+            DialogKind::RemoveMember(name, member) => {
+                groups::dialogs::draw_remove_member(ui, view, name, member)
+            }
             DialogKind::DeleteOffset(name, topic, index) => {
                 groups::dialogs::draw_delete_offset(ui, view, name, topic, *index);
             }

@@ -1,0 +1,194 @@
+//! Removing group members by hand, and when their process has exited. Each member is a `cat` that owns its connection.
+
+use std::io::Write as _;
+use std::net::TcpStream;
+use std::os::fd::OwnedFd;
+use std::process::{Child, Command, Stdio};
+
+use klar_protocol::ApiKey;
+use klar_protocol::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
+use klar_protocol::messages::heartbeat::HeartbeatRequest;
+use klar_protocol::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
+use serde_json::Value;
+
+use crate::client::request;
+use crate::program::{Klar, eventually, fresh_dir};
+
+/// Sessions do not expire within a test.
+const SESSION_MS: i32 = 600_000;
+
+struct MemberProcess(Child);
+
+impl MemberProcess {
+    /// Sends a first request, and waits until klar knows the process.
+    fn start(klar: &Klar, frame: &[u8]) -> MemberProcess {
+        let socket = OwnedFd::from(TcpStream::connect(&klar.ready.bootstrap).unwrap());
+        let child = Command::new("cat")
+            .stdin(Stdio::piped())
+            .stdout(socket)
+            .spawn();
+        let mut member = MemberProcess(child.unwrap());
+        member.send(frame);
+
+        eventually("the process is known", || {
+            let snapshot = klar.snapshot();
+            let mut connections = snapshot["connections"].as_array()?.iter();
+            connections
+                .any(|one| one["contact"]["process"]["id"] == member.0.id())
+                .then_some(())
+        });
+        member
+    }
+
+    fn send(&mut self, frame: &[u8]) {
+        self.0.stdin.as_mut().unwrap().write_all(frame).unwrap();
+    }
+}
+
+impl Drop for MemberProcess {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+fn start(dir: &std::path::Path) -> Klar {
+    let dir = dir.to_str().unwrap();
+    let sessions = ["session", "max.session"]
+        .map(|name| format!("--set=group.consumer.{name}.timeout.ms={SESSION_MS}"));
+    let klar = Klar::with(&[
+        "--port=0",
+        "--brokers=1",
+        "--data-dir",
+        dir,
+        &sessions[0],
+        &sessions[1],
+    ]);
+
+    // This also makes the coordinator ready.
+    klar.ctl_ok(&["produce", "orders", "--value", "one"]);
+    klar.ctl_ok(&[
+        "groups",
+        "reset",
+        "billing",
+        "--topic=orders",
+        "--to-latest",
+    ]);
+    klar
+}
+
+fn wait_for_members(klar: &Klar, count: usize) -> Vec<Value> {
+    eventually("the group has its members", || {
+        let members = klar.snapshot()["groups"][0]["members"].as_array()?.clone();
+        (members.len() == count).then_some(members)
+    })
+}
+
+fn join_with_heartbeat(klar: &Klar, id: &str) -> MemberProcess {
+    let join = ConsumerGroupHeartbeatRequest {
+        group_id: "billing".into(),
+        member_id: id.into(),
+        instance_id: Some(format!("instance-{id}")),
+        rebalance_timeout_ms: SESSION_MS,
+        subscribed_topic_names: Some(vec!["orders".into()]),
+        topic_partitions: Some(Vec::new()),
+        ..ConsumerGroupHeartbeatRequest::default()
+    };
+    let frame = request(ApiKey::ConsumerGroupHeartbeat, 1, |writer| {
+        join.encode(writer, 1).unwrap()
+    });
+    MemberProcess::start(klar, &frame)
+}
+
+fn join_classic(klar: &Klar) -> MemberProcess {
+    let join = JoinGroupRequest {
+        group_id: "billing".into(),
+        group_instance_id: Some("static".into()),
+        session_timeout_ms: SESSION_MS,
+        rebalance_timeout_ms: SESSION_MS,
+        protocol_type: "consumer".into(),
+        protocols: vec![JoinGroupRequestProtocol {
+            name: "range".into(),
+            ..JoinGroupRequestProtocol::default()
+        }],
+        ..JoinGroupRequest::default()
+    };
+    let frame = request(ApiKey::JoinGroup, 5, |writer| {
+        join.encode(writer, 5).unwrap()
+    });
+    let mut member = MemberProcess::start(klar, &frame);
+
+    let heartbeat = HeartbeatRequest {
+        group_id: "billing".into(),
+        generation_id: 1,
+        member_id: wait_for_members(klar, 1)[0]["id"].as_str().unwrap().into(),
+        ..HeartbeatRequest::default()
+    };
+    member.send(&request(ApiKey::Heartbeat, 4, |writer| {
+        heartbeat.encode(writer, 4).unwrap()
+    }));
+    eventually("the heartbeat is handled", || {
+        klar.snapshot()["connections"]
+            .to_string()
+            .contains("\"Heartbeat\"")
+            .then_some(())
+    });
+    member
+}
+
+#[test]
+fn only_a_member_that_may_still_run_needs_a_confirmation() {
+    let dir = fresh_dir();
+    let klar = start(dir.path());
+    let [killed, _running] = ["a", "b"].map(|id| join_with_heartbeat(&klar, id));
+    wait_for_members(&klar, 2);
+    drop(killed);
+    eventually("the problem names the exit", || {
+        klar.ctl_ok(&["findings"])
+            .contains("has exited without leaving")
+            .then_some(())
+    });
+
+    for (member, expected) in [
+        ("cluster-test", "name one of a (exited), b"),
+        ("c", "has no member c"),
+        ("b", "confirm with --yes"),
+    ] {
+        let output = klar.ctl(&["groups", "remove-member", "billing", member]);
+        let error = String::from_utf8(output.stderr).unwrap();
+        assert!(error.contains(expected), "{error}");
+    }
+
+    klar.ctl_ok(&["groups", "remove-member", "billing", "instance-a"]);
+    klar.ctl_ok(&[
+        "groups",
+        "remove-member",
+        "billing",
+        "cluster-test",
+        "--yes",
+    ]);
+    wait_for_members(&klar, 0);
+}
+
+#[test]
+fn the_remembered_switch_removes_the_member_of_a_zombie_and_no_other() {
+    let dir = fresh_dir();
+    let mut klar = start(dir.path());
+    assert!(klar.ctl_ok(&["groups", "remove-exited"]).starts_with("Off"));
+    klar.ctl_ok(&["groups", "remove-exited", "on"]);
+    klar.terminate();
+
+    let klar = start(dir.path());
+    let mut classic = join_classic(&klar);
+    classic.0.kill().unwrap();
+    wait_for_members(&klar, 0);
+
+    let [mut killed, _running] = ["a", "b"].map(|id| join_with_heartbeat(&klar, id));
+    wait_for_members(&klar, 2);
+    killed.0.kill().unwrap();
+    assert_eq!(wait_for_members(&klar, 1)[0]["id"], "b");
+    eventually("both removals are reported", || {
+        let events = klar.ctl_ok(&["events"]);
+        (events.matches("Apache Kafka would have waited").count() == 2).then_some(())
+    });
+}
