@@ -47,7 +47,11 @@ const CLIENTS: &[ClientPackage] = &[
     ClientPackage {
         names: &["tools"],
         programs: &[("javac", "default-jdk-headless"), ("mvn", "maven")],
-        pins: &["tools/pom.xml", "tools/WordCount.java"],
+        pins: &[
+            "tools/pom.xml",
+            "tools/BusyStreams.java",
+            "tools/WordCount.java",
+        ],
         install: "cp \"$DRIVERS/tools/pom.xml\" . && \
                   mvn -q -B dependency:copy-dependencies -DoutputDirectory=libs && \
                   javac -cp 'libs/*' -d classes \"$DRIVERS\"/tools/*.java",
@@ -387,12 +391,23 @@ pub fn member(client: &str) -> Command {
     command
 }
 
-/// The command that starts a consumer with the client's default settings and a handler that takes time.
+/// The command that starts a consumer as its library's README shows it, with a handler that takes time.
 pub fn busy_consumer(client: &str) -> Command {
     match client {
         "java" | "kafkajs" => application(client, "Busy"),
         "spring" => small_java_program("healthy-spring", "busy.BusyListener"),
-        "franz" => Command::new(home(client).join("busy")),
+        "streams" => small_java_program("tools", "BusyStreams"),
+        "franz" | "kafka_go" | "sarama" => {
+            let mut command = Command::new(home(client).join("busy"));
+            command.arg(client);
+            command
+        }
+        "kafka_python_3" | "aiokafka" => {
+            let mut command = Command::new(home("remedies-python").join("venv/bin/python"));
+            command.arg("-B").arg(drivers().join("python/busy.py"));
+            command.arg(client);
+            command
+        }
         python => {
             let mut command = script("busy.py");
             command.arg(python);

@@ -133,7 +133,7 @@ pub fn finding_text(finding: &Value) -> String {
         .join(" / ")
 }
 
-fn contains_any(text: &str, alternatives: &str) -> bool {
+pub fn contains_any(text: &str, alternatives: &str) -> bool {
     let text = text.to_lowercase();
     alternatives
         .split('|')
