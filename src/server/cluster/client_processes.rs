@@ -1,7 +1,7 @@
 //! Finds out which local process has opened each client connection, and adds that to snapshots.
 //!
 //! A broker announces a connection at its first request, so that a program that soon exits is still found. One thread
-//! looks up all announced connections together, and rests so that it takes at most a tenth of a core.
+//! looks up all announced connections together, and rests so that it takes at most a tenth of a core on average.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -22,6 +22,8 @@ const MAX_QUEUED_CONNECTIONS: usize = 1_024;
 /// The thread rests this many times as long as a lookup took.
 pub const REST_FACTOR: u32 = 9;
 const MAX_REST: Duration = Duration::from_secs(2);
+/// This much rest may be put off. A program opens its connections one after another, and may be killed soon after.
+const MAX_OWED_REST: Duration = Duration::from_secs(10);
 /// The size of each of the two generations of [`ClientProcesses`]. It exceeds what a snapshot lists.
 const MAX_CONNECTIONS_PER_GENERATION: usize = 8_192;
 
@@ -42,6 +44,7 @@ pub fn start_lookups(
 }
 
 fn look_up(announced: &Receiver<NewClientConnection>, updates: &mpsc::Sender<ClusterRequest>) {
+    let mut rested_at = Instant::now();
     while let Ok(first) = announced.recv() {
         let began = Instant::now();
         let mut batch = vec![first];
@@ -52,7 +55,11 @@ fn look_up(announced: &Receiver<NewClientConnection>, updates: &mpsc::Sender<Clu
             let (process, owned) = (Arc::new(process), indexes.iter());
             found.extend(owned.map(|index| (batch[*index], Arc::clone(&process))));
         }
-        let rest = (began.elapsed() * REST_FACTOR).min(MAX_REST);
+
+        let took = began.elapsed();
+        rested_at = rested_at.max(began) + took + (took * REST_FACTOR).min(MAX_REST);
+        let rest = rested_at.saturating_duration_since(Instant::now() + MAX_OWED_REST);
+
         // An empty list still starts the health monitor.
         if updates
             .blocking_send(ClusterRequest::ClientProcesses(found))

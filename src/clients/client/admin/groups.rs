@@ -269,30 +269,11 @@ impl GroupTask {
                 DeleteGroupsRequest { groups_names }.encode(writer, version)
             }
             GroupChange::RemoveMembers(ids) => {
-                // Without its instance id, a static member's successor is neither removed nor reported as an error.
-                let member = |id: &String| MemberIdentity {
-                    member_id: id.clone(),
-                    ..MemberIdentity::default()
-                };
-                let request = LeaveGroupRequest {
-                    group_id,
-                    members: ids.iter().map(member).collect(),
-                    ..LeaveGroupRequest::default()
-                };
-                request.encode(writer, version)
+                leave_request(group_id, ids, None).encode(writer, version)
             }
             GroupChange::RemoveMember { id, reason } => {
-                let member = MemberIdentity {
-                    member_id: id.clone(),
-                    reason: Some(reason.clone()),
-                    ..MemberIdentity::default()
-                };
-                let request = LeaveGroupRequest {
-                    group_id,
-                    members: vec![member],
-                    ..LeaveGroupRequest::default()
-                };
-                request.encode(writer, version)
+                let ids = std::slice::from_ref(id);
+                leave_request(group_id, ids, Some(reason)).encode(writer, version)
             }
             GroupChange::AlterShareOffsets(offsets) => {
                 share_groups::alter_offsets_request(group_id, offsets).encode(writer, version)
@@ -304,6 +285,20 @@ impl GroupTask {
                 alter_configs_request((GROUP_RESOURCE, &group_id), configs).encode(writer, version)
             }
         }
+    }
+}
+
+fn leave_request(group_id: String, ids: &[String], reason: Option<&str>) -> LeaveGroupRequest {
+    // Without its instance id, a static member's successor is not removed in its place.
+    let member = |id: &String| MemberIdentity {
+        member_id: id.clone(),
+        reason: reason.map(str::to_owned),
+        ..MemberIdentity::default()
+    };
+    LeaveGroupRequest {
+        group_id,
+        members: ids.iter().map(member).collect(),
+        ..LeaveGroupRequest::default()
     }
 }
 

@@ -17,6 +17,7 @@ mod power_loss;
 mod retention_now;
 mod shared_config;
 pub mod time_control;
+mod update;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -29,11 +30,9 @@ use commands::{
 };
 pub use compact_now::CompactionResults;
 use idle_traffic::SnapshotChange;
-use klar_base::ids::{BrokerId, Time};
+use klar_base::ids::BrokerId;
 use klar_base::links::{LinkEndpoint, LinkTable};
 use klar_broker::BrokerConfig;
-use klar_broker::delivery_facts::GroupMembership;
-use klar_broker::effect::MemberConnectionChange;
 use klar_client::BrokerAddress;
 use klar_model::{
     AuthorizerSettings, BrokerFiles, BrokerState, CommandId, Durability, EventKind, Failure,
@@ -51,6 +50,7 @@ pub use retention_now::RetentionResults;
 pub use shared_config::SharedBrokerConfig;
 use time_control::{TimeChange, TimeCommand, TimeControl};
 use tokio::sync::{mpsc, oneshot, watch};
+pub use update::BrokerUpdate;
 
 use super::command_result::CommandResult;
 use super::entropy;
@@ -78,30 +78,6 @@ pub struct BrokerSupervisor {
     power_loss: Option<PendingPowerLoss>,
     /// Replaces the authorizer of the settings, once a command has set one or turned it off.
     authorizer_override: Option<Option<AuthorizerSettings>>,
-}
-
-/// What a broker's report changed.
-#[derive(Debug)]
-pub enum BrokerUpdate {
-    /// The report came from an earlier run of the broker.
-    Stale,
-    Ready(BrokerId),
-    Joined,
-    Event(BrokerId, Time, EventKind),
-    /// A new snapshot, with the sequence number of the latest snapshot request that it satisfies.
-    Snapshot(BrokerId, u64),
-    /// A snapshot whose only change is idle traffic between brokers.
-    IdleTraffic(BrokerId, u64),
-    /// A snapshot that adds only the empty fetches and heartbeats of applications.
-    ClientPolls(BrokerId, u64),
-    /// The broker's facts about deliveries, and whether they are its last.
-    Deliveries(BrokerId, klar_broker::DeliveryReport, bool),
-    MemberConnection(GroupMembership, MemberConnectionChange),
-    /// The broker's last snapshot is still current.
-    Unchanged(BrokerId),
-    /// The set of held messages between brokers has changed.
-    HeldMessagesChanged,
-    Stopped(BrokerId, BrokerExit),
 }
 
 impl BrokerSupervisor {
