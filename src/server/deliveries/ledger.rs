@@ -175,13 +175,8 @@ impl DeliveryLedger {
         match fact {
             DeliveryFact::Connected(id, client) => self.on_connected(broker, id, *client),
             DeliveryFact::Closed(id) => {
-                if let Some(open) = self
-                    .brokers
-                    .entry(broker)
-                    .or_default()
-                    .connections
-                    .remove(&id)
-                {
+                let reporter = self.brokers.entry(broker).or_default();
+                if let Some(open) = reporter.connections.remove(&id) {
                     self.on_closed(time, &open);
                 }
             }

@@ -9,6 +9,7 @@ use klar_protocol::messages::consumer_group_heartbeat::{
 };
 
 use super::assignor::ServerAssignor;
+use super::config::GroupConfig;
 use super::consumer::{ConsumerGroup, ConsumerMember, STATIC_LEAVE_EPOCH};
 use super::consumer_reconcile::{TargetAssignment, reconcile, revoke_unsubscribed};
 use super::consumer_record::{
@@ -18,7 +19,7 @@ use super::deadline_after;
 use super::kind::{GroupEntry, GroupKind};
 use super::output::{GroupCaller, GroupContext, GroupOutput, GroupReply};
 use super::partitions::PartitionSet;
-use super::shard::{GroupConfig, GroupShard, MAX_GROUPS};
+use super::shard::{GroupShard, MAX_GROUPS};
 use super::timers::GroupTimer;
 use super::topic_pattern::TopicPattern;
 use super::{GroupError, MAX_GROUP_BYTES, MAX_TEXT_BYTES};

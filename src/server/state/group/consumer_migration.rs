@@ -13,6 +13,7 @@ use klar_protocol::messages::consumer_protocol_subscription::ConsumerProtocolSub
 use super::classic::{
     CONSUMER, ClassicGroup, ClassicMember, ClassicState, read_assignment, read_subscription,
 };
+use super::config::GroupConfig;
 use super::consumer::{ConsumerGroup, ConsumerMember, FIRST_EPOCH};
 use super::consumer_classic::encode_assignment;
 use super::consumer_record::{
@@ -23,7 +24,6 @@ use super::kind::{GroupEntry, GroupKind};
 use super::output::{GroupContext, GroupNotice};
 use super::partitions::PartitionSet;
 use super::record::{ClassicRecord, GroupRecord};
-use super::shard::GroupConfig;
 use super::timers::GroupTimer;
 use super::{GroupError, MAX_GROUP_BYTES};
 use crate::metadata::MetadataImage;

@@ -23,6 +23,7 @@ mod classic_leave;
 mod classic_rebalance;
 mod classic_sync;
 mod commit_rules;
+mod config;
 mod consumer;
 mod consumer_classic;
 mod consumer_epoch;
@@ -58,6 +59,7 @@ pub use classic_join::{JoinGroupResult, JoinedMember};
 pub use classic_leave::LeavingMember;
 pub use classic_sync::SyncGroupResult;
 pub use commit_rules::CommitIdentity;
+pub use config::{GroupConfig, GroupTimeoutOverrides, MigrationPolicy};
 pub use consumer::{ConsumerGroup, ConsumerGroupState, ConsumerMember};
 pub use consumer_heartbeat::ConsumerHeartbeatResult;
 pub use consumer_record::{
@@ -78,7 +80,7 @@ pub use output::{
 pub use partitions::PartitionSet;
 pub use pending::PendingOffsets;
 pub use record::{GroupRecord, GroupRecordError, MemberRecord};
-pub use shard::{GroupConfig, GroupShard, GroupTimeoutOverrides, MigrationPolicy};
+pub use shard::GroupShard;
 pub use share::{SHARE_ASSIGNOR, ShareGroup, ShareGroupMember};
 pub use share_heartbeat::{
     ShareGroupTimeouts, ShareMembershipConfig, is_valid_share_member_id, validate_share_heartbeat,

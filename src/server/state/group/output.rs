@@ -4,9 +4,9 @@ use klar_base::ids::{ConnectionId, ProducerEpoch, ProducerId, Time, TopicId};
 
 use super::classic_join::JoinGroupResult;
 use super::classic_sync::SyncGroupResult;
+use super::config::GroupConfig;
 use super::consumer_heartbeat::ConsumerHeartbeatResult;
 use super::live_reset::Revocation;
-use super::shard::GroupConfig;
 use super::timers::{GroupTimer, GroupTimers};
 use super::{GroupError, GroupRecord};
 use crate::metadata::{ClientAccess, MetadataImage};
