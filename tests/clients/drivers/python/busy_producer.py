@@ -7,12 +7,12 @@ import time
 
 from confluent_kafka import Producer
 
-INTERVAL_S = 0.2
-STEADY_WORK_MS = "40"
+INTERVAL_S = 0.4
+STEADY_WORK_MS = "80"
 BACKLOG_WORK_MS = "10"
 BACKLOG_PER_PARTITION = 300
 
-producer = Producer({"bootstrap.servers": sys.argv[1], "enable.idempotence": True, "linger.ms": 300})
+producer = Producer({"bootstrap.servers": sys.argv[1], "enable.idempotence": True, "linger.ms": 20})
 topics: set[str] = set()
 
 
@@ -24,7 +24,9 @@ def produce(topic: str, work_ms: str) -> None:
 def follow_orders() -> None:
     for line in sys.stdin:
         order, topic = line.split()
-        if order == "start":
+        if order == "first":
+            produce(topic, STEADY_WORK_MS)
+        elif order == "start":
             topics.add(topic)
         elif order == "stop":
             topics.discard(topic)
