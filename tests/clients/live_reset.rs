@@ -63,6 +63,8 @@ const DIRECTIONS: [&str; 2] = ["--shift-by -10", "--to-latest"];
 const MAX_DEATHS_PER_RESET: usize = 10;
 /// Each partition is followed this far from its target, which is beyond the committed offset that a move back replaces.
 const FOLLOWED_RECORDS: i64 = 15;
+/// A consumer finishes one partition's batch before the next, and on a loaded machine each commit takes half a second.
+const FOLLOW_TIMEOUT: Duration = Duration::from_secs(300);
 const DESCRIBE_INTERVAL: Duration = Duration::from_secs(2);
 
 type PartitionOffsets = BTreeMap<i64, i64>;
@@ -229,7 +231,7 @@ impl<'a> BusyGroup<'a> {
         }
 
         let targets = offsets_in(&printed, "after");
-        let has_caught_up = self.supervise(TIMEOUT, |handled| {
+        let has_caught_up = self.supervise(FOLLOW_TIMEOUT, |handled| {
             targets.iter().all(|(partition, target)| {
                 let records = since_target(handled, *partition, *target);
                 records
