@@ -192,3 +192,22 @@ fn the_remembered_switch_removes_the_member_of_a_zombie_and_no_other() {
         (events.matches("Apache Kafka would have waited").count() == 2).then_some(())
     });
 }
+
+#[test]
+fn the_switch_has_no_effect_during_a_lesson() {
+    let dir = fresh_dir();
+    let klar = start(&dir.path().join("data"));
+    klar.ctl_ok(&["groups", "remove-exited", "on"]);
+    let lesson = dir
+        .path()
+        .join(format!("{}.toml", klar_model::LESSON_START_FILE_PREFIX));
+    std::fs::write(&lesson, "[[topic]]\nname = \"cars\"\n").unwrap();
+    klar.ctl_ok(&["apply", lesson.to_str().unwrap()]);
+
+    let killed = join_with_heartbeat(&klar, "a");
+    wait_for_members(&klar, 1);
+    drop(killed);
+    eventually("the exit is seen, and the member stays", || {
+        (klar.snapshot()["exited_members"][0]["member"] == "a").then_some(())
+    });
+}

@@ -254,9 +254,9 @@ fn draw_fix_and_links(ui: &mut Ui, view: &mut ViewContext<'_>, problem: &Diagnos
             {
                 follow(view, link);
             }
+            draw_always_remove_link(ui, view, problem, link);
         }
         draw_skip_links(ui, view, problem);
-        draw_always_remove_link(ui, view, problem);
 
         // The card's severity is raised while the problem blocks a step.
         if view
@@ -272,9 +272,14 @@ fn draw_fix_and_links(ui: &mut Ui, view: &mut ViewContext<'_>, problem: &Diagnos
 }
 
 /// Offers to turn on `klar.remove.exited.members` where it would have prevented the problem.
-fn draw_always_remove_link(ui: &mut Ui, view: &mut ViewContext<'_>, problem: &DiagnosedProblem) {
+fn draw_always_remove_link(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    problem: &DiagnosedProblem,
+    link: &ProblemLink,
+) {
     let snapshot = view.snapshot;
-    let Some(link @ ProblemLink::Member { group, member }) = problem.links.first() else {
+    let ProblemLink::Member { group, member } = link else {
         return;
     };
     if snapshot.exited_member(group, member).is_none()

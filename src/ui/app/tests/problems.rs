@@ -95,6 +95,38 @@ fn a_problem_of_a_stuck_consumer_leads_to_its_record() {
 }
 
 #[test]
+fn the_card_of_an_exited_member_removes_it_once_or_always() {
+    let killed = member("a", &["orders"], &[("orders", &[0, 1, 2])]);
+    let remove = Command::remove_member("billing", &killed.id);
+    let always = Command::set_remove_exited_members(Some(true));
+    for (link, commands) in [
+        ("Remove this member", vec![remove.clone()]),
+        ("Always remove exited members", vec![always, remove]),
+    ] {
+        let (fixture, killed) = (Fixture::shop(), killed.clone());
+        fixture.edit(move |snapshot| {
+            let members = vec![killed.clone(), member("b", &["orders"], &[])];
+            snapshot.groups = vec![Arc::new(group("billing", members))];
+            snapshot.deliveries = Arc::default();
+            snapshot.exited_members = vec![ExitedMember {
+                group: "billing".into(),
+                member: killed.id.clone(),
+                process: ClientProcess::default(),
+                disconnected_at: Time::from_ms(NOW_MS),
+                session_deadline: Time::from_ms(NOW_MS + 45_000),
+            }];
+        });
+
+        let mut window = open(&fixture, SIZES[0], true, |state| {
+            state.go_to(ViewKey::Storage)
+        });
+        click(&mut window, "1 problem");
+        click(&mut window, &format!("{link}: billing waits for a member"));
+        assert_eq!(fixture.commands(), commands);
+    }
+}
+
+#[test]
 fn the_problem_of_offline_partitions_brings_their_broker_back() {
     let broker = BrokerId(1);
     for (state, verb, command) in [
