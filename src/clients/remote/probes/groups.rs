@@ -11,7 +11,7 @@ use klar_protocol::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse,
 };
 
-use super::held_commits::{HeldCommits, hold_commits};
+use super::unverified_commits::{UnverifiedCommits, set_unverified_commits_aside};
 use super::{
     ProbeDecodeResult, ProbeDecoder, ProbeEncodeResult, ProbeEncoder, ProbeSubject, share_groups,
     valid_offset,
@@ -33,7 +33,7 @@ pub struct SurveyedGroup {
     pub(super) protocol: Option<GroupType>,
     pub(super) has_members: bool,
     has_offsets: bool,
-    pub(super) held_commits: HeldCommits,
+    pub(super) unverified_commits: UnverifiedCommits,
 }
 
 impl SurveyedGroup {
@@ -63,12 +63,14 @@ impl SurveyedGroup {
             protocol: None,
             has_members: false,
             has_offsets: false,
-            held_commits: HeldCommits::new(),
+            unverified_commits: UnverifiedCommits::new(),
         }
     }
 
     pub fn is_described(&self) -> bool {
-        self.has_offsets && (self.has_members || self.protocol.is_none())
+        let mut unverified = self.unverified_commits.keys();
+        let lacks_offsets = unverified.any(|(topic, index)| self.snapshot.offset(topic, *index).is_none());
+        self.has_offsets && !lacks_offsets && (self.has_members || self.protocol.is_none())
     }
 
     /// The topics that the group consumes or has consumed, possibly with duplicates.
@@ -85,12 +87,13 @@ impl SurveyedGroup {
         committed
             .map(|offsets| &offsets[0].topic)
             .chain(assigned.map(|assigned| &assigned.topic))
+            .chain(self.unverified_commits.keys().map(|(topic, _)| topic))
     }
 
     pub fn forget_details(&mut self) {
         let snapshot = Arc::make_mut(&mut self.snapshot);
         (snapshot.members, snapshot.offsets) = (Vec::new(), Vec::new());
-        self.held_commits.clear();
+        self.unverified_commits.clear();
         (
             self.offsets_requested_at,
             self.has_members,
@@ -299,7 +302,7 @@ pub fn handle_offsets(
         }
 
         offsets.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
-        hold_commits(model, decoder.now, &name, &mut offsets);
+        set_unverified_commits_aside(model, decoder.now, &name, &mut offsets);
         if let Some(group) = model.groups.get_mut(&name) {
             group.offsets_received_at = Some(decoder.now);
             update(&mut group.has_offsets, true, &mut model.changes);

@@ -3,7 +3,7 @@
 mod brokers;
 mod controller;
 pub mod groups;
-mod held_commits;
+mod unverified_commits;
 mod log_dirs;
 mod members;
 pub mod offsets;

@@ -183,7 +183,7 @@ fn handle_offsets(
     if model.changes != before {
         model.update_lanes();
     }
-    super::held_commits::release_held_commits(model, decoder.now);
+    super::unverified_commits::show_verified_commits(model, decoder.now);
     Ok(())
 }
 
