@@ -52,7 +52,8 @@ pub fn run(
     let mut preview = LiveResetPreview::of(snapshot, group, &offsets, mode);
     let refusal = preview.refusal.as_ref().filter(|_| dry_run);
     preview.warnings.extend(refusal.map(Failure::sentence));
-    if !is_json() {
+    // The JSON of a real reset comes too late to warn anybody.
+    if !(is_json() && dry_run) {
         for warning in &preview.warnings {
             eprintln!("klar: warning: {}", one_line(warning));
         }

@@ -46,6 +46,7 @@ pub use clients::exited_members::*;
 pub use clients::group_resets::*;
 pub use clients::groups::*;
 pub use clients::health_memory::*;
+#[doc(hidden)]
 pub use clients::intended::*;
 #[doc(hidden)]
 pub use clients::libraries::*;

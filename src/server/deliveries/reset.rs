@@ -67,6 +67,7 @@ impl FollowedReset {
 
         ReadSinceReset {
             reset: self.time,
+            target: self.target,
             assigned: self.assigned.first().map(|(time, _)| *time),
             fetched_at_target: self.fetched_at_target,
             position: position.map(|candidate| candidate.read.latest.position),

@@ -21,6 +21,8 @@ const REMOVAL_WARNING: &str = "The next commit of a removed member fails. An app
     not catch that error ends.";
 const COOPERATIVE_JAVA_WARNING: &str = "Java's cooperative consumer refuses commitSync() during any rebalance. An \
     application that does not catch RebalanceInProgressException may end.";
+const TRANSACTION_WARNING: &str = "The application commits offsets in transactions. Those with an old position fail, \
+    and an application that does not abort them and go on may end.";
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LiveResetPreview {
@@ -161,21 +163,23 @@ fn member_warning(
     group: &GroupSnapshot,
     mode: GroupResetMode,
 ) -> Option<&'static str> {
-    let connections = snapshot.connections.iter().filter(|connection| {
+    let mut connections = snapshot.connections.iter().filter(|connection| {
         let mut members = group.members.iter();
         members.any(|member| member.client_id == connection.client_id)
     });
-    let libraries = Vec::from_iter(connections.map(ClientLibrary::of));
+    let is_cooperative_java = group.assignor == COOPERATIVE_ASSIGNOR
+        && connections.any(|connection| ClientLibrary::of(connection) == ClientLibrary::Java);
+    let is_transactional = snapshot.connections.iter().any(|connection| {
+        let activity = &connection.contact.activity;
+        !activity.transactional_ids.is_empty() && activity.groups.contains(&group.group)
+    });
 
     match mode {
         _ if is_streams(group) => Some(STREAMS_WARNING),
         GroupResetMode::WhenStopped => None,
         GroupResetMode::RemoveMembers => (!group.members.is_empty()).then_some(REMOVAL_WARNING),
-        GroupResetMode::Live => {
-            let is_cooperative_java =
-                group.assignor == COOPERATIVE_ASSIGNOR && libraries.contains(&ClientLibrary::Java);
-            is_cooperative_java.then_some(COOPERATIVE_JAVA_WARNING)
-        }
+        GroupResetMode::Live if is_transactional => Some(TRANSACTION_WARNING),
+        GroupResetMode::Live => is_cooperative_java.then_some(COOPERATIVE_JAVA_WARNING),
     }
 }
 

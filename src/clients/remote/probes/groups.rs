@@ -69,7 +69,8 @@ impl SurveyedGroup {
 
     pub fn is_described(&self) -> bool {
         let mut unverified = self.unverified_commits.keys();
-        let lacks_offsets = unverified.any(|(topic, index)| self.snapshot.offset(topic, *index).is_none());
+        let lacks_offsets =
+            unverified.any(|(topic, index)| self.snapshot.offset(topic, *index).is_none());
         self.has_offsets && !lacks_offsets && (self.has_members || self.protocol.is_none())
     }
 

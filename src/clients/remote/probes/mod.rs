@@ -3,7 +3,6 @@
 mod brokers;
 mod controller;
 pub mod groups;
-mod unverified_commits;
 mod log_dirs;
 mod members;
 pub mod offsets;
@@ -13,6 +12,7 @@ mod settings;
 pub mod share_groups;
 mod topics;
 mod transactions;
+mod unverified_commits;
 
 use klar_base::ids::{BrokerId, Offset, Time};
 use klar_client::ClientError;

@@ -28,7 +28,9 @@ pub(super) fn set_unverified_commits_aside(
     let mut unverified = UnverifiedCommits::new();
     offsets.retain_mut(|offset| {
         let shown = group.snapshot.offset(&offset.topic, offset.partition);
-        if !is_ahead(model, offset) || shown.is_some_and(|shown| shown.committed == offset.committed) {
+        if !is_ahead(model, offset)
+            || shown.is_some_and(|shown| shown.committed == offset.committed)
+        {
             return true;
         }
 

@@ -80,6 +80,7 @@ pub struct PartitionDeliveries {
 #[serde(default)]
 pub struct ReadSinceReset {
     pub reset: Time,
+    pub target: Offset,
     /// When a member first got the partition again.
     pub assigned: Option<Time>,
     /// When such a member started at the new offset.

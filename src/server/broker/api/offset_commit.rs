@@ -3,7 +3,8 @@
 //! The response is sent once the offsets are replicated, whatever acks the group's members use elsewhere. Topics are
 //! named by id from version 10 on.
 //!
-//! Differs from Apache Kafka: in nothing.
+//! Differs from Apache Kafka: during klar's live reset, a member's outdated commit is acknowledged, and a position from
+//! before the reset is not written.
 
 use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex};
 use klar_protocol::messages::offset_commit::{

@@ -4,7 +4,8 @@
 //! The response is sent once the assignment is committed, so that a new coordinator would know it, too. From version 5
 //! on the member has to name its protocol (KIP-559).
 //!
-//! Differs from Apache Kafka: the assignments of a group take at most 8 MiB (INVALID_REQUEST).
+//! Differs from Apache Kafka: the assignments of a group take at most 8 MiB (INVALID_REQUEST). During klar's live
+//! reset, they lack the moved partitions at first.
 
 use klar_protocol::WireReader;
 use klar_protocol::messages::sync_group::SyncGroupRequest;

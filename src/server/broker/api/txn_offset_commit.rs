@@ -5,7 +5,7 @@
 //! before that the client did with AddOffsetsToTxn. Generation, member and instance are checked from version 3 on
 //! (KIP-447), and topics are named by id from version 6 on.
 //!
-//! Differs from Apache Kafka: in nothing.
+//! Differs from Apache Kafka: during klar's live reset, a position from before the reset gets ILLEGAL_GENERATION.
 
 use klar_base::ids::{ProducerEpoch, ProducerId};
 use klar_protocol::messages::offset_commit::{

@@ -70,8 +70,8 @@ pub use error::GroupError;
 pub use kind::{GroupEntry, GroupKind};
 pub use listing::{DescribedGroup, DescribedMember, ListedGroup};
 pub use live_reset::{
-    AppliedReset, GuardedPartition, LiveResetError, LiveResetRequest, ResetMethod, ResetOffset,
-    ResetRecord, SentSinceReset,
+    AppliedReset, GuardStage, GuardedPartition, LiveResetError, LiveResetRequest, ResetMethod,
+    ResetOffset, ResetRecord, SentSinceReset, StoredTarget,
 };
 pub use offsets::{CommittedOffset, OffsetTable, PartitionCommit};
 pub use output::{

@@ -213,7 +213,7 @@ impl GroupShard {
         caller: &GroupCaller,
         name: &str,
         identity: CommitIdentity,
-        offsets: impl Iterator<Item = &'a PartitionCommit>,
+        offsets: impl Iterator<Item = &'a PartitionCommit> + Clone,
     ) -> Result<CommitSource, GroupError> {
         let is_full = self.groups.len() >= MAX_GROUPS;
         let source = producer.map_or(CommitSource::Current, |_| CommitSource::Transaction);
@@ -225,7 +225,8 @@ impl GroupShard {
         };
 
         if producer.is_some() {
-            group.validate_txn_commit(caller, identity, offsets)?;
+            group.validate_txn_commit(caller, identity, offsets.clone())?;
+            group.check_reset_for_transaction(offsets)?;
         } else if let Err(error) = group.validate_commit(caller, identity, offsets) {
             let is_tolerated = group.tolerates(identity, error);
             return is_tolerated.then_some(CommitSource::Stale).ok_or(error);

@@ -153,8 +153,7 @@ impl GroupShard {
         while let Some((name, timer)) = self.timers.take_due(now) {
             output.end_decision();
             if timer == GroupTimer::Reset {
-                // Every operation advances the reset.
-                self.with_group(now, &name, &mut output, |_, _| ());
+                self.on_reset_timer(now, &name, &mut output);
                 continue;
             }
             if self.consumer_group(&name).is_some() {
@@ -287,6 +286,7 @@ impl GroupShard {
         version: i16,
     ) -> GroupOutput {
         let mut output = GroupOutput::default();
+        self.forget_late_member(&request.group_id, &request.member_id);
         let is_stale = self.has_stale_claim(caller, request);
         let joined = self.try_join(&mut output, caller, request, version);
         if let Err((error, id)) = joined {

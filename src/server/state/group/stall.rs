@@ -22,7 +22,7 @@ impl GroupShard {
         // Member timers reschedule themselves when they find a later deadline.
         for (name, group) in &mut self.groups {
             if let Some(reset) = &mut group.reset {
-                reset.postpone_lease(by_us);
+                reset.postpone_deadlines(by_us);
             }
 
             // A stall may be reported in several parts.

@@ -6,19 +6,22 @@ use std::sync::Arc;
 use klar_base::ids::Time;
 use klar_broker::{GuardedPartition, SentSinceReset};
 use klar_model::{
-    ClientProcess, ClusterSnapshot, DeliveryClient, GroupReset, GroupResetState, MovedOffset,
-    ReadSinceReset,
+    ClusterSnapshot, DeliveryClient, GroupReset, GroupResetState, MovedOffset, ReadSinceReset,
 };
 
 /// How long an application may take to get a partition again, and then to fetch, before that is reported: three KIP-848
 /// heartbeats.
 const VERDICT_AFTER_MS: i64 = 15_000;
+/// Kafka's default of `max.poll.interval.ms`, which a healthy handler may use up.
+pub const MAX_FOLLOWED_MS: i64 = 300_000;
 
 pub struct ResetConfirmation {
     group: String,
     applied: Time,
     /// The moved partitions that a running consumer is expected to fetch at their new offsets.
     expected: Vec<MovedOffset>,
+    /// Those of recent resets, whose jobs this one replaces, each with the time of its reset.
+    inherited: Vec<(MovedOffset, Time)>,
     /// The clients that read for the group before the reset.
     consumers: Vec<Arc<DeliveryClient>>,
 }
@@ -50,10 +53,27 @@ impl ResetConfirmation {
             );
         }
 
+        let moved_now = reset.partitions.iter();
+        let moved_now = BTreeSet::from_iter(moved_now.map(|moved| (&moved.topic, moved.partition)));
+        let partitions = deliveries.iter().flat_map(|group| &group.partitions);
+        let inherited = partitions.filter_map(|known| {
+            let read = known.since_reset?;
+            let moved = MovedOffset {
+                topic: known.topic.clone(),
+                partition: known.partition,
+                before: None,
+                after: read.target,
+            };
+            let is_inherited =
+                is_read(&&moved) && !moved_now.contains(&(&known.topic, known.partition));
+            is_inherited.then_some((moved, read.reset))
+        });
+
         (is_running && !expected.is_empty()).then(|| ResetConfirmation {
             group: reset.group.clone(),
             applied,
             expected,
+            inherited: inherited.collect(),
             consumers,
         })
     }
@@ -61,10 +81,11 @@ impl ResetConfirmation {
     pub fn observe(
         &self,
         snapshot: &ClusterSnapshot,
-        is_running: impl Fn(&ClientProcess) -> bool,
+        has_process_exited: impl Fn(u32) -> bool,
     ) -> GroupResetState {
         let reads = self.expected.iter();
-        let reads = Vec::from_iter(reads.map(|moved| (moved, self.read_of(snapshot, moved))));
+        let reads =
+            Vec::from_iter(reads.map(|moved| (moved, self.read_of(snapshot, moved, self.applied))));
         let awaited = reads
             .iter()
             .find(|(_, read)| read.fetched_at_target.is_none());
@@ -85,7 +106,7 @@ impl ResetConfirmation {
                 fetched,
             },
             Some(_) => GroupResetState::Unknown { topic, partition },
-            None if self.has_exited(snapshot, is_running) => GroupResetState::Disconnected,
+            None if self.has_exited(snapshot, has_process_exited) => GroupResetState::Disconnected,
             None if read.assigned.is_some() => GroupResetState::NotFetching { topic, partition },
             None => GroupResetState::NotRejoined,
         }
@@ -93,8 +114,8 @@ impl ResetConfirmation {
 
     /// The partitions in which a commit may still be that of a position from before the reset.
     pub fn guarded_partitions(&self, snapshot: &ClusterSnapshot) -> Vec<GuardedPartition> {
-        let guard = |moved: &MovedOffset| {
-            let read = self.read_of(snapshot, moved);
+        let guard = |(moved, applied): (&MovedOffset, Time)| {
+            let read = self.read_of(snapshot, moved, applied);
             let sent = read.fetched_at_target.zip(read.position);
 
             // A consumer that reads elsewhere has a position of its own, which it must be able to commit.
@@ -114,14 +135,23 @@ impl ResetConfirmation {
                 sent: sent.map(|(since, position)| SentSinceReset { since, position }),
             })
         };
-        self.expected.iter().filter_map(guard).collect()
+
+        let own = self.expected.iter().map(|moved| (moved, self.applied));
+        let inherited = self.inherited.iter().map(|(moved, time)| (moved, *time));
+        let recent = inherited.filter(|(_, time)| snapshot.time < time.plus_ms(MAX_FOLLOWED_MS));
+        own.chain(recent).filter_map(guard).collect()
     }
 
     /// The deliveries may still be those of an earlier reset.
-    fn read_of(&self, snapshot: &ClusterSnapshot, moved: &MovedOffset) -> ReadSinceReset {
+    fn read_of(
+        &self,
+        snapshot: &ClusterSnapshot,
+        moved: &MovedOffset,
+        applied: Time,
+    ) -> ReadSinceReset {
         let known = (snapshot.deliveries).partition(&self.group, &moved.topic, moved.partition);
         let read = known.and_then(|known| known.since_reset);
-        read.filter(|read| read.reset >= self.applied)
+        read.filter(|read| read.reset >= applied)
             .unwrap_or_default()
     }
 
@@ -134,7 +164,7 @@ impl ResetConfirmation {
     fn has_exited(
         &self,
         snapshot: &ClusterSnapshot,
-        is_running: impl Fn(&ClientProcess) -> bool,
+        has_process_exited: impl Fn(u32) -> bool,
     ) -> bool {
         let group = snapshot.deliveries.group(&self.group);
         let partitions = group.iter().flat_map(|group| &group.partitions);
@@ -144,7 +174,7 @@ impl ResetConfirmation {
 
         let has_exited = |client: &Arc<DeliveryClient>| match &client.process {
             _ if client.is_own => is_empty,
-            Some(process) => !is_running(process),
+            Some(process) => has_process_exited(process.id),
             None => false,
         };
         !self.consumers.is_empty() && self.consumers.iter().chain(latest).all(has_exited)
@@ -154,7 +184,7 @@ impl ResetConfirmation {
 #[cfg(test)]
 mod tests {
     use klar_base::ids::{Offset, PartitionIndex};
-    use klar_model::{DeliverySnapshot, GroupDeliveries, PartitionDeliveries};
+    use klar_model::{ClientProcess, DeliverySnapshot, GroupDeliveries, PartitionDeliveries};
 
     use super::GroupResetState::*;
     use super::*;
@@ -176,6 +206,7 @@ mod tests {
                 before: None,
                 after: Offset(5),
             }],
+            inherited: Vec::new(),
             consumers: vec![Arc::new(DeliveryClient {
                 process: Some(process.into()),
                 ..DeliveryClient::default()
@@ -225,7 +256,7 @@ mod tests {
             (60_000, absent, false, Disconnected, true),
         ] {
             let (confirmation, now) = (confirmation(), snapshot(now_ms, read));
-            assert_eq!(confirmation.observe(&now, |_| is_running), state);
+            assert_eq!(confirmation.observe(&now, |_| !is_running), state);
             assert_eq!(!confirmation.guarded_partitions(&now).is_empty(), is_guarded, "{state:?}");
         }
     }

@@ -17,9 +17,8 @@ use klar_runtime::BrokerThreadCommand;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::confirmation::ResetConfirmation;
+use super::confirmation::{MAX_FOLLOWED_MS, ResetConfirmation};
 use super::{ResetJob, reset_failure, when_stopped};
-use crate::client_processes::is_running;
 use crate::jobs::JobContext;
 use crate::link::{ClusterRequest, call, stopping_failure};
 
@@ -32,8 +31,6 @@ const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a reset looks for a gap between the transactions of a busy application.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
-/// Kafka's default of `max.poll.interval.ms`, which a healthy handler may use up.
-const MAX_FOLLOWED_MS: i64 = 300_000;
 
 pub async fn run(context: &JobContext, job: &mut ResetJob) -> Result<(), Failure> {
     let begun = Instant::now();
@@ -139,9 +136,9 @@ async fn follow(
         if !is_confirmed {
             // A broker that has started meanwhile knows nothing of the watch.
             watch_fetches(context, job).await;
-            let state = confirmation.observe(&now, is_running);
-            let is_news = discriminant(&state) != discriminant(&job.reset.state);
-            if is_news && !state.is_waiting() && !job.is_cancelled() {
+            let state = confirmation.observe(&now, klar_os::has_exited);
+            let has_changed = discriminant(&state) != discriminant(&job.reset.state);
+            if has_changed && !state.is_waiting() && !job.is_cancelled() {
                 job.report(context, state).await;
             }
         }

@@ -2,7 +2,7 @@
 //!
 //! A handler that was busy during the reset commits its old position later, and some clients send that commit in the
 //! new generation. Only the partition's leader knows whether the group has been sent that offset since the reset. So the
-//! coordinator acknowledges such a commit and holds it, until the reset's driver reports what was sent.
+//! coordinator acknowledges such a commit and holds it, until the reset's job reports what was sent.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -14,8 +14,8 @@ use super::LiveReset;
 use crate::group::GroupError;
 use crate::group::commit_rules::CommitIdentity;
 use crate::group::kind::{GroupEntry, GroupKind};
-use crate::group::offsets::{CommittedOffset, OffsetTable};
-use crate::group::output::{GroupOutput, OffsetWriter};
+use crate::group::offsets::{CommittedOffset, OffsetTable, PartitionCommit};
+use crate::group::output::{GroupContext, GroupOutput, OffsetWriter};
 use crate::group::record::GroupRecord;
 use crate::group::shard::GroupShard;
 
@@ -39,17 +39,32 @@ pub struct SentSinceReset {
     pub position: Offset,
 }
 
-/// It is in force until another offset than its target is committed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum GuardStage {
+    /// The members have yet to give the partition up.
+    Withheld,
+    /// Commits are held until another offset than the target is committed.
+    Holding,
+    /// Only stale commits are still dropped.
+    Lifted,
+}
+
 #[derive(Debug)]
 pub(super) struct CommitGuard {
     pub topic_id: TopicId,
     pub target: Option<Offset>,
-    /// False once the driver no longer reports on it. It then ends with the revocation.
-    pub is_reported: bool,
+    pub stage: GuardStage,
+    /// False once the job no longer reports on it.
+    is_reported: bool,
     sent: Option<SentSinceReset>,
     /// The oldest first.
     held: Vec<CommittedOffset>,
+    /// Whether the last held commit has been compared with what was sent.
+    is_compared: bool,
 }
+
+/// A held commit that is to be written, with its topic and partition.
+pub(super) type ReleasedCommit = (String, i32, CommittedOffset);
 
 /// On what grounds a commit is acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,14 +81,25 @@ impl CommitGuard {
         CommitGuard {
             topic_id,
             target,
+            stage: GuardStage::Withheld,
+            is_compared: false,
             is_reported: true,
             sent: None,
             held: Vec::new(),
         }
     }
 
-    fn is_in_force(&self, offsets: &OffsetTable, topic: &str, partition: i32) -> bool {
-        offsets.get(topic, partition).map(|known| known.offset) == self.target
+    pub fn is_in_force(&self, offsets: &OffsetTable, topic: &str, partition: i32) -> bool {
+        let committed = offsets.get(topic, partition).map(|known| known.offset);
+        self.stage != GuardStage::Lifted && committed == self.target
+    }
+
+    pub fn on_revoked(&mut self) {
+        if !self.is_reported {
+            self.stage = GuardStage::Lifted;
+        } else if self.stage == GuardStage::Withheld {
+            self.stage = GuardStage::Holding;
+        }
     }
 
     /// The offsets that the group can have reached from its new one.
@@ -85,6 +111,7 @@ impl CommitGuard {
     fn hold(&mut self, commit: &CommittedOffset) {
         self.held.truncate(MAX_HELD_COMMITS - 1);
         self.held.push(commit.clone());
+        self.is_compared = false;
     }
 
     /// Returns the commit to write, if one of the held ones turns out to be from after the reset.
@@ -92,8 +119,9 @@ impl CommitGuard {
         self.sent = sent;
         let (sent, reachable) = sent.zip(self.reachable())?;
         self.held.retain(|held| held.at_ms >= sent.since.as_ms());
+        self.is_compared = true;
 
-        // Every commit that follows such a one would have been written.
+        // The first commit within what was sent lifts the guard, so the latest commit counts.
         if self
             .held
             .iter()
@@ -101,11 +129,23 @@ impl CommitGuard {
         {
             return std::mem::take(&mut self.held).pop();
         }
-        // A busy group is always ahead of the report, so the older ones make room only slowly.
+        // A busy group's latest commit is always ahead of the report, so half of them stay for the next one.
         if self.held.len() == MAX_HELD_COMMITS {
             self.held.drain(..MAX_HELD_COMMITS / 2);
         }
         None
+    }
+
+    /// Returns the last held commit, unless it is known to be an old position. It was acknowledged, and an idle
+    /// consumer does not repeat it.
+    fn on_unreported(&mut self) -> Option<CommittedOffset> {
+        self.is_reported = false;
+        if self.stage == GuardStage::Holding {
+            self.stage = GuardStage::Lifted;
+        }
+
+        let last = std::mem::take(&mut self.held).pop();
+        last.filter(|last| !self.is_compared && Some(last.offset) >= self.target)
     }
 }
 
@@ -130,6 +170,17 @@ impl GroupEntry {
         }
     }
 
+    /// Refuses a transaction's offsets from before the reset. It would commit its output, although its input is read again.
+    pub(in crate::group) fn check_reset_for_transaction<'a>(
+        &self,
+        mut offsets: impl Iterator<Item = &'a PartitionCommit>,
+    ) -> Result<(), GroupError> {
+        if offsets.any(|commit| self.is_withheld(&commit.topic, commit.partition)) {
+            return Err(GroupError::IllegalGeneration);
+        }
+        Ok(())
+    }
+
     /// Whether one offset of an acknowledged commit is written now. Otherwise it is held or dropped.
     pub(in crate::group) fn should_write(
         &mut self,
@@ -138,7 +189,7 @@ impl GroupEntry {
         commit: &CommittedOffset,
         source: CommitSource,
     ) -> bool {
-        let is_unreleased = self.is_unreleased(topic, partition);
+        let is_withheld = self.is_withheld(topic, partition);
         let has_members = self.member_count() > 0;
         let Some(reset) = &mut self.reset else {
             return true;
@@ -148,7 +199,7 @@ impl GroupEntry {
         match (guard, source) {
             (Some(_), _) if is_planted(PlantedBug::CommitsOldPositions) => true,
             (Some(_), CommitSource::Stale) => false,
-            (Some(_), _) if is_unreleased => false,
+            (Some(_), _) if is_withheld => false,
             // Only a tool commits for an empty group. A transaction may be aborted, so its offsets cannot be held.
             (Some(guard), CommitSource::Current)
                 if has_members && guard.is_in_force(&self.offsets, topic, partition) =>
@@ -169,51 +220,56 @@ impl GroupEntry {
         }
     }
 
-    /// Whether no member can have got this partition since the reset.
-    fn is_unreleased(&self, topic: &str, partition: i32) -> bool {
+    /// Whether this is a moved partition that no member can have got since the reset.
+    fn is_withheld(&self, topic: &str, partition: i32) -> bool {
         let Some(reset) = self.reset.as_ref().filter(|reset| reset.is_revoking) else {
+            return false;
+        };
+        let guard = reset.guards.get(&(topic.to_owned(), partition));
+        let Some(guard) = guard.filter(|guard| guard.stage == GuardStage::Withheld) else {
             return false;
         };
         let GroupKind::Consumer(consumer) = &self.kind else {
             return true;
         };
 
-        let since = reset
-            .guards
-            .get(&(topic.to_owned(), partition))
-            .and_then(|guard| {
-                let key = (guard.topic_id, partition);
-                let owner = consumer.members().get(consumer.stored.owners.get(&key)?)?;
-                owner.current.assignment_epochs.get(&key)
-            });
+        let key = (guard.topic_id, partition);
+        let owner = (consumer.stored.owners.get(&key)).and_then(|id| consumer.members().get(id));
+        let since = owner.and_then(|owner| owner.current.assignment_epochs.get(&key));
         since.is_none_or(|since| *since < reset.generation)
     }
 }
 
 impl LiveReset {
     /// Returns the held commits that are to be written.
-    fn on_report(
+    pub(super) fn on_report(
         &mut self,
+        context: &mut GroupContext,
         offsets: &OffsetTable,
         guarded: &[GuardedPartition],
-    ) -> Vec<(String, i32, CommittedOffset)> {
+    ) -> Vec<ReleasedCommit> {
         let reported = guarded.iter();
         let reported = BTreeMap::from_iter(
             reported.map(|known| ((known.topic.as_str(), known.partition), known.sent)),
         );
 
-        let (is_revoking, mut released) = (self.is_revoking, Vec::new());
-        self.guards.retain(|(topic, partition), guard| {
-            let sent = reported.get(&(topic.as_str(), *partition));
-            if let Some(commit) = guard.on_sent(sent.copied().flatten())
-                && guard.is_in_force(offsets, topic, *partition)
-            {
-                released.push((topic.clone(), *partition, commit));
-            }
-            // The members give up all moved partitions, whether or not anybody still watches them.
-            guard.is_reported = sent.is_some();
-            guard.is_reported || is_revoking
-        });
+        let (mut released, mut has_changed) = (Vec::new(), false);
+        for ((topic, partition), guard) in &mut self.guards {
+            let (stage, was_in_force) =
+                (guard.stage, guard.is_in_force(offsets, topic, *partition));
+            let commit = match reported.get(&(topic.as_str(), *partition)) {
+                Some(sent) => guard.on_sent(*sent),
+                None => guard.on_unreported(),
+            };
+
+            let commit = commit.filter(|_| was_in_force);
+            released.extend(commit.map(|commit| (topic.clone(), *partition, commit)));
+            has_changed |= guard.stage != stage;
+        }
+
+        if has_changed {
+            self.write(context);
+        }
         released
     }
 }
@@ -227,31 +283,32 @@ impl GroupShard {
         (name, id): (&str, i64),
         guarded: &[GuardedPartition],
     ) -> GroupOutput {
-        let mut output = GroupOutput {
-            offset_writer: OffsetWriter::HeldCommit,
-            ..GroupOutput::default()
-        };
+        let mut output = GroupOutput::default();
         let released = self.with_group(now, name, &mut output, |group, context| {
             let reset = group.reset.as_mut().filter(|reset| reset.id == id)?;
             reset.renew_lease(context);
-
-            let guards_before = reset.guards.len();
-            let released = reset.on_report(&group.offsets, guarded);
-            if reset.guards.len() < guards_before {
-                reset.write(context);
-            }
-            Some(released)
+            Some(reset.on_report(context, &group.offsets, guarded))
         });
 
-        for (topic, partition, commit) in released.flatten().unwrap_or_default() {
+        self.write_released_commits(&mut output, name, released.flatten().unwrap_or_default());
+        output
+    }
+
+    pub(super) fn write_released_commits(
+        &mut self,
+        output: &mut GroupOutput,
+        name: &str,
+        released: Vec<ReleasedCommit>,
+    ) {
+        for (topic, partition, commit) in released {
+            output.offset_writer = OffsetWriter::HeldCommit;
             let record = GroupRecord::Offset {
                 group: name.to_owned(),
                 topic,
                 partition,
                 committed: Some(commit),
             };
-            self.write(&mut output, record);
+            self.write(output, record);
         }
-        output
     }
 }

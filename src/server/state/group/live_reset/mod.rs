@@ -4,7 +4,7 @@
 //! 2. The members give up the moved partitions in a rebalance (`revocation`), or are removed (`removal`).
 //! 3. Throughout, commits of positions from before the reset are acknowledged but not written (`commits`). Failing them
 //!    would end most applications that commit by hand.
-//! 4. The reset ends when its driver has stopped reporting what the group was sent, and its fence has expired.
+//! 4. The reset ends when its job has stopped reporting what the group was sent, and its fence has expired.
 //!
 //! A group without a [`LiveReset`] behaves as in Apache Kafka.
 
@@ -19,11 +19,11 @@ use std::sync::Arc;
 
 use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, ProducerId, Time, TopicId};
 
-use self::commits::CommitGuard;
 pub(super) use self::commits::CommitSource;
-pub use self::commits::{GuardedPartition, SentSinceReset};
-pub use self::record::ResetRecord;
+use self::commits::{CommitGuard, ReleasedCommit};
+pub use self::commits::{GuardStage, GuardedPartition, SentSinceReset};
 pub(super) use self::record::{RESET_KIND, decode_reset, encode_reset};
+pub use self::record::{ResetRecord, StoredTarget};
 use self::removal::ResetFence;
 use self::revocation::ClassicRevocation;
 pub(super) use self::revocation::Revocation;
@@ -42,7 +42,7 @@ const REBALANCE_REASON: &str = "its offsets were reset";
 /// An upper bound on the bytes that one partition adds to the batch, without the names of its group and topic.
 const TARGET_BYTES: usize = 120;
 /// Commits stay guarded for this long after the members have given up the partitions, and after each report. So a
-/// reset whose driver has gone, as after a restart of klar, ends by itself.
+/// reset whose job has gone, as after a restart of klar, ends by itself.
 const LEASE_MS: i64 = 15_000;
 
 type NamedPartition = (String, i32);
@@ -114,12 +114,12 @@ pub(super) struct LiveReset {
     generation: i32,
     guards: BTreeMap<NamedPartition, CommitGuard>,
     fence: ResetFence,
+    /// The members that were removed for keeping the others waiting. They learn of that when they rejoin.
+    late_members: BTreeSet<String>,
     /// The fields from here on are not stored. A new coordinator repeats the revocation, and starts a new lease.
     classic: Option<ClassicRevocation>,
-    /// The guarded partitions by topic id.
-    moved: Arc<PartitionSet>,
-    /// The members that were removed for keeping the others waiting, and have not been told yet.
-    late_members: BTreeSet<String>,
+    /// The withheld partitions by topic id.
+    withheld: Arc<PartitionSet>,
     lease_end: Option<Time>,
 }
 
@@ -131,34 +131,35 @@ impl LiveReset {
         });
     }
 
-    fn index_moved_partitions(&mut self) {
+    fn index_withheld_partitions(&mut self) {
         let guards = self.guards.iter();
-        let moved = guards.map(|((_, partition), guard)| (guard.topic_id, *partition));
-        self.moved = Arc::new(moved.collect());
+        let guards = guards.filter(|(_, guard)| guard.stage == GuardStage::Withheld);
+        let withheld = guards.map(|((_, partition), guard)| (guard.topic_id, *partition));
+        self.withheld = Arc::new(withheld.collect());
     }
 
-    fn renew_lease(&mut self, context: &mut GroupContext) -> Time {
+    fn end_revocation(&mut self, context: &mut GroupContext) {
+        (self.is_revoking, self.classic) = (false, None);
+        self.guards.values_mut().for_each(CommitGuard::on_revoked);
+        self.index_withheld_partitions();
+        self.renew_lease(context);
+    }
+
+    /// The timer of a revocation is kept, and the lease is renewed once more when that ends.
+    fn renew_lease(&mut self, context: &mut GroupContext) {
         let end = context.now.plus_ms(LEASE_MS);
-        context.set_timer(end, GroupTimer::Reset);
-        *self.lease_end.insert(end)
-    }
-
-    pub fn postpone_lease(&mut self, by_us: u64) {
-        self.lease_end = self.lease_end.map(|end| end.plus_us(by_us));
-    }
-
-    /// When the reset ends unless its lease is renewed. The commits are no longer guarded once the lease has ended.
-    fn expire(&mut self, context: &mut GroupContext) -> Time {
-        let lease_end = match self.lease_end {
-            Some(end) => end,
-            None => self.renew_lease(context),
-        };
-        if context.now < lease_end {
-            return lease_end;
+        self.lease_end = Some(end);
+        if !self.is_revoking {
+            context.set_timer(end, GroupTimer::Reset);
         }
+    }
 
-        self.guards.clear();
-        self.fence.last_deadline().max(lease_end)
+    pub fn postpone_deadlines(&mut self, by_us: u64) {
+        let rejoin_deadline =
+            (self.classic.as_mut()).and_then(|classic| classic.rejoin_deadline.as_mut());
+        for deadline in self.lease_end.iter_mut().chain(rejoin_deadline) {
+            *deadline = deadline.plus_us(by_us);
+        }
     }
 }
 
@@ -210,6 +211,12 @@ impl GroupShard {
         };
         Ok((applied, output))
     }
+
+    /// Handles the timer of a group's reset.
+    pub(super) fn on_reset_timer(&mut self, now: Time, name: &str, output: &mut GroupOutput) {
+        let released = self.with_group(now, name, output, GroupEntry::expire_reset);
+        self.write_released_commits(output, name, released.unwrap_or_default());
+    }
 }
 
 impl GroupEntry {
@@ -227,10 +234,12 @@ impl GroupEntry {
 
         let mut reset = self.reset.take().unwrap_or_default();
         reset.id = context.now.as_ms().max(reset.id.saturating_add(1));
-        // An unfinished reset goes on as part of this one. Its partitions would otherwise keep their old positions.
-        if !reset.is_revoking {
-            reset.guards.clear();
-        }
+        // The guards of an earlier reset go on as part of this one.
+        reset.guards.retain(|(topic, partition), guard| {
+            let is_needed = guard.stage == GuardStage::Withheld
+                || guard.is_in_force(&self.offsets, topic, *partition);
+            is_needed || !reset.late_members.is_empty()
+        });
         for target in &request.offsets {
             let key = (target.topic.clone(), target.partition);
             let topic = topics
@@ -239,16 +248,16 @@ impl GroupEntry {
             let guard = CommitGuard::new(topic.id, target.offset);
             reset.guards.insert(key, guard);
         }
-        reset.index_moved_partitions();
-        (reset.classic, reset.lease_end) = (None, None);
+        reset.index_withheld_partitions();
 
-        reset.is_revoking = has_members && request.method == ResetMethod::Rebalance;
-        if !reset.is_revoking {
+        (reset.is_revoking, reset.classic) = (true, None);
+        if !has_members || request.method == ResetMethod::Removal {
             self.remove_all_members(context, topics, &mut reset.fence);
+            reset.end_revocation(context);
         }
         reset.generation = self.generation().wrapping_add(1).max(1);
         if let (true, GroupKind::Consumer(consumer)) = (reset.is_revoking, &mut self.kind) {
-            consumer.bump_epoch_for_reset(context, topics);
+            consumer.bump_epoch_for_reset(context);
         }
 
         reset.write(context);
@@ -257,28 +266,39 @@ impl GroupEntry {
         begun
     }
 
-    /// Takes the reset as far as the group's state allows. Call it after every operation on the group. Returns whether
+    /// Takes a revocation as far as the group's state allows. Call it after every operation on the group. Returns whether
     /// the group may have changed.
     pub(super) fn advance_reset(&mut self, context: &mut GroupContext) -> bool {
-        let Some(reset) = &mut self.reset else {
+        let Some(reset) = self.reset.as_mut().filter(|reset| reset.is_revoking) else {
             return false;
         };
 
-        let was_revoking = reset.is_revoking;
-        if was_revoking && reset.revoke(&mut self.kind, context) {
-            (reset.is_revoking, reset.classic, reset.lease_end) = (false, None, None);
-            reset.guards.retain(|_, guard| guard.is_reported);
+        if reset.revoke(&mut self.kind, context) {
+            reset.end_revocation(context);
             reset.write(context);
         }
-        if !reset.is_revoking {
-            let end = reset.expire(context);
-            if context.now < end {
-                context.set_timer(end, GroupTimer::Reset);
-            } else {
-                self.end_reset(context);
-            }
+        true
+    }
+
+    /// Ends the guards when the lease has ended, and the reset when its fence has too.
+    fn expire_reset(&mut self, context: &mut GroupContext) -> Vec<ReleasedCommit> {
+        let Some(reset) = self.reset.as_mut().filter(|reset| !reset.is_revoking) else {
+            return Vec::new();
+        };
+        let lease_end = *reset.lease_end.get_or_insert(context.now.plus_ms(LEASE_MS));
+        if context.now < lease_end {
+            context.set_timer(lease_end, GroupTimer::Reset);
+            return Vec::new();
         }
-        was_revoking
+
+        let released = reset.on_report(context, &self.offsets, &[]);
+        let fence_end = reset.fence.last_deadline();
+        if context.now < fence_end {
+            context.set_timer(fence_end, GroupTimer::Reset);
+        } else {
+            self.end_reset(context);
+        }
+        released
     }
 
     /// Lets a loaded reset go on with the first timer, because loading writes nothing.

@@ -1,13 +1,13 @@
 //! The stored form of a live reset. It is the only record in `__consumer_offsets` that Apache Kafka does not have.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{Offset, Time, TopicId};
 use klar_protocol::messages::live_reset_key::LiveResetKey;
 use klar_protocol::messages::live_reset_value::{FencedClient, LiveResetTarget, LiveResetValue};
 use klar_protocol::{EncodeError, WireReader, encode_versioned};
 
-use super::commits::CommitGuard;
+use super::commits::{CommitGuard, GuardStage};
 use super::removal::ResetFence;
 use super::stale_owners::StaleOwners;
 use super::{LiveReset, ResetOffset};
@@ -23,12 +23,19 @@ pub struct ResetRecord {
     pub written_ms: i64,
     pub is_revoking: bool,
     pub generation: i32,
-    /// The partitions whose commits are guarded.
-    pub targets: Vec<(TopicId, ResetOffset)>,
+    pub targets: Vec<StoredTarget>,
     pub fence_generation: i32,
     pub removed_members: usize,
     /// By client id, until when a removed member is fenced, in milliseconds.
     pub fence_deadlines_ms: BTreeMap<String, i64>,
+    pub late_members: BTreeSet<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StoredTarget {
+    pub topic_id: TopicId,
+    pub target: ResetOffset,
+    pub stage: GuardStage,
 }
 
 impl LiveReset {
@@ -40,12 +47,17 @@ impl LiveReset {
                 partition: *partition,
                 offset: guard.target,
             };
-            (guard.topic_id, target)
+            StoredTarget {
+                topic_id: guard.topic_id,
+                target,
+                stage: guard.stage,
+            }
         });
         let deadlines = self.fence.deadlines.iter();
 
         ResetRecord {
             id: self.id,
+            late_members: self.late_members.clone(),
             written_ms: now.as_ms(),
             is_revoking: self.is_revoking,
             generation: self.generation,
@@ -57,15 +69,20 @@ impl LiveReset {
     }
 
     pub fn from_record(record: &ResetRecord) -> LiveReset {
-        let guards = record.targets.iter().map(|(topic_id, target)| {
-            let key = (target.topic.clone(), target.partition);
-            (key, CommitGuard::new(*topic_id, target.offset))
+        let guards = record.targets.iter().map(|stored| {
+            let mut guard = CommitGuard::new(stored.topic_id, stored.target.offset);
+            guard.stage = stored.stage;
+            (
+                (stored.target.topic.clone(), stored.target.partition),
+                guard,
+            )
         });
         let deadlines = record.fence_deadlines_ms.iter();
         let deadlines = deadlines.map(|(id, ms)| (id.clone(), Time::from_ms(*ms)));
 
         let mut reset = LiveReset {
             id: record.id,
+            late_members: record.late_members.clone(),
             is_revoking: record.is_revoking,
             generation: record.generation,
             guards: guards.collect(),
@@ -76,7 +93,7 @@ impl LiveReset {
             },
             ..LiveReset::default()
         };
-        reset.index_moved_partitions();
+        reset.index_withheld_partitions();
         reset
     }
 }
@@ -90,15 +107,17 @@ pub fn encode_reset(group: &str, state: Option<&ResetRecord>) -> Result<KeyValue
         return Ok((key, None));
     };
 
-    let targets = state
-        .targets
-        .iter()
-        .map(|(topic_id, target)| LiveResetTarget {
-            topic_id: *topic_id,
-            topic: target.topic.clone(),
-            partition: target.partition,
-            offset: target.offset.unwrap_or(Offset::NONE).0,
-        });
+    let targets = state.targets.iter().map(|stored| LiveResetTarget {
+        topic: stored.target.topic.clone(),
+        topic_id: stored.topic_id,
+        partition: stored.target.partition,
+        offset: stored.target.offset.unwrap_or(Offset::NONE).0,
+        stage: match stored.stage {
+            GuardStage::Withheld => 0,
+            GuardStage::Holding => 1,
+            GuardStage::Lifted => 2,
+        },
+    });
     let clients = state.fence_deadlines_ms.iter();
     let clients = clients.map(|(client_id, deadline_ms)| FencedClient {
         client_id: client_id.clone(),
@@ -113,6 +132,7 @@ pub fn encode_reset(group: &str, state: Option<&ResetRecord>) -> Result<KeyValue
         fence_generation: state.fence_generation,
         removed_members: i32::try_from(state.removed_members).unwrap_or(i32::MAX),
         fenced_clients: clients.collect(),
+        late_members: state.late_members.iter().cloned().collect(),
     };
     let value = encode_versioned(RESET_VERSION, |writer| value.encode(writer, RESET_VERSION))?;
     Ok((key, Some(value)))
@@ -135,7 +155,16 @@ pub fn decode_reset(
             partition: stored.partition,
             offset: (stored.offset >= 0).then_some(Offset(stored.offset)),
         };
-        (stored.topic_id, target)
+        let stage = match stored.stage {
+            0 => GuardStage::Withheld,
+            1 => GuardStage::Holding,
+            _ => GuardStage::Lifted,
+        };
+        StoredTarget {
+            topic_id: stored.topic_id,
+            target,
+            stage,
+        }
     });
     let clients = value.fenced_clients.into_iter();
     let deadlines = clients.map(|client| (client.client_id, client.deadline_timestamp));
@@ -149,6 +178,7 @@ pub fn decode_reset(
         fence_generation: value.fence_generation,
         removed_members: usize::try_from(value.removed_members).unwrap_or(0),
         fence_deadlines_ms: deadlines.collect(),
+        late_members: value.late_members.into_iter().collect(),
     });
     Ok(GroupRecord::Reset { group, state })
 }

@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klar_base::ids::TopicId;
+use klar_base::ids::{Time, TopicId};
 use klar_protocol::encode_versioned;
 use klar_protocol::messages::sync_group::SyncGroupRequest;
 
 use super::removal::RemovedMember;
-use super::{LiveReset, REBALANCE_REASON};
+use super::{GuardStage, LiveReset, REBALANCE_REASON};
 use crate::group::GroupError;
 use crate::group::classic::{ClassicGroup, ClassicState, read_assignment, read_subscription};
 use crate::group::consumer::ConsumerGroup;
@@ -25,7 +25,7 @@ use crate::group::kind::GroupKind;
 use crate::group::output::GroupContext;
 use crate::group::partitions::PartitionSet;
 use crate::group::shard::GroupShard;
-use crate::metadata::MetadataImage;
+use crate::group::timers::GroupTimer;
 
 /// After this many rebalances, a member that still claims a moved partition no longer delays the others.
 const MAX_CLAIMED_ROUNDS: u32 = 3;
@@ -37,6 +37,8 @@ pub(super) struct ClassicRevocation {
     /// The members that have not yet received an assignment without the moved partitions.
     holders: BTreeSet<String>,
     rounds: u32,
+    /// While the group waits for its members to rejoin.
+    pub rejoin_deadline: Option<Time>,
 }
 
 /// The partitions that the members of a consumer-protocol group must revoke, if they got them before this epoch.
@@ -81,7 +83,7 @@ impl LiveReset {
     pub fn revocation(&self) -> Option<Revocation> {
         self.is_revoking.then(|| Revocation {
             epoch: self.generation,
-            partitions: Arc::clone(&self.moved),
+            partitions: Arc::clone(&self.withheld),
         })
     }
 
@@ -90,8 +92,13 @@ impl LiveReset {
         match kind {
             GroupKind::Classic(classic) => self.revoke_in_classic_group(classic, context),
             GroupKind::Consumer(consumer) => {
-                // If the group becomes classic, none of its members is known to have given anything up.
-                self.classic = None;
+                // The epochs of a group that was upgraded meanwhile do not show who has given anything up.
+                if self.classic.take().is_some() || consumer.epoch() < self.generation {
+                    consumer.bump_epoch_for_reset(context);
+                    self.generation = consumer.epoch();
+                    self.write(context);
+                }
+
                 let mut members = consumer.members().values().map(|member| &member.current);
                 self.revocation().is_none_or(|revocation| {
                     !members
@@ -120,7 +127,9 @@ impl LiveReset {
         let progress = self.classic.get_or_insert_with(|| ClassicRevocation {
             holders: classic.members.keys().cloned().collect(),
             rounds: 1,
+            rejoin_deadline: None,
         });
+        (progress.rejoin_deadline).take_if(|_| classic.state != ClassicState::PreparingRebalance);
         let is_assigned = classic.state == ClassicState::Stable;
         progress.holders.retain(|id| {
             let member = classic.members.get(id);
@@ -131,6 +140,14 @@ impl LiveReset {
             progress.rounds += 1;
             classic.rebalance(context, REBALANCE_REASON.to_owned());
         }
+        if classic.state == ClassicState::PreparingRebalance {
+            let longest = context.now.plus_ms(MAX_REJOIN_WAIT_MS);
+            let deadline = *progress.rejoin_deadline.get_or_insert(longest);
+            if context.now < deadline {
+                context.set_timer(deadline, GroupTimer::Reset);
+            }
+        }
+
         let is_released = classic.state == ClassicState::CompletingRebalance
             && progress.holders.is_empty()
             && (!is_claimed || progress.rounds > MAX_CLAIMED_ROUNDS);
@@ -148,18 +165,25 @@ impl LiveReset {
             members.filter_map(|member| read_subscription(member.metadata(protocol)?));
 
         let mut claims = subscriptions.flat_map(|subscription| subscription.owned_partitions);
-        claims.any(|claim| (claim.partitions.iter()).any(|index| self.moves(&claim.topic, *index)))
+        claims.any(|claim| {
+            (claim.partitions.iter()).any(|index| self.withholds(&claim.topic, *index))
+        })
     }
 
-    fn moves(&self, topic: &str, partition: i32) -> bool {
-        self.guards.contains_key(&(topic.to_owned(), partition))
+    fn withholds(&self, topic: &str, partition: i32) -> bool {
+        let guard = self.guards.get(&(topic.to_owned(), partition));
+        guard.is_some_and(|guard| guard.stage == GuardStage::Withheld)
     }
 
     /// Goes on without the members that keep the others waiting. A handler that is only slow must survive that, so such
     /// a member learns of it only when it rejoins.
     fn remove_late_members(&mut self, classic: &mut ClassicGroup, context: &mut GroupContext) {
+        let deadline = self
+            .classic
+            .as_ref()
+            .and_then(|progress| progress.rejoin_deadline);
         let is_due = classic.state == ClassicState::PreparingRebalance
-            && context.now.as_ms() >= classic.since_ms.saturating_add(MAX_REJOIN_WAIT_MS);
+            && deadline.is_some_and(|deadline| deadline <= context.now);
         if !is_due || (classic.members.values()).all(|member| member.awaits_join.is_none()) {
             return;
         }
@@ -189,7 +213,7 @@ impl LiveReset {
             let topic = &assigned.topic;
             assigned
                 .partitions
-                .retain(|index| !self.moves(topic, *index));
+                .retain(|index| !self.withholds(topic, *index));
             !assigned.partitions.is_empty()
         });
 
@@ -217,7 +241,18 @@ impl GroupShard {
         Some(request)
     }
 
-    /// Whether a live reset has removed this member without telling it.
+    /// Call for a JoinGroup, whose response shows a late member that it was removed.
+    pub(in crate::group) fn forget_late_member(&mut self, name: &str, member_id: &str) {
+        if let Some(reset) = self
+            .groups
+            .get_mut(name)
+            .and_then(|group| group.reset.as_mut())
+        {
+            reset.late_members.remove(member_id);
+        }
+    }
+
+    /// Whether a live reset has removed this member, which has not tried to rejoin since.
     pub(in crate::group) fn is_late_member(&self, name: &str, member_id: &str) -> bool {
         let reset = self.groups.get(name).and_then(|group| group.reset.as_ref());
         reset.is_some_and(|reset| reset.late_members.contains(member_id))
@@ -226,18 +261,13 @@ impl GroupShard {
 
 impl ConsumerGroup {
     /// Begins an epoch, so that each member is reconciled again at its next heartbeat.
-    pub(super) fn bump_epoch_for_reset(
-        &mut self,
-        context: &mut GroupContext,
-        topics: &MetadataImage,
-    ) {
+    pub(super) fn bump_epoch_for_reset(&mut self, context: &mut GroupContext) {
         let epoch = GroupEpoch {
             epoch: self.epoch().wrapping_add(1).max(1),
             topics_hash: self.stored.topics_hash,
         };
         self.write(context, ConsumerPart::Group(Some(epoch)));
         REBALANCE_REASON.clone_into(&mut self.rebalance_reason);
-        self.update_target_assignment(context, topics);
         self.report_state(context);
     }
 }

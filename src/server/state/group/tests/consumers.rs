@@ -120,9 +120,9 @@ fn topic_id(name: &str) -> TopicId {
     TopicId(id)
 }
 
-/// Metadata with a topic `t` of one partition.
-pub(super) fn image_with_topic() -> MetadataImage {
-    ConsumerFixture::new(1).topics
+/// Metadata with a topic `t`.
+pub(super) fn image_with_topic(partitions: i32) -> MetadataImage {
+    ConsumerFixture::new(partitions).topics
 }
 
 fn some(topic: &str, indexes: &[i32]) -> PartitionSet {

@@ -1,6 +1,6 @@
 //! Live resets that move a classic group through two rebalances. The group has `t-0` and `t-1`, and `t-0` is moved.
 
-use klar_base::ids::Offset;
+use klar_base::ids::{Offset, ProducerEpoch};
 use klar_protocol::encode_versioned;
 use klar_protocol::messages::consumer_protocol_assignment::{
     ConsumerProtocolAssignment, TopicPartition,
@@ -19,12 +19,16 @@ impl ClassicFixture {
         let mut fixture = ClassicFixture::new();
         fixture.stable(clients);
         fixture.commit(&clients[0], 50).unwrap();
+        let id = fixture.move_partition(0);
+        (fixture, id)
+    }
 
-        let request = request(&target(0, Some(20)), ResetMethod::Rebalance);
-        let reset = (fixture.shard).reset_live(fixture.now, &image_with_topic(), &request);
+    fn move_partition(&mut self, partition: i32) -> i64 {
+        let request = request(&target(partition, Some(20)), ResetMethod::Rebalance);
+        let reset = (self.shard).reset_live(self.now, &image_with_topic(2), &request);
         let (applied, output) = reset.unwrap();
-        fixture.record_output(output);
-        (fixture, applied.id)
+        self.record_output(output);
+        applied.id
     }
 
     /// The only member rejoins and assigns itself both partitions. Returns those that it gets.
@@ -61,6 +65,11 @@ impl ClassicFixture {
         };
         assert!(synced.assignment.starts_with(&[0, 1]) && synced.assignment.ends_with(b"kept"));
         assigned_partitions(&synced.assignment).remove(0).1
+    }
+
+    fn stop_reporting(&mut self, id: i64) {
+        let output = self.shard.guard_reset(self.now, ("g", id), &[]);
+        self.record_output(output);
     }
 
     fn report_position(&mut self, id: i64, since: Time, position: i64) {
@@ -164,6 +173,65 @@ fn a_commit_in_the_new_generation_is_held_until_it_lies_within_what_was_sent() {
 }
 
 #[test]
+fn the_last_held_commit_is_written_at_the_end_unless_it_is_known_to_be_an_old_position() {
+    for (offset, is_compared, expected) in [(45, false, 45), (45, true, 20), (3, false, 20)] {
+        let mut clients = [Client::new("a")];
+        let (mut fixture, id) = ClassicFixture::moved(&mut clients);
+        let [client] = &mut clients;
+        fixture.rebalance_alone(client);
+        fixture.rebalance_alone(client);
+
+        assert_eq!(fixture.commit(client, offset), Ok(()));
+        if is_compared {
+            fixture.report_position(id, fixture.now, 30);
+        }
+        fixture.advance_ms(16_000);
+        assert_eq!(fixture.committed(), Some(expected), "{offset}");
+    }
+}
+
+#[test]
+fn a_reset_of_another_partition_neither_lifts_the_guard_nor_withholds_its_partition_again() {
+    let mut clients = [Client::new("a")];
+    let (mut fixture, _) = ClassicFixture::moved(&mut clients);
+    let [client] = &mut clients;
+    fixture.rebalance_alone(client);
+    fixture.rebalance_alone(client);
+
+    fixture.move_partition(1);
+    assert_eq!(fixture.rebalance_alone(client), [0]);
+    assert_eq!(fixture.rebalance_alone(client), [0, 1]);
+    assert_eq!(fixture.commit(client, 51), Ok(()));
+    assert_eq!(fixture.committed(), Some(20));
+}
+
+#[test]
+fn a_transaction_cannot_commit_its_output_for_a_position_from_before_the_reset() {
+    let mut clients = [Client::new("a")];
+    let (mut fixture, _) = ClassicFixture::moved(&mut clients);
+    let identity = CommitIdentity {
+        member_id: &clients[0].member_id,
+        instance_id: None,
+        epoch: clients[0].generation,
+        supports_member_epochs: true,
+    };
+
+    for (partition, expected) in [(0, Err(GroupError::IllegalGeneration)), (1, Ok(()))] {
+        let caller = fixture.caller(ConnectionId(0), &clients[0]);
+        let (producer, offsets) = (
+            (ProducerId(7), ProducerEpoch(0)),
+            vec![one("t", partition, 51)],
+        );
+        let output =
+            (fixture.shard).commit_in_transaction(producer, &caller, "g", identity, offsets);
+        assert_eq!(
+            output.replies[0].1,
+            GroupReply::OffsetsCommitted(vec![expected])
+        );
+    }
+}
+
+#[test]
 fn a_member_that_still_claims_the_partition_gets_further_rebalances_but_not_for_ever() {
     let mut clients = [Client::new("a")];
     let (mut fixture, _) = ClassicFixture::moved(&mut clients);
@@ -196,7 +264,7 @@ fn a_new_coordinator_finishes_the_reset() {
 #[test]
 fn the_others_go_on_without_a_busy_member_whose_commit_still_succeeds() {
     let mut clients = [Client::new("a"), Client::new("busy")];
-    let (mut fixture, _) = ClassicFixture::moved(&mut clients);
+    let (mut fixture, id) = ClassicFixture::moved(&mut clients);
     let [client, busy] = &mut clients;
 
     let joining = fixture.ask_to_join(client);
@@ -209,9 +277,13 @@ fn the_others_go_on_without_a_busy_member_whose_commit_still_succeeds() {
     assert_eq!(fixture.assign_both(client), [1]);
     assert_eq!(fixture.rebalance_alone(client), [0, 1]);
 
+    // Its position stays out even after the guard is lifted and the coordinator has changed.
+    fixture.stop_reporting(id);
+    assert_eq!(fixture.commit(client, 30), Ok(()));
+    fixture.shard = fixture.successor();
     assert_eq!(fixture.heartbeat(busy), REBALANCING);
     assert_eq!(fixture.commit(busy, 51), Ok(()));
-    assert_eq!(fixture.committed(), Some(20));
+    assert_eq!(fixture.committed(), Some(30));
     let joining = fixture.ask_to_join(busy);
     let refusal = GroupReply::JoinFailed(GroupError::UnknownMember, busy.member_id.clone());
     assert_eq!(fixture.reply(joining), Some(refusal));
@@ -226,10 +298,12 @@ fn the_stored_reset_keeps_its_format() {
         written_ms: 1_000,
         is_revoking: true,
         generation: 3,
-        targets: vec![(
-            klar_base::ids::TopicId([1; 16]),
-            target(0, Some(20))[0].clone(),
-        )],
+        targets: vec![StoredTarget {
+            topic_id: klar_base::ids::TopicId([1; 16]),
+            target: target(0, Some(20))[0].clone(),
+            stage: GuardStage::Holding,
+        }],
+        late_members: ["m".to_owned()].into(),
         fence_generation: 2,
         removed_members: 1,
         fence_deadlines_ms: [("app".to_owned(), 9_000)].into(),

@@ -26,7 +26,7 @@ pub(super) fn request(offsets: &[ResetOffset], method: ResetMethod) -> LiveReset
 
 impl ClassicFixture {
     fn reset(&mut self, offsets: &[ResetOffset]) -> Result<AppliedReset, LiveResetError> {
-        let (topics, request) = (image_with_topic(), request(offsets, ResetMethod::Removal));
+        let (topics, request) = (image_with_topic(1), request(offsets, ResetMethod::Removal));
         let (applied, output) = self.shard.reset_live(self.now, &topics, &request)?;
         self.record_output(output);
         Ok(applied)
