@@ -27,6 +27,8 @@ pub struct GroupLedger {
     pub has_fetched: bool,
     /// It has committed without a member, so its consumers may have read before anything named the group.
     pub is_self_assigned: bool,
+    /// A coordinator has had it, even if that died before a snapshot listed the group.
+    pub was_assigned: bool,
     clients: Vec<Arc<ClientConnection>>,
     has_forgotten_clients: bool,
     pub first_claim: Option<Time>,
@@ -43,6 +45,7 @@ impl GroupLedger {
     ) -> bool {
         self.first_claim = Some(self.first_claim.map_or(time, |first| first.min(time)));
         self.last_claim = self.last_claim.max(time);
+        self.was_assigned |= matches!(kind, ClaimKind::Assigned(_));
         let was_self_assigned = self.is_self_assigned;
         self.is_self_assigned |= *kind == ClaimKind::Committed && !connection.client().is_own;
 

@@ -302,6 +302,13 @@ impl GroupPartition {
             _ if self.has_outlived_topic() && self.last_start.is_none() => {
                 SkipReason::RecreatedTopic
             }
+            _ if previous == Some(to)
+                && self
+                    .last_reset
+                    .is_some_and(|(_, offset)| offset == previous) =>
+            {
+                SkipReason::Reset
+            }
             Some(previous) if previous < log.start => SkipReason::Retention,
             Some(previous) if previous > log.end => SkipReason::OutOfRange,
             _ if committed.is_none() && is_at_end && self.is_starting(time) => {

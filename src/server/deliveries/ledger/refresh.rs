@@ -7,7 +7,7 @@ use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex, Time, TopicId};
 use klar_broker::PartitionKey;
 use klar_model::{DeliverySnapshot, GroupDeliveries, GroupSnapshot, GroupType, TopicSnapshot};
 
-use super::{DeliveryLedger, GroupConsumers, ReportingBroker};
+use super::{DeliveryLedger, GroupConsumers, ReportingBroker, mark_stale};
 use crate::claims::ClaimKind;
 use crate::connection::ClientConnection;
 use crate::group_partition::GroupPartition;
@@ -40,6 +40,25 @@ impl DeliveryLedger {
         let has_new_partitions = self.follow_topics(view);
         self.follow_groups(view, has_new_partitions);
 
+        let idle = self.groups.iter().filter(|(_, group)| !group.has_fetched);
+        let idle = Vec::from_iter(idle.map(|(name, _)| Arc::clone(name)));
+        let mut longest_transactions_us = self.refresh_partitions(view);
+
+        // A group's first fetch rules out other consumers in all its partitions.
+        let begun = idle.iter().filter_map(|name| self.groups.get(name));
+        let begun = Vec::from_iter(begun.filter(|group| group.has_fetched));
+        if !begun.is_empty() {
+            mark_stale(
+                &mut self.partitions,
+                begun.iter().flat_map(|group| &group.partitions),
+            );
+            longest_transactions_us = self.refresh_partitions(view);
+        }
+        self.publish(longest_transactions_us)
+    }
+
+    /// Returns each topic's longest recent transaction.
+    fn refresh_partitions(&mut self, view: &LedgerView<'_>) -> BTreeMap<String, u64> {
         let by_id = BTreeMap::from_iter(view.topics.iter().map(|topic| (topic.id, &**topic)));
         let mut longest_transactions_us = BTreeMap::new();
         let mut deleted = Vec::new();
@@ -86,7 +105,7 @@ impl DeliveryLedger {
         for key in deleted {
             self.remove_partition(key);
         }
-        self.publish(longest_transactions_us)
+        longest_transactions_us
     }
 
     /// Returns whether a topic or a partition was added.
@@ -172,8 +191,14 @@ impl DeliveryLedger {
         let ended = self.groups.iter().filter(|(name, group)| {
             let is_moving = (group.moving_since)
                 .is_some_and(|since| since.plus_ms(MAX_COORDINATOR_CHANGE_MS) > view.now);
+            let was_never_listed = group.was_assigned && group.coordinator_term.is_none();
+            let kept_ms = if was_never_listed {
+                MAX_COORDINATOR_CHANGE_MS
+            } else {
+                FOLD_DELAY_MS
+            };
             let is_recent =
-                group.snapshot.is_none() && group.last_claim.plus_ms(FOLD_DELAY_MS) > view.now;
+                group.snapshot.is_none() && group.last_claim.plus_ms(kept_ms) > view.now;
             !is_listed(name) && !is_recent && !is_moving && !group.has_open_connection()
         });
         for name in Vec::from_iter(ended.map(|(name, _)| Arc::clone(name))) {
