@@ -3,14 +3,14 @@
 //!
 //! A broker knows what it has sent, but not what the application has processed, so uncommitted work is an upper bound.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_base::word_lists::join_at_most;
 use klar_model::amounts::pluralize;
 use klar_model::{
-    ClientLibrary, ClusterSnapshot, DeliveryState, Failure, GroupResetMode, GroupSnapshot,
-    GroupType, PartitionDeliveries, one_line,
+    ClientLibrary, ClusterSnapshot, DeliveryState, Failure, GroupMember, GroupResetMode,
+    GroupSnapshot, GroupType, PartitionDeliveries, one_line,
 };
 
 const MAX_NAMED_PARTITIONS: usize = 3;
@@ -141,6 +141,36 @@ pub fn removes_members(group: &GroupSnapshot, mode: GroupResetMode) -> bool {
     mode == GroupResetMode::RemoveMembers || mode == GroupResetMode::Live && is_streams(group)
 }
 
+/// Whether every member is of a library that is known to drop all its positions when it rejoins. Withholding a partition
+/// from those would only end the applications that cannot cope with losing one.
+pub fn rejoins_eagerly(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> bool {
+    use ClientLibrary::*;
+
+    let is_eager = |member: &GroupMember| {
+        let libraries = libraries_of(snapshot, member);
+        let is_known_to_drop = |library: &_| {
+            matches!(
+                library,
+                Java | Librdkafka | Aiokafka | KafkaGo | KafkaJs | Sarama
+            )
+        };
+        !libraries.is_empty() && libraries.iter().all(is_known_to_drop)
+    };
+    group.kind == GroupType::Classic
+        && group.assignor != COOPERATIVE_ASSIGNOR
+        && group.members.iter().all(is_eager)
+}
+
+/// The libraries that a member may use. A client may name itself on only one of its connections.
+fn libraries_of(snapshot: &ClusterSnapshot, member: &GroupMember) -> BTreeSet<ClientLibrary> {
+    let connections = snapshot.connections.iter();
+    let connections = connections.filter(|connection| connection.client_id == member.client_id);
+    let libraries = connections.map(ClientLibrary::of);
+    libraries
+        .filter(|library| *library != ClientLibrary::Unknown)
+        .collect()
+}
+
 /// Whether the members keep their positions in the partitions that are not moved.
 fn keeps_other_partitions(group: &GroupSnapshot, mode: GroupResetMode) -> bool {
     let mut members = group.members.iter();
@@ -163,12 +193,9 @@ fn member_warning(
     group: &GroupSnapshot,
     mode: GroupResetMode,
 ) -> Option<&'static str> {
-    let mut connections = snapshot.connections.iter().filter(|connection| {
-        let mut members = group.members.iter();
-        members.any(|member| member.client_id == connection.client_id)
-    });
-    let is_cooperative_java = group.assignor == COOPERATIVE_ASSIGNOR
-        && connections.any(|connection| ClientLibrary::of(connection) == ClientLibrary::Java);
+    let is_java = |member| libraries_of(snapshot, member).contains(&ClientLibrary::Java);
+    let is_cooperative_java =
+        group.assignor == COOPERATIVE_ASSIGNOR && group.members.iter().any(is_java);
     let is_transactional = snapshot.connections.iter().any(|connection| {
         let activity = &connection.contact.activity;
         !activity.transactional_ids.is_empty() && activity.groups.contains(&group.group)

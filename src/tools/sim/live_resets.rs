@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klar_base::ids::{BrokerId, ConnectionId, Offset};
+use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex};
 use klar_broker::{
     AppliedReset, GuardedPartition, LiveResetError, LiveResetRequest, ResetMethod, ResetOffset,
     SentSinceReset,
@@ -132,10 +132,11 @@ impl SimWorld {
         let request = LiveResetRequest {
             group: before.group.clone(),
             offsets: offsets.collect(),
-            method: if rebalances {
-                ResetMethod::Rebalance
-            } else {
-                ResetMethod::Removal
+            // klar's own eager members drop their positions, and its cooperative ones claim their partitions.
+            method: match (rebalances, percent % 2) {
+                (false, _) => ResetMethod::Removal,
+                (true, 0) => ResetMethod::Rebalance,
+                (true, _) => ResetMethod::EagerRebalance,
             },
         };
 
@@ -238,7 +239,13 @@ impl SimWorld {
         let is_fence_certain = is_removal && self.schedule.clock_jumps.is_empty();
 
         for view in self.coordinator_views(group) {
-            for member in before.members.iter().filter(|member| member.epoch > 0) {
+            // As in Kafka, a member that keeps its epoch may commit the partitions of others.
+            let owner = before.owner(&self.schedule.topics[0].name, PartitionIndex(0));
+            let members = before
+                .members
+                .iter()
+                .filter(|member| is_removal || owner == Some(*member));
+            for member in members.filter(|member| member.epoch > 0) {
                 self.send_late_commit(&view, member, member.epoch, is_removal);
 
                 let timeout_ms = member.session_timeout_ms.max(member.rebalance_timeout_ms);

@@ -50,9 +50,14 @@ pub fn parent_id(id: u32) -> Option<u32> {
     read_process(id, ProcessRefreshKind::nothing(), Process::parent).map(Pid::as_u32)
 }
 
-/// A zombie has no executable any more.
+/// A lookup that fails proves nothing.
 pub fn has_exited(id: u32) -> bool {
-    process_details(id).is_none()
+    let (Ok(mut system), id) = (System::new(), Pid::from_u32(id)) else {
+        return false;
+    };
+    let fields = ProcessRefreshKind::nothing();
+    system.refresh_processes_specifics(ProcessesToUpdate::Some(&[id]), false, fields);
+    (system.process(id)).is_none_or(|process| process.status() == sysinfo::ProcessStatus::Zombie)
 }
 
 pub fn process_details(id: u32) -> Option<ProcessDetails> {

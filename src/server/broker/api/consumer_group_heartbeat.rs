@@ -4,7 +4,8 @@
 //! The response is sent once everything that it reveals is committed, so that a new coordinator would know it, too. A
 //! regular expression is resolved during the heartbeat that carries it.
 //!
-//! Differs from Apache Kafka: assignors ignore racks, which are only stored and described. A static member may join
+//! Differs from Apache Kafka: while `klar.remove.exited.members` is on, the heartbeat interval is at most a second.
+//! Assignors ignore racks, which are only stored and described. A static member may join
 //! again with its own member id, where Kafka answers UNRELEASED_INSTANCE_ID until its session has expired. When a
 //! classic group migrates, the partitions that a member reported on joining count as its own, and the epochs of an
 //! empty group continue its generations (on the way back, too). A regular expression has at most 4096 bytes, and a

@@ -235,7 +235,7 @@ fn exited_member(search: &ProblemSearch<'_>, exited: &ExitedMember) -> Option<Di
     })
 }
 
-/// A live reset leaves the group empty, so an application that hangs would otherwise look idle.
+/// A live reset that removes the members leaves the group empty, so an application that hangs would otherwise look idle.
 fn not_rejoined(search: &ProblemSearch<'_>, reset: &GroupReset) -> Option<DiagnosedProblem> {
     let name = &reset.group;
     let group = search.snapshot.group(name)?;

@@ -11,7 +11,7 @@ use klar_base::ids::{BrokerId, Offset};
 use klar_broker::{
     AppliedReset, GuardedPartition, LiveResetError, LiveResetRequest, ResetMethod, ResetOffset,
 };
-use klar_diagnosis::{open_transaction_failure, removes_members};
+use klar_diagnosis::{open_transaction_failure, rejoins_eagerly, removes_members};
 use klar_model::{ClusterSnapshot, Failure, GroupResetState};
 use klar_runtime::BrokerThreadCommand;
 use tokio::sync::{mpsc, oneshot};
@@ -88,6 +88,8 @@ async fn apply(
         offsets: targets(job),
         method: if is_removal {
             ResetMethod::Removal
+        } else if group.is_some_and(|group| rejoins_eagerly(before, group)) {
+            ResetMethod::EagerRebalance
         } else {
             ResetMethod::Rebalance
         },

@@ -60,6 +60,9 @@ pub struct ResetOffset {
 pub enum ResetMethod {
     /// They give up the moved partitions in a rebalance, and then get them back.
     Rebalance,
+    /// The same for a classic group whose members are known to drop all their positions when they rejoin. They need only
+    /// one rebalance, in which no partition goes missing.
+    EagerRebalance,
     /// They are removed from the group, and join again.
     Removal,
 }
@@ -118,6 +121,8 @@ pub(super) struct LiveReset {
     late_members: BTreeSet<String>,
     /// The fields from here on are not stored. A new coordinator repeats the revocation, and starts a new lease.
     classic: Option<ClassicRevocation>,
+    /// Whether a classic member has given its partitions up as soon as it rejoins.
+    is_eager: bool,
     /// The withheld partitions by topic id.
     withheld: Arc<PartitionSet>,
     lease_end: Option<Time>,
@@ -251,6 +256,7 @@ impl GroupEntry {
         reset.index_withheld_partitions();
 
         (reset.is_revoking, reset.classic) = (true, None);
+        reset.is_eager = request.method == ResetMethod::EagerRebalance;
         if !has_members || request.method == ResetMethod::Removal {
             self.remove_all_members(context, topics, &mut reset.fence);
             reset.end_revocation(context);

@@ -1,8 +1,9 @@
 //! Makes the members give up the moved partitions, so that they look their offsets up again when they get them back.
 //!
-//! A classic group rebalances twice. The first assignment lacks the moved partitions, because kafka-python and cooperative
-//! consumers keep the position in a partition that stays theirs. In a group of the consumer protocol, each member
-//! revokes the moved partitions that it got before the reset, and gets them back when it has acknowledged that.
+//! A classic group rebalances twice, unless its members are known to be eager. The first assignment lacks the moved
+//! partitions, because kafka-python and cooperative consumers keep the position in a partition that stays theirs. In a
+//! group of the consumer protocol, each member revokes the moved partitions that it got before the reset, and gets them
+//! back when it has acknowledged that.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -131,9 +132,14 @@ impl LiveReset {
         });
         (progress.rejoin_deadline).take_if(|_| classic.state != ClassicState::PreparingRebalance);
         let is_assigned = classic.state == ClassicState::Stable;
+        let has_new_generation = classic.state == ClassicState::CompletingRebalance;
         progress.holders.retain(|id| {
             let member = classic.members.get(id);
-            member.is_some_and(|member| !(is_assigned && member.synced))
+            member.is_some_and(|member| {
+                // A static member stays in the group without rejoining.
+                let has_rejoined = has_new_generation && member.instance_id.is_none();
+                !(is_assigned && member.synced || self.is_eager && has_rejoined)
+            })
         });
 
         if is_assigned && classic.members.values().all(|member| member.synced) {
@@ -148,7 +154,7 @@ impl LiveReset {
             }
         }
 
-        let is_released = classic.state == ClassicState::CompletingRebalance
+        let is_released = has_new_generation
             && progress.holders.is_empty()
             && (!is_claimed || progress.rounds > MAX_CLAIMED_ROUNDS);
         if is_released {

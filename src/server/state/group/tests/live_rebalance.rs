@@ -117,6 +117,23 @@ fn the_first_assignment_withholds_the_partition_and_no_commit_fails_meanwhile() 
 }
 
 #[test]
+fn an_eager_member_gets_the_partition_back_in_the_first_rebalance_unless_it_claims_it() {
+    for (owned, expected) in [(&[][..], &[0, 1][..]), (&[0, 1], &[1])] {
+        let (mut fixture, mut clients) = (ClassicFixture::new(), [Client::new("a")]);
+        fixture.stable(&mut clients);
+        let request = request(&target(0, Some(20)), ResetMethod::EagerRebalance);
+        let reset = (fixture.shard).reset_live(fixture.now, &image_with_topic(2), &request);
+        fixture.record_output(reset.unwrap().1);
+
+        let [client] = &mut clients;
+        client.owned = owned;
+        assert_eq!(fixture.rebalance_alone(client), expected);
+        assert_eq!(fixture.commit(client, 51), Ok(()));
+        assert_eq!(fixture.committed(), Some(20));
+    }
+}
+
+#[test]
 fn a_stale_commit_of_another_partition_only_moves_it_forward() {
     let mut clients = [Client::new("a")];
     let (mut fixture, _) = ClassicFixture::moved(&mut clients);

@@ -70,6 +70,22 @@ fn only_members_that_give_up_all_partitions_may_lose_a_position_without_a_commit
 }
 
 #[test]
+fn only_libraries_that_drop_their_positions_are_moved_in_one_rebalance() {
+    for (software, assignor, expected) in [
+        ("librdkafka 2.12.0", "range", true),
+        ("librdkafka 2.12.0", "cooperative-sticky", false),
+        ("kafka-python 3.0.0", "range", false),
+        ("", "range", false),
+    ] {
+        let mut snapshot = system("payments");
+        snapshot.connections[0].software = software.into();
+        group(&mut snapshot).assignor = assignor.into();
+        let is_eager = crate::rejoins_eagerly(&snapshot, &snapshot.groups[0]);
+        assert_eq!(is_eager, expected, "{software} with {assignor}");
+    }
+}
+
+#[test]
 fn a_cooperative_java_consumer_is_warned_of() {
     let mut snapshot = system("payments");
     snapshot.connections[0].software = "apache-kafka-java 4.4.0".into();
