@@ -21,8 +21,8 @@ use super::{JobContext, spawn_job};
 use crate::command_result::CommandResult;
 use crate::link::{ClusterRequest, GroupResetUpdate};
 
-/// Beyond this, the oldest reset that waits for nothing is forgotten.
-const MAX_GROUP_RESETS: usize = 16;
+/// Beyond this, the oldest reset whose job has ended is forgotten, or else the oldest that waits for nothing.
+const MAX_GROUP_RESETS: usize = 64;
 
 pub enum GroupResetCommand {
     Start(
@@ -158,9 +158,13 @@ impl GroupResets {
         }
 
         if self.resets.len() == MAX_GROUP_RESETS {
-            let mut resets = self.resets.iter();
-            let oldest = resets.find(|(_, tracked)| !tracked.reset.state.is_waiting());
-            let (&id, _) =
+            // A job that still runs protects its group from late commits.
+            let resets = self.resets.iter_mut();
+            let settled = resets.filter(|(_, tracked)| !tracked.reset.state.is_waiting());
+            let oldest = settled
+                .map(|(id, tracked)| (tracked.is_job_running(), *id))
+                .min();
+            let (_, id) =
                 oldest.ok_or_else(|| busy(format!("{MAX_GROUP_RESETS} resets are under way")))?;
             self.resets.remove(&id);
         }
@@ -238,6 +242,10 @@ impl GroupResets {
 }
 
 impl TrackedReset {
+    fn is_job_running(&mut self) -> bool {
+        self.running.try_recv() == Err(oneshot::error::TryRecvError::Empty)
+    }
+
     fn fail_if_waiting(&mut self, now: Time, failure: &Failure) -> Option<EventKind> {
         if !self.reset.state.is_waiting() {
             return None;
