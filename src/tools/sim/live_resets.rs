@@ -235,6 +235,9 @@ impl SimWorld {
         } = self.resets.attempts[token as usize].clone();
         let applied = confirmed.expect("late commits follow a confirmation");
         let is_removal = method == ResetMethod::Removal;
+        let mut earlier = self.resets.attempts[..token as usize].iter();
+        let follows_rebalance =
+            earlier.any(|attempt| attempt.group == group && attempt.method != ResetMethod::Removal);
         // A new coordinator counts the members' timeouts by the wall clock.
         let is_fence_certain = is_removal && self.schedule.clock_jumps.is_empty();
 
@@ -246,7 +249,10 @@ impl SimWorld {
                 .iter()
                 .filter(|member| is_removal || owner == Some(*member));
             for member in members.filter(|member| member.epoch > 0) {
-                self.send_late_commit(&view, member, member.epoch, is_removal);
+                // A deposed coordinator that is still in an earlier reset acknowledges the commit, and drops it.
+                let is_unaware = view.members.iter().any(|known| known.id == member.id);
+                let must_fail = is_removal && !(is_unaware && follows_rebalance);
+                self.send_late_commit(&view, member, member.epoch, must_fail);
 
                 let timeout_ms = member.session_timeout_ms.max(member.rebalance_timeout_ms);
                 let is_in_time = self.now < applied.time.plus_ms(i64::from(timeout_ms) - 1);
