@@ -27,14 +27,17 @@ pub fn draw(
     group: &GroupSnapshot,
 ) {
     let snapshot = Arc::clone(view.snapshot);
-    if matches!(
-        form.mode(&snapshot),
-        Some(GroupResetMode::Live | GroupResetMode::RemoveMembers)
-    ) {
+    let mode = form.mode(&snapshot);
+    if mode == Some(GroupResetMode::Live) {
         widgets::small_wrapped(
             ui,
             "The application can keep running. With Apache Kafka, you would have to stop it first.",
         );
+    }
+    if matches!(
+        mode,
+        Some(GroupResetMode::Live | GroupResetMode::RemoveMembers)
+    ) {
         draw_removal_choice(ui, form, group);
     } else if let Some(sentence) = describe_blocking_members(group, &snapshot) {
         ui.add_space(space::XS);
