@@ -225,7 +225,10 @@ impl DeliveryChecker {
             0 => MAX_UNKNOWN_PERCENT,
             _ => MAX_UNKNOWN_PERCENT_WITH_RESETS,
         };
-        if !has_losses && unknown * 100 > records * max_percent {
+        // Until a group has fetched, any other consumer could be its own.
+        let has_not_read =
+            counters.get("fault: live reset") > 0 && counters.get("group polls checked") == 0;
+        if !has_losses && !has_not_read && unknown * 100 > records * max_percent {
             let stated = self.ledger.snapshot();
             return Err(format!("{unknown} of {records} are unknown: {stated:?}"));
         }

@@ -51,7 +51,14 @@ fn live_resets_pass_unless_a_late_commit_slips_in_or_a_delivery_report_is_droppe
     let cases = PLANTED_BUGS.iter();
     for case in cases.filter(|case| ["C5", "C6"].contains(&case.invariant)) {
         let caught = (1..=case.budget).find_map(|seed| case.try_seed(seed));
-        assert_eq!(caught.unwrap().violation.kind, case.invariant);
+
+        // What a member finds by itself has the kind `group`, and names its invariant.
+        let SimViolation { kind, what, .. } = caught.unwrap().violation;
+        assert!(
+            kind == case.invariant || what.contains(case.invariant),
+            "{}: {what}",
+            case.name
+        );
     }
 }
 
