@@ -67,9 +67,10 @@ pub enum GroupsCommand {
         yes: bool,
     },
     /// Remove a member now, so that its group does not wait for its session to expire
+    #[command(visible_alias = "delete-member")]
     RemoveMember(members::RemoveMemberArguments),
     /// Print or set whether a member is removed as soon as its local process has exited; the data directory remembers it
-    RemoveExited(members::RemoveExitedArguments),
+    AutoRemove(members::AutoRemoveArguments),
 }
 
 #[derive(Debug, Args)]
@@ -142,7 +143,7 @@ pub fn run(dir: &Path, groups: GroupsCommand) -> Result<(), CtlError> {
                 &arguments,
             )
         }
-        GroupsCommand::RemoveExited(arguments) => members::remove_exited(dir, &arguments),
+        GroupsCommand::AutoRemove(arguments) => members::auto_remove(dir, &arguments),
         GroupsCommand::Delete { group, yes } => {
             let what = format!("this would delete group {group} and its committed offsets");
             require_confirmation(&what, yes)?;

@@ -174,8 +174,8 @@ fn only_a_member_that_may_still_run_needs_a_confirmation() {
 fn the_remembered_switch_removes_the_member_of_a_zombie_and_no_other() {
     let dir = fresh_dir();
     let mut klar = start(dir.path());
-    assert!(klar.ctl_ok(&["groups", "remove-exited"]).starts_with("Off"));
-    klar.ctl_ok(&["groups", "remove-exited", "on"]);
+    assert!(klar.ctl_ok(&["groups", "auto-remove"]).starts_with("Off"));
+    klar.ctl_ok(&["groups", "auto-remove", "on"]);
     klar.terminate();
 
     let klar = start(dir.path());
@@ -197,7 +197,7 @@ fn the_remembered_switch_removes_the_member_of_a_zombie_and_no_other() {
 fn the_switch_has_no_effect_during_a_lesson() {
     let dir = fresh_dir();
     let klar = start(&dir.path().join("data"));
-    klar.ctl_ok(&["groups", "remove-exited", "on"]);
+    klar.ctl_ok(&["groups", "auto-remove", "on"]);
     let lesson = dir
         .path()
         .join(format!("{}.toml", klar_model::LESSON_START_FILE_PREFIX));

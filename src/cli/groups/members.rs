@@ -1,4 +1,4 @@
-//! `klar ctl groups remove-member` and `remove-exited`.
+//! `klar ctl groups remove-member` and `auto-remove`.
 
 use std::path::Path;
 
@@ -27,7 +27,7 @@ pub struct RemoveMemberArguments {
 }
 
 #[derive(Debug, Args)]
-pub struct RemoveExitedArguments {
+pub struct AutoRemoveArguments {
     /// Without it, the current state is printed
     state: Option<SwitchState>,
 }
@@ -102,7 +102,7 @@ fn find_member(
     }
 }
 
-pub fn remove_exited(dir: &Path, arguments: &RemoveExitedArguments) -> Result<(), CtlError> {
+pub fn auto_remove(dir: &Path, arguments: &AutoRemoveArguments) -> Result<(), CtlError> {
     let set = |is_on| execute(dir, Command::set_remove_exited_members(is_on));
     let is_on = match arguments.state {
         None => fetch_snapshot(dir)?.removes_exited_members(),

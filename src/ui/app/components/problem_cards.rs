@@ -292,7 +292,7 @@ fn draw_always_remove_link(
 
     let text = "Always remove exited members";
     let hint = "Unlike Apache Kafka, klar then removes a member as soon as its process has exited. \
-                It remembers this until you run `klar ctl groups remove-exited off`.";
+                It remembers this until you run `klar ctl groups auto-remove off`.";
     let link = widgets::link(ui, text).accessible_name(format!("{text}: {}", problem.title));
     if link.on_hover_text(hint).clicked() {
         Popup::close_id(view.ctx, view.problems_popup());
