@@ -50,6 +50,8 @@ pub struct LatestFetch {
     pub position: Offset,
     pub isolation: Option<Isolation>,
     pub received: Option<Time>,
+    /// The leader epoch in which it last received records, and when it first did in that epoch.
+    pub first_received_in_epoch: Option<(LeaderEpoch, Time)>,
     pub codec: Option<&'static str>,
 }
 
@@ -75,6 +77,7 @@ impl ConnectionRead {
                 position: Offset::NONE,
                 isolation: None,
                 received: None,
+                first_received_in_epoch: None,
                 codec: None,
             },
             began: time,
@@ -141,6 +144,10 @@ impl ConnectionRead {
         if !offsets.is_empty() {
             self.latest.received = Some(time);
             self.latest.codec = sent.codec.map(|codec| codec.name());
+            let first = &mut self.latest.first_received_in_epoch;
+            if first.is_none_or(|(epoch, _)| epoch != sent.leader_epoch) {
+                *first = Some((sent.leader_epoch, time));
+            }
         }
     }
 

@@ -153,6 +153,7 @@ impl<'a> StateEvidence<'a> {
                 .is_some_and(|latest| latest.connection.closed().is_none()),
             isolation: latest.and_then(|latest| latest.isolation),
             last_fetched: latest.and_then(|latest| latest.received),
+            first_fetched_in_epoch: latest.and_then(|latest| latest.first_received_in_epoch),
             last_codec: (latest.and_then(|latest| latest.codec))
                 .filter(|codec| *codec != "none")
                 .map(str::to_owned),

@@ -311,6 +311,24 @@ fn a_steady_consumer_has_committed_fetched_and_waiting_records() {
 }
 
 #[test]
+fn the_first_records_from_a_new_leader_are_dated() {
+    let mut story = PartitionStory::with_records(100);
+    story.join(10, "billing");
+    story.fetch(10, 0..40);
+    story.epoch = LeaderEpoch(7);
+    story.fetch(10, 40..70);
+    let first = story.deliveries("billing").last_fetched.unwrap();
+    story.fetch(10, 70..90);
+
+    let deliveries = story.deliveries("billing");
+    assert_eq!(
+        deliveries.first_fetched_in_epoch,
+        Some((LeaderEpoch(7), first))
+    );
+    assert!(deliveries.last_fetched > Some(first));
+}
+
+#[test]
 fn a_restart_beyond_the_commit_skips_until_the_group_goes_back() {
     let mut story = PartitionStory::with_records(410);
     story.join(10, "billing");

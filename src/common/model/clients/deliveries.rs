@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, Time};
 use serde::{Deserialize, Serialize};
 
 use crate::{ClientProcess, Isolation};
@@ -57,6 +57,9 @@ pub struct PartitionDeliveries {
     pub isolation: Option<Isolation>,
     /// When records were last sent to the group.
     pub last_fetched: Option<Time>,
+    /// The leader epoch of that response, and when its consumer was first sent records in that epoch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_fetched_in_epoch: Option<(LeaderEpoch, Time)>,
     /// The compression of the first batch of that response, such as `snappy`, if it had any.
     pub last_codec: Option<String>,
     /// When the committed offset last grew.
