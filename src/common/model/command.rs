@@ -395,6 +395,12 @@ pub enum Command {
     SetIntended(super::SetIntendedRequest),
     #[doc(hidden)]
     RemoveMember(super::RemoveMemberRequest),
+    /// Replaces `--racks` by a list such as `a,b,c` for brokers that start from now on; `None` ends that. A running
+    /// broker keeps its rack until it is restarted, as in Kafka. Nothing is stored.
+    #[doc(hidden)]
+    SetRacks {
+        racks: Option<String>,
+    },
     /// Stops the whole program cleanly.
     Stop,
 }

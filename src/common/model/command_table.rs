@@ -100,6 +100,7 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
         ResumeBroker { .. } | HealLink { .. } | HealLinks => (LocalOnly, &[Quiet]),
         IsolateBroker { .. } | Stop => (LocalOnly, &[Disruptive]),
         ReconnectBroker { .. } | AddBroker | RemoveBroker { .. } => (LocalOnly, &[]),
+        SetRacks { .. } => (LocalOnly, &[Quiet]),
         PullPlug => (LocalOnly, &[Destructive, Disruptive]),
 
         SlowTime { .. } | PauseTime | FreezeReplication => (LocalOnly, &[Disruptive, Quiet]),

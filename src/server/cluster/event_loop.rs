@@ -379,6 +379,7 @@ impl ClusterLoop {
             }
             LocalCommand::Broker(command) => self.brokers.run(id, command),
             LocalCommand::RemoveBroker(broker) => self.remove_broker(id, broker),
+            LocalCommand::SetRacks(racks) => self.brokers.set_racks(id, racks),
             LocalCommand::RemoveMember(request) => {
                 self.remove_member(id, &request.group, &request.member)
             }

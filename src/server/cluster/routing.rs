@@ -55,6 +55,7 @@ pub enum RoutedCommand {
 pub enum LocalCommand {
     Broker(BrokerCommand),
     RemoveBroker(BrokerId),
+    SetRacks(Option<String>),
     RemoveMember(RemoveMemberRequest),
     /// Heals all links and removes all injection rules.
     Heal,
@@ -180,6 +181,7 @@ pub fn route(command: Command) -> RoutedCommand {
         C::PullPlug => brokers(BrokerCommand::PowerLoss),
         C::AddBroker => brokers(BrokerCommand::Add),
         C::RemoveBroker { broker } => Local(LocalCommand::RemoveBroker(broker)),
+        C::SetRacks { racks } => Local(LocalCommand::SetRacks(racks)),
 
         C::SlowTime { times } => pace(TimeCommand::Slow(times)),
         C::PauseTime => pace(TimeCommand::Pause),

@@ -14,6 +14,7 @@ pub mod member;
 pub mod offline_logs;
 pub mod ports;
 mod power_loss;
+mod rack_override;
 mod retention_now;
 mod shared_config;
 pub mod time_control;
@@ -78,6 +79,8 @@ pub struct BrokerSupervisor {
     power_loss: Option<PendingPowerLoss>,
     /// Replaces the authorizer of the settings, once a command has set one or turned it off.
     authorizer_override: Option<Option<AuthorizerSettings>>,
+    /// Replaces the racks of the settings, for brokers that start while it is set.
+    rack_override: Option<String>,
 }
 
 impl BrokerSupervisor {
@@ -102,6 +105,7 @@ impl BrokerSupervisor {
             events: Vec::new(),
             power_loss: None,
             authorizer_override: None,
+            rack_override: None,
         }
     }
 
@@ -137,6 +141,7 @@ impl BrokerSupervisor {
         listeners: ListenSockets,
         expected_brokers: usize,
     ) -> std::io::Result<()> {
+        let settings = self.launch_settings();
         let Some(member) = self.members.get_mut(&id) else {
             return Ok(());
         };
@@ -154,7 +159,7 @@ impl BrokerSupervisor {
                     .bound_listeners(member.ports.iter().map(ReservedPort::address)),
                 data_dir: config.dir.clone(),
                 durability: config.durability,
-                settings: config.settings.clone(),
+                settings,
             },
             run: self.last_run,
             peer_directory: self.neighbours.subscribe(),
