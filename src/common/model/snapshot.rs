@@ -70,6 +70,10 @@ pub struct ClusterSnapshot {
     pub outcomes: Vec<CommandOutcome>,
     /// Contents of the focused lanes.
     pub lanes: Vec<Arc<RecordLane>>,
+    /// The newest records of the focused lanes on each replica that [is a stale leader](ReplicaSnapshot::is_stale_leader).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub stale_leader_lanes: Vec<(BrokerId, Arc<RecordLane>)>,
     pub record: Option<Arc<RecordLookup>>,
     pub segment: Option<Arc<SegmentDetail>>,
     /// The files of the focused broker, once it is down and they have been read.
@@ -585,6 +589,10 @@ pub struct ReplicaSnapshot {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub synced: Option<Offset>,
     pub state: ReplicaState,
+    /// Whether its broker still acts as the leader, although the newest metadata names another one or none.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[doc(hidden)]
+    pub is_stale_leader: bool,
 }
 
 /// What one log takes on disk.
@@ -639,6 +647,7 @@ impl ReplicaSnapshot {
             leaves_isr_ms: None,
             synced: None,
             state: ReplicaState::Unknown,
+            is_stale_leader: false,
         }
     }
 }

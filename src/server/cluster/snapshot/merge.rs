@@ -17,7 +17,9 @@ use klar_model::{
     TransferSnapshot, WaitingSend,
 };
 
-use super::merge_topics::{MergedTopics, leader_of, merge_lanes, most_advanced, pick_from_leader};
+use super::merge_topics::{
+    MergedTopics, leader_of, merge_lanes, most_advanced, pick_from_leader, stale_leader_lanes,
+};
 use crate::ClusterFacts;
 use crate::brokers::member::{BrokerView, bootstrap};
 
@@ -116,6 +118,7 @@ pub fn merge_snapshots(
         events: event_log.events.iter().cloned().collect(),
         outcomes: event_log.outcomes.iter().cloned().collect(),
         lanes,
+        stale_leader_lanes: stale_leader_lanes(views, &topics),
         record: pick_from_leader(views, record, |snapshot| snapshot.record.clone()),
         segment: pick_from_leader(views, segment, |snapshot| snapshot.segment.clone()),
         files: focus.files.and_then(|broker| files(views, broker)),

@@ -16,6 +16,9 @@ use klar_model::{
 use crate::brokers::member::BrokerView;
 use crate::brokers::offline_logs::{OfflineLog, OfflineLogs};
 
+/// The most records of a stale leader's lane. Every snapshot of a recording repeats them.
+const MAX_STALE_LEADER_CELLS: usize = 32;
+
 /// The merged topics of the last snapshot, with the inputs they were built from.
 #[derive(Debug, Default)]
 pub struct MergedTopics {
@@ -283,6 +286,7 @@ fn merge_replica(
     };
     ReplicaSnapshot {
         state,
+        is_stale_leader: own.state == ReplicaState::Leader && state == ReplicaState::Follower,
         ..own.clone()
     }
 }
@@ -292,10 +296,18 @@ pub fn leader_of(
     topic: &str,
     partition: PartitionIndex,
 ) -> Option<BrokerId> {
+    find_partition(topics, topic, partition)?.leader
+}
+
+fn find_partition<'a>(
+    topics: &'a [Arc<TopicSnapshot>],
+    topic: &str,
+    partition: PartitionIndex,
+) -> Option<&'a PartitionSnapshot> {
     let index = topics
         .binary_search_by(|candidate| candidate.name.as_str().cmp(topic))
         .ok()?;
-    topics[index].partition(partition)?.leader
+    topics[index].partition(partition)
 }
 
 /// Returns the focused lanes in the requested order, each from its partition's leader if the leader reports it.
@@ -321,6 +333,37 @@ pub fn merge_lanes(
         }
     }
     lanes
+}
+
+/// Returns the end of each focused lane that a stale leader reports. Its newest records are on no other replica.
+pub fn stale_leader_lanes(
+    views: &[BrokerView<'_>],
+    topics: &[Arc<TopicSnapshot>],
+) -> Vec<(BrokerId, Arc<RecordLane>)> {
+    let mut lanes = Vec::new();
+    for (broker, snapshot) in current_snapshots(views, true) {
+        for lane in &snapshot.lanes {
+            let partition = find_partition(topics, &lane.topic, lane.partition);
+            let replica = partition.and_then(|partition| partition.replica(broker));
+            if replica.is_some_and(|replica| replica.is_stale_leader) {
+                lanes.push((broker, Arc::new(newest_cells(lane))));
+            }
+        }
+    }
+    lanes
+}
+
+fn newest_cells(lane: &RecordLane) -> RecordLane {
+    let mut lane = lane.clone();
+    let excess = lane.cells.len().saturating_sub(MAX_STALE_LEADER_CELLS);
+    if excess > 0 {
+        let from = lane.cells[excess].offset;
+        lane.from = from;
+        lane.cells.drain(..excess);
+        lane.previews.drain(..excess.min(lane.previews.len()));
+        lane.batches.retain(|(_, end)| *end > from);
+    }
+    lane
 }
 
 /// Takes a detail of a focused partition from its leader, or else from any broker that reports it.

@@ -170,6 +170,45 @@ fn crashed_broker_keeps_its_message_and_is_not_the_controller() {
 }
 
 #[test]
+fn a_replaced_leader_that_has_not_heard_of_it_is_stale_and_keeps_its_own_lane() {
+    let lane = |to| {
+        Arc::new(klar_model::RecordLane {
+            topic: "t".into(),
+            partition: PartitionIndex(0),
+            from: Offset(0),
+            to: Offset(to),
+            cells: Vec::new(),
+            batches: Vec::new(),
+            keys: Vec::new(),
+            transactions: Vec::new(),
+            previews: Vec::new(),
+        })
+    };
+    let (mut old, mut new) = (
+        snapshot_of(1, 7, Some(1), 92),
+        snapshot_of(2, 9, Some(2), 90),
+    );
+    let mut topic = TopicSnapshot::clone(&old.topics[0]);
+    topic.partitions[0].replicas[0].state = ReplicaState::Leader;
+    old.topics = Arc::new(vec![Arc::new(topic)]);
+    (old.lanes, new.lanes) = (vec![lane(92)], vec![lane(90)]);
+
+    for (state, is_stale) in [(RUNNING, true), (BrokerState::Killed, false)] {
+        let views = [
+            broker_view(1, &state, Some(&old)),
+            broker_view(2, &RUNNING, Some(&new)),
+        ];
+        let snapshot = merged(&views);
+        let replicas = &snapshot.topics[0].partitions[0].replicas;
+        assert_eq!(replicas[0].is_stale_leader, is_stale);
+        assert!(!replicas[1].is_stale_leader);
+        assert_eq!(snapshot.lanes, [lane(90)]);
+        let expected = Vec::from_iter(is_stale.then(|| (BrokerId(1), lane(92))));
+        assert_eq!(snapshot.stale_leader_lanes, expected);
+    }
+}
+
+#[test]
 fn partition_comes_from_its_leader_and_each_replica_from_its_broker() {
     let snapshots = [
         snapshot_of(1, 7, Some(3), 90),
