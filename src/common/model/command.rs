@@ -138,7 +138,8 @@ pub enum Command {
     IsolateBroker {
         broker: BrokerId,
     },
-    /// Removes all cuts and delays between a broker and the other brokers.
+    /// Removes all cuts and delays between a broker and the other brokers. Brokers that were cut off together with it
+    /// are reconnected too.
     ReconnectBroker {
         broker: BrokerId,
     },
@@ -388,6 +389,14 @@ pub enum Command {
         prefix: String,
         run: Box<Command>,
     },
+    /// Runs a command that starts a producer or consumers, and sets their `request.timeout.ms`.
+    #[doc(hidden)]
+    WithRequestTimeout {
+        timeout_ms: i64,
+        run: Box<Command>,
+    },
+    #[doc(hidden)]
+    Brokers(super::BrokersRequest),
     /// Gives up a record of [`Command::Produce`] that is still waiting.
     #[doc(hidden)]
     CancelSend(super::CancelSendRequest),

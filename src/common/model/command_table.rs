@@ -44,7 +44,7 @@ impl Command {
 #[rustfmt::skip]
 fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
     use {Command::*, CommandEffect::*, CommandProperty::*};
-    use {RegistryCommand as R, SecurityCommand as A, ShareCommand as S};
+    use {super::BrokerAction as B, RegistryCommand as R, SecurityCommand as A, ShareCommand as S};
 
     match command {
         CreateTopic { .. } => (Writes, &[]),
@@ -78,7 +78,7 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
         Encode { records, .. } => (Writes, row(records).1),
         WithKeyHash(request) => (Writes, row(&request.records).1),
         SamplePlacement(_) => (Reads, &[Quiet, Repeatable]),
-        AsUser { run, .. } | WithClientIdPrefix { run, .. } => (LocalOnly, row(run).1),
+        AsUser { run, .. } | WithClientIdPrefix { run, .. } | WithRequestTimeout { run, .. } => (LocalOnly, row(run).1),
 
         // A consumer takes partitions from the application whose group it joins.
         StartConsumer { .. } | StartIsolated { .. } | StartWithPollInterval { .. } => (Writes, &[Destructive]),
@@ -101,6 +101,12 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
         IsolateBroker { .. } | Stop => (LocalOnly, &[Disruptive]),
         ReconnectBroker { .. } | AddBroker | RemoveBroker { .. } => (LocalOnly, &[]),
         SetRacks { .. } => (LocalOnly, &[Quiet]),
+        Brokers(request) => match request.action {
+            B::Kill | B::Stop | B::Restart | B::Pause => (LocalOnly, &[Disruptive, Quiet]),
+            B::Resume => (LocalOnly, &[Quiet]),
+            B::Isolate | B::IsolateFromClients => (LocalOnly, &[Disruptive]),
+            B::Reconnect => (LocalOnly, &[]),
+        },
         PullPlug => (LocalOnly, &[Destructive, Disruptive]),
 
         SlowTime { .. } | PauseTime | FreezeReplication => (LocalOnly, &[Disruptive, Quiet]),

@@ -115,6 +115,19 @@ pub enum EventKind {
         to: BrokerId,
         cause: String,
     },
+    /// A network split began. A [`EventKind::LinkCut`] follows for each link across it.
+    #[doc(hidden)]
+    BrokersCutOff {
+        brokers: Vec<BrokerId>,
+        from_clients: bool,
+        cause: String,
+    },
+    /// A network split ended.
+    #[doc(hidden)]
+    BrokersReconnected {
+        brokers: Vec<BrokerId>,
+        cause: String,
+    },
     /// A rule that makes requests fail was added. `rule` describes it.
     InjectionAdded {
         id: u64,

@@ -55,6 +55,8 @@ pub use clients::producers::*;
 pub use clients::reads::*;
 #[doc(hidden)]
 pub use clients::refusals::*;
+#[doc(hidden)]
+pub use clients::routes::*;
 pub use clients::share_consumers::*;
 pub use clients::share_groups::*;
 pub use clients::transactions::*;
@@ -64,6 +66,8 @@ pub use cluster::files::*;
 pub use cluster::listeners::*;
 pub use cluster::pace_period::PacePeriod;
 pub use cluster::remote::*;
+#[doc(hidden)]
+pub use cluster::splits::*;
 pub use command::*;
 pub use command_table::{CommandEffect, CommandProperty};
 pub use doctor::*;

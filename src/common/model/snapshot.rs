@@ -38,6 +38,10 @@ pub struct ClusterSnapshot {
     pub brokers: Vec<BrokerSnapshot>,
     /// The link directions that are cut or delayed.
     pub links: Vec<LinkSnapshot>,
+    /// The sets of brokers that are cut off. Their links are in `links`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub splits: Vec<super::NetworkSplit>,
     /// The speed of the cluster's clock.
     pub pace: PaceSnapshot,
     /// By name.
@@ -330,6 +334,10 @@ pub struct InFlightRequest {
     pub api: String,
     pub since: Time,
     pub waits_for: WaitReason,
+    /// When the `timeout_ms` of a parked Produce request ends, so that it fails with `REQUEST_TIMED_OUT`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub times_out_at: Option<Time>,
     /// Topics and partitions it is about, the first [`IN_FLIGHT_PARTITIONS`]; empty where that is not known.
     pub partitions: Vec<(String, PartitionIndex)>,
 }

@@ -178,6 +178,7 @@ pub fn route(command: Command) -> RoutedCommand {
         C::HealLinks => Local(LocalCommand::Heal),
         C::IsolateBroker { broker } => brokers(BrokerCommand::Isolate(broker)),
         C::ReconnectBroker { broker } => brokers(BrokerCommand::Reconnect(broker)),
+        C::Brokers(_) | C::WithRequestTimeout { .. } => RoutedCommand::Invalid(Failure::new("UNSUPPORTED", "this command is not supported", "")),
         C::PullPlug => brokers(BrokerCommand::PowerLoss),
         C::AddBroker => brokers(BrokerCommand::Add),
         C::RemoveBroker { broker } => Local(LocalCommand::RemoveBroker(broker)),

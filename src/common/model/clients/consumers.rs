@@ -210,6 +210,9 @@ pub struct ConsumerSnapshot {
     /// The most recently processed records, newest first.
     pub newest: Arc<Vec<ConsumedRecord>>,
     pub last_error: Option<Failure>,
+    #[serde(default)]
+    #[doc(hidden)]
+    pub routes: crate::ClientRoutes,
 }
 
 impl ConsumerSnapshot {

@@ -14,6 +14,7 @@ pub(crate) mod problem;
 pub(crate) mod producers;
 pub(crate) mod reads;
 pub(crate) mod refusals;
+pub(crate) mod routes;
 pub(crate) mod share_consumers;
 pub(crate) mod share_groups;
 pub(crate) mod transactions;

@@ -40,4 +40,7 @@ pub struct ProducerSnapshot {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub subjects: Option<crate::RecordSubjects>,
+    #[serde(default)]
+    #[doc(hidden)]
+    pub routes: crate::ClientRoutes,
 }

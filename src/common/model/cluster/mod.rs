@@ -4,4 +4,5 @@ pub(crate) mod files;
 pub(crate) mod listeners;
 pub(crate) mod pace_period;
 pub(crate) mod remote;
+pub(crate) mod splits;
 mod wall_clock;

@@ -112,6 +112,8 @@ impl EventKind {
             | LinkCut { .. }
             | LinkSlowed { .. }
             | LinkHealed { .. }
+            | BrokersCutOff { .. }
+            | BrokersReconnected { .. }
             | InjectionAdded { .. }
             | InjectionFired { .. }
             | InjectionEnded { .. }

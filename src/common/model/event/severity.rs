@@ -29,6 +29,7 @@ impl EventKind {
             | PlugPulled { .. }
             | RecordsLost { .. }
             | LinkCut { .. }
+            | BrokersCutOff { .. }
             | StorageFailed { .. }
             | DeadLetterFailed { .. }
             | SnapshotDamaged { .. }
@@ -39,6 +40,7 @@ impl EventKind {
             | BrokerUnfenced { .. }
             | FirstProduceAcked { .. }
             | HangingAborted { .. }
+            | BrokersReconnected { .. }
             | LinkHealed { .. } => EventSeverity::Good,
             IsrChanged { from, to, .. } if to.len() > from.len() => EventSeverity::Good,
             IsrChanged { from, to, .. } if to.len() < from.len() => EventSeverity::Warning,

@@ -5,7 +5,7 @@ use super::event_phrases::{
     describe_lost_offsets, describe_power_loss, offsets_of, ports_are,
 };
 use crate::amounts::{count, pluralize};
-use crate::{EventKind, one_line};
+use crate::{EventKind, named_brokers, one_line};
 
 impl EventKind {
     /// The event as one plain sentence with its cause, on one line whatever names and values are in it.
@@ -72,6 +72,24 @@ impl EventKind {
             } => format!("Link to broker {to} slowed by {delay_ms} ms: {cause}."),
             LinkHealed { to, cause } => {
                 format!("Link to broker {to} healed: {cause}.")
+            }
+            BrokersCutOff {
+                brokers,
+                from_clients,
+                cause,
+            } => {
+                let clients = if *from_clients {
+                    " and from clients"
+                } else {
+                    ""
+                };
+                format!(
+                    "Cut off {} from the other brokers{clients}: {cause}.",
+                    named_brokers(brokers)
+                )
+            }
+            BrokersReconnected { brokers, cause } => {
+                format!("Reconnected {}: {cause}.", named_brokers(brokers))
             }
             InjectionAdded { id, rule } => format!("Injection rule {id} armed: {rule}."),
             InjectionFired { id, rule } => {

@@ -82,6 +82,7 @@ pub(crate) fn snapshot_in_flight(
         } else {
             Vec::new()
         },
+        times_out_at: None,
     });
     let waiting = parked.iter();
     let waiting = waiting.filter_map(|(id, waiting)| {
@@ -118,6 +119,10 @@ fn snapshot_parked_request(
         since: connection.last_active,
         waits_for: wait_reason(control, waiting),
         partitions: partition_names(replicas, keys.iter().copied()),
+        times_out_at: match waiting {
+            ParkedRequest::Produce(wait) => wait.deadline,
+            _ => None,
+        },
     })
 }
 

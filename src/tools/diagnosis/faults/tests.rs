@@ -73,6 +73,7 @@ fn producer(acks: Acks) -> ProducerSnapshot {
         last_error: None,
         producer_id: ProducerId(1),
         latency_ms: 0.0,
+        routes: Default::default(),
     }
 }
 
@@ -726,6 +727,7 @@ fn a_takeover_is_reported_only_once_writes_reach_the_new_leader() {
         since: Time::from_ms(BEGAN_MS),
         waits_for: WaitReason::Replicas,
         partitions: vec![("orders".into(), PartitionIndex(1))],
+        times_out_at: None,
     });
     // Another producer has found the new leader, but the first is still stuck.
     cluster.ack(900);

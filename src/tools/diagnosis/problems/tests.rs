@@ -134,6 +134,7 @@ fn stopped_consumer(reads: ConsumerMode) -> ConsumerSnapshot {
         bytes: 0,
         newest: Arc::default(),
         last_error: None,
+        routes: Default::default(),
     }
 }
 

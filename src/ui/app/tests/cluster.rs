@@ -74,6 +74,7 @@ fn connect(snapshot: &mut ClusterSnapshot, brokers: i32) {
         since: Time::from_ms(NOW_MS - 90),
         waits_for: WaitReason::Records,
         partitions: Vec::new(),
+        times_out_at: None,
     });
 }
 
@@ -133,6 +134,7 @@ fn fetches(topics: &[Arc<TopicSnapshot>]) -> Vec<InFlightRequest> {
             since: Time::from_ms(NOW_MS - 312),
             waits_for: WaitReason::Records,
             partitions: about,
+            times_out_at: None,
         }
     };
     pairs.into_iter().map(fetch).collect()

@@ -92,6 +92,7 @@ fn consumer(snapshot: &ClusterSnapshot, id: u64, state: ConsumerState) -> Consum
         bytes: 1_482_113,
         newest: Arc::new(newest.collect()),
         last_error: None,
+        routes: Default::default(),
     }
 }
 

@@ -145,6 +145,7 @@ fn idle(change: impl Fn(&mut ConsumerSnapshot) + 'static) -> Fixture {
             bytes: 0,
             newest: Arc::default(),
             last_error: None,
+            routes: Default::default(),
         };
         change(&mut consumer);
         snapshot.consumers = vec![consumer];

@@ -56,6 +56,7 @@ fn producer() -> ProducerSnapshot {
             ends_after_ms: None,
             aborts_one_in: 0,
         }),
+        routes: Default::default(),
     }
 }
 

@@ -269,6 +269,7 @@ fn counting_down(state: BrokerState) -> Fixture {
             producer_id: ProducerId(1),
             latency_ms: 1.0,
             transactional: None,
+            routes: Default::default(),
         }];
     })
 }

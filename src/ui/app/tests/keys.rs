@@ -90,6 +90,7 @@ fn producer(snapshot: &ClusterSnapshot, id: u64, name: &str) -> ProducerSnapshot
         last_error: None,
         producer_id: ProducerId(4),
         latency_ms: 1.2,
+        routes: Default::default(),
     }
 }
 

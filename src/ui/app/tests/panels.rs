@@ -524,6 +524,7 @@ pub fn failing_producer() -> ProducerSnapshot {
         }),
         producer_id: ProducerId(4),
         latency_ms: 0.8,
+        routes: Default::default(),
     }
 }
 

@@ -168,6 +168,7 @@ fn consumer(isolation: Isolation) -> ConsumerSnapshot {
         bytes: 0,
         newest: Arc::default(),
         last_error: None,
+        routes: Default::default(),
     }
 }
 

@@ -29,6 +29,7 @@ fn request_from(from: Requester) -> InFlightRequest {
         since: Time(7),
         waits_for: WaitReason::Records,
         partitions: Vec::new(),
+        times_out_at: None,
     }
 }
 

@@ -195,6 +195,7 @@ impl ConsumerWorker {
                 .last_error
                 .clone()
                 .map(|failure| explain_denial(&self.user, "read", failure)),
+            routes: Default::default(),
         }
     }
 

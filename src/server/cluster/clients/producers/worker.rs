@@ -300,6 +300,7 @@ impl ProducerWorker {
                 .map(|failure| explain_denial(&self.user, WRITE_TO, failure)),
             producer_id: self.machine.producer_id(),
             latency_ms: self.latency_ms,
+            routes: Default::default(),
         }
     }
 

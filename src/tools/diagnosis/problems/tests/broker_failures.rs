@@ -157,6 +157,7 @@ fn a_failover_is_a_problem_only_if_it_does_not_end_or_leaves_too_few_replicas() 
         since: NOW,
         waits_for: WaitReason::Replicas,
         partitions: vec![("payments".into(), PartitionIndex(0))],
+        times_out_at: None,
     });
     let health = HealthReport::of(&writing, ago(-5), DiagnosisScope::External);
     let waiting = health

@@ -32,6 +32,10 @@ pub fn short_label(event: &ClusterEvent) -> String {
         LinkCut { to, .. } => link(to, "cut"),
         LinkSlowed { to, .. } => link(to, "slowed"),
         LinkHealed { to, .. } => link(to, "healed"),
+        BrokersCutOff { brokers, .. } => format!("{} cut off", klar_model::named_brokers(brokers)),
+        BrokersReconnected { brokers, .. } => {
+            format!("{} reconnected", klar_model::named_brokers(brokers))
+        }
         InjectionAdded { id, .. } => format!("rule {id} armed"),
         InjectionFired { id, .. } => format!("rule {id} fired"),
         InjectionEnded { id, .. } => format!("rule {id} ended"),
