@@ -23,6 +23,8 @@ use crate::value_colours::{HUES, ValuePalette, ValueRepetition, min_occurrences,
 const MIN_ID_BYTES: u64 = 20;
 /// A label has room for this many characters of a unique key, which is enough to tell records apart.
 const UNIQUE_KEY_CHARS: usize = 6;
+/// A key may be this much longer than the median key and still be of usual length.
+const USUAL_KEY_SPREAD_CHARS: usize = 2;
 /// The maximum number of keys without a hue that are listed by name.
 const MAX_OTHER_KEYS: usize = 32;
 /// Only this many rows of a search are counted, because that is repeated whenever rows arrive.
@@ -368,9 +370,19 @@ impl KeyPalette {
     }
 
     /// The length of the longest name of a key or value that has a hue, in characters. Keys that have just left the view
-    /// count, too, so that the result rarely changes.
+    /// count, too, so that the result rarely changes. An unusually long key counts only while it is frequent in the view.
     pub fn longest_name_chars(&self) -> usize {
-        let names = self.by_hue.iter().flatten().map(|hued| &hued.key.name);
+        let hued = || self.by_hue.iter().flatten();
+        let mut lengths: Vec<usize> = hued().map(|hued| hued.key.name.chars().count()).collect();
+        lengths.sort_unstable();
+        let median = lengths.get(lengths.len().saturating_sub(1) / 2);
+        let usual = median.map_or(0, |median| median + USUAL_KEY_SPREAD_CHARS);
+        let records: usize = hued().map(|hued| hued.occurrences).sum();
+        let names = hued().filter(|hued| {
+            hued.key.name.chars().count() <= usual || hued.occurrences * 2 * HUES > records
+        });
+        let names = names.map(|hued| &hued.key.name);
+
         let has_key_colours = self.colours_any_by_key();
         let values = self.values.values().flat_map(|values| &values.legend);
         let values = values

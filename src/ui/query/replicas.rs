@@ -68,6 +68,12 @@ impl ReplicaDisplayRole {
     }
 }
 
+/// Whether a replica acts as the leader although it was replaced. After an orderly election, the old leader stays in the
+/// ISR and finds out within milliseconds, which does not count.
+pub fn still_thinks_it_leads(replica: &ReplicaSnapshot) -> bool {
+    replica.is_stale_leader && !replica.in_sync
+}
+
 /// Counts of partitions with problems.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct PartitionProblems {

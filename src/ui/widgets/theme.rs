@@ -307,8 +307,14 @@ pub mod cluster {
     pub const BUTTON: [f32; 2] = [58.0, 24.0];
     /// The distance between two links that run side by side through stacked cards.
     pub const LINK_TRACK: f32 = 8.0;
-    /// The gutter between two columns of cards, where their links run.
-    pub const GUTTER_WIDE: f32 = 136.0;
+    /// The gap between two columns of cards, where the lines to the clients run.
+    pub const COLUMN_GAP: f32 = 20.0;
+    /// The least width of a card in more than two columns.
+    pub const CARD_WIDTH: f32 = 184.0;
+    /// The height of a rack's name and buttons above its cards.
+    pub const BAND_HEAD: f32 = 18.0;
+    /// The dashes of a network split's line, and the gaps between them.
+    pub const SPLIT_DASH: [f32; 2] = [8.0, 5.0];
     /// The minimum height of a replica's lane.
     pub const LANE: f32 = 17.0;
     pub const LANE_MAX: f32 = 44.0;
@@ -322,6 +328,8 @@ pub mod cluster {
     pub const RECORD_CHAR: f32 = 7.0;
     /// The minimum width of a replica's lane.
     pub const LANE_WIDTH: f32 = 272.0;
+    /// The same where cards stand side by side, and a lane keeps no space free for its note.
+    pub const LANE_WIDTH_NARROW: f32 = 160.0;
     pub const BAR: f32 = 13.0;
     pub const BAR_WIDTH: f32 = 128.0;
     /// The pitch of heatmap tiles: the minimum, the minimum with topic names, and the maximum.
@@ -372,8 +380,6 @@ pub mod cluster {
     /// The widths of the filter and the key legend above the diagram.
     pub const FILTER: [f32; 2] = [112.0, 200.0];
     pub const LEGEND: f32 = 220.0;
-    /// How far a link curves outwards for each card it passes.
-    pub const LINK_CURVE: f32 = 30.0;
     /// How near a pointer must come to a link.
     pub const LINK_HIT_RADIUS: f32 = 7.0;
     /// A request on a link.

@@ -271,10 +271,16 @@ fn every_state_and_link_has_a_text_description() {
         "Link between broker 1 and broker 4: cut from 1 to 4, cut from 4 to 1",
         "Link between broker 4 and broker 5: cut from 4 to 5",
         "Link between broker 1 and broker 2: delayed by 200 ms from 1 to 2, delayed by 200 ms from 2 to 1",
-        "Link between broker 2 and broker 3: broker 2 is paused",
     ] {
         window.get_by_label_contains(said);
     }
+
+    // Between six brokers, a link without a fault of its own is drawn only while it is selected.
+    let link = SelectedItem::Link(BrokerId(2), BrokerId(3));
+    window.state_mut().state_mut().select(link);
+    window.run();
+    let said = "Link between broker 2 and broker 3: broker 2 is paused";
+    assert!(window.query_all_by_label_contains(said).next().is_some());
 }
 
 #[test]

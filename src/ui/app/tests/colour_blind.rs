@@ -233,7 +233,7 @@ fn links() -> MarkFamily {
                 bottom - (bottom - top) / 3.0,
                 bottom,
             );
-            cluster::view::link_lines::draw_link(ui, &link, &curve, false, false);
+            cluster::view::link_lines::draw_link(ui, &link, &curve, false);
         };
         (name.to_owned(), Box::new(draw) as Draw)
     });

@@ -24,8 +24,12 @@ use crate::{consumers, groups};
 
 /// Cars report to three brokers: two producers of klar's own, a foreign client, and two groups, one of them behind.
 fn cars() -> Fixture {
+    cars_on(3)
+}
+
+pub fn cars_on(brokers: i32) -> Fixture {
     let topics = vec![fake_topic("cars", 3, 1_327, 60.0)];
-    healthy(topics, 3, 3).with_groups(|snapshot| {
+    healthy(topics, brokers, 3).with_groups(|snapshot| {
         snapshot.producers = vec![
             producer(snapshot, 1, "cars east"),
             producer(snapshot, 2, "cars west"),

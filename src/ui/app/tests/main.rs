@@ -77,6 +77,7 @@ mod shell;
 mod shop;
 mod single_replicas;
 mod speed;
+mod split_diagram;
 mod stage;
 mod stalled;
 mod start;

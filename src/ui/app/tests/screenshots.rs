@@ -325,6 +325,20 @@ fn presenter_mode() {
     live.close();
 }
 
+#[test]
+#[ignore = "overwrites screenshots/split.png: make screenshots runs it"]
+fn network_split() {
+    let mut live = LiveWindow::open(3);
+    state_of(&mut live).preferences.theme = ThemeChoice::Dark;
+    let broker = crate::split_diagram::present_demo(&mut live);
+    live.run_for(SETTLE_TIME);
+    live.send(Command::IsolateBroker { broker });
+    live.wait_for_text("still thinks it leads, will drop");
+    live.run_for(Duration::from_secs(1));
+    save(&mut live.window, "split");
+    live.close();
+}
+
 /// The README's first picture, saved through the window's own dialog.
 #[test]
 #[ignore = "overwrites screenshots/failover.gif: make screenshots runs it"]

@@ -23,7 +23,7 @@ use super::lanes::{self, LaneColumns, LaneShapes, ReplicaRowRects};
 use super::layout::{ReplicaDetailLevel, ReplicaLayout, card_body};
 use super::lost_records::{LostRecordsGap, push_lost_mark};
 use super::rows::{NoteUrgency, ReplicaRow};
-use super::{failover_marks, heatmap};
+use super::{failover_marks, heatmap, stale_leaders};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 
@@ -75,7 +75,11 @@ impl BrokerCard<'_> {
         let painter = ui.painter();
         let selected = view.state.location.selection == SelectedItem::Broker(self.broker.id);
         if is_up(&self.broker.state) {
-            let edge = if selected { theme.accent } else { theme.line };
+            let edge = match (selected, view.snapshot.split_of(self.broker.id)) {
+                (true, _) => theme.accent,
+                (false, Some(_)) => theme.warning,
+                (false, None) => theme.line,
+            };
             let stroke = Stroke::new(size::LINE, edge);
             painter.rect(self.frame, corner, theme.card, stroke, StrokeKind::Inside);
             return;
@@ -116,12 +120,21 @@ impl BrokerCard<'_> {
             let mut parts = self.columns.parts(rect);
             let lost = lost_records(view, row);
             gaps.extend(lost.and_then(|lost| LostRecordsGap::reserve(ui, row, lost, &mut parts)));
-            lanes::draw_distance(ui, row, &mut parts);
             let into = match row.role {
                 ReplicaDisplayRole::Offline => &mut dim,
                 _ => &mut normal,
             };
             into.quads.push(lanes::badge(row.role, parts.badge));
+            if row.is_stale_leader() {
+                stale_leaders::push_lane(ui, view, into, row, parts, self.metrics);
+                continue;
+            }
+
+            let has_text = stale_leaders::draw_dropped(ui, view, row, &mut parts)
+                || lanes::draw_distance(ui, row, &mut parts);
+            if parts.is_narrow() && !has_text {
+                self.draw_note_before_cells(ui, view, row, &mut parts);
+            }
             let lane = view.snapshot.lane(row.topic_name(), row.partition.index);
             let keys = &view.state.key_palette;
             lanes::push_cells(into, row, lane, keys, &parts, self.metrics);
@@ -158,6 +171,8 @@ impl BrokerCard<'_> {
         let is_offline = row.role == ReplicaDisplayRole::Offline;
         let (letter, color) = if is_offline && row.partition.leader == Some(self.broker.id) {
             (lanes::badge_letter(ReplicaDisplayRole::Leader), theme.bad)
+        } else if row.is_stale_leader() {
+            (lanes::badge_letter(ReplicaDisplayRole::Leader), color)
         } else {
             (lanes::badge_letter(row.role), color)
         };
@@ -171,6 +186,33 @@ impl BrokerCard<'_> {
         painter.galley(pos2(parts.name.left(), top), name, color);
     }
 
+    fn row_note(
+        &self,
+        view: &ViewContext<'_>,
+        row: &ReplicaRow<'_>,
+    ) -> Option<(String, NoteUrgency)> {
+        failover_marks::note(view, self.availability, row).or_else(|| row.note(self.elapsed_ms))
+    }
+
+    /// Draws a note that matters in a lane that has no column for it.
+    fn draw_note_before_cells(
+        &self,
+        ui: &Ui,
+        view: &ViewContext<'_>,
+        row: &ReplicaRow<'_>,
+        parts: &mut ReplicaRowRects,
+    ) {
+        let note = self.row_note(view, row);
+        if let Some((text, urgency)) = note.filter(|(_, urgency)| *urgency != NoteUrgency::Plain) {
+            let (font, color) = (
+                urgency_font(urgency),
+                urgency_color(urgency, ColorTheme::of(ui)),
+            );
+            let text = widgets::elided(ui, &text, font, color, parts.cells.width());
+            parts.draw_before_cells(ui, text);
+        }
+    }
+
     /// Draws a replica's note and its log end offset. If only one of them fits, a note that matters wins.
     fn draw_row_note(
         &self,
@@ -181,8 +223,7 @@ impl BrokerCard<'_> {
     ) {
         let (theme, painter) = (ColorTheme::of(ui), ui.painter());
         let has_both = parts.note.width() > 0.0 && parts.number.width() > 0.0;
-        let note = failover_marks::note(view, self.availability, row)
-            .or_else(|| row.note(self.elapsed_ms));
+        let note = self.row_note(view, row).filter(|_| !parts.is_narrow());
         let note = note.filter(|(_, urgency)| has_both || *urgency != NoteUrgency::Plain);
         let right = (parts.number.right_center(), egui::Align2::RIGHT_CENTER);
         if parts.number.width() > 0.0 && (has_both || note.is_none()) {
@@ -197,11 +238,13 @@ impl BrokerCard<'_> {
         } else {
             right
         };
-        let font = match urgency {
-            NoteUrgency::Hint | NoteUrgency::Good | NoteUrgency::Bad => theme::small_heading(),
-            NoteUrgency::Plain | NoteUrgency::Info | NoteUrgency::Warning => theme::small(),
-        };
-        painter.text(at, align, text, font, urgency_color(urgency, theme));
+        painter.text(
+            at,
+            align,
+            text,
+            urgency_font(urgency),
+            urgency_color(urgency, theme),
+        );
     }
 
     /// Draws the replicas as bars. They form a single widget, and the pointer's position decides which one is hit.
@@ -364,6 +407,8 @@ impl BrokerCard<'_> {
             !self.is_presenting && !view.state.location.filters.cluster.trim().is_empty();
         let text = match self.rows.len().checked_sub(self.replica_layout.capacity) {
             Some(more) if more > 0 => format!("+{}", format::count(more as u64)),
+            // The card has shrunk to its header.
+            _ if body.height() <= 0.0 => return,
             _ if self.rows.is_empty() && is_filtered => "no matching replica".to_owned(),
             _ if self.rows.is_empty() && self.other_rows.is_empty() => "no replicas".to_owned(),
             _ if self.rows.is_empty() => "no replica of this topic".to_owned(),
@@ -398,6 +443,13 @@ impl BrokerCard<'_> {
 fn lost_records<'a>(view: &'a ViewContext<'_>, row: &ReplicaRow<'_>) -> Option<&'a LostRange> {
     let cards = &view.state.fault_cards;
     cards.lost(row.topic_name(), row.partition.index)
+}
+
+fn urgency_font(urgency: NoteUrgency) -> egui::FontId {
+    match urgency {
+        NoteUrgency::Hint | NoteUrgency::Good | NoteUrgency::Bad => theme::small_heading(),
+        NoteUrgency::Plain | NoteUrgency::Info | NoteUrgency::Warning => theme::small(),
+    }
 }
 
 fn urgency_color(urgency: NoteUrgency, theme: &ColorTheme) -> egui::Color32 {

@@ -5,7 +5,7 @@ use egui::{
     WidgetInfo, vec2,
 };
 use klar_base::ids::Time;
-use klar_model::{BrokerSnapshot, BrokerState, ClusterSnapshot};
+use klar_model::{BrokerSnapshot, BrokerState, ClusterSnapshot, NetworkSplit};
 use klar_query::replicas::{ReplicaDisplayRole, broker_state_label, down_since, is_up};
 use klar_query::source_profile::SourceProfile;
 use klar_query::{format, glossary, reported};
@@ -176,6 +176,22 @@ fn state_text_variants(
     let stopping = broker
         .registration
         .is_some_and(|one| one.in_controlled_shutdown);
+    if let Some(split) = view.snapshot.split_of(broker.id)
+        && broker.state == BrokerState::Running
+    {
+        let fenced = if fenced { " · fenced" } else { "" };
+        let word = if split.from_clients {
+            "unreachable"
+        } else {
+            "cut off"
+        };
+        let variants = [
+            format!("{}{fenced}", split_text(split)),
+            format!("{word}{fenced}"),
+            word.to_owned(),
+        ];
+        return (variants, theme.warning);
+    }
     let (mut description, word) = match &broker.state {
         BrokerState::Running if fenced => ("fenced by the controller".to_owned(), "fenced"),
         BrokerState::Running if stopping => (
@@ -210,6 +226,14 @@ fn state_text_variants(
     ([description, shorter, word.to_owned()], color)
 }
 
+fn split_text(split: &NetworkSplit) -> &'static str {
+    if split.from_clients {
+        "cut off from brokers and clients"
+    } else {
+        "cut off from other brokers"
+    }
+}
+
 /// How long ago a broker went down. A failover takes less than a second, so that is given in milliseconds.
 fn ago_text(now: Time, then: Time) -> String {
     match now.since_us(then) / 1_000 {
@@ -240,6 +264,11 @@ fn describe(
     {
         parts.push("fenced".to_owned());
     }
+    parts.extend(
+        snapshot
+            .split_of(broker.id)
+            .map(|split| split_text(split).to_owned()),
+    );
     if snapshot.controller == Some(broker.id) {
         parts.push("controller".to_owned());
     }

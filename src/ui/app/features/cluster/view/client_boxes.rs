@@ -1,4 +1,4 @@
-//! The clients beside the broker cards: a box for each, with connector lines to the leaders it talks to.
+//! The clients beside the broker cards: a box for each, with connector lines to the brokers it talks to.
 //!
 //! A connector ends at the rows of its partitions if there are only a few, and otherwise at the card's side. The
 //! requests of its connections are animated along it.
@@ -13,7 +13,7 @@ use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_diagnosis::AvailabilityCheck;
 use klar_diagnosis::flow::{state_of, symptom_of};
 use klar_diagnosis::health::{HealthState, TopicProgress};
-use klar_model::{ClusterSnapshot, ConnectionSnapshot, InFlightRequest, Requester, WaitReason};
+use klar_model::{ClusterSnapshot, ConnectionSnapshot, WaitReason};
 use klar_query::format;
 use klar_query::replicas::is_up;
 use klar_query::source_profile::SourceProfile;
@@ -24,8 +24,9 @@ use klar_widgets::{self as widgets, record_card};
 use super::curve::LinkCurve;
 use super::diagram::DiagramScope;
 use super::layout::{CardsLayout, DiagramColumns, ReplicaDetailLevel, card_body};
-use super::link_lines::{OccupiedAreas, draw_flight, draw_request_arrow};
+use super::link_lines::{OccupiedAreas, draw_cross, draw_flight, draw_request_arrow};
 use super::rows::ReplicaRow;
+use super::stuck_routes::{StuckRoute, pending_requests};
 use super::{clients, groups};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
@@ -47,6 +48,8 @@ pub struct ClientBox<'a> {
     pub selection: SelectedItem,
     pub connectors: Vec<BrokerConnector<'a>>,
     pub health: ClientHealth,
+    /// The most urgent of them replaces the lines of text.
+    pub stuck: Vec<StuckRoute>,
 }
 
 /// A line of text in a client's box.
@@ -82,7 +85,7 @@ impl ClientHealth {
 /// The line between a client's box and one broker.
 pub struct BrokerConnector<'a> {
     pub broker: BrokerId,
-    /// The client's partitions that this broker leads, sorted; `None` if the snapshot does not say.
+    /// The client's partitions that it asks this broker for, sorted; `None` if the snapshot does not say.
     pub partitions: Option<Vec<(&'a str, PartitionIndex)>>,
     pub connections: Vec<&'a ConnectionSnapshot>,
 }
@@ -150,10 +153,16 @@ impl BrokerCards<'_, '_> {
         count: usize,
     ) {
         self.occupied.reserve(places);
-        for (nth, (client_box, rect)) in boxes.iter().zip(places).enumerate() {
-            let share = (nth as f32 + 1.0) / (places.len() as f32 + 1.0);
-            for connector in &client_box.connectors {
-                self.draw_connector(ui, view, connector, &client_box.health, *rect, share);
+        // Connectors share parts of their way, so the stuck ones are drawn last.
+        for stuck in [false, true] {
+            for (nth, (client_box, rect)) in boxes.iter().zip(places).enumerate() {
+                let share = (nth as f32 + 1.0) / (places.len() as f32 + 1.0);
+                let connectors = client_box.connectors.iter();
+                for connector in
+                    connectors.filter(|one| client_box.is_stuck_at(one.broker) == stuck)
+                {
+                    self.draw_connector(ui, view, connector, client_box, *rect, share);
+                }
             }
         }
         for (client_box, rect) in boxes.iter().zip(places) {
@@ -172,16 +181,11 @@ impl BrokerCards<'_, '_> {
     /// The points where a connector meets its broker's card; none if the card shows none of its partitions.
     fn connector_endpoints(
         &self,
-        snapshot: &ClusterSnapshot,
+        card: Rect,
         connector: &BrokerConnector<'_>,
         left: bool,
         share: f32,
     ) -> Vec<Pos2> {
-        let mut brokers = snapshot.brokers.iter();
-        let place = brokers.position(|broker| broker.id == connector.broker);
-        let Some(card) = place.and_then(|place| self.layout.cards.get(place)) else {
-            return Vec::new();
-        };
         let x = if left { card.left() } else { card.right() };
         let side = || vec![pos2(x, card.top() + card.height() * share)];
         let Some(partitions) = &connector.partitions else {
@@ -193,8 +197,7 @@ impl BrokerCards<'_, '_> {
             .map_or(&[][..], Vec::as_slice);
         let is_met = |row: &ReplicaRow<'_>| {
             let partition = (row.topic_name(), row.partition.index);
-            row.partition.leader == Some(connector.broker)
-                && partitions.binary_search(&partition).is_ok()
+            partitions.binary_search(&partition).is_ok()
         };
         let met = rows.iter().enumerate().filter(|(_, row)| is_met(row));
         let met: Vec<usize> = met
@@ -207,7 +210,7 @@ impl BrokerCards<'_, '_> {
         if !met.is_empty() && (!reach_the_side || met.len() > MAX_CONNECTED_ROWS) {
             return side();
         }
-        let body = card_body(*card);
+        let body = card_body(card);
         let middle = |nth: usize| fit.row_rect(body, rows.len(), nth).center().y;
         met.into_iter().map(|nth| pos2(x, middle(nth))).collect()
     }
@@ -217,35 +220,51 @@ impl BrokerCards<'_, '_> {
         ui: &Ui,
         view: &ViewContext<'_>,
         connector: &BrokerConnector<'_>,
-        health: &ClientHealth,
+        client: &ClientBox<'_>,
         from: Rect,
         share: f32,
     ) {
-        let left = self
-            .layout
-            .cards
-            .first()
-            .is_some_and(|card| from.left() < card.left());
-        let ports = self.connector_endpoints(view.snapshot, connector, left, share);
+        let mut cards = view.snapshot.brokers.iter().zip(&self.layout.cards);
+        let Some((broker, card)) = cards.find(|(broker, _)| broker.id == connector.broker) else {
+            return;
+        };
+        let left = from.left() < card.left();
+        let ports = self.connector_endpoints(*card, connector, left, share);
         let start = if left {
             from.right_center()
         } else {
             from.left_center()
         };
+
         let theme = ColorTheme::of(ui);
-        let broker = view.snapshot.broker(connector.broker);
-        let is_broken = !broker.is_some_and(|broker| is_up(&broker.state));
+        let is_unreachable = view.snapshot.is_cut_off_from_clients(broker.id);
+        let is_broken = !is_up(&broker.state) || is_unreachable;
+        let is_stuck = client.is_stuck_at(broker.id);
         let color = match (is_broken, left) {
             (true, _) => theme.bad,
-            (false, true) => health.alarm_color(theme).unwrap_or(theme.accent),
+            _ if is_stuck => theme.warning,
+            // The stuck connector alone explains the client's state.
+            (false, true) if !client.stuck.is_empty() => theme.accent,
+            (false, true) => client.health.alarm_color(theme).unwrap_or(theme.accent),
             (false, false) => theme.faint,
         };
-        let Some(trunk) = draw_bundle(ui, start, &ports, color, is_broken) else {
+        let width = if is_stuck {
+            size::LINE_STRONG
+        } else {
+            size::LINE
+        };
+        let (stroke, passage) = (Stroke::new(width, color), self.passage(*card, left));
+        let Some(trunk) = draw_bundle(ui, start, passage, &ports, stroke, is_broken) else {
             return;
         };
+        if is_unreachable {
+            draw_cross(ui, trunk.point_at(1.0), color);
+        }
         if is_broken {
             return;
         }
+
+        self.draw_traffic(ui, view, connector, &trunk);
         // The arrowheads show which way the records go.
         for tip in if left {
             &ports[..]
@@ -254,6 +273,37 @@ impl BrokerCards<'_, '_> {
         } {
             draw_arrowhead(ui, *tip, color);
         }
+    }
+
+    /// The straight part of a connector that passes below the cards between the clients and `card`, if there are any.
+    fn passage(&self, card: Rect, left: bool) -> Option<[Pos2; 2]> {
+        let cards = self.layout.cards.iter();
+        let row = cards.filter(|other| other.top() == card.top());
+        let row = row.fold(card, |row, other| row.union(*other));
+        let (outer, inner) = if left {
+            (row.left(), card.left() - measure::COLUMN_GAP)
+        } else {
+            (row.right(), card.right() + measure::COLUMN_GAP)
+        };
+        // Beside a short row, the connector must still keep clear of the other rows until it reaches its own.
+        let outer = if left {
+            outer
+        } else {
+            outer.max(self.layout.gutter.right())
+        };
+        let y = card.bottom() + space::XS / 2.0;
+        let is_behind = if left { outer < inner } else { outer > inner };
+        is_behind.then(|| [pos2(outer, y), pos2(inner, y)])
+    }
+
+    /// Animates a connector's completed requests, and draws its pending ones.
+    fn draw_traffic(
+        &self,
+        ui: &Ui,
+        view: &ViewContext<'_>,
+        connector: &BrokerConnector<'_>,
+        trunk: &LinkCurve,
+    ) {
         for connection in &connector.connections {
             let there = (connection.broker, connection.id);
             let flying = view
@@ -262,7 +312,7 @@ impl BrokerCards<'_, '_> {
                 .iter()
                 .filter(|f| f.connection == there);
             for one in flying {
-                draw_flight(ui, view, &trunk, (one, one.is_reversed), self.occupied);
+                draw_flight(ui, view, trunk, (one, one.is_reversed), self.occupied);
             }
         }
         if self.scope.is_presenting {
@@ -273,7 +323,7 @@ impl BrokerCards<'_, '_> {
         for (nth, pending) in pending.take(MAX_SHOWN_REQUESTS).enumerate() {
             let arrived = pending.waits_for != WaitReason::Answer;
             let share = if arrived { 0.85 } else { 0.5 } - nth as f32 * 0.12;
-            draw_request_arrow(ui, &trunk, share, false, arrived);
+            draw_request_arrow(ui, trunk, share, false, arrived);
         }
     }
 }
@@ -291,12 +341,12 @@ fn draw_arrowhead(ui: &Ui, tip: Pos2, color: Color32) {
 fn draw_bundle(
     ui: &Ui,
     start: Pos2,
+    passage: Option<[Pos2; 2]>,
     ports: &[Pos2],
-    color: Color32,
+    stroke: Stroke,
     is_dashed: bool,
 ) -> Option<LinkCurve> {
     let first = ports.first()?;
-    let stroke = Stroke::new(size::LINE, color);
     let draw = |from: Pos2, to: Pos2| {
         let half = vec2((to.x - from.x) * 0.5, 0.0);
         let curve = LinkCurve::cubic_bezier(from, from + half, to - half, to);
@@ -309,6 +359,14 @@ fn draw_bundle(
         }
         curve
     };
+    if let Some([entry, knot]) = passage {
+        for port in ports {
+            draw(knot, *port);
+        }
+        let mut trunk = draw(start, entry);
+        trunk.points.extend(draw(entry, knot).points);
+        return Some(trunk);
+    }
     if ports.len() == 1 {
         return Some(draw(start, *first));
     }
@@ -321,22 +379,46 @@ fn draw_bundle(
     Some(draw(start, knot))
 }
 
-/// The requests of a connection that have no response yet.
-pub fn pending_requests<'a>(
-    snapshot: &'a ClusterSnapshot,
-    connection: &'a ConnectionSnapshot,
-) -> impl Iterator<Item = &'a InFlightRequest> {
-    let by = Requester::Client(connection.id);
-    let all = snapshot.in_flight.iter();
-    all.filter(move |pending| pending.from == by && pending.to == connection.broker)
-}
-
 /// The widget id of a client's box.
 fn box_id(ui: &Ui, client_box: &str) -> Id {
     ui.scope_id().with(("end", client_box))
 }
 
 impl ClientBox<'_> {
+    fn is_stuck_at(&self, broker: BrokerId) -> bool {
+        self.stuck.iter().any(|route| route.broker == broker)
+    }
+
+    /// The lines below the name, each in several wordings and with its colour.
+    fn colored_lines(
+        &self,
+        view: &ViewContext<'_>,
+        theme: &ColorTheme,
+    ) -> Vec<(Vec<String>, Color32)> {
+        if let Some(route) = self.stuck.iter().min() {
+            let lines = route.lines(view).into_iter();
+            let mut lines: Vec<_> = lines.map(|line| (line, theme.warning)).collect();
+            lines.extend(route.timeout_line().map(|line| (line, theme.muted)));
+            return lines;
+        }
+
+        let ClientHealth { state, symptom } = &self.health;
+        let progress = health_colour(theme, *state);
+        let symptom = symptom
+            .as_ref()
+            .map(|symptom| (vec![symptom.clone(), state.name().to_owned()], progress));
+        let lines = self.lines.iter().skip(usize::from(symptom.is_some()));
+        let lines = lines.map(|line| {
+            let color = if line.shows_progress {
+                progress
+            } else {
+                theme.muted
+            };
+            (line.variants.clone(), color)
+        });
+        symptom.into_iter().chain(lines).collect()
+    }
+
     fn draw(&self, ui: &Ui, view: &mut ViewContext<'_>, rect: Rect) {
         let theme = ColorTheme::of(ui);
         let ClientHealth { state, symptom } = &self.health;
@@ -346,6 +428,9 @@ impl ClientBox<'_> {
                 ". {}: {symptom}",
                 format::capitalized(state.name())
             ));
+        }
+        if let Some(route) = self.stuck.iter().min() {
+            description.push_str(&format!(". {}", route.describe(view)));
         }
 
         let is_selected = view.state.location.selection == self.selection;
@@ -366,6 +451,8 @@ impl ClientBox<'_> {
             size::LINE,
             if is_selected {
                 theme.accent
+            } else if !self.stuck.is_empty() {
+                theme.warning
             } else {
                 self.health.alarm_color(theme).unwrap_or(theme.line)
             },
@@ -376,18 +463,8 @@ impl ClientBox<'_> {
         let width = rect.width() - space::M - space::XS;
         let name = widgets::elided(ui, &self.name, theme::heading(), theme.text, width);
         let mut all = vec![(name, theme.text)];
-        let symptom = symptom.as_ref().map(|symptom| ClientBoxLine {
-            variants: vec![symptom.clone(), state.name().to_owned()],
-            shows_progress: true,
-        });
-        let replaced = usize::from(symptom.is_some());
-        for line in symptom.iter().chain(self.lines.iter().skip(replaced)) {
-            let color = if line.shows_progress {
-                health_colour(theme, *state)
-            } else {
-                theme.muted
-            };
-            let text = widgets::first_that_fits(ui, &line.variants, theme::small(), color, width);
+        for (variants, color) in self.colored_lines(view, theme) {
+            let text = widgets::first_that_fits(ui, &variants, theme::small(), color, width);
             all.push((text, color));
         }
 

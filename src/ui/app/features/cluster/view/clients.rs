@@ -1,6 +1,6 @@
 //! The producers, left of the brokers: klar's own by name, and every other client by its application.
 //!
-//! They are shown when the brokers form one column and the cards keep enough room; the Clients view always lists all of
+//! They are shown when the cards keep enough room; the Clients view always lists all of
 //! them.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,18 +8,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use egui::{Rect, Ui};
 use klar_base::ids::BrokerId;
 use klar_diagnosis::flow::{FlowDirection, FlowGraph};
-use klar_model::{ClusterSnapshot, ConnectionSnapshot, ProducerSnapshot};
+use klar_model::{
+    BrokerSnapshot, ClusterSnapshot, ConnectionSnapshot, MAX_PARTITION_ROUTES, ProducerSnapshot,
+};
 use klar_query::format;
 use klar_query::links::wait_reason_text;
 use klar_query::replicas::{brokers_text, is_inter_broker, is_up};
 use klar_query::requests::waiting_records;
 
-use super::client_boxes::{
-    BrokerCards, BrokerConnector, ClientBox, ClientBoxLine, ClientHealth, pending_requests,
-};
+use super::client_boxes::{BrokerCards, BrokerConnector, ClientBox, ClientBoxLine, ClientHealth};
 use super::diagram::DiagramScope;
 use super::external_clients::{ExternalClient, application_of, topic_activity};
 use super::groups;
+use super::stuck_routes::{StuckRoute, pending_requests};
 use crate::context::ViewContext;
 use crate::context::state::{NavigationTarget, SelectedItem};
 
@@ -134,7 +135,7 @@ pub fn connections_to_broker<'a>(
     there.copied().collect()
 }
 
-/// The box of one of klar's own producers, connected to the leaders of its topic.
+/// The box of one of klar's own producers, connected to the brokers that it takes for the leaders.
 fn producer_box<'a>(
     view: &ViewContext<'_>,
     snapshot: &'a ClusterSnapshot,
@@ -151,17 +152,23 @@ fn producer_box<'a>(
     let waiting = waiting_records(producer);
     let ids = connected_brokers(connections);
     let topic = snapshot.topic(&plan.topic);
-    let connector = |broker: &BrokerId| {
-        let topic = topic?;
-        let led = topic
-            .partitions
-            .iter()
-            .filter(|p| p.leader == Some(*broker));
-        let led: Vec<_> = led.map(|p| (topic.name.as_str(), p.index)).collect();
-        (!led.is_empty()).then(|| BrokerConnector {
-            broker: *broker,
-            partitions: Some(led),
-            connections: connections_to_broker(connections, *broker),
+    let routes = &producer.routes;
+    let is_complete = (1..MAX_PARTITION_ROUTES).contains(&routes.partitions.len());
+    let connector = |broker: &BrokerSnapshot| {
+        let (topic, id) = (topic?, Some(broker.id));
+        // A leader that is down has no connection, but the producer still needs it.
+        let is_needed = ids.contains(&broker.id) || !is_up(&broker.state);
+        let sent = topic.partitions.iter().filter(|partition| {
+            match routes.partition(&topic.name, partition.index) {
+                Some(route) => route.broker == id,
+                None => !is_complete && is_needed && partition.leader == id,
+            }
+        });
+        let sent: Vec<_> = sent.map(|p| (topic.name.as_str(), p.index)).collect();
+        (!sent.is_empty()).then(|| BrokerConnector {
+            broker: broker.id,
+            partitions: Some(sent),
+            connections: connections_to_broker(connections, broker.id),
         })
     };
 
@@ -174,9 +181,6 @@ fn producer_box<'a>(
 
     let waiting = format!("{} waiting", format::count(waiting));
     let mut description = format!("Producer {name}, {activity} to {}", plan.topic);
-    // A leader that is down has no connection, but the producer still needs it.
-    let brokers = snapshot.brokers.iter();
-    let needed = brokers.filter(|broker| ids.contains(&broker.id) || !is_up(&broker.state));
     description.push_str(&format!(", connected to {}, {waiting}", brokers_text(&ids)));
     description.push_str(&describe_pending_requests(snapshot, connections));
     ClientBox {
@@ -195,7 +199,8 @@ fn producer_box<'a>(
         description,
         health: ClientHealth::of(progress),
         selection: SelectedItem::Producer(producer.id),
-        connectors: needed.filter_map(|broker| connector(&broker.id)).collect(),
+        connectors: snapshot.brokers.iter().filter_map(connector).collect(),
+        stuck: StuckRoute::of_own(view, routes, FlowDirection::Write),
     }
 }
 

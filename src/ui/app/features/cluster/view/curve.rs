@@ -1,5 +1,5 @@
 //! The curves along which links between brokers are drawn: straight tracks through stacked cards, and Bézier curves
-//! between two columns.
+//! between cards in several columns.
 
 use egui::{Pos2, Rect, pos2, vec2};
 use klar_widgets::theme::{cluster as measure, space};
@@ -16,47 +16,47 @@ pub struct LinkCurve {
 }
 
 impl LinkCurve {
-    /// Between the `i`th and the `j`th card, `i < j`.
+    /// From the `i`th to the `j`th card.
     pub fn new(layout: &CardsLayout, i: usize, j: usize) -> LinkCurve {
         let (from, to) = (layout.cards[i], layout.cards[j]);
-        let inner = layout.gutter;
         if layout.stacked {
+            // Racks change the order of the cards.
+            let above = |card: Rect| {
+                layout
+                    .cards
+                    .iter()
+                    .filter(|other| other.top() < card.top())
+                    .count()
+            };
+            let (upper, distance) = (
+                above(from).min(above(to)),
+                above(from).abs_diff(above(to)).max(1),
+            );
             // Links of one length share a track wherever one ends before the next begins.
-            let track = first_link_track(layout.cards.len(), j - i) + i % (j - i);
-            let x = (inner.left() + track as f32 * measure::LINK_TRACK).round() + 0.5;
-            let start = pos2(x, from.center().y + space::S);
-            let end = pos2(x, to.center().y - space::S);
+            let track = first_link_track(layout.cards.len(), distance) + upper % distance;
+            let x = (layout.gutter.left() + track as f32 * measure::LINK_TRACK).round() + 0.5;
+            let inset = space::S * (to.top() - from.top()).signum();
+            let start = pos2(x, from.center().y + inset);
+            let end = pos2(x, to.center().y - inset);
             let third = (end - start) / 3.0;
             return LinkCurve::cubic_bezier(start, start + third, end - third, end);
         }
-        let leaves_right = |card: Rect| card.left() < inner.left();
-        let edge = |card: Rect| {
-            if leaves_right(card) {
-                card.right()
+
+        // A link leaves a card on the side that faces the other card, or else the middle of the diagram.
+        let is_first_column = layout.cards.iter().all(|card| card.left() >= from.left());
+        let port = |card: Rect, other: Rect, other_index: usize| {
+            let leaves_right =
+                card.left() < other.left() || card.left() == other.left() && is_first_column;
+            let share = (other_index as f32 + 0.5) / layout.cards.len() as f32;
+            let y = card.top() + card.height() * (0.12 + 0.76 * share);
+            if leaves_right {
+                (pos2(card.right(), y), vec2(measure::COLUMN_GAP, 0.0))
             } else {
-                card.left()
+                (pos2(card.left(), y), vec2(-measure::COLUMN_GAP, 0.0))
             }
         };
-        let y = |card: Rect, own: usize, other: usize| {
-            let others = layout.cards.len().max(2) as f32;
-            let share = (other as f32 + if other > own { 0.0 } else { 1.0 }) / others;
-            card.top() + card.height() * (0.12 + 0.76 * share)
-        };
-        let start = pos2(edge(from), y(from, i, j));
-        let end = pos2(edge(to), y(to, j, i));
-        let swing = |card: Rect| {
-            let apart = (i.abs_diff(j) as f32).sqrt() * measure::LINK_CURVE * 1.6;
-            let most = inner.width() * if from.left() == to.left() { 1.1 } else { 0.6 };
-            let out = if from.left() == to.left() {
-                apart
-            } else {
-                most
-            }
-            .min(most);
-            vec2(if leaves_right(card) { out } else { -out }, 0.0)
-        };
-        let (near_start, near_end) = (start + swing(from), end + swing(to));
-        LinkCurve::cubic_bezier(start, near_start, near_end, end)
+        let ((start, out), (end, back)) = (port(from, to, j), port(to, from, i));
+        LinkCurve::cubic_bezier(start, start + out, end + back, end)
     }
 
     /// A cubic Bézier curve from `start` to `end`, with `near_start` and `near_end` as control points.
@@ -76,8 +76,9 @@ impl LinkCurve {
 
     /// The point at the given fraction of the curve.
     pub fn point_at(&self, share: f32) -> Pos2 {
-        let place = share.clamp(0.0, 1.0) * STEPS as f32;
-        let nth = (place.floor() as usize).min(STEPS - 1);
+        let steps = self.points.len() - 1;
+        let place = share.clamp(0.0, 1.0) * steps as f32;
+        let nth = (place.floor() as usize).min(steps - 1);
         self.points[nth] + (self.points[nth + 1] - self.points[nth]) * (place - nth as f32)
     }
 
@@ -100,13 +101,14 @@ impl LinkCurve {
 
 #[cfg(test)]
 mod tests {
+    use super::super::layout::tests::NO_RACKS;
     use super::*;
 
     #[test]
     fn links_through_stacked_cards_never_overlap() {
         let area = Rect::from_min_size(pos2(0.0, 0.0), vec2(916.0, 620.0));
         for brokers in 2..=5 {
-            let layout = CardsLayout::new(area, &vec![vec![3]; brokers], true);
+            let layout = CardsLayout::new(area, &vec![vec![3]; brokers], NO_RACKS);
             let pairs = (0..brokers).flat_map(|i| (i + 1..brokers).map(move |j| (i, j)));
             let bounds = |(i, j)| Rect::from_points(&LinkCurve::new(&layout, i, j).points);
             let links: Vec<Rect> = pairs.map(bounds).collect();
@@ -118,10 +120,10 @@ mod tests {
     }
 
     #[test]
-    fn curves_stay_in_the_gutter() {
+    fn links_between_stacked_cards_stay_in_the_gutter() {
         let area = Rect::from_min_size(pos2(0.0, 0.0), vec2(916.0, 620.0));
-        for brokers in 2..=10 {
-            let layout = CardsLayout::new(area, &vec![vec![9]; brokers], true);
+        for brokers in 2..=5 {
+            let layout = CardsLayout::new(area, &vec![vec![9]; brokers], NO_RACKS);
             let gutter = layout.gutter.expand(1.0);
             for i in 0..brokers {
                 for j in i + 1..brokers {

@@ -18,9 +18,10 @@ use klar_widgets::theme::{cluster as measure, size};
 use super::card::BrokerCard;
 use super::client_boxes::{self, BrokerCards};
 use super::lanes::{self, LaneColumns};
-use super::layout::{CardsLayout, ReplicaDetailLevel};
+use super::layout::{CardExtras, CardsLayout, ReplicaDetailLevel};
 use super::legend::DiagramLegend;
 use super::link_lines::{self, OccupiedAreas};
+use super::racks::{self, RackBands};
 use super::rows::{self, ReplicaRow};
 use super::{drag, featured, heatmap};
 use crate::context::ViewContext;
@@ -41,6 +42,7 @@ pub struct DiagramScope<'a> {
 pub struct ClusterDiagram<'a> {
     scope: DiagramScope<'a>,
     snapshot: &'a ClusterSnapshot,
+    racks: RackBands<'a>,
     /// The topics to choose the featured one from; none if the diagram has room for all.
     choices: Vec<&'a TopicSnapshot>,
     rows: BTreeMap<BrokerId, Vec<ReplicaRow<'a>>>,
@@ -64,8 +66,10 @@ impl<'a> ClusterDiagram<'a> {
         let internal = view.state.preferences.internal_topics;
         let mut topics = rows::matching_topics(topics, scope.filter, internal);
         let area = client_boxes::diagram_columns(snapshot, available).brokers;
+        let racks = RackBands::of(snapshot);
         // A polled source knows the rates only of the topics in view, and so not which is the busiest.
-        let is_crowded = !view.profile().is_polled && featured::is_crowded(snapshot, &topics, area);
+        let is_crowded = !view.profile().is_polled
+            && featured::is_crowded(snapshot, &topics, area, &racks.cards);
         let choices = if is_crowded {
             topics.clone()
         } else {
@@ -83,6 +87,7 @@ impl<'a> ClusterDiagram<'a> {
         ClusterDiagram {
             scope,
             snapshot,
+            racks,
             choices,
             rows,
             other_rows,
@@ -108,7 +113,10 @@ impl<'a> ClusterDiagram<'a> {
             available.min.y += featured::CHOOSER_HEIGHT;
         }
         let stepped = step_selection(view);
-        let least = CardsLayout::min_height(self.snapshot.brokers.len());
+        let width = client_boxes::diagram_columns(self.snapshot, available)
+            .brokers
+            .width();
+        let least = CardsLayout::min_height(width, self.snapshot.brokers.len(), &self.racks.cards);
         let mut ui = ui.new_child(UiBuilder::new().max_rect(available));
         if available.height() >= least {
             return self.draw_parts(&mut ui, view, available);
@@ -152,7 +160,12 @@ impl<'a> ClusterDiagram<'a> {
             0.0
         };
         let has_links = view.profile().knows_requests;
-        let layout = CardsLayout::with_footer(sides.brokers, &counts, has_links, footer);
+        let extras = CardExtras {
+            bands: &self.racks.cards,
+            has_links,
+            footer,
+        };
+        let layout = CardsLayout::new(sides.brokers, &counts, extras);
         let topic_names = view.topic_names();
         let columns = LaneColumns::new(ui, view, &self.rows, &layout, self.scope.is_presenting);
         let metrics = paint::metrics(ui.ctx().pixels_per_point());
@@ -165,6 +178,7 @@ impl<'a> ClusterDiagram<'a> {
             occupied: &occupied,
             scope: self.scope,
         };
+        self.racks.draw(ui, view, &layout);
         cards.draw_clients(ui, view, &sides);
         for (broker, frame) in brokers.iter().zip(&layout.cards) {
             let card = BrokerCard {
@@ -185,6 +199,7 @@ impl<'a> ClusterDiagram<'a> {
             };
             card.draw(ui, view);
         }
+        racks::draw_splits(ui, self.snapshot, &layout);
         if has_links {
             link_lines::draw(ui, view, &layout, self.scope.is_presenting, &occupied);
         }

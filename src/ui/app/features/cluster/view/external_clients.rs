@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use klar_base::ids::BrokerId;
+use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_diagnosis::flow::{FlowApplication, FlowDirection, FlowGraph};
 use klar_diagnosis::health::worst;
 use klar_model::{ClusterSnapshot, ConnectionSnapshot, TopicActivity};
@@ -17,11 +17,15 @@ use klar_widgets as widgets;
 
 use super::client_boxes::{BrokerConnector, ClientBox, ClientBoxLine, ClientHealth};
 use super::clients::{connected_brokers, connections_to_broker, describe_pending_requests};
+use super::stuck_routes::{StuckRoute, is_stale_leader};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 
 /// A rate falls with time alone, so one above zero is drawn again this often.
 const RATE_REFRESH: Duration = Duration::from_secs(1);
+
+/// A connection still writes if its last record is newer than this, in microseconds.
+const RECENT_RECORD_US: u64 = 2_000_000;
 
 /// The connections of one application, or of one client id if the application is not known.
 pub struct ExternalClient<'a> {
@@ -121,17 +125,64 @@ impl<'a> ExternalClient<'a> {
         vec![format!("{verb} {rate}"), rate]
     }
 
+    /// The partitions for which it talks to a broker that cannot serve it.
+    fn stuck_routes(
+        &self,
+        view: &ViewContext<'_>,
+        snapshot: &'a ClusterSnapshot,
+    ) -> Vec<((&'a str, PartitionIndex), StuckRoute)> {
+        let mut stuck = Vec::new();
+        for &connection in &self.connections {
+            let broker = connection.broker;
+            let pending = StuckRoute::of_connection(view, snapshot, connection, self.direction);
+            if !pending.is_empty() || self.direction == FlowDirection::Read {
+                stuck.extend(pending);
+                continue;
+            }
+
+            // Without acks=all no request waits, but a broker that leads nothing of a topic accepts no records for it.
+            let written = topic_activity(connection, self.direction, self.topic).filter(|topic| {
+                let last = topic.last_record;
+                last.is_some_and(|last| view.now.since_us(last) < RECENT_RECORD_US)
+            });
+            for topic in written.filter_map(|written| snapshot.topic(&written.topic)) {
+                if topic
+                    .partitions
+                    .iter()
+                    .all(|one| one.leader != Some(broker))
+                {
+                    let all = topic
+                        .partitions
+                        .iter()
+                        .map(|one| (topic.name.as_str(), one.index));
+                    let stale = all.filter(|one| is_stale_leader(snapshot, *one, broker));
+                    stuck.extend(stale.map(|one| (one, StuckRoute::still_writing_to(broker))));
+                }
+            }
+        }
+        stuck.retain(|((topic, _), _)| self.topic.is_none_or(|shown| shown == *topic));
+        stuck
+    }
+
     fn connector(
         &self,
         snapshot: &'a ClusterSnapshot,
         broker: BrokerId,
+        stuck: &[((&'a str, PartitionIndex), StuckRoute)],
     ) -> Option<BrokerConnector<'a>> {
         let mut connector = BrokerConnector {
             broker,
             partitions: None,
             connections: connections_to_broker(&self.connections, broker),
         };
-        if !self.has_topics() {
+        let stuck = stuck.iter().filter(|(_, route)| route.broker == broker);
+        let stuck: BTreeSet<_> = stuck.map(|(partition, _)| *partition).collect();
+        if !stuck.is_empty() {
+            connector.partitions = Some(Vec::from_iter(stuck));
+            return Some(connector);
+        }
+        // No request reaches a broker that is cut off from clients, so all that is known is the open connection.
+        if !self.has_topics() || snapshot.is_cut_off_from_clients(broker) {
             return Some(connector);
         }
         let used = connector.connections.iter();
@@ -210,6 +261,7 @@ impl<'a> ExternalClient<'a> {
             shows_progress,
         };
         let kind = (!kind.is_empty()).then(|| line(widgets::fewer_phrases(&kind), false));
+        let stuck = self.stuck_routes(view, snapshot);
         let identity = self.application.map_or(&first.software, |one| &one.id);
         ClientBox {
             id: format!("client {name} {identity} {:?}", self.direction),
@@ -220,8 +272,9 @@ impl<'a> ExternalClient<'a> {
             selection: SelectedItem::Connection(first.broker, first.id),
             connectors: ids
                 .iter()
-                .filter_map(|id| self.connector(snapshot, *id))
+                .filter_map(|id| self.connector(snapshot, *id, &stuck))
                 .collect(),
+            stuck: stuck.iter().map(|(_, route)| *route).collect(),
         }
     }
 }

@@ -13,7 +13,7 @@ use klar_widgets as widgets;
 use klar_widgets::input::click_guard;
 use klar_widgets::theme::{self, ColorTheme, cluster as measure, radius, size, space};
 
-use super::layout::{CardsLayout, MAX_LABELLED_LANES, ReplicaDetailLevel};
+use super::layout::{CardExtras, CardsLayout, MAX_LABELLED_LANES, ReplicaDetailLevel};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 use crate::features::cluster::featured_topic::{FeaturedChoice, FeaturedTopic};
@@ -26,7 +26,12 @@ const MAX_WIRED_PARTITIONS: usize = 12;
 const MAX_LISTED_TOPICS: usize = 100;
 
 /// Whether `topics` are too many for the cards in `area`, while a typical one alone would show its records.
-pub fn is_crowded(snapshot: &ClusterSnapshot, topics: &[&TopicSnapshot], area: Rect) -> bool {
+pub fn is_crowded(
+    snapshot: &ClusterSnapshot,
+    topics: &[&TopicSnapshot],
+    area: Rect,
+    bands: &[Vec<usize>],
+) -> bool {
     if topics.len() < 2 {
         return false;
     }
@@ -43,8 +48,13 @@ pub fn is_crowded(snapshot: &ClusterSnapshot, topics: &[&TopicSnapshot], area: R
     let median = (topics.len() - 1) / 2;
     let (_, typical, _) = by_size.select_nth_unstable_by_key(median, |one| one.partitions.len());
     let below_chooser = area.with_min_y(area.top() + CHOOSER_HEIGHT);
+    let extras = |footer| CardExtras {
+        bands,
+        has_links: true,
+        footer,
+    };
     let alone = counts(&[*typical]);
-    let alone = CardsLayout::with_footer(below_chooser, &alone, true, measure::OTHER_TOPICS).fit;
+    let alone = CardsLayout::new(below_chooser, &alone, extras(measure::OTHER_TOPICS)).fit;
     if alone.detail != ReplicaDetailLevel::Cells {
         return false;
     }
@@ -52,7 +62,7 @@ pub fn is_crowded(snapshot: &ClusterSnapshot, topics: &[&TopicSnapshot], area: R
     if partitions > MAX_WIRED_PARTITIONS {
         return true;
     }
-    let all = CardsLayout::new(area, &counts(topics), true).fit;
+    let all = CardsLayout::new(area, &counts(topics), extras(0.0)).fit;
     !all.is_labelled() && (alone.is_labelled() || all.capacity > MAX_LABELLED_LANES)
 }
 

@@ -1,5 +1,5 @@
 //! The consumers, drawn right of the brokers: consumer groups, and consumers without a group. Connector lines join them
-//! to the leaders of the partitions they own.
+//! to the brokers that they fetch their partitions from.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,6 +19,7 @@ use klar_query::{consumers, format, reported};
 use super::client_boxes::{BrokerCards, BrokerConnector, ClientBox, ClientBoxLine, ClientHealth};
 use super::clients::{connections_to_broker, describe_pending_requests, has_produced};
 use super::external_clients::{ExternalClient, application_of, live_rate, topic_activity};
+use super::stuck_routes::{StuckRoute, is_stale_leader};
 use crate::context::ViewContext;
 use crate::context::state::{NavigationTarget, SelectedItem};
 
@@ -206,12 +207,9 @@ fn consumer_box<'a>(
 ) -> ClientBox<'a> {
     let flow = view.flow();
     let connections = fetching_connections(snapshot, &flow, client);
-    let connectors = connectors_to_leaders(
-        snapshot,
-        availability,
-        client.owned_partitions(),
-        &connections,
-    );
+    let (sources, stuck) = fetch_sources(view, snapshot, client, &connections);
+    let owned = client.owned_partitions();
+    let connectors = connectors_to_brokers(snapshot, availability, owned, &sources, &connections);
     let (name, selection, activity) = match client {
         RightSideClient::Group(group) => (
             group.name().to_owned(),
@@ -258,6 +256,7 @@ fn consumer_box<'a>(
         health: consumer_health(view, &flow, client),
         selection,
         connectors,
+        stuck,
     }
 }
 
@@ -279,19 +278,76 @@ fn consumer_health(
     })
 }
 
-/// One connector for each broker that leads some of these partitions.
-fn connectors_to_leaders<'a>(
+/// The broker that a client fetches each partition from, where that is known.
+type FetchSources<'a> = BTreeMap<(&'a str, PartitionIndex), BrokerId>;
+
+/// Where a client fetches from, and the routes among them that get it nothing.
+fn fetch_sources<'a>(
+    view: &ViewContext<'_>,
+    snapshot: &'a ClusterSnapshot,
+    client: &RightSideClient<'a>,
+    connections: &[&'a ConnectionSnapshot],
+) -> (FetchSources<'a>, Vec<StuckRoute>) {
+    let (mut sources, mut stuck) = (FetchSources::new(), Vec::new());
+    let own = snapshot.consumers.iter().filter(|consumer| match client {
+        RightSideClient::Group(group) => consumer.plan.group() == Some(group.name()),
+        RightSideClient::Standalone(alone) => alone.id == consumer.id,
+    });
+    for consumer in own.filter(|consumer| consumer.state.is_alive()) {
+        let routes = consumer.routes.partitions.iter();
+        sources
+            .extend(routes.filter_map(|route| {
+                Some(((route.topic.as_str(), route.partition), route.broker?))
+            }));
+        stuck.extend(StuckRoute::of_own(
+            view,
+            &consumer.routes,
+            FlowDirection::Read,
+        ));
+    }
+
+    for &connection in connections.iter().filter(|connection| !connection.own) {
+        let broker = connection.broker;
+        for (partition, route) in
+            StuckRoute::of_connection(view, snapshot, connection, FlowDirection::Read)
+        {
+            sources.insert(partition, broker);
+            stuck.push(route);
+        }
+        if !snapshot.is_cut_off_from_clients(broker) {
+            continue;
+        }
+        // Its requests no longer arrive there. It has moved on once another broker has sent it the partition.
+        for (topic, index) in client.owned_partitions() {
+            let mut senders = connections.iter().filter(|other| {
+                let mut fetched = topic_activity(other, FlowDirection::Read, Some(topic));
+                fetched.any(|activity| activity.sent_offsets(index).is_some())
+            });
+            if is_stale_leader(snapshot, (topic, index), broker)
+                && senders.all(|other| other.broker == broker)
+            {
+                sources.insert((topic, index), broker);
+            }
+        }
+    }
+    (sources, stuck)
+}
+
+/// One connector for each broker that some of these partitions are fetched from: its source, or else its leader.
+fn connectors_to_brokers<'a>(
     snapshot: &ClusterSnapshot,
     availability: &AvailabilityCheck,
     owned: Vec<(&'a str, PartitionIndex)>,
+    sources: &FetchSources<'a>,
     connections: &[&'a ConnectionSnapshot],
 ) -> Vec<BrokerConnector<'a>> {
     let mut led: BTreeMap<BrokerId, Vec<(&str, PartitionIndex)>> = BTreeMap::new();
     for (topic, index) in owned {
         let partition = snapshot.partition(topic, index);
         let served = partition.filter(|partition| !availability.is_offline(partition));
-        if let Some(leader) = served.and_then(|partition| partition.leader) {
-            led.entry(leader).or_default().push((topic, index));
+        let source = sources.get(&(topic, index)).copied();
+        if let Some(broker) = source.or(served.and_then(|partition| partition.leader)) {
+            led.entry(broker).or_default().push((topic, index));
         }
     }
     let connector = |(broker, mut partitions): (BrokerId, Vec<_>)| {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use egui::{FontId, Rangef, Rect, Ui, Vec2, pos2, vec2};
+use egui::{Color32, FontId, Galley, Rangef, Rect, Ui, Vec2, pos2, vec2};
 use klar_base::ids::{BrokerId, Offset};
 use klar_model::{GroupSnapshot, LaneFocus, PartitionSnapshot, RecordLane};
 use klar_query::format;
@@ -57,7 +57,7 @@ pub struct LaneColumns {
     name: f32,
     /// The distance from one record to the next, and a record's height.
     cell: Vec2,
-    /// Zero if notes share the column of the log end offset.
+    /// Zero if notes share the column of the log end offset or, without that, take space from the records.
     note: f32,
     /// Zero if the log end offset is left out.
     number: f32,
@@ -77,7 +77,10 @@ impl LaneColumns {
         };
         let width = fit.row_rect(card_body(layout.content(*card)), 1, 0).width();
         let is_labelled = fit.is_labelled();
-        let (badge, name_font) = if is_labelled && fit.pitch >= measure::LANE_LARGE {
+        let (badge, name_font) = if is_labelled
+            && fit.pitch >= measure::LANE_LARGE
+            && (layout.stacked || width >= measure::MIN_WIDTH_FOR_NOTES)
+        {
             (measure::BADGE_LARGE, theme::body())
         } else {
             (measure::BADGE, theme::small())
@@ -108,12 +111,14 @@ impl LaneColumns {
             number = number.max(text_width(text, theme::mono_small()));
         }
         let (note, number) = match is_labelled {
+            _ if !layout.stacked && width < measure::MIN_WIDTH_FOR_NOTES => (0.0, 0.0),
             _ if is_presenting => (measure::NOTE, 0.0),
             true if width >= measure::MIN_WIDTH_FOR_LABELS_AND_NOTES => (measure::NOTE, number),
             false if width >= measure::MIN_WIDTH_FOR_NOTES => (measure::NOTE, number),
             _ => (0.0, number.max(measure::NOTE - space::S)),
         };
-        let available = width - badge[0] - name - note - number - 2.0 * space::S;
+        let margins = if note + number > 0.0 { 2.0 } else { 1.0 } * space::S;
+        let available = width - badge[0] - name - note - number - margins;
         let cell = if is_labelled {
             labelled_cell(fit.pitch, available, &view.state.key_palette)
         } else {
@@ -150,6 +155,7 @@ impl LaneColumns {
             note: across(cells.right() + space::S, self.note),
             number: across(row.right() - self.number, self.number),
             cell_width: self.cell.x,
+            hollow_from: None,
             is_labelled: self.is_labelled,
         }
     }
@@ -179,10 +185,26 @@ pub struct ReplicaRowRects {
     pub number: Rect,
     /// The distance from one record to the next.
     pub cell_width: f32,
+    /// From this offset on, records are drawn hollow.
+    pub hollow_from: Option<i64>,
     is_labelled: bool,
 }
 
 impl ReplicaRowRects {
+    /// Whether the lane has no column for a note.
+    pub fn is_narrow(&self) -> bool {
+        self.note.width() + self.number.width() == 0.0
+    }
+
+    /// Writes a text in place of the oldest records.
+    pub fn draw_before_cells(&mut self, ui: &Ui, text: Arc<Galley>) {
+        let corner = self.cells.left_center() - vec2(0.0, text.size().y / 2.0);
+        let columns = ((text.size().x + space::XS) / self.cell_width).ceil();
+        self.cells.min.x = (corner.x + columns * self.cell_width).min(self.cells.right());
+        ui.painter()
+            .galley(corner.round(), text, Color32::PLACEHOLDER);
+    }
+
     /// The number of records that fit.
     fn cell_count(&self) -> i64 {
         (self.axis.span() / self.cell_width).round() as i64
@@ -208,7 +230,16 @@ pub fn lane_request<'a>(
 ) -> LaneFocus {
     let ranges = partitions.map(|(p, end)| {
         let from = end - count.max(MIN_REQUESTED_RECORDS);
-        let from = from.div_euclid(REQUEST_STEP) * REQUEST_STEP;
+        let mut from = from.div_euclid(REQUEST_STEP) * REQUEST_STEP;
+        // A stale leader reports its last records by itself only once the range begins past its log end.
+        let stale = p.replicas.iter().filter(|replica| replica.is_stale_leader);
+        if let Some(stale_end) = stale
+            .map(|replica| replica.log_end.0)
+            .filter(|end| *end >= from)
+            .min()
+        {
+            from = from.min(stale_end - count);
+        }
         let from = from.max(p.log_start.0).max(0);
         let upto = end + REQUEST_AHEAD;
         (
@@ -300,11 +331,12 @@ impl<'a> ReplicaLaneScale<'a> {
 }
 
 /// Writes `47 behind` into the lane of a replica whose log ends left of all columns, and takes that space from its cells.
-pub fn draw_distance(ui: &Ui, row: &ReplicaRow<'_>, parts: &mut ReplicaRowRects) {
+/// Returns whether it did.
+pub fn draw_distance(ui: &Ui, row: &ReplicaRow<'_>, parts: &mut ReplicaRowRects) -> bool {
     let end = row.log_end().0;
     let behind = row.reference_log_end().saturating_sub(end);
     if end < 0 || behind <= 0 || end > ReplicaLaneScale::new(row, parts).columns.start {
-        return;
+        return false;
     }
 
     let theme = ColorTheme::of(ui);
@@ -320,11 +352,8 @@ pub fn draw_distance(ui: &Ui, row: &ReplicaRow<'_>, parts: &mut ReplicaRowRects)
     };
     let text = format!("{} behind", format::signed(behind));
     let text = klar_widgets::elided(ui, &text, font, color, parts.cells.width());
-
-    let corner = parts.cells.left_center() - vec2(0.0, text.size().y / 2.0);
-    let columns = ((text.size().x + space::XS) / parts.cell_width).ceil();
-    parts.cells.min.x = (corner.x + columns * parts.cell_width).min(parts.cells.right());
-    ui.painter().galley(corner.round(), text, color);
+    parts.draw_before_cells(ui, text);
+    true
 }
 
 /// Adds a replica's newest records, as far as they are known, and the gap to its leader.
@@ -359,23 +388,30 @@ pub fn push_cells(
         .flat_map(|lane| lane.cells.iter().map(move |cell| (*lane, cell)));
     for (lane, cell) in cells.filter(|(_, cell)| (known.0..known.1).contains(&cell.offset.0)) {
         let mut rect = scale.rect(cell.offset.0, cell.offset.0 + 1);
+        let is_hollow = parts.hollow_from.is_some_and(|from| cell.offset.0 >= from);
         if parts.is_labelled {
             let mut card = RecordCard::of_cell(lane, cell, keys);
             // These cards are too narrow to tell JSON objects apart.
             if card.value.starts_with('{') {
                 card.value.clear();
             }
-            if cell.offset >= hw && card.style == CardStyle::Solid {
+            if is_hollow {
+                card = card.with_style(CardStyle::Hollow);
+            } else if cell.offset >= hw && card.style == CardStyle::Solid {
                 card.style = CardStyle::Faded;
             }
             records.push((card, rect.shrink2(vec2(measure::RECORD_GAP / 2.0, 0.0))));
             continue;
         }
         rect.max.x -= size::LINE;
-        let style = cell_style(cell.kind, lane_measure::CELL, metrics);
+        let style = if is_hollow {
+            QuadStyle::Outline
+        } else {
+            cell_style(cell.kind, lane_measure::CELL, metrics)
+        };
         quads.push(LaneQuad {
             rect,
-            color_role: cell_color_role(keys, lane, cell, cell.offset < hw),
+            color_role: cell_color_role(keys, lane, cell, is_hollow || cell.offset < hw),
             style,
         });
     }

@@ -3,10 +3,11 @@
 use egui::{Rect, Vec2, pos2, vec2};
 use klar_widgets::theme::{cluster as measure, space};
 
+use super::grid::{CardGrid, GridPlacement, MAX_STACKED_BROKERS};
 use super::tiles::TileGrid;
 
-/// Up to this many brokers are stacked in one column; more use two columns.
-const MAX_STACKED_BROKERS: usize = 5;
+/// More brokers than this take the clients' space.
+const MAX_BROKERS_WITH_CLIENTS: usize = 10;
 /// Records are labelled only if no card has more lanes than this.
 pub const MAX_LABELLED_LANES: usize = 8;
 /// A card needs space for its header and one row of tiles.
@@ -114,37 +115,38 @@ fn max_replicas_per_card(replica_counts: &[Vec<usize>]) -> usize {
     cards.max().unwrap_or(0)
 }
 
+/// What the cards need space for besides their replicas.
+#[derive(Debug, Clone, Copy)]
+pub struct CardExtras<'a> {
+    /// The cards of each rack; empty without racks.
+    pub bands: &'a [Vec<usize>],
+    pub has_links: bool,
+    /// The height that each card keeps free below its replicas.
+    pub footer: f32,
+}
+
 /// The layout of the broker cards.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CardsLayout {
     pub cards: Vec<Rect>,
+    /// One for each rack.
+    pub bands: Vec<Rect>,
+    /// See [`GridPlacement::cells`].
+    pub cells: Vec<Rect>,
     pub fit: ReplicaLayout,
-    /// Where links are drawn: through the right end of stacked cards, or between two columns. The lines to the clients
-    /// run outside the cards, so they never cross a link.
+    /// The right end of stacked cards, which their links run through; otherwise it has no width. The lines to the
+    /// clients run outside the cards, so they never cross such a link.
     pub gutter: Rect,
-    /// Whether the cards form a single column.
+    /// Whether the cards form a single column with a gutter.
     pub stacked: bool,
-    /// The height that each card keeps free below its replicas.
     footer: f32,
 }
 
 impl CardsLayout {
-    /// Whether this many brokers are stacked in one column.
-    pub fn is_single_column(brokers: usize) -> bool {
-        brokers <= MAX_STACKED_BROKERS
-    }
-
     /// The minimum height for the cards of this many brokers.
-    pub fn min_height(brokers: usize) -> f32 {
-        CardsLayout::per_column(brokers) as f32 * (MIN_CARD_HEIGHT + space::XS) - space::XS
-    }
-
-    fn per_column(brokers: usize) -> usize {
-        if CardsLayout::is_single_column(brokers) {
-            brokers.max(1)
-        } else {
-            brokers.div_ceil(2)
-        }
+    pub fn min_height(width: f32, brokers: usize, bands: &[Vec<usize>]) -> f32 {
+        let grids = CardGrid::candidates(width, brokers, bands);
+        grids.iter().map(min_grid_height).fold(f32::MAX, f32::min)
     }
 
     /// Places as many of `count` boxes as fit in a column beside the cards, centred on them vertically.
@@ -182,142 +184,171 @@ impl CardsLayout {
         }
     }
 
-    /// Lays out one card per entry of `replica_counts`, which has its replicas per topic. The cards move closer
-    /// together if space is short.
-    pub fn new(area: Rect, replica_counts: &[Vec<usize>], has_links: bool) -> CardsLayout {
-        CardsLayout::with_footer(area, replica_counts, has_links, 0.0)
-    }
-
-    /// Like [`CardsLayout::new`], with `footer` more points at the bottom of every card.
-    pub fn with_footer(
-        area: Rect,
-        replica_counts: &[Vec<usize>],
-        has_links: bool,
-        footer: f32,
-    ) -> CardsLayout {
+    /// Lays out one card per entry of `replica_counts`, which has its replicas per topic, in the fewest columns that
+    /// show the most detail.
+    pub fn new(area: Rect, replica_counts: &[Vec<usize>], extras: CardExtras<'_>) -> CardsLayout {
         let brokers = replica_counts.len();
-        let gutter = match link_track_count(brokers) {
-            _ if !CardsLayout::is_single_column(brokers) => measure::GUTTER_WIDE,
-            tracks if tracks > 0 && has_links => tracks as f32 * measure::LINK_TRACK + space::XS,
-            _ => 0.0,
+        let rated = |grid: &CardGrid| {
+            let gutter = match link_track_count(brokers) {
+                tracks if tracks > 0 && extras.has_links && grid.is_stacked() => {
+                    tracks as f32 * measure::LINK_TRACK + space::XS
+                }
+                _ => 0.0,
+            };
+            let planner = CardsPlanner {
+                area,
+                replica_counts,
+                grid,
+                gutter,
+                footer: extras.footer,
+            };
+            let layout = planner.plan();
+            let (fit, is_low_enough) = (layout.fit, min_grid_height(grid) <= area.height());
+            let detail = [ReplicaDetailLevel::Cells, ReplicaDetailLevel::Bars];
+            let detail = detail.map(|level| level == fit.detail);
+            (
+                (is_low_enough, fit.is_labelled(), detail, fit.capacity),
+                layout,
+            )
         };
-        let reserved = vec2(gutter, footer);
-        let lanes =
-            |gap, pitch| CardsLayout::with_lanes(area, replica_counts, reserved, gap, pitch);
-        let roomy = lanes(measure::GAP, measure::LANE_LARGE);
-        if let Some(layout) = roomy.or_else(|| lanes(space::XS, measure::LANE)) {
+
+        let grids = CardGrid::candidates(area.width(), brokers, extras.bands);
+        let others = grids[1..].iter().map(rated);
+        let better = |best: (_, _), next: (_, _)| if next.0 > best.0 { next } else { best };
+        others.fold(rated(&grids[0]), better).1
+    }
+}
+
+fn min_grid_height(grid: &CardGrid) -> f32 {
+    grid.rows.len() as f32 * MIN_CARD_HEIGHT + grid.overhead(space::XS)
+}
+
+/// Sizes the cards of one grid.
+struct CardsPlanner<'a> {
+    area: Rect,
+    replica_counts: &'a [Vec<usize>],
+    grid: &'a CardGrid,
+    gutter: f32,
+    footer: f32,
+}
+
+impl CardsPlanner<'_> {
+    /// The cards move closer together if space is short, and then those without replicas shrink to their header.
+    fn plan(&self) -> CardsLayout {
+        let with_lanes = self
+            .with_lanes(measure::GAP, measure::LANE_LARGE, 1)
+            .or_else(|| self.with_lanes(space::XS, measure::LANE_LABELLED, 1))
+            .or_else(|| self.with_lanes(space::XS, measure::LANE_LABELLED, 0))
+            .or_else(|| self.with_lanes(space::XS, measure::LANE, 1));
+        if let Some(layout) = with_lanes {
             return layout;
         }
-        let layout = CardsLayout::with_min_gap(area, replica_counts, reserved, measure::GAP);
-        let squeezed = layout
-            .cards
-            .iter()
-            .any(|card| card.height() < MIN_CARD_HEIGHT + footer);
-        if squeezed || layout.fit.capacity < max_replicas_per_card(replica_counts) {
-            CardsLayout::with_min_gap(area, replica_counts, reserved, space::XS)
+
+        let layout = self.with_min_gap(measure::GAP);
+        let mut cards = layout.cards.iter();
+        let is_squeezed = cards.any(|card| card.height() < MIN_CARD_HEIGHT + self.footer);
+        if is_squeezed || layout.fit.capacity < max_replicas_per_card(self.replica_counts) {
+            self.with_min_gap(space::XS)
         } else {
             layout
         }
     }
 
-    /// Stacks cards that are each as high as their lanes, if every lane gets at least `min_pitch`.
-    fn with_lanes(
-        area: Rect,
-        replica_counts: &[Vec<usize>],
-        Vec2 {
-            x: gutter,
-            y: footer,
-        }: Vec2,
-        min_gap: f32,
-        min_pitch: f32,
-    ) -> Option<CardsLayout> {
-        let (brokers, capacity) = (replica_counts.len(), max_replicas_per_card(replica_counts));
-        let width = card_body(area).width() - gutter;
-        if !CardsLayout::is_single_column(brokers) || capacity == 0 || width < measure::LANE_WIDTH {
+    /// The space for replicas on a card of this height.
+    fn body(&self, height: f32) -> Vec2 {
+        let width = self.grid.card_width(self.area) - self.gutter;
+        let size = vec2(width.max(1.0), height - self.footer);
+        card_body(Rect::from_min_size(self.area.min, size)).size()
+    }
+
+    /// Makes each row of cards as high as its lanes, and at least as `min_lanes`, if every lane gets `min_pitch`.
+    fn with_lanes(&self, min_gap: f32, min_pitch: f32, min_lanes: usize) -> Option<CardsLayout> {
+        let capacity = max_replicas_per_card(self.replica_counts);
+        let min_width = if self.grid.columns > 1 {
+            measure::LANE_WIDTH_NARROW
+        } else {
+            measure::LANE_WIDTH
+        };
+        if capacity == 0 || self.body(self.area.height()).x < min_width {
             return None;
         }
-        let rows = replica_counts.iter();
-        let rows = rows.map(|topics| topics.iter().sum::<usize>().max(1) as f32);
-        let (count, frame) = (brokers as f32, measure::HEAD + space::S + footer);
-        let for_lanes = area.height() - count * (frame + min_gap) + min_gap;
-        let all_rows: f32 = rows.clone().sum();
-        let pitch = (for_lanes / all_rows).min(measure::LANE_MAX).floor();
+
+        let replicas = |card: &usize| self.replica_counts[*card].iter().sum::<usize>();
+        let rows = self.grid.rows.iter();
+        let lanes = rows.map(|row| row.iter().map(replicas).fold(min_lanes, usize::max) as f32);
+        let (count, frame) = (
+            self.grid.rows.len() as f32,
+            measure::HEAD + space::S + self.footer,
+        );
+        let for_lanes = self.area.height() - count * frame - self.grid.overhead(min_gap);
+        let all_lanes: f32 = lanes.clone().sum();
+        // Records in a narrow lane stay small enough that several fit.
+        let tallest = if self.grid.columns > 1 {
+            measure::LANE_LARGE + space::XS
+        } else {
+            measure::LANE_MAX
+        };
+        let pitch = (for_lanes / all_lanes).min(tallest).floor();
         if pitch < min_pitch {
             return None;
         }
-        let spare = (for_lanes - pitch * all_rows) / count;
+
+        let spare = (for_lanes - pitch * all_lanes) / count;
         let gap = (min_gap + spare).min(measure::GAP_MAX).floor();
-        let mut top = area.top();
-        let cards = rows.map(|rows| {
-            let card = Rect::from_x_y_ranges(area.x_range(), top..=top + frame + pitch * rows);
-            top = card.bottom() + gap;
-            card
-        });
-        Some(CardsLayout {
-            cards: cards.collect(),
-            fit: ReplicaLayout {
-                detail: ReplicaDetailLevel::Cells,
-                columns: 1,
-                pitch,
-                capacity,
-            },
-            gutter: area.with_min_x(area.right() - gutter).with_max_y(top - gap),
-            stacked: true,
-            footer,
-        })
+        let heights: Vec<f32> = lanes.map(|lanes| frame + pitch * lanes).collect();
+        let fit = ReplicaLayout {
+            detail: ReplicaDetailLevel::Cells,
+            columns: 1,
+            pitch,
+            capacity,
+        };
+        Some(self.place(fit, &heights, gap))
     }
 
     /// Lays out cards of equal size that are at least `least` apart.
-    fn with_min_gap(
-        area: Rect,
-        replica_counts: &[Vec<usize>],
-        Vec2 {
-            x: gutter,
-            y: footer,
-        }: Vec2,
-        least: f32,
-    ) -> CardsLayout {
-        let brokers = replica_counts.len().max(1);
-        let stacked = CardsLayout::is_single_column(brokers);
-        let each = CardsLayout::per_column(brokers);
-        let columns = if stacked { 1.0 } else { 2.0 };
-        let width = ((area.width() - gutter) / columns).max(1.0);
-        let frame_width = if stacked { width + gutter } else { width };
-        let tallest = (area.height() - least * (each - 1) as f32) / each as f32;
-        let inner = card_body(Rect::from_min_size(area.min, vec2(width, tallest - footer)));
-        let fit = ReplicaLayout::new(inner.size(), replica_counts);
-        let most = fit
-            .height(max_replicas_per_card(replica_counts))
-            .max(measure::LANE);
+    fn with_min_gap(&self, least: f32) -> CardsLayout {
+        let (rows, replicas) = (
+            self.grid.rows.len(),
+            max_replicas_per_card(self.replica_counts),
+        );
+        let tallest = (self.area.height() - self.grid.overhead(least)) / rows as f32;
+        let fit = ReplicaLayout::new(self.body(tallest), self.replica_counts);
+        let most = fit.height(replicas).max(measure::LANE);
         let foot = match fit.detail {
             ReplicaDetailLevel::Heatmap(_) => 0.0,
             ReplicaDetailLevel::Cells | ReplicaDetailLevel::Bars => space::S,
         };
-        let height = (measure::HEAD + most + foot + footer).min(tallest).floor();
+        let height = (measure::HEAD + most + foot + self.footer)
+            .min(tallest)
+            .floor();
+
         // Room to spare goes between the cards, where it makes links easier to tell apart.
-        let spare = (area.height() - height * each as f32) / each as f32;
+        let spare = (self.area.height() - self.grid.overhead(0.0)) / rows as f32 - height;
         // Without replicas, it goes to the empty state below them.
-        let is_empty = max_replicas_per_card(replica_counts) == 0;
-        let widest = if is_empty { least } else { measure::GAP_MAX };
-        let gap = spare.clamp(least, widest).floor();
-        let cards = (0..replica_counts.len()).map(|nth| {
-            let (column, row) = (nth / each, nth % each);
-            let corner = vec2(
-                (width + gutter) * column as f32,
-                (height + gap) * row as f32,
-            );
-            Rect::from_min_size(area.min + corner, vec2(frame_width, height))
-        });
-        let bottom = area.top() + (height + gap) * each as f32 - gap;
+        let widest = if replicas == 0 {
+            least
+        } else {
+            measure::GAP_MAX
+        };
+        self.place(fit, &vec![height; rows], spare.clamp(least, widest).floor())
+    }
+
+    fn place(&self, fit: ReplicaLayout, heights: &[f32], gap: f32) -> CardsLayout {
+        let GridPlacement {
+            cards,
+            bands,
+            cells,
+            bottom,
+        } = self.grid.place(self.area, heights, gap);
+        let right = self.grid.x_range(self.area).max;
         CardsLayout {
-            cards: cards.collect(),
+            cards,
+            bands,
+            cells,
             fit,
-            gutter: Rect::from_min_max(
-                pos2(area.left() + width, area.top()),
-                pos2(area.left() + width + gutter, bottom),
-            ),
-            stacked,
-            footer,
+            gutter: Rect::from_x_y_ranges(right - self.gutter..=right, self.area.top()..=bottom),
+            stacked: self.grid.is_stacked(),
+            footer: self.footer,
         }
     }
 }
@@ -346,10 +377,11 @@ impl DiagramColumns {
         self.groups.width() > 0.0
     }
 
-    /// Divides `area`. The sides that are asked for are shown if the brokers form one column and keep enough space.
+    /// Divides `area`. The sides that are asked for are shown if the brokers keep enough space.
     pub fn new(area: Rect, brokers: usize, left: bool, right: bool) -> DiagramColumns {
-        let is_stacked = CardsLayout::is_single_column(brokers);
-        let has_room = is_stacked && area.width() >= measure::MIN_WIDTH_FOR_CLIENTS;
+        let is_stacked = brokers <= MAX_STACKED_BROKERS;
+        let has_room =
+            brokers <= MAX_BROKERS_WITH_CLIENTS && area.width() >= measure::MIN_WIDTH_FOR_CLIENTS;
         let [least, most] = measure::CLIENT_WIDTH;
         let width = (area.width() * measure::CLIENT_SHARE).clamp(least, most);
         let side = |is_wanted: bool| {
@@ -391,8 +423,48 @@ pub fn heatmap_body(card: Rect) -> Rect {
 }
 
 #[cfg(test)]
-mod tests {
+pub mod tests {
     use super::*;
+
+    pub const NO_RACKS: CardExtras<'static> = CardExtras {
+        bands: &[],
+        has_links: true,
+        footer: 0.0,
+    };
+
+    /// Brokers take racks in turn.
+    fn bands(brokers: usize, racks: usize) -> Vec<Vec<usize>> {
+        let band = |rack| (rack..brokers).step_by(racks).collect();
+        (0..racks.min(brokers)).map(band).collect()
+    }
+
+    #[test]
+    fn the_demo_keeps_its_labelled_records_and_its_clients_on_a_projector() {
+        // Presenter mode at 1280×720.
+        let area = Rect::from_min_size(pos2(12.0, 44.0), vec2(972.0, 395.0));
+        for (brokers, racks) in (3..=10).flat_map(|brokers| [(brokers, 0), (brokers, 3)]) {
+            let sides = DiagramColumns::new(area, brokers, true, true);
+            assert!(sides.has_groups() && sides.clients.width() > 0.0);
+
+            // The brokers that were added hold nothing yet.
+            let counts: Vec<_> = (0..brokers)
+                .map(|nth| vec![3 * usize::from(nth < 3)])
+                .collect();
+            let bands = bands(brokers, racks);
+            let extras = CardExtras {
+                bands: &bands,
+                ..NO_RACKS
+            };
+            let layout = CardsLayout::new(sides.brokers, &counts, extras);
+            let case = format!("{brokers} brokers in {racks} racks");
+            assert!(brokers > 9 || layout.fit.is_labelled(), "{case}");
+            assert!(layout.gutter.bottom() <= area.bottom(), "{case}");
+            for (cards, band) in bands.iter().zip(&layout.bands) {
+                let is_inside = |card: &usize| band.contains_rect(layout.cards[*card]);
+                assert!(cards.iter().all(is_inside), "{case}");
+            }
+        }
+    }
 
     #[test]
     fn cells_become_bars_and_bars_a_heatmap_as_partitions_grow() {
@@ -434,7 +506,7 @@ mod tests {
     #[test]
     fn every_card_keeps_its_header_and_replicas_at_the_minimum_height() {
         for brokers in 1..=10 {
-            let size = vec2(480.0, CardsLayout::min_height(brokers));
+            let size = vec2(480.0, CardsLayout::min_height(480.0, brokers, &[]));
             let area = Rect::from_min_size(pos2(200.0, 80.0), size);
             for rows in [0, 1, 9, 900] {
                 check(area, &vec![vec![rows]; brokers]);
@@ -445,7 +517,7 @@ mod tests {
     #[test]
     fn three_thousand_partitions_on_ten_brokers_fit_in_a_small_window() {
         let area = Rect::from_min_size(pos2(212.0, 190.0), vec2(756.0, 357.0));
-        let layout = CardsLayout::new(area, &vec![vec![270, 360, 90, 180]; 10], true);
+        let layout = CardsLayout::new(area, &vec![vec![270, 360, 90, 180]; 10], NO_RACKS);
         assert_eq!(layout.fit.capacity, 900);
     }
 
@@ -457,19 +529,23 @@ mod tests {
             (756.0, 3, true),
             (756.0, 5, true),
             (476.0, 3, false),
-            (1_200.0, 6, false),
+            (1_200.0, 6, true),
+            (1_200.0, 11, false),
         ] {
             let area = Rect::from_min_size(pos2(200.0, 80.0), vec2(width, 600.0));
             let sides = DiagramColumns::new(area, brokers, true, true);
             let shown = (sides.clients.width() > 0.0, sides.has_groups());
             assert_eq!(shown, (is_shown, is_shown), "{width}, {brokers} brokers");
-            let layout = CardsLayout::new(sides.brokers, &vec![vec![3]; brokers], true);
+            let layout = CardsLayout::new(sides.brokers, &vec![vec![3]; brokers], NO_RACKS);
             let card = layout.cards[0];
-            assert!(card.width() >= measure::MIN_WIDTH_FOR_NOTES, "{card:?}");
+            assert!(
+                card.width() >= measure::MIN_WIDTH_FOR_NOTES || !layout.stacked,
+                "{card:?}"
+            );
             assert!(!is_shown || sides.clients.right() < card.left());
             assert!(!is_shown || sides.groups.left() > card.right());
             // The lines to the groups begin where the links end.
-            assert!(!is_shown || layout.gutter.right() <= card.right());
+            assert!(!is_shown || layout.gutter.right() < sides.groups.left());
         }
     }
 
@@ -477,7 +553,7 @@ mod tests {
     fn boxes_beside_the_cards_never_overlap_and_stay_in_their_column() {
         let area = Rect::from_min_size(pos2(200.0, 80.0), vec2(916.0, 420.0));
         let sides = DiagramColumns::new(area, 3, true, true);
-        let layout = CardsLayout::new(sides.brokers, &vec![vec![3]; 3], true);
+        let layout = CardsLayout::new(sides.brokers, &vec![vec![3]; 3], NO_RACKS);
         for count in [0, 1, 2, 5, 6, 40] {
             let places = layout.side_boxes(sides.groups, count);
             assert!(
@@ -493,7 +569,7 @@ mod tests {
     }
 
     fn check(area: Rect, replica_counts: &[Vec<usize>]) {
-        let layout = CardsLayout::new(area, replica_counts, true);
+        let layout = CardsLayout::new(area, replica_counts, NO_RACKS);
         for (nth, card) in layout.cards.iter().enumerate() {
             let card = &layout.content(*card);
             assert!(

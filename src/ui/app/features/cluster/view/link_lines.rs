@@ -1,4 +1,6 @@
 //! Draws the links between brokers, with the requests that are pending on them.
+//!
+//! Cards in several columns leave no room for all links, so there only the faulty ones and the selected one are drawn.
 
 use std::cell::RefCell;
 
@@ -65,8 +67,14 @@ pub fn draw(
     let place = |id| snapshot.brokers.iter().position(|broker| broker.id == id);
     let links = BrokerPairLink::all(&snapshot);
     let mut drawn: Vec<(BrokerPairLink, LinkCurve)> = Vec::with_capacity(links.len());
+    // A split has its own line, and its brokers have the button that ends it.
+    let crosses_split =
+        |link: &BrokerPairLink| snapshot.split_of(link.a) != snapshot.split_of(link.b);
     for link in links {
-        if let (Some(i), Some(j)) = (place(link.a), place(link.b)) {
+        let is_drawn = layout.stacked
+            || link.label().is_some() && !crosses_split(&link)
+            || view.state.location.selection == SelectedItem::Link(link.a, link.b);
+        if is_drawn && let (Some(i), Some(j)) = (place(link.a), place(link.b)) {
             let curve = LinkCurve::new(layout, i, j);
             drawn.push((link, curve));
         }
@@ -77,16 +85,8 @@ pub fn draw(
     let pointed = gutter.hover_pos().and_then(|at| nearest_link(&drawn, at));
     for (nth, (link, curve)) in drawn.iter().enumerate() {
         let is_selected = view.state.location.selection == SelectedItem::Link(link.a, link.b);
-        draw_link(
-            ui,
-            link,
-            curve,
-            is_selected || pointed == Some(nth),
-            !layout.stacked,
-        );
-        if layout.stacked {
-            draw_ends(ui, link, curve);
-        }
+        draw_link(ui, link, curve, is_selected || pointed == Some(nth));
+        draw_ends(ui, link, curve);
         let flows = in_flight_groups(&snapshot, link.a, link.b, view.now);
         if !is_presenting {
             draw_pending_requests(ui, link, curve, &flows);
@@ -104,7 +104,7 @@ pub fn draw(
         add_focus_target(ui, view, link, curve, &flows, is_selected);
     }
     let mut labels = Vec::new();
-    for (link, curve) in &drawn {
+    for (link, curve) in drawn.iter().filter(|(link, _)| !crosses_split(link)) {
         if let Some(below) = draw_fault_label(ui, link, curve, layout, &mut labels) {
             draw_heal_button(ui, view, link, below);
         }
@@ -177,17 +177,11 @@ fn link_color(look: LinkAppearance, theme: &ColorTheme) -> Color32 {
 
 /// Draws a healthy link as a line, a slow one as a double line, a cut one as dashes with a cross, and one whose broker
 /// is down as dots.
-pub fn draw_link(ui: &Ui, link: &BrokerPairLink, curve: &LinkCurve, strong: bool, many: bool) {
+pub fn draw_link(ui: &Ui, link: &BrokerPairLink, curve: &LinkCurve, strong: bool) {
     let theme = ColorTheme::of(ui);
     let look = link.appearance();
     let painter = ui.painter();
-    // Among many links the healthy ones are drawn fainter, so that the faulty ones stand out.
-    let quiet = many && !strong && matches!(look, LinkAppearance::Healthy | LinkAppearance::Down);
-    let color = if quiet {
-        theme.line
-    } else {
-        link_color(look, theme)
-    };
+    let color = link_color(look, theme);
     if strong {
         let glow = Stroke::new(size::LINE_STRONG * 2.0, theme.selected);
         painter.add(Shape::line(curve.points.clone(), glow));
@@ -230,7 +224,7 @@ fn cross_positions(link: &BrokerPairLink) -> Vec<f32> {
         .collect()
 }
 
-fn draw_cross(ui: &Ui, at: Pos2, color: Color32) {
+pub fn draw_cross(ui: &Ui, at: Pos2, color: Color32) {
     let stroke = Stroke::new(size::LINE_STRONG, color);
     let arm = space::XS;
     for (x, y) in [(arm, arm), (arm, -arm)] {
@@ -256,20 +250,19 @@ fn draw_fault_label(
         .layout_no_wrap(text, theme::small_heading(), color);
     let middle = curve.point_at(0.5);
     let mut rect = Align2::CENTER_CENTER.anchor_size(middle, galley.size());
+    let area = |label: Rect| label.with_max_y(label.bottom() + size::CONTROL);
     if layout.stacked {
         // The tracks are too close together for a label, so it goes beside the cards.
         let right = layout.gutter.right() + measure::CLIENT_GUTTER;
         let x = right - (rect.width() + space::S).max(measure::CLIENT_GUTTER) / 2.0;
         rect.set_center(pos2(x, middle.y));
-        let area = |label: Rect| label.with_max_y(label.bottom() + size::CONTROL);
-        while taken.iter().any(|other| other.intersects(area(rect))) {
-            rect = rect.translate(vec2(0.0, space::S));
-        }
-        taken.push(area(rect));
-        let stroke = Stroke::new(size::LINE, color);
-        ui.painter()
-            .line_segment([middle, rect.left_center()], stroke);
     }
+    while taken.iter().any(|other| other.intersects(area(rect))) {
+        rect = rect.translate(vec2(0.0, space::S));
+    }
+    taken.push(area(rect));
+    ui.painter()
+        .line_segment([middle, rect.left_center()], Stroke::new(size::LINE, color));
     ui.painter().rect_filled(
         rect.expand2(vec2(space::XS, 1.0)),
         f32::from(theme::radius::SMALL),

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, Offset};
 use klar_model::{PartitionSnapshot, ReplicaSnapshot, TopicSnapshot};
-use klar_query::format::{duration_ms, signed};
+use klar_query::format::{duration_ms, pluralize, signed};
 use klar_query::reassignment::ReplicaCatchUp;
 use klar_query::replicas::{
-    ReplicaDisplayRole, is_under_replicated, replica_lag, replication_factor,
+    ReplicaDisplayRole, is_under_replicated, replica_lag, replication_factor, still_thinks_it_leads,
 };
 use klar_query::reported;
 use klar_query::short_names::ShortNames;
@@ -16,6 +16,8 @@ use klar_query::short_names::ShortNames;
 /// How long a follower must have been behind before it gets a warning. While records arrive, every follower is briefly
 /// behind.
 const LAG_WARNING_MS: u64 = 1_000;
+
+pub const STILL_LEADS: &str = "still thinks it leads";
 
 /// One replica of one partition, on the card of the broker that holds it. Every frame makes one for each replica,
 /// so values that only drawn rows need are methods, not fields.
@@ -91,6 +93,17 @@ impl<'a> ReplicaRow<'a> {
     /// Whether two rows of the same snapshot belong to the same topic.
     pub fn has_same_topic(&self, other: &ReplicaRow<'a>) -> bool {
         std::ptr::eq(self.topic, other.topic)
+    }
+
+    pub fn is_stale_leader(&self) -> bool {
+        still_thinks_it_leads(self.replica)
+    }
+
+    /// How many records a stale leader has that the new leader lacks. It drops them once it follows that leader.
+    fn records_to_drop(&self) -> Option<i64> {
+        let is_replaced = self.is_stale_leader() && self.partition.leader.is_some();
+        let count = is_replaced.then(|| self.log_end().0 - self.common_log_end());
+        count.filter(|count| *count > 0)
     }
 
     /// Whether the partition has fewer replicas in sync than acks=all needs.
@@ -213,6 +226,10 @@ impl<'a> ReplicaRow<'a> {
                 let percent = self.progress()?.percent();
                 Some((format!("{percent} %"), NoteUrgency::Info))
             }
+            ReplicaDisplayRole::OutOfSync if self.is_stale_leader() => {
+                let count = signed(self.records_to_drop()?);
+                Some((format!("will drop {count}"), NoteUrgency::Warning))
+            }
             ReplicaDisplayRole::OutOfSync => {
                 let lag = lag.map_or("behind".to_owned(), format_offset_delta);
                 Some((lag, NoteUrgency::Warning))
@@ -233,6 +250,13 @@ impl<'a> ReplicaRow<'a> {
             self.replica.broker,
             self.role.label()
         )];
+        if self.is_stale_leader() {
+            parts.push(STILL_LEADS.to_owned());
+        }
+        if let Some(count) = self.records_to_drop() {
+            let records = pluralize(count.unsigned_abs(), "record");
+            parts.push(format!("will drop {records} that the new leader lacks"));
+        }
         if self.log_end() >= Offset::ZERO {
             parts.push(format!("log end {}", self.log_end_text()))
         } else if p.reported.is_everything() {
