@@ -34,6 +34,7 @@ mod listener_notices;
 mod live_reset;
 mod moves;
 mod options;
+mod partitioning;
 #[cfg(feature = "plants")]
 mod plant;
 mod print;

@@ -13,6 +13,7 @@ use super::control::{
 };
 use super::groups::or_dash;
 use super::options::parse_setting;
+use super::partitioning::{self, PreviewArguments};
 use super::print::{
     comma_separated, counted, is_json, labelled, print_as_json, print_section, print_success,
     print_table,
@@ -68,8 +69,13 @@ pub enum TopicsCommand {
     ApplyRetention { name: Option<String> },
     /// Compact one topic, or all compacted topics, now and regardless of the dirty ratio
     Compact { name: Option<String> },
-    /// Increase the number of partitions of a topic
-    AddPartitions { name: String, total: i32 },
+    /// Increase the number of partitions of a topic, or preview another partitioning
+    AddPartitions {
+        name: String,
+        total: i32,
+        #[command(flatten)]
+        preview: PreviewArguments,
+    },
     /// Change a topic's configuration
     Alter {
         name: String,
@@ -122,7 +128,15 @@ pub fn run(dir: &Path, topics: TopicsCommand) -> Result<(), CtlError> {
         }
         TopicsCommand::ApplyRetention { name } => Command::ApplyRetention { name },
         TopicsCommand::Compact { name } => Command::CompactNow { name },
-        TopicsCommand::AddPartitions { name, total } => Command::AddPartitions { name, total },
+        TopicsCommand::AddPartitions {
+            name,
+            total,
+            preview,
+        } if preview.dry_run => {
+            find_topic(&fetch_snapshot(dir)?, &name)?;
+            return partitioning::run(dir, &name, total, preview);
+        }
+        TopicsCommand::AddPartitions { name, total, .. } => Command::AddPartitions { name, total },
         TopicsCommand::Alter {
             name,
             configs,

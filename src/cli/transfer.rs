@@ -1,4 +1,4 @@
-//! Runs an import, export or resend in the running klar, and shows its progress on a terminal. Ctrl-C cancels it.
+//! Runs an import, export, resend or preview in the running klar, and shows its progress on a terminal. Ctrl-C cancels it.
 
 use std::io::{IsTerminal as _, Write as _};
 use std::path::Path;
@@ -98,6 +98,13 @@ fn find(
         Command::Resend(request) => {
             token = Some(request.token);
             (&request.source.topic, &request.source.file)
+        }
+        Command::PreviewPartitioning(request) => {
+            let token = Some(request.sample.token);
+            return transfers
+                .iter()
+                .find(|one| one.preview_token == token)
+                .cloned();
         }
         Command::WithKeyHash(request) => return find(transfers, &request.records, before),
         Command::Encode { records, .. } => return find(transfers, records, before),

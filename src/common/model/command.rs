@@ -353,6 +353,9 @@ pub enum Command {
     /// Reads a topic's newest keys, and infers the hash that placed them.
     #[doc(hidden)]
     SamplePlacement(super::PlacementSampleRequest),
+    /// Shows how a sample of a topic would spread with another partitioning. Reading the sample runs as a transfer.
+    #[doc(hidden)]
+    PreviewPartitioning(Box<super::PartitioningRequest>),
     /// Runs a command that produces or imports records, and places their keys by another hash than murmur2.
     #[doc(hidden)]
     WithKeyHash(Box<super::KeyHashRequest>),
@@ -610,6 +613,10 @@ pub struct CommandSuccess {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub key_placement: Option<Arc<super::KeyPlacement>>,
+    /// The result of [`Command::PreviewPartitioning`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub partitioning: Option<Arc<super::PartitioningPreview>>,
     /// The result of [`TrafficCommand::Read`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]

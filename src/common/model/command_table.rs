@@ -77,7 +77,7 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
         StopProducer { .. } => (Reads, &[LessonScoped]),
         Encode { records, .. } => (Writes, row(records).1),
         WithKeyHash(request) => (Writes, row(&request.records).1),
-        SamplePlacement(_) => (Reads, &[Quiet, Repeatable]),
+        SamplePlacement(_) | PreviewPartitioning(_) => (Reads, &[Quiet, Repeatable]),
         AsUser { run, .. } | WithClientIdPrefix { run, .. } | WithRequestTimeout { run, .. } => (LocalOnly, row(run).1),
 
         // A consumer takes partitions from the application whose group it joins.

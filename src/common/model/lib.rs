@@ -86,6 +86,8 @@ pub use records::known_headers::binary_header_number;
 pub use records::labels::*;
 pub use records::latest_per_key::*;
 pub use records::omissions::*;
+#[doc(hidden)]
+pub use records::partitioning::*;
 pub use records::resend::*;
 pub use records::schemas::*;
 pub use records::selection::*;

@@ -38,6 +38,7 @@ mod intended;
 mod jobs;
 mod link;
 mod listeners;
+mod partitioning;
 mod registry_host;
 mod remote;
 mod routing;

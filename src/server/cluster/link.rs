@@ -146,6 +146,8 @@ pub enum TransferUpdate {
     Progress(TransferProgress),
     /// The offsets that an interrupted resend has left.
     Unsent(klar_model::ResendSpans),
+    /// The sample of a preview, to be kept for the next ones.
+    Sampled(Box<crate::partitioning::PartitioningSample>),
     Finished(TransferResult),
 }
 

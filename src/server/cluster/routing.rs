@@ -165,6 +165,7 @@ pub fn route(command: Command) -> RoutedCommand {
         C::ExportIsolated { plan, isolation } => export(*plan, isolation, ExportDecoding::default()),
         C::ExportDecoded { plan, isolation, decoding } => export(*plan, isolation, decoding),
         C::Resend(request) => Transfer(TransferCommand::Resend(request)),
+        C::PreviewPartitioning(request) => Transfer(TransferCommand::Preview(request)),
         C::CancelTransfer { id } => Transfer(TransferCommand::Cancel(id)),
 
         C::KillBroker { broker } => brokers(BrokerCommand::Kill(broker)),

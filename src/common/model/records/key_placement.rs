@@ -100,6 +100,17 @@ impl SampledKey {
         })
     }
 
+    /// The same key in another partition.
+    #[must_use]
+    pub fn in_partition(self, partition: PartitionIndex) -> SampledKey {
+        SampledKey { partition, ..self }
+    }
+
+    /// As [`KeyHash::value`].
+    pub fn hash_value(&self, hash: KeyHash) -> u32 {
+        self.values[hash as usize]
+    }
+
     fn fits(&self, hash: KeyHash, partitions: i32) -> bool {
         self.values[hash as usize] % partitions.cast_unsigned() == self.partition.0.cast_unsigned()
     }

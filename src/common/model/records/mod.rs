@@ -10,6 +10,7 @@ pub(crate) mod known_headers;
 pub(crate) mod labels;
 pub(crate) mod latest_per_key;
 pub(crate) mod omissions;
+pub(crate) mod partitioning;
 pub(crate) mod resend;
 pub(crate) mod schemas;
 pub(crate) mod selection;

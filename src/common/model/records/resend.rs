@@ -123,7 +123,7 @@ pub struct ResendStatus {
 impl TransferSnapshot {
     #[doc(hidden)]
     pub fn is_dry_run(&self) -> bool {
-        self.resend.as_ref().is_some_and(|status| status.dry_run)
+        self.preview_token.is_some() || self.resend.as_ref().is_some_and(|status| status.dry_run)
     }
 }
 

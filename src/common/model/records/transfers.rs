@@ -177,4 +177,8 @@ pub struct TransferSnapshot {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub resend: Option<crate::ResendStatus>,
+    /// The sample for a preview of another partitioning counts as an export without a file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub preview_token: Option<u64>,
 }

@@ -15,7 +15,7 @@ pub(crate) mod consumers;
 pub(crate) mod decoding;
 pub(crate) mod driver;
 pub(crate) mod key_sampling;
-mod labels;
+pub(crate) mod labels;
 pub(crate) mod merge;
 mod newest_records;
 pub(crate) mod producers;

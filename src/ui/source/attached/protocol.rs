@@ -131,7 +131,7 @@ mod tests {
         ];
         assert_eq!(
             (STREAM_FORMAT, counts),
-            (6, [4, 96, 68]),
+            (6, [4, 97, 68]),
             "raise STREAM_FORMAT together with these counts"
         );
     }

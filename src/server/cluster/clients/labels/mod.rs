@@ -15,6 +15,7 @@ use klar_decode::{SchemaLookup, SchemaNeeded};
 use klar_model::{ClusterSnapshot, LabelRequest, TopicLabels};
 
 use self::topic::TopicLabeller;
+pub use self::topic::{AttributeSample, TREE_LIMIT};
 use crate::clients::range_reader::{RangeChunk, RangeEvent, RangeReader};
 use crate::clients::registry_client::SchemaResult;
 

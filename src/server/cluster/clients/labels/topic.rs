@@ -23,7 +23,7 @@ const MAX_SAMPLED_RECORDS: usize = 256;
 const MAX_OFFERED_ATTRIBUTES: usize = 128;
 const MAX_HEADER_NAME_BYTES: usize = 256;
 /// A field beyond this limit counts as missing.
-const TREE_LIMIT: FieldTreeLimit = FieldTreeLimit {
+pub const TREE_LIMIT: FieldTreeLimit = FieldTreeLimit {
     nodes: 2_048,
     total_bytes: 64 * 1024,
     ..FieldTreeLimit::ROW
@@ -51,7 +51,7 @@ struct LabelledLane {
 }
 
 #[derive(Default)]
-struct AttributeSample {
+pub struct AttributeSample {
     records: BTreeSet<(PartitionIndex, Offset)>,
     /// The number of records with each attribute, and the hashes of its values.
     attributes: BTreeMap<RecordAttribute, (usize, BTreeSet<u32>)>,
@@ -295,11 +295,11 @@ impl LabelledLane {
 }
 
 impl AttributeSample {
-    fn is_full(&self) -> bool {
+    pub fn is_full(&self) -> bool {
         self.records.len() >= MAX_SAMPLED_RECORDS
     }
 
-    fn add(&mut self, record: &RecordInput<'_>, decoded: &DecodedRecord) {
+    pub fn add(&mut self, record: &RecordInput<'_>, decoded: &DecodedRecord) {
         if self.is_full() || !self.records.insert((record.partition, record.offset)) {
             return;
         }
@@ -348,7 +348,7 @@ impl AttributeSample {
         }
     }
 
-    fn offered(&self) -> Vec<OfferedAttribute> {
+    pub fn offered(&self) -> Vec<OfferedAttribute> {
         let attributes = self.attributes.iter();
         let offered = attributes.map(|(attribute, (records, values))| OfferedAttribute {
             attribute: attribute.clone(),

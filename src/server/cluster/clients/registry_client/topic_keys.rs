@@ -178,7 +178,7 @@ fn decode_key(
 }
 
 /// The key as the table shows it. `None` if its bytes say the same.
-fn key_name(record: &DecodedRecord) -> Option<String> {
+pub fn key_name(record: &DecodedRecord) -> Option<String> {
     let key = record.key.as_ref()?;
     if matches!(
         key.format,

@@ -1,4 +1,5 @@
-//! Transfers: importing a file's records into a topic, exporting a topic's records to a file, and resending them.
+//! Transfers: importing a file's records into a topic, exporting a topic's records to a file, resending them, and sampling
+//! them for a preview of another partitioning.
 //!
 //! Each runs on its own thread (`spawn_job`) with its own client, and its memory use does not grow with the file. It reports
 //! progress a few times a second, can be cancelled at any time, and has one result.
@@ -6,6 +7,7 @@
 mod export;
 mod follow;
 mod import;
+mod partitioning;
 mod resend;
 mod selected_records;
 mod tally;
@@ -17,13 +19,14 @@ use std::time::{Duration, Instant};
 
 use klar_base::ids::Time;
 use klar_model::{
-    CommandId, Failure, FailureKind, ImportPlan, RecordSubjects, ResendRequest, ResendStatus,
-    TransferDirection, TransferSnapshot, TransferState,
+    CommandId, Failure, FailureKind, ImportPlan, PartitioningRequest, RecordSubjects,
+    ResendRequest, ResendStatus, TransferDirection, TransferSnapshot, TransferState,
 };
 use tokio::sync::{mpsc, oneshot};
 
 use self::export::ExportSink;
 pub use self::import::ImportTransactionConfig;
+use self::partitioning::KeptSamples;
 use super::{JobContext, spawn_job};
 use crate::command_result::CommandResult;
 use crate::link::{
@@ -44,6 +47,7 @@ pub enum TransferCommand {
     Import(Box<ImportRequest>),
     Export(Box<ExportRequest>),
     Resend(Box<ResendRequest>),
+    Preview(Box<PartitioningRequest>),
     Cancel(u64),
 }
 
@@ -60,6 +64,7 @@ pub struct RunningTransfers {
     last_id: u64,
     running: BTreeMap<u64, RunningTransfer>,
     finished: VecDeque<TransferSnapshot>,
+    samples: KeptSamples,
 }
 
 struct RunningTransfer {
@@ -78,6 +83,7 @@ enum TransferRequest {
     Import(Box<ImportRequest>),
     Export(Box<ExportRequest>, ExportSink),
     Resend(Box<ResendRequest>),
+    Preview(Box<PartitioningRequest>),
 }
 
 impl TransferRequest {
@@ -98,6 +104,11 @@ impl TransferRequest {
                 &resend.source.topic,
                 &PathBuf::new(),
             ),
+            TransferRequest::Preview(preview) => (
+                TransferDirection::Export,
+                &preview.sample.topic,
+                &PathBuf::new(),
+            ),
         };
         let resend = match self {
             TransferRequest::Resend(resend) => Some(ResendStatus {
@@ -106,7 +117,13 @@ impl TransferRequest {
                 rest: None,
                 digest: resend.digest.clone(),
             }),
-            TransferRequest::Import(_) | TransferRequest::Export(..) => None,
+            TransferRequest::Import(_)
+            | TransferRequest::Export(..)
+            | TransferRequest::Preview(_) => None,
+        };
+        let preview_token = match self {
+            TransferRequest::Preview(preview) => Some(preview.sample.token),
+            _ => None,
         };
 
         TransferSnapshot {
@@ -121,6 +138,7 @@ impl TransferRequest {
             state: TransferState::Running,
             outcome: String::new(),
             resend,
+            preview_token,
         }
     }
 }
@@ -132,6 +150,7 @@ impl RunningTransfers {
             last_id: 0,
             running: BTreeMap::new(),
             finished: VecDeque::new(),
+            samples: KeptSamples::default(),
         }
     }
 
@@ -149,6 +168,10 @@ impl RunningTransfers {
                 self.spawn(now, id, TransferRequest::Export(export, ExportSink::File))
             }
             TransferCommand::Resend(resend) => self.spawn(now, id, TransferRequest::Resend(resend)),
+            TransferCommand::Preview(preview) => match self.samples.preview_at_once(&preview) {
+                Some(result) => Some(CommandResult { id, result }),
+                None => self.spawn(now, id, TransferRequest::Preview(preview)),
+            },
             TransferCommand::Cancel(transfer) => Some(match self.cancel(transfer) {
                 Ok(sentence) => CommandResult::done(id, sentence),
                 Err(failure) => CommandResult::failed(id, failure),
@@ -248,6 +271,10 @@ impl RunningTransfers {
             TransferUpdate::Unsent(rest) => {
                 let status = self.running.get_mut(&id)?.snapshot.resend.as_mut()?;
                 status.rest = (!rest.is_empty()).then_some(rest);
+                return None;
+            }
+            TransferUpdate::Sampled(sample) => {
+                self.samples.keep(*sample);
                 return None;
             }
             TransferUpdate::Finished(end) => end,
@@ -352,6 +379,9 @@ async fn run_transfer(
         }
         TransferRequest::Resend(request) => {
             resend::resend(way, &request, &mut reporter, cancelled).await
+        }
+        TransferRequest::Preview(request) => {
+            partitioning::preview(way, &request, &mut reporter, cancelled).await
         }
     };
     reporter

@@ -131,6 +131,7 @@ mod tests {
             id,
             way: TransferDirection::Import,
             resend: None,
+            preview_token: None,
             topic: "orders".into(),
             file: "/home/ada/orders.csv".into(),
             since: Time(0),

@@ -102,6 +102,7 @@ fn list_transfer(
             TransferState::Running
         },
         outcome: "Sent 1 of 2 records.".into(),
+        preview_token: None,
         resend: Some(ResendStatus {
             token: request.token,
             dry_run: request.dry_run,
