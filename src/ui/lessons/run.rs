@@ -220,7 +220,9 @@ impl LessonRun {
         // These layouts have buttons with which the learner causes faults.
         let has_fault_buttons =
             self.lesson.stage.layout == StageLayout::Cluster || self.lesson.is_incident();
-        fault.number > self.first.event_number && (has_fault_buttons || brokers.all(is_own))
+        // The lesson's failure joins an earlier fault that is unrepaired.
+        let is_new = fault.number > self.first.event_number || fault.began > self.first.time;
+        is_new && (has_fault_buttons || brokers.any(is_own))
     }
 
     /// Chooses a guess, which starts the step's actions.

@@ -3,8 +3,11 @@
 //! Keys get no colours in a topic where they are unique, or that the user colours by something else.
 //!
 //! Guarantees: two keys never share a hue. A key keeps its hue while it is in view, even when others become more
-//! frequent. A key that is out of view loses its hue only when another key needs it. Records are counted once, however
+//! frequent. A key that is out of view loses its hue only when another key needs it, and gets it back when its
+//! topic returns to view. Records are counted once, however
 //! many frames show them. The colours themselves are in the theme.
+
+mod topic_hues;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -119,6 +122,8 @@ type KeyCounts<'a> = BTreeMap<&'a str, Vec<(u32, usize)>>;
 #[derive(Debug, Clone, Default)]
 pub struct KeyPalette {
     by_hue: [Option<KeyWithHue>; HUES],
+    /// For each topic that was in view, the key that each hue belongs to there.
+    remembered: BTreeMap<String, [Option<RecordKey>; HUES]>,
     /// The most frequent keys without a hue, where their bytes are known.
     others: Vec<RecordKey>,
     /// The number of distinct keys in view.
@@ -200,6 +205,13 @@ impl KeyPalette {
         }
         let by_topic = records.count_by_topic();
         let mut named = records.known_keys();
+        if !by_topic
+            .keys()
+            .copied()
+            .eq(self.repetition.keys().map(String::as_str))
+        {
+            self.restore_hues(&by_topic);
+        }
         self.judge_topics(&by_topic, &named);
         let coloured = by_topic
             .iter()
@@ -244,6 +256,7 @@ impl KeyPalette {
         };
         self.away = self.followed.as_ref().filter(is_away).map(|key| key.hash);
         self.count = distinct.len();
+        self.remember_hues(&by_topic);
         self.records = records;
     }
 

@@ -1,20 +1,23 @@
 //! The record of one fault: what happened to which brokers, and what events and snapshots have reported since.
 
+mod elections;
+mod failures;
 mod snapshot_updates;
 
 use std::collections::BTreeMap;
 
-use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
+use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use klar_model::{ClusterEvent, ClusterSnapshot, Durability, EventKind, NamedPartition};
 
+pub(super) use self::failures::BrokerFailure;
 use super::clients::ClientImpact;
 use super::impact::ClusterImpact;
 use super::losses::{DivergentTail, LostRange, ProducerAcks};
 use super::milestone::{FailoverMilestone, FailureDetection};
-use super::queries::{
-    has_single_replica, is_external_producer, is_internal, led_by, min_insync_replicas,
-};
+use super::queries::{is_external_producer, is_internal, led_by, min_insync_replicas};
+use super::reads::InterruptedRead;
 use super::recovery::RecoveryTimes;
+use super::stranded::StrandedRoute;
 use crate::PartitionAvailability;
 
 /// The most partitions that a fault tracks individually. The rest are only counted.
@@ -45,12 +48,14 @@ pub enum FaultKind {
     },
 }
 
-/// One fault and its effects.
+/// One fault and its effects. It includes the brokers that failed before any of the earlier ones was back.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TrackedFault {
     /// The number of the event that it began with.
     pub number: u64,
+    /// When the latest of its brokers failed.
     pub began: Time,
+    /// What happened to that broker.
     pub kind: FaultKind,
     /// The affected brokers.
     pub brokers: Vec<BrokerId>,
@@ -58,23 +63,25 @@ pub struct TrackedFault {
     pub back: Option<Time>,
     /// The records that the fault lost.
     pub lost: Vec<LostRange>,
-    pub(super) declared_dead: Option<FailureDetection>,
-    /// If the affected broker was the controller: when its successor was elected, and which broker that is.
-    pub(super) controller: Option<(Time, BrokerId)>,
-    pub(super) fenced: Option<Time>,
-    /// When a clean stop completed.
-    pub(super) ended: Option<Time>,
+    /// One for each of `brokers`, in the order in which they failed.
+    pub(super) failures: Vec<BrokerFailure>,
+    /// The rack that consists of exactly these brokers.
+    pub(super) rack: Option<String>,
     /// The user partitions that the affected brokers led.
     pub(super) led: Vec<NamedPartition>,
     /// The partitions that lost their leader.
     pub(super) outages: BTreeMap<NamedPartition, PartitionOutage>,
+    /// The outages of partitions whose next leader has failed too. They may still lose records.
+    pub(super) earlier_outages: Vec<(NamedPartition, PartitionOutage)>,
+    pub(super) reads: Vec<InterruptedRead>,
+    pub(super) stranded: Vec<StrandedRoute>,
+    /// The request timeout of a stranded client of klar's own, if it is shorter than Kafka's default.
+    pub(super) short_timeout_ms: Option<i64>,
     /// Partitions whose changes were only counted, not reported one by one.
     pub(super) untracked_partitions: u64,
     pub(super) under_min_isr: BTreeMap<NamedPartition, UnderMinIsr>,
     /// The user partitions on the affected brokers that do not serve clients now. Empty once the fault is over.
     pub(super) unavailable: BTreeMap<NamedPartition, PartitionAvailability>,
-    /// Whether all links of the affected broker were cut.
-    pub(super) is_isolation: bool,
     /// The number of user partitions before the fault.
     pub(super) partitions: usize,
     /// Whether the cluster has only one broker.
@@ -89,8 +96,6 @@ pub struct TrackedFault {
     reported_losses: Vec<LostRange>,
     /// Whether clients other than klar's own produce to the cluster.
     has_external_producers: bool,
-    /// The broker epochs before the fault. A broker that is back has a newer one.
-    epochs: BTreeMap<BrokerId, BrokerEpoch>,
     /// Whether another fault has hit the same broker since.
     pub(super) superseded: bool,
     /// Time of the newest event that belongs to it.
@@ -103,10 +108,16 @@ pub(super) struct PartitionOutage {
     pub internal: bool,
     /// Whether the old leader had the partition's only replica.
     pub had_single_replica: bool,
+    /// Whether the partition had never been written to.
+    pub was_empty: bool,
     old_leader: Option<BrokerId>,
+    /// When the partition stopped serving clients.
+    pub since: Time,
     /// The first leader epoch after the old leader's.
-    first_epoch: LeaderEpoch,
-    epoch: LeaderEpoch,
+    pub first_epoch: LeaderEpoch,
+    pub epoch: LeaderEpoch,
+    /// Whether it had to wait for the return of a failed broker, which now leads it.
+    pub needed_return: bool,
     /// The current leader; `None` while no replica is eligible.
     pub leader: Option<BrokerId>,
     pub elected: Option<Time>,
@@ -160,16 +171,17 @@ impl TrackedFault {
             brokers: Vec::new(),
             back: None,
             lost: Vec::new(),
-            declared_dead: None,
-            controller: None,
-            fenced: None,
-            ended: None,
+            failures: Vec::new(),
+            rack: None,
             led: Vec::new(),
             outages: BTreeMap::new(),
             untracked_partitions: 0,
             under_min_isr: BTreeMap::new(),
             unavailable: BTreeMap::new(),
-            is_isolation: false,
+            earlier_outages: Vec::new(),
+            reads: Vec::new(),
+            stranded: Vec::new(),
+            short_timeout_ms: None,
             partitions: users.map(|topic| topic.partitions.len()).sum(),
             single_broker: snapshot.brokers.len() == 1,
             votes: None,
@@ -178,30 +190,44 @@ impl TrackedFault {
             recovery: RecoveryTimes::default(),
             reported_losses: Vec::new(),
             has_external_producers: earlier.connections.iter().any(is_external_producer),
-            epochs: BTreeMap::new(),
             superseded: false,
             last_event_time: began,
         }
     }
 
-    /// Adds an affected broker. `before` is the snapshot from before the fault.
-    pub(super) fn add_broker(&mut self, broker: BrokerId, before: &ClusterSnapshot) {
-        self.brokers.push(broker);
-        let registration = before.broker(broker).and_then(|one| one.registration);
-        if let Some(known) = registration {
-            self.epochs.insert(broker, known.epoch);
+    /// Adds an affected broker. `before` is the snapshot from before its failure.
+    pub(super) fn add_failure(&mut self, mut failure: BrokerFailure, before: &ClusterSnapshot) {
+        let broker = failure.broker;
+        if let Some(known) = before.broker(broker).and_then(|one| one.registration) {
+            failure.epoch = Some(known.epoch);
             // A broker that is already fenced will not be fenced again.
-            self.fenced = known.fenced.then_some(self.began).or(self.fenced);
+            failure.fenced = known.fenced.then_some(failure.time);
         }
+
         let users = before.topics.iter().filter(|topic| !topic.internal);
         let led = users.flat_map(|topic| led_by(topic, broker));
-        let room = MAX_TRACKED_PARTITIONS.saturating_sub(self.led.len());
-        self.led.extend(led.take(room));
+        for partition in led.take(MAX_TRACKED_PARTITIONS) {
+            failure.led_user_partitions = true;
+            self.add_reads(&partition, before);
+            if self.led.len() < MAX_TRACKED_PARTITIONS && !self.led.contains(&partition) {
+                self.led.push(partition);
+            }
+        }
+        self.led.sort_unstable();
+
+        self.brokers.push(broker);
+        self.brokers.sort_unstable();
+        self.rack = before.rack_named_by(&self.brokers).map(str::to_owned);
+        if !self.is_power_loss() {
+            (self.began, self.kind) = (failure.time, failure.kind.clone());
+            self.last_event_time = self.last_event_time.max(failure.time);
+        }
+        self.failures.push(failure);
     }
 
-    /// Whether the fault is still open and affects this broker.
+    /// Whether the fault is still open and this broker is not back from it.
     pub(super) fn is_active_on(&self, broker: BrokerId) -> bool {
-        self.is_open() && self.brokers.contains(&broker)
+        self.is_open() && self.failure(broker).is_some_and(|one| one.back.is_none())
     }
 
     pub(super) fn is_open(&self) -> bool {
@@ -213,9 +239,12 @@ impl TrackedFault {
         !self.superseded && self.kind == FaultKind::Plug { durability: None }
     }
 
-    /// Whether the cluster has not reacted to the fault.
-    pub(super) fn is_undetected(&self) -> bool {
-        self.fenced.is_none() && self.ended.is_none() && self.outages.is_empty()
+    /// Whether only a controller's verdict shows the fault.
+    pub(super) fn is_suspicion(&self) -> bool {
+        self.failures.iter().all(|failure| match failure.kind {
+            FaultKind::Cut { .. } => failure.split.is_none(),
+            _ => failure.kind == FaultKind::Silent,
+        })
     }
 
     /// A broker that fell silent by itself is reported only if its partitions lost their leader, and a cut link only
@@ -223,8 +252,7 @@ impl TrackedFault {
     pub(super) fn is_reportable(&self) -> bool {
         match self.kind {
             FaultKind::Silent => !self.outages.is_empty(),
-            FaultKind::Cut { .. } => !self.is_undetected(),
-            _ => true,
+            _ => !(self.is_suspicion() && self.is_undetected()),
         }
     }
 
@@ -234,15 +262,14 @@ impl TrackedFault {
             self.superseded = true;
             self.impact = ClusterImpact::default();
         }
-        self.clients.end();
     }
 
     /// Reopens the fault if its broker is fenced again shortly after returning. Returns whether it did.
     pub(super) fn reopen_if_relapsed(&mut self, broker: BrokerId, now: Time) -> bool {
-        let just_back = self
-            .back
-            .is_some_and(|back| now.since_us(back) < RELAPSE_WINDOW_US);
-        let opens = !self.superseded && just_back && self.brokers.contains(&broker);
+        let is_recent = |back: &mut Time| now.since_us(*back) < RELAPSE_WINDOW_US;
+        let is_current = !self.superseded;
+        let failure = self.failure_mut(broker).filter(|_| is_current);
+        let opens = failure.is_some_and(|failure| failure.back.take_if(is_recent).is_some());
         if opens {
             self.back = None;
             self.recovery = RecoveryTimes::default();
@@ -252,12 +279,15 @@ impl TrackedFault {
 
     /// Applies an event to the fault. Returns false if the event is about something else.
     pub(super) fn apply_event(&mut self, event: &ClusterEvent, snapshot: &ClusterSnapshot) -> bool {
-        let own = event.broker.is_some_and(|broker| self.is_active_on(broker));
         let taken = match &event.kind {
-            EventKind::BrokerResumed { .. } if own && self.kind == FaultKind::Paused => {
-                // A fenced broker is back only once the controller unfences it.
-                self.back = self.fenced.is_none().then_some(event.time);
-                true
+            EventKind::BrokerResumed { .. } => self.on_repaired(event.time, |failure| {
+                failure.kind == FaultKind::Paused && Some(failure.broker) == event.broker
+            }),
+            EventKind::BrokersReconnected { brokers, .. } => {
+                self.on_repaired(event.time, |failure| {
+                    let mut cut_off = failure.split.iter().flat_map(|split| &split.brokers);
+                    cut_off.any(|id| brokers.contains(id))
+                })
             }
             EventKind::MorePartitionsChanged { count, .. }
                 if self.is_open() && !self.outages.is_empty() =>
@@ -287,85 +317,54 @@ impl TrackedFault {
         taken
     }
 
+    /// Records that brokers were resumed or reconnected. One that is fenced is back only once it is unfenced.
+    fn on_repaired(&mut self, time: Time, is_repaired: impl Fn(&BrokerFailure) -> bool) -> bool {
+        if !self.is_open() || !self.failures.iter().any(&is_repaired) {
+            return false;
+        }
+        for failure in &mut self.failures {
+            if is_repaired(failure) && failure.fenced.is_none() {
+                failure.back.get_or_insert(time);
+            }
+        }
+        self.update_back();
+        true
+    }
+
     /// Records a milestone of an affected broker. Elections and writes are recorded per partition instead.
     fn on_broker_milestone(&mut self, event: &ClusterEvent) -> bool {
         let reported = FailoverMilestone::reported_by(event);
-        let Some((milestone, _)) = reported.filter(|(_, broker)| self.is_active_on(*broker)) else {
+        let Some((milestone, broker)) = reported.filter(|(_, id)| self.is_active_on(*id)) else {
+            return false;
+        };
+        let needs_all_replicas = self.is_power_loss() && self.brokers.len() > 1;
+        let Some(failure) = self.failure_mut(broker) else {
             return false;
         };
 
         match milestone {
-            FailoverMilestone::NewController if self.controller.is_none() => {
-                self.controller = event.broker.map(|by| (event.time, by));
+            FailoverMilestone::NewController if failure.next_controller.is_none() => {
+                failure.next_controller = event.broker.map(|by| (event.time, by));
             }
             FailoverMilestone::DeclaredDead => {
-                self.declared_dead = self.declared_dead.or(FailureDetection::from_event(event));
+                let detection = FailureDetection::from_event(event);
+                failure.declared_dead = failure.declared_dead.or(detection);
             }
             FailoverMilestone::Fenced => {
                 // The first snapshot may show the broker as fenced before its events are processed.
-                let earlier = self.fenced.filter(|time| *time > self.began);
-                self.fenced = earlier.or(Some(event.time));
+                let earlier = failure.fenced.filter(|time| *time > failure.time);
+                failure.fenced = earlier.or(Some(event.time));
             }
-            FailoverMilestone::Stopped if self.kind == FaultKind::Stopped => {
-                self.ended = Some(event.time);
+            FailoverMilestone::Stopped if failure.kind == FaultKind::Stopped => {
+                failure.ended = Some(event.time);
             }
-            // After a power loss, the fault ends only when all brokers are back.
-            FailoverMilestone::Back if self.brokers.len() > 1 => {}
-            FailoverMilestone::Back => self.back = Some(event.time),
+            FailoverMilestone::Back if needs_all_replicas => {}
+            FailoverMilestone::Back => {
+                failure.back = Some(event.time);
+                self.update_back();
+            }
             _ => return false,
         }
-        true
-    }
-
-    fn on_leader_elected(&mut self, event: &ClusterEvent, snapshot: &ClusterSnapshot) -> bool {
-        let EventKind::LeaderElected {
-            topic,
-            partition,
-            from,
-            to,
-            epoch,
-            unclean,
-            ..
-        } = &event.kind
-        else {
-            return false;
-        };
-        let partition_id = (topic.clone(), *partition);
-        let known = self.outages.get(&partition_id);
-        let led = from.is_some_and(|from| self.is_active_on(from));
-        let awaited = known.is_some_and(|outage| outage.leader.is_none());
-        if !led && !awaited {
-            return false;
-        }
-        if known.is_none() && self.outages.len() == MAX_TRACKED_PARTITIONS {
-            self.untracked_partitions += 1;
-            return true;
-        }
-        let (has_external_producers, stops) =
-            (self.has_external_producers, self.kind == FaultKind::Stopped);
-        let outage = self
-            .outages
-            .entry(partition_id)
-            .or_insert_with(|| PartitionOutage {
-                internal: is_internal(snapshot, topic),
-                had_single_replica: has_single_replica(snapshot, topic, *partition),
-                old_leader: *from,
-                first_epoch: *epoch,
-                epoch: *epoch,
-                leader: None,
-                elected: None,
-                // During a clean stop, the old leader serves until the handover.
-                was_down: !stops,
-                acked: None,
-                unclean: false,
-                producer_acks: ProducerAcks::for_topic(snapshot, topic, has_external_producers),
-                tail: DivergentTail::default(),
-            });
-        outage.leader = *to;
-        outage.epoch = *epoch;
-        outage.elected = to.map(|_| event.time);
-        outage.was_down |= to.is_none();
-        outage.unclean |= unclean;
         true
     }
 
@@ -406,7 +405,11 @@ impl TrackedFault {
         if let FaultKind::Plug { .. } = self.kind {
             return !self.superseded && self.record_loss(snapshot, topic, *partition, (*to, *from));
         }
-        let Some(outage) = self.outages.get_mut(&(topic.clone(), *partition)) else {
+        let partition_id = (topic.clone(), *partition);
+        let mut earlier = self.earlier_outages.iter_mut();
+        let own = earlier.find(|(id, one)| *id == partition_id && one.old_leader == event.broker);
+        let own = own.map(|(_, outage)| outage);
+        let Some(outage) = own.or(self.outages.get_mut(&partition_id)) else {
             return false;
         };
         let was_leader = event.broker.is_some() && event.broker == outage.old_leader;

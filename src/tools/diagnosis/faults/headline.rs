@@ -17,9 +17,15 @@ impl TrackedFault {
     }
 
     fn headline_with(&self, recovery: String) -> String {
+        // This sentence has the worst consequence and the new leaders in it.
+        if let Some(stranded) = self.stranded_sentence() {
+            let lost = (!self.lost.is_empty()).then(|| self.loss_summary());
+            return join_sentences([lost.unwrap_or_default(), self.current_summary(), stranded]);
+        }
+
         let mut sentences = vec![
             self.worst_consequence(),
-            self.summary(),
+            self.current_summary(),
             self.outcome(),
             recovery,
         ];
@@ -48,7 +54,7 @@ impl TrackedFault {
     fn past_outage(&self) -> Option<String> {
         let waited = self
             .user_outages()
-            .filter(|(_, outage)| outage.leader.is_some_and(|id| self.brokers.contains(&id)));
+            .filter(|(_, outage)| outage.needed_return);
         let partitions: Vec<_> = waited.map(|(partition, _)| partition).collect();
         let were = match partitions.len() {
             0 => return None,

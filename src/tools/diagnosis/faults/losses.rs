@@ -30,6 +30,20 @@ impl LostRange {
         }
     }
 
+    /// Sorts the ranges and joins those that overlap, because two failed leaders may have held the same records.
+    pub(super) fn merge_overlapping(mut all: Vec<LostRange>) -> Vec<LostRange> {
+        all.sort_by_cached_key(|lost| (lost.topic.clone(), lost.partition, lost.from));
+        all.dedup_by(|next, kept| {
+            let is_same_log = next.topic == kept.topic && next.partition == kept.partition;
+            let overlaps = is_same_log && next.from < kept.below;
+            if overlaps {
+                kept.below = kept.below.max(next.below);
+            }
+            overlaps
+        });
+        all
+    }
+
     /// Merges the ranges into one per partition, sorted by topic and partition.
     pub(super) fn merge(all: Vec<LostRange>) -> Vec<LostRange> {
         let mut joined: BTreeMap<(String, PartitionIndex), LostRange> = BTreeMap::new();

@@ -21,6 +21,8 @@ pub enum FailoverMilestone {
     /// A clean stop completed.
     Stopped,
     WritesResume,
+    /// The groups that were reading have been sent records by the new leaders.
+    ReadsResume,
     /// The broker is in use again.
     Back,
     /// The broker is in the ISR of all its partitions.
@@ -97,13 +99,14 @@ impl TrackedFault {
     pub(super) fn time_of(&self, milestone: FailoverMilestone) -> Option<Time> {
         match milestone {
             FailoverMilestone::Began => Some(self.began),
-            FailoverMilestone::NewController => self.controller.map(|(time, _)| time),
-            FailoverMilestone::ConnectionLost => self.declared_dead?.lost,
-            FailoverMilestone::DeclaredDead => Some(self.declared_dead?.time),
-            FailoverMilestone::Fenced => self.fenced,
+            FailoverMilestone::NewController => self.controller_change().map(|(time, ..)| time),
+            FailoverMilestone::ConnectionLost => self.declared_dead()?.lost,
+            FailoverMilestone::DeclaredDead => Some(self.declared_dead()?.time),
+            FailoverMilestone::Fenced => self.fenced(),
             FailoverMilestone::NewLeader => self.last_election_time(self.user_outages()),
-            FailoverMilestone::Stopped => self.ended,
+            FailoverMilestone::Stopped => self.ended(),
             FailoverMilestone::WritesResume => self.write_resumed_time().map(|(time, _)| time),
+            FailoverMilestone::ReadsResume => self.read_resumed_time(),
             FailoverMilestone::Back => self.back,
             FailoverMilestone::CaughtUp => self.recovery.caught_up,
             FailoverMilestone::Writable => self.recovery.writable,

@@ -11,11 +11,14 @@ mod impact;
 mod leaderless;
 mod losses;
 mod milestone;
+mod outcome;
 mod phrases;
 mod progress;
 mod queries;
+mod reads;
 mod recovery;
 mod report;
+mod stranded;
 mod timeline;
 
 use std::collections::VecDeque;
@@ -23,14 +26,16 @@ use std::sync::Arc;
 
 use klar_base::event_cause::EventCause;
 use klar_base::ids::{BrokerId, Time};
-use klar_model::{ClusterEvent, ClusterSnapshot, EventKind};
+use klar_model::{ClusterEvent, ClusterSnapshot, EventKind, NetworkSplit};
 
+use clients::ClientImpact;
+use fault::BrokerFailure;
 pub use fault::{FaultKind, TrackedFault};
 pub use impact::{ClusterImpact, FaultSeverity};
 pub use losses::LostRange;
 pub use milestone::FailoverMilestone;
 pub(crate) use milestone::FailureDetection;
-pub use phrases::{format_elapsed, list};
+pub use phrases::{format_elapsed, list, whole_seconds};
 pub use progress::{FailoverProgress, KILL_STEP_LABELS, ProgressState, ProgressStep};
 pub(crate) use report::SESSION_TIMEOUT_KEY;
 pub use report::{FaultReport, SETTINGS};
@@ -128,25 +133,91 @@ impl FaultTracker {
     ) {
         self.track_cuts(event);
         self.track_controller(event);
-        if let Some((kind, broker, began)) = self.detect_fault(event, (before, snapshot)) {
-            self.supersede(broker);
-            if self.faults.len() == FAULTS_KEPT {
-                self.faults.pop_front();
-            }
-            let mut fault = TrackedFault::new(event.number, began, kind, (before, snapshot));
-            fault.add_broker(broker, before.unwrap_or(snapshot));
-            if let FaultKind::Cut { .. } = fault.kind {
-                fault.is_isolation = snapshot.brokers.len() > 2 && snapshot.is_isolated(broker);
+        let snapshots = (before, snapshot);
+        if let EventKind::BrokersCutOff {
+            brokers,
+            from_clients,
+            ..
+        } = &event.kind
+        {
+            let split = NetworkSplit::new(brokers.clone(), *from_clients);
+            self.track_split(event, &split, snapshots);
+        } else if let Some((kind, broker, began)) = self.detect_fault(event, snapshots) {
+            let mut failure = BrokerFailure::new(broker, kind, began);
+            if let FaultKind::Cut { .. } = failure.kind {
+                let is_isolated = snapshot.brokers.len() > 2 && snapshot.is_isolated(broker);
+                let split = NetworkSplit::new(vec![broker], false);
+                failure.split = is_isolated.then_some(split);
                 // A controller that is cut off is replaced before its successor fences it.
                 let change = self.controller_change;
                 let change = change.filter(|(time, old, _)| *old == broker && *time >= began);
-                fault.controller = change.map(|(time, _, new)| (time, new));
+                failure.next_controller = change.map(|(time, _, new)| (time, new));
             }
-            self.faults.push_back(fault);
+            self.add_failure(event, failure, snapshots);
         }
         for fault in self.faults.iter_mut().rev() {
             if fault.apply_event(event, snapshot) {
                 return;
+            }
+        }
+    }
+
+    /// Adds the failure to the newest fault if that is unrepaired, and otherwise begins a new fault.
+    fn add_failure(
+        &mut self,
+        event: &ClusterEvent,
+        failure: BrokerFailure,
+        (before, snapshot): (Option<&ClusterSnapshot>, &ClusterSnapshot),
+    ) {
+        self.supersede(failure.broker);
+
+        // A controller's suspicion may be withdrawn, so it stays apart.
+        let can_join = match failure.kind {
+            FaultKind::Plug { .. } | FaultKind::Silent => false,
+            FaultKind::Cut { .. } => failure.split.is_some(),
+            _ => true,
+        };
+        let newest = self.faults.iter().rposition(TrackedFault::is_reportable);
+        let joined = newest.filter(|nth| can_join && self.faults[*nth].is_unrepaired(snapshot));
+        let joined = joined.and_then(|nth| self.faults.remove(nth));
+        let mut fault = joined.unwrap_or_else(|| {
+            let kind = failure.kind.clone();
+            TrackedFault::new(event.number, failure.time, kind, (before, snapshot))
+        });
+        if fault.clients.is_over() {
+            fault.clients = before.map(ClientImpact::before).unwrap_or_default();
+        }
+        fault.add_failure(failure, before.unwrap_or(snapshot));
+
+        for earlier in &mut self.faults {
+            earlier.clients.end();
+        }
+        if self.faults.len() == FAULTS_KEPT {
+            self.faults.pop_front();
+        }
+        self.faults.push_back(fault);
+    }
+
+    /// The side of a split that lacks the controllers' majority is the one that fails, whichever was cut off.
+    fn track_split(
+        &mut self,
+        event: &ClusterEvent,
+        split: &NetworkSplit,
+        (before, snapshot): (Option<&ClusterSnapshot>, &ClusterSnapshot),
+    ) {
+        let has_majority = queries::holds_majority(snapshot, &split.brokers);
+        let (failed, others): (Vec<BrokerId>, Vec<BrokerId>) = (snapshot.brokers.iter())
+            .map(|broker| broker.id)
+            .partition(|id| split.brokers.contains(id) != has_majority);
+        let Some(&from) = others.first() else {
+            return;
+        };
+
+        for broker in failed {
+            if queries::is_running(before.unwrap_or(snapshot), broker) {
+                let mut failure = BrokerFailure::new(broker, FaultKind::Cut { from }, event.time);
+                failure.split = Some(split.clone());
+                self.add_failure(event, failure, (before, snapshot));
             }
         }
     }
@@ -173,10 +244,8 @@ impl FaultTracker {
         } = event.kind
         {
             self.controller_change = event.broker.map(|new| (event.time, old, new));
-            self.faults.retain(|fault| {
-                let is_suspicion = matches!(fault.kind, FaultKind::Cut { .. } | FaultKind::Silent);
-                !(is_suspicion && fault.is_undetected())
-            });
+            self.faults
+                .retain(|fault| !(fault.is_suspicion() && fault.is_undetected()));
         }
     }
 
@@ -199,7 +268,9 @@ impl FaultTracker {
                 };
                 if let Some(broker) = event.broker {
                     self.supersede(broker);
-                    power_loss.add_broker(broker, before.unwrap_or(snapshot));
+                    let failure =
+                        BrokerFailure::new(broker, power_loss.kind.clone(), power_loss.began);
+                    power_loss.add_failure(failure, before.unwrap_or(snapshot));
                 }
                 self.faults.push_back(power_loss);
                 None
@@ -230,7 +301,13 @@ impl FaultTracker {
         subject: BrokerId,
         before: Option<&ClusterSnapshot>,
     ) -> Option<(FaultKind, BrokerId, Time)> {
-        if self.active_fault_on(subject).is_some() {
+        // A controller that is cut off suspects all brokers on the other side.
+        let controller = event
+            .broker
+            .and_then(|id| self.active_fault_on(id)?.failure(id));
+        let is_cut_off = controller.is_some_and(|failure| failure.split.is_some());
+        let is_suspicion = is_cut_off && matches!(event.kind, EventKind::BrokerUnheard { .. });
+        if is_suspicion || self.active_fault_on(subject).is_some() {
             return None;
         }
         let mut newest = self.faults.iter_mut().rev();

@@ -34,3 +34,11 @@ pub fn format_elapsed(us: u64) -> String {
         _ => format!("{} min {} s", us / MINUTE, us % MINUTE / SECOND),
     }
 }
+
+/// A timeout, or what is left of one, rounded up: `6 s`, `4 min 58 s`.
+pub fn whole_seconds(us: u64) -> String {
+    match us.div_ceil(1_000_000) {
+        seconds @ 0..60 => format!("{seconds} s"),
+        seconds => format!("{} min {} s", seconds / 60, seconds % 60),
+    }
+}

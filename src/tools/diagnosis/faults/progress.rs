@@ -3,15 +3,17 @@
 //! Finished steps come from events. The countdown comes from the controller's deadline in the snapshot.
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
-use klar_model::{BrokerSessionSnapshot, ClusterSnapshot};
+use klar_model::{BrokerSessionSnapshot, ClusterSnapshot, NamedPartition};
 
-use super::fault::{FaultKind, TrackedFault};
+use super::fault::{BrokerFailure, FaultKind, TrackedFault};
 use super::impact::FaultSeverity;
 use super::milestone::FailoverMilestone::{
-    self, Back, Began, CaughtUp, ConnectionLost, DeclaredDead, Fenced, NewLeader, Recovered,
-    Writable, WritesResume,
+    self, Back, Began, CaughtUp, ConnectionLost, DeclaredDead, Fenced, NewLeader, ReadsResume,
+    Recovered, Writable, WritesResume,
 };
-use super::phrases::{brokers, brokers_capitalized, format_elapsed};
+use super::phrases::{brokers, format_elapsed};
+use super::report::join_sentences;
+use super::stranded::StrandedCause;
 use crate::PartitionAvailability;
 
 /// The state of a failover at one moment.
@@ -40,6 +42,12 @@ pub enum ProgressState {
     Done { after_us: u64 },
     /// The step happens when a timeout expires. `elapsed` is the share of the timeout that has passed.
     CountingDown { left_us: u64, elapsed: f32 },
+    /// The step happens when a client leaves a replaced leader. `trigger` is `timeout` or `metadata refresh`.
+    AwaitingClient {
+        left_us: u64,
+        elapsed: f32,
+        trigger: &'static str,
+    },
     /// The step is the next one.
     Waiting,
     /// The step cannot happen until a broker is back or a link is healed.
@@ -70,14 +78,21 @@ impl TrackedFault {
         let session = self.session(snapshot);
         let mut is_next = true;
         let steps = self.expected_steps().into_iter().map(|(milestone, label)| {
-            let state = match self.progress_time(milestone, session) {
-                _ if self.is_write_step_blocked(milestone) => ProgressState::Blocked,
-                Some(time) => ProgressState::Done {
+            let held = self.held_state(milestone, now);
+            let state = match (held, self.progress_time(milestone, session)) {
+                // Reads wait for writes, whatever else holds them up.
+                (Some(_), _) if milestone == ReadsResume && !is_next => ProgressState::Pending,
+                (Some(state), _) => {
+                    is_next &= milestone == Writable;
+                    state
+                }
+                (None, Some(time)) => ProgressState::Done {
                     after_us: time.since_us(self.began),
                 },
-                None if self.is_skipped(milestone) => ProgressState::Skipped,
-                None if std::mem::take(&mut is_next) => self.next_state(milestone, session, now),
-                None => ProgressState::Pending,
+                _ if self.is_skipped(milestone) => ProgressState::Skipped,
+                _ if milestone == ReadsResume && !self.has_reads_behind() => ProgressState::Pending,
+                _ if std::mem::take(&mut is_next) => self.next_state(milestone, session, now),
+                _ => ProgressState::Pending,
             };
             ProgressStep {
                 milestone,
@@ -109,33 +124,35 @@ impl TrackedFault {
     /// Whether the cluster still has to notice that the broker failed.
     fn awaits_detection(&self) -> bool {
         let has_failover = !self.single_broker && !self.is_power_loss();
-        has_failover
-            && self.kind != FaultKind::Stopped
-            && self.is_open()
-            && self.is_undetected()
-            && self.declared_dead.is_none()
+        has_failover && !self.awaited_brokers().is_empty()
     }
 
-    /// The failed broker's session, while a running controller waits for it to expire.
+    /// The failed brokers' last session, while a running controller waits for it to expire.
     fn session(&self, snapshot: &ClusterSnapshot) -> Option<BrokerSessionSnapshot> {
         let quorum = snapshot.quorum.as_ref()?;
-        let has_controller = quorum.leader.is_some_and(|id| !self.brokers.contains(&id));
+        let has_controller = quorum.leader.is_some_and(|id| !self.is_active_on(id));
         if !has_controller || !self.awaits_detection() || self.lacks_quorum() {
             return None;
         }
-        let mut sessions = quorum.sessions.iter().copied();
-        sessions.find(|session| self.brokers.contains(&session.broker))
+        let awaited = self.awaited_brokers();
+        let sessions = quorum.sessions.iter().copied();
+        sessions
+            .filter(|session| awaited.contains(&session.broker))
+            .max_by_key(|session| session.expires_at)
     }
 
     /// The steps of the failover, each with its label. Those of the recovery replace them once the broker is back, or
     /// if there is nothing to fail over.
     fn expected_steps(&self) -> Vec<(FailoverMilestone, &'static str)> {
+        let is_split = |failure: &BrokerFailure| failure.split.is_some();
+        let is_split = self.failures.last().is_some_and(is_split);
         let first = match self.kind {
             FaultKind::Killed => KILL_STEP_LABELS[0],
             FaultKind::Crashed { .. } => "Crashed",
             FaultKind::Stopped => "Stop requested",
             FaultKind::Paused => "Paused",
-            FaultKind::Cut { .. } if self.is_isolation => "Isolated",
+            FaultKind::Cut { .. } if is_split && self.rack.is_some() => "Cut off",
+            FaultKind::Cut { .. } if is_split => "Isolated",
             FaultKind::Cut { .. } => "Link cut",
             FaultKind::Silent => "No heartbeat",
             FaultKind::Plug { .. } => "Power cut",
@@ -165,6 +182,9 @@ impl TrackedFault {
             steps.push((DeclaredDead, DECLARED_DEAD));
         }
         steps.extend([(NewLeader, NEW_LEADER), (WritesResume, WRITES_RESUME)]);
+        if !self.reads.is_empty() {
+            steps.push((ReadsResume, "Reads resume"));
+        }
         steps
     }
 
@@ -183,23 +203,46 @@ impl TrackedFault {
             || self.impact.stops_writes()
     }
 
-    /// A write to one partition does not complete a step while another partition takes none.
-    fn is_write_step_blocked(&self, milestone: FailoverMilestone) -> bool {
+    /// Whether some partition takes no writes until the user repairs something.
+    pub(super) fn has_lasting_block(&self) -> bool {
         let is_lasting = |availability: &PartitionAvailability| {
             matches!(
                 availability,
-                PartitionAvailability::UnderMinIsr
-                    | PartitionAvailability::StaleLeader(_)
-                    | PartitionAvailability::UnwritableDisk(_)
+                PartitionAvailability::UnderMinIsr | PartitionAvailability::UnwritableDisk(_)
             )
         };
-        match milestone {
+        self.unavailable.values().any(is_lasting) || !self.leaderless().is_empty()
+    }
+
+    /// The state of a step that some partition or client holds up, although others may have reached it.
+    fn held_state(&self, milestone: FailoverMilestone, now: Time) -> Option<ProgressState> {
+        let is_blocked = match milestone {
             Writable => self.impact.stops_writes(),
-            WritesResume => {
-                self.unavailable.values().any(is_lasting) || !self.leaderless().is_empty()
-            }
-            _ => false,
+            WritesResume => self.has_lasting_block(),
+            ReadsResume => false,
+            _ => return None,
+        };
+        if is_blocked || milestone == Writable || self.has_pending_failover() {
+            return is_blocked.then_some(ProgressState::Blocked);
         }
+
+        // The step is reached when the last client has moved, so one unknown deadline leaves it open.
+        let routes = self.stranded_routes(milestone == WritesResume);
+        let last = (routes.iter())
+            .max_by_key(|route| (route.wait.is_none(), route.wait.map(|(_, end)| end)))?;
+        let Some((since, end)) = last.wait else {
+            return Some(ProgressState::Blocked);
+        };
+        let total_us = end.since_us(since).max(1);
+        let left_us = end.since_us(now).min(total_us);
+        Some(ProgressState::AwaitingClient {
+            left_us,
+            elapsed: 1.0 - left_us as f32 / total_us as f32,
+            trigger: match last.cause {
+                StrandedCause::LosesWrites | StrandedCause::ReadsNothingNew => "metadata refresh",
+                _ => "timeout",
+            },
+        })
     }
 
     /// When a step happened. Two steps can be known without an event of their own.
@@ -217,11 +260,12 @@ impl TrackedFault {
 
     /// Whether a step that has not happened never will.
     fn is_skipped(&self, milestone: FailoverMilestone) -> bool {
-        let is_detected = self.declared_dead.is_some() || !self.is_undetected();
+        let mut failures = self.failures.iter();
+        let is_detected = failures.all(|one| one.declared_dead.is_some() || !one.is_pending());
         let has_no_outage = self.user_outages().next().is_none();
         match milestone {
             ConnectionLost | DeclaredDead => is_detected || !self.is_open(),
-            NewLeader | WritesResume => {
+            NewLeader | WritesResume | ReadsResume => {
                 has_no_outage && (!self.is_open() || is_detected && self.led.is_empty())
             }
             Back | CaughtUp | Writable | Recovered => self.superseded,
@@ -264,15 +308,26 @@ impl TrackedFault {
         if !self.awaits_detection() || self.lacks_quorum() {
             return None;
         }
-        let effect = match self.led.len() {
-            0 => self
-                .impact
-                .worst()
-                .unwrap_or_else(|| format!("{} is down.", brokers_capitalized(&self.brokers))),
-            1 => format!("{} has no working leader.", self.led_partition_names()),
-            _ => format!("{} have no working leader.", self.led_partition_names()),
+        let awaited = self.awaited_brokers();
+        let has_successor = |partition: &NamedPartition| {
+            let leader = self.outages.get(partition).and_then(|outage| outage.leader);
+            leader.is_some_and(|id| !awaited.contains(&id))
         };
-        let broker = brokers(&self.brokers);
+        let led = Vec::from_iter(
+            self.led
+                .iter()
+                .filter(|partition| !has_successor(partition)),
+        );
+        let effect = match led.len() {
+            0 => self.impact.worst().unwrap_or_default(),
+            1 => format!("{} has no working leader.", self.partition_names(&led)),
+            _ => format!("{} have no working leader.", self.partition_names(&led)),
+        };
+        // The wait names a single broker, and the first step says what happened to it.
+        let is_plain = self.brokers.len() == 1 && self.rack.is_none() && !effect.is_empty();
+        let summary = (!is_plain).then(|| self.current_summary());
+
+        let broker = brokers(&awaited);
         let controller = snapshot.controller;
         let wait = match session.map(|session| session.expires_at.since_us(now)) {
             Some(0) => format!("The controller is declaring {broker} dead."),
@@ -280,11 +335,11 @@ impl TrackedFault {
                 "The controller waits {} more before it declares {broker} dead.",
                 format_elapsed(left_us)
             ),
-            None if controller.is_none_or(|id| self.brokers.contains(&id)) => {
+            None if controller.is_none_or(|id| self.is_active_on(id)) => {
                 "The other brokers must first elect a new controller.".to_owned()
             }
             None => format!("The controller is still waiting for a heartbeat from {broker}."),
         };
-        Some(format!("{effect} {wait}"))
+        Some(join_sentences([summary.unwrap_or_default(), effect, wait]))
     }
 }

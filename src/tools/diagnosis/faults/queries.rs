@@ -31,22 +31,35 @@ pub fn min_insync_replicas(snapshot: &ClusterSnapshot, topic: &str) -> usize {
     topic.map_or(1, |topic| topic.min_insync_replicas())
 }
 
-fn is_running(snapshot: &ClusterSnapshot, id: BrokerId) -> bool {
+pub fn is_running(snapshot: &ClusterSnapshot, id: BrokerId) -> bool {
     let broker = snapshot.broker(id);
     broker.is_some_and(|broker| broker.state == BrokerState::Running)
 }
 
-/// The numbers of running and of all voters, if the running ones are not a majority.
+fn voters(snapshot: &ClusterSnapshot) -> Vec<BrokerId> {
+    let replicas = snapshot.quorum.iter().flat_map(|quorum| &quorum.replicas);
+    let voters = replicas.filter(|replica| replica.voter);
+    voters.map(|replica| replica.broker).collect()
+}
+
+/// Whether most voters are among these brokers.
+pub fn holds_majority(snapshot: &ClusterSnapshot, brokers: &[BrokerId]) -> bool {
+    let voters = voters(snapshot);
+    voters.iter().filter(|id| brokers.contains(id)).count() * 2 > voters.len()
+}
+
+/// The most running voters on one side of all splits, and the number of all voters, if the former are not a majority.
 pub fn lost_majority(snapshot: &ClusterSnapshot) -> Option<(usize, usize)> {
-    let voters = snapshot.quorum.as_ref()?.replicas.iter();
-    let voters: Vec<BrokerId> = voters
-        .filter(|replica| replica.voter)
-        .map(|replica| replica.broker)
-        .collect();
-    let left = voters
-        .iter()
-        .filter(|id| is_running(snapshot, **id))
-        .count();
+    snapshot.quorum.as_ref()?;
+    let voters = voters(snapshot);
+    let running = || voters.iter().filter(|id| is_running(snapshot, **id));
+    let with = |one: &BrokerId| {
+        let side = snapshot.split_of(*one);
+        running()
+            .filter(|id| snapshot.split_of(**id) == side)
+            .count()
+    };
+    let left = running().map(with).max().unwrap_or(0);
     (left * 2 <= voters.len()).then_some((left, voters.len()))
 }
 

@@ -23,7 +23,7 @@ impl TrackedFault {
     }
 
     pub(super) fn severity(&self) -> FaultSeverity {
-        if !self.lost.is_empty() {
+        if !self.lost.is_empty() || !self.stranded.is_empty() {
             FaultSeverity::Outage
         } else if self.recovery.completed.is_some() {
             FaultSeverity::Recovered

@@ -1,14 +1,13 @@
 //! Describes a fault in plain sentences.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use klar_base::ids::{BrokerId, Time};
+use klar_base::ids::Time;
 use klar_model::amounts::pluralize;
 use klar_model::{Durability, NamedPartition, one_line};
 
 use super::fault::{FaultKind, PartitionOutage, TrackedFault, UnderMinIsr};
-use super::impact::FaultSeverity;
 use super::losses::{LostRange, ProducerAcks};
 use super::milestone::{FailoverMilestone, FailureDetection};
 use super::phrases::{brokers, brokers_capitalized, format_elapsed, list};
@@ -17,7 +16,7 @@ use crate::PartitionAvailability;
 
 pub(crate) const SESSION_TIMEOUT_KEY: &str = "broker.session.timeout.ms";
 pub(super) const UNCLEAN_ELECTION_KEY: &str = "unclean.leader.election.enable";
-const MIN_ISR_KEY: &str = "min.insync.replicas";
+pub(super) const MIN_ISR_KEY: &str = "min.insync.replicas";
 /// The settings that fault reports mention.
 pub const SETTINGS: [&str; 3] = [SESSION_TIMEOUT_KEY, UNCLEAN_ELECTION_KEY, MIN_ISR_KEY];
 /// Apache Kafka's default for [`SESSION_TIMEOUT_KEY`].
@@ -79,34 +78,6 @@ impl TrackedFault {
         }
     }
 
-    /// What was done: `Broker 2 was killed.`
-    pub fn summary(&self) -> String {
-        let first = brokers_capitalized(&self.brokers);
-        match &self.kind {
-            FaultKind::Killed => format!("{first} was killed."),
-            FaultKind::Crashed { .. } => format!("{first} crashed."),
-            FaultKind::Stopped => format!("{first} was stopped cleanly."),
-            FaultKind::Paused => format!("{first} was paused."),
-            FaultKind::Silent => format!("{first} stopped sending heartbeats."),
-            FaultKind::Plug { .. } => format!("{first} lost power."),
-            FaultKind::Cut { .. } if self.is_isolation => format!("{first} was isolated."),
-            FaultKind::Cut { from } => {
-                let mut ends = self.brokers.clone();
-                ends.push(*from);
-                ends.sort_unstable();
-                format!("The link between {} was cut.", brokers(&ends))
-            }
-        }
-    }
-
-    /// How a follow-up sentence refers to the broker.
-    fn pronoun(&self) -> String {
-        match self.kind {
-            FaultKind::Cut { .. } | FaultKind::Silent => brokers_capitalized(&self.brokers),
-            _ => "It".to_owned(),
-        }
-    }
-
     pub(super) fn elapsed_text(&self, time: Time) -> String {
         format_elapsed(time.since_us(self.began))
     }
@@ -140,33 +111,30 @@ impl TrackedFault {
         &self,
         of: impl Iterator<Item = (&'a NamedPartition, &'a PartitionOutage)>,
     ) -> Option<Time> {
-        let all: Option<Vec<Time>> = of.map(|(_, outage)| outage.elected).collect();
-        all?.into_iter().max()
+        let elected = of.map(|(_, outage)| Some(self.rebased(outage.elected?, outage.since)));
+        let all: Option<Vec<Time>> = elected.collect();
+        all?.into_iter()
+            .max()
+            .filter(|_| !self.has_pending_failover())
     }
 
-    /// When all user partitions had been written to again, with `true`; otherwise when the first was, with `false`.
+    /// When all user partitions with records had been written to again, with `true`; otherwise when the first was, with
+    /// `false`.
     pub(super) fn write_resumed_time(&self) -> Option<(Time, bool)> {
-        let acked: Vec<Time> = self
-            .user_outages()
-            .filter_map(|(_, outage)| outage.acked)
-            .collect();
-        let all = acked.len() == self.user_outages().count();
-        let time = if all {
-            acked.into_iter().max()
-        } else {
-            acked.into_iter().min()
-        };
+        if self.has_pending_failover() || !self.stranded_routes(true).is_empty() {
+            return None;
+        }
+        let outages = || self.user_outages().map(|(_, outage)| outage);
+        let acked = outages().filter_map(|one| Some(self.rebased(one.acked?, one.since)));
+        let all = outages().all(|outage| outage.acked.is_some() || outage.was_empty);
+        let time = if all { acked.max() } else { acked.min() };
         Some((time?, all))
     }
 
-    /// Whether the affected broker itself leads its partitions again, because no other could.
+    /// Whether the affected brokers themselves lead their partitions again, because no other could.
     pub(super) fn is_leader_again(&self) -> bool {
-        let mut leaders = self
-            .user_outages()
-            .map(|(_, outage)| outage.leader)
-            .peekable();
-        let own = |id: Option<BrokerId>| id.is_some_and(|id| self.brokers.contains(&id));
-        leaders.peek().is_some() && leaders.all(own)
+        let mut outages = self.user_outages().peekable();
+        outages.peek().is_some() && outages.all(|(_, outage)| outage.needed_return)
     }
 
     /// Whether the broker was back before the controller noticed.
@@ -176,109 +144,8 @@ impl TrackedFault {
 
     /// Whether none of the broker's partitions is still waiting for the controller.
     pub(super) fn is_taken_over(&self) -> bool {
-        let decided = self.fenced.is_some() || self.ended.is_some();
+        let decided = self.fenced().is_some() || self.ended().is_some();
         self.kind == FaultKind::Stopped || self.back.is_some() || decided && self.led.is_empty()
-    }
-
-    /// Who took over, or why nobody did.
-    pub(super) fn outcome(&self) -> String {
-        if self.is_power_loss() {
-            return String::new();
-        }
-        if self.single_broker {
-            return match self.back {
-                Some(back) => format!("It was back after {}.", self.elapsed_text(back)),
-                None => "It is the only broker, so nothing can be written or read.".to_owned(),
-            };
-        }
-        if let Some((left, all)) = self.votes {
-            let are = if left == 1 { "is" } else { "are" };
-            let needed = all / 2 + 1;
-            return format!(
-                "Only {left} of {all} controllers {are} up and a majority needs {needed}, so no leader can be elected."
-            );
-        }
-        // The headline begins with these partitions.
-        if !self.leaderless().is_empty() || self.is_leader_again() {
-            return String::new();
-        }
-        match self.time_of(FailoverMilestone::NewLeader) {
-            Some(time) => self.takeover(&self.elapsed_text(time)),
-            None => self.no_takeover(),
-        }
-    }
-
-    fn takeover(&self, after: &str) -> String {
-        let leaders = self.user_outages().filter_map(|(_, outage)| outage.leader);
-        let leaders: Vec<BrokerId> = leaders.collect::<BTreeSet<_>>().into_iter().collect();
-        let first = brokers_capitalized(&leaders);
-        let stalled = self.stalled_outages();
-        if !stalled.is_empty() {
-            let names = self.partition_names(&stalled);
-            let were = if leaders.len() == 1 { "was" } else { "were" };
-            return format!(
-                "{first} {were} elected after {after}, but writes to {names} have not resumed."
-            );
-        }
-        match self.kind {
-            FaultKind::Stopped => format!(
-                "It handed its partitions over to {} in {after}.",
-                brokers(&leaders)
-            ),
-            FaultKind::Cut { .. } | FaultKind::Silent => {
-                let from = brokers(&self.brokers);
-                format!("{first} took over from {from} after {after}.")
-            }
-            _ => format!("{first} took over after {after}."),
-        }
-    }
-
-    /// The partitions that have a new leader but take no writes.
-    fn stalled_outages(&self) -> Vec<&NamedPartition> {
-        let stalled = self.user_outages().filter(|(partition, outage)| {
-            self.unavailable.contains_key(*partition)
-                || self.keeps_its_clients() && outage.acked.is_none()
-        });
-        stalled.map(|(partition, _)| partition).collect()
-    }
-
-    /// Whether clients are still connected to the affected broker, so that nothing makes them look for a new leader.
-    fn keeps_its_clients(&self) -> bool {
-        self.is_open() && matches!(self.kind, FaultKind::Paused | FaultKind::Cut { .. })
-    }
-
-    fn no_takeover(&self) -> String {
-        let it = self.pronoun();
-        if let Some(back) = self.back.filter(|_| self.returned_undetected()) {
-            let after = self.elapsed_text(back);
-            return format!("{it} was back after {after}, before the controller noticed.");
-        }
-        if self.is_undetected() {
-            return match self.kind {
-                FaultKind::Stopped => String::new(),
-                _ if self.declared_dead.is_some() => {
-                    "The controller has declared it dead and is electing new leaders.".to_owned()
-                }
-                _ => "The controller is still waiting for its heartbeat.".to_owned(),
-            };
-        }
-        if !self.is_taken_over() {
-            return "Its partitions are waiting for a new leader.".to_owned();
-        }
-
-        if self
-            .unavailable
-            .values()
-            .any(|state| *state == PartitionAvailability::UnderMinIsr)
-        {
-            format!("Fewer replicas are in sync than {MIN_ISR_KEY}.")
-        } else if self.back.is_some() || self.impact.severity() == FaultSeverity::Outage {
-            String::new()
-        } else if self.outages.is_empty() {
-            format!("{it} led no partitions, so no election was needed.")
-        } else {
-            format!("{it} led only internal partitions.")
-        }
     }
 
     /// What was lost, or that nothing was where that is known.
@@ -300,8 +167,9 @@ impl TrackedFault {
         if self.is_power_loss() {
             return self.back.is_some();
         }
-        let mut users = self.user_outages().peekable();
+        let mut users = self.all_user_outages().peekable();
         users.peek().is_some()
+            && !self.has_pending_failover()
             && self.untracked_partitions == 0
             && users.all(|(_, outage)| outage.is_lossless())
     }
@@ -309,6 +177,7 @@ impl TrackedFault {
     /// The effect on clients, sentence by sentence.
     fn client_impact(&self) -> Vec<String> {
         let mut felt = vec![self.outage()];
+        felt.extend(self.stranded_details());
         felt.extend(self.blocked_writes());
         felt.extend(self.impact.coordination_sentences());
         felt.push(self.unaffected_partitions());
@@ -324,7 +193,12 @@ impl TrackedFault {
             } else {
                 brokers_capitalized(&self.brokers)
             };
-            felt.push(format!("{it} was back after {}.", self.elapsed_text(back)));
+            let is_one = self.is_power_loss() || self.brokers.len() == 1;
+            let was = if is_one { "was" } else { "were" };
+            felt.push(format!(
+                "{it} {was} back after {}.",
+                self.elapsed_text(back)
+            ));
         }
         if let FaultKind::Crashed { message } = &self.kind {
             let message: String = message.chars().take(MESSAGE_CHARS).collect();
@@ -357,7 +231,7 @@ impl TrackedFault {
             let names = self.partition_names(&offline);
             return format!("{names} {are} offline and cannot be written or read.");
         }
-        if !self.leaderless().is_empty() {
+        if !self.leaderless().is_empty() || self.has_pending_failover() {
             return String::new();
         }
         let down = self.interrupted_outages().map(|(partition, _)| partition);
@@ -377,6 +251,9 @@ impl TrackedFault {
                 (false, _) => format!("; the first write was acknowledged after {after}"),
             });
         }
+        if let Some(time) = self.read_resumed_time() {
+            let _ = write!(text, "; reads resumed after {}", self.elapsed_text(time));
+        }
         text + "."
     }
 
@@ -387,7 +264,9 @@ impl TrackedFault {
             // A shortage that this fault caused has a sentence of its own.
             let has_sentence = *reason == PartitionAvailability::UnderMinIsr
                 && self.under_min_isr.contains_key(partition);
-            if !has_sentence {
+            let is_stranded = matches!(reason, PartitionAvailability::StaleLeader(_))
+                && !self.stranded_routes(true).is_empty();
+            if !has_sentence && !is_stranded {
                 by_reason.entry(*reason).or_default().push(partition);
             }
         }
@@ -418,7 +297,7 @@ impl TrackedFault {
 
     fn unaffected_partitions(&self) -> String {
         let outage = self.user_outages().count();
-        let decided = self.fenced.is_some() && self.kind != FaultKind::Stopped;
+        let decided = self.fenced().is_some() && self.kind != FaultKind::Stopped;
         let others = self.partitions > outage && self.votes.is_none() && !self.is_power_loss();
         match outage {
             _ if !decided || !others || self.single_broker => String::new(),
@@ -433,7 +312,7 @@ impl TrackedFault {
         let unsure = |outage: &PartitionOutage| {
             !outage.tail_counts_as_lost() && outage.producer_acks == ProducerAcks::Unknown
         };
-        let unsure = self.user_outages().filter(|(_, outage)| unsure(outage));
+        let unsure = self.all_user_outages().filter(|(_, outage)| unsure(outage));
         let records: u64 = unsure.map(|(_, outage)| outage.tail.records()).sum();
         let are = match records {
             0 => return String::new(),
@@ -450,14 +329,15 @@ impl TrackedFault {
     /// Explains what determined the duration.
     fn explain_duration(&self) -> Vec<String> {
         let mut why = Vec::new();
-        if let Some((time, by)) = self.controller.filter(|_| self.kind != FaultKind::Stopped) {
+        let change = self.controller_change();
+        if let Some((time, old, by)) = change.filter(|_| self.kind != FaultKind::Stopped) {
             let after = self.elapsed_text(time);
-            let it = brokers_capitalized(&self.brokers);
+            let it = brokers_capitalized(&[old]);
             why.push(format!(
                 "{it} was the controller, so broker {by} first had to replace it, which took {after}."
             ));
         }
-        why.extend(match (&self.kind, self.declared_dead) {
+        why.extend(match (&self.kind, self.declared_dead()) {
             (FaultKind::Plug { durability }, _) => {
                 durability.map(|kept| explain_durability(kept).to_owned())
             }
@@ -469,14 +349,19 @@ impl TrackedFault {
             _ => None,
         });
         why.extend(self.explain_no_successor());
-        if self.keeps_its_clients() && !self.stalled_outages().is_empty() {
+        if self.keeps_its_clients() && self.has_stalled_writes() {
             why.push(format!(
                 "A producer that is still connected to {} looks for the new leader only when its request times out.",
                 brokers(&self.brokers)
             ));
         }
+        if let Some((own, default)) = self.short_client_timeout() {
+            why.push(format!(
+                "klar\u{2019}s own clients here have a request.timeout.ms of {own}; Kafka\u{2019}s default is {default}."
+            ));
+        }
         let mut truncated = self
-            .user_outages()
+            .all_user_outages()
             .filter(|(_, outage)| outage.tail.records() > 0);
         if !self.lost.is_empty()
             && truncated.any(|(_, outage)| outage.producer_acks == ProducerAcks::Weaker)
@@ -496,7 +381,7 @@ impl TrackedFault {
             ),
         };
         let by = missed.controller_name();
-        let led = self.time_of(FailoverMilestone::NewLeader).or(self.fenced);
+        let led = self.time_of(FailoverMilestone::NewLeader).or(self.fenced());
         let duration = self.elapsed_text(led.unwrap_or(missed.time));
         match missed.lost {
             Some(lost) => format!(
@@ -512,6 +397,15 @@ impl TrackedFault {
     /// Names the partitions that the broker led when the fault began.
     pub(super) fn led_partition_names(&self) -> String {
         self.partition_names(&self.led.iter().collect::<Vec<_>>())
+    }
+
+    /// Names some of the partitions that lost their leader, so that a count cannot be taken for another set.
+    pub(super) fn subset_names(&self, subset: &[&NamedPartition]) -> String {
+        let all = Vec::from_iter(self.user_outages().map(|(partition, _)| partition));
+        if subset.len() < all.len() && all.len() > MAX_LISTED && self.untracked_partitions == 0 {
+            return format!("{} of the {}", subset.len(), self.partition_names(&all));
+        }
+        self.partition_names(subset)
     }
 
     /// Names up to [`MAX_LISTED`] partitions, or counts them if there are more.

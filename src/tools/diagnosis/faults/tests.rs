@@ -1,6 +1,8 @@
 //! Tests the report for each kind of fault.
 
 mod recovery;
+mod several_brokers;
+mod stranded;
 
 use klar_base::ids::{BrokerEpoch, ConnectionId, LeaderEpoch, Offset, PartitionIndex, ProducerId};
 use klar_model::{
@@ -462,7 +464,7 @@ const OTHERS: [(InjectFault, &str, &str); 7] = [
     ),
     (
         paused,
-        "3 partitions are under-replicated. Broker 2 was paused. Broker 3 was elected after 703 ms, but writes to orders-1 have not resumed. \
+        "3 partitions are under-replicated. Broker 2 was paused. Broker 3 was elected after 703 ms, but writes have not resumed. \
              No acknowledged records were lost.",
         "orders-1 had no leader for 703 ms. Every other",
     ),
@@ -479,7 +481,7 @@ const OTHERS: [(InjectFault, &str, &str); 7] = [
     ),
     (
         cut,
-        "3 partitions are under-replicated. The link between brokers 1 and 2 was cut. Broker 3 was elected after 703 ms, but writes to orders-1 \
+        "3 partitions are under-replicated. The link between brokers 1 and 2 was cut. Broker 3 was elected after 703 ms, but writes \
              have not resumed. No acknowledged records were lost.",
         "orders-1 had no leader for 703 ms.",
     ),
@@ -732,14 +734,14 @@ fn a_takeover_is_reported_only_once_writes_reach_the_new_leader() {
     // Another producer has found the new leader, but the first is still stuck.
     cluster.ack(900);
     let report = cluster.report();
-    assert!(report.headline.contains("have not resumed"), "{report:?}");
-    let stuck =
-        "Writes to orders-1 with acks=all are stuck at broker 2, which still acts as the leader.";
+    let why = "but a producer still writes to broker 2, which cannot acknowledge.";
+    assert!(report.headline.ends_with(why), "{report:?}");
+    let stuck = "Writes to orders-1 still go to broker 2.";
     assert!(report.felt.contains(stuck), "{report:?}");
     cluster.snapshot.in_flight.clear();
     let report = cluster.report();
     assert!(report.headline.contains("Broker 3 took over from broker 2"));
-    assert!(!report.felt.contains("stuck"), "{report:?}");
+    assert!(!report.felt.contains(stuck), "{report:?}");
 }
 
 #[test]

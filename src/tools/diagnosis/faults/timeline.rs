@@ -8,7 +8,7 @@ use klar_model::NamedPartition;
 use super::fault::{FaultKind, TrackedFault};
 use super::milestone::FailoverMilestone::{
     self, Back, Began, CaughtUp, ConnectionLost, DeclaredDead, Fenced, NewController, NewLeader,
-    Recovered, Stopped, Writable, WritesResume,
+    ReadsResume, Recovered, Stopped, Writable, WritesResume,
 };
 
 /// Steps closer together than this are merged, in microseconds.
@@ -62,6 +62,7 @@ impl TrackedFault {
             (NewLeader, if stops { "handed over" } else { "elected" }),
             (Stopped, "stopped"),
             (WritesResume, "writes resume"),
+            (ReadsResume, "reads resume"),
             (Back, "back"),
             (CaughtUp, "caught up"),
             (Writable, "writes accepted"),
@@ -78,10 +79,10 @@ impl TrackedFault {
         let mut steps: Vec<FaultStep> = Vec::new();
         for (time, milestone, word) in reached {
             let at_us = time.since_us(self.began);
-            // The step that ends the outage is never merged into an earlier one.
+            // The steps that end the outage are never merged into an earlier one.
             let last = steps
                 .last_mut()
-                .filter(|last| last.at_us > 0 && milestone != WritesResume);
+                .filter(|last| last.at_us > 0 && !matches!(milestone, WritesResume | ReadsResume));
             if let Some(last) = last.filter(|last| at_us - last.at_us < MERGE_WINDOW_US) {
                 let _ = write!(last.word, ", {word}");
                 last.at_us = at_us;
@@ -98,12 +99,11 @@ impl TrackedFault {
         match milestone {
             ConnectionLost | DeclaredDead if self.kind == FaultKind::Silent => false,
             DeclaredDead => self.time_of(ConnectionLost).is_none(),
-            Fenced => self.kind != FaultKind::Stopped && self.fenced > Some(self.began),
+            Fenced => self.kind != FaultKind::Stopped && self.fenced() > Some(self.began),
             CaughtUp | Recovered => !self.single_broker,
             Writable => self.writes_need_recovery(),
-            Back | Began | NewController | ConnectionLost | NewLeader | Stopped | WritesResume => {
-                true
-            }
+            Back | Began | NewController | ConnectionLost | NewLeader | Stopped | WritesResume
+            | ReadsResume => true,
         }
     }
 

@@ -78,9 +78,10 @@ pub fn can_replay_from(view: &ViewContext<'_>, began: Time) -> bool {
 pub fn replay_from(view: &mut ViewContext<'_>, began: Time) {
     view.state.location.open_broker = None;
     view.state.go_to(ViewKey::Cluster);
-    view.state.fault_cards.replay(began);
+    let at = began.plus_ms(-LEAD_IN_MS);
+    view.state.fault_cards.replay(began, at);
     view.state.show_past(PlaybackPosition {
-        at: began.plus_ms(-LEAD_IN_MS),
+        at,
         is_playing: true,
         slowdown: REPLAY_SLOWDOWN,
     });

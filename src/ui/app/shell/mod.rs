@@ -11,6 +11,7 @@ mod glossary_popup;
 pub mod history;
 pub mod image_export;
 mod inspector;
+pub mod lesson_return;
 mod nav;
 mod notices;
 pub mod playback;

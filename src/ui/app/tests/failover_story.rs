@@ -295,8 +295,9 @@ fn killing_brokers_shows_failover_refused_writes_and_recovery() {
     ));
     let errors = stage.source.latest().totals.errors;
     stage.wait_until("writes refused", |p| p.totals.errors > errors);
+    let (lower, higher) = (first.min(second), first.max(second));
     stage.wait_for_text(&format!(
-        "Writes to orders-0 with acks=all are blocked. Broker {second} was killed."
+        "Writes to orders-0 with acks=all are blocked. Brokers {lower} and {higher} were killed."
     ));
     stage.save_screenshots("4-not-enough-replicas", &orders);
 

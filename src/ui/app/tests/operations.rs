@@ -137,7 +137,9 @@ fn an_isolated_leader_blocks_writes_until_it_is_reconnected() {
         leader(now).is_some_and(|new| new != broker)
     });
     live.wait_for_text(&format!("Broker {broker} was isolated."));
-    live.wait_for_text("but writes to orders-0 have not resumed.");
+    live.wait_for_text(&format!(
+        "still writes to broker {broker}, which cannot acknowledge."
+    ));
     live.wait_for_text("Writes blocked 1");
 
     live.click(&format!("Reconnect broker {broker}"));

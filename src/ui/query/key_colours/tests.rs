@@ -118,6 +118,26 @@ fn keys_in_view_have_hues_that_differ_and_stay() {
 }
 
 #[test]
+fn a_topic_gets_its_hues_back_after_another_was_in_view() {
+    let in_lesson = |shown: &[(&str, usize)]| {
+        let mut snapshot = snapshot(shown);
+        Arc::make_mut(&mut snapshot.lanes[0]).topic = "payments".into();
+        snapshot
+    };
+    let mut keys = KeyPalette::default();
+    keys.observe(&snapshot(&[("a", 9), ("b", 5), ("c", 2)]));
+
+    // The other topic takes every hue, and then gives `c` another one.
+    let many = Vec::from_iter("s t u v w x y z".split(' ').map(|key| (key, 3)));
+    keys.observe(&in_lesson(&many));
+    keys.observe(&in_lesson(&[("c", 3)]));
+    assert_eq!(legend(&keys), "c - - - - - - -");
+
+    keys.observe(&snapshot(&[("a", 2), ("b", 5), ("c", 9)]));
+    assert_eq!(legend(&keys), "a b c - - - - -");
+}
+
+#[test]
 fn keys_without_a_hue_are_offered_most_seen_first() {
     let shown: Vec<(String, usize)> = (0..50).map(|n| (format!("car-{n}"), 100 - n)).collect();
     let shown: Vec<(&str, usize)> = shown.iter().map(|(key, n)| (key.as_str(), *n)).collect();

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use klar_base::ids::Time;
-use klar_model::{BrokerState, ClusterSnapshot, NamedPartition};
+use klar_base::ids::{BrokerId, Time};
+use klar_model::{ClusterSnapshot, NamedPartition};
 
 use super::{FaultKind, MAX_TRACKED_PARTITIONS, TrackedFault};
 use crate::faults::losses::LostRange;
@@ -22,13 +22,18 @@ impl TrackedFault {
             self.compare_logs(snapshot);
         }
         if self.is_open() {
-            self.back = self.recovery_time(snapshot);
+            self.update_restarts(snapshot);
         }
-        if self.fenced.is_some() && snapshot.time.since_us(self.last_event_time) > EVENT_DELAY_US {
+        if self.fenced().is_some() && snapshot.time.since_us(self.last_event_time) > EVENT_DELAY_US
+        {
             self.forget_moved(snapshot);
         }
         self.votes = self.is_open().then(|| lost_majority(snapshot)).flatten();
         self.unavailable = self.unavailable_partitions(snapshot);
+        self.update_stranded(snapshot);
+        if self.is_ongoing() {
+            self.update_reads(snapshot);
+        }
         if !self.clients.is_over() {
             self.clients.update(snapshot);
             if self.has_settled(snapshot.time) {
@@ -74,12 +79,16 @@ impl TrackedFault {
     }
 
     fn compare_logs(&mut self, snapshot: &ClusterSnapshot) {
-        let has_followed = self.ended.is_some() || self.back.is_some();
-        for ((topic, index), outage) in &mut self.outages {
-            if outage.tail.is_known() {
+        let earlier = self.earlier_outages.iter_mut().map(|(id, one)| (&*id, one));
+        for ((topic, index), outage) in self.outages.iter_mut().chain(earlier) {
+            let mut failures = self.failures.iter();
+            let failure = failures.find(|failure| Some(failure.broker) == outage.old_leader);
+            let Some(failure) = failure.filter(|_| !outage.tail.is_known()) else {
                 continue;
-            }
-            match self.kind {
+            };
+
+            let has_followed = failure.ended.is_some() || failure.back.is_some();
+            match failure.kind {
                 FaultKind::Stopped if has_followed => outage.tail.mark_final(),
                 FaultKind::Stopped | FaultKind::Plug { .. } => {}
                 _ => {
@@ -93,43 +102,41 @@ impl TrackedFault {
         }
     }
 
-    /// When all affected brokers were back in use, if the snapshot shows that they are. Events do not show this for a
-    /// broker that returns before it is fenced, because it is never unfenced.
-    fn recovery_time(&self, snapshot: &ClusterSnapshot) -> Option<Time> {
-        if let FaultKind::Paused | FaultKind::Cut { .. } | FaultKind::Silent = self.kind {
-            return None;
-        }
-        let mut since = self.began;
-        for id in &self.brokers {
-            let broker = snapshot.broker(*id)?;
-            let reregistered = broker.registration.is_some_and(|one| {
-                let before = self.epochs.get(id);
-                !one.fenced && before.is_none_or(|before| one.epoch > *before)
-            });
-            let runs = broker.state == BrokerState::Running && broker.started > self.began;
-            if !runs || !reregistered {
-                return None;
+    /// Notes the brokers that are in use again after a restart.
+    fn update_restarts(&mut self, snapshot: &ClusterSnapshot) {
+        if let FaultKind::Plug { durability } = self.kind {
+            // A power loss ends only when all replicas are back in sync.
+            let restarts = self.failures.iter().map(|one| one.restart_time(snapshot));
+            let restarts: Option<Vec<Time>> = restarts.collect();
+            let last = restarts.and_then(|all| all.into_iter().max());
+            let last = last.filter(|_| durability.is_some() && is_fully_recovered(snapshot));
+            let back = last.map(|last| last.max(self.last_event_time));
+            for failure in &mut self.failures {
+                failure.back = back;
             }
-            since = since.max(broker.started);
-        }
-        match self.kind {
-            FaultKind::Plug { durability: None } => None,
-            FaultKind::Plug { .. } => {
-                is_fully_recovered(snapshot).then_some(since.max(self.last_event_time))
+        } else {
+            for failure in &mut self.failures {
+                failure.back = failure.back.or_else(|| failure.restart_time(snapshot));
             }
-            _ => Some(since),
+            // A broker that was removed never returns, and must not keep the others' fault open.
+            let exists = |id: BrokerId| snapshot.broker(id).is_some();
+            if self.brokers.iter().copied().any(exists) {
+                self.brokers.retain(|id| exists(*id));
+                self.failures.retain(|failure| exists(failure.broker));
+            }
         }
+        self.update_back();
     }
 
     /// Whether the fault has settled, so that later client errors have other causes.
     fn has_settled(&self, now: Time) -> bool {
-        let noticed = !self.is_undetected() || self.back.is_some();
+        let noticed = !self.has_pending_failover();
         let led = self.outages.values().all(|outage| outage.elected.is_some());
         let refuses = self
             .under_min_isr
             .values()
             .any(|shortage| shortage.until.is_none());
-        let serves = self.unavailable.is_empty();
+        let serves = self.unavailable.is_empty() && self.stranded.is_empty();
         noticed
             && led
             && !refuses
@@ -143,8 +150,7 @@ impl TrackedFault {
             return lost;
         }
         for ((topic, partition), outage) in self
-            .outages
-            .iter()
+            .all_user_outages()
             .filter(|(_, outage)| outage.tail_counts_as_lost())
         {
             if let Some((from, below)) = outage.tail.range() {
@@ -156,6 +162,6 @@ impl TrackedFault {
                 });
             }
         }
-        lost
+        LostRange::merge_overlapping(lost)
     }
 }

@@ -27,12 +27,17 @@ impl FaultFixture {
     }
 
     /// The severity, then each step's time in milliseconds or its state.
-    fn card(&mut self) -> String {
+    pub(super) fn card(&mut self) -> String {
         self.observe();
         let fault = self.faults.reportable().next().expect("a fault");
         let progress = fault.progress(&self.snapshot, self.snapshot.time);
         let steps = progress.steps.iter().map(|step| match step.state {
             ProgressState::Done { after_us } => (after_us / 1_000).to_string(),
+            ProgressState::AwaitingClient {
+                left_us, trigger, ..
+            } => {
+                format!("({trigger} in {})", left_us / 1_000)
+            }
             state => format!("{state:?}"),
         });
         format!(

@@ -26,8 +26,10 @@ pub struct FaultCards {
     /// The number of the visible fault; `None` is the newest.
     shown: Option<u64>,
     newest: u64,
-    /// When the fault began that is being replayed. It has a card even if it was dismissed.
-    replayed: Option<Time>,
+    /// When the latest fault began, even if it was dismissed.
+    latest_began: Option<Time>,
+    /// The fault that is being replayed, and where its replay starts. It has a card even if it was dismissed.
+    replayed: Option<(Arc<TrackedFault>, Time)>,
     /// Whether the details are shown.
     pub is_expanded: bool,
     /// Faults are tracked, but have no cards. An incident sets this.
@@ -52,6 +54,7 @@ impl FaultCards {
         }
         if self.faults.observe(snapshot) {
             self.record_state(snapshot);
+            self.latest_began = self.latest_began.max(self.latest_with_card());
         }
         let newest = self
             .faults
@@ -62,6 +65,15 @@ impl FaultCards {
             self.newest = newest;
             self.shown = None;
         }
+    }
+
+    fn latest_with_card(&self) -> Option<Time> {
+        self.faults.reportable().map(|fault| fault.began).max()
+    }
+
+    /// When the latest fault began. One that was dismissed counts, and one that was forgotten does not.
+    pub fn latest_began(&self) -> Option<Time> {
+        self.latest_began
     }
 
     /// Stores the current state, if it has changed.
@@ -96,14 +108,24 @@ impl FaultCards {
     /// Shows what was known at this moment of the past; `None` shows what is known now.
     pub fn set_moment(&mut self, moment: Option<Time>) {
         self.moment = moment;
-        self.replayed = self.replayed.filter(|_| moment.is_some());
+        self.replayed.take_if(|_| moment.is_none());
     }
 
-    /// Shows the card of the fault that began at this time, for as long as the past is shown.
-    pub fn replay(&mut self, began: Time) {
-        self.replayed = Some(began);
+    /// Shows the card of the fault that began at this time, if any, in a replay that starts at `from`.
+    pub fn replay(&mut self, began: Time, from: Time) {
+        let mut known = self.history.iter().rev().flat_map(|entry| &entry.faults);
+        let fault = known.find(|fault| fault.began == began);
+        self.replayed = fault.map(|fault| (Arc::clone(fault), from));
         self.shown = None;
         self.is_expanded = false;
+    }
+
+    /// The replayed fault, from the start of its replay until it is reported. No earlier fault has a card meanwhile.
+    pub fn upcoming(&self) -> Option<&TrackedFault> {
+        let ((replayed, from), moment) = (self.replayed.as_ref()?, self.moment?);
+        let mut known = self.known_at(moment).iter();
+        let is_reported = known.any(|fault| fault.began >= replayed.began);
+        (moment >= *from && !is_reported && !self.is_hidden).then_some(&**replayed)
     }
 
     /// What was known at a moment.
@@ -120,10 +142,12 @@ impl FaultCards {
         let now = self.faults.reportable().filter(move |_| then.is_none());
         let is_left = |fault: &&TrackedFault| {
             let mut left = self.faults.reportable();
-            self.replayed == Some(fault.began) || left.any(|one| one.number == fault.number)
+            let replayed = self.replayed.as_ref().map(|(replayed, _)| replayed.number);
+            replayed == Some(fault.number) || left.any(|one| one.number == fault.number)
         };
         let then = then.unwrap_or_default().iter().map(AsRef::as_ref);
-        then.filter(is_left).chain(now).filter(|_| !self.is_hidden)
+        let is_shown = !self.is_hidden && self.upcoming().is_none();
+        then.filter(is_left).chain(now).filter(move |_| is_shown)
     }
 
     /// The visible fault.
@@ -163,6 +187,7 @@ impl FaultCards {
     /// Removes all faults that satisfy the predicate.
     pub fn forget(&mut self, predicate: impl Fn(&TrackedFault) -> bool) {
         self.faults.forget(predicate);
+        self.latest_began = self.latest_with_card();
         self.is_expanded &= self.count() > 0;
     }
 

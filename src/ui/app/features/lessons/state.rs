@@ -411,7 +411,10 @@ impl UiState {
             if active.is_leaving() {
                 leftovers.forget_deleted(snapshot, true);
                 let run = &active.run;
-                self.fault_cards.forget(|fault| run.has_caused(fault));
+                // An older "No records were lost" would be taken for the lesson's outcome.
+                self.fault_cards.forget(|fault| {
+                    run.has_caused(fault) || !fault.is_ongoing() && fault.lost.is_empty()
+                });
             } else {
                 leftovers.record(active.run.lesson(), snapshot);
             }

@@ -2,7 +2,6 @@
 
 use egui::Key;
 use klar_base::ids::Time;
-use klar_diagnosis::failover::Failover;
 use klar_model::ClusterEvent;
 
 use crate::context::ViewContext;
@@ -61,9 +60,9 @@ pub fn adjacent_snapshot_time(view: &ViewContext<'_>, forward: bool) -> Option<T
     Some(view.recording.frame(next?)?.at)
 }
 
-/// When the last failover began, if it can be replayed.
+/// When the latest fault began, if it can be replayed.
 pub fn last_failover(view: &ViewContext<'_>) -> Option<Time> {
-    let began = Failover::newest(view.newest().snapshot)?.began();
+    let began = view.state.fault_cards.latest_began()?;
     Some(began).filter(|began| can_replay_from(view, *began))
 }
 

@@ -49,7 +49,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, rect: Rect, is_presenting: 
     let fault = view.state.fault_cards.fault().cloned();
     let fault = fault.as_ref();
     let progress = fault.map(|fault| fault.progress(view.snapshot, view.now));
-    let (sentence, severity) = summary(view, fault.zip(progress.as_ref()));
+    let (mut sentence, severity) = summary(view, fault.zip(progress.as_ref()));
     let theme = ColorTheme::of(ui);
     let edge = match severity {
         FaultSeverity::Outage => theme.bad,
@@ -58,18 +58,29 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, rect: Rect, is_presenting: 
     };
     draw_background(ui, rect, edge);
 
+    let short_timeout = short_timeout(fault.zip(progress.as_ref()));
     let inner = rect.shrink2(vec2(space::M, space::XS));
     let (mut top, steps) = inner.split_top_bottom_at_y(inner.top() + measure::FAULT_SENTENCE);
-    if !is_presenting || (view.state.presenter.is_on && is_wide(rect)) {
+    let has_audience_note = is_presenting && view.state.presenter.is_on && is_wide(rect);
+    if !is_presenting || has_audience_note {
         let layout = Layout::right_to_left(Align::Center);
         let mut row = ui.new_child(UiBuilder::new().max_rect(top).layout(layout));
         row.spacing_mut().item_spacing.x = space::XS;
         if is_presenting {
-            draw_audience_note(&mut row, view, progress.as_ref());
+            draw_audience_note(&mut row, view, progress.as_ref(), short_timeout.as_ref());
         } else {
             draw_buttons(&mut row, view, fault, is_wide(rect));
         }
         top.max.x = row.cursor().right() - space::XS;
+    }
+
+    // The details have the timeout too, for a card that lacks the room.
+    if let Some((own, default)) = short_timeout.filter(|_| !has_audience_note) {
+        let longer = format!("{sentence} Timeout: {own} (Kafka: {default}).");
+        let font = theme::small_heading();
+        if !layout_paragraph(ui, &longer, font, theme.text, top.width(), 2).elided {
+            sentence = longer;
+        }
     }
 
     let broker = fault.and_then(|fault| fault.brokers.first().copied());
@@ -91,6 +102,14 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, rect: Rect, is_presenting: 
     if let Some(fault) = fault.filter(|_| view.state.fault_cards.is_expanded) {
         draw_details(ui, view, fault, rect);
     }
+}
+
+/// The clients' timeout and Kafka's default, while the steps show a failover that a shorter timeout speeds up.
+fn short_timeout(fault: Option<(&TrackedFault, &FailoverProgress)>) -> Option<(String, String)> {
+    let (fault, progress) = fault?;
+    let mut steps = progress.steps.iter();
+    let shows_writes = steps.any(|step| step.milestone == FailoverMilestone::WritesResume);
+    fault.short_client_timeout().filter(|_| shows_writes)
 }
 
 /// Whether the card has space for all its buttons.
@@ -120,6 +139,10 @@ fn summary(
     if view.state.lesson.hides_diagnosis {
         let sentence = "Fault reports are hidden until the last hint.";
         return (sentence.to_owned(), FaultSeverity::Recovered);
+    }
+    if let Some(upcoming) = view.state.fault_cards.upcoming() {
+        let sentence = format!("Replay: {}", upcoming.summary());
+        return (sentence, FaultSeverity::Recovered);
     }
     let Some((fault, progress)) = fault else {
         return current_trouble(view)
@@ -270,11 +293,12 @@ fn draw_buttons(
     }
 }
 
-/// Draws Kafka's time beside a takeover, or the button that gives a restarted broker its partitions back.
+/// Draws Kafka's time beside a takeover or a client's timeout, or the button that gives a restarted broker its partitions back.
 fn draw_audience_note(
     ui: &mut Ui,
     view: &mut ViewContext<'_>,
     progress: Option<&FailoverProgress>,
+    short_timeout: Option<&(String, String)>,
 ) {
     let is_done = |milestone| {
         let mut steps = progress.iter().flat_map(|progress| &progress.steps);
@@ -286,7 +310,13 @@ fn draw_audience_note(
     let has_timed_out =
         is_done(FailoverMilestone::DeclaredDead) && is_done(FailoverMilestone::NewLeader);
 
-    if has_timed_out && !view.state.lesson.is_visible {
+    if let Some((own, default)) = short_timeout {
+        let text = format!("Client timeout: {own} here,\n{default} by default");
+        let text = RichText::new(text).font(theme::body());
+        ui.label(text.color(ColorTheme::of(ui).muted))
+            .on_hover_text("These clients have a shorter request.timeout.ms than Kafka's default.");
+        ui.add_space(space::S);
+    } else if has_timed_out && !view.state.lesson.is_visible {
         let text = RichText::new(KAFKA_TAKEOVER).font(theme::body());
         ui.label(text.color(ColorTheme::of(ui).muted)).on_hover_text(
             "Apache Kafka waits for broker.session.timeout.ms, 9000 by default, before it declares a broker dead. \

@@ -2,7 +2,8 @@
 
 use egui::{Color32, Rect, Role, Sense, Ui, WidgetInfo, pos2, vec2};
 use klar_diagnosis::faults::{
-    FailoverMilestone, FaultSeverity, KILL_STEP_LABELS, ProgressState, ProgressStep, format_elapsed,
+    FailoverMilestone, FaultSeverity, KILL_STEP_LABELS, ProgressState, ProgressStep,
+    format_elapsed, whole_seconds,
 };
 use klar_query::format;
 use klar_query::requests::waiting_records;
@@ -16,6 +17,8 @@ struct StepAppearance {
     label: &'static str,
     /// The text below the label: a time, a countdown or a word.
     detail: String,
+    /// What a countdown waits for. It follows the detail where there is room.
+    trigger: Option<&'static str>,
     /// The filled share of the bar.
     filled: f32,
     /// The colour of the bar; `None` for a step that is not reached.
@@ -28,6 +31,7 @@ impl StepAppearance {
         StepAppearance {
             label,
             detail: String::new(),
+            trigger: None,
             filled: 0.0,
             color: None,
             is_current: false,
@@ -38,6 +42,7 @@ impl StepAppearance {
         StepAppearance {
             label,
             detail,
+            trigger: None,
             filled,
             color: Some(color),
             is_current: true,
@@ -79,6 +84,18 @@ impl StepAppearance {
                 };
                 current(detail, elapsed, theme.warning)
             }
+            ProgressState::AwaitingClient {
+                left_us,
+                elapsed,
+                trigger,
+            } => StepAppearance {
+                trigger: Some(trigger),
+                ..current(
+                    format!("in {}", whole_seconds(left_us)),
+                    elapsed,
+                    theme.warning,
+                )
+            },
             ProgressState::Waiting if step.milestone == FailoverMilestone::WritesResume => {
                 match waiting {
                     0 => unreached("none yet"),
@@ -94,6 +111,19 @@ impl StepAppearance {
             ProgressState::Skipped => unreached("skipped"),
             _ => pending,
         }
+    }
+
+    /// The text below the label, from its longest form to its shortest.
+    fn details(&self) -> Vec<String> {
+        let detail = &self.detail;
+        let longer = self.trigger.into_iter().flat_map(|trigger| {
+            let word = trigger.rsplit(' ').next().unwrap_or(trigger);
+            [
+                format!("{detail}, at the {trigger}"),
+                format!("{detail} ({word})"),
+            ]
+        });
+        longer.chain([detail.clone()]).collect()
     }
 
     fn draw(&self, ui: &Ui, rect: Rect, is_large: bool, is_longest: bool) {
@@ -123,7 +153,8 @@ impl StepAppearance {
         painter.galley(pos2(rect.left(), top), label, ink);
         let ink = self.color.filter(|_| self.is_current);
         let ink = ink.unwrap_or(theme.muted);
-        let detail = widgets::elided(ui, &self.detail, theme::mono(), ink, rect.width());
+        let details = self.details();
+        let detail = widgets::first_that_fits(ui, &details, theme::mono(), ink, rect.width());
         let beside = below + vec2(detail.size().x + space::S, 0.0);
         painter.galley(below, detail, ink);
         let note = widgets::elided(
@@ -138,7 +169,7 @@ impl StepAppearance {
         }
         let response = ui.interact(rect, ui.scope_id().with(self.label), Sense::hover());
         response.widget_info(|| {
-            let detail = match self.detail.as_str() {
+            let detail = match details[0].as_str() {
                 "" => "not yet",
                 detail => detail,
             };
@@ -185,6 +216,15 @@ pub fn draw(
     let producers = view.snapshot.producers.iter().filter(|one| one.running);
     let waiting = producers.map(waiting_records).sum();
     let repairs = repair_steps(view, theme);
+    let is_large = rect.width() >= measure::MIN_WIDTH_FOR_FAULT_DETAILS;
+    let steps = steps.map(|steps| {
+        if is_large {
+            steps.to_vec()
+        } else {
+            narrowed(steps)
+        }
+    });
+    let steps = steps.as_deref();
     let longest = steps.filter(|_| repairs.is_none()).and_then(longest_step);
     let steps = repairs.unwrap_or_else(|| match steps {
         Some(steps) => steps
@@ -196,7 +236,6 @@ pub fn draw(
             .into(),
         None => KILL_STEP_LABELS.map(StepAppearance::pending).into(),
     });
-    let is_large = rect.width() >= measure::MIN_WIDTH_FOR_FAULT_DETAILS;
     let gap = if is_large { space::S } else { space::XS };
     let pitch = (rect.width() + gap) / steps.len().max(1) as f32;
     for (nth, step) in steps.iter().enumerate() {
@@ -204,6 +243,13 @@ pub fn draw(
         let place = Rect::from_min_size(corner, vec2(pitch - gap, rect.height()));
         step.draw(ui, place, is_large, longest == Some(nth));
     }
+}
+
+/// The steps for a narrow card, which has room for as many as a kill has without reads.
+fn narrowed(steps: &[ProgressStep]) -> Vec<ProgressStep> {
+    let fits = steps.len() <= KILL_STEP_LABELS.len();
+    let is_kept = |step: &ProgressStep| fits || step.milestone != FailoverMilestone::ConnectionLost;
+    steps.iter().copied().filter(is_kept).collect()
 }
 
 /// The index of the step that took longest, once all steps are done. A broker's return is up to the user.

@@ -1,0 +1,78 @@
+//! When the groups that were reading from a failed leader were first sent records by its successor.
+//!
+//! The delivery ledger knows only consumer groups. Without one, a failover has no step for reads.
+
+use klar_base::ids::Time;
+use klar_model::{ClusterSnapshot, NamedPartition};
+
+use super::fault::TrackedFault;
+
+/// The most pairs of a group and a partition that a fault follows.
+const MAX_TRACKED_READS: usize = 1_024;
+
+/// One group in one partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct InterruptedRead {
+    group: String,
+    partition: NamedPartition,
+    resumed: Option<Time>,
+    /// Whether records wait for the group, which the new leader has sent nothing yet.
+    is_behind: bool,
+}
+
+impl TrackedFault {
+    /// Notes the groups that read a partition just before its leader fails.
+    pub(super) fn add_reads(&mut self, partition: &NamedPartition, before: &ClusterSnapshot) {
+        self.reads.retain(|read| read.partition != *partition);
+        for group in &before.deliveries.groups {
+            let known = group.partition(&partition.0, partition.1);
+            let is_reading = known.is_some_and(|known| known.is_consumer_connected);
+            if is_reading && self.reads.len() < MAX_TRACKED_READS {
+                self.reads.push(InterruptedRead {
+                    group: group.group.clone(),
+                    partition: partition.clone(),
+                    resumed: None,
+                    is_behind: false,
+                });
+            }
+        }
+    }
+
+    pub(super) fn update_reads(&mut self, snapshot: &ClusterSnapshot) {
+        for read in self.reads.iter_mut().filter(|read| read.resumed.is_none()) {
+            let (topic, index) = &read.partition;
+            let known = snapshot.deliveries.partition(&read.group, topic, *index);
+            let Some((known, outage)) = known.zip(self.outages.get(&read.partition)) else {
+                read.is_behind = false;
+                continue;
+            };
+
+            // A later epoch may have begun long after the failover.
+            let first = known.first_fetched_in_epoch;
+            let first = first.filter(|(epoch, _)| *epoch >= outage.first_epoch);
+            let is_too_late = first.is_some_and(|(epoch, _)| epoch > outage.epoch);
+            read.resumed = first.filter(|_| !is_too_late).map(|(_, time)| time);
+
+            let group = snapshot.group(&read.group);
+            let has_left = group.is_some_and(|group| group.members.is_empty());
+            read.is_behind = first.is_none() && known.next_unfetched.is_some() && !has_left;
+        }
+    }
+
+    pub(super) fn has_reads_behind(&self) -> bool {
+        self.reads.iter().any(|read| read.is_behind)
+    }
+
+    /// When the last group had records from a new leader. A partition without new records holds nothing up.
+    pub(super) fn read_resumed_time(&self) -> Option<Time> {
+        let is_stranded = !self.stranded_routes(false).is_empty();
+        if self.has_pending_failover() || self.has_reads_behind() || is_stranded {
+            return None;
+        }
+        let times = self.reads.iter().filter_map(|read| {
+            let outage = self.outages.get(&read.partition)?;
+            Some(self.rebased(read.resumed?, outage.since))
+        });
+        times.max()
+    }
+}

@@ -1,0 +1,204 @@
+//! Tests faults that hit several brokers, at once or one after another.
+
+use klar_model::NetworkSplit;
+
+use super::*;
+
+impl FaultFixture {
+    /// Five voters, of which brokers 2 and 4 are rack a. Brokers 4 and 5 have no replicas.
+    pub(super) fn with_rack(acks: Acks) -> FaultFixture {
+        let mut cluster = FaultFixture::new(acks);
+        for id in [4, 5].map(BrokerId) {
+            cluster.snapshot.brokers.push(BrokerSnapshot::running(id));
+            let voters = &mut cluster.snapshot.quorum.as_mut().expect("a quorum").replicas;
+            let mut voter = voters[0];
+            voter.broker = id;
+            voters.push(voter);
+        }
+        for id in [2, 4] {
+            let rack = ("broker.rack".to_owned(), "a".to_owned(), true);
+            cluster.broker(id).settings.push(rack);
+        }
+        cluster.observe();
+        cluster
+    }
+
+    fn kill_broker(&mut self, ms: i64, id: i32) {
+        let cause = test_cause();
+        self.emit(ms, id, EventKind::BrokerKilled { cause });
+        self.broker(id).state = BrokerState::Killed;
+        self.observe();
+    }
+
+    pub(super) fn fence_broker(&mut self, ms: i64, id: i32) {
+        let (subject, cause) = (BrokerId(id), test_cause());
+        self.emit(ms, 1, EventKind::BrokerFenced { subject, cause });
+        for index in 0..3 {
+            self.partition(index).isr.retain(|id| *id != subject);
+        }
+    }
+
+    fn unfence_broker(&mut self, ms: i64, id: i32) {
+        let (subject, cause) = (BrokerId(id), test_cause());
+        self.emit(ms, 1, EventKind::BrokerUnfenced { subject, cause });
+        self.broker(id).state = BrokerState::Running;
+        self.observe();
+    }
+
+    pub(super) fn cut_off(&mut self, ids: &[i32], from_clients: bool) {
+        let brokers = Vec::from_iter(ids.iter().copied().map(BrokerId));
+        self.snapshot
+            .splits
+            .push(NetworkSplit::new(brokers.clone(), from_clients));
+        let cause = test_cause();
+        self.emit(
+            0,
+            0,
+            EventKind::BrokersCutOff {
+                brokers,
+                from_clients,
+                cause,
+            },
+        );
+        self.observe();
+    }
+
+    pub(super) fn sentence(&mut self) -> String {
+        self.observe();
+        let fault = self.faults.reportable().next().expect("a fault");
+        fault.progress(&self.snapshot, self.snapshot.time).sentence
+    }
+}
+
+fn rack_killed(cluster: &mut FaultFixture) {
+    cluster.kill_broker(0, 2);
+    cluster.kill_broker(0, 4);
+    cluster.fence_broker(240, 4);
+    cluster.fail_over();
+}
+
+fn follower_killed_later(cluster: &mut FaultFixture) {
+    cluster.kill();
+    cluster.fail_over();
+    cluster.kill_broker(60_000, 5);
+}
+
+fn follower_fenced_later(cluster: &mut FaultFixture) {
+    follower_killed_later(cluster);
+    cluster.fence_broker(60_300, 5);
+}
+
+fn one_of_two_back(cluster: &mut FaultFixture) {
+    follower_fenced_later(cluster);
+    cluster.unfence_broker(70_000, 5);
+}
+
+fn killed_and_paused(cluster: &mut FaultFixture) {
+    cluster.kill();
+    cluster.fail_over();
+    let cause = test_cause();
+    cluster.emit(5_000, 5, EventKind::BrokerPaused { cause });
+    cluster.fence_broker(5_700, 5);
+}
+
+fn rack_cut_off(cluster: &mut FaultFixture) {
+    cluster.cut_off(&[2, 4], false);
+}
+
+fn majority_cut_off(cluster: &mut FaultFixture) {
+    cluster.cut_off(&[1, 3, 4, 5], false);
+    cluster.fail_over();
+}
+
+fn reconnected_in_time(cluster: &mut FaultFixture) {
+    rack_cut_off(cluster);
+    let (brokers, cause) = (cluster.snapshot.splits.remove(0).brokers, test_cause());
+    cluster.emit(300, 0, EventKind::BrokersReconnected { brokers, cause });
+}
+
+/// Each story with a part of its sentence, and its steps.
+const STORIES: [(InjectFault, &str, &str); 8] = [
+    (
+        rack_killed,
+        "Rack a is down. Broker 3 took over after 243 ms.",
+        "Degraded: 0 1 239 243 273",
+    ),
+    (
+        follower_killed_later,
+        "Brokers 2 and 5 were killed. 3 partitions are under-replicated. The controller is still waiting for a heartbeat from broker 5.",
+        "Degraded: 0 Waiting Pending Pending Pending",
+    ),
+    (
+        follower_fenced_later,
+        "Brokers 2 and 5 were killed. Broker 3 took over after 243 ms.",
+        "Degraded: 0 1 239 243 273",
+    ),
+    (
+        one_of_two_back,
+        "Brokers 2 and 5 were killed. Broker 5 is back.",
+        "Degraded: 0 1 239 243 273",
+    ),
+    (
+        killed_and_paused,
+        "Broker 2 was killed. Broker 5 was paused. Broker 3 took over after 243 ms.",
+        "Degraded: 0 239 243 273",
+    ),
+    (
+        rack_cut_off,
+        "Rack a is cut off. orders-1 has no working leader.",
+        "Degraded: 0 Waiting Pending Pending",
+    ),
+    (
+        majority_cut_off,
+        "Broker 2 was cut off from the controllers\u{2019} majority on brokers 1, 3, 4 and 5.",
+        "Degraded: 0 239 243 273",
+    ),
+    (
+        reconnected_in_time,
+        "Rack a was isolated. Brokers 2 and 4 were back after 300 ms, before the controller noticed.",
+        "Recovered: 0 300 300 300",
+    ),
+];
+
+#[test]
+fn brokers_that_are_out_together_share_one_report() {
+    for (inject, part, steps) in STORIES {
+        let mut cluster = FaultFixture::with_rack(Acks::All);
+        inject(&mut cluster);
+        let sentence = cluster.sentence();
+        assert!(sentence.contains(part), "{sentence}");
+        assert_eq!(cluster.card(), steps, "{sentence}");
+        assert_eq!(cluster.faults.reportable().count(), 1, "{sentence}");
+    }
+}
+
+#[test]
+fn a_failure_after_a_repair_has_its_own_report() {
+    let mut cluster = FaultFixture::with_rack(Acks::All);
+    one_of_two_back(&mut cluster);
+    cluster.kill_broker(80_000, 4);
+
+    let summaries = Vec::from_iter(cluster.faults.reportable().map(TrackedFault::summary));
+    assert_eq!(
+        summaries,
+        ["Broker 4 was killed.", "Brokers 2 and 5 were killed."]
+    );
+}
+
+#[test]
+fn a_second_failover_of_a_partition_is_timed_by_itself_and_keeps_the_first_loss() {
+    let mut cluster = FaultFixture::with_rack(Acks::Leader);
+    cluster.kill();
+    cluster.fail_over();
+    cluster.find_files(112);
+    cluster.observe();
+
+    cluster.kill_broker(60_000, 3);
+    cluster.fence_broker(60_300, 3);
+    cluster.elect(60_301, Some(3), Some(1), false);
+
+    let report = cluster.report();
+    assert_eq!(report.lost, ["orders-1: 100 to 111 lost"]);
+    let text = report.text("");
+    assert!(text.contains("+301 ms  fenced, elected"), "{text}");
+}

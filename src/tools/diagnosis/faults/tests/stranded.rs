@@ -1,0 +1,170 @@
+//! Tests why writes and reads wait after an election, and when reads resume.
+
+use klar_model::{
+    ClientRoutes, ConsumerMode, ConsumerPlan, ConsumerSnapshot, ConsumerState, GroupDeliveries,
+    Isolation, PartitionDeliveries, PartitionRoute, ReadFrom, RecordSince,
+};
+
+use super::*;
+
+fn at(ms: i64) -> Time {
+    Time::from_ms(BEGAN_MS + ms)
+}
+
+/// The routes of a client that has waited for broker 2 since the fault began.
+fn stale_routes() -> ClientRoutes {
+    let (broker, wait) = (Some(BrokerId(DEAD)), Some((at(0), at(6_000))));
+    let mut routes = ClientRoutes::default();
+    routes.partitions.push(PartitionRoute::new(
+        "orders",
+        PartitionIndex(1),
+        broker,
+        wait,
+    ));
+    (routes.request_timeout_ms, routes.metadata_refresh_at) = (Some(6_000), Some(at(9_000)));
+    routes
+}
+
+fn stale_consumer() -> ConsumerSnapshot {
+    let reads = ConsumerMode::Standalone {
+        topic: "orders".into(),
+        partition: None,
+        from: ReadFrom::Earliest,
+    };
+    ConsumerSnapshot {
+        id: 2,
+        client_id: "storage".into(),
+        user: None,
+        plan: ConsumerPlan { reads, rate: 0.0 },
+        isolation: Isolation::default(),
+        state: ConsumerState::Running,
+        since: at(0),
+        member: None,
+        partitions: Vec::new(),
+        partition_count: 0,
+        max_poll_interval_ms: None,
+        in_hand: 0,
+        records: 0,
+        bytes: 0,
+        newest: Arc::default(),
+        last_error: None,
+        routes: stale_routes(),
+    }
+}
+
+impl FaultFixture {
+    /// Sets what the ledger knows of the one group in orders-1.
+    fn set_reads(&mut self, first_fetched: (i32, i64), has_waiting_records: bool) {
+        let next = RecordSince {
+            offset: Offset(100),
+            since: at(0),
+        };
+        let partition = PartitionDeliveries {
+            topic: "orders".into(),
+            partition: PartitionIndex(1),
+            is_consumer_connected: true,
+            first_fetched_in_epoch: Some((LeaderEpoch(first_fetched.0), at(first_fetched.1))),
+            next_unfetched: has_waiting_records.then_some(next),
+            ..PartitionDeliveries::default()
+        };
+        let group = GroupDeliveries {
+            group: "storage".into(),
+            partitions: vec![Arc::new(partition)],
+        };
+        Arc::make_mut(&mut self.snapshot.deliveries).groups = vec![Arc::new(group)];
+        self.observe();
+    }
+}
+
+#[test]
+fn reads_resume_with_the_first_records_from_the_new_leader() {
+    let mut cluster = FaultFixture::new(Acks::All);
+    cluster.set_reads((0, -5_000), false);
+    cluster.kill();
+    cluster.fail_over();
+
+    for (first_fetched, has_waiting_records, last_step) in [
+        ((0, -5_000), false, "Pending"),
+        ((0, -5_000), true, "Waiting"),
+        ((1, 410), true, "410"),
+        ((2, 9_000), false, "410"),
+    ] {
+        cluster.set_reads(first_fetched, has_waiting_records);
+        assert_eq!(
+            cluster.card(),
+            format!("Degraded: 0 1 239 243 273 {last_step}")
+        );
+    }
+    let felt = cluster.report().felt;
+    assert!(
+        felt.contains("writes resumed after 273 ms; reads resumed after 410 ms."),
+        "{felt}"
+    );
+}
+
+#[test]
+fn a_split_says_which_client_waits_for_what() {
+    let writes = "(timeout in 5000) Pending";
+    for (acks, from_clients, is_producer, why, last_steps) in [
+        (
+            Acks::All,
+            false,
+            true,
+            "cars-east still writes to broker 2, which cannot acknowledge",
+            writes,
+        ),
+        (
+            Acks::All,
+            true,
+            true,
+            "cars-east still writes to broker 2, which never responds",
+            writes,
+        ),
+        (
+            Acks::Leader,
+            false,
+            true,
+            "cars-east still writes to broker 2, where the records will be lost",
+            "(metadata refresh in 8000) Pending",
+        ),
+        (
+            Acks::All,
+            false,
+            false,
+            "storage still reads from broker 2, which gets no new records",
+            "273 (metadata refresh in 8000)",
+        ),
+        (
+            Acks::All,
+            true,
+            false,
+            "storage still reads from broker 2, which never responds",
+            "273 (timeout in 5000)",
+        ),
+    ] {
+        let mut cluster = FaultFixture::with_rack(acks);
+        cluster.set_reads((0, -5_000), false);
+        cluster.cut_off(&[2, 4], from_clients);
+        cluster.snapshot.consumers.push(stale_consumer());
+        if is_producer {
+            cluster.snapshot.producers[0].routes = stale_routes();
+        }
+        cluster.fence_broker(240, 4);
+        cluster.fail_over();
+        cluster.snapshot.time = at(1_000);
+
+        let even = if from_clients {
+            ", even from clients"
+        } else {
+            ""
+        };
+        let sentence = format!("Rack a is cut off{even}. Broker 3 leads orders-1 now, but {why}.");
+        assert_eq!(cluster.sentence(), sentence);
+        assert_eq!(cluster.card(), format!("Outage: 0 239 243 {last_steps}"));
+        let explanation = cluster.report().why;
+        assert!(
+            explanation.contains("request.timeout.ms of 6 s"),
+            "{explanation}"
+        );
+    }
+}
