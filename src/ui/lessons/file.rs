@@ -87,6 +87,9 @@ pub struct LessonStep {
     pub task: String,
     /// What the learner has to find in the ordinary views, if that is the task.
     pub find: Option<super::find::FindTask>,
+    /// What the window outlines in the ordinary views.
+    #[serde(rename = "point")]
+    pub pointers: Vec<super::pointer::ViewPointer>,
     /// In an incident, the hints that the learner can request one at a time.
     pub hints: Vec<String>,
     /// The form with which the learner sends records during a task, as it is filled in at first.

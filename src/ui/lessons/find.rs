@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use serde::Deserialize;
 
 use super::file::{Lesson, LessonAction, LessonStep};
+use super::number_words::with_digits;
 use super::validate::{LessonMistake, mistake};
 
 const MAX_WRONG_ANSWERS: usize = 10;
@@ -92,9 +93,14 @@ pub(super) fn normalized_answer(text: &str) -> String {
         .replace('\u{2212}', "-")
 }
 
-/// Whether the learner typed this value. A label such as `User:` does not matter. Nor do words around a number,
-/// unless the value has a unit and the learner names another.
+/// Whether the learner typed this value, with numbers as digits or as words.
 pub(super) fn is_same_answer(typed: &str, value: &str) -> bool {
+    is_same_text(typed, value) || is_same_text(&with_digits(typed), value)
+}
+
+/// A label such as `User:` does not matter. Nor do words around a number, unless the value has a unit and the learner
+/// names another.
+fn is_same_text(typed: &str, value: &str) -> bool {
     let [typed, value] = [typed, value].map(normalized_answer);
     let unlabelled = typed.split_once(':').map_or(&*typed, |(_, rest)| rest);
     if typed == value || unlabelled == value {
@@ -133,6 +139,26 @@ mod tests {
             ("\"oat\"", "oat", true),
             ("4 000", "4000 ms", true),
             ("about 8 seconds", "8 s", true),
+            ("six", "6", true),
+            ("At offset Six.", "6", true),
+            ("broker two", "2", true),
+            ("zero", "0", true),
+            ("twenty-one", "21", true),
+            ("minus one", "\u{2212}1", true),
+            ("eight seconds", "8 s", true),
+            ("four thousand", "4000 ms", true),
+            ("a hundred and five", "105", true),
+            (
+                "two hundred fifty-nine million two hundred thousand",
+                "259,200,000 ms",
+                true,
+            ),
+            ("sixteen", "6", false),
+            ("sixty", "6", false),
+            ("one four", "14", false),
+            ("one four", "5", false),
+            ("five or six", "6", false),
+            ("four seconds", "4000 ms", false),
             ("4000 s", "4000 ms", false),
             ("1 4", "14", false),
             ("1,4", "14", false),

@@ -149,6 +149,10 @@ impl LessonChanges {
         }
     }
 
+    pub fn has_injection(&self, id: u64) -> bool {
+        self.injections.contains(&id)
+    }
+
     pub fn injection_count(&self) -> usize {
         self.injections.len()
     }

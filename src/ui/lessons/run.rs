@@ -4,6 +4,7 @@
 //! flight at a time. A failure stays until the user retries or leaves.
 
 mod clients;
+mod faults;
 mod investigation;
 mod verdict;
 
@@ -24,6 +25,7 @@ use super::acls::{AccessAttempt, LessonAcls};
 use super::facts::{LessonFact, LessonFacts};
 use super::file::{CLICKED, Lesson, LessonAction, LessonRecord, LessonStep};
 use super::metric::LessonProbe;
+use super::own_faults::OwnFaults;
 use super::probes::SnapshotPair;
 use super::processed::ProcessedOffsets;
 use super::producers::produce_command;
@@ -61,6 +63,7 @@ pub struct LessonRun {
     sent: Option<CommandId>,
     failure: Option<Failure>,
     changes: LessonChanges,
+    own_faults: OwnFaults,
     schemas: LessonSchemas,
     acls: LessonAcls,
     incident: IncidentProgress,
@@ -116,6 +119,7 @@ impl LessonRun {
             sent: None,
             failure: None,
             changes,
+            own_faults: OwnFaults::default(),
             schemas: LessonSchemas::default(),
             acls: LessonAcls::default(),
             processed_offsets: ProcessedOffsets::default(),
@@ -338,6 +342,7 @@ impl LessonRun {
             self.processed_offsets.record(group, &self.latest, snapshot);
         }
         self.log_output(snapshot);
+        self.own_faults.observe(&self.latest, snapshot);
         self.latest = Arc::clone(snapshot);
         if !self.take_outcome() {
             return;
@@ -523,6 +528,7 @@ impl LessonRun {
                 let command = command.map_err(|error| error.to_string())?;
                 check_own_client(&command, &self.first)?;
                 self.changes.record(&command)?;
+                self.own_faults.record(&command, &self.latest);
                 command
             }
         };

@@ -309,3 +309,78 @@ fn shortcuts_have_the_command_key_on_a_mac() {
     assert!(on_mac.contains("Resume replication (⌘ K)"));
     assert!(!on_mac.contains("Ctrl"));
 }
+
+#[test]
+fn hash_mod_and_lag_are_explained_before_anything_shows_them() {
+    let lessons = lessons();
+    let shows_hashes =
+        |lesson: &Lesson, _: &LessonStep| lesson.stage.show.contains(&StageDetail::Partitioner);
+    let shows_lag = |lesson: &Lesson, step: &LessonStep| {
+        let mut details = lesson.stage.show.iter().chain(&step.show);
+        lesson.is_incident() || step.find.is_some() || details.any(|one| *one == StageDetail::Lag)
+    };
+    type IsShown = fn(&Lesson, &LessonStep) -> bool;
+    let terms: [(&str, &str, IsShown); 3] = [
+        ("hash", "turns the key into a number", shows_hashes),
+        ("mod", "The remainder", shows_hashes),
+        ("lag", "records that it has yet to read", shows_lag),
+    ];
+
+    for (term, meaning, is_shown) in terms {
+        let is_term = |word: &str| {
+            let ending = word.strip_prefix(term);
+            ending.is_some_and(|ending| ["", "s", "es", "ed", "ulo"].contains(&ending))
+        };
+        let mut steps = lessons
+            .iter()
+            .flat_map(|lesson| lesson.steps.iter().map(move |step| (lesson, step)));
+        let first = steps.find(|(lesson, step)| {
+            let replies = step.refusals.iter().map(|refusal| &refusal.reason);
+            let texts = step.main_texts().chain(replies).chain([&lesson.summary]);
+            let text = Vec::from_iter(texts.map(|text| text.to_lowercase())).join(" ");
+            is_shown(lesson, step) || text.split(|c: char| !c.is_alphabetic()).any(is_term)
+        });
+
+        let (lesson, step) = first.unwrap();
+        let text = format!("{} {}", step.intro, step.explanation);
+        assert!(
+            text.contains(&format!("[{term}]")) && text.contains(meaning),
+            "{} is the first to use “{term}”",
+            lesson.title
+        );
+    }
+}
+
+#[test]
+fn every_step_in_the_ordinary_views_points_at_something() {
+    for lesson in lessons() {
+        let steps = lesson.steps.iter();
+        for step in steps.filter(|step| step.find.is_some() || lesson.is_incident()) {
+            let pointer = step.pointer(None).expect(&lesson.title);
+            assert_eq!(pointer.note.is_empty(), lesson.is_incident());
+            assert!(pointer.note.split_whitespace().count() <= MAX_WORDS);
+            for hint in 1..=step.hints.len() {
+                assert!(step.pointer(Some(hint)).is_some(), "{}", lesson.title);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_mistake_in_a_pointer_is_reported() {
+    let text = include_str!("files/11-retention.toml");
+    for (right, wrong, cause) in [
+        ("view = \"topics\"", "view = \"topic\"", "unknown variant"),
+        ("view = \"topics\"", "view = \"traffic\"", "`open` needs"),
+        (
+            "view = \"topics\"",
+            "view = \"topics\"\nhint = 1",
+            "`hint` must",
+        ),
+        ("[\"Config\", \"segment.ms\"]", "[]", "`at` needs"),
+        ("Each row is", "{rows} are", "has not been measured"),
+    ] {
+        let error = Lesson::parse(&text.replace(right, wrong)).unwrap_err();
+        assert!(error.cause.contains(cause), "{wrong}: {error}");
+    }
+}

@@ -269,6 +269,10 @@ impl StepChecker<'_> {
         for hint in &step.hints {
             self.check_text(hint)?;
         }
+        super::pointer::check_step(self.lesson, step)?;
+        for pointer in &step.pointers {
+            self.check_text(&pointer.note)?;
+        }
         self.check_text(&step.review_context)?;
         self.check_actions(&step.actions)?;
         for button in &step.buttons {

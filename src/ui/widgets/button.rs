@@ -122,6 +122,7 @@ pub fn small_choice(ui: &mut Ui, chosen: bool, text: &str) -> Response {
         let button = Button::new(words).fill(fill).stroke(line);
         ui.add(button.min_size(vec2(0.0, size::LINK_ROW)))
     });
+    crate::mark_target(ui, text, response.inner.rect);
     let (response, enabled) = (response.inner, ui.is_enabled());
     response.widget_info(|| WidgetInfo::selected(Role::RadioButton, enabled, chosen, text));
     response
@@ -167,9 +168,9 @@ pub fn tabs_with_content<T: PartialEq + Copy>(
     current: &mut T,
     all: &[(T, String, bool)],
 ) -> bool {
-    let shown = all
-        .iter()
-        .filter(|(tab, _, has_content)| *has_content || tab == current);
+    let shown = all.iter().filter(|(tab, name, has_content)| {
+        *has_content && !crate::is_folded(ui.ctx(), name) || tab == current
+    });
     let shown = Vec::from_iter(shown.map(|(tab, name, _)| (*tab, name.clone())));
     tabs(ui, current, &shown)
 }
@@ -211,6 +212,7 @@ pub fn tabs<T: PartialEq + Copy>(ui: &mut Ui, current: &mut T, all: &[(T, String
             let chosen = *current == *value;
             let (rect, response) =
                 ui.allocate_exact_size(vec2(galley.size().x, size::CONTROL), Sense::click());
+            crate::mark_target(ui, text, rect);
             let text_color = if chosen || response.hovered() || response.has_focus() {
                 theme.text
             } else {
@@ -241,7 +243,7 @@ const MAX_FIELD_CHARS: usize = 16 * 1024;
 
 /// A field to type a filter or a search into. `name` is also its hint.
 pub fn search_field(ui: &mut Ui, text: &mut String, name: &str, width: f32) -> Response {
-    ui.add(
+    let field = ui.add(
         TextEdit::singleline(text)
             .char_limit(MAX_FIELD_CHARS)
             .hint_text(RichText::new(name).color(ColorTheme::of(ui).muted))
@@ -249,8 +251,9 @@ pub fn search_field(ui: &mut Ui, text: &mut String, name: &str, width: f32) -> R
             .min_size(vec2(0.0, size::CONTROL))
             .align(egui::Align2::LEFT_CENTER)
             .margin(Margin::symmetric(space::S as i8, space::XS as i8)),
-    )
-    .accessible_name(name)
+    );
+    crate::mark_target(ui, name, field.rect);
+    field.accessible_name(name)
 }
 
 /// A field for one line of text with an accessible name.

@@ -42,6 +42,7 @@ pub fn field_row(ui: &mut Ui, row: &FieldRow<'_>) -> Response {
     let theme = ColorTheme::of(ui);
     let (rect, response) =
         ui.allocate_exact_size(vec2(ui.available_width(), TREE_ROW), Sense::click());
+    crate::mark_target(ui, row.name, rect);
     let parts = [row.name, row.value, row.type_name].into_iter();
     let label: Vec<&str> = parts.filter(|part| !part.is_empty()).collect();
     let label = label.join(", ");

@@ -50,6 +50,7 @@ pub fn labelled_row(
     if !ui.is_rect_visible(rect) {
         return response;
     }
+    crate::mark_target(ui, row.name, rect);
     if row.selected {
         ui.painter()
             .rect_filled(rect, CornerRadius::same(radius::CONTROL), theme.selected);

@@ -95,6 +95,9 @@ impl PropertyList<'_> {
     }
 
     fn row(&mut self, label: &str, value: &str, font: FontId, color: Color32) {
+        if crate::is_folded(self.ui.ctx(), label) {
+            return;
+        }
         self.custom(label, |ui| {
             crate::bidi::wrapped_label(ui, RichText::new(value).font(font).color(color));
         });

@@ -18,6 +18,7 @@ use klar_query::glossary;
 pub use self::scrolling::{TableClick, TableRows};
 use crate::cell_paint::{paint_sparkline, text_rect};
 use crate::elision::cut_at_end;
+use crate::guide::{is_folded, mark_target};
 use crate::input::file_drop;
 use crate::theme::{self, ColorTheme, radius, size, space};
 use crate::{ListNavigation, elided, focus_ring, glossary_label, key_mark, paint_cell_text, rows};
@@ -290,14 +291,19 @@ impl<'a> DataTable<'a> {
     }
 
     /// Returns where each column lies in a row, or `None` for a hidden column.
-    fn column_rects(self, row: Rect) -> Vec<Option<Rect>> {
+    fn column_rects(self, ctx: &egui::Context, row: Rect) -> Vec<Option<Rect>> {
+        let is_shown = |index: &usize| *index == 0 || !is_folded(ctx, self.columns[*index].name);
+        self.place_columns(row, (0..self.columns.len()).filter(is_shown).collect())
+    }
+
+    /// Places those of the `shown` columns that fit.
+    fn place_columns(self, row: Rect, mut shown: Vec<usize>) -> Vec<Option<Rect>> {
         let (gap, wanted_text_width, min_text_width) = if self.is_ruled {
             (space::M, size::COLUMN_MIN, size::COLUMN_MIN)
         } else {
             (space::L, PLAIN_MIN_TEXT_WIDTH, 0.0)
         };
         let inner = row.shrink2(vec2(space::S, 0.0));
-        let mut shown: Vec<usize> = (0..self.columns.len()).collect();
         let wanted = |column: &TableColumn| {
             column
                 .width
@@ -334,13 +340,15 @@ impl<'a> DataTable<'a> {
 
     /// Whether the available width has space for a column.
     pub fn shows_column(self, ui: &Ui, index: usize) -> bool {
-        let places = self.column_rects(ui.available_rect_before_wrap());
+        let places = self.column_rects(ui.ctx(), ui.available_rect_before_wrap());
         places.get(index).is_some_and(Option::is_some)
     }
 
     /// Where the last column lies if it is shown, for a caller that paints it.
     pub fn last_column_range(self, ui: &Ui) -> Option<egui::Rangef> {
-        let place = self.column_rects(ui.available_rect_before_wrap()).pop()??;
+        let place = self
+            .column_rects(ui.ctx(), ui.available_rect_before_wrap())
+            .pop()??;
         Some(place.x_range())
     }
 
@@ -393,8 +401,9 @@ impl<'a> DataTable<'a> {
     ) {
         let (rect, header) =
             ui.allocate_exact_size(vec2(ui.available_width(), size::HEADER), Sense::hover());
-        for (index, place) in self.column_rects(rect).into_iter().enumerate() {
+        for (index, place) in self.column_rects(ui.ctx(), rect).into_iter().enumerate() {
             if let Some(place) = place {
+                mark_target(ui, self.columns[index].name, place);
                 draw(ui, header.id, index, &self.columns[index], place);
             }
         }
@@ -421,7 +430,7 @@ impl<'a> DataTable<'a> {
         let pointer = response.hover_pos();
         let mut tooltip = None;
         for ((place, column), cell) in self
-            .column_rects(rect)
+            .column_rects(ui.ctx(), rect)
             .into_iter()
             .zip(self.columns)
             .zip(cells)
@@ -434,6 +443,7 @@ impl<'a> DataTable<'a> {
             } else {
                 (place, column.align)
             };
+            mark_target(ui, &cell.text, place);
             let cut = cell.paint(ui, place, align);
             if cut && pointer.is_some_and(|at| place.contains(at)) {
                 tooltip = Some(&cell.text);
@@ -504,7 +514,9 @@ mod tests {
     /// Returns each column's left and right edge in a table that is `width` wide inside its margins.
     fn column_edges(table: DataTable<'_>, width: f32) -> Vec<Option<(f32, f32)>> {
         let row = Rect::from_x_y_ranges(-space::S..=width + space::S, 0.0..=size::ROW);
-        let places = table.column_rects(row).into_iter();
+        let places = table
+            .place_columns(row, (0..table.columns.len()).collect())
+            .into_iter();
         places
             .map(|place| place.map(|place| (place.left(), place.right())))
             .collect()

@@ -136,7 +136,7 @@ impl ConfigTab {
         owner: ConfigOwner<'_>,
         config: &ConfigValue,
     ) {
-        ui.horizontal_wrapped(|ui| {
+        let line = ui.horizontal_wrapped(|ui| {
             ui.style_mut().wrap_mode = Some(egui::TextWrapMode::Extend);
             ui.set_min_height(size::CONTROL);
             let theme = ColorTheme::of(ui);
@@ -154,6 +154,7 @@ impl ConfigTab {
                 self.draw_value(ui, view, owner, config);
             }
         });
+        klar_widgets::mark_target(ui, config.name, line.response.rect);
         if let Some((name, typed)) = self
             .edited
             .as_ref()

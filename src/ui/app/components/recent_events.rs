@@ -22,8 +22,8 @@ pub fn draw_recent_events(
     view: &mut ViewContext<'_>,
     concerns: impl Fn(&ClusterEvent) -> bool,
 ) {
-    // The events would give away the cause of an incident.
-    if !view.state.shows_problems() {
+    // The events would give away the cause of an incident. A learner meets them with the Timeline.
+    if !view.state.shows_problems() || klar_widgets::is_folded(ui.ctx(), "Timeline") {
         return;
     }
     let snapshot = view.snapshot.clone();

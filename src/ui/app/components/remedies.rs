@@ -66,8 +66,8 @@ pub fn apply(view: &mut ViewContext<'_>, help: &EmptyStateRemedy) -> bool {
     true
 }
 
-/// Makes a consumer read from the first record. For a group member this opens the offset reset, for which the members
-/// must leave first. A standalone consumer is replaced by a new one.
+/// Makes a consumer read from the first record. For a group member this opens the offset reset. A standalone
+/// consumer is replaced by a new one.
 pub fn read_from_the_start(view: &mut ViewContext<'_>, consumer: &ConsumerSnapshot) {
     let mut replacement = consumer.clone();
     match &mut replacement.plan.reads {

@@ -45,6 +45,12 @@ use crate::features::{
 
 /// Draws the whole window except for dialogs and notices.
 pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext<'_>) {
+    lessons::guide::begin(ui.ctx(), view);
+    draw_panels(ui, views, view);
+    lessons::guide::finish(ui, view);
+}
+
+fn draw_panels(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext<'_>) {
     widgets::set_known_names(ui.ctx(), view.history.names());
     view.mark_selection_visible();
     view.update_problems();
@@ -80,7 +86,9 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
         });
     lessons::incident_panel::draw(ui, view);
     lessons::find_panel::draw(ui, view);
-    if view.state.preferences.timeline_open {
+    if lessons::guide::has_folded_parts(view) {
+        lessons::guide::draw_folded_line(ui, view);
+    } else if view.state.preferences.timeline_open {
         timeline::panel::draw_panel(ui, view);
     }
     let (listed, form) = side_panels::draw(ui, views, view);

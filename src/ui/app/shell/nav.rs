@@ -116,9 +116,9 @@ fn is_prominent(key: ViewKey, context: &ViewContext<'_>) -> bool {
 }
 
 fn draw_views(ui: &mut Ui, views: &[Box<dyn MainView>], context: &mut ViewContext<'_>) {
-    let (prominent, others): (Vec<_>, Vec<_>) = views
-        .iter()
-        .partition(|view| is_prominent(view.key(), context));
+    let (prominent, others): (Vec<_>, Vec<_>) = views.iter().partition(|view| {
+        is_prominent(view.key(), context) && !widgets::is_folded(ui.ctx(), view.name())
+    });
     for view in prominent {
         draw_view_row(ui, view.as_ref(), context);
     }

@@ -4,13 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use egui::{Key, Modifiers, Vec2};
-use egui_kittest::kittest::Queryable;
+use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::context::state::{UiPreferences, ViewKey};
 use klar_app::features::lessons::state::{ALL_LESSONS, find};
 use klar_app::features::lessons::transcript::StepTranscript;
 use klar_lessons::{Lesson, LessonFact, LessonFacts, LessonPhase};
 
-use crate::harness::{Window, a_second_later, open, save_screenshot, themes_and_sizes};
+use crate::failover_story::LiveWindow;
+use crate::harness::{
+    Window, a_second_later, open, save_screenshot, screen_text, themes_and_sizes,
+};
 use crate::legibility::problems;
 use crate::lessons::ScriptedCluster;
 
@@ -23,6 +26,26 @@ pub fn click(window: &mut Window, label: &str) {
 pub fn check_view(window: &mut Window, name: &str, dark: bool, size: Vec2) {
     save_screenshot(window, name, dark, size);
     assert_eq!(problems(window), Vec::<String>::new(), "{name}, {size:?}");
+}
+
+/// Clicks whatever the lesson outlines, as a learner would, until the window passes the test.
+pub fn follow_outline(live: &mut LiveWindow, has_arrived: impl Fn(&Window) -> bool) {
+    let mut clicked = None;
+    klar_testing::eventually_ok("the end of the outline's path", || {
+        a_second_later(&mut live.window);
+        if has_arrived(&live.window) {
+            return Ok(());
+        }
+
+        if let Some(outline) = live.window.query_by_label_contains("Look here: ") {
+            let name = outline.accesskit_node().label();
+            if name != clicked {
+                outline.click();
+                clicked = name;
+            }
+        }
+        Err(screen_text(&live.window))
+    });
 }
 
 /// A step that was answered right or wrong, and in which every measured value was 2.
@@ -59,7 +82,31 @@ fn take(preferences: &mut UiPreferences, lesson: &Arc<Lesson>, is_right: bool) {
 }
 
 #[test]
-fn only_right_answers_earn_a_tick() {
+fn a_tick_needs_every_task_and_no_guess() {
+    for lesson in ALL_LESSONS.iter() {
+        let steps = 0..lesson.steps.len();
+        let tasks = steps.clone().filter(|index| lesson.steps[*index].is_task());
+        for skipped in tasks.map(Some).chain([None]) {
+            let mut preferences = UiPreferences::default();
+            preferences.lessons_seen.insert(lesson.title.clone());
+            for index in steps.clone() {
+                // The guesses are right exactly if a task is skipped.
+                let is_right = if lesson.steps[index].is_task() {
+                    Some(index) != skipped
+                } else {
+                    skipped.is_some()
+                };
+                preferences.save_answer(&answered(lesson, index, is_right));
+            }
+
+            let (_, ticks) = preferences.seen_and_passed(std::slice::from_ref(lesson));
+            assert_eq!(ticks == 1, skipped.is_none(), "{}", lesson.title);
+        }
+    }
+}
+
+#[test]
+fn wrong_guesses_are_kept_for_the_review() {
     let (mut preferences, all) = (UiPreferences::default(), ALL_LESSONS.len());
     for (is_right, passed) in [(false, 0), (true, all)] {
         for lesson in ALL_LESSONS.iter() {
@@ -145,7 +192,10 @@ fn missed_questions_are_asked_again_after_a_restart() {
         click(&mut window, "Review 1 missed question: Basics");
         press_key_of(&mut window, 2);
         click(&mut window, "Finish");
-        window.get_by_label("Partitions: where does a record go?, answered right");
+        assert!(window.query_by_label_contains("missed question").is_none());
+        // The task was skipped, which no review makes up for.
+        window.get_by_label("Partitions: where does a record go?, seen");
+        window.get_by_label("Records: write one, read one, done");
         assert_eq!(scripted.fixture.commands(), []);
     }
 }

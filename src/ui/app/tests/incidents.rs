@@ -17,6 +17,7 @@ use klar_query::undo::UndoOffer;
 use klar_source::SnapshotSource as _;
 use klar_testing::steady_settings;
 
+use crate::course::follow_outline;
 use crate::failover_story::LiveWindow;
 use crate::harness::{SIZES, a_second_later, save_screenshot, screen_text, themes_and_sizes};
 
@@ -424,15 +425,12 @@ fn every_incident_in_the_ordinary_views() {
             continue;
         }
         let mut live = open(lesson);
-        for view in [
-            ViewKey::Groups,
-            ViewKey::Traffic,
-            ViewKey::Cluster,
-            ViewKey::Flow,
-        ] {
-            state(&mut live).go_to(view);
+        for hint in [None, Some(1), Some(2), Some(3)] {
+            let pointer = lesson.steps[0].pointer(hint).unwrap();
+            let goal = format!("Look here: {}", pointer.at.last().unwrap());
+            follow_outline(&mut live, |window| window.query_by_label(&goal).is_some());
             live.run_for(Duration::from_secs(1));
-            save_screenshots(&mut live, &format!("{number}-{view:?}"));
+            save_screenshots(&mut live, &format!("{number}-hint-{}", hint.unwrap_or(0)));
             state(&mut live).show_next_hint();
         }
         for application in &lesson.applications {

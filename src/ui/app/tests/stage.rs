@@ -3,6 +3,7 @@
 //! `make pictures ARGS='--ignored stage::every'` saves every step of every lesson.
 
 mod find;
+mod stalls;
 
 use std::time::Duration;
 
@@ -76,6 +77,8 @@ fn steady_config() -> ClusterConfig {
 /// A learner at a window on three real brokers.
 struct LessonTaker {
     live: LiveWindow,
+    /// Nobody else touches the cluster, so a stall with a cure would blame the lesson's own fault.
+    is_alone: bool,
 }
 
 impl LessonTaker {
@@ -85,7 +88,10 @@ impl LessonTaker {
             snapshot.brokers.iter().all(|one| one.is_in_use())
         });
         live.window.state_mut().state_mut().go_to(ViewKey::Start);
-        LessonTaker { live }
+        LessonTaker {
+            live,
+            is_alone: false,
+        }
     }
 
     fn at(lesson: &str) -> LessonTaker {
@@ -132,6 +138,9 @@ impl LessonTaker {
                 .active()
                 .and_then(|active| active.run.failure());
             assert_eq!(failure, None);
+            let is_alone = self.is_alone;
+            let lessons = self.state().features.get::<LessonController>();
+            assert_eq!(lessons.cure().filter(|_| is_alone), None);
             if is_there(self) {
                 return Ok(());
             }
@@ -709,6 +718,7 @@ fn every_step_of_every_lesson() {
             continue;
         }
         let mut learner = LessonTaker::with_config(&number, ClusterConfig::default());
+        learner.is_alone = true;
         learner.take_step();
         while !learner.active().is_last_step() {
             learner.click("Next");

@@ -250,3 +250,25 @@ fn a_mistake_in_find_is_reported_with_its_line() {
         assert!(error.cause.contains(cause) && error.line == 9, "{error}");
     }
 }
+
+#[test]
+fn a_fault_is_the_lessons_own_only_until_it_has_ended() {
+    use BrokerState::{Killed, Running};
+    let owned = |run: &LessonRun| {
+        [1, 2].map(|id| run.owns_fault(crate::ClusterFault::Broker(BrokerId(id))))
+    };
+    let lesson = Arc::new(Lesson::parse(KILLS).unwrap());
+    let mut run = LessonRun::begin(lesson, &cluster(&[Running, Running]));
+    see(&mut run, &[Running, Running]);
+    run.guess(0);
+
+    for (states, expected) in [
+        ([Running, Running], [true, false]),
+        ([Killed, Killed], [true, false]),
+        ([Running, Running], [false, false]),
+        ([Killed, Running], [false, false]),
+    ] {
+        see(&mut run, &states);
+        assert_eq!(owned(&run), expected, "{states:?}");
+    }
+}

@@ -84,7 +84,8 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         labels: &["Replication"],
         definition: [
             "The number of replicas that each partition of a topic has.",
-            "With a factor of 3, fully replicated records survive the loss of any two brokers.",
+            "With a factor of 3, a copy is left when two brokers fail, but writes also need \
+             min.insync.replicas, and a failover needs a majority of the controllers.",
         ],
         example: |context| {
             let topic = context.topic()?;

@@ -47,6 +47,41 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         },
     },
     GlossaryEntry {
+        term: "hash",
+        aliases: &["key hash"],
+        labels: &[],
+        definition: [
+            "A number that is calculated from a key's bytes, and looks random.",
+            "The same key always gives the same number, so a producer can choose a partition from it.",
+        ],
+        example: |context| {
+            let topic = context.topic()?;
+            let partitions = format::pluralize(topic.partitions.len() as u64, "partition");
+            Some(format!(
+                "hashes spread the keys of {} over {partitions}",
+                topic.name
+            ))
+        },
+    },
+    GlossaryEntry {
+        term: "mod",
+        aliases: &["modulo"],
+        labels: &[],
+        definition: [
+            "The remainder of a division: 14 mod 3 is 2, because 14 is 4 times 3 plus 2.",
+            "A key's hash mod the number of partitions is the number of its partition.",
+        ],
+        example: |context| {
+            let topic = context.topic()?;
+            let count = topic.partitions.len();
+            let partition = 14_usize.checked_rem(count)?;
+            Some(format!(
+                "in {}, the hash 14 leads to partition 14 mod {count} = {partition}",
+                topic.name
+            ))
+        },
+    },
+    GlossaryEntry {
         term: "headers",
         aliases: &["record headers"],
         labels: &["Headers", "headers"],

@@ -99,7 +99,9 @@ impl DataTable<'_> {
             .interact_pointer_pos()
             .filter(|_| row.secondary_clicked())?;
         let starts_before = |place: &Option<Rect>| place.is_some_and(|at| at.left() <= pointer.x);
-        self.column_rects(row.rect).iter().rposition(starts_before)
+        self.column_rects(&row.ctx, row.rect)
+            .iter()
+            .rposition(starts_before)
     }
 }
 

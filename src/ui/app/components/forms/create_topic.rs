@@ -8,6 +8,7 @@ use klar_query::typed_number::parse_within;
 pub const MAX_PARTITIONS: i32 = 10_000;
 /// The replication factor of a new topic, if there are enough brokers.
 const DEFAULT_REPLICATION_FACTOR: i16 = 3;
+const MIN_IN_SYNC: &str = "min.insync.replicas";
 const MAX_TOPIC_NAME_LEN: usize = 249;
 
 /// Configurations offered for a new topic, with a sensible first value. Any other can be set later.
@@ -124,13 +125,39 @@ pub fn broker_count(snapshot: &ClusterSnapshot) -> i16 {
     i16::try_from(snapshot.brokers.len().max(1)).unwrap_or(i16::MAX)
 }
 
-/// Describes how many brokers may be lost at this replication factor.
-pub fn fault_tolerance_text(replication: i16, brokers: i16) -> String {
-    let of = format!("of {brokers} brokers");
-    match replication {
-        1 => format!("{of}: no redundancy"),
-        2 => format!("{of}: survives losing one"),
-        more => format!("{of}: survives losing {}", more - 1),
+/// Says how many brokers may be down while the topic still takes writes with `acks=all`. That takes enough in-sync
+/// replicas, and a majority of the controllers to elect a leader.
+pub fn fault_tolerance_text(
+    form: &CreateTopicForm,
+    replication: i16,
+    snapshot: &ClusterSnapshot,
+) -> String {
+    let of = format!("of {} brokers", broker_count(snapshot));
+    if replication == 1 {
+        return format!("{of}: no redundancy");
+    }
+
+    let mut configs = form.configs.iter();
+    let chosen = configs.find(|(name, _)| name == MIN_IN_SYNC);
+    let default = || {
+        snapshot
+            .brokers
+            .iter()
+            .find_map(|one| one.setting(MIN_IN_SYNC))
+    };
+    let minimum = chosen.map(|(_, value)| value.trim()).or_else(default);
+    let minimum = minimum.and_then(|text| text.parse::<usize>().ok());
+
+    let nodes = snapshot.quorum.iter().flat_map(|quorum| &quorum.replicas);
+    let voters = nodes.filter(|node| node.voter).count();
+    let Some(minimum) = minimum.filter(|_| voters > 0) else {
+        return of;
+    };
+
+    let spare_replicas = usize::from(replication.unsigned_abs()).saturating_sub(minimum.max(1));
+    match spare_replicas.min((voters - 1) / 2) {
+        0 => format!("{of}: one failure can stop writes"),
+        spare => format!("{of}: writes go on with {spare} down"),
     }
 }
 
@@ -175,6 +202,38 @@ mod tests {
                 (Some(refusal), Some(reason)) => assert!(refusal.contains(reason), "{refusal}"),
                 (refusal, reason) => assert_eq!(refusal.as_deref(), reason, "{name}"),
             }
+        }
+    }
+
+    #[test]
+    fn the_failures_that_a_topic_takes_depend_on_its_minimum_and_on_the_controllers() {
+        for (voters, replication, minimum, expected) in [
+            (3, 3, "1", "writes go on with 1 down"),
+            (3, 3, "3", "one failure can stop writes"),
+            (2, 2, "1", "one failure can stop writes"),
+            (5, 3, "1", "writes go on with 2 down"),
+            (5, 3, "2", "writes go on with 1 down"),
+        ] {
+            let voter = klar_model::QuorumReplica {
+                broker: BrokerId(1),
+                voter: true,
+                log_end: klar_base::ids::Offset(0),
+                lag: None,
+                fetched_ms: None,
+                caught_up_ms: None,
+            };
+            let mut cluster = snapshot(5);
+            cluster.quorum = Some(klar_model::QuorumSnapshot {
+                replicas: vec![voter; voters],
+                ..Default::default()
+            });
+            let form = CreateTopicForm {
+                configs: vec![(MIN_IN_SYNC.into(), minimum.into())],
+                ..CreateTopicForm::default()
+            };
+
+            let text = fault_tolerance_text(&form, replication, &cluster);
+            assert_eq!(text, format!("of 5 brokers: {expected}"));
         }
     }
 

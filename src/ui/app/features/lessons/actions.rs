@@ -3,8 +3,9 @@
 use egui::Key;
 
 use super::incident::IncidentPage;
-use super::incident_pages;
+use super::stall::StallCure;
 use super::state::{LessonController, LessonInput};
+use super::{guide, incident_pages};
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
 use crate::context::shortcut::KeyShortcut;
@@ -80,6 +81,28 @@ pub const ACTIONS: &[UiAction] = &[
         "Run the experiment on a separate cluster"
     ),
     UiAction {
+        name: "Cure what blocks the experiment",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| {
+            view.present.is_none()
+                && view
+                    .state
+                    .features
+                    .get::<LessonController>()
+                    .cure()
+                    .is_some()
+        },
+        run: apply_cure,
+    },
+    UiAction {
+        name: "Show everything that the course has folded away",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: guide::has_folded_parts,
+        run: |view| guide::unfold_views(view.state),
+    },
+    UiAction {
         name: "Show a hint for the incident",
         group: GROUP,
         shortcut: None,
@@ -131,4 +154,25 @@ pub fn lesson_accepts(view: &ViewContext<'_>, input: LessonInput) -> bool {
         .is_some_and(|review| review.accepts(input));
     view.present.is_none()
         && (in_review || view.state.features.get::<LessonController>().accepts(input))
+}
+
+/// Removes what keeps the visible lesson from starting or going on.
+pub(super) fn apply_cure(view: &mut ViewContext<'_>) {
+    match view
+        .state
+        .features
+        .get::<LessonController>()
+        .cure()
+        .cloned()
+    {
+        Some(StallCure::Commands(_, commands)) => {
+            for command in commands {
+                view.send(command);
+            }
+        }
+        Some(StallCure::SeparateCluster) => {
+            view.state.send_lesson_input(LessonInput::StartElsewhere)
+        }
+        None => {}
+    }
 }

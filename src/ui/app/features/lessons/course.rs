@@ -15,6 +15,7 @@ use klar_widgets::titled_card::{ROW_LAYOUT_MIN_WIDTH, draw_card_content};
 use super::progress::LessonProgress;
 use super::state::ALL_LESSONS;
 use crate::context::ViewContext;
+use crate::context::state::UiPreferences;
 
 const ROW_HEIGHT: f32 = 52.0;
 /// The radius of the mark that shows a lesson's progress.
@@ -34,7 +35,7 @@ pub fn draw_suggested(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let experiments = ALL_LESSONS.len() - incidents;
     let (description, button) = match next {
         None => (
-            "You have answered every question right and solved every incident.".to_owned(),
+            "You have done every task and solved every incident.".to_owned(),
             "Start again",
         ),
         Some(_) if seen == 0 => (
@@ -44,7 +45,7 @@ pub fn draw_suggested(ui: &mut Ui, view: &mut ViewContext<'_>) {
             "Start",
         ),
         Some(next) => (
-            format!("{seen} seen, {passed} answered right. Next: {}", next.title),
+            format!("{seen} seen, {passed} done. Next: {}", next.title),
             "Continue",
         ),
     };
@@ -77,7 +78,7 @@ pub fn draw_chapters(ui: &mut Ui, view: &mut ViewContext<'_>) {
         for (nth, lesson) in chapter.iter().enumerate() {
             let corner = place.min + vec2((nth % columns) as f32, (nth / columns) as f32) * pitch;
             let rect = Rect::from_min_size(corner, pitch - vec2(space::S, space::S));
-            if draw_row(ui, lesson, view.state.preferences.progress(lesson), rect) {
+            if draw_row(ui, lesson, &view.state.preferences, rect) {
                 view.state.begin_lesson(lesson);
             }
         }
@@ -102,7 +103,7 @@ fn draw_chapter_heading(ui: &mut Ui, view: &mut ViewContext<'_>, chapter: &[Arc<
         {
             view.state.begin_review(name, view.wall.as_ms(), None);
         }
-        let counts = format!("{seen} of {} seen · {passed} answered right", chapter.len());
+        let counts = format!("{seen} of {} seen · {passed} done", chapter.len());
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
             widgets::small(ui, &counts)
         });
@@ -142,14 +143,14 @@ fn draw_mark(ui: &Ui, center: Pos2, progress: LessonProgress, is_incident: bool)
 }
 
 /// Draws one lesson. Returns true if it was clicked.
-fn draw_row(ui: &Ui, lesson: &Lesson, progress: LessonProgress, rect: Rect) -> bool {
-    let theme = ColorTheme::of(ui);
+fn draw_row(ui: &Ui, lesson: &Lesson, preferences: &UiPreferences, rect: Rect) -> bool {
+    let (theme, progress) = (ColorTheme::of(ui), preferences.progress(lesson));
     let response = ui.interact(rect, ui.scope_id().with(&lesson.title), Sense::click());
     let status = match progress {
         LessonProgress::NotSeen => "not seen",
         LessonProgress::Seen => "seen",
         LessonProgress::Passed if lesson.is_incident() => "solved",
-        LessonProgress::Passed => "answered right",
+        LessonProgress::Passed => "done",
     };
     let name = format!("{}, {status}", lesson.title);
     response.widget_info(|| WidgetInfo::labeled(Role::Button, true, &name));
@@ -174,7 +175,10 @@ fn draw_row(ui: &Ui, lesson: &Lesson, progress: LessonProgress, rect: Rect) -> b
     let width = rect.right() - space::S - left;
     let title = widgets::elided(ui, &lesson.title, theme::heading(), theme.text, width);
     let summary = match progress {
-        LessonProgress::Seen => format!("Seen · {}", lesson.summary),
+        LessonProgress::Seen => {
+            let tasks = format::pluralize(preferences.open_tasks(lesson) as u64, "task");
+            format!("{tasks} left · {}", lesson.summary)
+        }
         LessonProgress::NotSeen | LessonProgress::Passed => lesson.summary.clone(),
     };
     let summary = widgets::elided(ui, &summary, theme::small(), theme.muted, width);

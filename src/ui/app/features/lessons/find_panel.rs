@@ -13,7 +13,7 @@ use super::actions::lesson_accepts;
 use super::active_lesson::ActiveLesson;
 use super::incident_panel::{ONLY_IN_PRESENT, PanelColumn, column, draw_columns, solution_columns};
 use super::state::{LessonController, LessonInput};
-use super::{panel, stage_measures};
+use super::{guide, panel, stage_measures};
 use crate::context::ViewContext;
 use crate::context::state::{DialogKind, SelectedItem, UiState, ViewKey};
 
@@ -112,11 +112,18 @@ fn task_columns(state: &UiState, run: &LessonRun, theme: &ColorTheme) -> Vec<Pan
         Some(reply) => column(format!("Not yet: “{checked}”"), theme.warning, reply),
         // The explanation waits for the click guard, because it comes with other buttons.
         None if run.phase() == LessonPhase::Answered => column("✓ Right", theme.ok, ""),
-        None => column(
-            "These are klar's ordinary views",
-            theme.muted,
-            "Find the answer below, and type it above. A wrong answer costs nothing, and gets you a hint.",
-        ),
+        None => match guide::shown_note(state) {
+            Some(note) => column("What the outline shows", theme.muted, run.text(note)),
+            None => {
+                let search = if step.pointers.is_empty() {
+                    "Find the answer below, and type it above."
+                } else {
+                    "Click what is outlined below until you see the answer, and type it above."
+                };
+                let text = format!("{search} A wrong answer costs nothing, and gets you a hint.");
+                column("These are klar's ordinary views", theme.muted, text)
+            }
+        },
     };
     vec![column(heading, theme.accent, task), reply]
 }

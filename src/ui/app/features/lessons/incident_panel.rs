@@ -11,9 +11,9 @@ use klar_lessons::{LessonPhase, LessonRun};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{self as widgets, inline_code_paragraph};
 
-use super::actions::lesson_accepts;
+use super::actions::{apply_cure, lesson_accepts};
 use super::incident::{IncidentPage, IncidentState};
-use super::state::LessonInput;
+use super::state::{LessonController, LessonInput};
 use super::{incident_measures, incident_pages};
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
@@ -142,6 +142,10 @@ fn repair_status(
             None => column("The system works again", theme.accent, ""),
         });
     }
+    let stall = view.state.features.get::<LessonController>().stall();
+    if let Some(stall) = stall.filter(|stall| !stall.is_warning || run.refusal().is_none()) {
+        return Some(column(&stall.title, theme.warning, &stall.explanation));
+    }
     if view.snapshot.controller.is_some() && view.snapshot.topic(topic).is_none() {
         let text = format!("`{topic}` was deleted with its records. Start over creates it again.");
         return Some(column("Not solved", theme.warning, text));
@@ -210,11 +214,21 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, run: &LessonRun, is_solv
         draw_change_menu(ui, view, run);
         draw_cause_button(ui, view, run);
         draw_hint_buttons(ui, view);
+        draw_cure_button(ui, view);
     }
     ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
         let color = ColorTheme::of(ui).text;
         widgets::elided_label(ui, &run.lesson().title, theme::headline(), color);
     });
+}
+
+fn draw_cure_button(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let cure = view.state.features.get::<LessonController>().cure();
+    if cure.is_some_and(|cure| {
+        widgets::primary_button_if(ui, view.present.is_none(), cure.label()).clicked()
+    }) {
+        apply_cure(view);
+    }
 }
 
 fn draw_cause_button(ui: &mut Ui, view: &mut ViewContext<'_>, run: &LessonRun) {

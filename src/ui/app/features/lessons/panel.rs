@@ -5,12 +5,13 @@
 use egui::{Align, CornerRadius, Frame, Label, Layout, Margin, RichText, ScrollArea, Stroke, Ui};
 use klar_base::word_lists::join_with_or;
 use klar_lessons::{ButtonPlace, LessonPhase};
-use klar_model::{Command, Failure, FailureKind};
+use klar_model::{Failure, FailureKind};
 use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 use klar_widgets::{self as widgets, inline_code_paragraph};
 
+use super::actions::apply_cure;
 use super::active_lesson::ActiveLesson;
-use super::query::LessonStall;
+use super::stall::{LessonStall, SEPARATE_CLUSTER};
 use super::state::{LessonController, LessonInput, PendingLesson, next_in_course};
 use super::step;
 use crate::context::ViewContext;
@@ -31,7 +32,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let marked = presenter.is_on.then_some(presenter.marked_answer);
     let mut input = draw_footer(ui, lessons, view.state.is_review_next());
     input = input.or(draw_progress(ui, lessons));
-    let (mut remedy, mut wants_code) = (None, false);
+    let (mut wants_cure, mut wants_code) = (false, false);
     let step = lessons.active().map(ActiveLesson::shown_step_index);
     // An answer that appears below the visible part is scrolled into view.
     let area = ScrollArea::vertical().id_salt(step).stick_to_bottom(true);
@@ -40,11 +41,11 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         ui.set_max_width(ui.available_width() - space::S);
         let in_body = match (lessons.active(), lessons.pending()) {
             (Some(active), _) => draw_current_step(ui, view, active, marked),
-            (None, Some(next)) => draw_pending(ui, next, lessons),
+            (None, Some(next)) => draw_pending(ui, next, lessons, &mut wants_cure),
             (None, None) => None,
         };
         input = input.or(in_body);
-        remedy = lessons.stall().and_then(|stall| draw_stall(ui, stall));
+        wants_cure |= lessons.stall().is_some_and(|stall| draw_stall(ui, stall));
         wants_code = lessons
             .active()
             .is_some_and(|active| draw_code_link(ui, active));
@@ -52,8 +53,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     if wants_code {
         view.state.dialog = Some(DialogKind::LessonCode);
     }
-    if let Some(command) = remedy {
-        view.send(command);
+    if wants_cure {
+        apply_cure(view);
     }
     if let Some(input) = input {
         view.state.send_lesson_input(input);
@@ -131,12 +132,7 @@ fn draw_current_step(
     marked: Option<usize>,
 ) -> Option<LessonInput> {
     let (run, phase) = (&active.run, active.shown_phase);
-    let is_stalled = view
-        .state
-        .features
-        .get::<LessonController>()
-        .stall()
-        .is_some();
+    let is_stalled = view.state.features.get::<LessonController>().is_blocked();
     if let Some(earlier) = active.reread_step() {
         step::draw_earlier(ui, earlier);
         return None;
@@ -154,17 +150,15 @@ fn draw_current_step(
             );
         }
         _ if run.step().is_task() => input = draw_task(ui, active, view.state.shows_stage()),
-        // The question reappears once the missing broker is back.
+        // The question reappears once the stall is cured.
         LessonPhase::Asking if is_stalled => {}
         _ => input = draw_question(ui, active, marked),
     }
     if phase == LessonPhase::Answered {
         draw_answer(ui, active);
     }
-    if let Some(failure) = run.failure()
-        && draw_failure(ui, view, failure)
-    {
-        input = Some(LessonInput::TryAgain);
+    if let Some(failure) = run.failure() {
+        input = draw_failure(ui, view, failure).or(input);
     }
     input
 }
@@ -266,21 +260,19 @@ fn draw_code_link(ui: &mut Ui, active: &ActiveLesson) -> bool {
     widgets::link(ui, &format!("Do this with {names}")).clicked()
 }
 
-/// Explains why the lesson cannot continue by itself. Returns the command that fixes it, if the user clicked its
-/// button.
-fn draw_stall(ui: &mut Ui, stall: &LessonStall) -> Option<Command> {
+/// Explains why the lesson cannot continue by itself. Returns true if the user wants the cure.
+fn draw_stall(ui: &mut Ui, stall: &LessonStall) -> bool {
     let theme = ColorTheme::of(ui);
     tinted_card(ui, theme.warning, |ui| {
         inline_code_paragraph(ui, &stall.title, &theme::heading(), theme.text);
-        inline_code_paragraph(ui, stall.explanation, &theme::body(), theme.text);
-        let (name, command) = stall.remedy.as_ref()?;
-        let wanted = widgets::primary_button(ui, name).clicked();
-        wanted.then(|| command.clone())
+        inline_code_paragraph(ui, &stall.explanation, &theme::body(), theme.text);
+        let cure = stall.cure.as_ref();
+        cure.is_some_and(|cure| widgets::primary_button(ui, cure.label()).clicked())
     })
 }
 
-/// Explains why the lesson failed. Returns true if the user wants to retry.
-fn draw_failure(ui: &mut Ui, view: &ViewContext<'_>, failure: &Failure) -> bool {
+/// Explains why the lesson failed, and offers to try again here or elsewhere.
+fn draw_failure(ui: &mut Ui, view: &ViewContext<'_>, failure: &Failure) -> Option<LessonInput> {
     let theme = ColorTheme::of(ui);
     tinted_card(ui, theme.bad, |ui| {
         let name = RichText::new(&failure.name).font(theme::heading());
@@ -296,14 +288,19 @@ fn draw_failure(ui: &mut Ui, view: &ViewContext<'_>, failure: &Failure) -> bool 
                 ui,
                 "The experiment needs it. Press Start over to create it again.",
             );
-            return false;
+            return None;
         }
+
         // During a task, the learner's own controls try again.
-        view.state
-            .features
-            .get::<LessonController>()
-            .accepts(LessonInput::TryAgain)
-            && widgets::button(ui, "Try again").clicked()
+        let lessons = view.state.features.get::<LessonController>();
+        if !lessons.accepts(LessonInput::TryAgain) {
+            return None;
+        }
+        let retry = widgets::button(ui, "Try again").clicked();
+        // A stall's card has the better cure.
+        let moves = lessons.stall().is_none() && widgets::button(ui, SEPARATE_CLUSTER).clicked();
+        let input = retry.then_some(LessonInput::TryAgain);
+        input.or(moves.then_some(LessonInput::StartElsewhere))
     })
 }
 
@@ -327,6 +324,7 @@ fn draw_pending(
     ui: &mut Ui,
     next: &PendingLesson,
     lessons: &LessonController,
+    wants_cure: &mut bool,
 ) -> Option<LessonInput> {
     let theme = ColorTheme::of(ui);
     ui.add_space(space::S);
@@ -344,7 +342,13 @@ fn draw_pending(
     });
     let mut input = None;
     let can_separate = lessons.accepts(LessonInput::StartElsewhere);
-    if widgets::primary_button_if(ui, can_separate, "Use a separate cluster").clicked() {
+    let separate = if let Some(cure) = &obstacle.cure {
+        *wants_cure = widgets::primary_button(ui, cure.label()).clicked();
+        widgets::button_if(ui, can_separate, SEPARATE_CLUSTER, DISABLED_HINT)
+    } else {
+        widgets::primary_button_if(ui, can_separate, SEPARATE_CLUSTER)
+    };
+    if separate.clicked() {
         input = Some(LessonInput::StartElsewhere);
     }
     widgets::small_wrapped(

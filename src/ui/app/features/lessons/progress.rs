@@ -1,4 +1,5 @@
-//! The learner's saved progress in the built-in course: what was seen, and how each question was last answered.
+//! The learner's saved progress in the built-in course: what was seen, which tasks were solved, and how each question
+//! was last answered.
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ pub enum LessonProgress {
     NotSeen,
     /// The learner has reached the last step.
     Seen,
-    /// It was seen, and every question was answered right or the incident was solved.
+    /// It was seen, and every task was solved. Guesses do not count: they come before the explanation.
     Passed,
 }
 
@@ -28,10 +29,9 @@ impl UiPreferences {
     }
 
     pub fn progress(&self, lesson: &Lesson) -> LessonProgress {
-        let (right, all) = self.score(lesson);
         match self.has_completed(lesson) {
             false => LessonProgress::NotSeen,
-            true if right == all => LessonProgress::Passed,
+            true if self.open_tasks(lesson) == 0 => LessonProgress::Passed,
             true => LessonProgress::Seen,
         }
     }
@@ -43,14 +43,13 @@ impl UiPreferences {
         (seen.clone().count(), seen.filter(is_passed).count())
     }
 
-    /// How many of a lesson's questions were answered right, and how many it has. An incident counts as one.
-    fn score(&self, lesson: &Lesson) -> (usize, usize) {
-        let counts = |index: &usize| lesson.is_incident() || !lesson.steps[*index].is_task();
-        let steps = (0..lesson.steps.len()).filter(counts);
-        let answers = steps
-            .clone()
-            .filter_map(|index| self.saved_answer(lesson, index));
-        (answers.filter(|one| one.is_right).count(), steps.count())
+    /// How many of a lesson's tasks were never solved. An incident is one task.
+    pub fn open_tasks(&self, lesson: &Lesson) -> usize {
+        let is_open = |index: &usize| {
+            let saved = self.saved_answer(lesson, *index);
+            lesson.steps[*index].is_task() && !saved.is_some_and(|saved| saved.is_right)
+        };
+        (0..lesson.steps.len()).filter(is_open).count()
     }
 
     fn saved_answer(&self, lesson: &Lesson, index: usize) -> Option<&SavedAnswer> {

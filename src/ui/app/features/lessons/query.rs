@@ -1,19 +1,17 @@
-//! Obstacles to a lesson: names that are taken, missing brokers, and other users that it would affect.
+//! Obstacles to a lesson: names that are taken, faults of the cluster, and other users that it would affect.
 
 use std::collections::BTreeSet;
 
 use klar_diagnosis::faults::list;
 use klar_lessons::Lesson;
-use klar_model::{AclResourceType, BrokerSnapshot, BrokerState, ClusterSnapshot, Command};
-use klar_query::faults::{self, ClusterOperation, OperationKind};
+use klar_model::{AclResourceType, ClusterSnapshot, Command};
 use klar_query::replicas::is_inter_broker;
 use klar_query::scenes::SCENES;
 use klar_query::{format, internal_topics};
 
 use super::conflicts;
+use super::stall::{LessonStall, StallCure};
 
-/// The number of running brokers that lessons need.
-const REQUIRED_BROKERS: usize = 3;
 /// Up to this many clients are listed by name; more are only counted.
 const MAX_NAMED_CLIENTS: usize = 2;
 
@@ -26,6 +24,8 @@ pub struct LessonObstacle {
     pub can_override: bool,
     /// The commands that would free the lesson's names. They are sent only if the user asks.
     pub deletions: Vec<Command>,
+    /// What removes it on this cluster.
+    pub cure: Option<StallCure>,
 }
 
 impl LessonObstacle {
@@ -33,7 +33,24 @@ impl LessonObstacle {
     pub fn find(lesson: &Lesson, snapshot: &ClusterSnapshot) -> Option<LessonObstacle> {
         let other = LessonObstacle::find_apart_from_names(lesson, snapshot);
         let can_start = other.as_ref().is_none_or(|other| other.can_override);
+        // Names can be freed only on a cluster that works.
+        if !can_start && other.as_ref().is_some_and(|other| other.cure.is_some()) {
+            return other;
+        }
         conflicts::find(lesson, snapshot, can_start).or(other)
+    }
+
+    pub fn of_stall(stall: LessonStall, lesson: &Lesson) -> LessonObstacle {
+        LessonObstacle {
+            message: format!("{}. {}", stall.title, stall.explanation),
+            // A disruptive lesson needs a healthy cluster, and must still warn about bystanders.
+            can_override: stall.is_warning && !lesson.is_disruptive,
+            deletions: Vec::new(),
+            // Every obstacle offers a separate cluster.
+            cure: stall
+                .cure
+                .filter(|cure| *cure != StallCure::SeparateCluster),
+        }
     }
 
     fn find_apart_from_names(
@@ -49,6 +66,7 @@ impl LessonObstacle {
                     .to_owned(),
                 can_override: false,
                 deletions: Vec::new(),
+                cure: None,
             });
         }
         if let Some(message) = security_conflict(lesson, snapshot) {
@@ -56,29 +74,21 @@ impl LessonObstacle {
                 message,
                 can_override: false,
                 deletions: Vec::new(),
+                cure: None,
             });
         }
-        let is_disruptive = lesson.is_disruptive;
-        let running = available_brokers(snapshot);
-        if lacks_brokers(snapshot) {
-            let there = match running {
-                1 => "only 1 is running".to_owned(),
-                several => format!("{several} are running"),
-            };
-            return Some(LessonObstacle {
-                message: format!("The experiment needs three brokers, but {there}."),
-                can_override: !is_disruptive,
-                deletions: Vec::new(),
-            });
+        if let Some(stall) = LessonStall::before_start(lesson, snapshot) {
+            return Some(LessonObstacle::of_stall(stall, lesson));
         }
         let others = bystanders(snapshot);
-        (is_disruptive && !others.is_empty()).then(|| LessonObstacle {
+        (lesson.is_disruptive && !others.is_empty()).then(|| LessonObstacle {
             message: format!(
                 "The experiment kills brokers or pauses the cluster, which would also affect {}.",
                 list(&others)
             ),
             can_override: true,
             deletions: Vec::new(),
+            cure: None,
         })
     }
 }
@@ -109,67 +119,6 @@ fn security_conflict(lesson: &Lesson, snapshot: &ClusterSnapshot) -> Option<Stri
     Some(format!(
         "The experiment acts as `{super_user}`, who is a super user on this cluster, so no ACL would apply."
     ))
-}
-
-/// Why a running lesson cannot continue by itself.
-#[derive(Debug, Clone, PartialEq)]
-pub struct LessonStall {
-    pub title: String,
-    pub explanation: &'static str,
-    /// The label and command of the button that lets it continue.
-    pub remedy: Option<(String, Command)>,
-}
-
-impl LessonStall {
-    /// Time is paused, so what the lesson waits for cannot happen.
-    pub fn time_paused() -> LessonStall {
-        LessonStall {
-            title: "Time is paused".to_owned(),
-            explanation: "The experiment continues when you resume time.",
-            remedy: Some(("Resume time".to_owned(), Command::ResumeTime)),
-        }
-    }
-
-    /// The next question needs this broker.
-    pub fn broker_unavailable(broker: &BrokerSnapshot, snapshot: &ClusterSnapshot) -> LessonStall {
-        let id = broker.id;
-        let is = match broker.state {
-            BrokerState::Starting => "is starting",
-            BrokerState::Running => "is fenced",
-            BrokerState::Paused => "is paused",
-            BrokerState::Stopping => "is stopping",
-            BrokerState::Stopped | BrokerState::Killed | BrokerState::Crashed { .. } => "is down",
-        };
-        let is_recovery = |offer: &ClusterOperation| {
-            matches!(offer.kind, OperationKind::Restart | OperationKind::Resume)
-        };
-        let help = match broker.state {
-            BrokerState::Running => faults::heal_all(snapshot),
-            _ => faults::on_broker(snapshot, id)
-                .into_iter()
-                .find(is_recovery),
-        };
-        LessonStall {
-            title: format!("Broker {id} {is}"),
-            explanation: "The experiment continues when this broker is back.",
-            remedy: help.map(|offer| (offer.label, offer.command)),
-        }
-    }
-}
-
-/// Whether fewer brokers are available than lessons need.
-pub fn lacks_brokers(snapshot: &ClusterSnapshot) -> bool {
-    available_brokers(snapshot) < REQUIRED_BROKERS
-}
-
-/// The number of running, unfenced brokers.
-fn available_brokers(snapshot: &ClusterSnapshot) -> usize {
-    let brokers = snapshot.brokers.iter();
-    let in_use = brokers.filter(|broker| {
-        let fenced = broker.registration.is_some_and(|known| known.fenced);
-        broker.state == BrokerState::Running && !fenced
-    });
-    in_use.count()
 }
 
 /// What a disruptive lesson would affect: external clients, and topics that no demo scene created.
@@ -223,6 +172,7 @@ mod tests {
                 .map(|id| BrokerSnapshot::running(BrokerId(id)))
                 .collect(),
             topics: topics.iter().map(topic).collect(),
+            controller: Some(BrokerId(1)),
             ..ClusterSnapshot::default()
         }
     }

@@ -12,8 +12,9 @@ use klar_model::{ClusterSnapshot, Command};
 use super::active_lesson::ActiveLesson;
 use super::conflicts::client_took_topic;
 use super::leftovers::{ConfirmedDeletions, MAX_CLEANUP_ATTEMPTS};
-use super::query::{LessonObstacle, LessonStall, lacks_brokers};
+use super::query::LessonObstacle;
 use super::review::ChapterReview;
+use super::stall::{LessonStall, StallCure, lacks_brokers};
 use crate::context::sent_command::SentCommand;
 use crate::context::state::saved_lessons::LessonLeftovers;
 use crate::context::state::{UiState, ViewKey};
@@ -113,6 +114,7 @@ pub struct LessonController {
     pub review: Option<ChapterReview>,
     /// Why the lesson cannot continue by itself. Not updated within a second of a click.
     stall: Option<LessonStall>,
+    is_stall_outdated: bool,
     /// A lesson that another klar instance should start.
     elsewhere: Option<Arc<Lesson>>,
     /// The pending command that removes a lesson's leftovers.
@@ -144,7 +146,7 @@ impl PendingLesson {
         match input {
             LessonInput::StartAnyway => obstacle.is_some_and(|obstacle| obstacle.can_override),
             LessonInput::DeleteAndStart => obstacle.is_some_and(|one| !one.deletions.is_empty()),
-            LessonInput::StartElsewhere => obstacle.is_some(),
+            LessonInput::StartElsewhere => !self.is_dismissed,
             LessonInput::Leave => !self.is_dismissed,
             _ => false,
         }
@@ -170,23 +172,54 @@ impl LessonController {
         self.stall.as_ref()
     }
 
-    /// Checks whether the lesson waits for something that cannot happen.
-    fn find_stall(&self, snapshot: &ClusterSnapshot) -> Option<LessonStall> {
-        let run = self.active.as_ref().map(|active| &*active.run);
-        let missing = run.and_then(LessonRun::missing_broker);
-        let waits = match (run, &self.pending) {
-            (Some(run), _) => {
-                let is_idle = matches!(run.phase(), LessonPhase::Asking | LessonPhase::Answered);
-                let needs_time = missing.is_some() || !is_idle || run.is_hands_on();
-                needs_time && !run.wants_time_paused()
-            }
-            (None, Some(next)) => next.obstacle.is_none() && !next.is_dismissed,
-            (None, None) => false,
-        };
-        if waits && snapshot.pace.paused {
-            return Some(LessonStall::time_paused());
+    /// Whether the stall keeps the learner from guessing.
+    pub fn is_blocked(&self) -> bool {
+        self.stall.as_ref().is_some_and(|stall| !stall.is_warning)
+    }
+
+    /// What removes the visible lesson's obstacle or stall.
+    pub fn cure(&self) -> Option<&StallCure> {
+        let pending = self.pending.as_ref().filter(|_| self.active.is_none());
+        match pending.and_then(|next| next.obstacle.as_ref()) {
+            Some(obstacle) => obstacle.cure.as_ref(),
+            None => self.stall.as_ref()?.cure.as_ref(),
         }
-        missing.map(|broker| LessonStall::broker_unavailable(broker, snapshot))
+    }
+
+    /// Checks whether the lesson waits for something that cannot happen.
+    fn update_stall(&mut self, snapshot: &ClusterSnapshot, is_guarded: bool) {
+        let stall = match (&self.active, &self.pending) {
+            (Some(active), _) => LessonStall::during(&active.run, snapshot),
+            // The leftovers of an earlier lesson cannot be removed either.
+            (None, Some(next)) if next.obstacle.is_none() && !next.is_dismissed => {
+                LessonStall::before_start(&next.lesson, snapshot)
+            }
+            (None, _) => None,
+        };
+        self.is_stall_outdated = is_guarded && stall != self.stall;
+        if is_guarded {
+            return;
+        }
+
+        // The fault that has just ended is the likely cause of a failed command.
+        let has_ended = self.stall.is_some() && stall.is_none();
+        self.stall = stall;
+        if has_ended {
+            self.handle_input(LessonInput::TryAgain);
+        }
+    }
+
+    /// Without a controller nothing can start, but the learner can still cure that, leave or go elsewhere.
+    fn hold_pending(&mut self, snapshot: &ClusterSnapshot) {
+        self.pending.take_if(|next| next.is_dismissed);
+        if let Some(next) = &mut self.pending {
+            let stall = LessonStall::before_start(&next.lesson, snapshot);
+            let lasting = stall.filter(|stall| stall.cure.is_some());
+            next.obstacle = lasting.map(|stall| LessonObstacle {
+                can_override: false,
+                ..LessonObstacle::of_stall(stall, &next.lesson)
+            });
+        }
     }
 
     /// The running lesson, or else the one that waits to start.
@@ -206,7 +239,10 @@ impl LessonController {
     pub fn accepts(&self, input: LessonInput) -> bool {
         match (&self.active, &self.pending) {
             // The answers are hidden while the lesson is stalled.
-            (Some(_), _) if matches!(input, LessonInput::Guess(_)) && self.stall.is_some() => false,
+            (Some(_), _) if matches!(input, LessonInput::Guess(_)) && self.is_blocked() => false,
+            (Some(active), _) if input == LessonInput::StartElsewhere => {
+                !active.is_leaving() && (self.stall.is_some() || active.run.failure().is_some())
+            }
             (Some(active), _) => active.accepts(input),
             (None, Some(next)) => next.accepts(input),
             (None, None) => false,
@@ -219,6 +255,10 @@ impl LessonController {
             return;
         }
         if let Some(active) = &mut self.active {
+            if input == LessonInput::StartElsewhere {
+                self.elsewhere = Some(Arc::clone(active.run.lesson()));
+                return active.handle_input(LessonInput::Leave);
+            }
             if matches!(input, LessonInput::Continue | LessonInput::Skip) && active.is_last_step() {
                 let next = next_in_course(active.run.lesson());
                 self.pending = next.cloned().map(PendingLesson::new);
@@ -250,13 +290,11 @@ impl LessonController {
             let phase = active.run.phase();
             let is_idle = matches!(phase, LessonPhase::Asking | LessonPhase::Answered)
                 && !active.run.has_pending_actions();
-            let is_stall_current = active.run.missing_broker().is_some() == self.stall.is_some();
-            active.shown_phase != phase
-                || !is_stall_current
-                || !is_idle && active.run.failure().is_none()
+            active.shown_phase != phase || !is_idle && active.run.failure().is_none()
         });
         let next = self.pending.as_ref();
         active
+            || self.is_stall_outdated
             || self.removal.is_some()
             || self.cleanup_attempts > 0
             || next.is_some_and(|n| n.is_dismissed || n.obstacle.is_none())
@@ -445,6 +483,8 @@ impl UiState {
             {
                 lessons.start_pending(snapshot, is_guarded);
             }
+        } else if !is_guarded {
+            lessons.hold_pending(snapshot);
         }
         self.preferences.put_leftovers(leftovers);
         self.track_incident();
@@ -456,9 +496,7 @@ impl UiState {
             }
             lessons.selection_may_be_stale = now < lessons.settled_at;
         }
-        if !is_guarded {
-            lessons.stall = lessons.find_stall(snapshot);
-        }
+        lessons.update_stall(snapshot, is_guarded);
     }
 
     /// Saves the learner's progress, and closes the lesson once it is left.
@@ -484,7 +522,12 @@ impl UiState {
             }
             return;
         }
-        self.preferences.save_answer(&active.transcript());
+        let mut transcript = active.transcript();
+        if active.run.step().is_task() {
+            // A solved task counts even if the learner moves on before the panel says so.
+            transcript.phase = active.run.phase();
+        }
+        self.preferences.save_answer(&transcript);
         let is_at_end = active.shown_phase == LessonPhase::Answered || active.run.is_hands_on();
         let lesson = active.run.lesson();
         if is_at_end && active.is_last_step() && lesson.path.is_none() {

@@ -400,6 +400,7 @@ impl RecordTable {
             };
             let sorted = self.sort.as_ref().filter(|sort| sort.column == *column);
 
+            klar_widgets::mark_target(ui, &full_name, place);
             let heading = ui.interact(place, id.with(index), Sense::click());
             heading.widget_info(|| {
                 WidgetInfo::selected(

@@ -67,7 +67,10 @@ impl CreateTopicDialog {
                         self.form.replication = Some(replication);
                     }
                     if let Ok(factor) = self.form.replication_factor(brokers) {
-                        widgets::small(ui, &fault_tolerance_text(factor, brokers));
+                        widgets::small(
+                            ui,
+                            &fault_tolerance_text(&self.form, factor, view.snapshot),
+                        );
                     }
                 });
             });

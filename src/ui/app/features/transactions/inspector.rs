@@ -215,10 +215,12 @@ fn draw_blocked_groups(
 /// Draws the buttons that act on the selected transaction.
 pub fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>) {
     ui.horizontal_wrapped(|ui| {
-        if first_record_position(view).is_some()
-            && widgets::primary_button(ui, "Open records").clicked()
-        {
-            open_records(view);
+        if first_record_position(view).is_some() {
+            let button = widgets::primary_button(ui, "Open records");
+            widgets::mark_target(ui, "Open records", button.rect);
+            if button.clicked() {
+                open_records(view);
+            }
         }
         let is_shown = can_abort(view) || view.read_only_reason().is_some() && is_abortable(view);
         if is_shown

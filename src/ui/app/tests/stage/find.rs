@@ -6,6 +6,7 @@ use klar_app::context::state::ViewKey;
 use klar_lessons::LessonPhase;
 
 use super::LessonTaker;
+use crate::course::follow_outline;
 
 impl LessonTaker {
     pub(super) fn type_into(&mut self, field: &str, text: &str) {
@@ -26,6 +27,11 @@ impl LessonTaker {
 
     /// Gives a wrong answer, which makes the lesson measure the right one, and then that.
     pub(super) fn find_answer(&mut self) {
+        follow_outline(&mut self.live, |window| {
+            window.query_by_label("What the outline shows").is_some()
+        });
+        self.save_screenshots("outline");
+
         self.answer("no idea");
         self.sees("Not yet: “no idea”");
         self.save_screenshots("hint");
@@ -66,5 +72,45 @@ fn a_lag_is_found_in_the_groups_view_while_the_task_stays_visible() {
     learner.click("Next experiment");
     learner.sees("Consumers · 2 of 8");
     assert!(learner.state().shows_stage());
+    learner.live.close();
+}
+
+#[test]
+fn a_groups_page_first_shows_only_what_was_taught() {
+    let untaught = [
+        "Generation",
+        "Offsets partition",
+        "rebalance delay",
+        "Traffic",
+    ];
+    let mut learner = LessonTaker::at("Offsets");
+    for _ in 0..4 {
+        learner.take_step();
+        learner.click("Next");
+    }
+    learner.wait_for_phase(LessonPhase::Asking);
+    learner.sees("Look here: Groups");
+    follow_outline(&mut learner.live, |window| {
+        window.query_by_label("Look here: trips-0").is_some()
+    });
+    learner.sees("trips-0: committed 5, end 9");
+    learner.sees("the group's bookmark in this partition");
+    untaught.iter().for_each(|text| learner.does_not_see(text));
+    learner.check_legibility();
+
+    learner
+        .live
+        .window
+        .get_by_label("Show everything")
+        .click_accesskit();
+    learner.sees("Traffic");
+    learner.sees("generation 0");
+
+    learner.answer("five");
+    learner.sees("At offset 5, its committed offset.");
+    learner.wait("the tick, whatever was guessed", |learner| {
+        let lesson = std::sync::Arc::clone(learner.active().run.lesson());
+        learner.state().preferences.seen_and_passed(&[lesson]) == (1, 1)
+    });
     learner.live.close();
 }

@@ -141,6 +141,7 @@ fn draw_badge(ui: &mut Ui, text: &str) {
         .layout_no_wrap(text.to_owned(), font, theme.text);
     let room = galley.size() + vec2(2.0 * space::S, space::XS);
     let (rect, response) = ui.allocate_exact_size(room, Sense::click());
+    widgets::mark_target(ui, text, rect);
     if let Some(word) = glossary::by_term("controller") {
         glossary_label::explain(&response, word, text);
     }

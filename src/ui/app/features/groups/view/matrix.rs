@@ -91,6 +91,23 @@ pub fn draw(
     });
 }
 
+/// A partition's committed and end offsets, the longest wording first.
+fn offset_wordings(lag: &GroupLag<'_>) -> [String; 3] {
+    let end = format::signed(lag.end.0);
+    match lag.committed.map(|offset| format::signed(offset.0)) {
+        Some(committed) => [
+            format!("committed {committed}, end {end}"),
+            format!("committed {committed}"),
+            format!("at {committed}"),
+        ],
+        None => [
+            format!("nothing committed, end {end}"),
+            format!("no commit, end {end}"),
+            "no commit".to_owned(),
+        ],
+    }
+}
+
 impl AssignmentMatrix<'_> {
     fn draw(&self, ui: &mut Ui, view: &mut ViewContext<'_>, viewport: Rect) {
         let origin = ui.max_rect().min;
@@ -166,11 +183,7 @@ impl AssignmentMatrix<'_> {
                 continue;
             }
             let name = format!("{}-{}", lag.topic, lag.partition);
-            let end = format::signed(lag.end.0);
-            let offsets = match lag.committed {
-                Some(committed) => format!("{} / {end}", format::signed(committed.0)),
-                None => format!("– / {end}"),
-            };
+            let offsets = offset_wordings(lag);
             let rect = Rect::from_min_size(
                 pos2(cell.left(), top),
                 vec2(cell.width(), self.layout.header_height - space::XS),
@@ -178,7 +191,7 @@ impl AssignmentMatrix<'_> {
             let id = ui.scope_id().with(("head", column));
             let response = ui.interact(rect, id, Sense::click());
             response.widget_info(|| {
-                let text = format!("{name}: committed {offsets}");
+                let text = format!("{name}: {}", offsets[0]);
                 WidgetInfo::labeled(Role::Button, true, text)
             });
             focus_ring(ui, &response, rect);
@@ -187,12 +200,8 @@ impl AssignmentMatrix<'_> {
             let below = galley.size().y;
             ui.painter().galley(rect.min, galley, theme.text);
             let color = theme.muted;
-            let font = theme::mono_small;
-            let mut galley = elided(ui, &offsets, font(), color, rect.width());
-            if galley.elided {
-                let (committed, _) = offsets.split_once(' ').unwrap_or_default();
-                galley = elided(ui, committed, font(), color, rect.width());
-            }
+            let galley = first_that_fits(ui, &offsets, theme::small(), color, rect.width());
+            klar_widgets::mark_target(ui, &name, rect);
             ui.painter()
                 .galley(rect.min + vec2(0.0, below + 2.0), galley, color);
             if response.clicked() {

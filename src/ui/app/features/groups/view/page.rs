@@ -5,7 +5,7 @@ use std::sync::Arc;
 use egui::{Align, Layout, Ui};
 use klar_diagnosis::deliveries::counts_text;
 use klar_model::{FactKind, GroupSnapshot, GroupType, PartitionDeliveries};
-use klar_query::groups::{can_join, rebalance_delay, subtitle};
+use klar_query::groups::{can_join, rebalance_delay, state_label, subtitle};
 use klar_query::reported;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{
@@ -28,7 +28,12 @@ const KAFKA_INITIAL_REBALANCE_DELAY_MS: &str = "3000";
 /// Draws the page into the rest of the space.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>) {
     view.mark_group_visible(&group.group);
-    draw_header(ui, &group.group, &subtitle(group), group.orphaned, |ui| {
+    let facts = if widgets::is_folded(ui.ctx(), "generation") && !group.orphaned {
+        state_label(&group.state)
+    } else {
+        subtitle(group)
+    };
+    draw_header(ui, &group.group, &facts, group.orphaned, |ui| {
         draw_actions(ui, view, group);
     });
     GroupHealth::of(&view.state.problems.health(), &group.group).draw_summary(ui);
@@ -46,7 +51,11 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
     let all = [
         (GroupTab::Assignment, "Assignment".to_owned(), true),
         (GroupTab::Offsets, "Offsets".to_owned(), has_offsets),
-        (GroupTab::Rebalances, rebalances, has_history),
+        (
+            GroupTab::Rebalances,
+            rebalances,
+            has_history && !widgets::is_folded(ui.ctx(), "rebalance"),
+        ),
     ];
     let line = ui.horizontal(|ui| {
         tabs_with_content(ui, &mut view.state.location.group_tab, &all);
@@ -141,7 +150,9 @@ pub fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSn
     if !view.shows_write_controls() {
         return;
     }
-    if button_unless(ui, view.read_only_reason(), primary_button, "Reset offsets").clicked() {
+    let reset = button_unless(ui, view.read_only_reason(), primary_button, "Reset offsets");
+    widgets::mark_target(ui, "Reset offsets", reset.rect);
+    if reset.clicked() {
         view.state.open_reset(&group.group);
     }
     if can_join(group)
@@ -176,7 +187,7 @@ fn draw_delay_note(ui: &mut Ui, view: &ViewContext<'_>, group: &GroupSnapshot) {
     let Some(delay) = delay.filter(|delay| *delay != KAFKA_INITIAL_REBALANCE_DELAY_MS) else {
         return;
     };
-    if group.kind != GroupType::Classic {
+    if group.kind != GroupType::Classic || widgets::is_folded(ui.ctx(), "generation") {
         return;
     }
     let text = format!("initial rebalance delay {delay} ms");

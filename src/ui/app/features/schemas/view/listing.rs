@@ -63,7 +63,8 @@ fn draw_line(ui: &mut Ui, line: &SchemaLine) {
             .text(at, Align2::RIGHT_CENTER, number, font, theme.muted);
     }
     let text = RichText::new(format!("{sign} {}", line.text)).font(theme::mono());
-    ui.add(Label::new(text.color(color)).extend().selectable(true));
+    let label = ui.add(Label::new(text.color(color)).extend().selectable(true));
+    widgets::mark_target(ui, &line.text, label.rect);
 }
 
 /// Draws the verdict, and below it each field's reason and remedy.

@@ -87,6 +87,7 @@ impl DenialList {
             let mut row = ui.new_child(UiBuilder::new().max_rect(rect.shrink(space::S)));
             row.spacing_mut().item_spacing.y = space::XS;
             let (denial, remedy) = shown[index];
+            widgets::mark_target(ui, "denial", rect.shrink(space::XS));
             draw_denial(&mut row, view, denial, remedy.as_ref());
         });
         false

@@ -344,6 +344,7 @@ fn draw_row(
         ui.painter().rect_filled(rect, corner, background);
     }
     widgets::focus_ring(ui, &response, rect);
+    widgets::mark_target(ui, &line.sentence, rect);
     let is_truncated = line.paint(ui, rect, event.kind.severity());
     if response.clicked() {
         view.state.select(SelectedItem::Event(event.number));

@@ -260,6 +260,13 @@ impl LogLanes {
         let lost = context.state.fault_cards.lost_in_topic(&topic.name);
         lost::add_lost_records(&mut plan, &drawn, lost);
         paint::paint(ui, canvas, &plan, &metrics);
+
+        let mut quads = plan.quads.iter();
+        if let Some(tick) = quads.find(|quad| quad.color_role == lane::shapes::ColorRole::Watermark)
+        {
+            let beyond = tick.rect.with_max_x(plan.lanes.right());
+            klar_widgets::mark_target(ui, "high watermark", beyond);
+        }
         plan
     }
 

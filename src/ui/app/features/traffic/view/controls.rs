@@ -102,6 +102,7 @@ fn draw_filter(ui: &mut Ui, view: &mut ViewContext<'_>) {
 /// Returns true if the switch was clicked.
 fn switch(ui: &mut Ui, is_on: bool, name: &str, hint: &str) -> bool {
     let response = widgets::choice(ui, is_on, name);
+    widgets::mark_target(ui, name, response.rect);
     response.widget_info(|| WidgetInfo::selected(Role::CheckBox, true, is_on, name));
     response.on_hover_text(hint).clicked()
 }
