@@ -2,6 +2,7 @@
 
 mod client;
 mod grammar;
+mod racks;
 
 use std::io::{IsTerminal as _, stderr, stdin};
 use std::path::Path;
@@ -9,7 +10,7 @@ use std::process::ExitCode;
 
 use klar_base::ids::BrokerId;
 use klar_cluster::control::{ControlRequest, ReceivedControlResponse};
-use klar_model::{Command, Failure, one_line, shell_word};
+use klar_model::{BrokerAction, Command, Failure, one_line, shell_word};
 use serde_json::json;
 
 pub use self::client::{
@@ -168,7 +169,22 @@ fn dispatch(dir: &Path, ctl: CtlCommand) -> Result<(), CtlError> {
         CtlCommand::Resend(arguments) => super::resend::run(dir, *arguments),
         CtlCommand::SpreadReplicas { dry_run } => moves::spread_replicas(dir, dry_run),
         CtlCommand::Moves => moves::list(dir),
-        CtlCommand::Stop { broker: None } => print_success(&client::stop(dir)?),
+        CtlCommand::Stop {
+            broker: None,
+            rack: None,
+        } => print_success(&client::stop(dir)?),
+        CtlCommand::Stop { broker, rack } => {
+            racks::run(dir, &BrokerOrRack { broker, rack }, BrokerAction::Stop)
+        }
+        CtlCommand::Kill(target) => racks::run(dir, &target, BrokerAction::Kill),
+        CtlCommand::Restart(target) => racks::run(dir, &target, BrokerAction::Restart),
+        CtlCommand::Pause(target) => racks::run(dir, &target, BrokerAction::Pause),
+        CtlCommand::Resume(target) => racks::run(dir, &target, BrokerAction::Resume),
+        CtlCommand::Reconnect(target) => racks::run(dir, &target, BrokerAction::Reconnect),
+        CtlCommand::Isolate {
+            target,
+            from_clients,
+        } => racks::isolate(dir, &target, from_clients),
         CtlCommand::PullPlug { yes } => {
             require_confirmation(POWER_LOSS_WARNING, yes)?;
             execute_and_print(dir, Command::PullPlug)
@@ -212,13 +228,15 @@ fn to_command(ctl: CtlCommand) -> Result<Command, CtlError> {
         | CtlCommand::Resend(_)
         | CtlCommand::Recording(_)
         | CtlCommand::SpreadReplicas { .. }
-        | CtlCommand::Stop { broker: None } => unreachable!("handled before a command is built"),
+        | CtlCommand::Kill(_)
+        | CtlCommand::Restart(_)
+        | CtlCommand::Pause(_)
+        | CtlCommand::Resume(_)
+        | CtlCommand::Reconnect(_)
+        | CtlCommand::Isolate { .. }
+        | CtlCommand::Stop { .. } => unreachable!("handled before a command is built"),
         CtlCommand::Run { json } => serde_json::from_str(&json)
             .map_err(|error| CtlError::Usage(format!("not a command: {error}")))?,
-        CtlCommand::Kill { broker } => Command::KillBroker { broker },
-        CtlCommand::Restart { broker } => Command::RestartBroker { broker },
-        CtlCommand::Pause { broker } => Command::PauseBroker { broker },
-        CtlCommand::Resume { broker } => Command::ResumeBroker { broker },
         CtlCommand::Cut { from, to } => cut_command(&from, to)?,
         CtlCommand::Slow { a, b, delay_ms } => Command::SlowLink { a, b, delay_ms },
         CtlCommand::Speed { speed } => Command::SlowTime { times: speed.0 },
@@ -227,8 +245,6 @@ fn to_command(ctl: CtlCommand) -> Result<Command, CtlError> {
         CtlCommand::Heal { a, b } => a
             .zip(b)
             .map_or(Command::HealLinks, |(a, b)| Command::HealLink { a, b }),
-        CtlCommand::Isolate { broker } => Command::IsolateBroker { broker },
-        CtlCommand::Reconnect { broker } => Command::ReconnectBroker { broker },
         CtlCommand::RebalanceLeaders => Command::RebalanceLeaders,
         CtlCommand::AddBroker => Command::AddBroker,
         CtlCommand::Elect {
@@ -249,9 +265,6 @@ fn to_command(ctl: CtlCommand) -> Result<Command, CtlError> {
         CtlCommand::CancelMove {
             partition: (topic, partition),
         } => Command::CancelMove { topic, partition },
-        CtlCommand::Stop {
-            broker: Some(broker),
-        } => Command::StopBroker { broker },
     })
 }
 

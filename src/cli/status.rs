@@ -5,6 +5,7 @@ pub mod faults;
 use klar_base::ids::BrokerId;
 use klar_diagnosis::health::{HealthReport, StepOutcome, worst};
 use klar_diagnosis::problems::{DiagnosedProblem, DiagnosisScope, ProblemSubject};
+use klar_diagnosis::rack_risks;
 use klar_model::amounts::pluralize;
 use klar_model::{
     BrokerSnapshot, BrokerState, ClusterSnapshot, SCHEMAS_TOPIC, TopicSnapshot, one_line,
@@ -23,6 +24,8 @@ struct PrintedBrokerStatus {
     id: BrokerId,
     state: &'static str,
     port: u16,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rack: Option<String>,
     leaders: usize,
 }
 
@@ -37,6 +40,7 @@ pub fn print(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
         id: broker.id,
         state: state_name(broker),
         port: broker.port,
+        rack: snapshot.rack_of(broker.id).map(str::to_owned),
         leaders: own_partitions()
             .filter(|one| one.leader == Some(broker.id) && one.has_live_leader())
             .count(),
@@ -65,6 +69,7 @@ pub fn print(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
             "groups": groups,
             "armed_rules": rules,
             "faults": faults::list(snapshot),
+            "rack_risks": Vec::from_iter(rack_risks(snapshot).into_iter().map(|risk| risk.sentence)),
             "progress": health.progress,
             "problems": Vec::from_iter(problems.iter().map(problem_json)),
         }));
@@ -91,21 +96,30 @@ fn print_brokers(
     snapshot: &ClusterSnapshot,
     brokers: impl Iterator<Item = PrintedBrokerStatus>,
 ) -> Result<(), CtlError> {
+    let has_racks = !snapshot.racks().is_empty();
     let rows = brokers.map(|broker| {
         let role = if snapshot.controller == Some(broker.id) {
             "controller"
         } else {
             "-"
         };
-        vec![
+        let mut row = vec![
             broker.id.to_string(),
             broker.state.into(),
             broker.port.to_string(),
             broker.leaders.to_string(),
             role.into(),
-        ]
+        ];
+        row.extend(has_racks.then(|| broker.rack.unwrap_or_else(|| "-".into())));
+        row
     });
-    print_table(&["broker", "state", "port", "leaders", "role"], rows)
+    let columns = ["broker", "state", "port", "leaders", "role", "rack"];
+    print_table(&columns[..columns.len() - usize::from(!has_racks)], rows)?;
+
+    let risks = rack_risks(snapshot);
+    risks
+        .iter()
+        .try_for_each(|risk| print_line(&format!("\n{}", risk.sentence)))
 }
 
 /// Prints each application with the topic on which it does worst, the worst application first.

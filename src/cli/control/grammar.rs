@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Arg, ArgAction, Subcommand, ValueEnum};
+use clap::{Arg, ArgAction, Args, Subcommand, ValueEnum};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_model::MAX_SLOWDOWN;
 use klar_start_file::parse_duration_ms;
@@ -89,11 +89,8 @@ pub enum CtlCommand {
         #[arg(id = "command", value_name = "JSON")]
         json: String,
     },
-    /// Kill a broker as `kill -9` does: connections are reset, nothing is flushed
-    Kill {
-        #[arg(value_parser = parse_broker_id)]
-        broker: BrokerId,
-    },
+    /// Kill a broker or a rack as `kill -9` does: connections are reset, nothing is flushed
+    Kill(BrokerOrRack),
     /// Simulate a power loss: every broker stops, every file is truncated to what was synced, and the cluster restarts
     PullPlug {
         /// Confirm that everything not synced may be lost
@@ -101,20 +98,11 @@ pub enum CtlCommand {
         yes: bool,
     },
     /// Start a broker that is not running, or stop a running one cleanly and start it again
-    Restart {
-        #[arg(value_parser = parse_broker_id)]
-        broker: BrokerId,
-    },
+    Restart(BrokerOrRack),
     /// Pause a broker, as SIGSTOP does
-    Pause {
-        #[arg(value_parser = parse_broker_id)]
-        broker: BrokerId,
-    },
+    Pause(BrokerOrRack),
     /// Resume a paused broker
-    Resume {
-        #[arg(value_parser = parse_broker_id)]
-        broker: BrokerId,
-    },
+    Resume(BrokerOrRack),
     /// Cut the link between two brokers (`cut 1 2`), or one direction of it (`cut "1>2"`)
     Cut { from: String, to: Option<i32> },
     /// Delay everything between two brokers, each way, such as `slow 1 2 200ms`
@@ -150,16 +138,16 @@ pub enum CtlCommand {
         #[arg(value_parser = parse_broker_id)]
         b: Option<BrokerId>,
     },
-    /// Cut all links between a broker and the other brokers; clients can still reach it
+    /// Cut all links between a broker or a rack and the other brokers; clients can still reach it
     Isolate {
-        #[arg(value_parser = parse_broker_id)]
-        broker: BrokerId,
+        #[command(flatten)]
+        target: BrokerOrRack,
+        /// Cut off clients too: their requests get no response
+        #[arg(long)]
+        from_clients: bool,
     },
-    /// Undo every cut and delay between a broker and the other brokers
-    Reconnect {
-        #[arg(value_parser = parse_broker_id)]
-        broker: BrokerId,
-    },
+    /// Undo every cut and delay between a broker or a rack and the other brokers
+    Reconnect(BrokerOrRack),
     /// Start one more broker
     AddBroker,
     /// Remove a broker that is stopped, holds no replicas and is not a voter; its directory is set aside
@@ -207,7 +195,20 @@ pub enum CtlCommand {
     Stop {
         #[arg(value_parser = parse_broker_id)]
         broker: Option<BrokerId>,
+        /// All brokers of this rack at once
+        #[arg(long, value_name = "NAME", conflicts_with = "broker")]
+        rack: Option<String>,
     },
+}
+
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+pub struct BrokerOrRack {
+    #[arg(value_parser = parse_broker_id)]
+    pub broker: Option<BrokerId>,
+    /// All brokers of this rack at once
+    #[arg(long, value_name = "NAME")]
+    pub rack: Option<String>,
 }
 
 /// The subcommands that show requests or make them fail.

@@ -1,6 +1,6 @@
 //! What is broken or held in the cluster right now, mostly because klar was told to do so.
 
-use klar_model::{BrokerState, ClusterSnapshot, ConsumerState, one_line};
+use klar_model::{BrokerState, ClusterSnapshot, ConsumerState, named_brokers, one_line};
 use serde::Serialize;
 
 #[derive(Serialize)]
@@ -30,7 +30,28 @@ pub fn list(snapshot: &ClusterSnapshot) -> Vec<PrintedFault> {
         let (what, when) = (armed.rule.description(), armed.rule.schedule.description());
         add("injection", format!("Rule {}: {what} ({when})", armed.id));
     }
+    for split in &snapshot.splits {
+        let rack = snapshot.rack_named_by(&split.brokers);
+        let rack = rack.map_or(String::new(), |rack| format!(" (rack {rack})"));
+        let clients = if split.from_clients {
+            ", from clients too"
+        } else {
+            ""
+        };
+        let brokers = named_brokers(&split.brokers);
+        add("split", format!("Cut off{clients}: {brokers}{rack}"));
+    }
+    // Scripts find a single broker's links here, too. A rack would have dozens.
+    let is_in_large_split = |id| {
+        snapshot
+            .split_of(id)
+            .is_some_and(|split| split.brokers.len() > 1)
+    };
     for link in &snapshot.links {
+        let crosses = snapshot.split_of(link.from) != snapshot.split_of(link.to);
+        if crosses && (is_in_large_split(link.from) || is_in_large_split(link.to)) {
+            continue;
+        }
         let state = match (link.cut, link.delay_ms) {
             (true, _) => "cut".to_owned(),
             (false, 0) => "lossy".to_owned(),

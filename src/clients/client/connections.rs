@@ -5,7 +5,9 @@
 //! because later responses may never come. This module knows nothing about producing or fetching: each request carries
 //! an id that comes back with its response, or in the list of lost requests.
 
+mod fencing_check;
 mod metadata_refresh;
+mod routes;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -15,6 +17,7 @@ use klar_protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsRespo
 use klar_protocol::request::RequestHeader;
 use klar_protocol::{ApiKey, EncodeError, ErrorCode, WireReader, WireWriter, apis, response};
 
+use self::fencing_check::FencingCheck;
 use super::throttle::MAX_THROTTLE_MS;
 use super::{BrokerAddress, ClientConfig, ClusterView};
 
@@ -76,6 +79,9 @@ pub(super) struct ConnectionPool {
     lost: Vec<(ClientRequestId, String)>,
     wanted: BTreeSet<String>,
     refresh: MetadataRefresh,
+    fencing_check: Option<FencingCheck>,
+    /// The broker that knew of the latest fencing, so it is on the controller's side of a split.
+    informed_broker: Option<BrokerAddress>,
     metadata_max_age_ms: i64,
     wanted_ids: BTreeSet<TopicId>,
     wants_all: bool,
@@ -89,6 +95,8 @@ pub(super) struct ConnectionPool {
 
 struct PooledConnection {
     to: BrokerAddress,
+    /// Set once the link was requested for a broker. It outlasts the broker's entry in the metadata.
+    broker: Option<BrokerId>,
     channel: LinkChannel,
     state: PooledConnectionState,
     since: Time,
@@ -116,6 +124,7 @@ struct AwaitedResponse {
 enum RequestPurpose {
     Versions,
     Metadata,
+    FencingCheck(BrokerId),
     Caller(ClientRequestId),
 }
 
@@ -131,6 +140,8 @@ struct MetadataRefresh {
     failures: u32,
     /// The last request named topics by id.
     by_id: bool,
+    /// A topic that has grown, its new number of partitions, and until when refreshing continues without them.
+    growth: Option<(String, usize, Time)>,
 }
 
 impl ConnectionPool {
@@ -148,7 +159,10 @@ impl ConnectionPool {
                 in_flight: false,
                 failures: 0,
                 by_id: false,
+                growth: None,
             },
+            fencing_check: None,
+            informed_broker: None,
             metadata_max_age_ms: METADATA_MAX_AGE_MS,
             wanted_ids: BTreeSet::new(),
             wants_all: false,
@@ -207,6 +221,9 @@ impl ConnectionPool {
         match request.purpose {
             RequestPurpose::Versions => self.on_api_versions(now, id, reader),
             RequestPurpose::Metadata => self.on_metadata(now, id, reader, request.version),
+            RequestPurpose::FencingCheck(broker) => {
+                self.on_check_response(broker, reader, request.version)
+            }
             RequestPurpose::Caller(request_id) => {
                 return Some(ClientResponse {
                     request_id,
@@ -227,8 +244,11 @@ impl ConnectionPool {
             match request.purpose {
                 RequestPurpose::Caller(request_id) => self.lost.push((request_id, why.clone())),
                 RequestPurpose::Metadata => self.refresh_failed(now),
-                RequestPurpose::Versions => {}
+                RequestPurpose::Versions | RequestPurpose::FencingCheck(_) => {}
             }
+        }
+        if let Some(broker) = link.broker {
+            self.stop_awaiting(broker);
         }
         let backoff = self.backoffs.entry(link.to).or_insert(ReconnectBackoff {
             failures: 0,
@@ -247,10 +267,14 @@ impl ConnectionPool {
         let is_late =
             |link: &PooledConnection| link.deadline(timeout_ms).is_some_and(|due| due <= now);
         let late = self.links.iter().filter(|(_, link)| is_late(link));
-        let late: Vec<LinkId> = late.map(|(id, _)| *id).collect();
-        for id in late {
+        for (id, broker) in Vec::from_iter(late.map(|(id, link)| (*id, self.broker_at(&link.to)))) {
             self.close(now, id, "the request timed out");
+            if let Some(broker) = broker {
+                self.suspect(now, broker);
+            }
         }
+
+        self.advance_fencing_check(now);
         if !self.refresh.in_flight && self.refresh.due.is_some_and(|due| due <= now) {
             self.request_metadata(now);
         }
@@ -274,6 +298,7 @@ impl ConnectionPool {
         deadlines
             .chain(backoffs)
             .chain(refresh)
+            .chain(self.fencing_check.as_ref().map(|check| check.until))
             .filter(|at| *at > self.last_tick)
             .min()
     }
@@ -290,6 +315,10 @@ impl ConnectionPool {
         self.config.bootstrap = bootstrap;
     }
 
+    pub fn set_request_timeout(&mut self, timeout_ms: i64) {
+        self.config.request_timeout_ms = timeout_ms;
+    }
+
     /// The request timeout in milliseconds.
     pub fn request_timeout_ms(&self) -> i64 {
         self.config.request_timeout_ms
@@ -301,7 +330,11 @@ impl ConnectionPool {
             self.refresh_soon(now);
             return None;
         };
-        self.link_at(now, &address, LinkChannel::Main)
+        let ready = self.link_at(now, &address, LinkChannel::Main);
+        for link in self.links.values_mut().filter(|link| link.to == address) {
+            link.broker = Some(broker);
+        }
+        ready
     }
 
     /// A link to any broker that takes a request now, the controller's if it is known.
@@ -321,6 +354,9 @@ impl ConnectionPool {
         address: &BrokerAddress,
         channel: LinkChannel,
     ) -> Option<LinkId> {
+        if self.is_suspect(address) {
+            return None;
+        }
         let fits = |link: &PooledConnection| link.to == *address && link.channel == channel;
         let Some((id, link)) = self.links.iter().find(|(_, link)| fits(link)) else {
             self.open(now, address, channel);
@@ -332,6 +368,10 @@ impl ConnectionPool {
 
     /// Any ready link, else one to the next known address in turn.
     pub fn bootstrap_link(&mut self, now: Time) -> Option<LinkId> {
+        // Until the check ends, it is unknown whose metadata is current.
+        if self.fencing_check.is_some() {
+            return None;
+        }
         let mut main = self
             .links
             .iter()
@@ -339,7 +379,9 @@ impl ConnectionPool {
         let ready = |link: &PooledConnection| {
             link.state == PooledConnectionState::Ready && link.in_flight.len() < MAX_IN_FLIGHT
         };
-        if let Some((id, _)) = main.clone().find(|(_, link)| ready(link)) {
+        let usable = main.clone().filter(|(_, link)| ready(link));
+        let informed = self.informed_broker.as_ref();
+        if let Some((id, _)) = usable.min_by_key(|(_, link)| Some(&link.to) != informed) {
             return Some(*id);
         }
         if main.any(|(_, link)| link.state != PooledConnectionState::Ready) {
@@ -368,6 +410,7 @@ impl ConnectionPool {
             id,
             PooledConnection {
                 to: address.clone(),
+                broker: None,
                 channel,
                 state: PooledConnectionState::Connecting,
                 since: now,
@@ -440,11 +483,11 @@ impl ConnectionPool {
         self.links.contains_key(&id)
     }
 
-    /// Whether there is no such link and the address is in backoff after a failure.
+    /// Whether the broker may have been fenced, or there is no such link and the address is in backoff after a failure.
     pub fn is_unreachable(&self, now: Time, address: &BrokerAddress, channel: LinkChannel) -> bool {
         let fits = |link: &PooledConnection| link.to == *address && link.channel == channel;
         let backing_off = self.backoffs.get(address).is_some_and(|p| p.until > now);
-        backing_off && !self.links.values().any(fits)
+        backing_off && !self.links.values().any(fits) || self.is_suspect(address)
     }
 
     /// Whether a link of this channel to this address has a request in flight.

@@ -23,6 +23,10 @@ pub trait ClientMachine {
 
     /// When to call [`poll_action`](Self::poll_action) next if nothing else happens before.
     fn next_wakeup(&self) -> Option<Time>;
+
+    /// Call when a topic is known to have grown, so that the client does not wait for its next metadata refresh.
+    #[doc(hidden)]
+    fn expect_partitions(&mut self, _now: Time, _topic: &str, _total: i32) {}
 }
 
 /// A client that reaches its cluster through a [`ConnectionPool`]. All such clients are driven alike, so each is a
@@ -72,5 +76,10 @@ impl<T: PooledClient> ClientMachine for T {
 
     fn next_wakeup(&self) -> Option<Time> {
         self.next_step()
+    }
+
+    fn expect_partitions(&mut self, now: Time, topic: &str, total: i32) {
+        let total = usize::try_from(total).unwrap_or(0);
+        self.links().expect_partitions(now, topic, total);
     }
 }

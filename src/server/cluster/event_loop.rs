@@ -377,7 +377,17 @@ impl ClusterLoop {
             {
                 self.complete_command(CommandResult::failed(id, being_removed_failure(broker)));
             }
-            LocalCommand::Broker(command) => self.brokers.run(id, command),
+            LocalCommand::Broker(command) => {
+                self.brokers.run(id, command);
+                self.commands.set_bootstrap(self.brokers.addresses());
+            }
+            LocalCommand::Brokers(mut request) => {
+                let is_leaving =
+                    |id: &BrokerId| self.removing.values().any(|leaving| leaving == id);
+                request.brokers.retain(|id| !is_leaving(id));
+                self.brokers.run_on_several(id, request);
+                self.commands.set_bootstrap(self.brokers.addresses());
+            }
             LocalCommand::RemoveBroker(broker) => self.remove_broker(id, broker),
             LocalCommand::SetRacks(racks) => self.brokers.set_racks(id, racks),
             LocalCommand::RemoveMember(request) => {

@@ -7,9 +7,10 @@ use klar_base::ids::{BrokerId, KeyHash};
 use klar_client::{AbortRequest, AdminRequest, GroupChange};
 use klar_files::RecordEncoders;
 use klar_model::{
-    AuthorizerSettings, Command, ExportDecoding, Failure, Isolation, RecordSubjects,
-    RegistryCommand, RemoveMemberRequest, SearchSlot, SecurityCommand, SetIntendedRequest,
-    ShareCommand, TrafficCommand, check_client_id_prefix,
+    AuthorizerSettings, BrokersRequest, Command, ExportDecoding, Failure, Isolation,
+    RecordSubjects, RegistryCommand, RemoveMemberRequest, SearchSlot, SecurityCommand,
+    SetIntendedRequest, ShareCommand, TrafficCommand, check_client_id_prefix,
+    check_request_timeout,
 };
 use klar_start_file::StartConsumers;
 
@@ -54,6 +55,7 @@ pub enum RoutedCommand {
 /// A command that only klar's own cluster runs.
 pub enum LocalCommand {
     Broker(BrokerCommand),
+    Brokers(BrokersRequest),
     RemoveBroker(BrokerId),
     SetRacks(Option<String>),
     RemoveMember(RemoveMemberRequest),
@@ -86,12 +88,12 @@ pub fn route(command: Command) -> RoutedCommand {
     let groups = |command| Client(ClientCommand::Group(command));
     let abort = |request| Client(ClientCommand::Abort(request));
     let producers = |command| Client(ClientCommand::Producer(command));
-    let send = |source| producers(ProducerCommand::Send(Box::new(RecordsToSend { source, key_hash: KeyHash::default(), user: None }), RecordEncoders::default()));
+    let send = |source| producers(ProducerCommand::Send(Box::new(RecordsToSend { source, key_hash: KeyHash::default(), user: None, request_timeout_ms: None }), RecordEncoders::default()));
     let import = |plan, transaction| Transfer(TransferCommand::Import(Box::new(ImportRequest { plan, transaction, key_hash: KeyHash::default(), subjects: RecordSubjects::default() })));
     let export = |plan, isolation, decoding| Transfer(TransferCommand::Export(Box::new(ExportRequest::new(plan, isolation, decoding))));
     let consumers = |command| Client(ClientCommand::Consumer(command));
     let consume = |plan, isolation, max_poll_interval_ms, members|
-        consumers(ConsumerCommand::Start(Box::new(StartConsumers { plan, isolation, max_poll_interval_ms, members, client_id_prefix: None }), None));
+        consumers(ConsumerCommand::Start(Box::new(StartConsumers { plan, isolation, max_poll_interval_ms, members, client_id_prefix: None, request_timeout_ms: None }), None));
     let browser = |command| Client(ClientCommand::Browse(SearchSlot::Table, command));
     let brokers = |command| Local(LocalCommand::Broker(command));
     let pace = |command| Local(LocalCommand::Pace(command));
@@ -135,6 +137,7 @@ pub fn route(command: Command) -> RoutedCommand {
         C::SamplePlacement(request) => Schemas(SchemaCommand::SamplePlacement(request.topic)),
         C::AsUser { user, run } => as_user(user, route(*run)),
         C::WithClientIdPrefix { prefix, run } => with_client_id_prefix(prefix, route(*run)),
+        C::WithRequestTimeout { timeout_ms, run } => with_request_timeout(timeout_ms, route(*run)),
         C::EndTransaction { producer, how } => producers(ProducerCommand::EndTransaction(producer, how)),
         C::CancelSend(request) => producers(ProducerCommand::Cancel(request.fingerprint)),
         C::StopProducer { id } => producers(ProducerCommand::Stop(id)),
@@ -179,7 +182,7 @@ pub fn route(command: Command) -> RoutedCommand {
         C::HealLinks => Local(LocalCommand::Heal),
         C::IsolateBroker { broker } => brokers(BrokerCommand::Isolate(broker)),
         C::ReconnectBroker { broker } => brokers(BrokerCommand::Reconnect(broker)),
-        C::Brokers(_) | C::WithRequestTimeout { .. } => RoutedCommand::Invalid(Failure::new("UNSUPPORTED", "this command is not supported", "")),
+        C::Brokers(request) => Local(LocalCommand::Brokers(request)),
         C::PullPlug => brokers(BrokerCommand::PowerLoss),
         C::AddBroker => brokers(BrokerCommand::Add),
         C::RemoveBroker { broker } => Local(LocalCommand::RemoveBroker(broker)),
@@ -271,6 +274,36 @@ fn with_client_id_prefix(prefix: String, mut command: RoutedCommand) -> RoutedCo
         RoutedCommand::Invalid(_) => command,
         _ => invalid("the inner command takes no client id prefix, or already has one".into()),
     }
+}
+
+fn with_request_timeout(timeout_ms: i64, mut command: RoutedCommand) -> RoutedCommand {
+    let invalid = |what: String| {
+        let what_to_do =
+            "Give a timeout, such as 6000, to a command that starts a producer or consumers";
+        RoutedCommand::Invalid(Failure::new("INVALID_REQUEST_TIMEOUT", what, what_to_do))
+    };
+    if let Err(what) = check_request_timeout(timeout_ms) {
+        return invalid(what);
+    }
+
+    // Single records share their clients, so they take none.
+    let setting = match &mut command {
+        RoutedCommand::Client(ClientCommand::Producer(ProducerCommand::Send(records, _)))
+            if !matches!(records.source, RecordSource::Single(_)) =>
+        {
+            &mut records.request_timeout_ms
+        }
+        RoutedCommand::Encode(encoded) if !matches!(encoded.1.source, RecordSource::Single(_)) => {
+            &mut encoded.1.request_timeout_ms
+        }
+        RoutedCommand::Client(ClientCommand::Consumer(ConsumerCommand::Start(entry, _))) => {
+            &mut entry.request_timeout_ms
+        }
+        RoutedCommand::Invalid(_) => return command,
+        _ => return invalid("the inner command takes no request timeout".into()),
+    };
+    *setting = Some(timeout_ms);
+    command
 }
 
 fn with_key_hash(hash: KeyHash, mut command: RoutedCommand) -> RoutedCommand {

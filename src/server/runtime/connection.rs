@@ -4,6 +4,7 @@
 //! takes one vectored write, and the broker is always told when the connection ends. This module decides nothing: the
 //! broker interprets the bytes, and `intercept` decides which requests are traced, are held or get an injected fault.
 
+mod cut_off;
 mod pipeline;
 
 use std::io;
@@ -49,6 +50,8 @@ enum DisconnectReason {
     Injected(u64),
     #[error("delayed requests already hold {} MiB", MAX_DELAYED_BYTES >> 20)]
     TooManyDelayed,
+    #[error("the broker is cut off from clients")]
+    CutOff,
     #[error("the broker went down")]
     BrokerDown,
 }
@@ -126,6 +129,9 @@ pub fn serve(
             Ok(()) => connection.serve_requests(&mut client, &mut reader).await,
             Err(reason) => connection.actual_reason(reason),
         };
+        if matches!(reason, DisconnectReason::CutOff) {
+            Box::pin(connection.stay_silent(&mut reader)).await;
+        }
         connection.report_end(&client, reason);
     }
 }
@@ -272,7 +278,9 @@ impl ClientConnection<'_> {
             && let Ok(local) = self.stream.local_addr()
         {
             self.driver.interceptor.announce(client, local);
+            self.slot.is_client.set(cut_off::is_client(client));
         }
+        self.check_link()?;
         // A bare SASL token is all secret and no request, so it is neither held nor traced (A2).
         let is_request = !(self.slot.uses_sasl.get() && self.driver.expects_bare_token(id));
         // The rare paths are boxed, so that the task of an idle connection stays small.
@@ -311,6 +319,7 @@ impl ClientConnection<'_> {
     }
 
     async fn write(&self, parts: Vec<Bytes>) -> Result<usize, DisconnectReason> {
+        self.check_link()?;
         let _writing = WriteGuard::begin(self.driver);
         let written = FrameWriter::new(parts).write_to(self.stream).await;
         written.map_err(DisconnectReason::Write)

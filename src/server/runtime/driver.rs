@@ -45,7 +45,7 @@ pub struct BrokerDriver {
     pub(super) flush: FlushThread,
     pub(super) cleaner: CleanerQueue,
     pub(super) reports: ReportSender,
-    peers: Rc<PeerConnections>,
+    pub(super) peers: Rc<PeerConnections>,
     pub(super) kill_switch: Arc<KillSwitch>,
     pub(super) snapshots: SnapshotScheduler,
     pub(super) frames: FrameReadContext,

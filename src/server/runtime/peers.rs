@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klar_base::ids::BrokerId;
-use klar_base::links::LinkTable;
+use klar_base::links::{LinkEndpoint, LinkTable};
 use klar_broker::effect::PeerChannel;
 pub use link_shaper::HoldPolicy;
 use link_shaper::{LinkFailed, LinkShaper, LinkTraffic};
@@ -43,6 +43,13 @@ pub struct PeerDirectory {
     pub links: LinkTable,
     /// What else holds messages between them back. A change applies just as soon.
     pub hold_policy: HoldPolicy,
+}
+
+impl PeerDirectory {
+    fn cuts_off_clients(&self, broker: BrokerId) -> bool {
+        let to = LinkEndpoint::Broker(broker);
+        self.links.link(LinkEndpoint::Clients, to).cut
+    }
 }
 
 /// An event on a peer connection.
@@ -138,6 +145,18 @@ impl PeerConnections {
             kill_switch,
             on_event: Box::new(on_event),
         })
+    }
+
+    pub fn is_cut_off_from_clients(&self) -> bool {
+        self.peer_directory.borrow().cuts_off_clients(self.me)
+    }
+
+    /// Waits until clients can reach this broker, or the cluster stops.
+    pub async fn wait_until_clients_return(&self) {
+        let mut peer_directory = self.peer_directory.clone();
+        let _ = peer_directory
+            .wait_for(|directory| !directory.cuts_off_clients(self.me))
+            .await;
     }
 
     /// Writes a whole request to a peer, over the channel's connection or a new one.

@@ -39,6 +39,8 @@ pub struct ConnectionSlot {
     waker: RefCell<Option<Waker>>,
     /// Whether the connection must log in with SASL, or has done so.
     pub uses_sasl: Cell<bool>,
+    /// Whether a split that clients cannot cross applies to the connection.
+    pub is_client: Cell<bool>,
 }
 
 impl ConnectionSlot {

@@ -13,6 +13,7 @@
 //! | `summary` | What have clients done since the cluster was reset? |
 //! | `reset` | Where would a reset put a group's offsets? |
 //! | `live_reset` | What would moving a running group repeat and skip? |
+//! | `rack_risks` | Does one rack hold several replicas of a partition, or the controllers' majority? |
 //! | `replica_spread` | Which moves would give every broker the same number of replicas? |
 //! | `replication_plan` | Where would the partitions that have one replica get more? |
 //! | `dead_letter_topic` | Would a topic take a share group's dead letters? |
@@ -36,6 +37,7 @@ pub mod flow;
 pub mod health;
 mod live_reset;
 pub mod problems;
+mod rack_risks;
 mod replica_spread;
 mod replication_plan;
 mod reset;
@@ -46,6 +48,8 @@ pub use availability::{AvailabilityCheck, PartitionAvailability};
 pub use dead_letter_topic::*;
 pub use event_filter::*;
 pub use live_reset::*;
+#[doc(hidden)]
+pub use rack_risks::{RackRisk, rack_risks};
 pub use replica_spread::{MAX_SPREAD_MOVES, ReplicaMove, ReplicaSpreadPlan};
 pub use replication_plan::ReplicationPlan;
 pub use reset::*;

@@ -125,12 +125,10 @@ impl<'a> SpreadPlanner<'a> {
                 });
             }
         }
-        let racks = snapshot.brokers.iter().filter_map(|broker| {
-            let mut settings = broker.settings.iter();
-            let (_, rack, _) =
-                settings.find(|(name, rack, _)| name == "broker.rack" && !rack.is_empty())?;
-            Some((broker.id, rack.as_str()))
-        });
+        let racks = snapshot
+            .brokers
+            .iter()
+            .filter_map(|broker| Some((broker.id, snapshot.rack_of(broker.id)?)));
         SpreadPlanner {
             partitions,
             loads,

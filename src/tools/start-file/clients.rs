@@ -32,6 +32,7 @@ pub struct StartProducer {
     /// Set if the producer is transactional.
     pub transactions: Option<StartTransactions>,
     pub subjects: RecordSubjects,
+    pub request_timeout_ms: Option<i64>,
 }
 
 /// A producer's transaction settings; see [`TransactionalPlan`].
@@ -50,6 +51,7 @@ impl StartProducer {
         StartProducer {
             plan: running.plan.clone(),
             subjects: running.subjects.clone().unwrap_or_default(),
+            request_timeout_ms: running.routes.custom_timeout_ms(),
             transactions: transactions.map(|transactional| StartTransactions {
                 id: transactional.id.clone(),
                 timeout_ms: transactional.timeout_ms,
@@ -60,12 +62,15 @@ impl StartProducer {
     }
 
     pub fn start_command(&self) -> Command {
+        let start = self
+            .plain_command()
+            .with_request_timeout(self.request_timeout_ms);
         if self.subjects == RecordSubjects::default() {
-            return self.plain_command();
+            return start;
         }
         Command::Encode {
             subjects: self.subjects.clone(),
-            records: Box::new(self.plain_command()),
+            records: Box::new(start),
         }
     }
 
@@ -105,6 +110,7 @@ pub struct RawProducer {
     #[serde(default)]
     compression: Compression,
     idempotence: Option<bool>,
+    request_timeout_ms: Option<Spanned<i64>>,
     transactional_id: Option<Spanned<String>>,
     transaction_timeout_ms: Option<i32>,
     /// Without it, each transaction is ended by a command.
@@ -137,6 +143,7 @@ pub struct RawConsumer {
     max_poll_records: Option<u32>,
     max_poll_interval_ms: Option<Spanned<i32>>,
     // For every consumer.
+    request_timeout_ms: Option<Spanned<i64>>,
     #[serde(default)]
     isolation_level: Isolation,
 }
@@ -146,10 +153,21 @@ fn error_at(span: Range<usize>, message: impl Into<String>) -> StartFileError {
     StartFileError { span, message }
 }
 
+/// The default counts as not set, so that the file still describes the client once it runs.
+fn request_timeout(written: Option<&Spanned<i64>>) -> Result<Option<i64>, StartFileError> {
+    let Some(written) = written else {
+        return Ok(None);
+    };
+    let timeout_ms = *written.get_ref();
+    klar_model::check_request_timeout(timeout_ms).map_err(|why| error_at(written.span(), why))?;
+    Ok((timeout_ms != klar_model::DEFAULT_REQUEST_TIMEOUT_MS).then_some(timeout_ms))
+}
+
 impl RawProducer {
     /// Validates the producer, and returns it with its position in the text.
     pub(super) fn validate(self) -> Result<(Range<usize>, StartProducer), StartFileError> {
         let transactions = self.transactions()?;
+        let request_timeout_ms = request_timeout(self.request_timeout_ms.as_ref())?;
         let acks = match self.acks {
             None => Acks::All,
             Some(acks) => match acks.get_ref().0.as_str() {
@@ -197,6 +215,7 @@ impl RawProducer {
                 plan,
                 transactions,
                 subjects,
+                request_timeout_ms,
             },
         ))
     }
@@ -260,6 +279,7 @@ impl RawConsumer {
                 .map_err(|why| error_at(prefix.span(), why))?;
         }
         let client_id_prefix = self.client_id_prefix.take().map(Spanned::into_inner);
+        let request_timeout_ms = request_timeout(self.request_timeout_ms.as_ref())?;
 
         let reads = match self.group.take() {
             Some(group) => ConsumerMode::Group(self.member(group)?),
@@ -270,6 +290,7 @@ impl RawConsumer {
             isolation,
             max_poll_interval_ms,
             client_id_prefix,
+            request_timeout_ms,
             members,
         })
     }

@@ -109,6 +109,7 @@ pub struct StartConsumers {
     pub max_poll_interval_ms: Option<i32>,
     /// What precedes a consumer's number in its client id, if not the default.
     pub client_id_prefix: Option<String>,
+    pub request_timeout_ms: Option<i64>,
     pub members: u32,
 }
 

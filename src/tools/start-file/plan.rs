@@ -362,6 +362,7 @@ pub fn consumers(file: &StartFile, snapshot: &ClusterSnapshot) -> Vec<StartConsu
             let prefix = entry.client_id_prefix.as_ref();
             let found = existing.iter().position(|own| {
                 (&own.plan, own.isolation, own.max_poll_interval_ms) == wanted
+                    && own.routes.custom_timeout_ms() == entry.request_timeout_ms
                     && prefix.is_none_or(|prefix| own.client_id == format!("{prefix}-{}", own.id))
             });
             if let Some(at) = found {
@@ -372,6 +373,7 @@ pub fn consumers(file: &StartFile, snapshot: &ClusterSnapshot) -> Vec<StartConsu
                 Some(last)
                     if (&last.plan, last.isolation, last.max_poll_interval_ms) == wanted
                         && last.client_id_prefix == entry.client_id_prefix
+                        && last.request_timeout_ms == entry.request_timeout_ms
                         && !is_static(&plan) =>
                 {
                     last.members += 1;

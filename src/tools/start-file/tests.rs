@@ -122,6 +122,10 @@ fn errors_name_their_line() {
             "[[consumer]]\ngroup = \"g\"\ntopic = \"a\"\nmax_poll_interval_ms = 0",
             "line 4: max_poll_interval_ms must be above 0",
         ),
+        (
+            "[[consumer]]\ntopic = \"a\"\nrequest_timeout_ms = 10",
+            "line 3: request_timeout_ms must be from 1000 to 60000",
+        ),
         ("name = ", "line 1: "),
     ] {
         let error = parse(text, None).unwrap_err();
@@ -366,6 +370,7 @@ fn producer() -> impl Strategy<Value = StartProducer> {
             }
         });
         StartProducer {
+            request_timeout_ms: plan.count.map(|_| 6_000),
             plan,
             transactions,
             subjects: Default::default(),
@@ -523,6 +528,7 @@ fn file() -> impl Strategy<Value = StartFile> {
                             && matches!(reads, ConsumerMode::Group(_)))
                         .then_some(4_000),
                         client_id_prefix: (members == 2).then(|| "billing".to_owned()),
+                        request_timeout_ms: (members == 1).then_some(6_000),
                         plan: ConsumerPlan { reads, rate },
                         isolation,
                         members,

@@ -359,6 +359,9 @@ impl TomlWriter {
             Compression::Zstd => Some("zstd"),
         };
         self.put_text("compression", compression);
+        if let Some(ms) = producer.request_timeout_ms {
+            self.put("request_timeout_ms", ms);
+        }
         if let Some(transactions) = &producer.transactions {
             self.transactions(transactions);
         }
@@ -410,6 +413,9 @@ impl TomlWriter {
         }
         if let Some(ms) = consumers.max_poll_interval_ms {
             self.put("max_poll_interval_ms", ms);
+        }
+        if let Some(ms) = consumers.request_timeout_ms {
+            self.put("request_timeout_ms", ms);
         }
         if consumers.isolation != Isolation::default() {
             self.put_text("isolation_level", Some(consumers.isolation.name()));

@@ -107,6 +107,7 @@ impl<'a> AnyConsumer<'a> {
                     isolation: own.isolation,
                 };
                 plan.start_with_poll_interval(1, own.max_poll_interval_ms)
+                    .with_request_timeout(own.routes.custom_timeout_ms())
                     .with_client_id_prefix(own.client_id_prefix())
                     .with_user(own.user.as_deref())
             }

@@ -5,7 +5,10 @@
 //! from the snapshot, so each is shown for exactly as long as it lasts, no matter who caused it.
 
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_model::{BrokerSnapshot, BrokerState, ClusterSnapshot, Command, PartitionSnapshot};
+use klar_model::{
+    BrokerAction, BrokerSnapshot, BrokerState, ClusterSnapshot, Command, PartitionSnapshot,
+    named_brokers, one_line,
+};
 
 use crate::replicas::{ReplicaDisplayRole, is_up};
 use crate::{injections, reassignment};
@@ -21,6 +24,7 @@ pub enum OperationKind {
     Pause,
     Resume,
     Isolate,
+    IsolateFromClients,
     Reconnect,
     Cut,
     CutOneWay,
@@ -62,8 +66,11 @@ impl ClusterOperation {
 
     /// It makes something stop working.
     pub fn is_destructive(&self) -> bool {
-        use OperationKind::{Cut, CutOneWay, ElectUnclean, Isolate, Kill};
-        matches!(self.kind, Kill | Isolate | Cut | CutOneWay | ElectUnclean)
+        use OperationKind::{Cut, CutOneWay, ElectUnclean, Isolate, IsolateFromClients, Kill};
+        matches!(
+            self.kind,
+            Kill | Isolate | IsolateFromClients | Cut | CutOneWay | ElectUnclean
+        )
     }
 }
 
@@ -88,7 +95,7 @@ pub fn on_broker(snapshot: &ClusterSnapshot, broker: BrokerId) -> Vec<ClusterOpe
         BrokerState::Paused => vec![resume, kill],
         BrokerState::Stopped | BrokerState::Killed | BrokerState::Crashed { .. } => vec![restart],
     };
-    if snapshot.is_isolated(broker) {
+    if snapshot.is_cut_off(broker) {
         let command = Command::ReconnectBroker { broker };
         let kind = OperationKind::Reconnect;
         // A broker that is down needs its restart first.
@@ -98,6 +105,9 @@ pub fn on_broker(snapshot: &ClusterSnapshot, broker: BrokerId) -> Vec<ClusterOpe
     } else if snapshot.brokers.len() > 1 && found.state == BrokerState::Running {
         let (kind, command) = (OperationKind::Isolate, Command::IsolateBroker { broker });
         offers.push(ClusterOperation::new(kind, "Isolate", &subject, command));
+    }
+    if snapshot.brokers.len() > 1 && found.state == BrokerState::Running {
+        offers.extend(isolate_from_clients(snapshot, &[broker], &subject));
     }
     if snapshot.brokers.len() > 1 {
         let remove = Command::RemoveBroker { broker };
@@ -109,6 +119,74 @@ pub fn on_broker(snapshot: &ClusterSnapshot, broker: BrokerId) -> Vec<ClusterOpe
         ));
     }
     offers
+}
+
+/// The operations on all brokers of a rack. The two shown in its band come first.
+pub fn on_rack(snapshot: &ClusterSnapshot, rack: &str) -> Vec<ClusterOperation> {
+    use {BrokerAction as A, OperationKind as K};
+    let brokers = snapshot.racks().remove(rack).unwrap_or_default();
+    let members = Vec::from_iter(brokers.iter().filter_map(|id| snapshot.broker(*id)));
+    let any_is = |state| members.iter().any(|broker| broker.state == state);
+    let (any_running, any_paused) = (any_is(BrokerState::Running), any_is(BrokerState::Paused));
+    let is_down =
+        |broker: &&BrokerSnapshot| !can_lose_power(broker) && broker.state != BrokerState::Starting;
+    let (any_down, any_alive) = (members.iter().any(is_down), !members.iter().all(is_down));
+    let has_others = brokers.len() < snapshot.brokers.len();
+    let is_cut_off = !brokers.is_empty() && brokers.iter().all(|id| snapshot.is_cut_off(*id));
+
+    let subject = format!("rack {}", one_line(rack));
+    let applicable = [
+        (any_down, K::Restart, "Restart", A::Restart),
+        (any_paused, K::Resume, "Resume", A::Resume),
+        (is_cut_off, K::Reconnect, "Reconnect", A::Reconnect),
+        (
+            any_running && has_others && !is_cut_off,
+            K::Isolate,
+            "Cut off",
+            A::Isolate,
+        ),
+        (any_running, K::Pause, "Pause", A::Pause),
+        (any_running, K::Stop, "Stop", A::Stop),
+    ];
+    let offer = |kind, label, action| {
+        let command = Command::on_brokers(brokers.clone(), action);
+        ClusterOperation::new(kind, label, &subject, command)
+    };
+    let applicable = applicable.into_iter().filter(|(applies, ..)| *applies);
+    let mut offers =
+        Vec::from_iter(applicable.map(|(_, kind, label, action)| offer(kind, label, action)));
+
+    if any_alive {
+        offers.insert(offers.len().min(1), offer(K::Kill, "Kill", A::Kill));
+    }
+    if any_running && has_others {
+        offers.extend(isolate_from_clients(snapshot, &brokers, &subject));
+    }
+    offers
+}
+
+fn isolate_from_clients(
+    snapshot: &ClusterSnapshot,
+    brokers: &[BrokerId],
+    subject: &str,
+) -> Option<ClusterOperation> {
+    let is_done = brokers
+        .iter()
+        .all(|id| snapshot.is_cut_off_from_clients(*id));
+    (!is_done).then(|| ClusterOperation {
+        kind: OperationKind::IsolateFromClients,
+        short_label: "Cut off from clients too".to_owned(),
+        label: format!("Cut off {subject} from brokers and clients"),
+        command: Command::on_brokers(brokers.to_vec(), BrokerAction::IsolateFromClients),
+    })
+}
+
+/// `rack a` if several brokers make up a rack, otherwise `brokers 1 and 2` or `broker 1`.
+fn subject_of(snapshot: &ClusterSnapshot, brokers: &[BrokerId]) -> String {
+    match snapshot.rack_named_by(brokers) {
+        Some(rack) if brokers.len() > 1 => format!("rack {}", one_line(rack)),
+        _ => named_brokers(brokers),
+    }
 }
 
 /// What can be done to the link between two brokers.
@@ -292,10 +370,24 @@ pub struct LinkFaultSummary {
     pub is_severe: bool,
 }
 
-/// What is wrong with the links between brokers.
+/// What is wrong with the links between brokers. A split stands for all the links across it.
 pub fn faulty_links(snapshot: &ClusterSnapshot) -> Vec<LinkFaultSummary> {
-    let mut faults = Vec::new();
+    let mut faults = Vec::from_iter(snapshot.splits.iter().map(|split| {
+        let clients = if split.from_clients {
+            ", from clients too"
+        } else {
+            ""
+        };
+        LinkFaultSummary {
+            description: format!("{} cut off{clients}", subject_of(snapshot, &split.brokers)),
+            is_severe: true,
+        }
+    }));
+
     for link in &snapshot.links {
+        if snapshot.split_of(link.from) != snapshot.split_of(link.to) {
+            continue;
+        }
         let back = snapshot.link(link.to, link.from);
         let both = back.is_some_and(|back| (back.cut, back.delay_ms) == (link.cut, link.delay_ms));
         if both && link.from > link.to {

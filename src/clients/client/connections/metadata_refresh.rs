@@ -13,6 +13,8 @@ use crate::TopicView;
 const FIRST_METADATA_BY_ID: i16 = 12;
 /// The most topics that are requested by id at once.
 const MAX_WANTED_IDS: usize = 1_000;
+/// How long a client keeps asking for partitions that it expects. Their topic may have been deleted.
+const EXPECTED_PARTITIONS_TIMEOUT_MS: i64 = 10_000;
 
 impl ConnectionPool {
     /// Keeps metadata of this topic fresh from now on.
@@ -64,6 +66,24 @@ impl ConnectionPool {
         self.refresh.due = Some(self.refresh.due.map_or(at, |due| due.min(at)));
     }
 
+    /// Refreshes the metadata of a wanted topic until it has this many partitions.
+    pub fn expect_partitions(&mut self, now: Time, topic: &str, total: usize) {
+        if self.wants_all || self.wanted.contains(topic) {
+            let until = now.plus_ms(EXPECTED_PARTITIONS_TIMEOUT_MS);
+            self.refresh.growth = Some((topic.to_owned(), total, until));
+            self.refresh.due = Some(now);
+            self.refresh.failures = 0;
+        }
+    }
+
+    pub(super) fn wanted_topics(&self) -> Vec<MetadataRequestTopic> {
+        let topic = |name: &String| MetadataRequestTopic {
+            name: Some(name.clone()),
+            ..MetadataRequestTopic::default()
+        };
+        self.wanted.iter().map(topic).collect()
+    }
+
     pub(super) fn request_metadata(&mut self, now: Time) {
         let Some(id) = self.bootstrap_link(now) else {
             return;
@@ -71,10 +91,6 @@ impl ConnectionPool {
         let Some(version) = self.version(id, ApiKey::Metadata, i16::MAX) else {
             self.close(now, id, "the broker does not support Metadata");
             return;
-        };
-        let topic = |name: &String| MetadataRequestTopic {
-            name: Some(name.clone()),
-            ..MetadataRequestTopic::default()
         };
         let by_id = |id: &TopicId| MetadataRequestTopic {
             topic_id: *id,
@@ -86,7 +102,7 @@ impl ConnectionPool {
         let topics = if self.refresh.by_id {
             self.wanted_ids.iter().map(by_id).collect()
         } else {
-            self.wanted.iter().map(topic).collect()
+            self.wanted_topics()
         };
         let request = MetadataRequest {
             topics: (!self.wants_all).then_some(topics),
@@ -122,7 +138,11 @@ impl ConnectionPool {
             return;
         }
         self.metadata_responses += 1;
-        if self.is_complete() {
+        self.refresh.growth.take_if(|(name, total, until)| {
+            let topic = self.cluster.topics.get(name.as_str());
+            *until <= now || topic.is_some_and(|topic| topic.partitions.len() >= *total)
+        });
+        if self.is_complete() && self.refresh.growth.is_none() {
             self.refresh.failures = 0;
             self.refresh.due = Some(now.plus_ms(self.metadata_max_age_ms));
         } else {

@@ -12,6 +12,7 @@ pub mod budget;
 #[cfg(test)]
 pub(crate) mod budget_tests;
 mod fetched;
+mod leaders;
 mod requests;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -124,6 +125,8 @@ pub struct Consumer {
     lookups: Vec<OffsetLookup>,
     sent: BTreeMap<ClientRequestId, ConsumerRequest>,
     throttles: BrokerThrottles,
+    /// Set by [`Consumer::with_silence_check`]: when each leader becomes a suspect, unless it returns records before.
+    silence_deadlines: Option<BTreeMap<BrokerId, Time>>,
     events: VecDeque<ConsumerEvent>,
     /// The size of the batches in `events`.
     queued_bytes: usize,
@@ -195,6 +198,7 @@ impl Consumer {
             lookups: Vec::new(),
             sent: BTreeMap::new(),
             throttles: BrokerThrottles::default(),
+            silence_deadlines: None,
             events: VecDeque::new(),
             queued_bytes: 0,
             held_bytes: 0,

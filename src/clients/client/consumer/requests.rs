@@ -404,6 +404,7 @@ impl Consumer {
                 results.insert((name.clone(), index), partition);
             }
         }
+        let chunks_before = self.chunks;
         for (key, seek) in keys {
             let current = self.assigned.get(&key).is_some_and(|a| a.seek_id == seek);
             match results.remove(&key).filter(|_| current) {
@@ -411,6 +412,7 @@ impl Consumer {
                 None => self.retry_fetch(now, &key, seek),
             }
         }
+        self.watch_silence(now, leader, self.chunks != chunks_before);
     }
 
     fn on_partition(&mut self, now: Time, key: PartitionKey, seek: u64, answer: PartitionData) {

@@ -270,6 +270,7 @@ impl GroupConsumer {
             Some(E::None) => self.on_commit_done(offsets),
             None if code.is_none() => self.commits.retry_commit(now),
             Some(E::RequestTimedOut) => {
+                self.suspect_coordinator(now);
                 self.lose_coordinator(now, E::RequestTimedOut.name());
                 self.commits.retry_commit(now);
             }

@@ -81,6 +81,13 @@ impl GroupConsumer {
         }
     }
 
+    /// Call when the coordinator could not replicate a write, which may mean that it is cut off.
+    pub(super) fn suspect_coordinator(&mut self, now: Time) {
+        if let Some((broker, _)) = self.coordinator.known {
+            self.links_mut().suspect(now, broker);
+        }
+    }
+
     /// Marks the coordinator as unknown, so that it is looked up again.
     pub(super) fn lose_coordinator(&mut self, now: Time, why: &str) {
         if self.coordinator.forget(now) {
@@ -189,6 +196,10 @@ impl GroupConsumer {
     /// Handles a transient error that concerns the coordinator rather than the request. Returns whether the error was
     /// one.
     pub(super) fn handle_coordinator_error(&mut self, now: Time, error: Option<ErrorCode>) -> bool {
+        if error == Some(ErrorCode::CoordinatorNotAvailable) {
+            self.suspect_coordinator(now);
+        }
+
         match error {
             Some(error @ (ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable)) => {
                 self.lose_coordinator(now, error.name());

@@ -26,7 +26,7 @@ mod view;
 use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
-use klar_model::Isolation;
+use klar_model::{ClientRoutes, Isolation};
 
 pub use self::assignors::PartitionAssignor;
 use self::classic::ClassicProtocolState;
@@ -153,6 +153,19 @@ impl GroupConsumer {
     pub fn with_isolation(mut self, isolation: Isolation) -> GroupConsumer {
         self.partitions.fetcher = self.partitions.fetcher.with_isolation(isolation);
         self
+    }
+
+    /// See [`Consumer::with_silence_check`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_silence_check(mut self) -> GroupConsumer {
+        self.partitions.fetcher = self.partitions.fetcher.with_silence_check();
+        self
+    }
+
+    #[doc(hidden)]
+    pub fn routes(&self) -> ClientRoutes {
+        self.partitions.fetcher.routes()
     }
 
     /// Takes the next records, at most `max.poll.records`; empty if there are none now. A member that left because

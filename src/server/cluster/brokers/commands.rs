@@ -4,7 +4,9 @@
 
 use klar_base::ids::BrokerId;
 use klar_base::links::{LinkEndpoint, LinkFaults};
-use klar_model::{BrokerState, CommandId, EventKind, Failure, FailureKind, MAX_LINK_DELAY_MS};
+use klar_model::{
+    BrokerState, CommandId, EventKind, Failure, FailureKind, MAX_LINK_DELAY_MS, named_brokers,
+};
 use klar_os::retry_if_busy;
 
 use super::ports::open_another;
@@ -17,7 +19,9 @@ pub(super) struct PendingBrokerCommand {
     pub(super) id: CommandId,
     pub(super) broker: BrokerId,
     pub(super) until: BrokerMilestone,
-    is_restart: bool,
+    pub(super) is_restart: bool,
+    /// A command on several brokers has one entry for each of them.
+    pub(super) all_brokers: Vec<BrokerId>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,7 +34,7 @@ pub(super) enum BrokerMilestone {
 }
 
 /// The immediate result of a broker command.
-enum BrokerCommandProgress {
+pub(super) enum BrokerCommandProgress {
     Done(String),
     Pending(BrokerId, BrokerMilestone),
 }
@@ -80,9 +84,7 @@ pub enum BrokerCommand {
 
 impl BrokerSupervisor {
     pub fn run(&mut self, id: CommandId, command: BrokerCommand) {
-        if self.power_loss.is_some() {
-            let what = "the brokers are still restarting after the power cut".to_owned();
-            let failure = broker_failure("PLUG_IS_OUT", what);
+        if let Err(failure) = self.check_power() {
             return self.results.push(CommandResult::failed(id, failure));
         }
         let is_restart = matches!(command, BrokerCommand::Restart(_));
@@ -101,8 +103,12 @@ impl BrokerSupervisor {
             BrokerCommand::Slow { a, b, delay_ms } => self.slow(a, b, delay_ms),
             BrokerCommand::HealOne { a, b } => self.heal_one(a, b),
             BrokerCommand::HealAll { removed_injections } => Ok(self.heal_all(removed_injections)),
-            BrokerCommand::Isolate(broker) => self.isolate(broker),
-            BrokerCommand::Reconnect(broker) => self.reconnect(broker),
+            BrokerCommand::Isolate(broker) => self
+                .isolate(&[broker], false)
+                .map(BrokerCommandProgress::Done),
+            BrokerCommand::Reconnect(broker) => {
+                self.reconnect(&[broker]).map(BrokerCommandProgress::Done)
+            }
             BrokerCommand::Add => self.add_one(),
         };
         match step {
@@ -115,13 +121,22 @@ impl BrokerSupervisor {
                     broker,
                     until,
                     is_restart,
+                    all_brokers: vec![broker],
                 })
             }
             Err(failure) => self.results.push(CommandResult::failed(id, failure)),
         }
     }
 
-    fn kill(&mut self, id: BrokerId) -> Result<BrokerCommandProgress, Failure> {
+    pub(super) fn check_power(&self) -> Result<(), Failure> {
+        if self.power_loss.is_some() {
+            let what = "the brokers are still restarting after the power cut".to_owned();
+            return Err(broker_failure("PLUG_IS_OUT", what));
+        }
+        Ok(())
+    }
+
+    pub(super) fn kill(&mut self, id: BrokerId) -> Result<BrokerCommandProgress, Failure> {
         let member = self.live_member(id)?;
         member.restart_pending = false;
         if member.kill() {
@@ -130,7 +145,7 @@ impl BrokerSupervisor {
         Ok(BrokerCommandProgress::Pending(id, BrokerMilestone::Stopped))
     }
 
-    fn stop_one(&mut self, id: BrokerId) -> Result<BrokerCommandProgress, Failure> {
+    pub(super) fn stop_one(&mut self, id: BrokerId) -> Result<BrokerCommandProgress, Failure> {
         let others = self.has_running_peers(id);
         let member = self.live_member(id)?;
         member.restart_pending = false;
@@ -142,7 +157,7 @@ impl BrokerSupervisor {
         }
     }
 
-    fn restart(&mut self, id: BrokerId) -> Result<BrokerCommandProgress, Failure> {
+    pub(super) fn restart(&mut self, id: BrokerId) -> Result<BrokerCommandProgress, Failure> {
         let others = self.has_running_peers(id);
         let member = self.member(id)?;
         if member.is_alive() {
@@ -165,7 +180,7 @@ impl BrokerSupervisor {
         self.running().any(|other| other != id)
     }
 
-    fn pause(&mut self, id: BrokerId) -> Result<BrokerCommandProgress, Failure> {
+    pub(super) fn pause(&mut self, id: BrokerId) -> Result<BrokerCommandProgress, Failure> {
         let member = self.live_member(id)?;
         if member.state != BrokerState::Running {
             return Err(not_running_failure(id, &member.state));
@@ -186,7 +201,7 @@ impl BrokerSupervisor {
         )))
     }
 
-    fn resume(&mut self, id: BrokerId) -> Result<BrokerCommandProgress, Failure> {
+    pub(super) fn resume(&mut self, id: BrokerId) -> Result<BrokerCommandProgress, Failure> {
         let member = self.live_member(id)?;
         if member.state != BrokerState::Paused {
             let what = format!("broker {id} is not paused");
@@ -212,7 +227,7 @@ impl BrokerSupervisor {
         }
     }
 
-    fn cut(
+    pub(super) fn cut(
         &mut self,
         from: BrokerId,
         to: BrokerId,
@@ -260,8 +275,14 @@ impl BrokerSupervisor {
         )))
     }
 
-    fn heal_one(&mut self, a: BrokerId, b: BrokerId) -> Result<BrokerCommandProgress, Failure> {
+    pub(super) fn heal_one(
+        &mut self,
+        a: BrokerId,
+        b: BrokerId,
+    ) -> Result<BrokerCommandProgress, Failure> {
         self.check_link(a, b)?;
+        self.end_splits(|split| split.contains(&a) != split.contains(&b));
+
         let mut faulty = self.faulty_links();
         faulty.retain(|link| [(a, b), (b, a)].contains(&(link.from, link.to)));
         if faulty.is_empty() {
@@ -282,6 +303,7 @@ impl BrokerSupervisor {
     }
 
     fn heal_all(&mut self, removed_injections: usize) -> BrokerCommandProgress {
+        self.end_splits(|_| true);
         for link in self.faulty_links() {
             let (to, cause) = (link.to, USER_REQUEST.to_owned());
             self.events
@@ -293,39 +315,6 @@ impl BrokerSupervisor {
             0 => "Healed all links.".to_owned(),
             rules => format!("Healed all links. {}", removal_sentence(rules)),
         })
-    }
-
-    fn isolate(&mut self, id: BrokerId) -> Result<BrokerCommandProgress, Failure> {
-        for other in self.peers_of(id)? {
-            self.cut(id, other, true)?;
-        }
-        Ok(BrokerCommandProgress::Done(format!(
-            "Broker {id} is cut off from the other brokers. Clients can still reach it."
-        )))
-    }
-
-    fn reconnect(&mut self, id: BrokerId) -> Result<BrokerCommandProgress, Failure> {
-        for other in self.peers_of(id)? {
-            self.heal_one(id, other)?;
-        }
-        Ok(BrokerCommandProgress::Done(format!(
-            "Broker {id} is connected to the other brokers."
-        )))
-    }
-
-    /// The other brokers, of which there must be at least one.
-    fn peers_of(&mut self, id: BrokerId) -> Result<Vec<BrokerId>, Failure> {
-        self.member(id)?;
-        let all = self.members.keys().copied();
-        let peers: Vec<BrokerId> = all.filter(|other| *other != id).collect();
-        if peers.is_empty() {
-            return Err(Failure {
-                name: FailureKind::NoSuchLink.name().into(),
-                what: format!("broker {id} is the only broker, so it has no links"),
-                what_to_do: "Add one first: `klar ctl add-broker`.".into(),
-            });
-        }
-        Ok(peers)
     }
 
     fn change_link(
@@ -383,6 +372,7 @@ impl BrokerSupervisor {
         self.save_ports(Vec::new());
         self.events
             .push((Some(id), EventKind::BrokerAdded { port, cause }));
+        self.join_outside_splits(id)?;
         let launched = self.launch(id, listeners, 1);
         launched.map_err(|error| start_failure(id, &error.to_string()))?;
         Ok(BrokerCommandProgress::Pending(
@@ -417,6 +407,7 @@ impl BrokerSupervisor {
     pub fn remove(&mut self, id: BrokerId) {
         self.members.remove(&id);
         self.config.roster.brokers.retain(|broker| *broker != id);
+        self.leave_splits(&[id]);
         self.publish_peers();
         let dir = self.broker_dir(id);
         let aside = |n: u32| self.config.dir.join(format!("removed-broker-{id}-{n}"));
@@ -460,33 +451,48 @@ impl BrokerSupervisor {
         let is_reached = |wait: &mut PendingBrokerCommand| {
             wait.broker == broker && std::mem::discriminant(&wait.until) == milestone
         };
-        for wait in self.pending_commands.extract_if(.., is_reached) {
+        for wait in Vec::from_iter(self.pending_commands.extract_if(.., is_reached)) {
             let message = match reached {
                 BrokerMilestone::Joined { known: true } if wait.is_restart => {
-                    format!("Broker {broker} is back.")
+                    sentence_about(&wait.all_brokers, "back")
                 }
-                BrokerMilestone::Joined { known: true } => format!("Broker {broker} is up."),
+                BrokerMilestone::Joined { known: true } => sentence_about(&wait.all_brokers, "up"),
                 BrokerMilestone::Joined { known: false } => {
                     format!(
                         "Broker {broker} is running, but has not registered with a controller yet."
                     )
                 }
-                BrokerMilestone::Stopped => format!("Broker {broker} is down."),
+                BrokerMilestone::Stopped => sentence_about(&wait.all_brokers, "down"),
             };
-            self.results.push(CommandResult::done(wait.id, message));
+            if self
+                .pending_commands
+                .iter()
+                .all(|other| other.id != wait.id)
+            {
+                self.results.push(CommandResult::done(wait.id, message));
+            }
         }
     }
 
     /// Fails all commands that are waiting for this broker.
     pub(super) fn fail_pending(&mut self, broker: BrokerId, failure: &Failure) {
-        for wait in self
+        let waiting = self
             .pending_commands
-            .extract_if(.., |wait| wait.broker == broker)
-        {
-            let failed = CommandResult::failed(wait.id, failure.clone());
-            self.results.push(failed);
+            .iter()
+            .filter(|wait| wait.broker == broker);
+        for id in Vec::from_iter(waiting.map(|wait| wait.id)) {
+            self.pending_commands.retain(|wait| wait.id != id);
+            self.results
+                .push(CommandResult::failed(id, failure.clone()));
         }
     }
+}
+
+/// `Broker 1 is down.`, or `Brokers 1 and 4 are down.`
+pub(super) fn sentence_about(brokers: &[BrokerId], state: &str) -> String {
+    let verb = if brokers.len() == 1 { "is" } else { "are" };
+    let subject = named_brokers(brokers).replacen('b', "B", 1);
+    format!("{subject} {verb} {state}.")
 }
 
 pub(super) fn start_failure(id: BrokerId, reason: &str) -> Failure {

@@ -16,7 +16,9 @@ pub mod ports;
 mod power_loss;
 mod rack_override;
 mod retention_now;
+mod several;
 mod shared_config;
+mod splits;
 pub mod time_control;
 mod update;
 
@@ -37,7 +39,7 @@ use klar_broker::BrokerConfig;
 use klar_client::BrokerAddress;
 use klar_model::{
     AuthorizerSettings, BrokerFiles, BrokerState, CommandId, Durability, EventKind, Failure,
-    LinkSnapshot, ListenerSnapshot, PaceSnapshot, SnapshotFocus,
+    LinkSnapshot, ListenerSnapshot, NetworkSplit, PaceSnapshot, SnapshotFocus,
 };
 use klar_runtime::{
     BrokerExit, BrokerReport, BrokerThread, BrokerThreadCommand, BrokerThreadConfig,
@@ -66,6 +68,7 @@ pub struct BrokerSupervisor {
     neighbours: watch::Sender<Arc<PeerDirectory>>,
     /// The state of the links between brokers.
     links: LinkTable,
+    splits: Vec<NetworkSplit>,
     time_control: TimeControl,
     stalls: Arc<StallBoard>,
     reports: mpsc::Sender<BrokerReport>,
@@ -95,6 +98,7 @@ impl BrokerSupervisor {
             members: BTreeMap::new(),
             neighbours: watch::channel(Arc::default()).0,
             links: LinkTable::default(),
+            splits: Vec::new(),
             time_control: TimeControl::new(),
             stalls: StallBoard::new(MAX_BROKERS as usize),
             reports,
@@ -439,7 +443,7 @@ impl BrokerSupervisor {
                 cut: wire.cut,
                 delay_ms: wire.delay_us / 1_000,
             }),
-            // Real clients do not connect through these links.
+            // `splits` reports the links to clients.
             _ => None,
         });
         shown.collect()
@@ -458,18 +462,26 @@ impl BrokerSupervisor {
         &self.config.listeners
     }
 
-    /// Where clients on this machine reach each broker.
+    /// Where clients on this machine reach each broker. Those that are cut off come last, so that a new client does not
+    /// begin with outdated metadata.
     pub fn addresses(&self) -> Vec<BrokerAddress> {
-        let members = self.members.values();
+        let mut members = Vec::from_iter(&self.members);
+        members.sort_by_key(|(id, _)| self.is_in_split(**id));
         members
-            .map(|m| connect_address(m.inter_broker_address()).into())
+            .into_iter()
+            .map(|(_, m)| connect_address(m.inter_broker_address()).into())
             .collect()
     }
 
     pub fn connect_info(&self) -> ConnectInfo {
-        // Running brokers come first, because a client would wait for a paused one until its request timeout.
+        // A client would wait for a broker that is paused or cut off until its request timeout, so those come last.
         let mut members: Vec<_> = self.members.iter().collect();
-        members.sort_by_key(|(id, _)| self.running().all(|running| running != **id));
+        members.sort_by_key(|(id, _)| {
+            (
+                self.running().all(|running| running != **id),
+                self.is_in_split(**id),
+            )
+        });
         let addresses = members
             .iter()
             .map(|(_, member)| connect_address(member.inter_broker_address()).into());

@@ -453,6 +453,9 @@ impl CommandRunner {
                     self.results.push(result);
                     self.changed = true;
                 }
+                for (topic, total) in std::mem::take(&mut topics.grown_topics) {
+                    self.announce_partitions(now, &topic, total);
+                }
             }
             OwnClientId::Groups | OwnClientId::Offsets => {
                 let finished = self.groups.as_mut().and_then(GroupCommands::take_results);
@@ -486,6 +489,18 @@ impl CommandRunner {
                 self.results.append(&mut self.consumers.results);
             }
             OwnClientId::Survey => {}
+        }
+    }
+
+    /// Makes the producers and consumers use new partitions at once. They would otherwise notice them at the next
+    /// failover, which would then seem to move keys.
+    fn announce_partitions(&mut self, now: Time, topic: &str, total: i32) {
+        let producers = self.producers.clients();
+        for client in producers.into_iter().chain(self.consumers.clients()) {
+            if let Some(machine) = self.machine(client) {
+                machine.expect_partitions(now, topic, total);
+            }
+            self.pump(now, client);
         }
     }
 

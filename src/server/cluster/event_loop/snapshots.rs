@@ -111,6 +111,7 @@ impl ClusterLoop {
             &self.event_log,
             SnapshotExtras {
                 links: self.brokers.faulty_links(),
+                splits: self.brokers.splits(),
                 listeners: self.brokers.listeners(),
                 pace: self.brokers.pace_snapshot(),
                 created: self.start_files.created(),

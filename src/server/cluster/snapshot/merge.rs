@@ -45,6 +45,7 @@ pub struct SnapshotExtras {
     pub transfers: Vec<TransferSnapshot>,
     /// The links between brokers that are cut or delayed.
     pub links: Vec<LinkSnapshot>,
+    pub splits: Vec<klar_model::NetworkSplit>,
     pub pace: PaceSnapshot,
     pub listeners: Vec<ListenerSnapshot>,
     pub injections: Vec<InjectionSnapshot>,
@@ -108,6 +109,7 @@ pub fn merge_snapshots(
         quorum,
         brokers: broker_snapshots(now, views),
         links: extras.links,
+        splits: extras.splits,
         pace: extras.pace,
         groups,
         totals: totals(views),

@@ -90,6 +90,7 @@ impl ClientConnection<'_> {
         frame: Bytes,
         pending: &mut PendingRequests,
     ) -> Result<bool, DisconnectReason> {
+        self.check_link()?;
         let id = client.connection;
         let is_token = self.slot.uses_sasl.get() && self.driver.expects_bare_token(id);
         if is_token || !self.driver.can_pipeline(id, &frame) {

@@ -184,7 +184,8 @@ fn link_faults_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
         theme.warning
     };
     let title = match faults.len() {
-        1 => first.description.replacen('l', "L", 1),
+        1 => first.description[..1].to_uppercase() + &first.description[1..],
+        several if !snapshot.splits.is_empty() => format!("{several} network faults"),
         several => format!("{several} links have faults"),
     };
     let what: Vec<&str> = faults

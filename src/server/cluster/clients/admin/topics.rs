@@ -35,6 +35,8 @@ pub struct TopicCommands {
     security: SecurityChanges,
     /// A request was queued since the admin client was last polled.
     has_unsent_request: bool,
+    /// The topics that commands have given more partitions, each with its new total, until they are taken.
+    pub grown_topics: Vec<(String, i32)>,
 }
 
 struct PendingTopicCommand {
@@ -44,6 +46,8 @@ struct PendingTopicCommand {
     quiet: bool,
     /// The current step of a placement command, whose response may lead to another request.
     placement: Option<PlacementStep>,
+    /// The topic that gets more partitions, and its new total.
+    growth: Option<(String, i32)>,
 }
 
 impl TopicCommands {
@@ -54,6 +58,7 @@ impl TopicCommands {
             scheduled_deletions: BTreeMap::new(),
             security: SecurityChanges::default(),
             has_unsent_request: false,
+            grown_topics: Vec::new(),
         }
     }
 
@@ -149,6 +154,7 @@ impl TopicCommands {
                     | AdminResponse::Configs(_)
                     | AdminResponse::Placed(_),
                 ) => {
+                    self.grown_topics.extend(pending.growth);
                     if !pending.quiet {
                         return Some(CommandResult::done(pending.id, pending.success_message));
                     }
@@ -166,12 +172,17 @@ impl TopicCommands {
         message: String,
         quiet: bool,
     ) {
+        let growth = match &request {
+            AdminRequest::AddPartitions { topic, total } => Some((topic.clone(), *total)),
+            _ => None,
+        };
         let operation = self.admin.request(now, request);
         let pending = PendingTopicCommand {
             id,
             success_message: message,
             quiet,
             placement: None,
+            growth,
         };
         self.pending.insert(operation, pending);
     }
@@ -200,6 +211,7 @@ impl TopicCommands {
             success_message: String::new(),
             quiet: false,
             placement: Some(placement),
+            growth: None,
         };
         self.pending.insert(operation, pending);
         self.has_unsent_request = true;

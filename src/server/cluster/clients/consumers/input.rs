@@ -11,8 +11,8 @@ use klar_client::{
     GroupSubscription, MemberState, OffsetReset, OffsetSpec, PartitionAssignor, failure_name,
 };
 use klar_model::{
-    AutoOffsetReset, ClassicAssignor, CommitWhen, ConsumedPartition, ConsumerMode, Failure,
-    Isolation, MemberPlan, MemberProtocol, MembershipSnapshot, NamedPartition, ReadFrom,
+    AutoOffsetReset, ClassicAssignor, ClientRoutes, CommitWhen, ConsumedPartition, ConsumerMode,
+    Failure, Isolation, MemberPlan, MemberProtocol, MembershipSnapshot, NamedPartition, ReadFrom,
     TopicSubscription,
 };
 use klar_protocol::ErrorCode;
@@ -64,7 +64,7 @@ impl ConsumerInput {
                 }
                 let member = GroupConsumer::new(config);
                 let member = member.map_err(|error| error.to_failure())?;
-                let member = member.with_isolation(isolation);
+                let member = member.with_isolation(isolation).with_silence_check();
                 Ok(ConsumerInput::Member(Box::new(member)))
             }
             ConsumerMode::Standalone {
@@ -77,7 +77,7 @@ impl ConsumerInput {
                     return Err(why.to_failure());
                 }
                 let consumer = Consumer::new(ConsumerConfig::new(links));
-                let consumer = consumer.with_isolation(isolation);
+                let consumer = consumer.with_isolation(isolation).with_silence_check();
                 let standalone = StandaloneConsumer::new(now, topic, *partition, *from, consumer);
                 Ok(ConsumerInput::Standalone(Box::new(standalone)))
             }
@@ -169,6 +169,13 @@ impl ConsumerInput {
                 partitions.collect()
             }
             ConsumerInput::Standalone(standalone) => standalone.partitions(),
+        }
+    }
+
+    pub fn routes(&self) -> ClientRoutes {
+        match self {
+            ConsumerInput::Member(member) => member.routes(),
+            ConsumerInput::Standalone(standalone) => standalone.consumer.routes(),
         }
     }
 

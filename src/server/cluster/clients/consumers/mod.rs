@@ -72,6 +72,9 @@ impl RunningConsumers {
             if let Some(prefix) = &entry.client_id_prefix {
                 links.client_id = format!("{prefix}-{number}");
             }
+            if let Some(timeout_ms) = entry.request_timeout_ms {
+                links.request_timeout_ms = timeout_ms;
+            }
 
             let plan = match members {
                 1 => plan.clone(),
@@ -254,6 +257,14 @@ impl RunningConsumers {
         Some(OwnClientId::Consumer(consumer))
     }
 
+    pub fn clients(&self) -> Vec<OwnClientId> {
+        self.running
+            .keys()
+            .copied()
+            .map(OwnClientId::Consumer)
+            .collect()
+    }
+
     pub fn user(&self, consumer: u64) -> Option<&str> {
         self.running.get(&consumer)?.user()
     }
@@ -421,6 +432,7 @@ mod tests {
             isolation: Default::default(),
             max_poll_interval_ms: None,
             client_id_prefix: None,
+            request_timeout_ms: None,
             members,
         }
     }

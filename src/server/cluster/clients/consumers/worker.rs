@@ -175,6 +175,12 @@ impl ConsumerWorker {
                 shown.position = Some(first);
             }
         }
+
+        let mut routes = self.input.routes();
+        if !self.state.is_alive() {
+            routes.partitions.clear();
+        }
+
         ConsumerSnapshot {
             isolation: self.isolation,
             max_poll_interval_ms: self.max_poll_interval_ms,
@@ -195,7 +201,7 @@ impl ConsumerWorker {
                 .last_error
                 .clone()
                 .map(|failure| explain_denial(&self.user, "read", failure)),
-            routes: Default::default(),
+            routes,
         }
     }
 

@@ -44,6 +44,7 @@ pub struct RecordsToSend {
     pub source: RecordSource,
     pub key_hash: KeyHash,
     pub user: ActingUser,
+    pub request_timeout_ms: Option<i64>,
 }
 
 /// The records that a command asks for.
@@ -96,6 +97,7 @@ impl RunningProducers {
             source,
             key_hash,
             user,
+            request_timeout_ms,
         }: RecordsToSend,
         encoders: RecordEncoders,
     ) -> Option<OwnClientId> {
@@ -119,6 +121,9 @@ impl RunningProducers {
         {
             worker.user = user;
             worker.machine.set_key_hash(key_hash);
+            if let Some(timeout_ms) = request_timeout_ms {
+                worker.machine.set_request_timeout(timeout_ms);
+            }
         }
         client
     }

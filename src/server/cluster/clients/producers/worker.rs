@@ -281,6 +281,11 @@ impl ProducerWorker {
     }
 
     pub fn snapshot(&self) -> ProducerSnapshot {
+        let mut routes = self.machine.routes();
+        if self.is_finished() {
+            routes.partitions.clear();
+        }
+
         ProducerSnapshot {
             subjects: self.encoders.subjects().cloned(),
             transactional: self
@@ -300,7 +305,7 @@ impl ProducerWorker {
                 .map(|failure| explain_denial(&self.user, WRITE_TO, failure)),
             producer_id: self.machine.producer_id(),
             latency_ms: self.latency_ms,
-            routes: Default::default(),
+            routes,
         }
     }
 

@@ -355,6 +355,7 @@ async fn start_clients(
         };
         let start = plan
             .start_with_poll_interval(missing.members, missing.max_poll_interval_ms)
+            .with_request_timeout(missing.request_timeout_ms)
             .with_client_id_prefix(missing.client_id_prefix.as_deref());
         let started = context.run(start);
         if let Some(done) = report.record(&subject, "started", started.await) {

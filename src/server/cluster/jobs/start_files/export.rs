@@ -400,6 +400,7 @@ fn consumers(snapshot: &ClusterSnapshot) -> Vec<StartConsumers> {
                 && other.client_id_prefix.as_deref() == prefix
                 && other.isolation == consumer.isolation
                 && other.max_poll_interval_ms == consumer.max_poll_interval_ms
+                && other.request_timeout_ms == consumer.routes.custom_timeout_ms()
         };
         match all.iter_mut().find(is_alike) {
             Some(alike) => alike.members += 1,
@@ -408,6 +409,7 @@ fn consumers(snapshot: &ClusterSnapshot) -> Vec<StartConsumers> {
                 isolation: consumer.isolation,
                 max_poll_interval_ms: consumer.max_poll_interval_ms,
                 client_id_prefix: prefix.map(str::to_owned),
+                request_timeout_ms: consumer.routes.custom_timeout_ms(),
                 members: 1,
             }),
         }

@@ -28,7 +28,7 @@ pub fn on_selection(view: &ViewContext<'_>) -> Vec<ClusterOperation> {
     }
 }
 
-/// The fault operations of every broker and link and of the selected partition. The palette lists them in addition to
+/// The fault operations of every broker, rack and link and of the selected partition. The palette lists them in addition to
 /// [`ACTIONS`].
 pub fn all_operations(view: &ViewContext<'_>) -> Vec<ClusterOperation> {
     if !view.abilities.break_things {
@@ -41,6 +41,12 @@ pub fn all_operations(view: &ViewContext<'_>) -> Vec<ClusterOperation> {
         offers.extend(on_selection(view));
     }
     offers.extend(ids.iter().flat_map(|id| faults::on_broker(snapshot, *id)));
+    offers.extend(
+        snapshot
+            .racks()
+            .into_keys()
+            .flat_map(|rack| faults::on_rack(snapshot, rack)),
+    );
     for (nth, a) in ids.iter().enumerate() {
         for b in &ids[nth + 1..] {
             let links = faults::on_link(snapshot, *a, *b).into_iter();
@@ -178,6 +184,23 @@ pub const ACTIONS: &[UiAction] = &[
 /// Draws the buttons that inject or repair faults of the selection.
 pub fn draw_fault_actions(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let offers = on_selection(view);
+    draw_buttons(ui, view, offers);
+
+    if let SelectedItem::Broker(id) = view.state.location.selection
+        && view.abilities.break_things
+        && let Some(rack) = view.snapshot.rack_of(id)
+    {
+        // Beside the broker's own buttons, these must name their rack. The palette has the rarer ones.
+        let mut offers = faults::on_rack(view.snapshot, rack);
+        offers.truncate(2);
+        for offer in &mut offers {
+            offer.short_label.clone_from(&offer.label);
+        }
+        draw_buttons(ui, view, offers);
+    }
+}
+
+fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, offers: Vec<ClusterOperation>) {
     if offers.is_empty() {
         return;
     }
