@@ -54,6 +54,7 @@ use self::context::{LatestState, ViewContext};
 use self::desktop::child_instance::ChildInstances;
 pub use self::desktop::run::{WindowOpenError, WindowOptions, run, run_with_quit_handler};
 use self::desktop::settings::SettingsFile;
+use self::features::cluster::what_if::state::{self as what_if, WhatIfState};
 use self::features::copying::state::CopyList;
 use self::features::lessons::client_filter::LessonClientFilter;
 use self::features::lessons::state::{LessonController, LessonInput};
@@ -69,6 +70,8 @@ use self::shell::{actions, dialogs, views};
 
 /// How long a closing window waits for a lesson's changes to be rolled back. The next window removes what is left.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The same for a question, which may have to remove three brokers and restart the others.
+const PUT_BACK_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often the cluster is polled during that wait.
 const CLOSE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -402,8 +405,9 @@ impl App {
         }
         self.history.observe_live(now, wall, snapshot);
         self.request_animations.observe(wall, snapshot);
-        if self.state.playback.is_none() {
-            // A lesson is suspended while the user looks at the past.
+        let has_question = self.state.features.get::<WhatIfState>().is_active();
+        if self.state.playback.is_none() && !has_question {
+            // A lesson is suspended while the user looks at the past, and begins only once a question is put back.
             self.advance_lesson(ctx, wall, snapshot);
         }
         self.notices.observe(wall, snapshot);
@@ -412,6 +416,7 @@ impl App {
         self.state
             .send_topic_formats(snapshot, |command| self.source.send(command));
         self.state.fault_cards.observe(snapshot);
+        self.advance_question(wall, snapshot);
         // With a frozen clock, a snapshot counts as drawn without delay.
         let late_us = match (self.clock, &self.state.attachment) {
             (WindowClock::Frozen, _) => 0,
@@ -435,6 +440,7 @@ impl App {
         if !is_reachable || !SourceProfile::of(&snapshot).controls_brokers {
             // There is nothing to roll back in a recording or a remote cluster.
         } else if snapshot.data_dir.is_some() || self.state.attachment.is_some() {
+            self.put_question_back();
             self.roll_back_lesson(&snapshot.cluster_id);
         } else {
             // An in-memory cluster disappears together with everything a lesson created.
@@ -442,6 +448,34 @@ impl App {
         }
         self.settings.update(&self.state.preferences);
         self.settings.flush();
+    }
+
+    fn advance_question(&mut self, wall: WallTime, snapshot: &Arc<ClusterSnapshot>) {
+        let source = &self.source;
+        let mut send = |command| source.send(command);
+        what_if::advance(
+            &mut self.state,
+            &mut self.notices,
+            wall,
+            snapshot,
+            &mut send,
+        );
+    }
+
+    /// Puts the running question back, so that its brokers and replicas do not outlast the window.
+    fn put_question_back(&mut self) {
+        self.state.features.get_mut::<WhatIfState>().put_back();
+        let begun = Instant::now();
+        while self.state.features.get::<WhatIfState>().is_busy()
+            && begun.elapsed() < PUT_BACK_TIMEOUT
+        {
+            let snapshot = self.source.latest();
+            if snapshot.pace.paused {
+                self.source.send(Command::ResumeTime);
+            }
+            self.advance_question(self.wall_time(snapshot.time), &snapshot);
+            std::thread::sleep(CLOSE_POLL_INTERVAL);
+        }
     }
 
     /// Leaves the running lesson and waits up to [`CLOSE_TIMEOUT`] for its changes to be rolled back.

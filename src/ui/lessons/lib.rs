@@ -33,6 +33,7 @@ mod share_groups;
 mod stage;
 mod validate;
 mod view_values;
+mod what_if;
 
 pub use acls::AccessAttempt;
 pub use application::{ApplicationKind, ApplicationSetting, IncidentApplication};
@@ -52,6 +53,9 @@ pub use producers::last_produce_error;
 pub use run::{ApplicationState, LessonPhase, LessonRun, SendCommand};
 pub use stage::{LessonStage, StageDetail, StageLayout};
 pub use validate::{LessonFileError, MAX_GUESSES, MAX_LESSON_BYTES};
+pub use what_if::{
+    MissingBrokers, WhatIfDemo, WhatIfPhase, WhatIfQuestion, WhatIfRun, fault_in_force,
+};
 
 /// The texts of the built-in lessons, in the order of the course. A file's name begins with its lesson's number.
 const TEXTS: &[&str] = &[

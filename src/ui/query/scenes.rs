@@ -3,9 +3,16 @@
 //!
 //! A scene is an ordinary start file (`assets/scenes/`) that is built into the program.
 
+use std::collections::BTreeSet;
+
+use klar_lessons::WhatIfDemo;
 use klar_model::{ClusterSnapshot, Command, StartFrom};
 
-use crate::internal_topics;
+use crate::replicas::is_inter_broker;
+use crate::{format, internal_topics};
+
+/// Up to this many clients are listed by name; more are only counted.
+const MAX_NAMED_CLIENTS: usize = 2;
 
 /// A built-in start file.
 #[derive(Debug)]
@@ -13,6 +20,8 @@ pub struct DemoScene {
     pub name: &'static str,
     pub description: &'static str,
     toml: &'static str,
+    /// The key that *What if one customer is huge?* writes.
+    huge_key: &'static str,
     /// Groups whose purpose the Flow view names, each with that purpose.
     group_roles: &'static [(&'static str, &'static str)],
 }
@@ -22,6 +31,7 @@ pub static SCENES: [DemoScene; 3] = [
         name: "Connected cars",
         description: "Six cars report their position, and a fast and a slow group read it.",
         toml: include_str!("assets/scenes/connected-cars.toml"),
+        huge_key: "ana",
         group_roles: &[
             ("warnings", "hot path · warns at once"),
             ("storage", "cold path · stores in batches"),
@@ -31,12 +41,14 @@ pub static SCENES: [DemoScene; 3] = [
         name: "Web shop",
         description: "Many visitors browse and few buy: two topics, one much busier than the other.",
         toml: include_str!("assets/scenes/shop-clicks.toml"),
+        huge_key: "visitor-7",
         group_roles: &[],
     },
     DemoScene {
         name: "Server metrics",
         description: "Two racks report their load. A dashboard and an alerting service each read all of it.",
         toml: include_str!("assets/scenes/server-readings.toml"),
+        huge_key: "a1",
         group_roles: &[],
     },
 ];
@@ -61,6 +73,57 @@ impl DemoScene {
     pub fn is_there(&self, snapshot: &ClusterSnapshot) -> bool {
         snapshot.made.iter().any(|made| made.name == self.name)
     }
+
+    /// The names of its topics and groups that belong to somebody else on this cluster.
+    pub fn taken_names<'a>(&self, snapshot: &'a ClusterSnapshot) -> Vec<&'a str> {
+        let made = snapshot.made.iter().find(|made| made.name == self.name);
+        let uses = |key: &str, name: &str| self.toml.contains(&format!("{key} = \"{name}\""));
+
+        let topics = snapshot.topics.iter().filter(|topic| {
+            let is_own = made.is_some_and(|made| made.topics.iter().any(|(_, id)| *id == topic.id));
+            !is_own && uses("topic", &topic.name)
+        });
+        let groups = snapshot.groups.iter().map(|group| &group.group);
+        let groups = groups.filter(|name| {
+            !made.is_some_and(|made| made.groups.contains(name)) && uses("group", name)
+        });
+        let names = topics.map(|topic| &topic.name).chain(groups);
+        names.map(String::as_str).collect()
+    }
+}
+
+/// The scene that *What if…* acts on: the first whose producers are writing.
+pub fn running_demo(snapshot: &ClusterSnapshot) -> Option<WhatIfDemo> {
+    let mut demos = SCENES.iter().map(|scene| WhatIfDemo {
+        name: scene.name,
+        start_file: scene.toml,
+        huge_key: scene.huge_key,
+    });
+    demos.find(|demo| demo.is_running(snapshot))
+}
+
+/// What breaking brokers would affect: external clients, and topics that no demo scene created.
+pub fn bystanders(snapshot: &ClusterSnapshot) -> Vec<String> {
+    let foreign = snapshot.connections.iter();
+    let foreign = foreign.filter(|one| !one.own && !is_inter_broker(snapshot, one));
+    let names: BTreeSet<&str> = foreign.map(|one| one.client_id.as_str()).collect();
+    let is_nameless = names.contains("");
+    let mut others: Vec<String> = match names.len() {
+        some if some <= MAX_NAMED_CLIENTS && !is_nameless => {
+            names.into_iter().map(str::to_owned).collect()
+        }
+        many => vec![format::pluralize(many as u64, "client")],
+    };
+    let is_scene = |name: &str| SCENES.iter().any(|scene| scene.name == name);
+    let scenes = snapshot.made.iter().filter(|made| is_scene(&made.name));
+    let of_scenes: BTreeSet<_> = scenes.flat_map(|made| &made.topics).collect();
+    let topics = internal_topics::topics(snapshot, false);
+    let topics = topics.filter(|topic| !of_scenes.contains(&(topic.name.clone(), topic.id)));
+    match topics.count() {
+        0 => {}
+        some => others.push(format::pluralize(some as u64, "topic")),
+    }
+    others
 }
 
 /// What a group is for, if a scene has created it and says so.

@@ -26,6 +26,7 @@ use crate::context::main_view::MainView;
 use crate::context::replay::replay_from;
 use crate::context::shortcut::finish_key_requests;
 use crate::context::state::{PLAYBACK_SLOWDOWNS, UiState, ViewKey};
+use crate::features::cluster::what_if;
 use crate::features::lessons::state::LessonController;
 use crate::features::problems;
 use crate::features::produce::key_page;
@@ -168,6 +169,9 @@ fn draw_status_line(ui: &mut Ui, view: &mut ViewContext<'_>) {
         let has_controls = !view.state.presenter.is_exporting;
         if has_controls && widgets::button(ui, "Exit").on_hover_text("F5").clicked() {
             view.state.toggle_presenter_mode();
+        }
+        if has_controls {
+            what_if::menu::draw(ui, view);
         }
         if key_page::is_offered(view) {
             draw_key_page_button(ui, view);

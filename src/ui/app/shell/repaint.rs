@@ -9,6 +9,7 @@ use klar_query::source_profile::SourceProfile;
 use klar_widgets::share_diagram;
 
 use crate::context::state::ViewKey;
+use crate::features::cluster::what_if::state::WhatIfState;
 use crate::features::lessons::state::LessonController;
 use crate::features::transfers::state::has_expiring_line;
 use crate::{App, WindowClock};
@@ -70,8 +71,7 @@ impl App {
         if has_session_countdown(&snapshot) && time_advances {
             ctx.request_repaint_after(Duration::from_millis(ANIMATION_FRAME_MS));
         }
-        if self.state.features.get::<LessonController>().is_busy() && self.state.playback.is_none()
-        {
+        if self.is_experiment_busy() {
             ctx.request_repaint_after(Duration::from_millis(LESSON_FRAME_MS));
         }
         // Nothing counts down while time is paused.
@@ -104,6 +104,13 @@ impl App {
         } else if shows_clock && time_advances {
             ctx.request_repaint_after(Duration::from_millis(CLOCK_FRAME_MS));
         }
+    }
+
+    /// Whether a lesson or a question is executing a step. A lesson rests while the past is shown.
+    fn is_experiment_busy(&self) -> bool {
+        let features = &self.state.features;
+        features.get::<LessonController>().is_busy() && self.state.playback.is_none()
+            || features.get::<WhatIfState>().is_busy()
     }
 
     /// Requests another frame if this one showed a share group's lock running down. Playback has its own frames.

@@ -89,5 +89,6 @@ mod traffic;
 mod traffic_panels;
 mod transactions;
 mod typing;
+mod what_if;
 mod whole_labels;
 mod whole_log;

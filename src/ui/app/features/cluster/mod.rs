@@ -11,3 +11,4 @@ pub mod link_inspector;
 pub mod reassignment_actions;
 mod tile_focus;
 pub mod view;
+pub mod what_if;

@@ -1,19 +1,12 @@
 //! Obstacles to a lesson: names that are taken, faults of the cluster, and other users that it would affect.
 
-use std::collections::BTreeSet;
-
 use klar_diagnosis::faults::list;
 use klar_lessons::Lesson;
 use klar_model::{AclResourceType, ClusterSnapshot, Command};
-use klar_query::replicas::is_inter_broker;
-use klar_query::scenes::SCENES;
-use klar_query::{format, internal_topics};
+use klar_query::scenes::bystanders;
 
 use super::conflicts;
 use super::stall::{LessonStall, StallCure};
-
-/// Up to this many clients are listed by name; more are only counted.
-const MAX_NAMED_CLIENTS: usize = 2;
 
 /// Why a lesson does not begin at once.
 #[derive(Debug, Clone, PartialEq)]
@@ -121,36 +114,13 @@ fn security_conflict(lesson: &Lesson, snapshot: &ClusterSnapshot) -> Option<Stri
     ))
 }
 
-/// What a disruptive lesson would affect: external clients, and topics that no demo scene created.
-fn bystanders(snapshot: &ClusterSnapshot) -> Vec<String> {
-    let foreign = snapshot.connections.iter();
-    let foreign = foreign.filter(|one| !one.own && !is_inter_broker(snapshot, one));
-    let names: BTreeSet<&str> = foreign.map(|one| one.client_id.as_str()).collect();
-    let is_nameless = names.contains("");
-    let mut others: Vec<String> = match names.len() {
-        some if some <= MAX_NAMED_CLIENTS && !is_nameless => {
-            names.into_iter().map(str::to_owned).collect()
-        }
-        many => vec![format::pluralize(many as u64, "client")],
-    };
-    let is_scene = |name: &str| SCENES.iter().any(|scene| scene.name == name);
-    let scenes = snapshot.made.iter().filter(|made| is_scene(&made.name));
-    let of_scenes: BTreeSet<_> = scenes.flat_map(|made| &made.topics).collect();
-    let topics = internal_topics::topics(snapshot, false);
-    let topics = topics.filter(|topic| !of_scenes.contains(&(topic.name.clone(), topic.id)));
-    match topics.count() {
-        0 => {}
-        some => others.push(format::pluralize(some as u64, "topic")),
-    }
-    others
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
     use klar_base::ids::{BrokerId, TopicId};
     use klar_model::{BrokerSnapshot, CreatedResources, TopicSnapshot};
+    use klar_query::scenes::SCENES;
 
     use super::*;
 

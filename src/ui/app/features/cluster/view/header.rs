@@ -12,7 +12,7 @@ use super::ClusterOverview;
 use crate::components::{armed_rules, cluster_operations, colour_legend};
 use crate::context::ViewContext;
 use crate::context::state::{DialogKind, NavigationTarget};
-use crate::features::cluster::{image_actions, reassignment_actions};
+use crate::features::cluster::{image_actions, reassignment_actions, what_if};
 
 const MENU_LABEL: &str = "More";
 /// The most buttons beside the menu.
@@ -126,9 +126,10 @@ fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>) {
         });
     }
     visible.iter().rev().for_each(|button| draw(ui, button));
+    what_if::menu::draw(ui, view);
 }
 
-/// How many buttons fit beside the key legend and the menu; always at least one.
+/// How many buttons fit beside the key legend and the two menus.
 fn count_visible(ui: &Ui, buttons: &[HeaderButton]) -> usize {
     let width = |label: &str| {
         let color = ColorTheme::of(ui).text;
@@ -136,7 +137,7 @@ fn count_visible(ui: &Ui, buttons: &[HeaderButton]) -> usize {
         let text = painter.layout_no_wrap(label.to_owned(), theme::body(), color);
         text.size().x + 2.0 * ui.spacing().button_padding.x + ui.spacing().item_spacing.x
     };
-    let mut available = ui.available_width() - measure::LEGEND;
+    let mut available = ui.available_width() - measure::LEGEND - width(what_if::actions::WHAT_IF);
     if buttons.iter().map(|one| width(one.label)).sum::<f32>() <= available {
         return buttons.len();
     }
@@ -145,7 +146,7 @@ fn count_visible(ui: &Ui, buttons: &[HeaderButton]) -> usize {
         available -= width(button.label);
         available >= 0.0
     });
-    fitting.count().clamp(1, MAX_BESIDE_MENU)
+    fitting.count().min(MAX_BESIDE_MENU)
 }
 
 /// Draws the legend of record keys, and the number of topics if that leaves enough space for the legend.

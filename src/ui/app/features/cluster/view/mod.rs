@@ -52,6 +52,7 @@ use crate::components::armed_rules;
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
 use crate::context::state::{DialogKind, ViewKey};
+use crate::features::cluster::what_if;
 
 const LEGEND_HEIGHT: f32 = size::CONTROL;
 
@@ -166,7 +167,9 @@ impl ClusterOverview {
             let below = &mut ui.new_child(UiBuilder::new().max_rect(below));
             self.draw_empty_state(below, view);
         }
-        if is_presenting || !draw_status_line(ui, view, legend) {
+        if what_if::line::is_shown(view) {
+            what_if::line::draw(ui, view, legend.with_max_y(card.top()));
+        } else if is_presenting || !draw_status_line(ui, view, legend) {
             diagram
                 .legend(&layout)
                 .draw(ui, legend, view.state.key_palette.colours_any_by_key());

@@ -1,0 +1,252 @@
+//! Asks the questions of *What if…* on real brokers: what each says happens, and afterwards the demo is as it was.
+
+use std::sync::Arc;
+
+use klar_base::ids::BrokerId;
+use klar_cluster::sources::LiveSource;
+use klar_cluster::{Cluster, ClusterConfig};
+use klar_diagnosis::faults::FaultTracker;
+use klar_lessons::{WhatIfDemo, WhatIfPhase, WhatIfQuestion, WhatIfRun, fault_in_force};
+use klar_model::{Acks, ClusterSnapshot, Command, ConsumerState, Durability, StartFrom};
+use klar_source::SnapshotSource;
+use klar_testing::{eventually, eventually_ok};
+
+const CARS: WhatIfDemo = WhatIfDemo {
+    name: "Connected cars",
+    start_file: include_str!("../../../ui/query/assets/scenes/connected-cars.toml"),
+    huge_key: "ana",
+};
+
+/// What putting a question back must restore, each part as text.
+fn shape(snapshot: &ClusterSnapshot) -> Vec<String> {
+    let brokers = snapshot.brokers.iter();
+    let brokers = brokers.map(|broker| {
+        format!(
+            "{} {:?} {:?}",
+            broker.id,
+            broker.state,
+            snapshot.rack_of(broker.id)
+        )
+    });
+    let partitions = snapshot
+        .topic("positions")
+        .unwrap()
+        .partitions
+        .iter()
+        .map(|partition| {
+            let replicas: Vec<BrokerId> = partition
+                .replicas
+                .iter()
+                .map(|replica| replica.broker)
+                .collect();
+            format!(
+                "{} {:?} {replicas:?} {}",
+                partition.index,
+                partition.leader,
+                partition.isr.len()
+            )
+        });
+
+    // Removing the demo stops only the clients that it has on record.
+    let made = &snapshot.made[0];
+    let producers = snapshot
+        .producers
+        .iter()
+        .filter(|producer| producer.running);
+    let producers = producers.map(|producer| {
+        format!(
+            "{:?} {}",
+            producer.plan,
+            made.producers.contains(&producer.id)
+        )
+    });
+    let consumers = snapshot
+        .consumers
+        .iter()
+        .filter(|consumer| consumer.state.is_alive());
+    let consumers = consumers.map(|consumer| {
+        format!(
+            "{:?} {}",
+            consumer.plan,
+            made.consumers.contains(&consumer.id)
+        )
+    });
+
+    let mut parts: Vec<String> = brokers
+        .chain(partitions)
+        .chain(producers)
+        .chain(consumers)
+        .collect();
+    parts.sort();
+    parts.push(format!(
+        "{:?} {:?}",
+        fault_in_force(snapshot),
+        snapshot.splits
+    ));
+    parts
+}
+
+struct Presenter {
+    cluster: Cluster,
+    source: LiveSource,
+    faults: FaultTracker,
+}
+
+impl Presenter {
+    fn with_brokers(brokers: u32) -> Presenter {
+        let settings = [
+            ("broker.session.timeout.ms", "2000"),
+            ("offsets.topic.num.partitions", "3"),
+        ];
+        let config = ClusterConfig {
+            brokers: Some(brokers),
+            durability: Durability::Memory,
+            settings: settings
+                .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                .into(),
+            ..ClusterConfig::default()
+        };
+        let cluster = Cluster::start(config).unwrap();
+        let source = LiveSource::new(cluster.link.clone());
+
+        let (name, text) = (CARS.name.to_owned(), CARS.start_file.to_owned());
+        source
+            .send(Command::ApplyStart {
+                from: StartFrom::Text { name, text },
+            })
+            .unwrap();
+        Presenter {
+            cluster,
+            source,
+            faults: FaultTracker::default(),
+        }
+    }
+
+    /// Begins a question, and returns it with the shape that it has to restore.
+    fn ask(&self, question: WhatIfQuestion) -> (WhatIfRun, Vec<String>) {
+        let first = eventually("a healthy demo", || {
+            let now = self.source.latest();
+            let is_in_sync = now
+                .partitions()
+                .all(|partition| partition.isr.len() == partition.replicas.len());
+            (CARS.is_running(&now) && is_in_sync && fault_in_force(&now).is_none()).then_some(now)
+        });
+        (WhatIfRun::begin(question, CARS, &first), shape(&first))
+    }
+
+    fn until(
+        &mut self,
+        run: &mut WhatIfRun,
+        is_there: impl Fn(&WhatIfRun, &ClusterSnapshot) -> bool,
+    ) -> Arc<ClusterSnapshot> {
+        eventually_ok(run.question().title(), || {
+            let now = self.source.latest();
+            self.faults.observe(&now);
+            run.advance(&now, &mut |command| self.source.send(command));
+            assert_eq!(run.failure(), None, "{:?}", run.question());
+            if is_there(run, &now) {
+                return Ok(now);
+            }
+            Err(format!("{:?}: {}", run.phase(), run.sentence()))
+        })
+    }
+
+    fn answer(&mut self, run: &mut WhatIfRun) -> Arc<ClusterSnapshot> {
+        let now = self.until(run, |run, _| run.phase() == WhatIfPhase::Answered);
+        println!("{}", run.sentence());
+        now
+    }
+
+    fn put_back(&mut self, mut run: WhatIfRun, before: &[String]) {
+        run.put_back();
+        let now = self.until(&mut run, |run, _| run.phase() == WhatIfPhase::Done);
+        assert_eq!(shape(&now), before, "{:?}", run.question());
+    }
+
+    fn check_answer(&mut self, run: &WhatIfRun, now: &Arc<ClusterSnapshot>) {
+        let down = now.brokers.iter().filter(|broker| !broker.is_in_use());
+        let down: Vec<BrokerId> = down.map(|broker| broker.id).collect();
+        let positions = &now.topic("positions").unwrap().partitions;
+        let mut producers = now.producers.iter().filter(|producer| producer.running);
+
+        match run.question() {
+            WhatIfQuestion::LeaderDies => {
+                assert!(down.iter().any(|id| {
+                    run.sentence()
+                        .starts_with(&format!("Broker {id}, the leader"))
+                }));
+            }
+            WhatIfQuestion::TwoBrokersDie => {
+                assert!(run.sentence().contains("1 of 3 controllers is no majority"))
+            }
+            WhatIfQuestion::AckedWriteIsLost => {
+                assert!(producers.all(|producer| producer.plan.settings.acks == Acks::Leader));
+                eventually("the card reports the loss", || {
+                    self.faults.observe(&self.source.latest());
+                    self.faults
+                        .reportable()
+                        .any(|fault| !fault.lost.is_empty())
+                        .then_some(())
+                });
+            }
+            WhatIfQuestion::Split => assert!(!now.splits[0].from_clients),
+            WhatIfQuestion::SplitFromClients => assert!(now.splits[0].from_clients),
+            WhatIfQuestion::RackFails => {
+                let racks = now.racks();
+                assert_eq!(racks.values().map(Vec::len).collect::<Vec<_>>(), [2, 2, 2]);
+                assert!(run.sentence().contains("a replica in another rack"));
+            }
+            WhatIfQuestion::HugeCustomer => {
+                assert!(producers.any(|producer| producer.plan.key.as_deref() == Some("ana")))
+            }
+            WhatIfQuestion::ConsumerCrashes => {
+                assert!(
+                    now.consumers
+                        .iter()
+                        .any(|consumer| consumer.state == ConsumerState::Crashed)
+                );
+            }
+            WhatIfQuestion::BrokerIsAdded => {
+                assert!(
+                    positions
+                        .iter()
+                        .any(|partition| partition.isr.contains(&BrokerId(4)))
+                );
+            }
+        }
+    }
+
+    fn close(self) {
+        self.source.send(Command::Stop);
+        self.cluster.wait();
+    }
+}
+
+#[test]
+fn every_question_is_answered_and_put_back() {
+    let mut presenter = Presenter::with_brokers(3);
+    for question in WhatIfQuestion::ALL {
+        let (mut run, before) = presenter.ask(question);
+        let now = presenter.answer(&mut run);
+        presenter.check_answer(&run, &now);
+        presenter.put_back(run, &before);
+    }
+
+    // The user changes their mind while the brokers get their racks.
+    let (mut run, before) = presenter.ask(WhatIfQuestion::RackFails);
+    presenter.until(&mut run, |_, now| !now.racks().is_empty());
+    presenter.put_back(run, &before);
+    presenter.close();
+}
+
+#[test]
+fn a_single_broker_gets_company_for_a_failover() {
+    let mut presenter = Presenter::with_brokers(1);
+    let (mut run, before) = presenter.ask(WhatIfQuestion::LeaderDies);
+    let now = presenter.answer(&mut run);
+
+    assert_eq!(now.brokers.len(), 3);
+    assert!(run.sentence().contains("an in-sync follower take over"));
+    presenter.put_back(run, &before);
+    presenter.close();
+}

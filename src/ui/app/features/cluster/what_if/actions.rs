@@ -1,0 +1,123 @@
+//! The questions and their buttons in the palette.
+
+use klar_lessons::WhatIfQuestion;
+use klar_model::Failure;
+
+use super::state::WhatIfState;
+use crate::context::ViewContext;
+use crate::context::action::{UiAction, without_shortcut};
+use crate::context::state::ViewKey;
+
+const GROUP: &str = "What if";
+pub const WHAT_IF: &str = "What if…";
+pub const PUT_BACK: &str = "Put it back";
+pub const ABANDON: &str = "Stop putting it back";
+
+/// Why no question can be asked here, if so.
+pub fn unavailable_reason(view: &ViewContext<'_>) -> Option<&'static str> {
+    if !view.profile().controls_brokers {
+        Some("The questions break brokers, so they work only on klar's own cluster.")
+    } else if view.present.is_some() {
+        Some("A replay shows the past, which cannot be changed.")
+    } else if view.state.lesson.is_visible {
+        Some("An experiment is using the cluster. Leave it first.")
+    } else if view.snapshot.check.is_some() {
+        Some("A check is using the cluster.")
+    } else if !view.abilities.break_things || view.state.is_detached() {
+        Some("This window cannot change the cluster.")
+    } else {
+        None
+    }
+}
+
+pub fn state<'a>(view: &'a ViewContext<'_>) -> &'a WhatIfState {
+    view.state.features.get::<WhatIfState>()
+}
+
+/// Changes the state. The engine acts on it in the next frame.
+pub fn change(view: &mut ViewContext<'_>, change: impl FnOnce(&mut WhatIfState)) {
+    change(view.state.features.get_mut::<WhatIfState>());
+    view.ctx.request_repaint();
+}
+
+/// Asks a question, and shows the diagram in which it is answered.
+pub fn ask(view: &mut ViewContext<'_>, question: WhatIfQuestion) {
+    change(view, |state| state.ask(question));
+    view.state.close_panels();
+    view.state.go_to(ViewKey::Cluster);
+    view.state.location.open_broker = None;
+}
+
+macro_rules! question {
+    ($name:ident) => {
+        without_shortcut(
+            GROUP,
+            WhatIfQuestion::$name.title(),
+            |view| unavailable_reason(view).is_none(),
+            |view| ask(view, WhatIfQuestion::$name),
+        )
+    };
+}
+
+pub const ACTIONS: &[UiAction] = &[
+    question!(LeaderDies),
+    question!(TwoBrokersDie),
+    question!(AckedWriteIsLost),
+    question!(Split),
+    question!(SplitFromClients),
+    question!(RackFails),
+    question!(HugeCustomer),
+    question!(ConsumerCrashes),
+    question!(BrokerIsAdded),
+    // It stands in for the questions where there are none, and says why.
+    without_shortcut(
+        GROUP,
+        WHAT_IF,
+        |view| unavailable_reason(view).is_some(),
+        |view| {
+            let reason = unavailable_reason(view).unwrap_or_default();
+            view.notices
+                .show_failure(view.wall, &Failure::new("No questions here", reason, ""));
+        },
+    ),
+    without_shortcut(
+        GROUP,
+        "Accept the question's offer",
+        |view| {
+            state(view)
+                .obstacle()
+                .is_some_and(|obstacle| obstacle.offer.is_some())
+        },
+        |view| change(view, WhatIfState::accept_offer),
+    ),
+    without_shortcut(
+        GROUP,
+        "Cancel the question",
+        |view| state(view).obstacle().is_some(),
+        |view| change(view, WhatIfState::put_back),
+    ),
+    without_shortcut(
+        GROUP,
+        PUT_BACK,
+        |view| state(view).can_put_back(),
+        |view| change(view, WhatIfState::put_back),
+    ),
+    without_shortcut(
+        GROUP,
+        ABANDON,
+        |view| state(view).is_putting_back(),
+        |view| change(view, WhatIfState::abandon),
+    ),
+];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_palette_has_every_question() {
+        for (question, action) in WhatIfQuestion::ALL.iter().zip(ACTIONS) {
+            assert_eq!(question.title(), action.name);
+        }
+    }
+}

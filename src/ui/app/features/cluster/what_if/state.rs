@@ -1,0 +1,266 @@
+//! The running question, and the chosen one that waits for it, for a demo or for the user's consent.
+
+use std::sync::Arc;
+
+use klar_base::wall_clock::WallTime;
+use klar_base::word_lists::join_with_and;
+use klar_lessons::{
+    SendCommand, WhatIfDemo, WhatIfPhase, WhatIfQuestion, WhatIfRun, fault_in_force,
+};
+use klar_model::ClusterSnapshot;
+use klar_query::format;
+use klar_query::replicas::brokers_text;
+use klar_query::scenes::{self, SCENES};
+
+use crate::context::sent_command::SentCommand;
+use crate::context::state::UiState;
+use crate::context::state::notices::NoticeQueue;
+
+/// Why a chosen question has not begun.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WhatIfObstacle {
+    pub sentence: String,
+    /// The label of the button that removes it, if the user has to decide.
+    pub offer: Option<String>,
+}
+
+#[derive(Debug, Clone)]
+struct ChosenQuestion {
+    question: WhatIfQuestion,
+    obstacle: Option<WhatIfObstacle>,
+    /// The sentence of the offer that the user has accepted. If the facts change, the user is asked again.
+    accepted: Option<String>,
+    /// The command that loads the demo.
+    loading: Option<SentCommand>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct WhatIfState {
+    run: Option<WhatIfRun>,
+    chosen: Option<ChosenQuestion>,
+    /// The last event of the question itself. Later faults are restarts that put it back.
+    last_event: u64,
+}
+
+impl WhatIfState {
+    pub fn run(&self) -> Option<&WhatIfRun> {
+        self.run.as_ref()
+    }
+
+    pub fn obstacle(&self) -> Option<&WhatIfObstacle> {
+        self.chosen.as_ref()?.obstacle.as_ref()
+    }
+
+    /// Whether there is a question to run, to put back or to decide on.
+    pub fn is_active(&self) -> bool {
+        self.run.is_some() || self.chosen.is_some()
+    }
+
+    /// Whether something advances without the user, so that the window must keep repainting.
+    pub fn is_busy(&self) -> bool {
+        match &self.run {
+            Some(run) => run.phase() != WhatIfPhase::Answered && run.failure().is_none(),
+            None => self.chosen.is_some() && self.obstacle().is_none(),
+        }
+    }
+
+    pub fn can_put_back(&self) -> bool {
+        self.run()
+            .is_some_and(|run| run.phase() != WhatIfPhase::PuttingBack || run.failure().is_some())
+    }
+
+    pub fn is_putting_back(&self) -> bool {
+        self.run()
+            .is_some_and(|run| run.phase() == WhatIfPhase::PuttingBack)
+    }
+
+    /// Asks a question, once the running one has been put back.
+    pub fn ask(&mut self, question: WhatIfQuestion) {
+        self.put_back();
+        self.chosen = Some(ChosenQuestion {
+            question,
+            obstacle: None,
+            accepted: None,
+            loading: None,
+        });
+    }
+
+    pub fn accept_offer(&mut self) {
+        if let Some(chosen) = &mut self.chosen {
+            chosen.accepted = chosen.obstacle.take().map(|obstacle| obstacle.sentence);
+        }
+    }
+
+    /// Puts the running question back, and drops the one that waits.
+    pub fn put_back(&mut self) {
+        self.chosen = None;
+        if let Some(run) = &mut self.run {
+            run.put_back();
+        }
+    }
+
+    /// Leaves the cluster as it is now.
+    pub fn abandon(&mut self) {
+        *self = WhatIfState::default();
+    }
+
+    /// Begins the chosen question if nothing is in its way.
+    fn begin_chosen(&mut self, snapshot: &Arc<ClusterSnapshot>, send: SendCommand<'_>) {
+        let Some(chosen) = &mut self.chosen else {
+            return;
+        };
+        if let Some(loading) = &mut chosen.loading {
+            loading.observe(snapshot);
+            if let Some(failure) = loading.failure() {
+                let sentence = format!("The demo did not load. {}", failure.sentence());
+                chosen.obstacle = Some(WhatIfObstacle {
+                    sentence,
+                    offer: None,
+                });
+                return;
+            }
+            if loading.is_pending() && !loading.is_missed(snapshot) {
+                return;
+            }
+        }
+
+        let demo = scenes::running_demo(snapshot);
+        let obstacle = match (fault_in_force(snapshot), demo) {
+            (Some(fault), _) => Some(WhatIfObstacle {
+                sentence: format!("The question waits for a healthy cluster: {fault}."),
+                offer: None,
+            }),
+            (None, None) => Some(offer_demo(snapshot)),
+            (None, Some(demo)) => ask_for_consent(chosen.question, demo, snapshot),
+        };
+        chosen.obstacle =
+            obstacle.filter(|obstacle| chosen.accepted.as_ref() != Some(&obstacle.sentence));
+
+        match demo {
+            _ if chosen.obstacle.is_some() => {}
+            Some(demo) => {
+                self.run = Some(WhatIfRun::begin(chosen.question, demo, snapshot));
+                self.last_event = snapshot.event_number;
+                self.chosen = None;
+            }
+            None => {
+                chosen.loading = send(SCENES[0].apply_command()).map(SentCommand::new);
+                chosen.accepted = None;
+            }
+        }
+    }
+}
+
+fn offer_demo(snapshot: &ClusterSnapshot) -> WhatIfObstacle {
+    let taken = SCENES[0].taken_names(snapshot);
+    let (sentence, offer) = if taken.is_empty() {
+        (
+            "The questions act on a running demo, and there is none.".to_owned(),
+            "Load the connected cars",
+        )
+    } else {
+        let names = join_with_and(taken);
+        (
+            format!(
+                "No demo is running. The connected cars would use {names}, which you already have."
+            ),
+            "Load them anyway",
+        )
+    };
+    WhatIfObstacle {
+        sentence,
+        offer: Some(offer.to_owned()),
+    }
+}
+
+/// What the question would do beyond the demo, if anything.
+fn ask_for_consent(
+    question: WhatIfQuestion,
+    demo: WhatIfDemo,
+    snapshot: &ClusterSnapshot,
+) -> Option<WhatIfObstacle> {
+    let missing = question.missing_brokers(snapshot);
+    let brokers = format::pluralize(missing.count as u64, "broker");
+    // The user has already asked for the broker that this question adds.
+    let adds_brokers = missing.count > 0 && question != WhatIfQuestion::BrokerIsAdded;
+
+    let (needs, offer) = match (adds_brokers, missing.needs_racks) {
+        (true, true) => (
+            Some(format!(
+                "This needs racks: klar restarts each broker with one, and adds {brokers} until you put it back."
+            )),
+            format!("Add {brokers}"),
+        ),
+        (true, false) => (
+            Some(format!(
+                "This needs a larger cluster: klar adds {brokers} until you put it back."
+            )),
+            format!("Add {brokers}"),
+        ),
+        (false, true) => (
+            Some(
+                "This needs racks: klar restarts each broker with one until you put it back."
+                    .to_owned(),
+            ),
+            "Add racks".to_owned(),
+        ),
+        (false, false) => (None, "Go ahead".to_owned()),
+    };
+
+    let others = scenes::bystanders(snapshot);
+    let affects_others =
+        !others.is_empty() && (question.is_disruptive() || !demo.owns_its_topics(snapshot));
+    let warning = affects_others.then(|| {
+        format!(
+            "Besides the demo, this may affect {}.",
+            join_with_and(others)
+        )
+    });
+
+    let sentences: Vec<String> = needs.into_iter().chain(warning).collect();
+    (!sentences.is_empty()).then(|| WhatIfObstacle {
+        sentence: sentences.join(" "),
+        offer: Some(offer),
+    })
+}
+
+/// Advances the question. Call once per frame, after the fault cards have seen the snapshot.
+pub fn advance(
+    state: &mut UiState,
+    notices: &mut NoticeQueue,
+    wall: WallTime,
+    snapshot: &Arc<ClusterSnapshot>,
+    send: SendCommand<'_>,
+) {
+    let has_lesson = state.lesson.is_visible;
+    let what_if = state.features.get_mut::<WhatIfState>();
+    if has_lesson {
+        what_if.put_back();
+    }
+    let Some(run) = &mut what_if.run else {
+        return what_if.begin_chosen(snapshot, send);
+    };
+
+    // The restarts that prepare a question or put it back get no cards, which would hide the question's own.
+    if run.progress().is_none() {
+        what_if.last_event = snapshot.event_number;
+    } else {
+        let last_event = what_if.last_event;
+        state.fault_cards.forget(|fault| fault.number > last_event);
+    }
+    run.advance(snapshot, send);
+    if run.phase() != WhatIfPhase::Done {
+        return;
+    }
+
+    let (first_event, added) = (run.first_event(), run.added_brokers(snapshot));
+    state.fault_cards.forget(|fault| fault.number > first_event);
+    what_if.run = None;
+    if !added.is_empty() {
+        let message = format!(
+            "Put back, except for {}, which the demo no longer uses.",
+            brokers_text(&added)
+        );
+        notices.confirm(wall, &message);
+    }
+}

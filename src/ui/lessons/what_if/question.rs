@@ -1,0 +1,100 @@
+//! The questions, and what each needs of a cluster.
+
+use klar_model::ClusterSnapshot;
+
+/// The brokers, and replicas of each partition, that a question about a failure needs.
+pub(super) const REPLICAS: usize = 3;
+/// The racks that a cluster without any gets.
+pub(super) const RACKS: &str = "a,b,c";
+/// A rack with one broker would show nothing that a broker's death does not.
+const BROKERS_IN_RACKS: usize = 6;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WhatIfQuestion {
+    LeaderDies,
+    TwoBrokersDie,
+    AckedWriteIsLost,
+    Split,
+    SplitFromClients,
+    RackFails,
+    HugeCustomer,
+    ConsumerCrashes,
+    BrokerIsAdded,
+}
+
+/// What a cluster lacks for a question.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct MissingBrokers {
+    pub count: usize,
+    /// The running brokers must restart to get a rack.
+    pub needs_racks: bool,
+}
+
+impl WhatIfQuestion {
+    /// In the order of the menu.
+    pub const ALL: [WhatIfQuestion; 9] = [
+        Self::LeaderDies,
+        Self::TwoBrokersDie,
+        Self::AckedWriteIsLost,
+        Self::Split,
+        Self::SplitFromClients,
+        Self::RackFails,
+        Self::HugeCustomer,
+        Self::ConsumerCrashes,
+        Self::BrokerIsAdded,
+    ];
+
+    pub const fn title(self) -> &'static str {
+        match self {
+            Self::LeaderDies => "What if the leader dies?",
+            Self::TwoBrokersDie => "What if two brokers die?",
+            Self::AckedWriteIsLost => "What if a write with acks=1 is lost?",
+            Self::Split => "What if the network splits, but clients can cross?",
+            Self::SplitFromClients => "What if the network splits for clients too?",
+            Self::RackFails => "What if a rack fails?",
+            Self::HugeCustomer => "What if one customer is huge?",
+            Self::ConsumerCrashes => "What if a consumer crashes?",
+            Self::BrokerIsAdded => "What if a broker is added?",
+        }
+    }
+
+    /// Whether it breaks brokers or links, which affects every user of the cluster.
+    pub fn is_disruptive(self) -> bool {
+        !matches!(
+            self,
+            Self::HugeCustomer | Self::ConsumerCrashes | Self::BrokerIsAdded
+        )
+    }
+
+    pub fn missing_brokers(self, snapshot: &ClusterSnapshot) -> MissingBrokers {
+        let (racks, brokers) = (snapshot.racks(), snapshot.brokers.len());
+        let has_racks = racks.len() > 1;
+        let has_large_rack = has_racks && racks.values().any(|rack| rack.len() > 1);
+
+        let needed = match self {
+            Self::RackFails if !has_large_rack => BROKERS_IN_RACKS,
+            Self::BrokerIsAdded => brokers + 1,
+            _ if self.is_disruptive() => REPLICAS,
+            _ => 0,
+        };
+        MissingBrokers {
+            count: needed.saturating_sub(brokers),
+            needs_racks: self == Self::RackFails && !has_racks,
+        }
+    }
+}
+
+/// What is broken already, as a clause. A question's sentence would be wrong on such a cluster.
+pub fn fault_in_force(snapshot: &ClusterSnapshot) -> Option<String> {
+    let pace = &snapshot.pace;
+    if pace.paused {
+        Some("time is paused".to_owned())
+    } else if pace.replication_frozen {
+        Some("replication is frozen".to_owned())
+    } else if !snapshot.links.is_empty() {
+        Some("a link between brokers is cut or slow".to_owned())
+    } else {
+        let down = snapshot.brokers.iter().find(|broker| !broker.is_in_use())?;
+        Some(format!("broker {} is unavailable", down.id))
+    }
+}
