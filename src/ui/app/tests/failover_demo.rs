@@ -11,7 +11,7 @@ use egui::{Key, Rect, Shape, Vec2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::App;
 use klar_app::context::state::{PlaybackPosition, ThemeChoice, ViewKey};
-use klar_base::ids::{BrokerId, PartitionIndex, ProducerId, Time};
+use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex, ProducerId, Time};
 use klar_base::wall_clock::WallTime;
 use klar_diagnosis::failover::{Failover, FailoverStage};
 use klar_model::*;
@@ -175,6 +175,7 @@ fn check_that_nothing_moves(brokers: u32, kills_controller: bool) {
                 assert_eq!(DiagramGeometry::of(&window), before, "{case}");
             }
             window.get_by_label_contains(" was killed.");
+            window.get_by_label_contains("Reads resume: ");
             let in_kafka = window.query_by_label_contains("defaults: about 9 s");
             assert_eq!(in_kafka.is_some(), is_presenting, "{case}");
             for snapshot in &shown {
@@ -310,6 +311,79 @@ fn the_card_counts_down_and_the_lanes_show_who_leads_next() {
     window.get_by_label("Broker 2 is down");
     show(&mut window);
     window.get_by_label_contains(", 3 waiting");
+}
+
+/// Broker 2 was isolated two seconds ago. Broker 3 leads orders-1, but the producer still waits for broker 2.
+fn split_with_a_waiting_producer() -> Fixture {
+    let producers = counting_down(BrokerState::Killed)
+        .latest()
+        .producers
+        .clone();
+    let topics = vec![fake_topic("orders", 3, 1_042, 50.0)];
+    healthy_with(topics, 3, 3, move |snapshot| {
+        let (old, new, index) = (BrokerId(2), BrokerId(3), PartitionIndex(1));
+        let at = |ms: i64| Time::from_ms(NOW_MS + ms);
+        let cut_off = EventKind::BrokersCutOff {
+            brokers: vec![old],
+            from_clients: false,
+            cause: String::new(),
+        };
+        let fenced = EventKind::BrokerFenced {
+            subject: old,
+            cause: String::new(),
+        };
+        let elected = EventKind::LeaderElected {
+            topic: "orders".into(),
+            partition: index,
+            from: Some(old),
+            to: Some(new),
+            epoch: LeaderEpoch(5),
+            unclean: false,
+            cause: String::new(),
+        };
+        for (ms, kind) in [(-2_000, cut_off), (-1_300, fenced), (-1_288, elected)] {
+            snapshot.event_number += 1;
+            snapshot.events.push(Arc::new(ClusterEvent {
+                number: snapshot.event_number,
+                time: at(ms),
+                broker: Some(BrokerId(1)),
+                kind,
+            }));
+        }
+
+        snapshot.splits = vec![NetworkSplit::new(vec![old], false)];
+        let partitions = &mut Arc::make_mut(&mut snapshot.topics[0]).partitions;
+        partitions[1].leader = Some(new);
+        for partition in partitions {
+            partition.isr.retain(|id| *id != old);
+        }
+
+        snapshot.producers.clone_from(&producers);
+        let routes = &mut snapshot.producers[0].routes;
+        let wait = Some((at(-2_000), at(4_000)));
+        routes.partitions = vec![PartitionRoute::new("orders", index, Some(old), wait)];
+        routes.request_timeout_ms = Some(6_000);
+    })
+}
+
+#[test]
+fn under_a_split_the_card_says_why_writes_wait_and_counts_down() {
+    let fixture = split_with_a_waiting_producer();
+    check_themes_and_sizes("split-card", &fixture, |window| {
+        show(window);
+        window.get_by_label_contains(
+            "Broker 3 leads orders-1 now, but orders-gen still writes to broker 2, which cannot acknowledge.",
+        );
+        window.get_by_label("Writes resume: in 4 s, at the timeout");
+    });
+
+    let mut window = open(&fixture, SIZES[1], true, |state| {
+        state.go_to(ViewKey::Cluster);
+        state.presenter.is_on = true;
+    });
+    window.run_steps(4);
+    save_and_check(&mut window, "split-card-presenter", true, SIZES[1]);
+    window.get_by_label("Client timeout: 6 s here,\n30 s by default");
 }
 
 #[test]

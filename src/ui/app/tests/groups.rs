@@ -786,3 +786,31 @@ fn members_leave_room_for_the_chart_unless_the_window_is_too_low() {
     let text = text_in(egui::vec2(1280.0, 500.0));
     assert!(text.contains("m3") && !text.contains("Lag of t"), "{text}");
 }
+
+#[test]
+fn an_idle_fourth_member_is_in_view_on_a_small_projector() {
+    let fixture = shop().with_groups(|snapshot| {
+        let members = (0..4).map(|nth| {
+            let owned = Vec::from_iter((nth < 3).then_some(nth));
+            member(&format!("m{nth}"), &["orders"], &[("orders", &owned)])
+        });
+        let mut made = group("warnings", members.collect());
+        commit(snapshot, &mut made, "orders", |_| 40);
+        snapshot.groups = vec![Arc::new(made)];
+        retry_record(snapshot, ("warnings", "orders", 0), 7);
+    });
+    let size = egui::vec2(1280.0, 720.0);
+
+    for is_presenting in [true, false] {
+        let mut window = open(&fixture, size, is_presenting, |state| {
+            state.open_group("warnings");
+            state.presenter.is_on = is_presenting;
+        });
+        window.run_steps(4);
+        crate::harness::save_and_check(&mut window, "group-idle-fourth", is_presenting, size);
+
+        let row = window.get_by_label_contains("m3, ").rect();
+        let note = window.get_by_label_contains("m3 has no partitions").rect();
+        assert!(row.bottom() <= note.top(), "{row:?}, {note:?}");
+    }
+}

@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
-use klar_app::context::state::{ClientsTab, ViewKey};
+use klar_app::context::state::{ClientsTab, SelectedItem, ViewKey};
 use klar_app::features::lessons;
 use klar_app::features::lessons::state::{LessonController, LessonInput};
+use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_lessons::{Lesson, LessonPhase};
-use klar_model::{Command, ProducerPlan};
+use klar_model::{ClusterSnapshot, Command, ProducerPlan};
 use klar_source::SnapshotSource as _;
 
-use crate::failover_story::{LiveWindow, orders_gen};
+use crate::failover_story::{LiveWindow, in_sync, orders_gen, partition};
 use crate::harness::screen_text;
 
 /// A cluster with a topic as a client creates it, to which the user's producer `orders-gen` has written two records.
@@ -111,5 +112,65 @@ fn a_lessons_stopped_clients_disappear_and_the_users_stay() {
         let text = screen_text(window);
         text.contains("orders-gen") && !names.iter().any(|name| text.contains(name))
     });
+    live.close();
+}
+
+const WITH_A_KILL: &str = r#"
+title = "A kill"
+stage = { topic = "cars" }
+start = '''
+topic = [{ name = "cars", replication_factor = 3 }]
+'''
+
+[[step]]
+prepare = [{ run = { command = "kill_broker", broker = 2 } }]
+task = "Wait."
+until = [{ metric = "members", of = "alerts", at_least = 2 }]
+answer = "Done."
+"#;
+
+#[test]
+fn a_lessons_failover_leaves_no_card_and_the_users_leader_and_selection_return() {
+    // With the default session, a busy machine could fence a broker that the lesson has not killed.
+    let session = ("broker.session.timeout.ms".into(), "3000".into());
+    let mut live = LiveWindow::with_settings(3, vec![session]);
+    let (broker, topic) = (BrokerId(2), "orders".to_owned());
+    let leader = |now: &ClusterSnapshot| partition(now).and_then(|one| one.leader);
+    live.send(Command::CreateTopic {
+        name: topic.clone(),
+        partitions: 1,
+        replication_factor: 3,
+        configs: Vec::new(),
+    });
+    live.wait_until("the topic", |now| in_sync(now) == 3);
+    live.send(Command::ElectLeader {
+        topic: topic.clone(),
+        partition: PartitionIndex(0),
+        broker,
+        unclean: false,
+    });
+    live.wait_until("its leader", |now| {
+        leader(now) == Some(broker) && partition(now).unwrap().replicas[0].broker == broker
+    });
+
+    let selection = SelectedItem::Topic(topic);
+    let state = live.window.state_mut().state_mut();
+    state.select(selection.clone());
+    state.begin_lesson(&Arc::new(Lesson::parse(WITH_A_KILL).unwrap()));
+    live.click("Start here anyway");
+    live.wait_until("a failover", |now| {
+        leader(now).is_some_and(|id| id != broker)
+    });
+
+    let state = live.window.state_mut().state_mut();
+    let killed = state.fault_cards.latest_began().unwrap();
+    state.select(SelectedItem::Topic("cars".into()));
+    state.send_lesson_input(LessonInput::Leave);
+    wait_for_phase(&mut live, None);
+    live.wait_until("its old leader", |now| leader(now) == Some(broker));
+
+    let state = live.window.state_mut().state_mut();
+    assert_eq!(state.location.selection, selection);
+    assert_ne!(state.fault_cards.latest_began(), Some(killed));
     live.close();
 }

@@ -553,3 +553,26 @@ fn presenter_mode_replays_a_failover_with_its_card_even_after_that_was_dismissed
     look_at(&mut window, KILLED_MS + 200);
     window.get_by_label("Killed: 0 ms");
 }
+
+#[test]
+fn watch_again_starts_at_the_latest_fault_under_its_own_caption() {
+    let fixture = dying();
+    let mut window = watched(&fixture);
+    let paused_ms = NOW_MS + WATCHED_MS + 1_000;
+    fixture.add_edit(move |snapshot| {
+        if snapshot.time.as_ms() >= paused_ms {
+            let cause = String::new();
+            push_event(snapshot, paused_ms, EventKind::BrokerPaused { cause });
+        }
+    });
+    run_for(&mut window, &fixture, 2_000);
+
+    window.key_press(Key::V);
+    window.run_steps(3);
+    assert_eq!(looking(&mut window).unwrap().at.as_ms(), paused_ms - 100);
+    window.get_by_label("Replay: Broker 2 was paused.");
+    assert!(window.query_by_label("Killed: 0 ms").is_none());
+
+    look_at(&mut window, paused_ms + 400);
+    window.get_by_label("Paused: 0 ms");
+}

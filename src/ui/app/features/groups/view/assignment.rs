@@ -19,6 +19,9 @@ use crate::context::state::SelectedItem;
 const MAX_MEMBERS_SHARE: f32 = 0.62;
 /// The chart is left out if it would leave the members less than two rows.
 const MIN_MEMBERS_HEIGHT: f32 = group::HEAD + 2.0 * (group::CELL_HEIGHT + group::GAP);
+/// An idle member is often the fourth, and matters more than the chart.
+const MIN_HEIGHT_WITH_IDLE_MEMBER: f32 =
+    group::HEAD + 4.0 * (group::LOW_CELL_HEIGHT + group::LOW_GAP);
 /// The height kept for a sentence below the members.
 const NOTE_HEIGHT: f32 = 56.0;
 
@@ -56,7 +59,11 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
         let room = ui.available_height() - if has_note { NOTE_HEIGHT } else { 0.0 };
         let share = whole * MAX_MEMBERS_SHARE;
         let above_chart = room - lag_chart::MIN_HEIGHT - 2.0 * space::L;
-        let most = if above_chart >= MIN_MEMBERS_HEIGHT {
+        let least = match idle_note {
+            Some(_) => MIN_HEIGHT_WITH_IDLE_MEMBER,
+            None => MIN_MEMBERS_HEIGHT,
+        };
+        let most = if above_chart >= least {
             above_chart.min(share)
         } else {
             room.max(share)

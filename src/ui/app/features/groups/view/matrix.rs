@@ -63,8 +63,9 @@ pub fn draw(
     let rows = unassigned_row + usize::from(owners.contains(&unassigned_row));
     let (width, topics) = (ui.available_width(), partitions.iter().map(|lag| lag.topic));
     let name_width = name_column_width(ui, topics, PARTITION_SUFFIX, &theme::heading());
-    let layout =
-        MatrixLayout::new(width, partitions.len(), rows).widened_for_names(width, name_width);
+    let layout = MatrixLayout::new(width, partitions.len(), rows)
+        .widened_for_names(width, name_width)
+        .lowered_to_fit(most);
     let report = view.state.problems.health();
     let matrix = AssignmentMatrix {
         group,
@@ -380,8 +381,13 @@ impl AssignmentMatrix<'_> {
 
         let length = inner.width() * self.lag_fraction(lag);
         if length > 0.0 {
-            let top_left = inner.left_bottom() - vec2(0.0, group::METER + 2.0 * size::LINE);
-            let bar = Rect::from_min_size(top_left, vec2(length, group::METER));
+            let (height, raised) = if self.layout.row_height < group::CELL_HEIGHT {
+                (group::LOW_METER, 0.0)
+            } else {
+                (group::METER, 2.0 * size::LINE)
+            };
+            let top_left = inner.left_bottom() - vec2(0.0, height + raised);
+            let bar = Rect::from_min_size(top_left, vec2(length, height));
             painter.rect_filled(bar, CornerRadius::same(radius::SMALL), color);
         }
     }

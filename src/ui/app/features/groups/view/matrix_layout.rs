@@ -66,6 +66,17 @@ impl MatrixLayout {
         self
     }
 
+    /// Lowers the rows of cells, if that brings all members into `height`.
+    pub(super) fn lowered_to_fit(self, height: f32) -> MatrixLayout {
+        let lowered = MatrixLayout {
+            row_height: group::LOW_CELL_HEIGHT,
+            row_gap: group::LOW_GAP,
+            ..self
+        };
+        let helps = self.size().y > height && lowered.size().y <= height;
+        if helps { lowered } else { self }
+    }
+
     /// The x offset of the first column.
     pub(super) fn left(&self) -> f32 {
         self.member_width + group::GAP
