@@ -36,6 +36,7 @@ mod many_connections;
 mod omissions;
 mod other_protocols;
 mod packages;
+mod partitioning;
 mod power_loss;
 mod program;
 mod recording;

@@ -6,6 +6,7 @@
 pub mod group;
 pub mod injections;
 pub mod log;
+pub mod partitioning;
 pub mod presenter;
 pub mod records;
 pub mod requests;

@@ -17,7 +17,7 @@ use klar_model::{
 };
 
 /// The most keys that a preview names.
-pub const MAX_LARGEST_KEYS: usize = 5;
+pub const MAX_LARGEST_KEYS: usize = 8;
 /// The most bytes of a key that are kept for its name.
 const MAX_KEPT_KEY_BYTES: usize = 96;
 const MAX_NAME_CHARS: usize = 40;

@@ -29,6 +29,8 @@ struct KeyPlacementState {
     samples: BTreeMap<String, TopicKeySample>,
     /// The topic for which the user has last chosen a hash.
     chosen: Option<(String, KeyHash)>,
+    /// The topic to which the page *Send a key* has last written, and the hash that it used.
+    written: Option<(String, KeyHash)>,
 }
 
 #[derive(Debug, Clone)]
@@ -200,6 +202,17 @@ pub fn choose(view: &mut ViewContext<'_>, topic: &str, choice: KeyHashChoice) {
         KeyHashChoice::Hash(hash) => *chosen = Some((topic.to_owned(), hash)),
         KeyHashChoice::Auto => drop(chosen.take_if(|(name, _)| name == topic)),
     }
+}
+
+pub fn note_written(view: &mut ViewContext<'_>, topic: &str, hash: KeyHash) {
+    view.state.features.get_mut::<KeyPlacementState>().written = Some((topic.to_owned(), hash));
+}
+
+/// The hash with which this window writes to the topic, for when its keys are too few to show one.
+pub fn hash_of_window(view: &ViewContext<'_>, topic: &str) -> Option<KeyHash> {
+    let state = view.state.features.get::<KeyPlacementState>();
+    let mut known = state.chosen.iter().chain(&state.written);
+    known.find(|(name, _)| name == topic).map(|(_, hash)| *hash)
 }
 
 /// Why a key has no partition yet.

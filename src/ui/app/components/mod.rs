@@ -1,5 +1,6 @@
 //! Parts of the window that several features draw. Unlike a widget, a component reads the context and sends commands.
 
+pub mod abandoned_runs;
 pub mod armed_rules;
 pub mod banner;
 pub mod cluster_operations;

@@ -43,7 +43,7 @@ struct FixtureState {
     commands: RefCell<Vec<Command>>,
     /// The queries of `TrafficCommand::Watch`, which is kept apart from the commands that a user causes.
     traffic_queries: RefCell<Vec<Option<TrafficQuery>>>,
-    /// The answers to `Command::SamplePlacement`, which a user does not cause either. The topics' keys show no hash.
+    /// The answers to `SamplePlacement` and `PreviewPartitioning`, which a user does not cause either. The topics' keys show no hash.
     key_samples: RefCell<Vec<CommandOutcome>>,
     frozen: std::cell::Cell<bool>,
     has_full_history: std::cell::Cell<bool>,
@@ -248,11 +248,14 @@ impl Fixture {
             &Default::default(),
             SampleCoverage::NewestRecords,
         );
-        let result = Ok(CommandSuccess {
+        self.answer_apart(CommandSuccess {
             key_placement: Some(Arc::new(placement)),
             ..CommandSuccess::default()
-        });
+        })
+    }
 
+    fn answer_apart(&self, done: CommandSuccess) -> CommandId {
+        let result = Ok(done);
         let mut samples = self.inner.key_samples.borrow_mut();
         let id = CommandId(1_000_000 + samples.len() as u64);
         samples.push(CommandOutcome { id, result });
@@ -352,6 +355,12 @@ impl SnapshotSource for Fixture {
         }
         if let Command::SamplePlacement(request) = &command {
             return Some(self.sample_placement(&request.topic));
+        }
+        if let Command::PreviewPartitioning(request) = &command {
+            return Some(self.answer_apart(CommandSuccess {
+                partitioning: Some(Arc::new(crate::partitioning::preview_of(request))),
+                ..CommandSuccess::default()
+            }));
         }
         let mut commands = self.inner.commands.borrow_mut();
         commands.push(command);

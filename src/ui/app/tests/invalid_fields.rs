@@ -79,7 +79,7 @@ fn dialog_steps<'a>(dialog: &DialogKind, csv_file: &'a str) -> Vec<Step<'a>> {
         DialogKind::CreateTopic => vec![
             Type("Topic name", "returns"), Choose("Add a setting", "retention.ms"), Spoil("Create topic"),
         ],
-        DialogKind::AddPartitions(_) => vec![Spoil("Add partitions")],
+        DialogKind::AddPartitions(_) => vec![Spoil("Add ")],
         DialogKind::TopicFormats(_) => vec![
             Choose("Key format", "Protobuf from a .proto file"), Type("Key .proto file", "a.proto"), Spoil("Apply"),
         ],

@@ -10,7 +10,7 @@ use crate::failover_story::LiveWindow;
 
 const PARTITIONS: i32 = 3;
 
-fn run(live: &mut LiveWindow, commands: impl IntoIterator<Item = Command>) {
+pub fn run(live: &mut LiveWindow, commands: impl IntoIterator<Item = Command>) {
     let ids = Vec::from_iter(
         commands
             .into_iter()

@@ -55,6 +55,7 @@ mod numbers;
 mod open_forms;
 mod operations;
 mod panels;
+mod partitioning;
 mod pinned_source;
 mod presenter;
 mod problems;

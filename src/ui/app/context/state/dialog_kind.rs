@@ -22,7 +22,7 @@ pub enum DialogKind {
     Glossary(&'static str),
     /// A new topic's name, partitions and settings.
     CreateTopic,
-    /// More partitions for this topic.
+    /// Previews another partitioning of this topic, and adds partitions.
     AddPartitions(String),
     /// Confirms deleting every record of this topic.
     EmptyTopic(String),

@@ -1,62 +1,14 @@
-//! The dialogs that change a topic: more partitions, emptying it, retention and compaction.
+//! The dialogs that change a topic: emptying it, retention and compaction.
 
 use egui::{Label, RichText, Ui};
 use klar_model::{Command, TopicSnapshot};
 use klar_query::compaction::{min_dirty_ratio, percent};
 use klar_query::format;
-use klar_query::typed_number::parse_within;
 use klar_widgets as widgets;
 use klar_widgets::theme::ColorTheme;
 
-use crate::components::dialog_buttons::{draw_confirm_buttons, draw_confirm_buttons_if};
-use crate::components::forms::create_topic::MAX_PARTITIONS;
+use crate::components::dialog_buttons::draw_confirm_buttons;
 use crate::context::ViewContext;
-
-/// What is typed in these dialogs.
-#[derive(Default)]
-pub struct TopicDialogs {
-    /// The new total number of partitions; `None` until the dialog opens.
-    new_partition_count: Option<String>,
-}
-
-impl TopicDialogs {
-    pub fn draw_add_partitions(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
-        let Some(topic) = topic_or_notice(ui, view, name) else {
-            return;
-        };
-        let now = topic.partitions.len() as i32;
-        let typed = self
-            .new_partition_count
-            .get_or_insert_with(|| (now + 1).to_string());
-        widgets::title(ui, &format!("Add partitions to {name}"));
-        widgets::property_list(ui, |facts| {
-            facts.mono("Current", &now.to_string());
-            facts.field("New total", |ui| {
-                widgets::number_input(ui, typed, "New partition count");
-            });
-        });
-
-        let total = parse_within("New total", typed, now + 1..=MAX_PARTITIONS.max(now + 1));
-        let divisor = total.as_ref().map_or("N".to_owned(), i32::to_string);
-        widgets::paragraph(
-            ui,
-            &format!(
-                "Most keys will move to another partition, because hash(key) mod {now} differs from mod {divisor}. \
-                 A key's old and new records are then no longer in order. Partitions cannot be removed later."
-            ),
-        );
-
-        draw_confirm_buttons_if(ui, view, total.is_ok(), "Add partitions", false, |view| {
-            if let Ok(total) = total {
-                let name = name.to_owned();
-                view.send_from_dialog(Command::AddPartitions { name, total });
-            }
-        });
-        if let Err(error) = total {
-            ui.add(Label::new(RichText::new(error).color(ColorTheme::of(ui).warning)).wrap());
-        }
-    }
-}
 
 /// Asks before every record of a topic is deleted: that cannot be undone.
 pub fn draw_empty_topic(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
@@ -135,7 +87,7 @@ pub fn draw_compact_now(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
     });
 }
 
-fn topic_or_notice(
+pub(super) fn topic_or_notice(
     ui: &mut Ui,
     view: &mut ViewContext<'_>,
     name: &str,

@@ -5,5 +5,6 @@ pub mod create_dialog;
 pub mod dialogs;
 pub mod inspector;
 pub mod partition_inspector;
+pub mod partitioning;
 pub mod segment_inspector;
 pub mod view;

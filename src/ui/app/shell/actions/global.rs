@@ -11,6 +11,7 @@ use crate::context::replay::can_go_back;
 use crate::context::shortcut::{KeyEffect, KeyShortcut};
 use crate::context::state::{DialogKind, ThemeChoice, TopicTab, ViewKey};
 use crate::features::produce::key_page;
+use crate::features::topics::partitioning::{TRY_PARTITIONING, can_try};
 
 /// Focuses the view's filter. The shell opens the palette instead if no filter takes the focus.
 pub const FIND_KEYS: KeyShortcut = KeyShortcut::command(Key::F);
@@ -182,6 +183,13 @@ pub const ACTIONS: &[UiAction] = &[
         run: |view| open_topic_dialog(view, DialogKind::AddPartitions),
     },
     UiAction {
+        name: TRY_PARTITIONING,
+        group: "Topics",
+        shortcut: None,
+        is_enabled: |view| topic_to_try(view).is_some(),
+        run: |view| view.state.dialog = topic_to_try(view).map(DialogKind::AddPartitions),
+    },
+    UiAction {
         name: "Empty this topic",
         group: "Topics",
         shortcut: Some(KeyShortcut::shift(Key::E).destructive()),
@@ -254,6 +262,11 @@ fn changeable_topic(view: &ViewContext<'_>) -> Option<String> {
     let topic = view.topic(name)?;
     let free = !topic.internal && !view.is_deleting(name);
     (view.abilities.change_topics && free).then(|| name.to_owned())
+}
+
+fn topic_to_try(view: &ViewContext<'_>) -> Option<String> {
+    let topic = view.topic(&crate::components::transfer_offers::current_topic(view)?)?;
+    can_try(view, &topic).then(|| topic.name.clone())
 }
 
 fn has_topic(view: &ViewContext<'_>) -> bool {

@@ -26,7 +26,7 @@ pub struct DialogHost {
     anchor: DialogAnchor,
     palette: palette::CommandPalette,
     create: topics::create_dialog::CreateTopicDialog,
-    topic: topics::dialogs::TopicDialogs,
+    partitioning: topics::partitioning::PartitioningDialog,
     topic_formats: records::formats_dialog::TopicFormatsDialog,
     resend: records::resend::dialog::ResendDialog,
     confirm_destructive: remote::confirm_dialog::ConfirmDestructiveDialog,
@@ -63,6 +63,7 @@ impl DialogHost {
         self.import_records.poll(view);
         self.saved.poll(view);
         self.resend.poll(view);
+        self.partitioning.poll(view);
         let Some(dialog) = view.state.dialog.clone() else {
             return;
         };
@@ -71,7 +72,7 @@ impl DialogHost {
             DialogKind::Shortcuts | DialogKind::Connect | DialogKind::LessonCode => {
                 size::DIALOG_WIDE
             }
-            DialogKind::ImportRecords(..) => size::DIALOG_TABLE,
+            DialogKind::ImportRecords(..) | DialogKind::AddPartitions(_) => size::DIALOG_TABLE,
             DialogKind::ConfirmDestructive(_) | DialogKind::Copy(_) => size::DIALOG_WIDE,
             DialogKind::Glossary(_) => size::GLOSSARY_CARD,
             _ => size::DIALOG,
@@ -108,7 +109,7 @@ impl DialogHost {
             DialogKind::LessonCode => lessons::code_dialog::draw(ui, view),
             DialogKind::Glossary(term) => glossary_term::draw(ui, view, term),
             DialogKind::CreateTopic => self.create.draw(ui, view),
-            DialogKind::AddPartitions(name) => self.topic.draw_add_partitions(ui, view, name),
+            DialogKind::AddPartitions(name) => self.partitioning.draw(ui, view, name),
             DialogKind::TopicFormats(name) => self.topic_formats.draw(ui, view, name),
             DialogKind::ResendRecords(name) => self.resend.draw(ui, view, name),
             DialogKind::EmptyTopic(name) => topics::dialogs::draw_empty_topic(ui, view, name),
@@ -202,7 +203,7 @@ impl DialogHost {
         self.anchor = DialogAnchor::default();
         self.palette.reset();
         self.confirm_destructive = remote::confirm_dialog::ConfirmDestructiveDialog::default();
-        self.topic = topics::dialogs::TopicDialogs::default();
+        self.partitioning.reset();
         self.moves = cluster::dialogs::moves::ReassignDialogs::default();
         self.spread = cluster::dialogs::spread_replicas::SpreadReplicasDialog::default();
         self.replicate = cluster::dialogs::replicate_topics::ReplicateTopicsDialog::default();

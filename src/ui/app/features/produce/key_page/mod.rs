@@ -220,6 +220,9 @@ fn send(
     let command = Command::Produce(record).with_key_hash(hash.unwrap_or_default());
     if let Some(send) = PendingSend::send(view, pending_count, &topic.name, command) {
         page.remember(topic, send.sent.id, hash);
+        if let Some(hash) = hash {
+            key_placement::note_written(view, &topic.name, hash);
+        }
         let panel = view.state.features.get_mut::<ProducePanelState>();
         panel.pending.push(send);
     }

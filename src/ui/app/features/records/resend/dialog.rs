@@ -11,6 +11,7 @@ use klar_widgets::status_line::progress_bar;
 use klar_widgets::theme::{size, space};
 
 use super::{ResendAction, preview, whole_topic};
+use crate::components::abandoned_runs::AbandonedRuns;
 use crate::components::dialog_buttons::show_failure;
 use crate::components::key_placement;
 use crate::components::topic_drop_down::topic_drop_down;
@@ -19,9 +20,6 @@ use crate::context::ViewContext;
 use crate::context::sent_command::SentCommand;
 use crate::context::state::{DialogKind, cluster_key};
 use crate::features::records::state::RecordBrowserState;
-
-/// The most dry runs that wait to be cancelled. Older ones run to their end.
-const MAX_ABANDONED_RUNS: usize = 8;
 
 #[derive(Default)]
 pub struct ResendDialog {
@@ -37,8 +35,7 @@ pub struct ResendDialog {
     /// Whether the choice about failure headers is offered.
     has_dead_letters: bool,
     dry_run: Option<ResendDryRun>,
-    /// A dry run can be cancelled only once a snapshot lists it.
-    abandoned: Vec<ResendDryRun>,
+    abandoned: AbandonedRuns,
 }
 
 struct ResendDryRun {
@@ -97,25 +94,16 @@ impl ResendDialog {
         }
 
         let snapshot = view.newest().snapshot;
-        for run in self.dry_run.iter_mut().chain(&mut self.abandoned) {
+        if let Some(run) = &mut self.dry_run {
             run.sent.observe(snapshot);
         }
         self.dry_run.take_if(|run| run.sent.is_missed(snapshot));
-
-        self.abandoned.retain(|run| {
-            let transfer = snapshot.resend_transfer(run.request.token);
-            let cancel = transfer.map(|transfer| Command::CancelTransfer { id: transfer.id });
-            run.sent.is_pending()
-                && cancel
-                    .and_then(|cancel| view.send_quietly(cancel))
-                    .is_none()
-        });
+        self.abandoned.cancel_listed(view);
     }
 
     fn abandon_dry_run(&mut self) {
-        self.abandoned.extend(self.dry_run.take());
-        if self.abandoned.len() > MAX_ABANDONED_RUNS {
-            self.abandoned.remove(0);
+        if let Some(run) = self.dry_run.take() {
+            self.abandoned.add(run.request.token, run.sent);
         }
     }
 

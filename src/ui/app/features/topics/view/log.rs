@@ -22,7 +22,8 @@ use super::log_skew::PartitionSkew;
 use super::{log_deliveries, log_events, log_summary};
 use crate::components::lag_chart;
 use crate::context::ViewContext;
-use crate::context::state::{LaneMove, NavigationTarget, SelectedItem};
+use crate::context::state::{DialogKind, LaneMove, NavigationTarget, SelectedItem};
+use crate::features::topics::partitioning;
 
 /// A topic is small while no partition has more offsets than this.
 const SMALL_LOG_OFFSETS: u64 = 64;
@@ -99,8 +100,10 @@ impl LogTab {
         let (header, rest) = rect.split_top_bottom_at_y(rect.top() + measure::HEADER);
         let (body, footer) = rest.split_top_bottom_at_y(rect.bottom() - size::CONTROL);
         let body = body.with_max_y(body.bottom() - space::S);
-        let keys = &view.state.key_palette;
-        log_summary::draw_header(ui, header, &facts, &groups, &mut self.group, keys);
+        let (keys, can_try) = (&view.state.key_palette, partitioning::can_try(view, topic));
+        if log_summary::draw_header(ui, header, &facts, &groups, &mut self.group, keys, can_try) {
+            view.state.dialog = Some(DialogKind::AddPartitions(topic.name.clone()));
+        }
 
         let zoom_before = self.zoom;
         let layout = Layout::right_to_left(Align::Center);

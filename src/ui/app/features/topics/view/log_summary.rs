@@ -14,6 +14,7 @@ use klar_query::source_profile::SourceProfile;
 use klar_query::{format, reported};
 use klar_widgets::health::health_colour;
 use klar_widgets::lane::LaneLayout;
+use klar_widgets::status_line::with_accessible_name;
 use klar_widgets::theme::{self, ColorTheme, log as measure, space};
 use klar_widgets::{
     control_text, drop_down, elided_label, elided_to_two_lines, first_that_fits, paint_cell_text,
@@ -23,6 +24,7 @@ use super::log_deliveries;
 use super::log_facts::{GroupPosition, LogFacts, ShownGroup, TopicGroup, offset_count};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
+use crate::features::topics::partitioning::TRY_PARTITIONING;
 
 /// The place of one line of text.
 pub fn line_at(across: impl Into<Rangef>, middle: f32) -> Rect {
@@ -45,6 +47,7 @@ pub fn paint_fitting(
 }
 
 /// Draws the group chooser, and a sentence about what the group has missed, or else about skew or the topic's size.
+/// Returns true if the link beside the sentence about skew was clicked, which needs `can_try`.
 pub fn draw_header(
     ui: &mut Ui,
     rect: Rect,
@@ -52,7 +55,8 @@ pub fn draw_header(
     groups: &[TopicGroup<'_>],
     shown: &mut ShownGroup,
     keys: &KeyPalette,
-) {
+    can_try: bool,
+) -> bool {
     let theme = ColorTheme::of(ui);
     let layout = Layout::left_to_right(Align::Center);
     let mut text_rect = rect;
@@ -82,7 +86,11 @@ pub fn draw_header(
         let sample = facts.snapshot.lane(&facts.topic.name, facts.skew?.largest);
         Some(facts.skew?.sentence(facts.topic, sample, keys))
     };
-    let text = log_deliveries::headline(facts).or_else(about_skew);
+    let headline = log_deliveries::headline(facts);
+    let has_link = can_try && headline.is_none() && facts.skew.is_some();
+    let is_clicked = has_link && draw_skew_link(ui, &mut text_rect);
+
+    let text = headline.or_else(about_skew);
     let text = text.or_else(|| total_text(facts)).unwrap_or_default();
     let mut ui = ui.new_child(UiBuilder::new().max_rect(text_rect).layout(layout));
     ui.label(elided_to_two_lines(
@@ -92,6 +100,20 @@ pub fn draw_header(
         theme.text,
         text_rect.width(),
     ));
+    is_clicked
+}
+
+/// Draws the link at the right end of `rect`, and takes its width from it. Returns true if it was clicked.
+fn draw_skew_link(ui: &mut Ui, rect: &mut Rect) -> bool {
+    let is_wide = rect.width() >= theme::partitioning::LONG_SKEW_LINK;
+    let layout = Layout::right_to_left(Align::Center);
+    let mut ui = ui.new_child(UiBuilder::new().max_rect(*rect).layout(layout));
+
+    let link = klar_widgets::link(&mut ui, if is_wide { TRY_PARTITIONING } else { "Try…" });
+    rect.max.x = link.rect.left() - space::S;
+    let link = with_accessible_name(link, TRY_PARTITIONING);
+    link.on_hover_text("Preview another number of partitions, key or hash")
+        .clicked()
 }
 
 fn total_text(facts: &LogFacts<'_>) -> Option<String> {

@@ -27,6 +27,7 @@ use crate::components::transfer_offers::{SLICE, can_copy, can_export, can_import
 use crate::context::ViewContext;
 use crate::context::main_view::TopicTabContent;
 use crate::context::state::{CopyDialogMode, DialogKind, NavigationTarget, SelectedItem, TopicTab};
+use crate::features::topics::partitioning::{TRY_PARTITIONING, can_try};
 
 /// The share of the line beside the tabs that the key legend may take.
 const LEGEND_SHARE: f32 = 0.6;
@@ -319,6 +320,24 @@ fn draw_add_partitions(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSna
     clicked
 }
 
+/// The menu's entry for that dialog. Its preview also works where nothing can be added.
+fn draw_partitioning_entry(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    topic: &TopicSnapshot,
+    has_button: bool,
+) {
+    if !has_button && draw_add_partitions(ui, view, topic) {
+        ui.close();
+    }
+
+    let is_listed = has_button || view.read_only_reason().is_some();
+    if is_listed && can_try(view, topic) && button(ui, TRY_PARTITIONING).clicked() {
+        view.state.dialog = Some(DialogKind::AddPartitions(topic.name.clone()));
+        ui.close();
+    }
+}
+
 /// The menu's entries that copy the topic.
 fn draw_copy_entries(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str) {
     for (text, start) in [
@@ -365,9 +384,7 @@ fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) 
         if is_narrow {
             draw_client_buttons(ui, view, topic);
         }
-        if !has_room && draw_add_partitions(ui, view, topic) {
-            ui.close();
-        }
+        draw_partitioning_entry(ui, view, topic, has_room);
         if can_copy(view) && !topic.internal {
             draw_copy_entries(ui, view, &topic.name);
         }
