@@ -106,6 +106,16 @@ fn racks_are_named_bands_with_their_own_buttons() {
         let bands_above = names.iter().filter(|name| name.center().y < top).count();
         assert_eq!(bands_above as i32, (broker - 1) % 3 + 1, "broker {broker}");
     }
+
+    for label in ["Cut off rack a", "Kill rack b"] {
+        window.get_by_label(label).click();
+        window.run();
+    }
+    let expected = [
+        Command::on_brokers(vec![BrokerId(1), BrokerId(4)], BrokerAction::Isolate),
+        Command::on_brokers(vec![BrokerId(2), BrokerId(5)], BrokerAction::Kill),
+    ];
+    assert_eq!(fixture.commands(), expected);
 }
 
 #[test]
@@ -140,6 +150,7 @@ fn an_old_leader_still_thinks_it_leads_and_its_producer_counts_down() {
             "It waits for broker 1 and gives up in 4 s. Broker 1 was replaced as the leader, but does not know it. \
              Its request.timeout.ms is 6 s, and Kafka's default is 30 s",
         );
+        window.get_by_label("Reconnect rack a");
         let text = screen_text(&window);
         for drawn in ["thinks it leads", "waits for broker 1", "gives up in 4 s"] {
             assert!(text.contains(drawn), "{drawn} in {text}");

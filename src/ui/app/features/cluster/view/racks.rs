@@ -1,18 +1,26 @@
 //! The racks as named bands behind their brokers' cards, and the dashed lines where the network is split.
 
-use egui::{Align, Label, Layout, Rect, RichText, Shape, Stroke, Ui, UiBuilder, vec2};
+use egui::{
+    Align, Button, Label, Layout, Rect, RichText, Role, Shape, Stroke, Ui, UiBuilder, WidgetInfo,
+    vec2,
+};
 use klar_base::ids::BrokerId;
+use klar_diagnosis::{RackRisk, rack_risks};
 use klar_model::ClusterSnapshot;
+use klar_query::faults;
 use klar_query::replicas::is_up;
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, cluster as measure, radius, size, space};
 
 use super::grid::boundary;
 use super::layout::CardsLayout;
+use crate::components::cluster_operations::perform;
 use crate::context::ViewContext;
 
 /// More bands would leave no height for the cards.
 const MAX_BANDS: usize = 5;
+/// How many of a rack's operations its band offers.
+const BAND_BUTTONS: usize = 2;
 
 /// The racks that are drawn as bands, by name. Brokers without a rack form a last band that has no name.
 #[derive(Default)]
@@ -42,11 +50,12 @@ impl<'a> RackBands<'a> {
         RackBands { names, cards }
     }
 
-    pub fn draw(&self, ui: &mut Ui, view: &ViewContext<'_>, layout: &CardsLayout) {
+    pub fn draw(&self, ui: &mut Ui, view: &mut ViewContext<'_>, layout: &CardsLayout) {
         if self.names.is_empty() {
             return;
         }
         let (snapshot, theme) = (view.snapshot.clone(), ColorTheme::of(ui));
+        let risks = rack_risks(&snapshot);
 
         for ((name, cards), band) in self.names.iter().zip(&self.cards).zip(&layout.bands) {
             ui.painter().rect_filled(*band, radius::CARD, theme.panel);
@@ -60,12 +69,39 @@ impl<'a> RackBands<'a> {
             ui.add(Label::new(widgets::elided(
                 ui, &title, font, theme.text, room,
             )));
+            let Some(name) = name else {
+                continue;
+            };
             let brokers: Vec<_> = cards
                 .iter()
                 .map(|card| snapshot.brokers[*card].id)
                 .collect();
-            draw_state(ui, &snapshot, &brokers);
+            let risks: Vec<_> = risks.iter().filter(|risk| risk.rack == *name).collect();
+            ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+                draw_buttons(ui, view, name);
+                ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
+                    draw_state(ui, &snapshot, &brokers);
+                    draw_risks(ui, &risks);
+                });
+            });
         }
+    }
+}
+
+fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, rack: &str) {
+    if !view.abilities.break_things {
+        return;
+    }
+    let accent = ColorTheme::of(ui).accent;
+    let offers = faults::on_rack(view.snapshot, rack);
+    for offer in offers.iter().take(BAND_BUTTONS).rev() {
+        let text = RichText::new(&offer.short_label).font(theme::small());
+        let button = ui.add(Button::new(text.color(accent)).frame(false).small());
+        button.widget_info(|| WidgetInfo::labeled(Role::Button, true, &offer.label));
+        if button.on_hover_text(&offer.label).clicked() {
+            perform(view, offer);
+        }
+        ui.add_space(space::XS);
     }
 }
 
@@ -85,6 +121,24 @@ fn draw_state(ui: &mut Ui, snapshot: &ClusterSnapshot, brokers: &[BrokerId]) {
             .font(theme::small_heading())
             .color(color),
     );
+}
+
+/// Says what the cluster would lose with this rack, in as many words as fit.
+fn draw_risks(ui: &mut Ui, risks: &[&RackRisk]) {
+    if risks.is_empty() {
+        return;
+    }
+    let sentences: Vec<&str> = risks.iter().map(|risk| risk.sentence.as_str()).collect();
+    let short: Vec<&str> = risks.iter().map(|risk| risk.short.as_str()).collect();
+    let sentences = sentences.join(" ");
+    let mut variants = vec![sentences.clone()];
+    variants.extend(widgets::fewer_phrases(&short.join(" · ")));
+
+    let (color, room) = (ColorTheme::of(ui).warning, ui.available_width());
+    let text = widgets::first_that_fits(ui, &variants, theme::small(), color, room);
+    let label = ui.add(Label::new(text));
+    label.widget_info(|| WidgetInfo::labeled(Role::Label, true, &sentences));
+    label.on_hover_text(&sentences);
 }
 
 /// Draws each split as a line between its brokers and the others. If clients cannot cross it, the line encloses them.

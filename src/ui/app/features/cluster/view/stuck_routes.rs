@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
+use klar_diagnosis::faults::whole_seconds;
 use klar_diagnosis::flow::FlowDirection;
 use klar_model::{
     BrokerState, ClientRoutes, ClusterSnapshot, ConnectionSnapshot, DEFAULT_REQUEST_TIMEOUT_MS,
@@ -174,11 +175,8 @@ impl StuckRoute {
             if view.present.is_none() && !view.snapshot.pace.paused {
                 view.ctx.request_repaint_after(COUNTDOWN_REFRESH);
             }
-            let seconds = until.since_us(view.now).div_ceil(1_000_000);
-            lines.push(vec![
-                format!("{then} in {seconds} s"),
-                format!("{seconds} s left"),
-            ]);
+            let left = whole_seconds(until.since_us(view.now));
+            lines.push(vec![format!("{then} in {left}"), format!("{left} left")]);
         }
         lines
     }
