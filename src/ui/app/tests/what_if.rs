@@ -4,6 +4,7 @@ use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::context::state::ViewKey;
 use klar_app::features::lessons;
 use klar_model::Command;
+use klar_source::SnapshotSource as _;
 use klar_testing::steady_settings;
 
 use crate::failover_story::LiveWindow;
