@@ -148,7 +148,7 @@ pub enum TransferUpdate {
     Unsent(klar_model::ResendSpans),
     /// The sample of a preview, to be kept for the next ones.
     Sampled(Box<crate::partitioning::PartitioningSample>),
-    Finished(TransferResult),
+    Finished(Box<TransferResult>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -227,7 +227,7 @@ impl RunningTransfers {
         let job = async move |way: &JobContext| run_transfer(way, id, request, cancelled).await;
         let report = move |ended: Result<TransferResult, String>| {
             let end = ended.unwrap_or_else(|why| TransferResult::Failed(internal_failure(&why)));
-            ClusterRequest::Transfer(id, TransferUpdate::Finished(end))
+            ClusterRequest::Transfer(id, TransferUpdate::Finished(Box::new(end)))
         };
         match spawn_job("transfer", self.requests.clone(), job, report) {
             Ok(thread) => {
@@ -277,7 +277,7 @@ impl RunningTransfers {
                 self.samples.keep(*sample);
                 return None;
             }
-            TransferUpdate::Finished(end) => end,
+            TransferUpdate::Finished(end) => *end,
         };
         let RunningTransfer {
             command,

@@ -98,9 +98,6 @@ impl SpreadChart<'_> {
     fn draw(&self, rect: Rect, title: &str, spread: &PartitionSpread) {
         let (painter, theme) = (self.ui.painter(), ColorTheme::of(self.ui));
         let shares = Vec::from_iter(spread.shares());
-        let busiest_of = |range: std::ops::Range<usize>| {
-            range.rev().max_by(|a, b| shares[*a].total_cmp(&shares[*b]))
-        };
 
         // Where the partitions outnumber the pixels, a bar stands for the busiest of several.
         let [min_pitch, max_pitch] = measure::BAR_PITCH;
@@ -108,8 +105,7 @@ impl SpreadChart<'_> {
             .len()
             .div_ceil((rect.width() / min_pitch).max(1.0) as usize)
             .max(1);
-        let bars = shares.len().div_ceil(per_bar);
-        let pitch = (rect.width() / bars as f32).min(max_pitch);
+        let pitch = (rect.width() / shares.len().div_ceil(per_bar) as f32).min(max_pitch);
         let heading = match per_bar {
             1 => title.to_owned(),
             _ => format!("{title} (the busiest of every {per_bar})"),
@@ -126,21 +122,39 @@ impl SpreadChart<'_> {
             .with_min_y(rect.top() + 2.0 * measure::LINE)
             .with_max_y(rect.bottom() - measure::LINE);
         painter.hline(plot.x_range(), plot.bottom(), theme.hairline());
-        let (busiest, number_every) = (
-            busiest_of(0..shares.len()),
-            (measure::LABEL_PITCH / pitch).ceil() as usize,
-        );
+        self.draw_bars(plot, spread, &shares, (per_bar, pitch));
+
         let id = self.ui.scope_id().with(title);
-        for bar in 0..bars {
-            let Some(partition) = busiest_of(bar * per_bar..shares.len().min((bar + 1) * per_bar))
-            else {
-                continue;
-            };
+        let response = self.ui.interact(rect, id, Sense::hover());
+        response.widget_info(|| WidgetInfo::labeled(Role::Image, true, describe(title, &shares)));
+        let pointed = response
+            .hover_pos()
+            .map(|at| ((at.x - plot.left()) / pitch) as usize * per_bar);
+        if let Some(partition) = pointed.and_then(|first| busiest_of(&shares, first, per_bar)) {
+            response.on_hover_text_at_pointer(describe_partition(
+                spread,
+                partition,
+                shares[partition],
+            ));
+        }
+    }
+
+    fn draw_bars(
+        &self,
+        plot: Rect,
+        spread: &PartitionSpread,
+        shares: &[f64],
+        (per_bar, pitch): (usize, f32),
+    ) {
+        let (painter, theme) = (self.ui.painter(), ColorTheme::of(self.ui));
+        let busiest = busiest_of(shares, 0, shares.len());
+        let number_every = (measure::LABEL_PITCH / pitch).ceil() as usize;
+
+        let partitions = (0..).map_while(|bar| busiest_of(shares, bar * per_bar, per_bar));
+        for (bar, partition) in partitions.enumerate() {
             let middle = plot.left() + (bar as f32 + 0.5) * pitch;
-            let column = Rect::from_center_size(
-                pos2(middle, plot.center().y),
-                vec2(pitch * measure::BAR_FILL, plot.height()),
-            );
+            let size = vec2(pitch * measure::BAR_FILL, plot.height());
+            let column = Rect::from_center_size(pos2(middle, plot.center().y), size);
             let top = self.draw_bar(column, spread, partition, shares[partition]);
 
             let label_x = middle.clamp(plot.left() + space::M, plot.right() - space::L);
@@ -148,36 +162,13 @@ impl SpreadChart<'_> {
                 painter.text(pos2(label_x, y), align, text, theme::mono_small(), color);
             };
             if pitch >= measure::LABEL_PITCH || busiest == Some(partition) {
-                label(
-                    top - space::XS,
-                    Align2::CENTER_BOTTOM,
-                    share_text(shares[partition]),
-                    theme.text,
-                );
+                let share = share_text(shares[partition]);
+                label(top - space::XS, Align2::CENTER_BOTTOM, share, theme.text);
             }
-            if bar.is_multiple_of(number_every.max(1)) {
-                label(
-                    plot.bottom() + space::XS,
-                    Align2::CENTER_TOP,
-                    (bar * per_bar).to_string(),
-                    theme.muted,
-                );
+            if bar.is_multiple_of(number_every) {
+                let (y, number) = (plot.bottom() + space::XS, (bar * per_bar).to_string());
+                label(y, Align2::CENTER_TOP, number, theme.muted);
             }
-        }
-
-        let response = self.ui.interact(rect, id, Sense::hover());
-        response.widget_info(|| WidgetInfo::labeled(Role::Image, true, describe(title, &shares)));
-        let pointed = response
-            .hover_pos()
-            .map(|at| ((at.x - plot.left()) / pitch) as usize * per_bar);
-        if let Some(partition) =
-            pointed.and_then(|first| busiest_of(first..shares.len().min(first + per_bar)))
-        {
-            response.on_hover_text_at_pointer(describe_partition(
-                spread,
-                partition,
-                shares[partition],
-            ));
         }
     }
 
@@ -223,6 +214,14 @@ impl SpreadChart<'_> {
         }
         top
     }
+}
+
+/// The busiest of `count` partitions from `first` on.
+fn busiest_of(shares: &[f64], first: usize, count: usize) -> Option<usize> {
+    let partitions = first..shares.len().min(first + count);
+    partitions
+        .rev()
+        .max_by(|a, b| shares[*a].total_cmp(&shares[*b]))
 }
 
 fn describe(title: &str, shares: &[f64]) -> String {
