@@ -604,6 +604,58 @@ fn an_isolated_broker_loses_its_leaders_and_gets_them_back_by_rebalancing() {
 }
 
 #[test]
+fn a_rack_is_cut_off_killed_and_restored_by_its_name() {
+    let klar = Klar::with_three_brokers(&["--ephemeral", "--racks", "a,b"]);
+    let unknown = klar.ctl(&["kill", "--rack", "x"]).stderr;
+    assert_eq!(
+        String::from_utf8(unknown).unwrap().trim(),
+        "klar: there is no rack x; the racks are a and b"
+    );
+
+    klar.ctl_ok(&["isolate", "--rack", "a"]);
+    let status = klar.ctl_ok(&["status"]);
+    assert!(
+        status.contains("Cut off: brokers 1 and 3 (rack a)"),
+        "{status}"
+    );
+    assert!(
+        status.contains("Rack a holds 2 of 3 controllers."),
+        "{status}"
+    );
+    klar.ctl_ok(&["reconnect", "--rack", "a"]);
+    assert_eq!(klar.snapshot()["links"], serde_json::json!([]));
+
+    let killed = klar.ctl_ok(&["kill", "--rack", "a"]);
+    assert_eq!(killed.trim(), "Brokers 1 and 3 are down.");
+    klar.ctl_ok(&["restart", "--rack", "a"]);
+    assert_eq!([state(&klar, 1), state(&klar, 3)], ["running", "running"]);
+}
+
+#[test]
+fn a_broker_that_is_cut_off_from_clients_is_silent_until_it_is_reconnected() {
+    use std::io::{ErrorKind, Read as _};
+    // ApiVersions v0, without a client id.
+    const REQUEST: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 255, 255];
+    let klar = Klar::with_three_brokers(&["--ephemeral"]);
+    let ask = |broker: usize| {
+        let mut stream = TcpStream::connect(&addresses(&klar)[broker - 1]).unwrap();
+        stream.write_all(&REQUEST).unwrap();
+        stream
+    };
+
+    klar.ctl_ok(&["isolate", "2", "--from-clients"]);
+    let mut cut_off = ask(2);
+    assert_eq!(ask(1).read(&mut [0]).unwrap(), 1);
+    let wait = std::time::Duration::from_millis(500);
+    cut_off.set_read_timeout(Some(wait)).unwrap();
+    let error = cut_off.read(&mut [0]).unwrap_err().kind();
+    assert!(matches!(error, ErrorKind::WouldBlock | ErrorKind::TimedOut));
+
+    klar.ctl_ok(&["reconnect", "2"]);
+    assert_eq!(ask(2).read(&mut [0]).unwrap(), 1);
+}
+
+#[test]
 fn the_only_broker_cannot_be_isolated_and_has_nothing_to_balance() {
     let dir = fresh_dir();
     let klar = Klar::on(dir.path());

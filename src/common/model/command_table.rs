@@ -42,6 +42,7 @@ impl Command {
 }
 
 #[rustfmt::skip]
+#[expect(clippy::too_many_lines, reason = "a table: one arm per command")]
 fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
     use {Command::*, CommandEffect::*, CommandProperty::*};
     use {super::BrokerAction as B, RegistryCommand as R, SecurityCommand as A, ShareCommand as S};

@@ -10,8 +10,17 @@ use klar_model::ClientRoutes;
 
 use super::{Consumer, ConsumerRequest};
 
+/// The checks of a silent leader end when their interval would exceed that of the regular metadata refresh.
+const MAX_CHECK_INTERVAL_MS: i64 = 300_000;
+
+/// When a leader becomes a suspect, unless it returns records before.
+pub(super) struct SilenceDeadline {
+    due: Time,
+    interval_ms: i64,
+}
+
 impl Consumer {
-    /// Makes the consumer check once whether a leader was fenced, when its records have stopped for a request timeout.
+    /// Makes the consumer check whether a leader was fenced, when its records have stopped for a request timeout.
     #[doc(hidden)]
     #[must_use]
     pub fn with_silence_check(mut self) -> Consumer {
@@ -23,11 +32,24 @@ impl Consumer {
         let Some(deadlines) = &mut self.silence_deadlines else {
             return;
         };
-        if has_records {
-            deadlines.insert(leader, now.plus_ms(self.links.request_timeout_ms()));
-        } else if deadlines.get(&leader).is_some_and(|due| *due <= now) {
+        let overdue = deadlines
+            .get(&leader)
+            .filter(|deadline| deadline.due <= now);
+        let interval_ms = match overdue {
+            _ if has_records => self.links.request_timeout_ms(),
+            // The controller may need longer to fence it, but the topic may also just be idle.
+            Some(deadline) => {
+                self.links.suspect(now, leader);
+                deadline.interval_ms * 2
+            }
+            None => return,
+        };
+
+        if interval_ms <= MAX_CHECK_INTERVAL_MS {
+            let due = now.plus_ms(interval_ms);
+            deadlines.insert(leader, SilenceDeadline { due, interval_ms });
+        } else {
             deadlines.remove(&leader);
-            self.links.suspect(now, leader);
         }
     }
 
@@ -45,7 +67,7 @@ impl Consumer {
         let mut routes = self.links.routes(partitions);
 
         let leaders = routes.partitions.iter().filter_map(|route| route.broker);
-        let checks = leaders.filter_map(|id| self.silence_deadlines.as_ref()?.get(&id).copied());
+        let checks = leaders.filter_map(|id| Some(self.silence_deadlines.as_ref()?.get(&id)?.due));
         routes.metadata_refresh_at = checks.chain(routes.metadata_refresh_at).min();
         routes
     }

@@ -125,8 +125,8 @@ pub struct Consumer {
     lookups: Vec<OffsetLookup>,
     sent: BTreeMap<ClientRequestId, ConsumerRequest>,
     throttles: BrokerThrottles,
-    /// Set by [`Consumer::with_silence_check`]: when each leader becomes a suspect, unless it returns records before.
-    silence_deadlines: Option<BTreeMap<BrokerId, Time>>,
+    /// Set by [`Consumer::with_silence_check`].
+    silence_deadlines: Option<BTreeMap<BrokerId, leaders::SilenceDeadline>>,
     events: VecDeque<ConsumerEvent>,
     /// The size of the batches in `events`.
     queued_bytes: usize,

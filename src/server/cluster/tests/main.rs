@@ -25,6 +25,7 @@ mod registry;
 mod search_omissions;
 mod secured_registry;
 mod share_groups;
+mod splits;
 mod start_file_schemas;
 mod start_file_security;
 mod start_file_share_groups;

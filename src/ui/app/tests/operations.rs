@@ -102,6 +102,28 @@ fn spreading_sends_nothing_until_its_preview_is_confirmed() {
 }
 
 #[test]
+fn the_palette_acts_on_a_rack_and_cuts_off_clients() {
+    let fixture = three_partitions(|snapshot| {
+        for (broker, rack) in snapshot.brokers.iter_mut().zip(["a", "b", "a"]) {
+            broker
+                .settings
+                .push(("broker.rack".into(), rack.into(), false));
+        }
+    });
+    let mut window = open(&fixture, SIZES[0], true, |_| {});
+    show(&mut window);
+
+    palette(&mut window, "Kill rack a");
+    palette(&mut window, "Cut off broker 2 from brokers and clients");
+
+    let expected = [
+        Command::on_brokers(vec![BrokerId(1), BrokerId(3)], BrokerAction::Kill),
+        Command::on_brokers(vec![BrokerId(2)], BrokerAction::IsolateFromClients),
+    ];
+    assert_eq!(fixture.commands(), expected);
+}
+
+#[test]
 fn the_palette_isolates_a_broker_and_rebalances_leaders() {
     let fixture = three_partitions(|_| {});
     let mut window = open(&fixture, SIZES[0], true, |_| {});
