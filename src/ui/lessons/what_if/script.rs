@@ -13,8 +13,8 @@ use crate::metric::{LessonMetric, LessonProbe};
 
 /// How many acknowledged records the leader takes with it, at least.
 const RECORDS_TO_LOSE: i64 = 10;
-/// The huge customer's records per second.
-const HUGE_RATE: i64 = 200;
+/// The huge customer's records per second. At a higher rate, a slow window could not show their keys.
+const HUGE_RATE: i64 = 100;
 /// How many records a new broker misses before replicas move there, so that the audience sees it stay empty.
 const RECORDS_BEFORE_MOVING: i64 = 80;
 

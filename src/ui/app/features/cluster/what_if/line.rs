@@ -55,8 +55,9 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, area: Rect) {
         ui.painter()
             .layout(sentence.clone(), font, theme.text, width)
     };
-    let mut galleys = [theme::heading(), theme::body()].into_iter().map(layout);
-    let galley = galleys.find(|galley| galley.size().y <= area.height());
+    let galley = Some(layout(theme::heading())).filter(|galley| galley.rows.len() == 1);
+    let galley = galley
+        .or_else(|| Some(layout(theme::body())).filter(|galley| galley.size().y <= area.height()));
     let galley = galley.unwrap_or_else(|| layout(theme::small()));
     let whole = area.with_min_y(area.top().min(area.bottom() - galley.size().y));
 
