@@ -6,6 +6,7 @@
 //! | `deliveries` | In which words are a group's lag, and what became of its records, described? |
 //! | `failover` | Which steps did a failover take, and how long did each take? |
 //! | `faults` | What did a fault do? It reads successive snapshots, so its report outlives the fault's events. |
+//! | `stranded` | Which clients still use a broker that is cut off, paused or replaced? |
 //! | `flow` | Which applications are there, and which topics do they write and read? |
 //! | `event_filter` | Which events are about a broker, a topic or a group? |
 //! | `health` | How far has each application got with each topic? |
@@ -41,6 +42,7 @@ mod rack_risks;
 mod replica_spread;
 mod replication_plan;
 mod reset;
+mod stranded;
 #[doc(hidden)]
 pub mod summary;
 
@@ -53,3 +55,4 @@ pub use rack_risks::{RackRisk, rack_risks};
 pub use replica_spread::{MAX_SPREAD_MOVES, ReplicaMove, ReplicaSpreadPlan};
 pub use replication_plan::ReplicationPlan;
 pub use reset::*;
+pub use stranded::{ClientTrigger, StrandedCause, StrandedClient, StrandedRoute, stranded_routes};

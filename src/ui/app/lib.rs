@@ -521,9 +521,7 @@ impl App {
         let mut send = |command| source.send(command);
         self.state
             .advance_lesson(wall, snapshot, is_guarded, &mut send);
-        for command in shell::lesson_return::observe(&mut self.state, wall, snapshot) {
-            send(command);
-        }
+        shell::lesson_return::observe(&mut self.state, wall, snapshot, &mut send);
         let active = self.state.features.get::<LessonController>().active();
         let names = active.map(|active| &active.run.lesson().names);
         self.notices.mute(names);

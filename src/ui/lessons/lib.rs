@@ -16,6 +16,7 @@ mod file;
 mod find;
 mod groups;
 mod incident;
+mod leaders;
 mod metric;
 mod number_words;
 mod own_faults;
@@ -46,6 +47,7 @@ pub use file::{
 pub use find::{FindTask, WrongAnswer};
 pub use groups::is_same_record;
 pub use incident::IncidentCause;
+pub use leaders::{DisplacedLeader, displaced_leaders};
 pub use metric::{LessonMetric, LessonProbe};
 pub use own_faults::ClusterFault;
 pub use pointer::{PointedView, ViewPointer};

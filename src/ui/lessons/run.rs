@@ -216,6 +216,11 @@ impl LessonRun {
         self.changes.wants_pause()
     }
 
+    /// Whether the lesson has failed this broker, or has buttons with which the learner may have.
+    pub fn may_have_hit(&self, broker: BrokerId) -> bool {
+        self.changes.has_hit(broker) || self.lesson.stage.layout == StageLayout::Cluster
+    }
+
     /// Whether the lesson caused this fault: it happened after the lesson began, to brokers that the lesson stopped,
     /// paused or added.
     pub fn has_caused(&self, fault: &TrackedFault) -> bool {

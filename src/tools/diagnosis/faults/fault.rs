@@ -7,23 +7,25 @@ mod snapshot_updates;
 use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
-use klar_model::{ClusterEvent, ClusterSnapshot, Durability, EventKind, NamedPartition};
+use klar_model::{ClusterEvent, ClusterSnapshot, Durability, EventKind, NamedPartition, one_line};
 
-pub(super) use self::failures::BrokerFailure;
+pub(super) use self::failures::{BrokerFailure, BrokerFailures};
 use super::clients::ClientImpact;
 use super::impact::ClusterImpact;
 use super::losses::{DivergentTail, LostRange, ProducerAcks};
 use super::milestone::{FailoverMilestone, FailureDetection};
 use super::queries::{is_external_producer, is_internal, led_by, min_insync_replicas};
-use super::reads::InterruptedRead;
+use super::reads::InterruptedReads;
 use super::recovery::RecoveryTimes;
-use super::stranded::StrandedRoute;
+use super::stranded::StrandedClients;
 use crate::PartitionAvailability;
 
 /// The most partitions that a fault tracks individually. The rest are only counted.
 const MAX_TRACKED_PARTITIONS: usize = 512;
 /// A broker that is fenced again within this time after its return counts as never having recovered. In microseconds.
 const RELAPSE_WINDOW_US: u64 = 3_000_000;
+/// Once a failover is over, a further failure joins its fault for this long after it began. In microseconds.
+const JOIN_WINDOW_US: u64 = 120_000_000;
 
 /// What happened to the brokers.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,12 +50,12 @@ pub enum FaultKind {
     },
 }
 
-/// One fault and its effects. It includes the brokers that failed before any of the earlier ones was back.
+/// One fault and its effects. It includes the brokers that failed soon after, before any was back.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TrackedFault {
     /// The number of the event that it began with.
     pub number: u64,
-    /// When the latest of its brokers failed.
+    /// When the latest of its brokers failed. It changes when another one joins, and so does `kind`.
     pub began: Time,
     /// What happened to that broker.
     pub kind: FaultKind,
@@ -64,7 +66,7 @@ pub struct TrackedFault {
     /// The records that the fault lost.
     pub lost: Vec<LostRange>,
     /// One for each of `brokers`, in the order in which they failed.
-    pub(super) failures: Vec<BrokerFailure>,
+    pub(super) failures: BrokerFailures,
     /// The rack that consists of exactly these brokers.
     pub(super) rack: Option<String>,
     /// The user partitions that the affected brokers led.
@@ -73,10 +75,8 @@ pub struct TrackedFault {
     pub(super) outages: BTreeMap<NamedPartition, PartitionOutage>,
     /// The outages of partitions whose next leader has failed too. They may still lose records.
     pub(super) earlier_outages: Vec<(NamedPartition, PartitionOutage)>,
-    pub(super) reads: Vec<InterruptedRead>,
-    pub(super) stranded: Vec<StrandedRoute>,
-    /// The request timeout of a stranded client of klar's own, if it is shorter than Kafka's default.
-    pub(super) short_timeout_ms: Option<i64>,
+    pub(super) reads: InterruptedReads,
+    pub(super) stranded: StrandedClients,
     /// Partitions whose changes were only counted, not reported one by one.
     pub(super) untracked_partitions: u64,
     pub(super) under_min_isr: BTreeMap<NamedPartition, UnderMinIsr>,
@@ -171,7 +171,7 @@ impl TrackedFault {
             brokers: Vec::new(),
             back: None,
             lost: Vec::new(),
-            failures: Vec::new(),
+            failures: BrokerFailures::default(),
             rack: None,
             led: Vec::new(),
             outages: BTreeMap::new(),
@@ -179,9 +179,8 @@ impl TrackedFault {
             under_min_isr: BTreeMap::new(),
             unavailable: BTreeMap::new(),
             earlier_outages: Vec::new(),
-            reads: Vec::new(),
-            stranded: Vec::new(),
-            short_timeout_ms: None,
+            reads: InterruptedReads::default(),
+            stranded: StrandedClients::default(),
             partitions: users.map(|topic| topic.partitions.len()).sum(),
             single_broker: snapshot.brokers.len() == 1,
             votes: None,
@@ -208,26 +207,41 @@ impl TrackedFault {
         let led = users.flat_map(|topic| led_by(topic, broker));
         for partition in led.take(MAX_TRACKED_PARTITIONS) {
             failure.led_user_partitions = true;
-            self.add_reads(&partition, before);
+            self.reads.add(&partition, before);
             if self.led.len() < MAX_TRACKED_PARTITIONS && !self.led.contains(&partition) {
                 self.led.push(partition);
             }
         }
         self.led.sort_unstable();
 
-        self.brokers.push(broker);
-        self.brokers.sort_unstable();
-        self.rack = before.rack_named_by(&self.brokers).map(str::to_owned);
-        if !self.is_power_loss() {
-            (self.began, self.kind) = (failure.time, failure.kind.clone());
-            self.last_event_time = self.last_event_time.max(failure.time);
-        }
+        self.last_event_time = self.last_event_time.max(failure.time);
         self.failures.push(failure);
+        self.follow_failures(before);
+    }
+
+    /// Updates the fields that repeat `failures`. Call it whenever one is added or removed.
+    fn follow_failures(&mut self, snapshot: &ClusterSnapshot) {
+        self.brokers = self.failures.iter().map(|failure| failure.broker).collect();
+        self.brokers.sort_unstable();
+        let rack = snapshot.rack_named_by(&self.brokers);
+        self.rack = rack.map(|rack| one_line(rack).into_owned());
+        if let Some(latest) = self.failures.last().filter(|_| !self.is_power_loss()) {
+            let kind = latest.first_kind.as_ref().unwrap_or(&latest.kind);
+            (self.began, self.kind) = (latest.time, kind.clone());
+        }
+    }
+
+    /// Whether a new failure belongs to this fault: no broker is back, and its failover is unfinished or recent.
+    pub(super) fn is_joinable(&self, snapshot: &ClusterSnapshot, now: Time) -> bool {
+        let is_out = |one: &BrokerFailure| one.is_out() && snapshot.broker(one.broker).is_some();
+        let is_unfinished = self.failures.has_pending() || !self.stranded.is_empty();
+        let is_current = is_unfinished || now.since_us(self.began) < JOIN_WINDOW_US;
+        is_current && !self.is_power_loss() && self.failures.iter().all(is_out)
     }
 
     /// Whether the fault is still open and this broker is not back from it.
     pub(super) fn is_active_on(&self, broker: BrokerId) -> bool {
-        self.is_open() && self.failure(broker).is_some_and(|one| one.back.is_none())
+        self.failures.of(broker).is_some_and(BrokerFailure::is_out)
     }
 
     pub(super) fn is_open(&self) -> bool {
@@ -252,15 +266,25 @@ impl TrackedFault {
     pub(super) fn is_reportable(&self) -> bool {
         match self.kind {
             FaultKind::Silent => !self.outages.is_empty(),
-            _ => !(self.is_suspicion() && self.is_undetected()),
+            _ => !(self.is_suspicion() && self.failures.is_undetected()),
         }
     }
 
-    /// Notes that a new fault begins. If it hits the same broker, it supersedes this one.
-    pub(super) fn supersede(&mut self, broker: BrokerId) {
-        if self.brokers.contains(&broker) {
-            self.superseded = true;
-            self.impact = ClusterImpact::default();
+    /// Gives up a broker that a new fault hits. This fault goes on if another of its brokers is still out.
+    pub(super) fn supersede(&mut self, broker: BrokerId, snapshot: &ClusterSnapshot) {
+        if !self.brokers.contains(&broker) {
+            return;
+        }
+        let is_other_out = |one: &BrokerFailure| one.broker != broker && one.is_out();
+        if !self.is_power_loss() && self.failures.iter().any(is_other_out) {
+            self.failures.retain(|failure| failure.broker != broker);
+            return self.follow_failures(snapshot);
+        }
+
+        self.superseded = true;
+        self.impact = ClusterImpact::default();
+        for failure in self.failures.iter_mut() {
+            failure.is_superseded = true;
         }
     }
 
@@ -268,7 +292,7 @@ impl TrackedFault {
     pub(super) fn reopen_if_relapsed(&mut self, broker: BrokerId, now: Time) -> bool {
         let is_recent = |back: &mut Time| now.since_us(*back) < RELAPSE_WINDOW_US;
         let is_current = !self.superseded;
-        let failure = self.failure_mut(broker).filter(|_| is_current);
+        let failure = self.failures.of_mut(broker).filter(|_| is_current);
         let opens = failure.is_some_and(|failure| failure.back.take_if(is_recent).is_some());
         if opens {
             self.back = None;
@@ -286,7 +310,8 @@ impl TrackedFault {
             EventKind::BrokersReconnected { brokers, .. } => {
                 self.on_repaired(event.time, |failure| {
                     let mut cut_off = failure.split.iter().flat_map(|split| &split.brokers);
-                    cut_off.any(|id| brokers.contains(id))
+                    matches!(failure.kind, FaultKind::Cut { .. })
+                        && cut_off.any(|id| brokers.contains(id))
                 })
             }
             EventKind::MorePartitionsChanged { count, .. }
@@ -322,12 +347,12 @@ impl TrackedFault {
         if !self.is_open() || !self.failures.iter().any(&is_repaired) {
             return false;
         }
-        for failure in &mut self.failures {
+        for failure in self.failures.iter_mut() {
             if is_repaired(failure) && failure.fenced.is_none() {
                 failure.back.get_or_insert(time);
             }
         }
-        self.update_back();
+        self.back = self.failures.back();
         true
     }
 
@@ -338,7 +363,7 @@ impl TrackedFault {
             return false;
         };
         let needs_all_replicas = self.is_power_loss() && self.brokers.len() > 1;
-        let Some(failure) = self.failure_mut(broker) else {
+        let Some(failure) = self.failures.of_mut(broker) else {
             return false;
         };
 
@@ -361,7 +386,7 @@ impl TrackedFault {
             FailoverMilestone::Back if needs_all_replicas => {}
             FailoverMilestone::Back => {
                 failure.back = Some(event.time);
-                self.update_back();
+                self.back = self.failures.back();
             }
             _ => return false,
         }
@@ -458,7 +483,8 @@ impl TrackedFault {
                 below,
             });
             // Keep one range per partition, because such events may repeat.
-            self.reported_losses = LostRange::merge(std::mem::take(&mut self.reported_losses));
+            self.reported_losses =
+                LostRange::one_per_partition(std::mem::take(&mut self.reported_losses));
         }
         true
     }

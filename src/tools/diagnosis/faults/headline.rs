@@ -18,7 +18,7 @@ impl TrackedFault {
 
     fn headline_with(&self, recovery: String) -> String {
         // This sentence has the worst consequence and the new leaders in it.
-        if let Some(stranded) = self.stranded_sentence() {
+        if let Some(stranded) = self.stranded.sentence(self) {
             let lost = (!self.lost.is_empty()).then(|| self.loss_summary());
             return join_sentences([lost.unwrap_or_default(), self.current_summary(), stranded]);
         }

@@ -31,7 +31,7 @@ impl LostRange {
     }
 
     /// Sorts the ranges and joins those that overlap, because two failed leaders may have held the same records.
-    pub(super) fn merge_overlapping(mut all: Vec<LostRange>) -> Vec<LostRange> {
+    pub(super) fn without_overlaps(mut all: Vec<LostRange>) -> Vec<LostRange> {
         all.sort_by_cached_key(|lost| (lost.topic.clone(), lost.partition, lost.from));
         all.dedup_by(|next, kept| {
             let is_same_log = next.topic == kept.topic && next.partition == kept.partition;
@@ -45,7 +45,7 @@ impl LostRange {
     }
 
     /// Merges the ranges into one per partition, sorted by topic and partition.
-    pub(super) fn merge(all: Vec<LostRange>) -> Vec<LostRange> {
+    pub(super) fn one_per_partition(all: Vec<LostRange>) -> Vec<LostRange> {
         let mut joined: BTreeMap<(String, PartitionIndex), LostRange> = BTreeMap::new();
         for lost in all {
             let range = (lost.from, lost.below);

@@ -99,14 +99,16 @@ impl TrackedFault {
     pub(super) fn time_of(&self, milestone: FailoverMilestone) -> Option<Time> {
         match milestone {
             FailoverMilestone::Began => Some(self.began),
-            FailoverMilestone::NewController => self.controller_change().map(|(time, ..)| time),
-            FailoverMilestone::ConnectionLost => self.declared_dead()?.lost,
-            FailoverMilestone::DeclaredDead => Some(self.declared_dead()?.time),
-            FailoverMilestone::Fenced => self.fenced(),
+            FailoverMilestone::NewController => {
+                self.failures.controller_change().map(|(time, ..)| time)
+            }
+            FailoverMilestone::ConnectionLost => self.failures.declared_dead()?.lost,
+            FailoverMilestone::DeclaredDead => Some(self.failures.declared_dead()?.time),
+            FailoverMilestone::Fenced => self.failures.fenced(),
             FailoverMilestone::NewLeader => self.last_election_time(self.user_outages()),
-            FailoverMilestone::Stopped => self.ended(),
+            FailoverMilestone::Stopped => self.failures.ended(),
             FailoverMilestone::WritesResume => self.write_resumed_time().map(|(time, _)| time),
-            FailoverMilestone::ReadsResume => self.read_resumed_time(),
+            FailoverMilestone::ReadsResume => self.reads.resumed_time(self),
             FailoverMilestone::Back => self.back,
             FailoverMilestone::CaughtUp => self.recovery.caught_up,
             FailoverMilestone::Writable => self.recovery.writable,

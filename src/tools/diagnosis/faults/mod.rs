@@ -35,7 +35,7 @@ pub use impact::{ClusterImpact, FaultSeverity};
 pub use losses::LostRange;
 pub use milestone::FailoverMilestone;
 pub(crate) use milestone::FailureDetection;
-pub use phrases::{format_elapsed, list, whole_seconds};
+pub use phrases::{format_elapsed, list, timeout_and_default, whole_seconds};
 pub use progress::{FailoverProgress, KILL_STEP_LABELS, ProgressState, ProgressStep};
 pub(crate) use report::SESSION_TIMEOUT_KEY;
 pub use report::{FaultReport, SETTINGS};
@@ -162,14 +162,23 @@ impl FaultTracker {
         }
     }
 
-    /// Adds the failure to the newest fault if that is unrepaired, and otherwise begins a new fault.
+    /// Adds the failure to the fault that it belongs to, and otherwise begins a new fault.
     fn add_failure(
         &mut self,
         event: &ClusterEvent,
         failure: BrokerFailure,
         (before, snapshot): (Option<&ClusterSnapshot>, &ClusterSnapshot),
     ) {
-        self.supersede(failure.broker);
+        let mut known = self
+            .faults
+            .iter_mut()
+            .rev()
+            .filter(|fault| fault.is_reportable());
+        let known = known.find_map(|fault| fault.failures.of_mut(failure.broker));
+        if known.is_some_and(|known| known.escalate(&failure)) {
+            return;
+        }
+        self.supersede(failure.broker, snapshot);
 
         // A controller's suspicion may be withdrawn, so it stays apart.
         let can_join = match failure.kind {
@@ -178,7 +187,8 @@ impl FaultTracker {
             _ => true,
         };
         let newest = self.faults.iter().rposition(TrackedFault::is_reportable);
-        let joined = newest.filter(|nth| can_join && self.faults[*nth].is_unrepaired(snapshot));
+        let joined =
+            newest.filter(|nth| can_join && self.faults[*nth].is_joinable(snapshot, failure.time));
         let joined = joined.and_then(|nth| self.faults.remove(nth));
         let mut fault = joined.unwrap_or_else(|| {
             let kind = failure.kind.clone();
@@ -245,7 +255,7 @@ impl FaultTracker {
         {
             self.controller_change = event.broker.map(|new| (event.time, old, new));
             self.faults
-                .retain(|fault| !(fault.is_suspicion() && fault.is_undetected()));
+                .retain(|fault| !(fault.is_suspicion() && fault.failures.is_undetected()));
         }
     }
 
@@ -267,7 +277,7 @@ impl FaultTracker {
                     return own(FaultKind::Plug { durability: None });
                 };
                 if let Some(broker) = event.broker {
-                    self.supersede(broker);
+                    self.supersede(broker, snapshot);
                     let failure =
                         BrokerFailure::new(broker, power_loss.kind.clone(), power_loss.began);
                     power_loss.add_failure(failure, before.unwrap_or(snapshot));
@@ -304,7 +314,7 @@ impl FaultTracker {
         // A controller that is cut off suspects all brokers on the other side.
         let controller = event
             .broker
-            .and_then(|id| self.active_fault_on(id)?.failure(id));
+            .and_then(|id| self.active_fault_on(id)?.failures.of(id));
         let is_cut_off = controller.is_some_and(|failure| failure.split.is_some());
         let is_suspicion = is_cut_off && matches!(event.kind, EventKind::BrokerUnheard { .. });
         if is_suspicion || self.active_fault_on(subject).is_some() {
@@ -332,12 +342,13 @@ impl FaultTracker {
         newest.find(|fault| fault.is_active_on(broker))
     }
 
-    /// Closes a broker's active faults because a new one hits it. Those that had no effect are dropped.
-    fn supersede(&mut self, broker: BrokerId) {
-        self.faults
-            .retain(|fault| !(fault.is_active_on(broker) && fault.is_undetected()));
+    /// Takes a broker from its faults because a new one hits it. A fault that has had no effect is dropped.
+    fn supersede(&mut self, broker: BrokerId, snapshot: &ClusterSnapshot) {
+        self.faults.retain(|fault| {
+            !(fault.brokers == [broker] && fault.is_open() && fault.failures.is_undetected())
+        });
         for fault in &mut self.faults {
-            fault.supersede(broker);
+            fault.supersede(broker, snapshot);
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The sentences of a fault's report that say what was done to which brokers, and who took over.
 
 use std::collections::BTreeSet;
+use std::mem::discriminant;
 
 use klar_base::ids::BrokerId;
 
@@ -13,18 +14,14 @@ use crate::PartitionAvailability;
 
 /// What was done to `subject`, which stands for all brokers that failed like this one.
 fn describe_failure(failure: &BrokerFailure, subject: &str, were: &str) -> String {
-    let what = match (&failure.kind, &failure.split) {
+    let predicate = |kind: &FaultKind| match (kind, &failure.split) {
         (FaultKind::Killed, _) => format!("{were} killed"),
         (FaultKind::Crashed { .. }, _) => "crashed".to_owned(),
         (FaultKind::Stopped, _) => format!("{were} stopped cleanly"),
         (FaultKind::Paused, _) => format!("{were} paused"),
         (FaultKind::Silent, _) => "stopped sending heartbeats".to_owned(),
         (FaultKind::Plug { .. }, _) => "lost power".to_owned(),
-        (FaultKind::Cut { from }, None) => {
-            let mut ends = [failure.broker, *from];
-            ends.sort_unstable();
-            return format!("The link between {} was cut.", brokers(&ends));
-        }
+        (FaultKind::Cut { from }, None) => format!("lost the link to broker {from}"),
         (FaultKind::Cut { .. }, Some(split)) if !split.brokers.contains(&failure.broker) => {
             let majority = brokers(&split.brokers);
             format!("{were} cut off from the controllers\u{2019} majority on {majority}")
@@ -34,16 +31,44 @@ fn describe_failure(failure: &BrokerFailure, subject: &str, were: &str) -> Strin
         }
         (FaultKind::Cut { .. }, Some(_)) => format!("{were} isolated"),
     };
-    format!("{subject} {what}.")
+
+    match (&failure.first_kind, &failure.kind) {
+        (Some(first), kind) => format!(
+            "{subject} {}, and then {}.",
+            predicate(first),
+            predicate(kind)
+        ),
+        (None, FaultKind::Cut { from }) if failure.split.is_none() => {
+            let mut ends = [failure.broker, *from];
+            ends.sort_unstable();
+            format!("The link between {} was cut.", brokers(&ends))
+        }
+        (None, kind) => format!("{subject} {}.", predicate(kind)),
+    }
+}
+
+/// Whether one sentence describes both. A single cut link has a sentence of its own.
+fn is_alike(one: &BrokerFailure, other: &BrokerFailure) -> bool {
+    let kinds = |failure: &BrokerFailure| {
+        (
+            discriminant(&failure.kind),
+            failure.first_kind.as_ref().map(discriminant),
+        )
+    };
+    let is_link = matches!(one.kind, FaultKind::Cut { .. }) && one.split.is_none();
+    let from_clients = BrokerFailure::is_cut_off_from_clients;
+    kinds(one) == kinds(other)
+        && !is_link
+        && one.split.is_some() == other.split.is_some()
+        && from_clients(one) == from_clients(other)
 }
 
 impl TrackedFault {
     /// What was done: `Broker 2 was killed.`
     pub fn summary(&self) -> String {
         let mut alike: Vec<(&BrokerFailure, Vec<BrokerId>)> = Vec::new();
-        for failure in &self.failures {
-            let text = |failure: &BrokerFailure| describe_failure(failure, "", "");
-            match alike.iter().position(|(one, _)| text(one) == text(failure)) {
+        for failure in self.failures.iter() {
+            match alike.iter().position(|(one, _)| is_alike(one, failure)) {
                 Some(index) => alike[index].1.push(failure.broker),
                 None => alike.push((failure, vec![failure.broker])),
             }
@@ -150,10 +175,19 @@ impl TrackedFault {
     fn takeover(&self, after: &str) -> String {
         let leaders = self.new_leaders();
         let first = brokers_capitalized(&leaders);
-        // The partitions are not named, because the worst consequence names those that take no writes.
         if self.has_stalled_writes() {
             let were = if leaders.len() == 1 { "was" } else { "were" };
-            return format!("{first} {were} elected after {after}, but writes have not resumed.");
+            // The worst consequence may have named the partitions that take no writes.
+            let unwritten = self.user_outages().filter(|(_, one)| one.acked.is_none());
+            let unwritten = Vec::from_iter(unwritten.map(|(partition, _)| partition));
+            let to = if self.impact.stops_writes() || unwritten.is_empty() {
+                String::new()
+            } else {
+                format!(" to {}", self.subset_names(&unwritten))
+            };
+            return format!(
+                "{first} {were} elected after {after}, but writes{to} have not resumed."
+            );
         }
         let is_stop = |failure: &BrokerFailure| failure.kind == FaultKind::Stopped;
         if self.failures.iter().all(is_stop) {
@@ -175,12 +209,8 @@ impl TrackedFault {
         let has_outage = self.user_outages().next().is_some();
         let has_write = self.user_outages().any(|(_, one)| one.acked.is_some());
         partitions.any(|partition| self.unavailable.contains_key(partition))
-            || !self.stranded_routes(true).is_empty()
-            || self.keeps_its_clients() && has_outage && !has_write
-    }
-
-    pub(super) fn keeps_its_clients(&self) -> bool {
-        self.is_open() && self.failures.iter().any(BrokerFailure::keeps_its_clients)
+            || self.stranded.has_producers()
+            || self.failures.keeps_clients() && has_outage && !has_write
     }
 
     fn no_takeover(&self) -> String {
@@ -189,10 +219,10 @@ impl TrackedFault {
             let (was, after) = (self.by_number("was", "were"), self.elapsed_text(back));
             return format!("{it} {was} back after {after}, before the controller noticed.");
         }
-        if self.is_undetected() || self.has_pending_failover() {
+        if self.failures.is_undetected() || self.failures.has_pending() {
             return match self.kind {
                 FaultKind::Stopped => String::new(),
-                _ if self.declared_dead().is_some() => format!(
+                _ if self.failures.declared_dead().is_some() => format!(
                     "The controller has declared {} dead and is electing new leaders.",
                     self.by_number("it", "them")
                 ),

@@ -35,6 +35,15 @@ pub fn format_elapsed(us: u64) -> String {
     }
 }
 
+/// A client's request timeout and Kafka's default: `6 s` and `30 s`.
+pub fn timeout_and_default(timeout_ms: i64) -> (String, String) {
+    let text = |ms: i64| format!("{} s", ms as f64 / 1e3);
+    (
+        text(timeout_ms),
+        text(klar_model::DEFAULT_REQUEST_TIMEOUT_MS),
+    )
+}
+
 /// A timeout, or what is left of one, rounded up: `6 s`, `4 min 58 s`.
 pub fn whole_seconds(us: u64) -> String {
     match us.div_ceil(1_000_000) {

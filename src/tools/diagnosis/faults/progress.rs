@@ -13,8 +13,7 @@ use super::milestone::FailoverMilestone::{
 };
 use super::phrases::{brokers, format_elapsed};
 use super::report::join_sentences;
-use super::stranded::StrandedCause;
-use crate::PartitionAvailability;
+use crate::{ClientTrigger, PartitionAvailability, StrandedClient, StrandedRoute};
 
 /// The state of a failover at one moment.
 #[derive(Debug, Clone, PartialEq)]
@@ -42,11 +41,11 @@ pub enum ProgressState {
     Done { after_us: u64 },
     /// The step happens when a timeout expires. `elapsed` is the share of the timeout that has passed.
     CountingDown { left_us: u64, elapsed: f32 },
-    /// The step happens when a client leaves a replaced leader. `trigger` is `timeout` or `metadata refresh`.
+    /// The step happens when a client leaves a replaced leader.
     AwaitingClient {
         left_us: u64,
         elapsed: f32,
-        trigger: &'static str,
+        trigger: ClientTrigger,
     },
     /// The step is the next one.
     Waiting,
@@ -71,8 +70,37 @@ const DECLARED_DEAD: &str = "Declared dead";
 const NEW_LEADER: &str = "New leader";
 const WRITES_RESUME: &str = "Writes resume";
 
+/// The state of a step that is reached when the last of these clients has left its broker.
+fn await_clients<'a>(
+    routes: impl Iterator<Item = &'a StrandedRoute>,
+    now: Time,
+) -> Option<ProgressState> {
+    // Nobody knows what another client does after its request has failed.
+    let wait = |route: &StrandedRoute| {
+        let is_own = !matches!(route.client, StrandedClient::Connection(_));
+        route.wait.filter(|_| is_own)
+    };
+    let last = routes.max_by_key(|route| wait(route).map_or(Time(i64::MAX), |(_, end)| end))?;
+    let Some((since, end)) = wait(last) else {
+        return Some(ProgressState::Blocked);
+    };
+
+    let left_us = end.since_us(now);
+    let total_us = end.since_us(since).max(left_us).max(1);
+    Some(ProgressState::AwaitingClient {
+        left_us,
+        elapsed: 1.0 - left_us as f32 / total_us as f32,
+        trigger: last.cause.trigger(),
+    })
+}
+
 #[doc(hidden)]
 impl TrackedFault {
+    /// The request timeout of klar's own clients that had to wait, if it is shorter than Kafka's default.
+    pub fn short_client_timeout_ms(&self) -> Option<i64> {
+        self.stranded.short_timeout_ms
+    }
+
     /// The failover's progress at `now`. `snapshot` is the newest one at that time.
     pub fn progress(&self, snapshot: &ClusterSnapshot, now: Time) -> FailoverProgress {
         let session = self.session(snapshot);
@@ -90,7 +118,9 @@ impl TrackedFault {
                     after_us: time.since_us(self.began),
                 },
                 _ if self.is_skipped(milestone) => ProgressState::Skipped,
-                _ if milestone == ReadsResume && !self.has_reads_behind() => ProgressState::Pending,
+                _ if milestone == ReadsResume && !self.reads.is_any_behind() => {
+                    ProgressState::Pending
+                }
                 _ if std::mem::take(&mut is_next) => self.next_state(milestone, session, now),
                 _ => ProgressState::Pending,
             };
@@ -124,7 +154,7 @@ impl TrackedFault {
     /// Whether the cluster still has to notice that the broker failed.
     fn awaits_detection(&self) -> bool {
         let has_failover = !self.single_broker && !self.is_power_loss();
-        has_failover && !self.awaited_brokers().is_empty()
+        has_failover && !self.failures.awaited_brokers().is_empty()
     }
 
     /// The failed brokers' last session, while a running controller waits for it to expire.
@@ -134,7 +164,7 @@ impl TrackedFault {
         if !has_controller || !self.awaits_detection() || self.lacks_quorum() {
             return None;
         }
-        let awaited = self.awaited_brokers();
+        let awaited = self.failures.awaited_brokers();
         let sessions = quorum.sessions.iter().copied();
         sessions
             .filter(|session| awaited.contains(&session.broker))
@@ -222,27 +252,16 @@ impl TrackedFault {
             ReadsResume => false,
             _ => return None,
         };
-        if is_blocked || milestone == Writable || self.has_pending_failover() {
+        if is_blocked || milestone == Writable || self.failures.has_pending() {
             return is_blocked.then_some(ProgressState::Blocked);
         }
 
-        // The step is reached when the last client has moved, so one unknown deadline leaves it open.
-        let routes = self.stranded_routes(milestone == WritesResume);
-        let last = (routes.iter())
-            .max_by_key(|route| (route.wait.is_none(), route.wait.map(|(_, end)| end)))?;
-        let Some((since, end)) = last.wait else {
-            return Some(ProgressState::Blocked);
-        };
-        let total_us = end.since_us(since).max(1);
-        let left_us = end.since_us(now).min(total_us);
-        Some(ProgressState::AwaitingClient {
-            left_us,
-            elapsed: 1.0 - left_us as f32 / total_us as f32,
-            trigger: match last.cause {
-                StrandedCause::LosesWrites | StrandedCause::ReadsNothingNew => "metadata refresh",
-                _ => "timeout",
-            },
-        })
+        if milestone == ReadsResume {
+            return await_clients(self.stranded.consumers(), now);
+        }
+        let mut states = self.unavailable.values();
+        let is_stuck = states.any(|state| matches!(state, PartitionAvailability::StaleLeader(_)));
+        await_clients(self.stranded.producers(), now).or(is_stuck.then_some(ProgressState::Blocked))
     }
 
     /// When a step happened. Two steps can be known without an event of their own.
@@ -308,7 +327,7 @@ impl TrackedFault {
         if !self.awaits_detection() || self.lacks_quorum() {
             return None;
         }
-        let awaited = self.awaited_brokers();
+        let awaited = self.failures.awaited_brokers();
         let has_successor = |partition: &NamedPartition| {
             let leader = self.outages.get(partition).and_then(|outage| outage.leader);
             leader.is_some_and(|id| !awaited.contains(&id))

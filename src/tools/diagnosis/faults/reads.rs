@@ -2,17 +2,19 @@
 //!
 //! The delivery ledger knows only consumer groups. Without one, a failover has no step for reads.
 
+use std::collections::BTreeMap;
+
 use klar_base::ids::Time;
 use klar_model::{ClusterSnapshot, NamedPartition};
 
-use super::fault::TrackedFault;
+use super::fault::{PartitionOutage, TrackedFault};
 
 /// The most pairs of a group and a partition that a fault follows.
 const MAX_TRACKED_READS: usize = 1_024;
 
 /// One group in one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct InterruptedRead {
+struct InterruptedRead {
     group: String,
     partition: NamedPartition,
     resumed: Option<Time>,
@@ -20,15 +22,22 @@ pub(super) struct InterruptedRead {
     is_behind: bool,
 }
 
-impl TrackedFault {
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct InterruptedReads(Vec<InterruptedRead>);
+
+impl InterruptedReads {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Notes the groups that read a partition just before its leader fails.
-    pub(super) fn add_reads(&mut self, partition: &NamedPartition, before: &ClusterSnapshot) {
-        self.reads.retain(|read| read.partition != *partition);
+    pub fn add(&mut self, partition: &NamedPartition, before: &ClusterSnapshot) {
+        self.0.retain(|read| read.partition != *partition);
         for group in &before.deliveries.groups {
             let known = group.partition(&partition.0, partition.1);
             let is_reading = known.is_some_and(|known| known.is_consumer_connected);
-            if is_reading && self.reads.len() < MAX_TRACKED_READS {
-                self.reads.push(InterruptedRead {
+            if is_reading && self.0.len() < MAX_TRACKED_READS {
+                self.0.push(InterruptedRead {
                     group: group.group.clone(),
                     partition: partition.clone(),
                     resumed: None,
@@ -38,11 +47,15 @@ impl TrackedFault {
         }
     }
 
-    pub(super) fn update_reads(&mut self, snapshot: &ClusterSnapshot) {
-        for read in self.reads.iter_mut().filter(|read| read.resumed.is_none()) {
+    pub fn update(
+        &mut self,
+        outages: &BTreeMap<NamedPartition, PartitionOutage>,
+        snapshot: &ClusterSnapshot,
+    ) {
+        for read in self.0.iter_mut().filter(|read| read.resumed.is_none()) {
             let (topic, index) = &read.partition;
             let known = snapshot.deliveries.partition(&read.group, topic, *index);
-            let Some((known, outage)) = known.zip(self.outages.get(&read.partition)) else {
+            let Some((known, outage)) = known.zip(outages.get(&read.partition)) else {
                 read.is_behind = false;
                 continue;
             };
@@ -59,19 +72,19 @@ impl TrackedFault {
         }
     }
 
-    pub(super) fn has_reads_behind(&self) -> bool {
-        self.reads.iter().any(|read| read.is_behind)
+    pub fn is_any_behind(&self) -> bool {
+        self.0.iter().any(|read| read.is_behind)
     }
 
     /// When the last group had records from a new leader. A partition without new records holds nothing up.
-    pub(super) fn read_resumed_time(&self) -> Option<Time> {
-        let is_stranded = !self.stranded_routes(false).is_empty();
-        if self.has_pending_failover() || self.has_reads_behind() || is_stranded {
+    pub fn resumed_time(&self, fault: &TrackedFault) -> Option<Time> {
+        let is_stranded = fault.stranded.consumers().next().is_some();
+        if fault.failures.has_pending() || self.is_any_behind() || is_stranded {
             return None;
         }
-        let times = self.reads.iter().filter_map(|read| {
-            let outage = self.outages.get(&read.partition)?;
-            Some(self.rebased(read.resumed?, outage.since))
+        let times = self.0.iter().filter_map(|read| {
+            let outage = fault.outages.get(&read.partition)?;
+            Some(fault.failures.rebased(read.resumed?, outage.since))
         });
         times.max()
     }

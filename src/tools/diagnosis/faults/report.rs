@@ -10,7 +10,7 @@ use klar_model::{Durability, NamedPartition, one_line};
 use super::fault::{FaultKind, PartitionOutage, TrackedFault, UnderMinIsr};
 use super::losses::{LostRange, ProducerAcks};
 use super::milestone::{FailoverMilestone, FailureDetection};
-use super::phrases::{brokers, brokers_capitalized, format_elapsed, list};
+use super::phrases::{brokers, brokers_capitalized, format_elapsed, list, timeout_and_default};
 use super::timeline::{AvailabilityPeriod, FaultStep};
 use crate::PartitionAvailability;
 
@@ -111,21 +111,22 @@ impl TrackedFault {
         &self,
         of: impl Iterator<Item = (&'a NamedPartition, &'a PartitionOutage)>,
     ) -> Option<Time> {
-        let elected = of.map(|(_, outage)| Some(self.rebased(outage.elected?, outage.since)));
+        let elected =
+            of.map(|(_, outage)| Some(self.failures.rebased(outage.elected?, outage.since)));
         let all: Option<Vec<Time>> = elected.collect();
         all?.into_iter()
             .max()
-            .filter(|_| !self.has_pending_failover())
+            .filter(|_| !self.failures.has_pending())
     }
 
     /// When all user partitions with records had been written to again, with `true`; otherwise when the first was, with
     /// `false`.
     pub(super) fn write_resumed_time(&self) -> Option<(Time, bool)> {
-        if self.has_pending_failover() || !self.stranded_routes(true).is_empty() {
+        if self.failures.has_pending() || self.stranded.has_producers() {
             return None;
         }
         let outages = || self.user_outages().map(|(_, outage)| outage);
-        let acked = outages().filter_map(|one| Some(self.rebased(one.acked?, one.since)));
+        let acked = outages().filter_map(|one| Some(self.failures.rebased(one.acked?, one.since)));
         let all = outages().all(|outage| outage.acked.is_some() || outage.was_empty);
         let time = if all { acked.max() } else { acked.min() };
         Some((time?, all))
@@ -139,12 +140,12 @@ impl TrackedFault {
 
     /// Whether the broker was back before the controller noticed.
     pub(super) fn returned_undetected(&self) -> bool {
-        self.back.is_some() && self.is_undetected()
+        self.back.is_some() && self.failures.is_undetected()
     }
 
     /// Whether none of the broker's partitions is still waiting for the controller.
     pub(super) fn is_taken_over(&self) -> bool {
-        let decided = self.fenced().is_some() || self.ended().is_some();
+        let decided = self.failures.fenced().is_some() || self.failures.ended().is_some();
         self.kind == FaultKind::Stopped || self.back.is_some() || decided && self.led.is_empty()
     }
 
@@ -169,7 +170,7 @@ impl TrackedFault {
         }
         let mut users = self.all_user_outages().peekable();
         users.peek().is_some()
-            && !self.has_pending_failover()
+            && !self.failures.has_pending()
             && self.untracked_partitions == 0
             && users.all(|(_, outage)| outage.is_lossless())
     }
@@ -177,7 +178,7 @@ impl TrackedFault {
     /// The effect on clients, sentence by sentence.
     fn client_impact(&self) -> Vec<String> {
         let mut felt = vec![self.outage()];
-        felt.extend(self.stranded_details());
+        felt.extend(self.stranded.details(self));
         felt.extend(self.blocked_writes());
         felt.extend(self.impact.coordination_sentences());
         felt.push(self.unaffected_partitions());
@@ -231,7 +232,7 @@ impl TrackedFault {
             let names = self.partition_names(&offline);
             return format!("{names} {are} offline and cannot be written or read.");
         }
-        if !self.leaderless().is_empty() || self.has_pending_failover() {
+        if !self.leaderless().is_empty() || self.failures.has_pending() {
             return String::new();
         }
         let down = self.interrupted_outages().map(|(partition, _)| partition);
@@ -251,7 +252,7 @@ impl TrackedFault {
                 (false, _) => format!("; the first write was acknowledged after {after}"),
             });
         }
-        if let Some(time) = self.read_resumed_time() {
+        if let Some(time) = self.reads.resumed_time(self) {
             let _ = write!(text, "; reads resumed after {}", self.elapsed_text(time));
         }
         text + "."
@@ -265,7 +266,7 @@ impl TrackedFault {
             let has_sentence = *reason == PartitionAvailability::UnderMinIsr
                 && self.under_min_isr.contains_key(partition);
             let is_stranded = matches!(reason, PartitionAvailability::StaleLeader(_))
-                && !self.stranded_routes(true).is_empty();
+                && self.stranded.has_producers();
             if !has_sentence && !is_stranded {
                 by_reason.entry(*reason).or_default().push(partition);
             }
@@ -297,7 +298,7 @@ impl TrackedFault {
 
     fn unaffected_partitions(&self) -> String {
         let outage = self.user_outages().count();
-        let decided = self.fenced().is_some() && self.kind != FaultKind::Stopped;
+        let decided = self.failures.fenced().is_some() && self.kind != FaultKind::Stopped;
         let others = self.partitions > outage && self.votes.is_none() && !self.is_power_loss();
         match outage {
             _ if !decided || !others || self.single_broker => String::new(),
@@ -329,7 +330,7 @@ impl TrackedFault {
     /// Explains what determined the duration.
     fn explain_duration(&self) -> Vec<String> {
         let mut why = Vec::new();
-        let change = self.controller_change();
+        let change = self.failures.controller_change();
         if let Some((time, old, by)) = change.filter(|_| self.kind != FaultKind::Stopped) {
             let after = self.elapsed_text(time);
             let it = brokers_capitalized(&[old]);
@@ -337,25 +338,27 @@ impl TrackedFault {
                 "{it} was the controller, so broker {by} first had to replace it, which took {after}."
             ));
         }
-        why.extend(match (&self.kind, self.declared_dead()) {
+        why.extend(match (&self.kind, self.failures.declared_dead()) {
             (FaultKind::Plug { durability }, _) => {
                 durability.map(|kept| explain_durability(kept).to_owned())
             }
-            (FaultKind::Stopped, _) if !self.is_undetected() && !self.single_broker => Some(
-                "A clean stop needs no timeout: the controller moves the leaders away first."
-                    .to_owned(),
-            ),
+            (FaultKind::Stopped, _) if !self.failures.is_undetected() && !self.single_broker => {
+                Some(
+                    "A clean stop needs no timeout: the controller moves the leaders away first."
+                        .to_owned(),
+                )
+            }
             (_, Some(missed)) => Some(self.explain_timeout(&missed)),
             _ => None,
         });
         why.extend(self.explain_no_successor());
-        if self.keeps_its_clients() && self.has_stalled_writes() {
+        if self.failures.keeps_clients() && self.has_stalled_writes() {
             why.push(format!(
                 "A producer that is still connected to {} looks for the new leader only when its request times out.",
                 brokers(&self.brokers)
             ));
         }
-        if let Some((own, default)) = self.short_client_timeout() {
+        if let Some((own, default)) = self.short_client_timeout_ms().map(timeout_and_default) {
             why.push(format!(
                 "klar\u{2019}s own clients here have a request.timeout.ms of {own}; Kafka\u{2019}s default is {default}."
             ));
@@ -381,7 +384,9 @@ impl TrackedFault {
             ),
         };
         let by = missed.controller_name();
-        let led = self.time_of(FailoverMilestone::NewLeader).or(self.fenced());
+        let led = self
+            .time_of(FailoverMilestone::NewLeader)
+            .or(self.failures.fenced());
         let duration = self.elapsed_text(led.unwrap_or(missed.time));
         match missed.lost {
             Some(lost) => format!(

@@ -464,7 +464,7 @@ const OTHERS: [(InjectFault, &str, &str); 7] = [
     ),
     (
         paused,
-        "3 partitions are under-replicated. Broker 2 was paused. Broker 3 was elected after 703 ms, but writes have not resumed. \
+        "3 partitions are under-replicated. Broker 2 was paused. Broker 3 was elected after 703 ms, but writes to orders-1 have not resumed. \
              No acknowledged records were lost.",
         "orders-1 had no leader for 703 ms. Every other",
     ),
@@ -481,7 +481,7 @@ const OTHERS: [(InjectFault, &str, &str); 7] = [
     ),
     (
         cut,
-        "3 partitions are under-replicated. The link between brokers 1 and 2 was cut. Broker 3 was elected after 703 ms, but writes \
+        "3 partitions are under-replicated. The link between brokers 1 and 2 was cut. Broker 3 was elected after 703 ms, but writes to orders-1 \
              have not resumed. No acknowledged records were lost.",
         "orders-1 had no leader for 703 ms.",
     ),

@@ -99,7 +99,7 @@ impl TrackedFault {
         match milestone {
             ConnectionLost | DeclaredDead if self.kind == FaultKind::Silent => false,
             DeclaredDead => self.time_of(ConnectionLost).is_none(),
-            Fenced => self.kind != FaultKind::Stopped && self.fenced() > Some(self.began),
+            Fenced => self.kind != FaultKind::Stopped && self.failures.fenced() > Some(self.began),
             CaughtUp | Recovered => !self.single_broker,
             Writable => self.writes_need_recovery(),
             Back | Began | NewController | ConnectionLost | NewLeader | Stopped | WritesResume

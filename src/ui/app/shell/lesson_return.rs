@@ -1,25 +1,27 @@
 //! Puts back what a lesson changes besides its own resources: the selection, the featured topic, the followed key and
 //! the leaders of the user's partitions. The lesson's engine restores brokers, links and time.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use klar_base::ids::BrokerId;
 use klar_base::wall_clock::WallTime;
-use klar_model::{ClusterSnapshot, Command, NamedPartition, PartitionSnapshot};
+use klar_lessons::{SendCommand, displaced_leaders};
+use klar_model::{ClusterSnapshot, NamedPartition};
 use klar_query::key_colours::RecordKey;
 
+use crate::context::sent_command::SentCommand;
 use crate::context::state::{SelectedItem, UiState};
 use crate::features::cluster::featured_topic::FeaturedTopic;
+use crate::features::lessons::state::LessonController;
 
-/// How long after a lesson the brokers that it restarted may take to be in sync again.
-const CATCH_UP_TIMEOUT_MS: i64 = 30_000;
-/// The most partitions whose leaders are put back.
-const MAX_RESTORED_LEADERS: usize = 256;
+/// How long after a lesson its displaced leaders are still put back.
+const LEADER_RETURN_TIMEOUT_MS: i64 = 30_000;
 
 #[derive(Debug, Clone, Default)]
 pub struct LessonReturn {
     before: Option<StateBeforeLesson>,
-    /// The user's partitions that their preferred leader led before the lesson, and that have not been put back.
-    leaders: Vec<(NamedPartition, BrokerId)>,
-    leaders_deadline: WallTime,
+    leaders: Option<LeaderReturn>,
 }
 
 #[derive(Debug, Clone)]
@@ -29,51 +31,68 @@ struct StateBeforeLesson {
     followed: Option<RecordKey>,
 }
 
-fn preferred_leader(partition: &PartitionSnapshot) -> Option<BrokerId> {
-    partition.replicas.first().map(|replica| replica.broker)
+/// Elects the leaders that a lesson has displaced, one at a time.
+#[derive(Debug, Clone, Default)]
+struct LeaderReturn {
+    first: Arc<ClusterSnapshot>,
+    hit_brokers: BTreeSet<BrokerId>,
+    /// No election is repeated, whatever its outcome.
+    elected: BTreeSet<NamedPartition>,
+    sent: Option<SentCommand>,
+    deadline: WallTime,
 }
 
-/// Call once per frame, after the lesson has advanced. Returns the commands to send.
-pub fn observe(state: &mut UiState, now: WallTime, snapshot: &ClusterSnapshot) -> Vec<Command> {
-    let is_saved = state.features.get::<LessonReturn>().before.is_some();
-    if state.lesson.is_running && !is_saved {
-        save(state, snapshot);
+/// Call once per frame, after the lesson has advanced.
+pub fn observe(
+    state: &mut UiState,
+    now: WallTime,
+    snapshot: &Arc<ClusterSnapshot>,
+    send: SendCommand<'_>,
+) {
+    if state.lesson.is_running {
+        follow_lesson(state, now, snapshot);
     }
     // One lesson may lead straight to the next.
     if state.lesson.is_visible {
-        return Vec::new();
+        return;
     }
 
     let saved = state.features.get_mut::<LessonReturn>();
+    saved
+        .leaders
+        .take_if(|leaders| now >= leaders.deadline || !leaders.advance(snapshot, send));
     if let Some(before) = saved.before.take() {
-        saved.leaders_deadline = now.plus_ms(CATCH_UP_TIMEOUT_MS);
         restore(state, before, snapshot);
     }
-    state
-        .features
-        .get_mut::<LessonReturn>()
-        .due_elections(now, snapshot)
 }
 
-fn save(state: &mut UiState, snapshot: &ClusterSnapshot) {
-    let before = StateBeforeLesson {
-        selection: state.location.selection.clone(),
-        featured: state.features.get::<FeaturedTopic>().clone(),
-        followed: state.key_palette.followed().cloned(),
-    };
-    let saved = state.features.get_mut::<LessonReturn>();
-    saved.before = Some(before);
-
-    for topic in snapshot.topics.iter().filter(|topic| !topic.internal) {
-        let led = topic.partitions.iter().filter_map(|partition| {
-            let leader = preferred_leader(partition).filter(|id| partition.leader == Some(*id))?;
-            Some(((topic.name.clone(), partition.index), leader))
-        });
-        let room = MAX_RESTORED_LEADERS.saturating_sub(saved.leaders.len());
-        saved.leaders.extend(led.take(room));
+fn follow_lesson(state: &mut UiState, now: WallTime, snapshot: &Arc<ClusterSnapshot>) {
+    if state.features.get::<LessonReturn>().before.is_none() {
+        let before = StateBeforeLesson {
+            selection: state.location.selection.clone(),
+            featured: state.features.get::<FeaturedTopic>().clone(),
+            followed: state.key_palette.followed().cloned(),
+        };
+        state.features.get_mut::<LessonReturn>().before = Some(before);
     }
-    saved.leaders.sort_unstable();
-    saved.leaders.dedup();
+
+    let active = state.features.get::<LessonController>().active();
+    let is_hit = |id: &BrokerId| active.is_some_and(|active| active.run.may_have_hit(*id));
+    let hit = Vec::from_iter(
+        snapshot
+            .brokers
+            .iter()
+            .map(|broker| broker.id)
+            .filter(is_hit),
+    );
+    let saved = state.features.get_mut::<LessonReturn>();
+    let leaders = saved.leaders.get_or_insert_with(|| LeaderReturn {
+        first: Arc::clone(snapshot),
+        ..LeaderReturn::default()
+    });
+    leaders.hit_brokers.extend(hit);
+    leaders.elected.clear();
+    leaders.deadline = now.plus_ms(LEADER_RETURN_TIMEOUT_MS);
 }
 
 fn restore(state: &mut UiState, before: StateBeforeLesson, snapshot: &ClusterSnapshot) {
@@ -87,29 +106,28 @@ fn restore(state: &mut UiState, before: StateBeforeLesson, snapshot: &ClusterSna
     }
 }
 
-impl LessonReturn {
-    /// The elections of former leaders that are in sync again. A partition that was reassigned since is left alone.
-    fn due_elections(&mut self, now: WallTime, snapshot: &ClusterSnapshot) -> Vec<Command> {
-        let (mut elections, has_time) = (Vec::new(), now < self.leaders_deadline);
-        self.leaders.retain(|((topic, index), broker)| {
-            let is_displaced = |partition: &&PartitionSnapshot| {
-                partition.leader != Some(*broker) && preferred_leader(partition) == Some(*broker)
-            };
-            let partition = snapshot.partition(topic, *index).filter(is_displaced);
-            let Some(partition) = partition.filter(|_| has_time) else {
-                return false;
-            };
+impl LeaderReturn {
+    /// Sends the next election that is due. Returns false once none is left.
+    fn advance(&mut self, snapshot: &ClusterSnapshot, send: SendCommand<'_>) -> bool {
+        if let Some(sent) = &mut self.sent {
+            sent.observe(snapshot);
+            if sent.is_pending() && !sent.is_missed(snapshot) {
+                return true;
+            }
+        }
 
-            let is_in_use = snapshot.broker(*broker).is_some_and(|one| one.is_in_use());
-            let is_ready = is_in_use && partition.isr.contains(broker);
-            elections.extend(is_ready.then(|| Command::ElectLeader {
-                topic: topic.clone(),
-                partition: *index,
-                broker: *broker,
-                unclean: false,
-            }));
-            !is_ready
+        let left = displaced_leaders(&self.first, snapshot).filter(|leader| {
+            self.hit_brokers.contains(&leader.broker) && !self.elected.contains(&leader.partition)
         });
-        elections
+        let Some(next) = left.max_by_key(|leader| leader.is_ready) else {
+            return false;
+        };
+        if next.is_ready
+            && let Some(id) = send(next.election())
+        {
+            self.sent = Some(SentCommand::new(id));
+            self.elected.insert(next.partition);
+        }
+        true
     }
 }

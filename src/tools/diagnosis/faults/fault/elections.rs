@@ -53,7 +53,7 @@ impl TrackedFault {
         epoch: LeaderEpoch,
         snapshot: &ClusterSnapshot,
     ) {
-        let Some(failure) = self.failure_mut(old_leader) else {
+        let Some(failure) = self.failures.of_mut(old_leader) else {
             return;
         };
         failure.lost_leadership = true;
@@ -61,7 +61,12 @@ impl TrackedFault {
         let (mut since, was_down) = (failure.time, failure.kind != FaultKind::Stopped);
 
         match self.outages.get(partition_id) {
-            Some(known) if known.old_leader == Some(old_leader) => return,
+            Some(known)
+                if known.old_leader == Some(old_leader)
+                    && known.elected.is_none_or(|time| time >= since) =>
+            {
+                return;
+            }
             Some(known) => {
                 // A successor that had failed before its election never ended the outage.
                 if known.elected >= Some(since) {

@@ -1,12 +1,14 @@
 //! The brokers of one fault, each with the steps of its own failover.
 //!
-//! Brokers that fail while an earlier one is still out share its fault. The fault begins with the latest failure, and
+//! Brokers that fail soon after one that is still out share its fault. The fault begins with the latest failure, and
 //! each step is timed from the failure that it belongs to, so the pause between two failures never counts as downtime.
+
+use std::ops::{Deref, DerefMut};
 
 use klar_base::ids::{BrokerEpoch, BrokerId, Time};
 use klar_model::{BrokerState, ClusterSnapshot, NetworkSplit};
 
-use super::{FaultKind, TrackedFault};
+use super::FaultKind;
 use crate::faults::milestone::FailureDetection;
 
 /// What happened to one broker.
@@ -14,6 +16,8 @@ use crate::faults::milestone::FailureDetection;
 pub(in crate::faults) struct BrokerFailure {
     pub broker: BrokerId,
     pub kind: FaultKind,
+    /// How it first failed, if it was hit again while it was cut off or paused.
+    pub first_kind: Option<FaultKind>,
     pub time: Time,
     /// Set if all links to the other side were cut. A broker outside it is on the side with fewer controllers.
     pub split: Option<NetworkSplit>,
@@ -28,6 +32,8 @@ pub(in crate::faults) struct BrokerFailure {
     /// When a clean stop completed.
     pub ended: Option<Time>,
     pub back: Option<Time>,
+    /// Whether a newer fault follows the broker from here on.
+    pub is_superseded: bool,
 }
 
 impl BrokerFailure {
@@ -35,6 +41,7 @@ impl BrokerFailure {
         BrokerFailure {
             broker,
             kind,
+            first_kind: None,
             time,
             split: None,
             epoch: None,
@@ -45,7 +52,30 @@ impl BrokerFailure {
             fenced: None,
             ended: None,
             back: None,
+            is_superseded: false,
         }
+    }
+
+    pub fn is_out(&self) -> bool {
+        self.back.is_none() && !self.is_superseded
+    }
+
+    /// Takes in a further fault on a broker that is cut off or paused, which starts no second failover. Returns
+    /// whether it did.
+    pub fn escalate(&mut self, next: &BrokerFailure) -> bool {
+        let is_cut = |failure: &BrokerFailure| matches!(failure.kind, FaultKind::Cut { .. });
+        let is_wider_cut = is_cut(self) && is_cut(next);
+        let is_power_loss = matches!(next.kind, FaultKind::Plug { .. });
+        if !self.keeps_its_clients() || is_power_loss || !(is_wider_cut || self.is_detected()) {
+            return false;
+        }
+
+        let earlier = std::mem::replace(&mut self.kind, next.kind.clone());
+        if !is_wider_cut && earlier != self.kind {
+            self.first_kind.get_or_insert(earlier);
+        }
+        self.split = next.split.clone().or(self.split.take());
+        true
     }
 
     /// Whether the cluster has reacted to it.
@@ -55,7 +85,7 @@ impl BrokerFailure {
 
     /// Whether its failover is still to come.
     pub fn is_pending(&self) -> bool {
-        !self.is_detected() && self.back.is_none()
+        self.is_out() && !self.is_detected()
     }
 
     /// Whether the controller still has to notice it.
@@ -65,7 +95,7 @@ impl BrokerFailure {
 
     /// Whether clients stay connected to the broker, so that nothing makes them look for a new leader.
     pub fn keeps_its_clients(&self) -> bool {
-        self.back.is_none() && matches!(self.kind, FaultKind::Paused | FaultKind::Cut { .. })
+        self.is_out() && matches!(self.kind, FaultKind::Paused | FaultKind::Cut { .. })
     }
 
     pub fn is_cut_off_from_clients(&self) -> bool {
@@ -87,45 +117,57 @@ impl BrokerFailure {
     }
 }
 
-impl TrackedFault {
-    pub(in crate::faults) fn failure(&self, broker: BrokerId) -> Option<&BrokerFailure> {
-        let mut failures = self.failures.iter();
-        failures.find(|failure| failure.broker == broker)
+/// The failures of one fault, oldest first. A broker has at most one.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(in crate::faults) struct BrokerFailures(Vec<BrokerFailure>);
+
+impl Deref for BrokerFailures {
+    type Target = Vec<BrokerFailure>;
+
+    fn deref(&self) -> &Vec<BrokerFailure> {
+        &self.0
+    }
+}
+
+impl DerefMut for BrokerFailures {
+    fn deref_mut(&mut self) -> &mut Vec<BrokerFailure> {
+        &mut self.0
+    }
+}
+
+impl BrokerFailures {
+    pub fn of(&self, broker: BrokerId) -> Option<&BrokerFailure> {
+        self.iter().find(|failure| failure.broker == broker)
     }
 
-    pub(in crate::faults) fn failure_mut(&mut self, id: BrokerId) -> Option<&mut BrokerFailure> {
-        let mut failures = self.failures.iter_mut();
-        failures.find(|failure| failure.broker == id)
+    pub fn of_mut(&mut self, broker: BrokerId) -> Option<&mut BrokerFailure> {
+        self.iter_mut().find(|failure| failure.broker == broker)
     }
 
-    /// Whether a new failure belongs to this fault, because nothing of it has been repaired yet.
-    pub(in crate::faults) fn is_unrepaired(&self, snapshot: &ClusterSnapshot) -> bool {
-        let is_out = |failure: &BrokerFailure| {
-            failure.back.is_none() && snapshot.broker(failure.broker).is_some()
-        };
-        self.is_open() && !self.is_power_loss() && self.failures.iter().all(is_out)
-    }
-
-    /// Whether the cluster has reacted to none of the failures.
-    pub(in crate::faults) fn is_undetected(&self) -> bool {
-        !self.failures.iter().any(BrokerFailure::is_detected)
+    /// Whether the cluster has reacted to none of them.
+    pub fn is_undetected(&self) -> bool {
+        !self.iter().any(BrokerFailure::is_detected)
     }
 
     /// Whether the failover of some broker is still to come.
-    pub(in crate::faults) fn has_pending_failover(&self) -> bool {
-        self.is_open() && self.failures.iter().any(BrokerFailure::is_pending)
+    pub fn has_pending(&self) -> bool {
+        self.iter().any(BrokerFailure::is_pending)
+    }
+
+    pub fn keeps_clients(&self) -> bool {
+        self.iter().any(BrokerFailure::keeps_its_clients)
     }
 
     /// The brokers whose failure the controller still has to notice.
-    pub(in crate::faults) fn awaited_brokers(&self) -> Vec<BrokerId> {
-        let failures = self.failures.iter();
-        let awaited = failures.filter(|failure| self.is_open() && failure.is_awaited());
+    pub fn awaited_brokers(&self) -> Vec<BrokerId> {
+        let awaited = self.iter().filter(|failure| failure.is_awaited());
         awaited.map(|failure| failure.broker).collect()
     }
 
-    /// The time that is as long after the fault's beginning as `time` is after `since`.
-    pub(in crate::faults) fn rebased(&self, time: Time, since: Time) -> Time {
-        self.began.plus_us(time.since_us(since))
+    /// The time that is as long after the latest failure as `time` is after `since`.
+    pub fn rebased(&self, time: Time, since: Time) -> Time {
+        let latest = self.last().map_or(since, |failure| failure.time);
+        latest.plus_us(time.since_us(since))
     }
 
     /// The failure that took longest to reach a step, and the step's rebased time. Leaders come before followers.
@@ -133,14 +175,13 @@ impl TrackedFault {
         &self,
         step: impl Fn(&BrokerFailure) -> Option<Time>,
     ) -> Option<(&BrokerFailure, Time)> {
-        let failures = self.failures.iter();
-        failures
+        self.iter()
             .filter_map(|failure| Some((failure, self.rebased(step(failure)?, failure.time))))
             .max_by_key(|(failure, time)| (failure.led_user_partitions, *time))
     }
 
-    pub(in crate::faults) fn declared_dead(&self) -> Option<FailureDetection> {
-        if !self.awaited_brokers().is_empty() {
+    pub fn declared_dead(&self) -> Option<FailureDetection> {
+        if self.iter().any(BrokerFailure::is_awaited) {
             return None;
         }
         let (failure, time) = self.slowest(|failure| Some(failure.declared_dead?.time))?;
@@ -150,24 +191,24 @@ impl TrackedFault {
         Some(detection)
     }
 
-    pub(in crate::faults) fn fenced(&self) -> Option<Time> {
+    pub fn fenced(&self) -> Option<Time> {
         let (_, time) = self.slowest(|failure| failure.fenced)?;
-        (!self.has_pending_failover()).then_some(time)
+        (!self.has_pending()).then_some(time)
     }
 
-    pub(in crate::faults) fn ended(&self) -> Option<Time> {
+    pub fn ended(&self) -> Option<Time> {
         Some(self.slowest(|failure| failure.ended)?.1)
     }
 
     /// If a failed broker was the controller: when it was replaced, which broker it is, and its successor.
-    pub(in crate::faults) fn controller_change(&self) -> Option<(Time, BrokerId, BrokerId)> {
+    pub fn controller_change(&self) -> Option<(Time, BrokerId, BrokerId)> {
         let (failure, time) = self.slowest(|failure| Some(failure.next_controller?.0))?;
         Some((time, failure.broker, failure.next_controller?.1))
     }
 
-    /// Ends the fault once all its brokers are back.
-    pub(super) fn update_back(&mut self) {
-        let all: Option<Vec<Time>> = self.failures.iter().map(|failure| failure.back).collect();
-        self.back = all.and_then(|all| all.into_iter().max());
+    /// When the last broker was back, if all are.
+    pub fn back(&self) -> Option<Time> {
+        let all: Option<Vec<Time>> = self.iter().map(|failure| failure.back).collect();
+        all?.into_iter().max()
     }
 }

@@ -24,15 +24,16 @@ impl TrackedFault {
         if self.is_open() {
             self.update_restarts(snapshot);
         }
-        if self.fenced().is_some() && snapshot.time.since_us(self.last_event_time) > EVENT_DELAY_US
+        if self.failures.fenced().is_some()
+            && snapshot.time.since_us(self.last_event_time) > EVENT_DELAY_US
         {
             self.forget_moved(snapshot);
         }
         self.votes = self.is_open().then(|| lost_majority(snapshot)).flatten();
         self.unavailable = self.unavailable_partitions(snapshot);
-        self.update_stranded(snapshot);
+        self.stranded.update(&self.failures, snapshot);
         if self.is_ongoing() {
-            self.update_reads(snapshot);
+            self.reads.update(&self.outages, snapshot);
         }
         if !self.clients.is_over() {
             self.clients.update(snapshot);
@@ -111,26 +112,27 @@ impl TrackedFault {
             let last = restarts.and_then(|all| all.into_iter().max());
             let last = last.filter(|_| durability.is_some() && is_fully_recovered(snapshot));
             let back = last.map(|last| last.max(self.last_event_time));
-            for failure in &mut self.failures {
+            for failure in self.failures.iter_mut() {
                 failure.back = back;
             }
         } else {
-            for failure in &mut self.failures {
+            for failure in self.failures.iter_mut() {
                 failure.back = failure.back.or_else(|| failure.restart_time(snapshot));
             }
             // A broker that was removed never returns, and must not keep the others' fault open.
             let exists = |id: BrokerId| snapshot.broker(id).is_some();
-            if self.brokers.iter().copied().any(exists) {
-                self.brokers.retain(|id| exists(*id));
+            let ids = || self.brokers.iter().copied();
+            if ids().any(exists) && !ids().all(exists) {
                 self.failures.retain(|failure| exists(failure.broker));
+                self.follow_failures(snapshot);
             }
         }
-        self.update_back();
+        self.back = self.failures.back();
     }
 
     /// Whether the fault has settled, so that later client errors have other causes.
     fn has_settled(&self, now: Time) -> bool {
-        let noticed = !self.has_pending_failover();
+        let noticed = !self.failures.has_pending();
         let led = self.outages.values().all(|outage| outage.elected.is_some());
         let refuses = self
             .under_min_isr
@@ -162,6 +164,6 @@ impl TrackedFault {
                 });
             }
         }
-        LostRange::merge_overlapping(lost)
+        LostRange::without_overlaps(lost)
     }
 }

@@ -36,7 +36,7 @@ impl FaultFixture {
             ProgressState::AwaitingClient {
                 left_us, trigger, ..
             } => {
-                format!("({trigger} in {})", left_us / 1_000)
+                format!("({trigger:?} in {})", left_us / 1_000)
             }
             state => format!("{state:?}"),
         });

@@ -116,8 +116,43 @@ fn reconnected_in_time(cluster: &mut FaultFixture) {
     cluster.emit(300, 0, EventKind::BrokersReconnected { brokers, cause });
 }
 
+fn cut_off_from_clients_too(cluster: &mut FaultFixture) {
+    cluster.cut_off(&[2], false);
+    cluster.fail_over();
+    cluster.observe();
+    cluster.cut_off(&[2], true);
+}
+
+fn cut_off_and_then_killed(cluster: &mut FaultFixture) {
+    rack_cut_off(cluster);
+    cluster.fence_broker(240, 4);
+    cluster.fail_over();
+    cluster.kill_broker(9_000, 2);
+}
+
+fn killed_again(cluster: &mut FaultFixture) {
+    one_of_two_back(cluster);
+    cluster.kill_broker(80_000, 5);
+    cluster.fence_broker(80_300, 5);
+}
+
 /// Each story with a part of its sentence, and its steps.
-const STORIES: [(InjectFault, &str, &str); 8] = [
+const STORIES: [(InjectFault, &str, &str); 11] = [
+    (
+        cut_off_from_clients_too,
+        "Broker 2 was isolated, even from clients. Broker 3 took over from broker 2 after 243 ms.",
+        "Degraded: 0 239 243 273",
+    ),
+    (
+        cut_off_and_then_killed,
+        "Broker 2 was isolated, and then was killed. Broker 4 was isolated. Broker 3 took over",
+        "Degraded: 0 239 243 273",
+    ),
+    (
+        killed_again,
+        "Brokers 2 and 5 were killed. Broker 3 took over after 243 ms.",
+        "Degraded: 0 1 239 243 273",
+    ),
     (
         rack_killed,
         "Rack a is down. Broker 3 took over after 243 ms.",
@@ -173,16 +208,23 @@ fn brokers_that_are_out_together_share_one_report() {
 }
 
 #[test]
-fn a_failure_after_a_repair_has_its_own_report() {
-    let mut cluster = FaultFixture::with_rack(Acks::All);
-    one_of_two_back(&mut cluster);
-    cluster.kill_broker(80_000, 4);
+fn a_failure_after_a_repair_or_long_after_a_failover_has_its_own_report() {
+    let cases: [(InjectFault, i64, &str); 2] = [
+        (one_of_two_back, 80_000, "Brokers 2 and 5 were killed."),
+        (
+            follower_fenced_later,
+            3_600_000,
+            "Brokers 2 and 5 were killed.",
+        ),
+    ];
+    for (inject, ms, earlier) in cases {
+        let mut cluster = FaultFixture::with_rack(Acks::All);
+        inject(&mut cluster);
+        cluster.kill_broker(ms, 4);
 
-    let summaries = Vec::from_iter(cluster.faults.reportable().map(TrackedFault::summary));
-    assert_eq!(
-        summaries,
-        ["Broker 4 was killed.", "Brokers 2 and 5 were killed."]
-    );
+        let summaries = Vec::from_iter(cluster.faults.reportable().map(TrackedFault::summary));
+        assert_eq!(summaries, ["Broker 4 was killed.", earlier]);
+    }
 }
 
 #[test]

@@ -104,7 +104,7 @@ fn reads_resume_with_the_first_records_from_the_new_leader() {
 
 #[test]
 fn a_split_says_which_client_waits_for_what() {
-    let writes = "(timeout in 5000) Pending";
+    let writes = "(Timeout in 5000) Pending";
     for (acks, from_clients, is_producer, why, last_steps) in [
         (
             Acks::All,
@@ -125,21 +125,21 @@ fn a_split_says_which_client_waits_for_what() {
             false,
             true,
             "cars-east still writes to broker 2, where the records will be lost",
-            "(metadata refresh in 8000) Pending",
+            "(MetadataRefresh in 8000) Pending",
         ),
         (
             Acks::All,
             false,
             false,
             "storage still reads from broker 2, which gets no new records",
-            "273 (metadata refresh in 8000)",
+            "273 (MetadataRefresh in 8000)",
         ),
         (
             Acks::All,
             true,
             false,
             "storage still reads from broker 2, which never responds",
-            "273 (timeout in 5000)",
+            "273 (Timeout in 5000)",
         ),
     ] {
         let mut cluster = FaultFixture::with_rack(acks);

@@ -13,7 +13,7 @@ use egui::{
 use klar_base::ids::BrokerId;
 use klar_diagnosis::faults::{
     ClusterImpact, FailoverMilestone, FailoverProgress, FaultReport, FaultSeverity, ProgressState,
-    SETTINGS, TrackedFault,
+    SETTINGS, TrackedFault, timeout_and_default,
 };
 use klar_model::{ClusterSnapshot, one_line};
 use klar_query::replicas::{brokers_text, is_up};
@@ -109,7 +109,8 @@ fn short_timeout(fault: Option<(&TrackedFault, &FailoverProgress)>) -> Option<(S
     let (fault, progress) = fault?;
     let mut steps = progress.steps.iter();
     let shows_writes = steps.any(|step| step.milestone == FailoverMilestone::WritesResume);
-    fault.short_client_timeout().filter(|_| shows_writes)
+    let timeout_ms = fault.short_client_timeout_ms().filter(|_| shows_writes);
+    timeout_ms.map(timeout_and_default)
 }
 
 /// Whether the card has space for all its buttons.

@@ -1,6 +1,7 @@
 //! The steps of a failover, side by side: each has a bar that fills as it happens, a name and a time.
 
 use egui::{Color32, Rect, Role, Sense, Ui, WidgetInfo, pos2, vec2};
+use klar_diagnosis::ClientTrigger;
 use klar_diagnosis::faults::{
     FailoverMilestone, FaultSeverity, KILL_STEP_LABELS, ProgressState, ProgressStep,
     format_elapsed, whole_seconds,
@@ -18,7 +19,7 @@ struct StepAppearance {
     /// The text below the label: a time, a countdown or a word.
     detail: String,
     /// What a countdown waits for. It follows the detail where there is room.
-    trigger: Option<&'static str>,
+    trigger: Option<ClientTrigger>,
     /// The filled share of the bar.
     filled: f32,
     /// The colour of the bar; `None` for a step that is not reached.
@@ -117,10 +118,13 @@ impl StepAppearance {
     fn details(&self) -> Vec<String> {
         let detail = &self.detail;
         let longer = self.trigger.into_iter().flat_map(|trigger| {
-            let word = trigger.rsplit(' ').next().unwrap_or(trigger);
+            let names = match trigger {
+                ClientTrigger::Timeout => ["timeout", "timeout"],
+                ClientTrigger::MetadataRefresh => ["metadata refresh", "refresh"],
+            };
             [
-                format!("{detail}, at the {trigger}"),
-                format!("{detail} ({word})"),
+                format!("{detail}, at the {}", names[0]),
+                format!("{detail} ({})", names[1]),
             ]
         });
         longer.chain([detail.clone()]).collect()
