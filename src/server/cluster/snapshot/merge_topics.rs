@@ -10,7 +10,8 @@ use std::sync::Arc;
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_broker::BrokerStateSnapshot;
 use klar_model::{
-    LogSize, PartitionSnapshot, RecordLane, ReplicaSnapshot, ReplicaState, TopicSnapshot,
+    BrokerState, LogSize, PartitionSnapshot, RecordLane, ReplicaSnapshot, ReplicaState,
+    TopicSnapshot,
 };
 
 use crate::brokers::member::BrokerView;
@@ -50,12 +51,14 @@ impl PartialEq for OfflineBroker {
 struct BrokerTopicSnapshot {
     broker: BrokerId,
     alive: bool,
+    /// A broker that is stopping or starting has given up its leaderships, whatever its last snapshot says.
+    may_lead: bool,
     topic: Arc<TopicSnapshot>,
 }
 
 impl PartialEq for BrokerTopicSnapshot {
     fn eq(&self, other: &BrokerTopicSnapshot) -> bool {
-        (self.broker, self.alive) == (other.broker, other.alive)
+        (self.broker, self.alive, self.may_lead) == (other.broker, other.alive, other.may_lead)
             && Arc::ptr_eq(&self.topic, &other.topic)
     }
 }
@@ -119,6 +122,7 @@ fn collect_sources(
     let mut sources = vec![BrokerTopicSnapshot {
         broker: base.id,
         alive: base.is_alive(),
+        may_lead: may_lead(&base),
         topic: Arc::clone(topic),
     }];
     for other in views.iter().filter(|other| other.id != base.id) {
@@ -128,10 +132,15 @@ fn collect_sources(
         sources.extend(found.map(|topic| BrokerTopicSnapshot {
             broker: other.id,
             alive: other.is_alive(),
+            may_lead: may_lead(other),
             topic: Arc::clone(topic),
         }));
     }
     sources
+}
+
+fn may_lead(view: &BrokerView<'_>) -> bool {
+    matches!(view.state, BrokerState::Running | BrokerState::Paused)
 }
 
 /// Finds the same topic in another snapshot, trying the same index first.
@@ -195,7 +204,12 @@ fn merge_partition(base: &PartitionSnapshot, sources: &[BrokerTopicSnapshot]) ->
         let reported = reported_by(broker);
         let own = reported.and_then(|(alive, p)| Some((alive, p.replica(broker)?)));
         let seen_by_leader = living_leader.and_then(|leader| leader.replica(broker));
+        let thinks_it_leads = own.is_some_and(|(_, own)| own.state == ReplicaState::Leader)
+            && sources
+                .iter()
+                .any(|source| source.broker == broker && source.may_lead);
         ReplicaSnapshot {
+            is_stale_leader: thinks_it_leads && base.leader != Some(broker),
             in_sync: base.isr.contains(&broker),
             in_maximal_isr: seen_by_leader.is_some_and(|replica| replica.in_maximal_isr),
             caught_up_ms: seen_by_leader.and_then(|replica| replica.caught_up_ms),
@@ -286,7 +300,6 @@ fn merge_replica(
     };
     ReplicaSnapshot {
         state,
-        is_stale_leader: own.state == ReplicaState::Leader && state == ReplicaState::Follower,
         ..own.clone()
     }
 }
@@ -346,24 +359,26 @@ pub fn stale_leader_lanes(
             let partition = find_partition(topics, &lane.topic, lane.partition);
             let replica = partition.and_then(|partition| partition.replica(broker));
             if replica.is_some_and(|replica| replica.is_stale_leader) {
-                lanes.push((broker, Arc::new(newest_cells(lane))));
+                lanes.push((broker, newest_cells(lane)));
             }
         }
     }
     lanes
 }
 
-fn newest_cells(lane: &RecordLane) -> RecordLane {
-    let mut lane = lane.clone();
+fn newest_cells(lane: &Arc<RecordLane>) -> Arc<RecordLane> {
     let excess = lane.cells.len().saturating_sub(MAX_STALE_LEADER_CELLS);
-    if excess > 0 {
-        let from = lane.cells[excess].offset;
-        lane.from = from;
-        lane.cells.drain(..excess);
-        lane.previews.drain(..excess.min(lane.previews.len()));
-        lane.batches.retain(|(_, end)| *end > from);
+    if excess == 0 {
+        return Arc::clone(lane);
     }
-    lane
+
+    let mut lane = RecordLane::clone(lane);
+    let from = lane.cells[excess].offset;
+    lane.from = from;
+    lane.cells.drain(..excess);
+    lane.previews.drain(..excess.min(lane.previews.len()));
+    lane.batches.retain(|(_, end)| *end > from);
+    Arc::new(lane)
 }
 
 /// Takes a detail of a focused partition from its leader, or else from any broker that reports it.

@@ -119,6 +119,19 @@ fn racks_are_named_bands_with_their_own_buttons() {
 }
 
 #[test]
+fn cards_name_their_racks_if_there_are_too_many_for_bands() {
+    let fixture = cars_on(6);
+    fixture.add_edit(|snapshot| {
+        for broker in &mut snapshot.brokers {
+            broker.settings = vec![("broker.rack".into(), format!("z{}", broker.id), false)];
+        }
+    });
+    let window = presenting(&fixture);
+    window.get_by_label("rack z6");
+    assert!(window.query_by_label("Rack z6").is_none());
+}
+
+#[test]
 fn clients_stay_in_view_up_to_ten_brokers() {
     for brokers in [3, 4, 5, 6, 10] {
         for (name, fixture) in [("plain", cars_on(brokers)), ("racks", in_racks(brokers))] {
@@ -148,7 +161,7 @@ fn an_old_leader_still_thinks_it_leads_and_its_producer_counts_down() {
         );
         window.get_by_label_contains(
             "It waits for broker 1 and gives up in 4 s. Broker 1 was replaced as the leader, but does not know it. \
-             Its request.timeout.ms is 6 s, and Kafka's default is 30 s",
+             Its request.timeout.ms is 6,000, and Kafka's default is 30,000",
         );
         window.get_by_label("Reconnect rack a");
         let text = screen_text(&window);

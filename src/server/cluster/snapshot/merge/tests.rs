@@ -193,7 +193,11 @@ fn a_replaced_leader_that_has_not_heard_of_it_is_stale_and_keeps_its_own_lane() 
     old.topics = Arc::new(vec![Arc::new(topic)]);
     (old.lanes, new.lanes) = (vec![lane(92)], vec![lane(90)]);
 
-    for (state, is_stale) in [(RUNNING, true), (BrokerState::Killed, false)] {
+    for (state, is_stale) in [
+        (RUNNING, true),
+        (BrokerState::Stopping, false),
+        (BrokerState::Killed, false),
+    ] {
         let views = [
             broker_view(1, &state, Some(&old)),
             broker_view(2, &RUNNING, Some(&new)),

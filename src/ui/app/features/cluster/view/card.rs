@@ -37,6 +37,8 @@ pub struct BrokerCard<'a> {
     /// While one topic is featured, the broker's replicas of all others.
     pub other_rows: &'a [ReplicaRow<'a>],
     pub topic_names: &'a ShortNames,
+    /// The broker's rack, if no band names it.
+    pub rack: Option<&'a str>,
     /// The whole card.
     pub frame: Rect,
     /// The part of the card that links do not run through.

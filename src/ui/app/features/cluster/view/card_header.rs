@@ -13,7 +13,8 @@ use klar_widgets::theme::{self, ColorTheme, cluster as measure, radius, size, sp
 use klar_widgets::{self as widgets, glossary_label};
 
 use super::card::BrokerCard;
-use super::rows::ReplicaRow;
+use super::layout::ReplicaDetailLevel;
+use super::rows::{ReplicaRow, STILL_LEADS};
 use super::state_icon;
 use crate::components::remote_facts::state_color;
 use crate::context::ViewContext;
@@ -78,9 +79,37 @@ impl BrokerCard<'_> {
                 self.rect.width() >= measure::MIN_WIDTH_FOR_NOTES && !self.is_presenting,
             );
         }
-        draw_state_text(ui, view, broker, |ui, view| {
+        let text = self.header_text_variants(view, theme);
+        draw_text_and_button(ui, view, text, |ui, view| {
             self.draw_action_buttons(ui, view)
         });
+    }
+
+    /// The header says what a stale leader believes if its lanes have no room for that, and else what is wrong.
+    fn header_text_variants(
+        &self,
+        view: &ViewContext<'_>,
+        theme: &ColorTheme,
+    ) -> ([String; 3], egui::Color32) {
+        let has_wide_lanes = self.replica_layout.detail == ReplicaDetailLevel::Cells
+            && self.rect.width() >= measure::MIN_WIDTH_FOR_NOTES;
+        let (variants, color) = state_text_variants(view, self.broker, theme);
+        if !has_wide_lanes
+            && self.broker.state == BrokerState::Running
+            && self.rows.iter().any(ReplicaRow::is_stale_leader)
+        {
+            let [short, shortest] = STILL_LEADS.map(str::to_owned);
+            let phrases = [variants[0].as_str(), &short].into_iter();
+            let phrases: Vec<&str> = phrases.filter(|phrase| !phrase.is_empty()).collect();
+            return ([phrases.join(" · "), short, shortest], theme.warning);
+        }
+        match self.rack {
+            Some(rack) if variants[0].is_empty() => {
+                let name = format!("rack {rack}");
+                ([name.clone(), name, rack.to_owned()], color)
+            }
+            _ => (variants, color),
+        }
     }
 }
 
@@ -120,7 +149,16 @@ pub(super) fn draw_state_text(
     broker: &BrokerSnapshot,
     button: impl FnOnce(&mut Ui, &mut ViewContext<'_>),
 ) {
-    let (variants, color) = state_text_variants(view, broker, ColorTheme::of(ui));
+    let text = state_text_variants(view, broker, ColorTheme::of(ui));
+    draw_text_and_button(ui, view, text, button);
+}
+
+fn draw_text_and_button(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    (variants, color): ([String; 3], egui::Color32),
+    button: impl FnOnce(&mut Ui, &mut ViewContext<'_>),
+) {
     ui.with_layout(Place::right_to_left(Align::Center), |ui| {
         button(ui, view);
         ui.with_layout(Place::left_to_right(Align::Center), |ui| {

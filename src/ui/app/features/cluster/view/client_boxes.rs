@@ -10,10 +10,10 @@ use egui::{
     WidgetInfo, pos2, vec2,
 };
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_diagnosis::AvailabilityCheck;
 use klar_diagnosis::flow::{state_of, symptom_of};
 use klar_diagnosis::health::{HealthState, TopicProgress};
-use klar_model::{ClusterSnapshot, ConnectionSnapshot, WaitReason};
+use klar_diagnosis::{AvailabilityCheck, StrandedClient, StrandedRoute};
+use klar_model::{ClusterSnapshot, ConnectionSnapshot, InFlightRequest, Requester, WaitReason};
 use klar_query::format;
 use klar_query::replicas::is_up;
 use klar_query::source_profile::SourceProfile;
@@ -26,8 +26,7 @@ use super::diagram::DiagramScope;
 use super::layout::{CardsLayout, DiagramColumns, ReplicaDetailLevel, card_body};
 use super::link_lines::{OccupiedAreas, draw_cross, draw_flight, draw_request_arrow};
 use super::rows::ReplicaRow;
-use super::stuck_routes::{StuckRoute, pending_requests};
-use super::{clients, groups};
+use super::{clients, groups, stranded_text};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 
@@ -49,7 +48,7 @@ pub struct ClientBox<'a> {
     pub connectors: Vec<BrokerConnector<'a>>,
     pub health: ClientHealth,
     /// The most urgent of them replaces the lines of text.
-    pub stuck: Vec<StuckRoute>,
+    pub stranded: Vec<StrandedRoute>,
 }
 
 /// A line of text in a client's box.
@@ -95,6 +94,7 @@ pub struct BrokerCards<'a, 'p> {
     pub layout: &'a CardsLayout,
     pub rows: &'a BTreeMap<BrokerId, Vec<ReplicaRow<'p>>>,
     pub availability: &'a AvailabilityCheck,
+    pub stranded: &'a [StrandedRoute],
     pub occupied: &'a OccupiedAreas,
     pub scope: DiagramScope<'p>,
 }
@@ -117,6 +117,27 @@ impl BrokerCards<'_, '_> {
         if sides.clients.width() > 0.0 {
             clients::draw(ui, view, sides.clients, self);
         }
+    }
+
+    /// The stranded routes of one of klar's own clients.
+    pub fn stranded_of(&self, client: StrandedClient) -> Vec<StrandedRoute> {
+        let routes = self.stranded.iter().filter(|route| route.client == client);
+        routes.cloned().collect()
+    }
+
+    /// The routes on which another client's connections are stranded while they write, or else while they read.
+    pub fn stranded_on(
+        &self,
+        connections: &[&ConnectionSnapshot],
+        writes: bool,
+    ) -> Vec<StrandedRoute> {
+        let routes = self.stranded.iter().filter(|route| {
+            let is_on = |one: &&ConnectionSnapshot| {
+                one.broker == route.broker && route.client == StrandedClient::Connection(one.id)
+            };
+            route.cause.is_producer() == writes && connections.iter().any(is_on)
+        });
+        routes.cloned().collect()
     }
 
     /// Offers to start a client in a column that has none. Returns true if that was clicked.
@@ -153,13 +174,13 @@ impl BrokerCards<'_, '_> {
         count: usize,
     ) {
         self.occupied.reserve(places);
-        // Connectors share parts of their way, so the stuck ones are drawn last.
-        for stuck in [false, true] {
+        // Connectors share parts of their way, so the stranded ones are drawn last.
+        for stranded in [false, true] {
             for (nth, (client_box, rect)) in boxes.iter().zip(places).enumerate() {
                 let share = (nth as f32 + 1.0) / (places.len() as f32 + 1.0);
                 let connectors = client_box.connectors.iter();
                 for connector in
-                    connectors.filter(|one| client_box.is_stuck_at(one.broker) == stuck)
+                    connectors.filter(|one| client_box.is_stranded_at(one.broker) == stranded)
                 {
                     self.draw_connector(ui, view, connector, client_box, *rect, share);
                 }
@@ -239,22 +260,22 @@ impl BrokerCards<'_, '_> {
         let theme = ColorTheme::of(ui);
         let is_unreachable = view.snapshot.is_cut_off_from_clients(broker.id);
         let is_broken = !is_up(&broker.state) || is_unreachable;
-        let is_stuck = client.is_stuck_at(broker.id);
+        let is_stranded = client.is_stranded_at(broker.id);
         let color = match (is_broken, left) {
             (true, _) => theme.bad,
-            _ if is_stuck => theme.warning,
-            // The stuck connector alone explains the client's state.
-            (false, true) if !client.stuck.is_empty() => theme.accent,
+            _ if is_stranded => theme.warning,
+            // The stranded connector alone explains the client's state.
+            (false, true) if !client.stranded.is_empty() => theme.accent,
             (false, true) => client.health.alarm_color(theme).unwrap_or(theme.accent),
             (false, false) => theme.faint,
         };
-        let width = if is_stuck {
+        let width = if is_stranded {
             size::LINE_STRONG
         } else {
             size::LINE
         };
-        let (stroke, passage) = (Stroke::new(width, color), self.passage(*card, left));
-        let Some(trunk) = draw_bundle(ui, start, passage, &ports, stroke, is_broken) else {
+        let (stroke, detour) = (Stroke::new(width, color), self.detour(*card, left));
+        let Some(trunk) = draw_bundle(ui, start, detour, &ports, stroke, is_broken) else {
             return;
         };
         if is_unreachable {
@@ -276,7 +297,7 @@ impl BrokerCards<'_, '_> {
     }
 
     /// The straight part of a connector that passes below the cards between the clients and `card`, if there are any.
-    fn passage(&self, card: Rect, left: bool) -> Option<[Pos2; 2]> {
+    fn detour(&self, card: Rect, left: bool) -> Option<[Pos2; 2]> {
         let cards = self.layout.cards.iter();
         let row = cards.filter(|other| other.top() == card.top());
         let row = row.fold(card, |row, other| row.union(*other));
@@ -341,7 +362,7 @@ fn draw_arrowhead(ui: &Ui, tip: Pos2, color: Color32) {
 fn draw_bundle(
     ui: &Ui,
     start: Pos2,
-    passage: Option<[Pos2; 2]>,
+    detour: Option<[Pos2; 2]>,
     ports: &[Pos2],
     stroke: Stroke,
     is_dashed: bool,
@@ -359,7 +380,7 @@ fn draw_bundle(
         }
         curve
     };
-    if let Some([entry, knot]) = passage {
+    if let Some([entry, knot]) = detour {
         for port in ports {
             draw(knot, *port);
         }
@@ -379,14 +400,24 @@ fn draw_bundle(
     Some(draw(start, knot))
 }
 
+/// The requests of a connection that have no response yet.
+pub fn pending_requests<'a>(
+    snapshot: &'a ClusterSnapshot,
+    connection: &'a ConnectionSnapshot,
+) -> impl Iterator<Item = &'a InFlightRequest> {
+    let by = Requester::Client(connection.id);
+    let all = snapshot.in_flight.iter();
+    all.filter(move |pending| pending.from == by && pending.to == connection.broker)
+}
+
 /// The widget id of a client's box.
 fn box_id(ui: &Ui, client_box: &str) -> Id {
     ui.scope_id().with(("end", client_box))
 }
 
 impl ClientBox<'_> {
-    fn is_stuck_at(&self, broker: BrokerId) -> bool {
-        self.stuck.iter().any(|route| route.broker == broker)
+    fn is_stranded_at(&self, broker: BrokerId) -> bool {
+        self.stranded.iter().any(|route| route.broker == broker)
     }
 
     /// The lines below the name, each in several wordings and with its colour.
@@ -395,11 +426,9 @@ impl ClientBox<'_> {
         view: &ViewContext<'_>,
         theme: &ColorTheme,
     ) -> Vec<(Vec<String>, Color32)> {
-        if let Some(route) = self.stuck.iter().min() {
-            let lines = route.lines(view).into_iter();
-            let mut lines: Vec<_> = lines.map(|line| (line, theme.warning)).collect();
-            lines.extend(route.timeout_line().map(|line| (line, theme.muted)));
-            return lines;
+        if let Some(route) = stranded_text::most_urgent(&self.stranded) {
+            let lines = stranded_text::lines(view, route).into_iter();
+            return lines.map(|line| (line, theme.warning)).collect();
         }
 
         let ClientHealth { state, symptom } = &self.health;
@@ -429,8 +458,8 @@ impl ClientBox<'_> {
                 format::capitalized(state.name())
             ));
         }
-        if let Some(route) = self.stuck.iter().min() {
-            description.push_str(&format!(". {}", route.describe(view)));
+        if let Some(route) = stranded_text::most_urgent(&self.stranded) {
+            description.push_str(&format!(". {}", stranded_text::describe(view, route)));
         }
 
         let is_selected = view.state.location.selection == self.selection;
@@ -451,7 +480,7 @@ impl ClientBox<'_> {
             size::LINE,
             if is_selected {
                 theme.accent
-            } else if !self.stuck.is_empty() {
+            } else if !self.stranded.is_empty() {
                 theme.warning
             } else {
                 self.health.alarm_color(theme).unwrap_or(theme.line)

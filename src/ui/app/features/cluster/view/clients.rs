@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use egui::{Rect, Ui};
 use klar_base::ids::BrokerId;
+use klar_diagnosis::StrandedClient;
 use klar_diagnosis::flow::{FlowDirection, FlowGraph};
 use klar_model::{
     BrokerSnapshot, ClusterSnapshot, ConnectionSnapshot, MAX_PARTITION_ROUTES, ProducerSnapshot,
@@ -16,11 +17,12 @@ use klar_query::links::wait_reason_text;
 use klar_query::replicas::{brokers_text, is_inter_broker, is_up};
 use klar_query::requests::waiting_records;
 
-use super::client_boxes::{BrokerCards, BrokerConnector, ClientBox, ClientBoxLine, ClientHealth};
+use super::client_boxes::{
+    BrokerCards, BrokerConnector, ClientBox, ClientBoxLine, ClientHealth, pending_requests,
+};
 use super::diagram::DiagramScope;
 use super::external_clients::{ExternalClient, application_of, topic_activity};
 use super::groups;
-use super::stuck_routes::{StuckRoute, pending_requests};
 use crate::context::ViewContext;
 use crate::context::state::{NavigationTarget, SelectedItem};
 
@@ -114,9 +116,9 @@ pub fn draw(ui: &Ui, view: &mut ViewContext<'_>, side: Rect, cards: &BrokerCards
     let boxes: Vec<ClientBox<'_>> = shown
         .map(|client| match client {
             LeftSideClient::Producer(producer, connections) => {
-                producer_box(view, &snapshot, producer, connections)
+                producer_box(view, &snapshot, cards, producer, connections)
             }
-            LeftSideClient::Other(client) => client.client_box(view, &snapshot),
+            LeftSideClient::Other(client) => client.client_box(view, &snapshot, cards),
         })
         .collect();
     cards.draw_boxes(ui, view, &boxes, &places, all.len());
@@ -139,6 +141,7 @@ pub fn connections_to_broker<'a>(
 fn producer_box<'a>(
     view: &ViewContext<'_>,
     snapshot: &'a ClusterSnapshot,
+    cards: &BrokerCards<'_, '_>,
     producer: &ProducerSnapshot,
     connections: &[&'a ConnectionSnapshot],
 ) -> ClientBox<'a> {
@@ -200,7 +203,7 @@ fn producer_box<'a>(
         health: ClientHealth::of(progress),
         selection: SelectedItem::Producer(producer.id),
         connectors: snapshot.brokers.iter().filter_map(connector).collect(),
-        stuck: StuckRoute::of_own(view, routes, FlowDirection::Write),
+        stranded: cards.stranded_of(StrandedClient::Producer(producer.id)),
     }
 }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use egui::{Rect, ScrollArea, Ui, UiBuilder, vec2};
 use klar_base::ids::BrokerId;
-use klar_diagnosis::AvailabilityCheck;
+use klar_diagnosis::{AvailabilityCheck, stranded_routes};
 use klar_model::{ClusterSnapshot, TopicSnapshot};
 use klar_query::replicas::ReplicaDisplayRole;
 use klar_query::source_profile::SourceProfile;
@@ -175,6 +175,7 @@ impl<'a> ClusterDiagram<'a> {
             availability: &availability,
             layout: &layout,
             rows: &self.rows,
+            stranded: &stranded_routes(self.snapshot),
             occupied: &occupied,
             scope: self.scope,
         };
@@ -187,6 +188,7 @@ impl<'a> ClusterDiagram<'a> {
                 other_rows: self.other_rows.get(&broker.id).map_or(&[], Vec::as_slice),
                 topic_names: &topic_names,
                 is_featuring,
+                rack: self.racks.name_for_card(self.snapshot, broker.id),
                 frame: *frame,
                 rect: layout.content(*frame),
                 replica_layout: &layout.fit,

@@ -7,17 +7,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_base::ids::BrokerId;
+use klar_diagnosis::StrandedRoute;
 use klar_diagnosis::flow::{FlowApplication, FlowDirection, FlowGraph};
 use klar_diagnosis::health::worst;
 use klar_model::{ClusterSnapshot, ConnectionSnapshot, TopicActivity};
 use klar_query::format;
-use klar_query::replicas::brokers_text;
+use klar_query::replicas::{brokers_text, still_thinks_it_leads};
 use klar_widgets as widgets;
 
-use super::client_boxes::{BrokerConnector, ClientBox, ClientBoxLine, ClientHealth};
+use super::client_boxes::{BrokerCards, BrokerConnector, ClientBox, ClientBoxLine, ClientHealth};
 use super::clients::{connected_brokers, connections_to_broker, describe_pending_requests};
-use super::stuck_routes::{StuckRoute, is_stale_leader};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 
@@ -125,64 +125,45 @@ impl<'a> ExternalClient<'a> {
         vec![format!("{verb} {rate}"), rate]
     }
 
-    /// The partitions for which it talks to a broker that cannot serve it.
-    fn stuck_routes(
+    /// Whether a replaced leader has just accepted its records. Without acks=all, no request waits there to show it.
+    fn writes_to_stale_leader(
         &self,
-        view: &ViewContext<'_>,
-        snapshot: &'a ClusterSnapshot,
-    ) -> Vec<((&'a str, PartitionIndex), StuckRoute)> {
-        let mut stuck = Vec::new();
-        for &connection in &self.connections {
-            let broker = connection.broker;
-            let pending = StuckRoute::of_connection(view, snapshot, connection, self.direction);
-            if !pending.is_empty() || self.direction == FlowDirection::Read {
-                stuck.extend(pending);
-                continue;
-            }
-
-            // Without acks=all no request waits, but a broker that leads nothing of a topic accepts no records for it.
-            let written = topic_activity(connection, self.direction, self.topic).filter(|topic| {
-                let last = topic.last_record;
-                last.is_some_and(|last| view.now.since_us(last) < RECENT_RECORD_US)
-            });
-            for topic in written.filter_map(|written| snapshot.topic(&written.topic)) {
-                if topic
-                    .partitions
-                    .iter()
-                    .all(|one| one.leader != Some(broker))
-                {
-                    let all = topic
-                        .partitions
-                        .iter()
-                        .map(|one| (topic.name.as_str(), one.index));
-                    let stale = all.filter(|one| is_stale_leader(snapshot, *one, broker));
-                    stuck.extend(stale.map(|one| (one, StuckRoute::still_writing_to(broker))));
-                }
-            }
-        }
-        stuck.retain(|((topic, _), _)| self.topic.is_none_or(|shown| shown == *topic));
-        stuck
+        snapshot: &ClusterSnapshot,
+        connector: &BrokerConnector<'a>,
+    ) -> bool {
+        let connections = connector.connections.iter();
+        let written =
+            connections.flat_map(|one| topic_activity(one, FlowDirection::Write, self.topic));
+        let recent = written.filter(|written| {
+            let last = written.last_record;
+            last.is_some_and(|last| snapshot.time.since_us(last) < RECENT_RECORD_US)
+        });
+        let topics = recent.filter_map(|written| snapshot.topic(&written.topic));
+        let partitions = topics.flat_map(|topic| &topic.partitions);
+        let mut replicas = partitions.filter_map(|partition| partition.replica(connector.broker));
+        self.direction == FlowDirection::Write && replicas.any(still_thinks_it_leads)
     }
 
     fn connector(
         &self,
         snapshot: &'a ClusterSnapshot,
         broker: BrokerId,
-        stuck: &[((&'a str, PartitionIndex), StuckRoute)],
+        stranded: &[StrandedRoute],
     ) -> Option<BrokerConnector<'a>> {
         let mut connector = BrokerConnector {
             broker,
             partitions: None,
             connections: connections_to_broker(&self.connections, broker),
         };
-        let stuck = stuck.iter().filter(|(_, route)| route.broker == broker);
-        let stuck: BTreeSet<_> = stuck.map(|(partition, _)| *partition).collect();
-        if !stuck.is_empty() {
-            connector.partitions = Some(Vec::from_iter(stuck));
-            return Some(connector);
-        }
+        let stranded = stranded.iter().filter(|route| route.broker == broker);
+        let stranded: BTreeSet<_> = stranded
+            .filter_map(|route| {
+                let (topic, index) = &route.partition;
+                Some((snapshot.topic(topic)?.name.as_str(), *index))
+            })
+            .collect();
         // No request reaches a broker that is cut off from clients, so all that is known is the open connection.
-        if !self.has_topics() || snapshot.is_cut_off_from_clients(broker) {
+        if !self.has_topics() && stranded.is_empty() || snapshot.is_cut_off_from_clients(broker) {
             return Some(connector);
         }
         let used = connector.connections.iter();
@@ -196,8 +177,14 @@ impl<'a> ExternalClient<'a> {
                 .filter(|one| one.leader == Some(broker));
             led.map(|one| (topic.name.as_str(), one.index))
         });
-        let first = led.next()?;
-        connector.partitions = led.next().is_none().then(|| vec![first]);
+        connector.partitions = match (led.next(), led.next()) {
+            (None, _) if !stranded.is_empty() => Some(Vec::from_iter(stranded)),
+            (None, _) if !self.writes_to_stale_leader(snapshot, &connector) => return None,
+            (Some(only), None) if stranded.iter().all(|partition| *partition == only) => {
+                Some(vec![only])
+            }
+            _ => None,
+        };
         Some(connector)
     }
 
@@ -225,6 +212,7 @@ impl<'a> ExternalClient<'a> {
         &self,
         view: &ViewContext<'_>,
         snapshot: &'a ClusterSnapshot,
+        cards: &BrokerCards<'_, '_>,
     ) -> ClientBox<'a> {
         let (name, first) = (self.name, self.connections[0]);
         let rate = self.rate_variants(view);
@@ -261,7 +249,9 @@ impl<'a> ExternalClient<'a> {
             shows_progress,
         };
         let kind = (!kind.is_empty()).then(|| line(widgets::fewer_phrases(&kind), false));
-        let stuck = self.stuck_routes(view, snapshot);
+        let mut stranded =
+            cards.stranded_on(&self.connections, self.direction == FlowDirection::Write);
+        stranded.retain(|route| self.topic.is_none_or(|shown| shown == route.partition.0));
         let identity = self.application.map_or(&first.software, |one| &one.id);
         ClientBox {
             id: format!("client {name} {identity} {:?}", self.direction),
@@ -272,9 +262,9 @@ impl<'a> ExternalClient<'a> {
             selection: SelectedItem::Connection(first.broker, first.id),
             connectors: ids
                 .iter()
-                .filter_map(|id| self.connector(snapshot, *id, &stuck))
+                .filter_map(|id| self.connector(snapshot, *id, &stranded))
                 .collect(),
-            stuck: stuck.iter().map(|(_, route)| *route).collect(),
+            stranded,
         }
     }
 }

@@ -5,21 +5,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use egui::{Rect, Ui};
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_diagnosis::AvailabilityCheck;
 use klar_diagnosis::deliveries::LagSum;
 use klar_diagnosis::flow::{FlowDirection, FlowGraph};
 use klar_diagnosis::health::worst;
+use klar_diagnosis::{AvailabilityCheck, StrandedClient, StrandedRoute};
 use klar_model::{ClusterSnapshot, ConnectionSnapshot, ConsumerSnapshot};
 use klar_query::any_group::AnyGroup;
 use klar_query::groups::state_label;
-use klar_query::replicas::brokers_text;
+use klar_query::replicas::{brokers_text, still_thinks_it_leads};
 use klar_query::share_groups::shared_topics;
 use klar_query::{consumers, format, reported};
 
 use super::client_boxes::{BrokerCards, BrokerConnector, ClientBox, ClientBoxLine, ClientHealth};
 use super::clients::{connections_to_broker, describe_pending_requests, has_produced};
 use super::external_clients::{ExternalClient, application_of, live_rate, topic_activity};
-use super::stuck_routes::{StuckRoute, is_stale_leader};
 use crate::context::ViewContext;
 use crate::context::state::{NavigationTarget, SelectedItem};
 
@@ -144,10 +143,10 @@ pub fn draw(ui: &Ui, view: &mut ViewContext<'_>, side: Rect, cards: &BrokerCards
             view.mark_group_visible(group.name());
         }
     }
-    let boxes = shown.map(|client| consumer_box(view, &snapshot, cards.availability, client));
+    let boxes = shown.map(|client| consumer_box(view, &snapshot, cards, client));
     let external = external
         .iter()
-        .map(|client| client.client_box(view, &snapshot));
+        .map(|client| client.client_box(view, &snapshot, cards));
     let boxes: Vec<ClientBox<'_>> = boxes.chain(external).take(places.len()).collect();
     cards.draw_boxes(ui, view, &boxes, &places, count);
 }
@@ -202,14 +201,15 @@ fn fetching_connections<'a>(
 fn consumer_box<'a>(
     view: &ViewContext<'_>,
     snapshot: &'a ClusterSnapshot,
-    availability: &AvailabilityCheck,
+    cards: &BrokerCards<'_, '_>,
     client: &RightSideClient<'a>,
 ) -> ClientBox<'a> {
     let flow = view.flow();
     let connections = fetching_connections(snapshot, &flow, client);
-    let (sources, stuck) = fetch_sources(view, snapshot, client, &connections);
+    let (sources, stranded) = fetch_sources(snapshot, cards, client, &connections);
     let owned = client.owned_partitions();
-    let connectors = connectors_to_brokers(snapshot, availability, owned, &sources, &connections);
+    let connectors =
+        connectors_to_brokers(snapshot, cards.availability, owned, &sources, &connections);
     let (name, selection, activity) = match client {
         RightSideClient::Group(group) => (
             group.name().to_owned(),
@@ -256,7 +256,7 @@ fn consumer_box<'a>(
         health: consumer_health(view, &flow, client),
         selection,
         connectors,
-        stuck,
+        stranded,
     }
 }
 
@@ -283,12 +283,21 @@ type FetchSources<'a> = BTreeMap<(&'a str, PartitionIndex), BrokerId>;
 
 /// Where a client fetches from, and the routes among them that get it nothing.
 fn fetch_sources<'a>(
-    view: &ViewContext<'_>,
     snapshot: &'a ClusterSnapshot,
+    cards: &BrokerCards<'_, '_>,
     client: &RightSideClient<'a>,
     connections: &[&'a ConnectionSnapshot],
-) -> (FetchSources<'a>, Vec<StuckRoute>) {
-    let (mut sources, mut stuck) = (FetchSources::new(), Vec::new());
+) -> (FetchSources<'a>, Vec<StrandedRoute>) {
+    let (mut sources, mut stranded) = (FetchSources::new(), cards.stranded_on(connections, false));
+    for route in &stranded {
+        let (topic, index) = &route.partition;
+        sources.extend(
+            snapshot
+                .topic(topic)
+                .map(|topic| ((topic.name.as_str(), *index), route.broker)),
+        );
+    }
+
     let own = snapshot.consumers.iter().filter(|consumer| match client {
         RightSideClient::Group(group) => consumer.plan.group() == Some(group.name()),
         RightSideClient::Standalone(alone) => alone.id == consumer.id,
@@ -299,38 +308,29 @@ fn fetch_sources<'a>(
             .extend(routes.filter_map(|route| {
                 Some(((route.topic.as_str(), route.partition), route.broker?))
             }));
-        stuck.extend(StuckRoute::of_own(
-            view,
-            &consumer.routes,
-            FlowDirection::Read,
-        ));
+        stranded.extend(cards.stranded_of(StrandedClient::Consumer(consumer.id)));
     }
 
-    for &connection in connections.iter().filter(|connection| !connection.own) {
-        let broker = connection.broker;
-        for (partition, route) in
-            StuckRoute::of_connection(view, snapshot, connection, FlowDirection::Read)
-        {
-            sources.insert(partition, broker);
-            stuck.push(route);
-        }
-        if !snapshot.is_cut_off_from_clients(broker) {
-            continue;
-        }
+    let others = connections.iter().filter(|connection| !connection.own);
+    let brokers = others.map(|connection| connection.broker);
+    for broker in brokers.filter(|broker| snapshot.is_cut_off_from_clients(*broker)) {
         // Its requests no longer arrive there. It has moved on once another broker has sent it the partition.
         for (topic, index) in client.owned_partitions() {
             let mut senders = connections.iter().filter(|other| {
                 let mut fetched = topic_activity(other, FlowDirection::Read, Some(topic));
                 fetched.any(|activity| activity.sent_offsets(index).is_some())
             });
-            if is_stale_leader(snapshot, (topic, index), broker)
+            let replica = snapshot
+                .partition(topic, index)
+                .and_then(|one| one.replica(broker));
+            if replica.is_some_and(still_thinks_it_leads)
                 && senders.all(|other| other.broker == broker)
             {
                 sources.insert((topic, index), broker);
             }
         }
     }
-    (sources, stuck)
+    (sources, stranded)
 }
 
 /// One connector for each broker that some of these partitions are fetched from: its source, or else its leader.

@@ -203,13 +203,14 @@ impl CardsLayout {
                 footer: extras.footer,
             };
             let layout = planner.plan();
-            let (fit, is_low_enough) = (layout.fit, min_grid_height(grid) <= area.height());
-            let detail = [ReplicaDetailLevel::Cells, ReplicaDetailLevel::Bars];
-            let detail = detail.map(|level| level == fit.detail);
-            (
-                (is_low_enough, fit.is_labelled(), detail, fit.capacity),
-                layout,
-            )
+            let rating = GridRating {
+                needs_no_scrolling: min_grid_height(grid) <= area.height(),
+                is_labelled: layout.fit.is_labelled(),
+                has_cells: layout.fit.detail == ReplicaDetailLevel::Cells,
+                has_bars: layout.fit.detail == ReplicaDetailLevel::Bars,
+                capacity: layout.fit.capacity,
+            };
+            (rating, layout)
         };
 
         let grids = CardGrid::candidates(area.width(), brokers, extras.bands);
@@ -217,6 +218,16 @@ impl CardsLayout {
         let better = |best: (_, _), next: (_, _)| if next.0 > best.0 { next } else { best };
         others.fold(rated(&grids[0]), better).1
     }
+}
+
+/// How good a grid is, the most important first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct GridRating {
+    needs_no_scrolling: bool,
+    is_labelled: bool,
+    has_cells: bool,
+    has_bars: bool,
+    capacity: usize,
 }
 
 fn min_grid_height(grid: &CardGrid) -> f32 {
@@ -457,7 +468,11 @@ pub mod tests {
             };
             let layout = CardsLayout::new(sides.brokers, &counts, extras);
             let case = format!("{brokers} brokers in {racks} racks");
-            assert!(brokers > 9 || layout.fit.is_labelled(), "{case}");
+            // Ten brokers in three racks need a fourth row, which leaves no height for labels.
+            assert!(
+                (brokers, racks) == (10, 3) || layout.fit.is_labelled(),
+                "{case}"
+            );
             assert!(layout.gutter.bottom() <= area.bottom(), "{case}");
             for (cards, band) in bands.iter().zip(&layout.bands) {
                 let is_inside = |card: &usize| band.contains_rect(layout.cards[*card]);
@@ -538,10 +553,12 @@ pub mod tests {
             assert_eq!(shown, (is_shown, is_shown), "{width}, {brokers} brokers");
             let layout = CardsLayout::new(sides.brokers, &vec![vec![3]; brokers], NO_RACKS);
             let card = layout.cards[0];
-            assert!(
-                card.width() >= measure::MIN_WIDTH_FOR_NOTES || !layout.stacked,
-                "{card:?}"
-            );
+            let least = if layout.stacked {
+                measure::MIN_WIDTH_FOR_NOTES
+            } else {
+                measure::LANE_WIDTH_NARROW + 2.0 * space::M
+            };
+            assert!(card.width() >= least, "{card:?}");
             assert!(!is_shown || sides.clients.right() < card.left());
             assert!(!is_shown || sides.groups.left() > card.right());
             // The lines to the groups begin where the links end.

@@ -35,7 +35,7 @@ mod remote;
 mod rows;
 mod stale_leaders;
 pub mod state_icon;
-mod stuck_routes;
+mod stranded_text;
 mod tiles;
 mod time_status;
 

@@ -1,8 +1,10 @@
 //! The racks as named bands behind their brokers' cards, and the dashed lines where the network is split.
 
+use std::sync::{Arc, Weak};
+
 use egui::{
-    Align, Button, Label, Layout, Rect, RichText, Role, Shape, Stroke, Ui, UiBuilder, WidgetInfo,
-    vec2,
+    Align, Button, Id, Label, Layout, Rect, RichText, Role, Shape, Stroke, Ui, UiBuilder,
+    WidgetInfo, pos2, vec2,
 };
 use klar_base::ids::BrokerId;
 use klar_diagnosis::{RackRisk, rack_risks};
@@ -28,6 +30,7 @@ pub struct RackBands<'a> {
     names: Vec<Option<&'a str>>,
     /// The brokers of each band, as indexes into the snapshot's.
     pub cards: Vec<Vec<usize>>,
+    has_too_many: bool,
 }
 
 impl<'a> RackBands<'a> {
@@ -39,7 +42,10 @@ impl<'a> RackBands<'a> {
         names.sort_by_key(|name| (name.is_none(), *name));
         names.dedup();
         if !(2..=MAX_BANDS).contains(&names.len()) {
-            return RackBands::default();
+            return RackBands {
+                has_too_many: names.len() > MAX_BANDS,
+                ..RackBands::default()
+            };
         }
 
         let cards_in = |name: &Option<&str>| {
@@ -47,7 +53,20 @@ impl<'a> RackBands<'a> {
             all.filter(|card| racks[*card] == *name).collect()
         };
         let cards = names.iter().map(cards_in).collect();
-        RackBands { names, cards }
+        RackBands {
+            names,
+            cards,
+            has_too_many: false,
+        }
+    }
+
+    /// The rack that a broker's card must name itself, because there are too many racks for bands.
+    pub fn name_for_card(
+        &self,
+        snapshot: &'a ClusterSnapshot,
+        broker: BrokerId,
+    ) -> Option<&'a str> {
+        snapshot.rack_of(broker).filter(|_| self.has_too_many)
     }
 
     pub fn draw(&self, ui: &mut Ui, view: &mut ViewContext<'_>, layout: &CardsLayout) {
@@ -55,11 +74,13 @@ impl<'a> RackBands<'a> {
             return;
         }
         let (snapshot, theme) = (view.snapshot.clone(), ColorTheme::of(ui));
-        let risks = rack_risks(&snapshot);
+        let risks = cached_risks(ui, &snapshot);
 
         for ((name, cards), band) in self.names.iter().zip(&self.cards).zip(&layout.bands) {
             ui.painter().rect_filled(*band, radius::CARD, theme.panel);
-            let header = Rect::from_min_size(band.min, vec2(band.width(), measure::BAND_HEAD));
+            // The links between stacked cards run through the right end of the band.
+            let corner = pos2(layout.gutter.left(), band.top() + measure::BAND_HEAD);
+            let header = Rect::from_min_max(band.min, corner);
             let header = UiBuilder::new().max_rect(header.shrink2(vec2(space::M, 0.0)));
             let ui = &mut ui.new_child(header.layout(Layout::left_to_right(Align::Center)));
             ui.spacing_mut().interact_size.y = measure::BAND_HEAD;
@@ -86,6 +107,18 @@ impl<'a> RackBands<'a> {
             });
         }
     }
+}
+
+/// Finding the risks takes a look at every partition, so it is done once for each snapshot.
+fn cached_risks(ui: &Ui, snapshot: &Arc<ClusterSnapshot>) -> Arc<Vec<RackRisk>> {
+    type Cached = (Weak<ClusterSnapshot>, Arc<Vec<RackRisk>>);
+    ui.ctx().data_mut(|data| {
+        let (source, risks) = data.get_temp_mut_or_default::<Cached>(Id::unique("rack risks"));
+        if source.as_ptr() != Arc::as_ptr(snapshot) {
+            (*source, *risks) = (Arc::downgrade(snapshot), Arc::new(rack_risks(snapshot)));
+        }
+        Arc::clone(risks)
+    })
 }
 
 fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, rack: &str) {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use egui::{Rect, Ui, pos2, vec2};
-use klar_base::ids::{BrokerId, PartitionIndex, Time};
+use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_model::{ClusterSnapshot, EventKind, PartitionSnapshot, RecordLane};
 use klar_query::format;
 use klar_widgets::lane::LaneMetrics;
@@ -27,9 +27,9 @@ const MAX_DROPPED_CARDS: usize = 3;
 /// A lane keeps this many of its records if a shorter wording allows that.
 const MIN_KEPT_RECORDS: f32 = 3.0;
 
-/// The hollow records that were last drawn for each stale leader, and when. No log has them once they are dropped.
+/// The hollow records that were last drawn for each stale leader. No log has them once they are dropped.
 #[derive(Debug, Clone, Default)]
-struct HollowRecords(BTreeMap<ReplicaKey, (Time, Vec<RecordCard>)>);
+struct HollowRecords(BTreeMap<ReplicaKey, Vec<RecordCard>>);
 
 type ReplicaKey = (BrokerId, String, PartitionIndex);
 
@@ -57,11 +57,12 @@ pub fn push_lane(
     mut parts: ReplicaRowRects,
     metrics: &LaneMetrics,
 ) {
-    let variants = [STILL_LEADS.to_owned(), "thinks it leads".to_owned()];
+    let variants = STILL_LEADS.map(str::to_owned);
     let room = parts.cells.width() - MIN_KEPT_RECORDS * parts.cell_width;
     let (font, color) = (theme::small_heading(), ColorTheme::of(ui).warning);
     let text = klar_widgets::first_that_fits(ui, &variants, font, color, room);
-    if !text.elided {
+    // In a narrow card, the header says it.
+    if !text.elided && !parts.is_narrow() {
         parts.draw_before_cells(ui, text);
     }
 
@@ -91,12 +92,11 @@ pub fn push_lane(
 
     let drawn = shapes.records[before..].iter().map(|(card, _)| card);
     let hollow = drawn.filter(|card| card.style == CardStyle::Hollow);
-    let now = view.now;
     let HollowRecords(remembered) = view.state.features.get_mut::<HollowRecords>();
-    if remembered.len() >= MAX_REMEMBERED_REPLICAS {
+    remembered.insert(key_of(row), hollow.cloned().collect());
+    if remembered.len() > MAX_REMEMBERED_REPLICAS {
         remembered.pop_first();
     }
-    remembered.insert(key_of(row), (now, hollow.cloned().collect()));
 }
 
 /// Shows the records that a former stale leader has just dropped, struck out, left of its current ones. Returns whether
@@ -107,12 +107,7 @@ pub fn draw_dropped(
     row: &ReplicaRow<'_>,
     parts: &mut ReplicaRowRects,
 ) -> bool {
-    let HollowRecords(remembered) = view.state.features.get::<HollowRecords>();
-    let found = (!remembered.is_empty()).then(|| remembered.get(&key_of(row)));
-    let Some((seen, cards)) = found.flatten() else {
-        return false;
-    };
-    let Some(count) = recently_dropped(view, row, *seen) else {
+    let Some(count) = recently_dropped(view, row) else {
         return false;
     };
     if view.present.is_none() && !view.snapshot.pace.paused {
@@ -137,10 +132,12 @@ pub fn draw_dropped(
     response.on_hover_text(&sentence);
     parts.draw_before_cells(ui, text);
 
+    let HollowRecords(remembered) = view.state.features.get::<HollowRecords>();
+    let cards = remembered.get(&key_of(row)).map_or(&[][..], Vec::as_slice);
     let fitting = (parts.cells.width() / parts.cell_width).round() as usize;
     for card in cards
         .iter()
-        .take(fitting.saturating_sub(1).min(MAX_DROPPED_CARDS))
+        .take(fitting.min(MAX_DROPPED_CARDS).min(count as usize))
     {
         let corner = pos2(parts.cells.left(), parts.cells.top());
         let place = Rect::from_min_size(corner, vec2(parts.cell_width, parts.cells.height()));
@@ -151,21 +148,29 @@ pub fn draw_dropped(
     true
 }
 
-/// How many records the replica truncated at about the time when it was last `seen` as a stale leader, if that is recent.
-fn recently_dropped(view: &ViewContext<'_>, row: &ReplicaRow<'_>, seen: Time) -> Option<i64> {
+/// How many records the replica truncated after its broker was reconnected, if that was a moment ago.
+fn recently_dropped(view: &ViewContext<'_>, row: &ReplicaRow<'_>) -> Option<i64> {
+    let (broker, mut dropped) = (row.replica.broker, None);
     let events = view.snapshot.events.iter().rev();
-    let recent = events.take_while(|event| view.now.since_us(event.time) < DROP_SHOWN_US);
-    let mut own = recent.filter(|event| {
-        event.broker == Some(row.replica.broker) && event.time.since_us(seen) < DROP_SHOWN_US
-    });
-    own.find_map(|event| match &event.kind {
-        EventKind::LogTruncated {
-            topic,
-            partition,
-            from,
-            to,
-            ..
-        } if topic == row.topic_name() && *partition == row.partition.index => Some(*from - *to),
-        _ => None,
-    })
+    for event in events.take_while(|event| view.now.since_us(event.time) < DROP_SHOWN_US) {
+        match &event.kind {
+            EventKind::LogTruncated {
+                topic,
+                partition,
+                from,
+                to,
+                ..
+            } if event.broker == Some(broker)
+                && topic == row.topic_name()
+                && *partition == row.partition.index =>
+            {
+                dropped = Some(*from - *to);
+            }
+            EventKind::BrokersReconnected { brokers, .. } if brokers.contains(&broker) => {
+                return dropped;
+            }
+            _ => {}
+        }
+    }
+    None
 }
