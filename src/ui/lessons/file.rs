@@ -56,6 +56,9 @@ pub struct Lesson {
     /// Whether it breaks brokers or links or changes the clock, which affects every user of the cluster.
     #[serde(skip)]
     pub is_disruptive: bool,
+    /// Whether it takes a broker away, so that the other controllers must be a majority.
+    #[serde(skip)]
+    pub kills_brokers: bool,
     /// The file that it was read from; `None` for a built-in lesson.
     #[serde(skip)]
     pub path: Option<PathBuf>,

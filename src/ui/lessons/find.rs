@@ -153,6 +153,8 @@ mod tests {
                 "259,200,000 ms",
                 true,
             ),
+            ("no one", "1", false),
+            ("the last one", "1", false),
             ("sixteen", "6", false),
             ("sixty", "6", false),
             ("one four", "14", false),

@@ -9,6 +9,10 @@ const SCALES: [(&str, u64); 3] = [
     ("hundred", 100),
 ];
 
+/// After these words, "one" is a pronoun.
+const BEFORE_PRONOUN: &str =
+    "no the this that which any some each first second third last next other new old newest oldest";
+
 /// Replaces each number in words by its digits: `offset twenty-one` becomes `offset 21`.
 pub(super) fn with_digits(text: &str) -> String {
     let text = text.to_lowercase();
@@ -20,10 +24,12 @@ pub(super) fn with_digits(text: &str) -> String {
     };
     let words = Vec::from_iter(text.split(is_separator).filter(|word| !word.is_empty()));
 
-    let (mut rest, mut result) = (&words[..], Vec::new());
+    let (mut rest, mut result) = (&words[..], Vec::<String>::new());
     let mut has_number = false;
     while let [word, after @ ..] = rest {
-        let (part, after) = match parse_number(rest, &SCALES) {
+        let previous = result.last().map_or("", String::as_str);
+        let is_pronoun = *word == "one" && BEFORE_PRONOUN.split(' ').any(|known| known == previous);
+        let (part, after) = match parse_number(rest, &SCALES).filter(|_| !is_pronoun) {
             Some((number, after)) => {
                 has_number = true;
                 (number.to_string(), after)

@@ -39,6 +39,8 @@ impl ClusterFault {
 #[derive(Debug, Clone, Default)]
 pub(super) struct OwnFaults {
     faults: BTreeSet<ClusterFault>,
+    /// The last recorded command adds an injection rule.
+    pub is_injecting: bool,
 }
 
 impl OwnFaults {
@@ -63,11 +65,15 @@ impl OwnFaults {
             _ => Vec::new(),
         };
         self.faults.extend(caused);
+        self.is_injecting = matches!(command, Inject(_));
     }
 
     pub fn observe(&mut self, previous: &ClusterSnapshot, now: &ClusterSnapshot) {
+        // No snapshot may show a broker down during its restart.
+        let started = |snapshot: &ClusterSnapshot, id| snapshot.broker(id).map(|one| one.started);
+        let has_restarted = |fault: ClusterFault| matches!(fault, ClusterFault::Broker(id) if started(previous, id) != started(now, id));
         self.faults
-            .retain(|fault| fault.is_in(now) || !fault.is_in(previous));
+            .retain(|fault| fault.is_in(now) || !(fault.is_in(previous) || has_restarted(*fault)));
     }
 
     pub fn contains(&self, fault: ClusterFault) -> bool {

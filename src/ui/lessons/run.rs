@@ -229,8 +229,7 @@ impl LessonRun {
         // These layouts have buttons with which the learner causes faults.
         let has_fault_buttons =
             self.lesson.stage.layout == StageLayout::Cluster || self.lesson.is_incident();
-        // The lesson's failure joins an earlier fault that is unrepaired.
-        let is_new = fault.number > self.first.event_number || fault.began > self.first.time;
+        let is_new = fault.number > self.first.event_number || self.has_only_extended(fault);
         is_new && (has_fault_buttons || brokers.any(is_own))
     }
 

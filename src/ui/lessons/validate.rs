@@ -101,6 +101,7 @@ impl Lesson {
             lesson: &lesson,
             facts: LessonFacts::default(),
             is_disruptive: false,
+            kills_brokers: false,
         };
         for (step, position) in lesson.steps.iter().zip(&positions.step) {
             let checked = checker.check_step(step);
@@ -108,7 +109,8 @@ impl Lesson {
         }
         let checked = super::incident::check_story(&lesson, |text| checker.check_text(text));
         checked.map_err(|mistake| mistake.locate(text, 0))?;
-        lesson.is_disruptive = checker.is_disruptive;
+        (lesson.is_disruptive, lesson.kills_brokers) =
+            (checker.is_disruptive, checker.kills_brokers);
 
         let mut applications = lesson.applications.clone();
         for (application, position) in applications.iter_mut().zip(&positions.application) {
@@ -249,6 +251,7 @@ struct StepChecker<'a> {
     facts: LessonFacts,
     /// Whether one of the commands so far is disruptive.
     is_disruptive: bool,
+    kills_brokers: bool,
 }
 
 impl StepChecker<'_> {
@@ -454,12 +457,14 @@ impl StepChecker<'_> {
                 "use `create_acl` and `delete_acl`, and `send` or `read` with a `user`",
             );
         }
-        if LessonChanges::default().record(&command).is_err() {
+        let mut changes = LessonChanges::default();
+        if changes.record(&command).is_err() {
             return mistake(
                 name,
                 format!("a lesson cannot run `{name}`, because klar could not undo it"),
             );
         }
+        self.kills_brokers |= changes.wants_any_down();
         self.is_disruptive |= command.is(CommandProperty::Disruptive);
         if let Command::Inject(rule) = &command {
             return self.check_injection(rule);

@@ -31,6 +31,7 @@ pub mod remote_connection;
 pub mod remote_facts;
 pub mod sample_program;
 pub mod sort_throttle;
+pub mod stall;
 pub mod subject_choice;
 pub mod topic_drop_down;
 pub mod transfer_offers;

@@ -77,7 +77,7 @@ fn steady_config() -> ClusterConfig {
 /// A learner at a window on three real brokers.
 struct LessonTaker {
     live: LiveWindow,
-    /// Nobody else touches the cluster, so a stall with a cure would blame the lesson's own fault.
+    /// Nobody else touches the cluster, so a stall with a remedy would blame the lesson's own fault.
     is_alone: bool,
 }
 
@@ -140,7 +140,7 @@ impl LessonTaker {
             assert_eq!(failure, None);
             let is_alone = self.is_alone;
             let lessons = self.state().features.get::<LessonController>();
-            assert_eq!(lessons.cure().filter(|_| is_alone), None);
+            assert_eq!(lessons.remedy().filter(|_| is_alone), None);
             if is_there(self) {
                 return Ok(());
             }

@@ -3,9 +3,9 @@
 use egui::Key;
 
 use super::incident::IncidentPage;
-use super::stall::StallCure;
 use super::state::{LessonController, LessonInput};
 use super::{guide, incident_pages};
+use crate::components::stall::StallRemedy;
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
 use crate::context::shortcut::KeyShortcut;
@@ -81,7 +81,7 @@ pub const ACTIONS: &[UiAction] = &[
         "Run the experiment on a separate cluster"
     ),
     UiAction {
-        name: "Cure what blocks the experiment",
+        name: "Unblock the experiment",
         group: GROUP,
         shortcut: None,
         is_enabled: |view| {
@@ -90,10 +90,10 @@ pub const ACTIONS: &[UiAction] = &[
                     .state
                     .features
                     .get::<LessonController>()
-                    .cure()
+                    .remedy()
                     .is_some()
         },
-        run: apply_cure,
+        run: apply_remedy,
     },
     UiAction {
         name: "Show everything that the course has folded away",
@@ -157,20 +157,20 @@ pub fn lesson_accepts(view: &ViewContext<'_>, input: LessonInput) -> bool {
 }
 
 /// Removes what keeps the visible lesson from starting or going on.
-pub(super) fn apply_cure(view: &mut ViewContext<'_>) {
+pub(super) fn apply_remedy(view: &mut ViewContext<'_>) {
     match view
         .state
         .features
         .get::<LessonController>()
-        .cure()
+        .remedy()
         .cloned()
     {
-        Some(StallCure::Commands(_, commands)) => {
+        Some(StallRemedy::Commands(_, commands)) => {
             for command in commands {
                 view.send(command);
             }
         }
-        Some(StallCure::SeparateCluster) => {
+        Some(StallRemedy::SeparateCluster) => {
             view.state.send_lesson_input(LessonInput::StartElsewhere)
         }
         None => {}

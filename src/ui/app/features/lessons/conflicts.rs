@@ -50,7 +50,7 @@ pub fn find(
         ),
         can_override: false,
         deletions,
-        cure: None,
+        remedy: None,
     })
 }
 

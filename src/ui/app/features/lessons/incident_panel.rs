@@ -11,7 +11,7 @@ use klar_lessons::{LessonPhase, LessonRun};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{self as widgets, inline_code_paragraph};
 
-use super::actions::{apply_cure, lesson_accepts};
+use super::actions::{apply_remedy, lesson_accepts};
 use super::incident::{IncidentPage, IncidentState};
 use super::state::{LessonController, LessonInput};
 use super::{incident_measures, incident_pages};
@@ -214,7 +214,7 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, run: &LessonRun, is_solv
         draw_change_menu(ui, view, run);
         draw_cause_button(ui, view, run);
         draw_hint_buttons(ui, view);
-        draw_cure_button(ui, view);
+        draw_remedy_button(ui, view);
     }
     ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
         let color = ColorTheme::of(ui).text;
@@ -222,12 +222,12 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, run: &LessonRun, is_solv
     });
 }
 
-fn draw_cure_button(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let cure = view.state.features.get::<LessonController>().cure();
-    if cure.is_some_and(|cure| {
-        widgets::primary_button_if(ui, view.present.is_none(), cure.label()).clicked()
+fn draw_remedy_button(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let remedy = view.state.features.get::<LessonController>().remedy();
+    if remedy.is_some_and(|remedy| {
+        widgets::primary_button_if(ui, view.present.is_none(), remedy.label()).clicked()
     }) {
-        apply_cure(view);
+        apply_remedy(view);
     }
 }
 

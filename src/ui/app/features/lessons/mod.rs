@@ -24,7 +24,6 @@ mod schema_stage;
 mod stage;
 pub mod stage_measures;
 mod stage_memory;
-mod stall;
 pub mod state;
 mod step;
 pub mod transcript;

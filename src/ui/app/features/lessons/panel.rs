@@ -9,11 +9,11 @@ use klar_model::{Failure, FailureKind};
 use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 use klar_widgets::{self as widgets, inline_code_paragraph};
 
-use super::actions::apply_cure;
+use super::actions::apply_remedy;
 use super::active_lesson::ActiveLesson;
-use super::stall::{LessonStall, SEPARATE_CLUSTER};
 use super::state::{LessonController, LessonInput, PendingLesson, next_in_course};
 use super::step;
+use crate::components::stall::{LessonStall, SEPARATE_CLUSTER};
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
 
@@ -32,7 +32,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let marked = presenter.is_on.then_some(presenter.marked_answer);
     let mut input = draw_footer(ui, lessons, view.state.is_review_next());
     input = input.or(draw_progress(ui, lessons));
-    let (mut wants_cure, mut wants_code) = (false, false);
+    let (mut wants_remedy, mut wants_code) = (false, false);
     let step = lessons.active().map(ActiveLesson::shown_step_index);
     // An answer that appears below the visible part is scrolled into view.
     let area = ScrollArea::vertical().id_salt(step).stick_to_bottom(true);
@@ -41,11 +41,11 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         ui.set_max_width(ui.available_width() - space::S);
         let in_body = match (lessons.active(), lessons.pending()) {
             (Some(active), _) => draw_current_step(ui, view, active, marked),
-            (None, Some(next)) => draw_pending(ui, next, lessons, &mut wants_cure),
+            (None, Some(next)) => draw_pending(ui, next, lessons, &mut wants_remedy),
             (None, None) => None,
         };
         input = input.or(in_body);
-        wants_cure |= lessons.stall().is_some_and(|stall| draw_stall(ui, stall));
+        wants_remedy |= lessons.stall().is_some_and(|stall| draw_stall(ui, stall));
         wants_code = lessons
             .active()
             .is_some_and(|active| draw_code_link(ui, active));
@@ -53,8 +53,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     if wants_code {
         view.state.dialog = Some(DialogKind::LessonCode);
     }
-    if wants_cure {
-        apply_cure(view);
+    if wants_remedy {
+        apply_remedy(view);
     }
     if let Some(input) = input {
         view.state.send_lesson_input(input);
@@ -150,7 +150,7 @@ fn draw_current_step(
             );
         }
         _ if run.step().is_task() => input = draw_task(ui, active, view.state.shows_stage()),
-        // The question reappears once the stall is cured.
+        // The question reappears once the stall has ended.
         LessonPhase::Asking if is_stalled => {}
         _ => input = draw_question(ui, active, marked),
     }
@@ -260,14 +260,14 @@ fn draw_code_link(ui: &mut Ui, active: &ActiveLesson) -> bool {
     widgets::link(ui, &format!("Do this with {names}")).clicked()
 }
 
-/// Explains why the lesson cannot continue by itself. Returns true if the user wants the cure.
+/// Explains why the lesson cannot continue by itself. Returns true if the user wants the remedy.
 fn draw_stall(ui: &mut Ui, stall: &LessonStall) -> bool {
     let theme = ColorTheme::of(ui);
     tinted_card(ui, theme.warning, |ui| {
         inline_code_paragraph(ui, &stall.title, &theme::heading(), theme.text);
         inline_code_paragraph(ui, &stall.explanation, &theme::body(), theme.text);
-        let cure = stall.cure.as_ref();
-        cure.is_some_and(|cure| widgets::primary_button(ui, cure.label()).clicked())
+        let remedy = stall.remedy.as_ref();
+        remedy.is_some_and(|remedy| widgets::primary_button(ui, remedy.label()).clicked())
     })
 }
 
@@ -297,7 +297,7 @@ fn draw_failure(ui: &mut Ui, view: &ViewContext<'_>, failure: &Failure) -> Optio
             return None;
         }
         let retry = widgets::button(ui, "Try again").clicked();
-        // A stall's card has the better cure.
+        // A stall's card has the better remedy.
         let moves = lessons.stall().is_none() && widgets::button(ui, SEPARATE_CLUSTER).clicked();
         let input = retry.then_some(LessonInput::TryAgain);
         input.or(moves.then_some(LessonInput::StartElsewhere))
@@ -324,7 +324,7 @@ fn draw_pending(
     ui: &mut Ui,
     next: &PendingLesson,
     lessons: &LessonController,
-    wants_cure: &mut bool,
+    wants_remedy: &mut bool,
 ) -> Option<LessonInput> {
     let theme = ColorTheme::of(ui);
     ui.add_space(space::S);
@@ -342,8 +342,8 @@ fn draw_pending(
     });
     let mut input = None;
     let can_separate = lessons.accepts(LessonInput::StartElsewhere);
-    let separate = if let Some(cure) = &obstacle.cure {
-        *wants_cure = widgets::primary_button(ui, cure.label()).clicked();
+    let separate = if let Some(remedy) = &obstacle.remedy {
+        *wants_remedy = widgets::primary_button(ui, remedy.label()).clicked();
         widgets::button_if(ui, can_separate, SEPARATE_CLUSTER, DISABLED_HINT)
     } else {
         widgets::primary_button_if(ui, can_separate, SEPARATE_CLUSTER)

@@ -6,7 +6,7 @@ use klar_model::{AclResourceType, ClusterSnapshot, Command};
 use klar_query::scenes::bystanders;
 
 use super::conflicts;
-use super::stall::{LessonStall, StallCure};
+use crate::components::stall::{LessonStall, StallRemedy};
 
 /// Why a lesson does not begin at once.
 #[derive(Debug, Clone, PartialEq)]
@@ -18,7 +18,7 @@ pub struct LessonObstacle {
     /// The commands that would free the lesson's names. They are sent only if the user asks.
     pub deletions: Vec<Command>,
     /// What removes it on this cluster.
-    pub cure: Option<StallCure>,
+    pub remedy: Option<StallRemedy>,
 }
 
 impl LessonObstacle {
@@ -27,7 +27,7 @@ impl LessonObstacle {
         let other = LessonObstacle::find_apart_from_names(lesson, snapshot);
         let can_start = other.as_ref().is_none_or(|other| other.can_override);
         // Names can be freed only on a cluster that works.
-        if !can_start && other.as_ref().is_some_and(|other| other.cure.is_some()) {
+        if !can_start && other.as_ref().is_some_and(|other| other.remedy.is_some()) {
             return other;
         }
         conflicts::find(lesson, snapshot, can_start).or(other)
@@ -40,9 +40,9 @@ impl LessonObstacle {
             can_override: stall.is_warning && !lesson.is_disruptive,
             deletions: Vec::new(),
             // Every obstacle offers a separate cluster.
-            cure: stall
-                .cure
-                .filter(|cure| *cure != StallCure::SeparateCluster),
+            remedy: stall
+                .remedy
+                .filter(|remedy| *remedy != StallRemedy::SeparateCluster),
         }
     }
 
@@ -59,7 +59,7 @@ impl LessonObstacle {
                     .to_owned(),
                 can_override: false,
                 deletions: Vec::new(),
-                cure: None,
+                remedy: None,
             });
         }
         if let Some(message) = security_conflict(lesson, snapshot) {
@@ -67,7 +67,7 @@ impl LessonObstacle {
                 message,
                 can_override: false,
                 deletions: Vec::new(),
-                cure: None,
+                remedy: None,
             });
         }
         if let Some(stall) = LessonStall::before_start(lesson, snapshot) {
@@ -81,7 +81,7 @@ impl LessonObstacle {
             ),
             can_override: true,
             deletions: Vec::new(),
-            cure: None,
+            remedy: None,
         })
     }
 }

@@ -14,7 +14,7 @@ use super::conflicts::client_took_topic;
 use super::leftovers::{ConfirmedDeletions, MAX_CLEANUP_ATTEMPTS};
 use super::query::LessonObstacle;
 use super::review::ChapterReview;
-use super::stall::{LessonStall, StallCure, lacks_brokers};
+use crate::components::stall::{LessonStall, StallRemedy, lacks_brokers};
 use crate::context::sent_command::SentCommand;
 use crate::context::state::saved_lessons::LessonLeftovers;
 use crate::context::state::{UiState, ViewKey};
@@ -178,11 +178,11 @@ impl LessonController {
     }
 
     /// What removes the visible lesson's obstacle or stall.
-    pub fn cure(&self) -> Option<&StallCure> {
+    pub fn remedy(&self) -> Option<&StallRemedy> {
         let pending = self.pending.as_ref().filter(|_| self.active.is_none());
         match pending.and_then(|next| next.obstacle.as_ref()) {
-            Some(obstacle) => obstacle.cure.as_ref(),
-            None => self.stall.as_ref()?.cure.as_ref(),
+            Some(obstacle) => obstacle.remedy.as_ref(),
+            None => self.stall.as_ref()?.remedy.as_ref(),
         }
     }
 
@@ -197,24 +197,17 @@ impl LessonController {
             (None, _) => None,
         };
         self.is_stall_outdated = is_guarded && stall != self.stall;
-        if is_guarded {
-            return;
-        }
-
-        // The fault that has just ended is the likely cause of a failed command.
-        let has_ended = self.stall.is_some() && stall.is_none();
-        self.stall = stall;
-        if has_ended {
-            self.handle_input(LessonInput::TryAgain);
+        if !is_guarded {
+            self.stall = stall;
         }
     }
 
-    /// Without a controller nothing can start, but the learner can still cure that, leave or go elsewhere.
+    /// Without a controller nothing can start, but the learner can still repair that, leave or go elsewhere.
     fn hold_pending(&mut self, snapshot: &ClusterSnapshot) {
         self.pending.take_if(|next| next.is_dismissed);
         if let Some(next) = &mut self.pending {
             let stall = LessonStall::before_start(&next.lesson, snapshot);
-            let lasting = stall.filter(|stall| stall.cure.is_some());
+            let lasting = stall.filter(|stall| stall.remedy.is_some());
             next.obstacle = lasting.map(|stall| LessonObstacle {
                 can_override: false,
                 ..LessonObstacle::of_stall(stall, &next.lesson)

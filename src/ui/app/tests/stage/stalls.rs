@@ -71,11 +71,11 @@ fn a_fault_in_the_middle_of_a_lesson_is_named_and_cured() {
     let mut learner = LessonTaker::at("Records");
     learner.wait_for_phase(LessonPhase::Asking);
 
-    for (fault, reason, cure) in faults() {
+    for (fault, reason, remedy) in faults() {
         learner.live.send(fault);
         learner.sees(reason);
         learner.check_legibility();
-        learner.click(cure);
+        learner.click(remedy);
         learner.wait("the end of the stall", |learner| {
             let lessons = learner.state().features.get::<super::LessonController>();
             lessons.stall().is_none()

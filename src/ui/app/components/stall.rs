@@ -1,15 +1,14 @@
-//! What keeps a lesson from starting or going on, and what cures it. Faults that the lesson caused itself do not count.
+//! What keeps a lesson from starting or going on, and its remedy. Faults that the lesson caused itself do not count.
 
 use std::collections::BTreeSet;
 
 use klar_base::ids::BrokerId;
-use klar_diagnosis::faults::list;
-use klar_lessons::{ClusterFault, Lesson, LessonAction, LessonPhase, LessonRun};
+use klar_lessons::{ClusterFault, Lesson, LessonPhase, LessonRun};
 use klar_model::{
     BrokerSnapshot, BrokerState, ClusterSnapshot, Command, InjectionSnapshot, RequestSelector,
 };
 use klar_query::single_replicas::quorum_caveat;
-use klar_query::{injections, time_control};
+use klar_query::{faults, format, injections, time_control};
 
 /// The number of running brokers that lessons need.
 const REQUIRED_BROKERS: usize = 3;
@@ -21,24 +20,24 @@ pub struct LessonStall {
     pub title: String,
     pub explanation: String,
     /// `None` if it passes by itself.
-    pub cure: Option<StallCure>,
+    pub remedy: Option<StallRemedy>,
     /// The lesson may work nevertheless, so the learner can go on.
     pub is_warning: bool,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub enum StallCure {
+pub enum StallRemedy {
     /// The label of a button, and the commands that it sends.
     Commands(String, Vec<Command>),
     /// No command helps on this cluster.
     SeparateCluster,
 }
 
-impl StallCure {
+impl StallRemedy {
     pub fn label(&self) -> &str {
         match self {
-            StallCure::Commands(label, _) => label,
-            StallCure::SeparateCluster => SEPARATE_CLUSTER,
+            StallRemedy::Commands(label, _) => label,
+            StallRemedy::SeparateCluster => SEPARATE_CLUSTER,
         }
     }
 }
@@ -48,19 +47,24 @@ impl LessonStall {
         LessonStall {
             title: title.into(),
             explanation: explanation.into(),
-            cure: None,
+            remedy: None,
             is_warning: false,
         }
     }
 
-    fn cured_by(mut self, label: &str, commands: impl IntoIterator<Item = Command>) -> LessonStall {
+    fn with_remedy(
+        mut self,
+        label: &str,
+        commands: impl IntoIterator<Item = Command>,
+    ) -> LessonStall {
         let commands = Vec::from_iter(commands);
-        self.cure = (!commands.is_empty()).then(|| StallCure::Commands(label.to_owned(), commands));
+        self.remedy =
+            (!commands.is_empty()).then(|| StallRemedy::Commands(label.to_owned(), commands));
         self
     }
 
-    fn incurable(mut self) -> LessonStall {
-        self.cure = Some(StallCure::SeparateCluster);
+    fn needs_separate_cluster(mut self) -> LessonStall {
+        self.remedy = Some(StallRemedy::SeparateCluster);
         self
     }
 
@@ -72,7 +76,19 @@ impl LessonStall {
     /// The first thing that keeps a lesson from starting.
     pub fn before_start(lesson: &Lesson, snapshot: &ClusterSnapshot) -> Option<LessonStall> {
         let search = StallSearch {
-            lesson,
+            names: &lesson.names,
+            lesson: Some(lesson),
+            snapshot,
+            run: None,
+        };
+        search.paused_time().or_else(|| search.first_fault())
+    }
+
+    /// The first fault in the way of an experiment that is no lesson. It uses these topics and groups, and all brokers.
+    pub fn on_cluster(names: &BTreeSet<String>, snapshot: &ClusterSnapshot) -> Option<LessonStall> {
+        let search = StallSearch {
+            names,
+            lesson: None,
             snapshot,
             run: None,
         };
@@ -82,7 +98,8 @@ impl LessonStall {
     /// The first thing that a running lesson waits for in vain.
     pub fn during(run: &LessonRun, snapshot: &ClusterSnapshot) -> Option<LessonStall> {
         let search = StallSearch {
-            lesson: run.lesson(),
+            names: &run.lesson().names,
+            lesson: Some(run.lesson().as_ref()),
             snapshot,
             run: Some(run),
         };
@@ -111,14 +128,15 @@ impl LessonStall {
             if brokers.is_empty() {
                 brokers.push(broker);
             }
-            unavailable(&brokers)
+            unavailable(&brokers, snapshot)
         });
         Some(stall.warning_if(false))
     }
 }
 
 struct StallSearch<'a> {
-    lesson: &'a Lesson,
+    names: &'a BTreeSet<String>,
+    lesson: Option<&'a Lesson>,
     snapshot: &'a ClusterSnapshot,
     run: Option<&'a LessonRun>,
 }
@@ -140,6 +158,10 @@ impl<'a> StallSearch<'a> {
         first.or_else(|| self.recovery())
     }
 
+    fn is_disruptive(&self) -> bool {
+        self.lesson.is_none_or(|lesson| lesson.is_disruptive)
+    }
+
     fn is_foreign(&self, fault: ClusterFault) -> bool {
         fault.is_in(self.snapshot) && !self.run.is_some_and(|run| run.owns_fault(fault))
     }
@@ -148,7 +170,7 @@ impl<'a> StallSearch<'a> {
         let explanation = "The experiment continues when you resume time.";
         self.snapshot.pace.paused.then(|| {
             LessonStall::new("Time is paused", explanation)
-                .cured_by("Resume time", [Command::ResumeTime])
+                .with_remedy("Resume time", [Command::ResumeTime])
         })
     }
 
@@ -157,7 +179,7 @@ impl<'a> StallSearch<'a> {
             let speed = time_control::speed_label(self.snapshot.pace.slowdown);
             let explanation = "Everything that the experiment waits for takes that much longer.";
             LessonStall::new(format!("Time runs at {speed}"), explanation)
-                .cured_by("Run at full speed", [Command::SlowTime { times: 1 }])
+                .with_remedy("Run at full speed", [Command::SlowTime { times: 1 }])
                 .warning_if(true)
         })
     }
@@ -166,7 +188,7 @@ impl<'a> StallSearch<'a> {
         let explanation = "No follower can copy records, so the experiment's writes cannot finish.";
         self.is_foreign(ClusterFault::FrozenReplication).then(|| {
             LessonStall::new("Replication is frozen", explanation)
-                .cured_by("Resume replication", [Command::ThawReplication])
+                .with_remedy("Resume replication", [Command::ThawReplication])
         })
     }
 
@@ -179,7 +201,7 @@ impl<'a> StallSearch<'a> {
                 are_all_needed && run.cluster_before().broker(id).is_some()
             }
             Some(run) => are_all_needed || !ClusterFault::Broker(id).is_in(run.cluster_before()),
-            None => are_all_needed,
+            None => are_all_needed || self.lesson.is_none(),
         };
 
         let brokers = self.snapshot.brokers.iter();
@@ -192,8 +214,9 @@ impl<'a> StallSearch<'a> {
         // The reason for a wrong attempt says more than this could.
         let is_explained = self.run.is_some_and(|run| run.refusal().is_some());
         let down = self.down_brokers();
-        (!down.is_empty() && !is_explained)
-            .then(|| unavailable(&down).warning_if(self.snapshot.controller.is_some()))
+        (!down.is_empty() && !is_explained).then(|| {
+            unavailable(&down, self.snapshot).warning_if(self.snapshot.controller.is_some())
+        })
     }
 
     fn network(&self) -> Option<LessonStall> {
@@ -215,8 +238,8 @@ impl<'a> StallSearch<'a> {
             let explanation = format!("Nothing gets through to {whom}, so writes may wait.");
             let members = split.brokers.iter().take(1);
             let reconnect = members.map(|id| Command::ReconnectBroker { broker: *id });
-            let stall = LessonStall::new(title, explanation).cured_by("Reconnect", reconnect);
-            return Some(stall.warning_if(!self.lesson.is_disruptive));
+            let stall = LessonStall::new(title, explanation).with_remedy("Reconnect", reconnect);
+            return Some(stall.warning_if(!self.is_disruptive()));
         }
 
         let is_cut = links.iter().any(|link| link.cut);
@@ -235,16 +258,16 @@ impl<'a> StallSearch<'a> {
 
         let explanation = "Followers may fall behind, so the experiment's writes may wait.";
         let heal = pairs.into_iter().map(|(a, b)| Command::HealLink { a, b });
-        let stall = LessonStall::new(title, explanation).cured_by(label, heal);
-        Some(stall.warning_if(!(is_cut && self.lesson.is_disruptive)))
+        let stall = LessonStall::new(title, explanation).with_remedy(label, heal);
+        Some(stall.warning_if(!(is_cut && self.is_disruptive())))
     }
 
     fn full_disk(&self) -> Option<LessonStall> {
         self.snapshot.brokers.iter().find_map(|broker| {
             let problem = broker.disk_problem.as_ref()?;
             let title = format!("Broker {} cannot store records", broker.id);
-            let sentence = klar_query::format::capitalized(problem.trim_end_matches('.'));
-            Some(LessonStall::new(title, format!("{sentence}.")).incurable())
+            let sentence = format::capitalized(problem.trim_end_matches('.'));
+            Some(LessonStall::new(title, format!("{sentence}.")).needs_separate_cluster())
         })
     }
 
@@ -256,20 +279,27 @@ impl<'a> StallSearch<'a> {
         }
 
         // A broker that is added later does not become a controller.
-        let kills = kills_brokers(self.lesson);
+        let kills = self.lesson?.kills_brokers;
         if count >= REQUIRED_BROKERS {
             let caveat = quorum_caveat(self.snapshot).filter(|_| kills)?;
-            return Some(LessonStall::new("The experiment kills a broker", caveat).incurable());
+            return Some(
+                LessonStall::new("The experiment kills a broker", caveat).needs_separate_cluster(),
+            );
         }
 
-        let explanation = format!("This cluster has only {count}.");
+        let lasts = if kills {
+            ""
+        } else {
+            " A broker that you add stays after the experiment."
+        };
+        let explanation = format!("This cluster has only {count}.{lasts}");
         let stall = LessonStall::new("The experiment needs three brokers", explanation);
         if kills {
-            return Some(stall.incurable());
+            return Some(stall.needs_separate_cluster());
         }
         Some(
             stall
-                .cured_by("Add a broker", [Command::AddBroker])
+                .with_remedy("Add a broker", [Command::AddBroker])
                 .warning_if(true),
         )
     }
@@ -293,32 +323,33 @@ impl<'a> StallSearch<'a> {
                 (title, "Remove the rules")
             }
         };
-        let explanation =
-            "The experiment's requests may fail, which can stop it or change its result.";
+        let explanation = "The experiment's requests may fail, which can stop it or change its result. \
+                           klar does not arm a removed rule again.";
         let ids = rules.iter().map(|rule| Some(rule.id));
         let remove = ids.map(|id| Command::RemoveInjection { id });
         Some(
             LessonStall::new(title, explanation)
-                .cured_by(label, remove)
+                .with_remedy(label, remove)
                 .warning_if(true),
         )
     }
 
     /// A rule for another topic, group or application leaves the lesson alone.
     fn may_select(&self, selector: &RequestSelector) -> bool {
-        let names = &self.lesson.names;
+        let names = self.names;
         let is_own = |name: &Option<String>| {
             name.as_ref()
                 .is_none_or(|name| names.contains(name) || name.starts_with("__"))
         };
         let is_klars = |client: &String| {
             let mut own = self.snapshot.connections.iter().filter(|one| one.own);
-            client.starts_with("klar")
-                || client.starts_with("broker-")
+            let broker = client.strip_prefix("broker-");
+            client.starts_with("klar-")
+                || broker.is_some_and(|id| id.parse::<i32>().is_ok())
                 || own.any(|one| one.client_id == *client)
         };
 
-        let mut files = self.lesson.start_files();
+        let mut files = self.lesson.into_iter().flat_map(Lesson::start_files);
         let transactional_id = selector.transactional_id.as_ref();
         is_own(&selector.topic)
             && is_own(&selector.group)
@@ -326,10 +357,10 @@ impl<'a> StallSearch<'a> {
             && transactional_id.is_none_or(|id| files.any(|file| file.contains(id.as_str())))
     }
 
-    /// What remains when every fault has been cured, and passes by itself.
+    /// What remains when every fault has ended, and passes by itself.
     fn recovery(&self) -> Option<LessonStall> {
         // Elections are a part of a lesson that breaks brokers.
-        if self.run.is_some() && self.lesson.is_disruptive {
+        if self.run.is_some() && self.is_disruptive() {
             return None;
         }
         if self.snapshot.controller.is_none() {
@@ -341,62 +372,51 @@ impl<'a> StallSearch<'a> {
         let brokers = self.snapshot.brokers.iter();
         let late = Vec::from_iter(brokers.filter(|broker| !is_available(broker)));
         (self.run.is_none() && lacks_brokers(self.snapshot) && !late.is_empty())
-            .then(|| unavailable(&late).warning_if(true))
+            .then(|| unavailable(&late, self.snapshot).warning_if(true))
     }
 }
 
 /// The stall of brokers that the lesson waits for.
-fn unavailable(brokers: &[&BrokerSnapshot]) -> LessonStall {
-    let describe = |broker: &BrokerSnapshot| {
-        let (id, state) = (broker.id, &broker.state);
-        match state {
-            BrokerState::Starting => ("starting", None),
-            BrokerState::Running => ("fenced", None),
-            BrokerState::Stopping => ("stopping", None),
-            BrokerState::Paused => ("paused", Some(Command::ResumeBroker { broker: id })),
-            BrokerState::Stopped | BrokerState::Killed | BrokerState::Crashed { .. } => {
-                ("down", Some(Command::RestartBroker { broker: id }))
-            }
-        }
-    };
-    let (states, commands): (BTreeSet<&str>, Vec<Option<Command>>) =
-        brokers.iter().map(|broker| describe(broker)).unzip();
-    let state = Vec::from_iter(states).join(" or ");
+fn unavailable(brokers: &[&BrokerSnapshot], snapshot: &ClusterSnapshot) -> LessonStall {
+    let states = BTreeSet::from_iter(brokers.iter().map(|broker| match broker.state {
+        BrokerState::Starting => "starting",
+        BrokerState::Running => "fenced",
+        BrokerState::Stopping => "stopping",
+        BrokerState::Paused => "paused",
+        BrokerState::Stopped | BrokerState::Killed | BrokerState::Crashed { .. } => "down",
+    }));
     let ids = Vec::from_iter(brokers.iter().map(|broker| broker.id));
-
-    let verb = if state == "paused" {
-        "Resume"
+    let title = format!(
+        "{} {}",
+        broker_subject(&ids),
+        Vec::from_iter(states).join(" or ")
+    );
+    let whom = if ids.len() == 1 {
+        "this broker is"
     } else {
-        "Restart"
+        "these brokers are"
     };
-    let (label, whom) = match ids[..] {
-        [id] => (format!("{verb} broker {id}"), "this broker is"),
-        _ => (format!("{verb} the brokers"), "these brokers are"),
+
+    let down = ids
+        .iter()
+        .filter(|id| ClusterFault::Broker(**id).is_in(snapshot));
+    let offers =
+        Vec::from_iter(down.filter_map(|id| faults::on_broker(snapshot, *id).into_iter().next()));
+    let label = match &offers[..] {
+        [only] => only.label.as_str(),
+        _ => "Bring the brokers back",
     };
-    let title = format!("{} {state}", broker_subject(&ids));
     LessonStall::new(title, format!("The experiment continues when {whom} back."))
-        .cured_by(&label, commands.into_iter().flatten())
+        .with_remedy(label, offers.iter().map(|offer| offer.command.clone()))
 }
 
 /// `Broker 2 is`, or `Brokers 1 and 2 are`.
 fn broker_subject(ids: &[BrokerId]) -> String {
-    let names = Vec::from_iter(ids.iter().map(BrokerId::to_string));
-    match ids {
-        [id] => format!("Broker {id} is"),
-        _ => format!("Brokers {} are", list(&names)),
-    }
-}
-
-fn kills_brokers(lesson: &Lesson) -> bool {
-    let actions = lesson.steps.iter().flat_map(|step| step.all_actions());
-    let commands = actions.filter_map(LessonAction::command);
-    let mut names = commands.filter_map(|command| command.get("command")?.as_str());
-    names.any(|name| {
-        matches!(
-            name,
-            "kill_broker" | "stop_broker" | "pause_broker" | "isolate_broker"
-        )
-    })
+    let verb = if ids.len() == 1 { "is" } else { "are" };
+    format!(
+        "{} {verb}",
+        format::capitalized(&klar_model::named_brokers(ids))
+    )
 }
 
 /// Whether fewer brokers are available than lessons need.
@@ -424,7 +444,7 @@ mod tests {
         snapshot.injections = vec![InjectionSnapshot::new(1, rule, Time(0))];
     }
 
-    /// The title and the cure of what keeps a lesson from starting on three brokers that were changed so.
+    /// The title and the remedy of what keeps a lesson from starting on three brokers that were changed so.
     fn stall_text(number: u32, edit: Edit) -> String {
         let mut snapshot = ClusterSnapshot {
             brokers: Vec::from_iter((1..=3).map(|id| BrokerSnapshot::running(BrokerId(id)))),
@@ -436,13 +456,13 @@ mod tests {
         let lessons = klar_lessons::all();
         let lesson = lessons.iter().find(|one| one.number == Some(number));
         LessonStall::before_start(lesson.unwrap(), &snapshot).map_or_else(String::new, |stall| {
-            let cure = stall.cure.as_ref().map_or("", StallCure::label);
-            format!("{}: {cure}", stall.title)
+            let remedy = stall.remedy.as_ref().map_or("", StallRemedy::label);
+            format!("{}: {remedy}", stall.title)
         })
     }
 
     #[test]
-    fn each_fault_has_its_reason_and_its_cure() {
+    fn each_fault_has_its_reason_and_its_remedy() {
         let (records, failover) = (17, 5);
         let cases: [(u32, Edit, &str); 9] = [
             (records, |_| {}, ""),
@@ -459,7 +479,7 @@ mod tests {
                     now.brokers[0].state = BrokerState::Killed;
                     now.brokers[2].state = BrokerState::Stopped;
                 },
-                "Brokers 1 and 3 are down: Restart the brokers",
+                "Brokers 1 and 3 are down: Bring the brokers back",
             ),
             (
                 records,
