@@ -47,7 +47,9 @@ impl TrackedFault {
 
         let worst = self.impact.worst().or_else(|| self.past_outage());
         let worst = worst.or_else(|| self.past_rejections());
-        worst.unwrap_or_default()
+        worst
+            .or_else(|| self.stranded.past_wait(self))
+            .unwrap_or_default()
     }
 
     /// The partitions that had to wait for the affected broker itself.

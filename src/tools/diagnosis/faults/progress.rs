@@ -249,7 +249,7 @@ impl TrackedFault {
         let is_blocked = match milestone {
             Writable => self.impact.stops_writes(),
             WritesResume => self.has_lasting_block(),
-            ReadsResume => false,
+            ReadsResume => !self.leaderless().is_empty(),
             _ => return None,
         };
         if is_blocked || milestone == Writable || self.failures.has_pending() {

@@ -129,7 +129,9 @@ impl TrackedFault {
         let acked = outages().filter_map(|one| Some(self.failures.rebased(one.acked?, one.since)));
         let all = outages().all(|outage| outage.acked.is_some() || outage.was_empty);
         let time = if all { acked.max() } else { acked.min() };
-        Some((time?, all))
+        // One producer may find the new leader long before another does.
+        let waited = self.stranded.last_waiting_write.unwrap_or(self.began);
+        Some((time?.max(waited), all))
     }
 
     /// Whether the affected brokers themselves lead their partitions again, because no other could.

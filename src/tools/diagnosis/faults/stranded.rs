@@ -2,19 +2,26 @@
 
 use std::collections::BTreeSet;
 
+use klar_base::ids::Time;
 use klar_model::ClusterSnapshot;
 use klar_model::amounts::pluralize;
 
 use super::fault::{BrokerFailure, BrokerFailures, TrackedFault};
-use super::phrases::{brokers, brokers_capitalized, list};
+use super::milestone::FailoverMilestone;
+use super::phrases::{brokers, brokers_capitalized, list, whole_seconds};
 use super::report::MAX_LISTED;
 use crate::stranded::{StrandedCause, StrandedRoute, stranded_routes};
+
+/// How long after an election a write must still have waited for the report to mention it, in microseconds.
+const NOTICEABLE_DELAY_US: u64 = 1_000_000;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct StrandedClients {
     routes: Vec<StrandedRoute>,
     /// The request timeout of a client that is or was stranded, if it is shorter than Kafka's default.
     pub short_timeout_ms: Option<i64>,
+    /// The last time at which a write was seen waiting at a replaced leader.
+    pub last_waiting_write: Option<Time>,
 }
 
 impl StrandedClients {
@@ -31,6 +38,22 @@ impl StrandedClients {
         });
         let short = self.routes.iter().find_map(|route| route.short_timeout_ms);
         self.short_timeout_ms = self.short_timeout_ms.or(short);
+        if self
+            .producers()
+            .any(|route| route.cause != StrandedCause::LosesWrites)
+        {
+            self.last_waiting_write = Some(snapshot.time);
+        }
+    }
+
+    /// How long writes have waited, if that was noticeably longer than the election took.
+    pub fn past_wait(&self, fault: &TrackedFault) -> Option<String> {
+        let last = self.last_waiting_write?;
+        let elected = fault.time_of(FailoverMilestone::NewLeader)?;
+        let seconds = last.since_us(fault.began) / 1_000_000;
+        let lasted = whole_seconds(seconds * 1_000_000);
+        (last.since_us(elected) >= NOTICEABLE_DELAY_US)
+            .then(|| format!("Writes waited at the old leader for at least {lasted}."))
     }
 
     pub fn is_empty(&self) -> bool {

@@ -125,7 +125,7 @@ topic = [{ name = "cars", replication_factor = 3 }]
 [[step]]
 prepare = [{ run = { command = "kill_broker", broker = 2 } }]
 task = "Wait."
-until = [{ metric = "members", of = "alerts", at_least = 2 }]
+until = [{ metric = "brokers", at_least = 4 }]
 answer = "Done."
 "#;
 

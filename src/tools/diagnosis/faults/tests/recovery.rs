@@ -20,7 +20,7 @@ impl FaultFixture {
         }
     }
 
-    fn unfence(&mut self, ms: i64) {
+    pub(super) fn unfence(&mut self, ms: i64) {
         let (subject, cause) = (BrokerId(DEAD), test_cause());
         self.emit(ms, 1, EventKind::BrokerUnfenced { subject, cause });
         self.broker(DEAD).state = BrokerState::Running;

@@ -168,3 +168,34 @@ fn a_split_says_which_client_waits_for_what() {
         );
     }
 }
+
+#[test]
+fn the_last_producer_decides_when_writes_resume_and_its_wait_is_remembered() {
+    let mut cluster = FaultFixture::new(Acks::All);
+    cluster.cut_off(&[2], false);
+    cluster.snapshot.producers[0].routes = stale_routes();
+    cluster.fail_over();
+    cluster.snapshot.time = at(5_990);
+    cluster.observe();
+
+    cluster.snapshot.producers[0].routes = ClientRoutes::default();
+    assert_eq!(cluster.card(), "Degraded: 0 239 243 5990");
+
+    cluster.snapshot.splits.clear();
+    cluster.unfence(9_000);
+    cluster.set_isr(9_100, &[1, 2, 3]);
+    let sentence = cluster.sentence();
+    assert!(
+        sentence.starts_with("Writes waited at the old leader for at least 5 s."),
+        "{sentence}"
+    );
+}
+
+#[test]
+fn reads_have_not_resumed_while_a_partition_has_no_leader() {
+    let mut cluster = FaultFixture::new(Acks::All);
+    cluster.set_reads((0, -5_000), false);
+    was_alone_in_sync(&mut cluster);
+    cluster.set_reads((1, 410), false);
+    assert_eq!(cluster.card(), "Outage: 0 1 239 Blocked Blocked Pending");
+}
