@@ -324,10 +324,23 @@ impl FaultTracker {
         if newest.any(|fault| fault.reopen_if_relapsed(subject, event.time)) {
             return None;
         }
-        let cut = |cut: &&DirectedCut| cut.other(subject).is_some();
-        let to_controller = |cut: &&DirectedCut| cut.other(subject) == event.broker;
-        let mut cuts = self.cuts.iter().rev();
-        let found = self.cuts.iter().find(to_controller).or(cuts.find(cut));
+        // A broker may miss its heartbeats while it looks for a cut-off controller's successor. That is part of the
+        // split, whose card it must not hide.
+        let is_split = |id: BrokerId| {
+            let failure = self
+                .active_fault_on(id)
+                .and_then(|fault| fault.failures.of(id));
+            failure.is_some_and(|failure| failure.split.is_some())
+        };
+        let cuts = self.cuts.iter().filter(|cut| cut.other(subject).is_some());
+        let (of_split, own): (Vec<&DirectedCut>, Vec<&DirectedCut>) =
+            cuts.partition(|cut| cut.other(subject).is_some_and(is_split));
+        if own.is_empty() && !of_split.is_empty() {
+            return None;
+        }
+
+        let to_controller = own.iter().find(|cut| cut.other(subject) == event.broker);
+        let found = to_controller.or(own.last());
         if let Some(cut) = found {
             let from = cut.other(subject)?;
             return Some((FaultKind::Cut { from }, subject, cut.time));

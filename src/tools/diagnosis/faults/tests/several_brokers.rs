@@ -130,6 +130,15 @@ fn cut_off_and_then_killed(cluster: &mut FaultFixture) {
     cluster.kill_broker(9_000, 2);
 }
 
+fn bystander_fenced_in_a_split(cluster: &mut FaultFixture) {
+    rack_cut_off(cluster);
+    let (to, cause) = (BrokerId(5), test_cause());
+    cluster.emit(0, 4, EventKind::LinkCut { to, cause });
+    cluster.fence_broker(240, 4);
+    cluster.fail_over();
+    cluster.fence_broker(900, 5);
+}
+
 fn killed_again(cluster: &mut FaultFixture) {
     one_of_two_back(cluster);
     cluster.kill_broker(80_000, 5);
@@ -137,7 +146,12 @@ fn killed_again(cluster: &mut FaultFixture) {
 }
 
 /// Each story with a part of its sentence, and its steps.
-const STORIES: [(InjectFault, &str, &str); 11] = [
+const STORIES: [(InjectFault, &str, &str); 12] = [
+    (
+        bystander_fenced_in_a_split,
+        "Rack a is cut off. Broker 3 took over after 243 ms.",
+        "Degraded: 0 239 243 273",
+    ),
     (
         cut_off_from_clients_too,
         "Broker 2 was isolated, even from clients. Broker 3 took over from broker 2 after 243 ms.",
