@@ -55,9 +55,7 @@ pub use producers::last_produce_error;
 pub use run::{ApplicationState, LessonPhase, LessonRun, SendCommand};
 pub use stage::{LessonStage, StageDetail, StageLayout};
 pub use validate::{LessonFileError, MAX_GUESSES, MAX_LESSON_BYTES};
-pub use what_if::{
-    MissingBrokers, WhatIfDemo, WhatIfPhase, WhatIfQuestion, WhatIfRun, fault_in_force,
-};
+pub use what_if::{MissingBrokers, WhatIfDemo, WhatIfPhase, WhatIfQuestion, WhatIfRun};
 
 /// The texts of the built-in lessons, in the order of the course. A file's name begins with its lesson's number.
 const TEXTS: &[&str] = &[

@@ -6,8 +6,10 @@ use klar_base::ids::BrokerId;
 use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, ClusterConfig};
 use klar_diagnosis::faults::FaultTracker;
-use klar_lessons::{WhatIfDemo, WhatIfPhase, WhatIfQuestion, WhatIfRun, fault_in_force};
-use klar_model::{Acks, ClusterSnapshot, Command, ConsumerState, Durability, StartFrom};
+use klar_lessons::{WhatIfDemo, WhatIfPhase, WhatIfQuestion, WhatIfRun};
+use klar_model::{
+    Acks, BrokerState, ClusterSnapshot, Command, ConsumerState, Durability, StartFrom,
+};
 use klar_source::SnapshotSource;
 use klar_testing::{eventually, eventually_ok};
 
@@ -16,6 +18,11 @@ const CARS: WhatIfDemo = WhatIfDemo {
     start_file: include_str!("../../../ui/query/assets/scenes/connected-cars.toml"),
     huge_key: "ana",
 };
+
+fn is_healthy(snapshot: &ClusterSnapshot) -> bool {
+    let are_in_use = snapshot.brokers.iter().all(|broker| broker.is_in_use());
+    are_in_use && snapshot.links.is_empty() && !snapshot.pace.replication_frozen
+}
 
 /// What putting a question back must restore, each part as text.
 fn shape(snapshot: &ClusterSnapshot) -> Vec<String> {
@@ -78,11 +85,7 @@ fn shape(snapshot: &ClusterSnapshot) -> Vec<String> {
         .chain(consumers)
         .collect();
     parts.sort();
-    parts.push(format!(
-        "{:?} {:?}",
-        fault_in_force(snapshot),
-        snapshot.splits
-    ));
+    parts.push(format!("{:?} {:?}", is_healthy(snapshot), snapshot.splits));
     parts
 }
 
@@ -110,8 +113,8 @@ impl Presenter {
         let source = LiveSource::new(cluster.link.clone());
 
         let (name, text) = (CARS.name.to_owned(), CARS.start_file.to_owned());
-        source
-            .send(Command::ApplyStart {
+        cluster
+            .run(Command::ApplyStart {
                 from: StartFrom::Text { name, text },
             })
             .unwrap();
@@ -129,7 +132,7 @@ impl Presenter {
             let is_in_sync = now
                 .partitions()
                 .all(|partition| partition.isr.len() == partition.replicas.len());
-            (CARS.is_running(&now) && is_in_sync && fault_in_force(&now).is_none()).then_some(now)
+            (CARS.is_running(&now) && is_in_sync && is_healthy(&now)).then_some(now)
         });
         (WhatIfRun::begin(question, CARS, &first), shape(&first))
     }
@@ -152,9 +155,7 @@ impl Presenter {
     }
 
     fn answer(&mut self, run: &mut WhatIfRun) -> Arc<ClusterSnapshot> {
-        let now = self.until(run, |run, _| run.phase() == WhatIfPhase::Answered);
-        println!("{}", run.sentence());
-        now
+        self.until(run, |run, _| run.phase() == WhatIfPhase::Answered)
     }
 
     fn put_back(&mut self, mut run: WhatIfRun, before: &[String]) {
@@ -177,7 +178,8 @@ impl Presenter {
                 }));
             }
             WhatIfQuestion::TwoBrokersDie => {
-                assert!(run.sentence().contains("1 of 3 controllers is no majority"))
+                assert_eq!(now.controller, None);
+                assert!(run.sentence().contains("1 of 3 controllers is no majority"));
             }
             WhatIfQuestion::AckedWriteIsLost => {
                 assert!(producers.all(|producer| producer.plan.settings.acks == Acks::Leader));
@@ -194,7 +196,11 @@ impl Presenter {
             WhatIfQuestion::RackFails => {
                 let racks = now.racks();
                 assert_eq!(racks.values().map(Vec::len).collect::<Vec<_>>(), [2, 2, 2]);
-                assert!(run.sentence().contains("a replica in another rack"));
+                let killed = now.brokers.iter().filter(|broker| {
+                    matches!(broker.state, BrokerState::Killed | BrokerState::Stopping)
+                });
+                let killed: Vec<BrokerId> = killed.map(|broker| broker.id).collect();
+                assert!(now.rack_named_by(&killed).is_some(), "{killed:?}");
             }
             WhatIfQuestion::HugeCustomer => {
                 assert!(producers.any(|producer| producer.plan.key.as_deref() == Some("ana")))
@@ -240,8 +246,25 @@ fn every_question_is_answered_and_put_back() {
 }
 
 #[test]
-fn a_single_broker_gets_company_for_a_failover() {
+fn a_failover_adds_brokers_to_a_single_one_and_avoids_idle_partitions() {
     let mut presenter = Presenter::with_brokers(1);
+    // Six keys leave most of these partitions without new records.
+    let name = "positions".to_owned();
+    presenter
+        .cluster
+        .run(Command::AddPartitions { name, total: 12 })
+        .unwrap();
+    eventually("both fleets use the new partitions", || {
+        let now = presenter.source.latest();
+        let partitions = &now.topic("positions")?.partitions;
+        // These are the partitions of kim and leo.
+        let (east, west) = (partitions.get(5)?, partitions.get(8)?);
+        let are_led = partitions
+            .iter()
+            .all(|partition| partition.has_live_leader());
+        (are_led && east.high_watermark.0 > 1 && west.high_watermark.0 > 1).then_some(())
+    });
+
     let (mut run, before) = presenter.ask(WhatIfQuestion::LeaderDies);
     let now = presenter.answer(&mut run);
 

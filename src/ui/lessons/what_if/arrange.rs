@@ -13,6 +13,9 @@ use super::demo::{HUGE_CUSTOMER, WhatIfDemo};
 use super::question::{MissingBrokers, RACKS, REPLICAS, WhatIfQuestion};
 use crate::restore::LessonChanges;
 
+/// How many new records show which partitions are being written to.
+const SAMPLED_RECORDS: i64 = 20;
+
 /// The next thing to do, or without a command, to wait for.
 pub(super) struct NextStep {
     pub caption: String,
@@ -43,9 +46,17 @@ pub(super) const PREPARATION: &[Stage] = &[
     Arrangement::replicate,
     Arrangement::spread_over_racks,
     Arrangement::await_groups,
+    Arrangement::await_new_records,
 ];
 
-pub(super) const RESTORATION: &[Stage] = &[
+/// A question that has changed only clients leaves the brokers as the user has them.
+const CLIENT_RESTORATION: &[Stage] = &[
+    Arrangement::restore_producers,
+    Arrangement::restore_consumers,
+    Arrangement::await_groups,
+];
+
+const RESTORATION: &[Stage] = &[
     Arrangement::end_faults,
     Arrangement::restore_producers,
     Arrangement::restore_consumers,
@@ -66,6 +77,8 @@ pub(super) struct Arrangement {
     pub first: Arc<ClusterSnapshot>,
     missing: MissingBrokers,
     changes: LessonChanges,
+    /// The brokers that the question has added.
+    pub added: BTreeSet<BrokerId>,
     has_set_racks: bool,
     /// The brokers that were started before the racks last changed.
     stale_racks: BTreeSet<BrokerId>,
@@ -75,15 +88,31 @@ pub(super) struct Arrangement {
 
 impl Arrangement {
     pub fn new(question: WhatIfQuestion, demo: WhatIfDemo, first: &Arc<ClusterSnapshot>) -> Self {
+        let mut changes = LessonChanges::default();
+        if question.is_disruptive() {
+            // No replica could catch up after a fault that the user has added.
+            changes = LessonChanges::with_fault_buttons();
+            changes.record(&Command::FreezeReplication).ok();
+        }
+
         Arrangement {
             question,
             demo,
             first: Arc::clone(first),
             missing: question.missing_brokers(first),
-            changes: LessonChanges::with_fault_buttons(),
+            changes,
+            added: BTreeSet::new(),
             has_set_racks: false,
             stale_racks: BTreeSet::new(),
             acked: BTreeMap::new(),
+        }
+    }
+
+    pub fn restoration(&self) -> &'static [Stage] {
+        if self.question.is_disruptive() || self.missing.count > 0 {
+            RESTORATION
+        } else {
+            CLIENT_RESTORATION
         }
     }
 
@@ -98,6 +127,9 @@ impl Arrangement {
             .collect();
 
         match command {
+            Command::AddBroker => self
+                .added
+                .extend(now.brokers.last().map(|broker| broker.id)),
             Command::SetRacks { racks } => {
                 self.has_set_racks = racks.is_some();
                 self.stale_racks = now.brokers.iter().map(|broker| broker.id).collect();
@@ -110,7 +142,9 @@ impl Arrangement {
     }
 
     fn await_replicas(&self, now: &ClusterSnapshot) -> Option<NextStep> {
-        if let Some(broker) = now.brokers.iter().find(|broker| !broker.is_in_use()) {
+        let is_needed = |id: BrokerId| self.first.broker(id).is_some() || self.added.contains(&id);
+        let mut brokers = now.brokers.iter();
+        if let Some(broker) = brokers.find(|broker| is_needed(broker.id) && !broker.is_in_use()) {
             return Some(wait(format!("waiting for broker {}", broker.id)));
         }
 
@@ -204,6 +238,23 @@ impl Arrangement {
             "waiting for {} to rebalance",
             outside.plan.group()?
         )))
+    }
+
+    /// After partitions were added, some may get no records any more. The script must not wait for those.
+    fn await_new_records(&self, now: &ClusterSnapshot) -> Option<NextStep> {
+        let producers = self.demo.producers(now);
+        let topic = &producers.first()?.plan.topic;
+        let written = |snapshot: &ClusterSnapshot| -> i64 {
+            let partitions = snapshot
+                .topic(topic)
+                .into_iter()
+                .flat_map(|topic| &topic.partitions);
+            partitions.map(|partition| partition.high_watermark.0).sum()
+        };
+
+        let is_early =
+            self.question.is_disruptive() && written(now) - written(&self.first) < SAMPLED_RECORDS;
+        is_early.then(|| wait("choosing a partition"))
     }
 
     fn end_faults(&self, now: &ClusterSnapshot) -> Option<NextStep> {
@@ -305,13 +356,18 @@ impl Arrangement {
     }
 
     fn remove_brokers(&self, now: &ClusterSnapshot) -> Option<NextStep> {
-        // Brokers that only the user has added stay.
-        if self.missing.count == 0 {
-            return None;
-        }
+        // Brokers that the user has added stay.
+        let kept = now
+            .brokers
+            .iter()
+            .filter(|broker| !self.added.contains(&broker.id));
+        let kept = ClusterSnapshot {
+            brokers: kept.cloned().collect(),
+            ..ClusterSnapshot::default()
+        };
         let command = self
             .changes
-            .next_broker_removal(&BTreeSet::new(), &self.first, now)?;
+            .next_broker_removal(&BTreeSet::new(), &kept, now)?;
         Some(send("removing the added brokers", command))
     }
 
@@ -331,11 +387,12 @@ impl Arrangement {
                 was.is_some_and(is_led_by_preferred) && !is_led_by_preferred(is)
             })
         });
-        if is_displaced {
+        // This also returns the coordinators, but it affects every topic, as only a fault did.
+        if is_displaced && self.question.is_disruptive() {
             return Some(send(CAPTION, Command::RebalanceLeaders));
         }
 
-        // This leader was not the preferred one. Its election reorders the replicas, which their stage then undoes.
+        // Electing a leader that was not the preferred one reorders the replicas, which their stage then undoes.
         let pairs = self.partition_pairs(now);
         let (topic, was, _) = pairs
             .into_iter()

@@ -3,6 +3,7 @@
 //! Clients are started by applying a part of the demo's start file under the demo's name. They then belong to the demo,
 //! and removing it stops them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use klar_diagnosis::ReplicaSpreadPlan;
@@ -41,6 +42,19 @@ impl WhatIfDemo {
             let topic = snapshot.topic(&producer.plan.topic);
             topic.is_some_and(|topic| made.iter().any(|(_, id)| *id == topic.id))
         })
+    }
+
+    /// The names of its topics and groups.
+    pub fn names(&self, snapshot: &ClusterSnapshot) -> BTreeSet<String> {
+        let topics = self
+            .producers(snapshot)
+            .into_iter()
+            .map(|producer| producer.plan.topic.as_str());
+        let groups = self
+            .consumers(snapshot)
+            .into_iter()
+            .filter_map(|consumer| consumer.plan.group());
+        topics.chain(groups).map(str::to_owned).collect()
     }
 
     pub(super) fn resources<'a>(

@@ -11,5 +11,5 @@ mod run;
 mod script;
 
 pub use demo::WhatIfDemo;
-pub use question::{MissingBrokers, WhatIfQuestion, fault_in_force};
+pub use question::{MissingBrokers, WhatIfQuestion};
 pub use run::{WhatIfPhase, WhatIfRun};

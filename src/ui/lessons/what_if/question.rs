@@ -83,18 +83,3 @@ impl WhatIfQuestion {
         }
     }
 }
-
-/// What is broken already, as a clause. A question's sentence would be wrong on such a cluster.
-pub fn fault_in_force(snapshot: &ClusterSnapshot) -> Option<String> {
-    let pace = &snapshot.pace;
-    if pace.paused {
-        Some("time is paused".to_owned())
-    } else if pace.replication_frozen {
-        Some("replication is frozen".to_owned())
-    } else if !snapshot.links.is_empty() {
-        Some("a link between brokers is cut or slow".to_owned())
-    } else {
-        let down = snapshot.brokers.iter().find(|broker| !broker.is_in_use())?;
-        Some(format!("broker {} is unavailable", down.id))
-    }
-}

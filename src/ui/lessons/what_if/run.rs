@@ -2,14 +2,15 @@
 //!
 //! As with a lesson, the caller passes in each new snapshot, and one command is in flight at a time.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use klar_base::ids::BrokerId;
+use klar_base::ids::{BrokerId, Time};
 use klar_base::wall_clock::WallTime;
+use klar_diagnosis::faults::TrackedFault;
 use klar_model::{ClusterSnapshot, Command, CommandId, OUTCOMES_KEPT};
 
-use super::arrange::{Arrangement, PREPARATION, RESTORATION, Stage};
+use super::arrange::{Arrangement, PREPARATION, Stage};
 use super::demo::WhatIfDemo;
 use super::question::WhatIfQuestion;
 use super::script::{ScriptAction, ScriptWriter};
@@ -23,6 +24,8 @@ use crate::run::SendCommand;
 const REPEAT_AFTER_MS: i64 = 1_000;
 /// How often in a row a stage's command is sent before the run gives up.
 const MAX_ATTEMPTS: u32 = 10;
+/// How much cluster time may pass without any progress before the run gives up.
+const STALL_TIMEOUT_US: u64 = 60_000_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WhatIfPhase {
@@ -57,6 +60,10 @@ pub struct WhatIfRun {
     sentence: String,
     /// The share of the preparation or restoration that is done.
     progress: f32,
+    /// When the current wait began; `None` just after some progress.
+    waiting_since: Option<Time>,
+    /// The brokers that it has killed, cut off, stopped or restarted.
+    hit_brokers: BTreeSet<BrokerId>,
     failure: Option<String>,
 }
 
@@ -76,6 +83,8 @@ impl WhatIfRun {
             last: None,
             sentence: question.title().to_owned(),
             progress: 0.0,
+            waiting_since: None,
+            hit_brokers: BTreeSet::new(),
             failure: None,
         }
     }
@@ -107,22 +116,29 @@ impl WhatIfRun {
         self.failure.as_deref()
     }
 
-    /// The number of the last event before the question.
-    pub fn first_event(&self) -> u64 {
-        self.arrangement.first.event_number
+    /// Whether the question caused this fault, and it lost no records but the demo's.
+    pub fn owns_fault(&self, fault: &TrackedFault) -> bool {
+        let Arrangement { demo, first, .. } = &self.arrangement;
+        fault.number > first.event_number
+            && fault.brokers.iter().all(|id| self.hit_brokers.contains(id))
+            && fault
+                .lost
+                .iter()
+                .all(|lost| demo.names(first).contains(&lost.topic))
     }
 
-    /// The brokers that were not there before the question.
+    /// The brokers that the question has added and not removed.
     pub fn added_brokers(&self, now: &ClusterSnapshot) -> Vec<BrokerId> {
         let ids = now.brokers.iter().map(|broker| broker.id);
-        ids.filter(|id| self.arrangement.first.broker(*id).is_none())
+        ids.filter(|id| self.arrangement.added.contains(id))
             .collect()
     }
 
     /// Starts undoing the question, in any phase.
     pub fn put_back(&mut self) {
+        self.waiting_since = None;
         if self.failure.take().is_some() {
-            self.last = None;
+            self.last.take_if(|last| last.pending.is_none());
         }
         if !matches!(self.phase, WhatIfPhase::PuttingBack | WhatIfPhase::Done) {
             (self.phase, self.progress) = (WhatIfPhase::PuttingBack, 0.0);
@@ -149,11 +165,27 @@ impl WhatIfRun {
             }
             WhatIfPhase::Acting => self.act(now, send),
             WhatIfPhase::PuttingBack => {
-                if self.arrange("Putting it back", RESTORATION, now, send) {
+                if self.arrange("Putting it back", self.arrangement.restoration(), now, send) {
                     self.phase = WhatIfPhase::Done;
                 }
             }
-            WhatIfPhase::Answered | WhatIfPhase::Done => {}
+            WhatIfPhase::Answered | WhatIfPhase::Done => return,
+        }
+        self.check_deadline(now, send);
+    }
+
+    fn check_deadline(&mut self, now: &ClusterSnapshot, send: SendCommand<'_>) {
+        let since = *self.waiting_since.get_or_insert(now.time);
+        if now.time.since_us(since) < STALL_TIMEOUT_US {
+            return;
+        }
+
+        self.failure = Some(format!("No progress for a minute. {}", self.sentence));
+        // The question's freeze must not hold up everybody's writes until the user returns.
+        let has_frozen = self.question() == WhatIfQuestion::AckedWriteIsLost
+            && self.phase == WhatIfPhase::Acting;
+        if has_frozen && now.pace.replication_frozen {
+            self.send(Command::ThawReplication, 1, now, send);
         }
     }
 
@@ -176,7 +208,7 @@ impl WhatIfRun {
         last.pending = None;
 
         // A stage repeats its command, but a script cannot go on without it.
-        if self.phase == WhatIfPhase::Acting {
+        if self.phase == WhatIfPhase::Acting && last.failure.is_some() {
             self.failure.clone_from(&last.failure);
         }
         true
@@ -194,9 +226,13 @@ impl WhatIfRun {
         let Some((done, step)) =
             numbered.find_map(|(done, stage)| Some((done, stage(&self.arrangement, now)?)))
         else {
+            self.waiting_since = None;
             return true;
         };
-        self.sentence = format!("{title}: {}.", step.caption);
+        let sentence = format!("{title}: {}.", step.caption);
+        if sentence != self.sentence {
+            (self.sentence, self.waiting_since) = (sentence, None);
+        }
         self.progress = self
             .progress
             .max((done + 1) as f32 / (stages.len() + 1) as f32);
@@ -232,6 +268,16 @@ impl WhatIfRun {
         let Some(id) = send(command.clone()) else {
             return false;
         };
+        match &command {
+            Command::KillBroker { broker }
+            | Command::StopBroker { broker }
+            | Command::RestartBroker { broker } => {
+                self.hit_brokers.insert(*broker);
+            }
+            Command::Brokers(request) => self.hit_brokers.extend(&request.brokers),
+            _ => {}
+        }
+        self.waiting_since = None;
         self.last = Some(LastCommand {
             command,
             pending: Some(id),
@@ -281,6 +327,7 @@ impl WhatIfRun {
                 ScriptAction::UntilNoController => {}
             }
             self.script.pop_front();
+            self.waiting_since = None;
         }
         self.phase = WhatIfPhase::Answered;
     }

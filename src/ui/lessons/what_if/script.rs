@@ -4,7 +4,7 @@ use klar_base::ids::{BrokerId, partition_for_key};
 use klar_base::word_lists::join_with_and;
 use klar_model::{
     BrokerAction, ClusterSnapshot, Command, ConsumerMode, MemberProtocol, PartitionSnapshot,
-    ProducerSnapshot,
+    ProducerSnapshot, named_brokers,
 };
 
 use super::demo::{HUGE_CUSTOMER, WhatIfDemo};
@@ -126,14 +126,15 @@ impl<'a> ScriptWriter<'a> {
             let mut survivors = partition.isr.clone();
             survivors.retain(|id| !brokers.contains(id));
 
+            let was = self.first.partition(&topic.name, partition.index);
             // One failure at a time is easier to follow, so the active controller is spared if possible.
             let rank = (
                 !self.keeps_majority(&brokers),
+                was.is_some_and(|was| partition.high_watermark <= was.high_watermark),
                 producer
                     .routes
                     .partition(&topic.name, partition.index)
                     .is_none(),
-                partition.records_in == 0,
                 self.now.controller.is_some_and(|id| brokers.contains(&id)),
             );
             let partition = format!("{}-{}", topic.name, partition.index);
@@ -166,11 +167,11 @@ impl<'a> ScriptWriter<'a> {
         if !self.keeps_majority(&target.brokers) {
             let ((left, all), survivor) = (
                 self.votes(&target.brokers),
-                join_with_and(&target.survivors),
+                named_brokers(&target.survivors),
             );
             let sentence = format!(
                 "{what}, and {left} of {all} controllers is no majority: watch {partition} stay leaderless, \
-                 though broker {survivor} has a copy."
+                 despite the copy on {survivor}."
             );
             return vec![Caption(sentence), fault, UntilNoController];
         }
@@ -290,11 +291,7 @@ impl<'a> ScriptWriter<'a> {
         })?;
 
         let rack = self.now.rack_of(target.leader)?;
-        let plural = if target.brokers.len() == 1 { "" } else { "s" };
-        let what = format!(
-            "Rack {rack} fails with broker{plural} {}",
-            join_with_and(&target.brokers)
-        );
+        let what = format!("Rack {rack} fails with {}", named_brokers(&target.brokers));
         let watch = format!("a replica in another rack take over {}", target.partition);
         Some(self.fail(&target, BrokerAction::Kill, &what, &watch))
     }

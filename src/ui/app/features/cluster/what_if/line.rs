@@ -6,7 +6,7 @@ use egui::{
 };
 use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 
-use super::actions::{PUT_BACK, change, state};
+use super::actions::{ABANDON, PUT_BACK, change, state};
 use super::state::WhatIfState;
 use crate::context::ViewContext;
 
@@ -122,6 +122,12 @@ fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, height: f32) {
     if state(view).can_put_back() {
         if ui.add(primary(PUT_BACK)).clicked() {
             change(view, WhatIfState::put_back);
+        } else if state(view).is_putting_back()
+            && ui
+                .add(Button::new(ABANDON).min_size(vec2(0.0, height)))
+                .clicked()
+        {
+            change(view, WhatIfState::abandon);
         }
     } else if let Some(obstacle) = state(view).obstacle().cloned() {
         if let Some(offer) = &obstacle.offer

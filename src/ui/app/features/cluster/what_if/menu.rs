@@ -29,6 +29,7 @@ fn draw_entries(ui: &mut Ui, view: &mut ViewContext<'_>) {
         let entry = Button::new(question.title()).selected(running == Some(question));
         if ui.add_enabled(reason.is_none(), entry).clicked() {
             ask(view, question);
+            ui.close();
         }
     }
 
@@ -37,8 +38,10 @@ fn draw_entries(ui: &mut Ui, view: &mut ViewContext<'_>) {
     }
     if state(view).can_put_back() && ui.button(PUT_BACK).clicked() {
         change(view, WhatIfState::put_back);
+        ui.close();
     }
     if state(view).is_putting_back() && ui.button(ABANDON).clicked() {
         change(view, WhatIfState::abandon);
+        ui.close();
     }
 }

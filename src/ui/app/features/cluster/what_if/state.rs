@@ -4,14 +4,13 @@ use std::sync::Arc;
 
 use klar_base::wall_clock::WallTime;
 use klar_base::word_lists::join_with_and;
-use klar_lessons::{
-    SendCommand, WhatIfDemo, WhatIfPhase, WhatIfQuestion, WhatIfRun, fault_in_force,
-};
-use klar_model::ClusterSnapshot;
+use klar_lessons::{SendCommand, WhatIfDemo, WhatIfPhase, WhatIfQuestion, WhatIfRun};
+use klar_model::{ClusterSnapshot, Command};
 use klar_query::format;
 use klar_query::replicas::brokers_text;
 use klar_query::scenes::{self, SCENES};
 
+use crate::components::stall::{LessonStall, StallRemedy};
 use crate::context::sent_command::SentCommand;
 use crate::context::state::UiState;
 use crate::context::state::notices::NoticeQueue;
@@ -104,6 +103,18 @@ impl WhatIfState {
         *self = WhatIfState::default();
     }
 
+    /// Puts the question back for a lesson that waits. If that fails, the lesson says what is broken.
+    fn make_way(&mut self, snapshot: &ClusterSnapshot, send: SendCommand<'_>) {
+        self.chosen = None;
+        if !self.is_putting_back() {
+            self.put_back();
+        } else if self.can_put_back() {
+            self.abandon();
+        } else if snapshot.pace.paused {
+            send(Command::ResumeTime);
+        }
+    }
+
     /// Begins the chosen question if nothing is in its way.
     fn begin_chosen(&mut self, snapshot: &Arc<ClusterSnapshot>, send: SendCommand<'_>) {
         let Some(chosen) = &mut self.chosen else {
@@ -125,13 +136,23 @@ impl WhatIfState {
         }
 
         let demo = scenes::running_demo(snapshot);
-        let obstacle = match (fault_in_force(snapshot), demo) {
-            (Some(fault), _) => Some(WhatIfObstacle {
-                sentence: format!("The question waits for a healthy cluster: {fault}."),
-                offer: None,
-            }),
-            (None, None) => Some(offer_demo(snapshot)),
-            (None, Some(demo)) => ask_for_consent(chosen.question, demo, snapshot),
+        if let Some((obstacle, cure)) = fault_in_force(demo, snapshot) {
+            if chosen
+                .accepted
+                .take_if(|accepted| *accepted == obstacle.sentence)
+                .is_some()
+            {
+                for command in cure {
+                    send(command);
+                }
+            }
+            chosen.obstacle = Some(obstacle);
+            return;
+        }
+
+        let obstacle = match demo {
+            None => Some(offer_demo(snapshot)),
+            Some(demo) => ask_for_consent(chosen.question, demo, snapshot),
         };
         chosen.obstacle =
             obstacle.filter(|obstacle| chosen.accepted.as_ref() != Some(&obstacle.sentence));
@@ -149,6 +170,27 @@ impl WhatIfState {
             }
         }
     }
+}
+
+/// What is broken already, with the commands that cure it. A question's sentence would be wrong on such a cluster.
+fn fault_in_force(
+    demo: Option<WhatIfDemo>,
+    snapshot: &ClusterSnapshot,
+) -> Option<(WhatIfObstacle, Vec<Command>)> {
+    let names = demo.map(|demo| demo.names(snapshot)).unwrap_or_default();
+    let stall = LessonStall::on_cluster(&names, snapshot)?;
+    let (offer, cure) = match stall.remedy {
+        Some(StallRemedy::Commands(label, commands)) => (Some(label), commands),
+        Some(StallRemedy::SeparateCluster) | None => (None, Vec::new()),
+    };
+
+    // Slow motion is a good way to watch an answer.
+    let is_slow_motion = matches!(cure[..], [Command::SlowTime { .. }]);
+    let sentence = format!(
+        "{}. The question begins once the cluster is healthy.",
+        stall.title
+    );
+    (!is_slow_motion).then_some((WhatIfObstacle { sentence, offer }, cure))
 }
 
 fn offer_demo(snapshot: &ClusterSnapshot) -> WhatIfObstacle {
@@ -210,9 +252,15 @@ fn ask_for_consent(
     let others = scenes::bystanders(snapshot);
     let affects_others =
         !others.is_empty() && (question.is_disruptive() || !demo.owns_its_topics(snapshot));
+    let harm = match question {
+        WhatIfQuestion::AckedWriteIsLost => {
+            " What others write with acks=1 meanwhile may be lost for good."
+        }
+        _ => "",
+    };
     let warning = affects_others.then(|| {
         format!(
-            "Besides the demo, this may affect {}.",
+            "Besides the demo, this may affect {}.{harm}",
             join_with_and(others)
         )
     });
@@ -235,7 +283,7 @@ pub fn advance(
     let has_lesson = state.lesson.is_visible;
     let what_if = state.features.get_mut::<WhatIfState>();
     if has_lesson {
-        what_if.put_back();
+        what_if.make_way(snapshot, send);
     }
     let Some(run) = &mut what_if.run else {
         return what_if.begin_chosen(snapshot, send);
@@ -246,19 +294,21 @@ pub fn advance(
         what_if.last_event = snapshot.event_number;
     } else {
         let last_event = what_if.last_event;
-        state.fault_cards.forget(|fault| fault.number > last_event);
+        state
+            .fault_cards
+            .forget(|fault| fault.number > last_event && run.owns_fault(fault));
     }
     run.advance(snapshot, send);
     if run.phase() != WhatIfPhase::Done {
         return;
     }
 
-    let (first_event, added) = (run.first_event(), run.added_brokers(snapshot));
-    state.fault_cards.forget(|fault| fault.number > first_event);
+    let added = run.added_brokers(snapshot);
+    state.fault_cards.forget(|fault| run.owns_fault(fault));
     what_if.run = None;
     if !added.is_empty() {
         let message = format!(
-            "Put back, except for {}, which the demo no longer uses.",
+            "Put back, except for {}, where another topic has replicas now.",
             brokers_text(&added)
         );
         notices.confirm(wall, &message);
