@@ -68,7 +68,7 @@ pub fn print(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
             "offline_partitions": offline,
             "groups": groups,
             "armed_rules": rules,
-            "faults": faults::list(snapshot),
+            "faults": faults::list_for_json(snapshot),
             "rack_risks": Vec::from_iter(rack_risks(snapshot).into_iter().map(|risk| risk.sentence)),
             "progress": health.progress,
             "problems": Vec::from_iter(problems.iter().map(problem_json)),

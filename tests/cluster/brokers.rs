@@ -639,6 +639,9 @@ fn a_broker_that_is_cut_off_from_clients_is_silent_until_it_is_reconnected() {
     let klar = Klar::with_three_brokers(&["--ephemeral"]);
     let ask = |broker: usize| {
         let mut stream = TcpStream::connect(&addresses(&klar)[broker - 1]).unwrap();
+        stream
+            .set_read_timeout(Some(klar_testing::TIMEOUT))
+            .unwrap();
         stream.write_all(&REQUEST).unwrap();
         stream
     };
@@ -653,6 +656,14 @@ fn a_broker_that_is_cut_off_from_clients_is_silent_until_it_is_reconnected() {
 
     klar.ctl_ok(&["reconnect", "2"]);
     assert_eq!(ask(2).read(&mut [0]).unwrap(), 1);
+
+    // The request was lost and its connection is closed, unless a busy broker has read it only now.
+    cut_off
+        .set_read_timeout(Some(klar_testing::TIMEOUT))
+        .unwrap();
+    if let Err(error) = cut_off.read(&mut [0]) {
+        assert_eq!(error.kind(), ErrorKind::ConnectionReset);
+    }
 }
 
 #[test]

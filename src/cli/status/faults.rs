@@ -1,7 +1,15 @@
 //! What is broken or held in the cluster right now, mostly because klar was told to do so.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use klar_base::ids::BrokerId;
+use klar_base::word_lists::join_at_most;
+use klar_diagnosis::{StrandedCause, stranded_routes};
 use klar_model::{BrokerState, ClusterSnapshot, ConsumerState, named_brokers, one_line};
 use serde::Serialize;
+
+const MAX_NAMED_PARTITIONS: usize = 3;
+const MAX_STRANDED_CLIENTS: usize = 20;
 
 #[derive(Serialize)]
 pub struct PrintedFault {
@@ -9,7 +17,20 @@ pub struct PrintedFault {
     pub text: String,
 }
 
+/// The faults for people to read: a split stands for the links across it.
 pub fn list(snapshot: &ClusterSnapshot) -> Vec<PrintedFault> {
+    let mut faults = of_network(snapshot, false);
+    faults.extend(of_participants(snapshot));
+    faults
+}
+
+pub fn list_for_json(snapshot: &ClusterSnapshot) -> Vec<PrintedFault> {
+    let mut faults = of_network(snapshot, true);
+    faults.extend(of_participants(snapshot));
+    faults
+}
+
+fn of_network(snapshot: &ClusterSnapshot, with_split_links: bool) -> Vec<PrintedFault> {
     let mut faults = Vec::new();
     let mut add = |kind, text: String| {
         let text = one_line(&text).into_owned();
@@ -41,15 +62,8 @@ pub fn list(snapshot: &ClusterSnapshot) -> Vec<PrintedFault> {
         let brokers = named_brokers(&split.brokers);
         add("split", format!("Cut off{clients}: {brokers}{rack}"));
     }
-    // Scripts find a single broker's links here, too. A rack would have dozens.
-    let is_in_large_split = |id| {
-        snapshot
-            .split_of(id)
-            .is_some_and(|split| split.brokers.len() > 1)
-    };
     for link in &snapshot.links {
-        let crosses = snapshot.split_of(link.from) != snapshot.split_of(link.to);
-        if crosses && (is_in_large_split(link.from) || is_in_large_split(link.to)) {
+        if !with_split_links && snapshot.split_of(link.from) != snapshot.split_of(link.to) {
             continue;
         }
         let state = match (link.cut, link.delay_ms) {
@@ -62,6 +76,16 @@ pub fn list(snapshot: &ClusterSnapshot) -> Vec<PrintedFault> {
             format!("Link from broker {} to {}: {state}", link.from, link.to),
         );
     }
+    faults
+}
+
+fn of_participants(snapshot: &ClusterSnapshot) -> Vec<PrintedFault> {
+    let mut faults = Vec::new();
+    let mut add = |kind, text: String| {
+        let text = one_line(&text).into_owned();
+        faults.push(PrintedFault { kind, text });
+    };
+
     for consumer in &snapshot.consumers {
         if consumer.state == ConsumerState::Paused {
             add(
@@ -82,5 +106,65 @@ pub fn list(snapshot: &ClusterSnapshot) -> Vec<PrintedFault> {
             );
         }
     }
+
+    for text in stale_leaders(snapshot) {
+        add("stale_leader", text);
+    }
+    for text in stranded_clients(snapshot) {
+        add("stranded_client", text);
+    }
     faults
+}
+
+fn stale_leaders(snapshot: &ClusterSnapshot) -> Vec<String> {
+    let mut led: BTreeMap<BrokerId, Vec<String>> = BTreeMap::new();
+    for topic in snapshot.topics.iter().filter(|topic| !topic.internal) {
+        for partition in &topic.partitions {
+            let stale = partition.replicas.iter().filter(|one| one.is_stale_leader);
+            for replica in stale.filter(|one| snapshot.is_cut_off(one.broker)) {
+                let name = format!("{}-{}", topic.name, partition.index);
+                led.entry(replica.broker).or_default().push(name);
+            }
+        }
+    }
+
+    let lines = led.iter().map(|(broker, names)| {
+        let names = join_at_most(names, MAX_NAMED_PARTITIONS);
+        format!("Broker {broker} still thinks it leads {names}: writes with acks=1 that reach it will be lost")
+    });
+    lines.collect()
+}
+
+/// One line for each client and broker.
+fn stranded_clients(snapshot: &ClusterSnapshot) -> Vec<String> {
+    let mut partitions: BTreeMap<_, BTreeSet<String>> = BTreeMap::new();
+    for route in stranded_routes(snapshot) {
+        let (topic, index) = route.partition;
+        let key = (route.cause, route.client_name, route.broker);
+        partitions
+            .entry(key)
+            .or_default()
+            .insert(format!("{topic}-{index}"));
+    }
+
+    let lines = partitions
+        .into_iter()
+        .map(|((cause, client, broker), names)| {
+            let names = join_at_most(&Vec::from_iter(names), MAX_NAMED_PARTITIONS);
+            let why = match cause {
+                StrandedCause::LosesWrites => "which will drop the records",
+                StrandedCause::WritesUnacknowledged => "which cannot acknowledge",
+                StrandedCause::ReadsNothingNew => "which gets no new records",
+                StrandedCause::WritesUnanswered | StrandedCause::ReadsUnanswered => {
+                    "which does not respond"
+                }
+            };
+            let action = if cause.is_producer() {
+                format!("writes {names} to")
+            } else {
+                format!("reads {names} from")
+            };
+            format!("{client} {action} broker {broker}, {why}")
+        });
+    lines.take(MAX_STRANDED_CLIENTS).collect()
 }

@@ -79,9 +79,10 @@ pub(super) struct ConnectionPool {
     lost: Vec<(ClientRequestId, String)>,
     wanted: BTreeSet<String>,
     refresh: MetadataRefresh,
+    pub checks_fencing: bool,
     fencing_check: Option<FencingCheck>,
     /// The broker that knew of the latest fencing, so it is on the controller's side of a split.
-    informed_broker: Option<BrokerAddress>,
+    preferred_metadata_broker: Option<BrokerAddress>,
     metadata_max_age_ms: i64,
     wanted_ids: BTreeSet<TopicId>,
     wants_all: bool,
@@ -140,8 +141,13 @@ struct MetadataRefresh {
     failures: u32,
     /// The last request named topics by id.
     by_id: bool,
-    /// A topic that has grown, its new number of partitions, and until when refreshing continues without them.
-    growth: Option<(String, usize, Time)>,
+    /// The topics that are known to have more partitions than the metadata shows.
+    growth: BTreeMap<String, ExpectedPartitions>,
+}
+
+struct ExpectedPartitions {
+    total: usize,
+    until: Time,
 }
 
 impl ConnectionPool {
@@ -159,10 +165,11 @@ impl ConnectionPool {
                 in_flight: false,
                 failures: 0,
                 by_id: false,
-                growth: None,
+                growth: BTreeMap::new(),
             },
+            checks_fencing: false,
             fencing_check: None,
-            informed_broker: None,
+            preferred_metadata_broker: None,
             metadata_max_age_ms: METADATA_MAX_AGE_MS,
             wanted_ids: BTreeSet::new(),
             wants_all: false,
@@ -380,7 +387,7 @@ impl ConnectionPool {
             link.state == PooledConnectionState::Ready && link.in_flight.len() < MAX_IN_FLIGHT
         };
         let usable = main.clone().filter(|(_, link)| ready(link));
-        let informed = self.informed_broker.as_ref();
+        let informed = self.preferred_metadata_broker.as_ref();
         if let Some((id, _)) = usable.min_by_key(|(_, link)| Some(&link.to) != informed) {
             return Some(*id);
         }

@@ -2,7 +2,7 @@
 
 use klar_base::ids::BrokerId;
 use klar_model::amounts::pluralize;
-use klar_model::{ClusterSnapshot, one_line};
+use klar_model::{BrokerState, ClusterSnapshot, one_line};
 
 /// What the failure of one rack would cost.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,6 +32,14 @@ pub fn rack_risks(snapshot: &ClusterSnapshot) -> Vec<RackRisk> {
 
     let mut risks = Vec::new();
     for (rack, brokers) in racks {
+        // A rack that has failed is no longer a risk.
+        let mut states = brokers
+            .iter()
+            .filter_map(|id| Some(&snapshot.broker(*id)?.state));
+        if states.all(|state| matches!(state, BrokerState::Killed | BrokerState::Stopped)) {
+            continue;
+        }
+
         let found = [
             controller_risk(snapshot, &brokers),
             replica_risk(snapshot, &brokers),
@@ -93,7 +101,7 @@ fn replica_risk(snapshot: &ClusterSnapshot, rack: &[BrokerId]) -> Option<(String
     let mut short = format!("holds {inside} of {all} replicas of {name}");
     if shared.len() > 1 {
         let more = pluralize(shared.len() as u64 - 1, "more partition");
-        short = format!("{short}, and several of {more}");
+        short = format!("{short} (shared replicas in {more})");
     }
     let consequence = match loss {
         PartitionLoss::Offline => format!("{name} is offline"),
@@ -178,7 +186,7 @@ mod tests {
         assert_eq!(
             sentences("abcabc", &[&[1, 4, 2], &[4, 1], &[2, 5, 3]]),
             [
-                "Rack a holds 2 of 2 replicas of orders-1, and several of 1 more partition. If it fails, orders-1 is offline.",
+                "Rack a holds 2 of 2 replicas of orders-1 (shared replicas in 1 more partition). If it fails, orders-1 is offline.",
                 "Rack b holds 2 of 3 replicas of orders-2. If it fails, orders-2 loses 2 replicas at once.",
             ]
         );

@@ -2,15 +2,15 @@
 //!
 //! A broker that is cut off, and any broker on its side of the split, still names the old leaders and coordinators. A
 //! client that asked one of them would wait for another timeout. So it asks several brokers at once, and believes the
-//! one that no longer lists the suspect.
+//! one that no longer lists the suspect. Kafka's clients have no such check, so it is off unless a client asks for it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_base::ids::{BrokerId, Time};
+use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_protocol::messages::metadata::{MetadataRequest, MetadataResponse};
 use klar_protocol::{ApiKey, WireReader, WireWriter};
 
-use super::{BrokerAddress, ConnectionPool, LinkId, RequestPurpose};
+use super::{BrokerAddress, ClusterView, ConnectionPool, LinkId, RequestPurpose};
 
 /// How long requests to a suspect, and lookups, wait for the check.
 const CHECK_TIMEOUT_MS: i64 = 1_000;
@@ -26,7 +26,8 @@ pub(super) struct FencingCheck {
 impl ConnectionPool {
     /// Starts a check, unless the broker is known to be fenced or there is no other to ask.
     pub fn suspect(&mut self, now: Time, suspect: BrokerId) {
-        if !self.cluster.brokers.contains_key(&suspect) || self.cluster.brokers.len() < 2 {
+        let brokers = &self.cluster.brokers;
+        if !self.checks_fencing || !brokers.contains_key(&suspect) || brokers.len() < 2 {
             return;
         }
 
@@ -40,7 +41,7 @@ impl ConnectionPool {
             until: now.plus_ms(CHECK_TIMEOUT_MS),
         });
         check.suspects.insert(suspect);
-        self.informed_broker = None;
+        self.preferred_metadata_broker = None;
         self.stop_awaiting(suspect);
     }
 
@@ -76,7 +77,7 @@ impl ConnectionPool {
         let version = self.version(link, ApiKey::Metadata, i16::MAX)?;
         let request = MetadataRequest {
             topics: (!self.wants_all).then(|| self.wanted_topics()),
-            allow_auto_topic_creation: self.config.create_topics,
+            allow_auto_topic_creation: false,
             ..MetadataRequest::default()
         };
         let write = |writer: &mut WireWriter, version| request.encode(writer, version);
@@ -94,17 +95,18 @@ impl ConnectionPool {
         let Some(check) = &self.fencing_check else {
             return;
         };
-        let omits_suspect = |response: &MetadataResponse| {
-            let is_listed = |id: &BrokerId| response.brokers.iter().any(|one| one.node_id == id.0);
-            !response.brokers.is_empty() && !check.suspects.iter().all(is_listed)
+        let is_current = |response: &MetadataResponse| {
+            let mut reported = ClusterView::default();
+            reported.apply(response, false);
+            shows_fencing(&self.cluster, &reported, &check.suspects)
         };
 
         let response = MetadataResponse::decode(&mut reader, version).ok();
-        let Some(response) = response.filter(omits_suspect) else {
+        let Some(response) = response.filter(is_current) else {
             return self.stop_awaiting(broker);
         };
         self.cluster.apply(&response, self.wants_all);
-        self.informed_broker = self.cluster.brokers.get(&broker).cloned();
+        self.preferred_metadata_broker = self.cluster.brokers.get(&broker).cloned();
         self.fencing_check = None;
     }
 
@@ -113,5 +115,83 @@ impl ConnectionPool {
             check.awaited.remove(&broker);
             check.awaited.is_empty()
         });
+    }
+}
+
+/// Whether a broker reports the fencing of a suspect or a leader. One that was cut off before they joined omits them
+/// too, but it has no newer leader epochs for their partitions.
+fn shows_fencing(
+    known: &ClusterView,
+    reported: &ClusterView,
+    suspects: &BTreeSet<BrokerId>,
+) -> bool {
+    let is_omitted = |id: &BrokerId| !reported.brokers.contains_key(id);
+    let mut has_fenced = suspects.iter().any(is_omitted);
+
+    for (name, topic) in &known.topics {
+        for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
+            let epoch = reported.partition(name, index).map(|new| new.leader_epoch);
+            let has_lost_leader = partition.leader.as_ref().is_some_and(is_omitted);
+            let is_outdated = if has_lost_leader {
+                epoch <= Some(partition.leader_epoch)
+            } else {
+                epoch < Some(partition.leader_epoch)
+            };
+            if is_outdated {
+                return false;
+            }
+            has_fenced |= has_lost_leader;
+        }
+    }
+    has_fenced && !reported.brokers.is_empty()
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_base::ids::LeaderEpoch;
+
+    use super::*;
+    use crate::cluster_view::{PartitionView, TopicView};
+
+    fn view(brokers: &[i32], leader: i32, epoch: i32) -> ClusterView {
+        let address = BrokerAddress {
+            host: "broker".to_owned(),
+            port: 1,
+        };
+        let topic = TopicView {
+            partitions: vec![PartitionView {
+                leader: Some(BrokerId(leader)),
+                leader_epoch: LeaderEpoch(epoch),
+            }],
+            ..TopicView::default()
+        };
+        ClusterView {
+            brokers: brokers
+                .iter()
+                .map(|id| (BrokerId(*id), address.clone()))
+                .collect(),
+            controller: None,
+            topics: [("t".to_owned(), topic)].into(),
+        }
+    }
+
+    #[test]
+    fn only_a_broker_with_newer_metadata_is_believed() {
+        let known = view(&[1, 2, 3], 1, 5);
+        for (suspect, reported, is_believed) in [
+            (1, view(&[2, 3], 2, 6), true),
+            (3, view(&[2, 3], 2, 6), true),
+            (3, view(&[1, 2], 1, 5), true),
+            (1, view(&[1, 2, 3], 1, 5), false),
+            (1, view(&[2, 3], 2, 4), false),
+            (3, view(&[1, 2], 2, 4), false),
+        ] {
+            let suspects = BTreeSet::from([BrokerId(suspect)]);
+            assert_eq!(
+                shows_fencing(&known, &reported, &suspects),
+                is_believed,
+                "{reported:?}"
+            );
+        }
     }
 }

@@ -6,13 +6,16 @@ use klar_base::ids::{Time, TopicId};
 use klar_protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use klar_protocol::{ApiKey, WireReader, WireWriter};
 
-use super::{ConnectionPool, INITIAL_BACKOFF_MS, LinkId, RequestPurpose, backoff_ms};
+use super::{
+    ConnectionPool, ExpectedPartitions, INITIAL_BACKOFF_MS, LinkId, RequestPurpose, backoff_ms,
+};
 use crate::TopicView;
 
 /// First version of Metadata in which topics can be asked for by their ids (KIP-516).
 const FIRST_METADATA_BY_ID: i16 = 12;
 /// The most topics that are requested by id at once.
 const MAX_WANTED_IDS: usize = 1_000;
+const MAX_GROWING_TOPICS: usize = 1_000;
 /// How long a client keeps asking for partitions that it expects. Their topic may have been deleted.
 const EXPECTED_PARTITIONS_TIMEOUT_MS: i64 = 10_000;
 
@@ -68,9 +71,12 @@ impl ConnectionPool {
 
     /// Refreshes the metadata of a wanted topic until it has this many partitions.
     pub fn expect_partitions(&mut self, now: Time, topic: &str, total: usize) {
-        if self.wants_all || self.wanted.contains(topic) {
+        let is_wanted = self.wants_all || self.wanted.contains(topic);
+        if is_wanted && self.refresh.growth.len() < MAX_GROWING_TOPICS {
             let until = now.plus_ms(EXPECTED_PARTITIONS_TIMEOUT_MS);
-            self.refresh.growth = Some((topic.to_owned(), total, until));
+            self.refresh
+                .growth
+                .insert(topic.to_owned(), ExpectedPartitions { total, until });
             self.refresh.due = Some(now);
             self.refresh.failures = 0;
         }
@@ -138,11 +144,15 @@ impl ConnectionPool {
             return;
         }
         self.metadata_responses += 1;
-        self.refresh.growth.take_if(|(name, total, until)| {
-            let topic = self.cluster.topics.get(name.as_str());
-            *until <= now || topic.is_some_and(|topic| topic.partitions.len() >= *total)
+        self.refresh.growth.retain(|name, expected| {
+            let count = self
+                .cluster
+                .topics
+                .get(name)
+                .map_or(0, |topic| topic.partitions.len());
+            count < expected.total && now < expected.until
         });
-        if self.is_complete() && self.refresh.growth.is_none() {
+        if self.is_complete() && self.refresh.growth.is_empty() {
             self.refresh.failures = 0;
             self.refresh.due = Some(now.plus_ms(self.metadata_max_age_ms));
         } else {

@@ -20,10 +20,11 @@ pub(super) struct SilenceDeadline {
 }
 
 impl Consumer {
-    /// Makes the consumer check whether a leader was fenced, when its records have stopped for a request timeout.
+    /// Makes the consumer check whether a leader was fenced, after a timeout or when its records have stopped for as long.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_silence_check(mut self) -> Consumer {
+    pub fn with_fencing_check(mut self) -> Consumer {
+        self.links.checks_fencing = true;
         self.silence_deadlines = Some(BTreeMap::new());
         self
     }
@@ -66,6 +67,7 @@ impl Consumer {
         let partitions = partitions.map(|key| (key.0.as_str(), key.1, sent_to.get(&key).copied()));
         let mut routes = self.links.routes(partitions);
 
+        // The check of any leader reveals the fencing of every other.
         let leaders = routes.partitions.iter().filter_map(|route| route.broker);
         let checks = leaders.filter_map(|id| Some(self.silence_deadlines.as_ref()?.get(&id)?.due));
         routes.metadata_refresh_at = checks.chain(routes.metadata_refresh_at).min();

@@ -125,7 +125,7 @@ pub struct Consumer {
     lookups: Vec<OffsetLookup>,
     sent: BTreeMap<ClientRequestId, ConsumerRequest>,
     throttles: BrokerThrottles,
-    /// Set by [`Consumer::with_silence_check`].
+    /// Set by [`Consumer::with_fencing_check`].
     silence_deadlines: Option<BTreeMap<BrokerId, leaders::SilenceDeadline>>,
     events: VecDeque<ConsumerEvent>,
     /// The size of the batches in `events`.

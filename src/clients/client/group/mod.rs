@@ -155,11 +155,11 @@ impl GroupConsumer {
         self
     }
 
-    /// See [`Consumer::with_silence_check`].
+    /// See [`Consumer::with_fencing_check`].
     #[doc(hidden)]
     #[must_use]
-    pub fn with_silence_check(mut self) -> GroupConsumer {
-        self.partitions.fetcher = self.partitions.fetcher.with_silence_check();
+    pub fn with_fencing_check(mut self) -> GroupConsumer {
+        self.partitions.fetcher = self.partitions.fetcher.with_fencing_check();
         self
     }
 

@@ -35,6 +35,12 @@ const MAX_SEQUENCE_REFUSALS: u32 = 30;
 type Destination = (String, PartitionIndex);
 
 impl Producer {
+    /// Makes the producer check after a timeout whether the broker was fenced.
+    #[doc(hidden)]
+    pub fn enable_fencing_check(&mut self) {
+        self.links.checks_fencing = true;
+    }
+
     /// Where the producer sends the records of each partition that it has written to.
     #[doc(hidden)]
     pub fn routes(&self) -> ClientRoutes {

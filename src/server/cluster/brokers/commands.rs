@@ -281,7 +281,8 @@ impl BrokerSupervisor {
         b: BrokerId,
     ) -> Result<BrokerCommandProgress, Failure> {
         self.check_link(a, b)?;
-        self.end_splits(|split| split.contains(&a) != split.contains(&b));
+        let cause = "one link across the split was healed, and the others stay cut";
+        self.end_splits(cause, |split| split.contains(&a) != split.contains(&b));
 
         let mut faulty = self.faulty_links();
         faulty.retain(|link| [(a, b), (b, a)].contains(&(link.from, link.to)));
@@ -303,7 +304,7 @@ impl BrokerSupervisor {
     }
 
     fn heal_all(&mut self, removed_injections: usize) -> BrokerCommandProgress {
-        self.end_splits(|_| true);
+        self.end_splits(USER_REQUEST, |_| true);
         for link in self.faulty_links() {
             let (to, cause) = (link.to, USER_REQUEST.to_owned());
             self.events

@@ -27,21 +27,9 @@ impl BrokerSupervisor {
     ) -> Result<String, Failure> {
         let others = self.brokers_outside(brokers)?;
 
-        self.leave_splits(brokers);
-        self.splits
-            .push(NetworkSplit::new(brokers.to_vec(), from_clients));
-        self.set_cut_off_from_clients(brokers, from_clients);
-        let event = EventKind::BrokersCutOff {
-            brokers: brokers.to_vec(),
-            from_clients,
-            cause: USER_REQUEST.to_owned(),
-        };
-        self.events.push((None, event));
-
-        for id in brokers {
-            for other in &others {
-                self.cut(*id, *other, true)?;
-            }
+        let split = NetworkSplit::new(brokers.to_vec(), from_clients);
+        if !self.splits.contains(&split) {
+            self.begin_split(split, &others)?;
         }
 
         let state = match (from_clients, brokers.len()) {
@@ -52,11 +40,39 @@ impl BrokerSupervisor {
         Ok(sentence_about(brokers, state))
     }
 
+    fn begin_split(&mut self, split: NetworkSplit, others: &[BrokerId]) -> Result<(), Failure> {
+        let (brokers, from_clients) = (split.brokers.clone(), split.from_clients);
+        let mut cut_off_before = brokers.clone();
+        cut_off_before.retain(|id| self.is_in_split(*id));
+
+        self.leave_splits(&brokers);
+        self.splits.push(split);
+        self.set_cut_off_from_clients(&brokers, from_clients);
+        let event = EventKind::BrokersCutOff {
+            brokers: brokers.clone(),
+            from_clients,
+            cause: USER_REQUEST.to_owned(),
+        };
+        self.events.push((None, event));
+
+        for id in &brokers {
+            for other in others {
+                self.cut(*id, *other, true)?;
+            }
+            // An earlier split may have separated the brokers that are now together.
+            for inside in cut_off_before.iter().filter(|inside| *inside != id) {
+                self.heal_one(*id, *inside)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Reconnects these brokers and those that were cut off with them.
     pub(super) fn reconnect(&mut self, named: &[BrokerId]) -> Result<String, Failure> {
         self.brokers_outside(named)?;
-        let mut brokers = self.end_splits(|split| named.iter().any(|id| split.contains(id)));
-        let had_split = !brokers.is_empty();
+        let mut brokers = self.end_splits(USER_REQUEST, |split| {
+            named.iter().any(|id| split.contains(id))
+        });
         brokers.extend(named);
         brokers.sort_unstable();
         brokers.dedup();
@@ -65,7 +81,7 @@ impl BrokerSupervisor {
         let all = Vec::from_iter(self.members.keys().copied());
         let mut peers = all.clone();
         peers.retain(|id| !self.is_in_split(*id));
-        if !had_split || peers == brokers {
+        if peers == brokers {
             peers = all;
         }
 
@@ -78,7 +94,11 @@ impl BrokerSupervisor {
     }
 
     /// Ends the selected splits and returns their brokers. The caller heals the links between brokers.
-    pub(super) fn end_splits(&mut self, is_over: impl Fn(&[BrokerId]) -> bool) -> Vec<BrokerId> {
+    pub(super) fn end_splits(
+        &mut self,
+        cause: &str,
+        is_over: impl Fn(&[BrokerId]) -> bool,
+    ) -> Vec<BrokerId> {
         let ended = self.splits.extract_if(.., |split| is_over(&split.brokers));
         let ended: Vec<NetworkSplit> = ended.collect();
 
@@ -86,7 +106,7 @@ impl BrokerSupervisor {
         for NetworkSplit { brokers, .. } in ended {
             self.set_cut_off_from_clients(&brokers, false);
             reconnected.extend_from_slice(&brokers);
-            let cause = USER_REQUEST.to_owned();
+            let cause = cause.to_owned();
             self.events
                 .push((None, EventKind::BrokersReconnected { brokers, cause }));
         }

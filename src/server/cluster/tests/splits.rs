@@ -35,7 +35,11 @@ fn a_split_cuts_only_the_links_across_it_and_ends_as_a_whole() -> Result<(), Clu
         on(&cluster, &[5, 4], BrokerAction::IsolateFromClients)?,
         "Brokers 4 and 5 are cut off from the other brokers and from clients."
     );
+    on(&cluster, &[4, 5], BrokerAction::IsolateFromClients)?;
     let split = cluster.snapshot()?;
+    let is_cut_off = |kind: &&EventKind| matches!(kind, EventKind::BrokersCutOff { .. });
+    let events = split.events.iter().map(|event| &event.kind);
+    assert_eq!(events.filter(is_cut_off).count(), 1);
     let brokers = vec![BrokerId(4), BrokerId(5)];
     assert_eq!(split.splits, [NetworkSplit::new(brokers, true)]);
     assert_eq!(split.links.len(), 12);

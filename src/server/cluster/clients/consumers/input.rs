@@ -64,7 +64,7 @@ impl ConsumerInput {
                 }
                 let member = GroupConsumer::new(config);
                 let member = member.map_err(|error| error.to_failure())?;
-                let member = member.with_isolation(isolation).with_silence_check();
+                let member = member.with_isolation(isolation).with_fencing_check();
                 Ok(ConsumerInput::Member(Box::new(member)))
             }
             ConsumerMode::Standalone {
@@ -77,7 +77,7 @@ impl ConsumerInput {
                     return Err(why.to_failure());
                 }
                 let consumer = Consumer::new(ConsumerConfig::new(links));
-                let consumer = consumer.with_isolation(isolation).with_silence_check();
+                let consumer = consumer.with_isolation(isolation).with_fencing_check();
                 let standalone = StandaloneConsumer::new(now, topic, *partition, *from, consumer);
                 Ok(ConsumerInput::Standalone(Box::new(standalone)))
             }

@@ -121,6 +121,7 @@ impl RunningProducers {
         {
             worker.user = user;
             worker.machine.set_key_hash(key_hash);
+            worker.machine.enable_fencing_check();
             if let Some(timeout_ms) = request_timeout_ms {
                 worker.machine.set_request_timeout(timeout_ms);
             }
@@ -154,6 +155,7 @@ impl RunningProducers {
         let record =
             to_producer_record(one).with_default_timestamp(self.wall_offset.wall_time(now));
         single.machine.set_key_hash(key_hash);
+        single.machine.enable_fencing_check();
         single.machine.invalidate_metadata(&record.topic);
         match single.machine.send(now, record) {
             Ok(sent) => {
