@@ -32,7 +32,7 @@ fn write(
 
     ctl(
         klar,
-        &format!("topics create {topic} --partitions {partitions}"),
+        &format!("topics create {topic} --partitions {partitions} --config retention.ms=-1"),
     );
     ctl(
         klar,
