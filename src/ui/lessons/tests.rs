@@ -370,7 +370,7 @@ fn every_step_in_the_ordinary_views_points_at_something() {
 fn a_mistake_in_a_pointer_is_reported() {
     let text = include_str!("files/11-retention.toml");
     for (right, wrong, cause) in [
-        ("view = \"topics\"", "view = \"topic\"", "unknown variant"),
+        ("view = \"topics\"", "view = \"topic\"", "unknown value"),
         ("view = \"topics\"", "view = \"traffic\"", "`open` needs"),
         (
             "view = \"topics\"",
