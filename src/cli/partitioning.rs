@@ -1,13 +1,14 @@
 //! `klar ctl topics add-partitions --dry-run`: how a sample of the topic would spread with another partitioning.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use klar_base::ids::KeyHash;
 use klar_cluster::control::{ControlRequest, SocketRequest};
 use klar_decode::RecordExpression;
 use klar_model::{
     FormatChoice, KeyHashChoice, LargeKey, PartitionSpread, PartitioningPreview,
-    PartitioningRequest, share_text,
+    PartitioningRequest, TopicSnapshot, share_text,
 };
 
 use super::control::CtlError;
@@ -43,14 +44,14 @@ fn parse_field(text: &str) -> Result<String, String> {
 
 pub fn run(
     dir: &Path,
-    topic: &str,
+    topic: &TopicSnapshot,
     total: i32,
     arguments: PreviewArguments,
 ) -> Result<(), CtlError> {
     // A process id alone is used again, and would then find an old sample.
     let token =
         klar_runtime::wall_time().as_ms().unsigned_abs() << 20 ^ u64::from(std::process::id());
-    let mut request = PartitioningRequest::new(token, topic, total);
+    let mut request = PartitioningRequest::new(token, &topic.name, total);
     request.sample.field = arguments.key_field;
     request.sample.formats.value = arguments.value_format.unwrap_or_default();
     request.hash = match arguments.partition_by {
@@ -64,10 +65,13 @@ pub fn run(
     });
     let done = transfer::await_outcome(dir, request, &command)
         .map_err(|error| explain_older_klar(error, "--dry-run"))?;
-    let preview = done.partitioning.unwrap_or_default();
+    let mut preview = Arc::unwrap_or_clone(done.partitioning.unwrap_or_default());
+    let warning =
+        klar_diagnosis::moved_keys_warning(topic).filter(|_| preview.moved_keys != Some(0));
+    preview.sentences.notes.extend(warning.map(str::to_owned));
 
     if is_json() {
-        let mut json = serde_json::json!(*preview);
+        let mut json = serde_json::json!(preview);
         json["sentence"] = done.sentence.into();
         return print_as_json(&json);
     }

@@ -133,8 +133,8 @@ pub fn run(dir: &Path, topics: TopicsCommand) -> Result<(), CtlError> {
             total,
             preview,
         } if preview.dry_run => {
-            find_topic(&fetch_snapshot(dir)?, &name)?;
-            return partitioning::run(dir, &name, total, preview);
+            let snapshot = fetch_snapshot(dir)?;
+            return partitioning::run(dir, find_topic(&snapshot, &name)?, total, preview);
         }
         TopicsCommand::AddPartitions { name, total, .. } => Command::AddPartitions { name, total },
         TopicsCommand::Alter {

@@ -104,6 +104,11 @@ fn a_dry_run_changes_nothing_and_equals_what_is_then_written() {
     }
     assert_eq!(stored(&klar, "orders").as_array().unwrap().len(), 3);
 
+    ctl(&klar, "topics create table --config cleanup.policy=compact");
+    ctl(&klar, "produce table --key a --value b");
+    let text = ctl(&klar, "topics add-partitions table 2 --dry-run");
+    assert!(text.contains("a tombstone no longer deletes it"), "{text}");
+
     let remote = Watcher::open(ClusterAccess::open(Some(&klar.ready.bootstrap), None).unwrap());
     remote.until("it connects", |snapshot| snapshot.topic("orders").is_some());
     let done = remote

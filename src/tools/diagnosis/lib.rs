@@ -15,6 +15,7 @@
 //! | `reset` | Where would a reset put a group's offsets? |
 //! | `live_reset` | What would moving a running group repeat and skip? |
 //! | `rack_risks` | Does one rack hold several replicas of a partition, or the controllers' majority? |
+//! | `moved_keys` | What else goes wrong in a topic whose keys move? |
 //! | `replica_spread` | Which moves would give every broker the same number of replicas? |
 //! | `replication_plan` | Where would the partitions that have one replica get more? |
 //! | `dead_letter_topic` | Would a topic take a share group's dead letters? |
@@ -37,6 +38,7 @@ pub mod flow;
 #[doc(hidden)]
 pub mod health;
 mod live_reset;
+mod moved_keys;
 pub mod problems;
 mod rack_risks;
 mod replica_spread;
@@ -50,6 +52,7 @@ pub use availability::{AvailabilityCheck, PartitionAvailability};
 pub use dead_letter_topic::*;
 pub use event_filter::*;
 pub use live_reset::*;
+pub use moved_keys::moved_keys_warning;
 #[doc(hidden)]
 pub use rack_risks::{RackRisk, rack_risks};
 pub use replica_spread::{MAX_SPREAD_MOVES, ReplicaMove, ReplicaSpreadPlan};

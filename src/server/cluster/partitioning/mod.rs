@@ -243,7 +243,16 @@ impl PartitioningSample {
             ..PartitionSpread::default()
         };
         let (mut moved_keys, mut moved_records) = (0, 0);
-        for key in self.tried_keys() {
+        // These are the keys that the present spread lists, so that each can be found in both.
+        let keys = self.tried_keys();
+        let mut large = keys
+            .iter()
+            .enumerate()
+            .filter(|(_, key)| key.identity != KeyIdentity::Null);
+        let first_unlisted = large
+            .nth(MAX_LARGEST_KEYS)
+            .map_or(keys.len(), |(rank, _)| rank);
+        for (rank, key) in keys.iter().enumerate() {
             let Some(target) = key.identity.partition(hash, partitions) else {
                 spread.unhashed_records += key.records;
                 continue;
@@ -251,7 +260,7 @@ impl PartitioningSample {
 
             spread.records[target] += key.records;
             spread.keys += 1;
-            if spread.largest_keys.len() < MAX_LARGEST_KEYS {
+            if rank < first_unlisted {
                 let large = key.to_large_key(vec![(target, key.records)]);
                 spread.largest_keys.push(large);
             }

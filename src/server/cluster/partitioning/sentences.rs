@@ -1,9 +1,11 @@
 //! Says in sentences what a preview of another partitioning shows.
 
 use klar_base::ids::KeyHash;
+use klar_base::word_lists::join_at_most;
 use klar_model::amounts::{count, pluralize};
 use klar_model::{
-    PartitionSpread, PartitioningPreview, PartitioningSentences, one_line, share_text,
+    HashVerdict, KeyPlacement, PartitionSpread, PartitioningPreview, PartitioningSentences,
+    one_line, share_text,
 };
 
 use super::{KeyIdentity, PartitioningSample};
@@ -17,7 +19,7 @@ pub fn describe(
 ) -> PartitioningSentences {
     let mut sentences = PartitioningSentences {
         sample: describe_sample(preview),
-        hash: sample.placement.describe(),
+        hash: describe_hash(&sample.placement),
         notes: sample.notes.clone(),
         ..PartitioningSentences::default()
     };
@@ -34,6 +36,19 @@ pub fn describe(
         _ => sentences.spread = format!("The producers' hash is unknown. {}", sentences.hash),
     }
     sentences
+}
+
+/// The placement's own sentences count a key once for each partition, which would contradict the sample's number.
+fn describe_hash(placement: &KeyPlacement) -> String {
+    match &placement.verdict {
+        HashVerdict::Undecided(fitting) => {
+            let names = join_at_most(fitting, KeyHash::ALL.len());
+            format!("The keys fit {names}, possibly by chance.")
+        }
+        HashVerdict::Mixed(first, second) => format!("Some keys fit {first}, the others {second}."),
+        HashVerdict::NoHash => "The keys fit none of murmur2, CRC-32 and FNV-1a.".into(),
+        _ => placement.describe(),
+    }
 }
 
 fn describe_sample(preview: &PartitioningPreview) -> String {

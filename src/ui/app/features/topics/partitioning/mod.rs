@@ -126,7 +126,7 @@ impl PartitioningDialog {
         );
         ScrollArea::vertical().show(&mut ui.new_child(UiBuilder::new().max_rect(rect)), |ui| {
             match &total {
-                Ok(_) => draw_sentences(ui, preview.as_deref()),
+                Ok(_) => draw_sentences(ui, &topic, preview.as_deref()),
                 Err(error) => drop(widgets::colored_paragraph(ui, error, theme.warning)),
             }
         });
@@ -314,7 +314,7 @@ impl PartitioningForm {
     }
 }
 
-fn draw_sentences(ui: &mut Ui, preview: Option<&PartitioningPreview>) {
+fn draw_sentences(ui: &mut Ui, topic: &TopicSnapshot, preview: Option<&PartitioningPreview>) {
     let theme = ColorTheme::of(ui);
     // Keys are the user's text, so a backtick in one must not start inline code.
     let line = |ui: &mut Ui, text: &str, font: egui::FontId, color: egui::Color32| {
@@ -337,6 +337,10 @@ fn draw_sentences(ui: &mut Ui, preview: Option<&PartitioningPreview>) {
             let text = "With another number of partitions, most keys move. Their new records may be read before their old ones.";
             line(ui, text, theme::body(), theme.warning);
         }
+    }
+    let is_still = preview.is_some_and(|known| known.moved_keys == Some(0));
+    if let Some(warning) = klar_diagnosis::moved_keys_warning(topic).filter(|_| !is_still) {
+        line(ui, warning, theme::body(), theme.warning);
     }
 
     let Some(preview) = preview else { return };

@@ -1,0 +1,12 @@
+//! What it means for a topic, beyond the order of its records, if keys move to other partitions.
+
+use klar_model::TopicSnapshot;
+
+/// Compaction works within one partition, so it never sees both places of a key that has moved.
+#[doc(hidden)]
+pub fn moved_keys_warning(topic: &TopicSnapshot) -> Option<&'static str> {
+    let policy = topic.config("cleanup.policy")?;
+    policy.value.contains("compact").then_some(
+        "The topic is compacted: a moved key's old value stays in its old partition, and a tombstone no longer deletes it.",
+    )
+}
