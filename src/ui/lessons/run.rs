@@ -11,9 +11,7 @@ mod verdict;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use klar_base::ids::BrokerId;
 use klar_base::wall_clock::WallTime;
-use klar_diagnosis::faults::TrackedFault;
 use klar_model::{
     BrokerSnapshot, BrokerState, ClusterSnapshot, Command, CommandId, Failure, OUTCOMES_KEPT,
     RegistryCommand, SchemaSource, StartFrom,
@@ -214,23 +212,6 @@ impl LessonRun {
     /// Whether the lesson itself has paused time, to hold a moment still, and has not resumed it yet.
     pub fn wants_time_paused(&self) -> bool {
         self.changes.wants_pause()
-    }
-
-    /// Whether the lesson has failed this broker, or has buttons with which the learner may have.
-    pub fn may_have_hit(&self, broker: BrokerId) -> bool {
-        self.changes.has_hit(broker) || self.lesson.stage.layout == StageLayout::Cluster
-    }
-
-    /// Whether the lesson caused this fault: it happened after the lesson began, to brokers that the lesson stopped,
-    /// paused or added.
-    pub fn has_caused(&self, fault: &TrackedFault) -> bool {
-        let mut brokers = fault.brokers.iter();
-        let is_own = |id: &BrokerId| self.changes.has_hit(*id) || self.first.broker(*id).is_none();
-        // These layouts have buttons with which the learner causes faults.
-        let has_fault_buttons =
-            self.lesson.stage.layout == StageLayout::Cluster || self.lesson.is_incident();
-        let is_new = fault.number > self.first.event_number || self.has_only_extended(fault);
-        is_new && (has_fault_buttons || brokers.any(is_own))
     }
 
     /// Chooses a guess, which starts the step's actions.

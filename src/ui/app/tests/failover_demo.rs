@@ -401,6 +401,9 @@ fn presenter_mode_opens_by_button_slows_time_and_shows_keys_in_its_status_line()
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.go_to(ViewKey::Cluster);
     });
+    // The smallest window has room for no button beside the two menus.
+    window.get_by_label("More").click();
+    window.run();
     window.get_by_label("Present").click();
     window.run_steps(6);
     window.get_by_label("1/50×").click();

@@ -7,6 +7,7 @@ use klar_model::ClusterSnapshot;
 use super::LessonRun;
 use crate::file::LessonAction;
 use crate::own_faults::ClusterFault;
+use crate::stage::StageLayout;
 
 impl LessonRun {
     pub fn cluster_before(&self) -> &ClusterSnapshot {
@@ -18,8 +19,25 @@ impl LessonRun {
         self.own_faults.contains(fault)
     }
 
+    /// Whether the lesson has failed this broker, or has buttons with which the learner may have.
+    pub fn may_have_hit(&self, broker: BrokerId) -> bool {
+        self.changes.has_hit(broker) || self.lesson.stage.layout == StageLayout::Cluster
+    }
+
+    /// Whether the lesson caused this fault: it happened after the lesson began, to brokers that the lesson stopped,
+    /// paused or added.
+    pub fn has_caused(&self, fault: &TrackedFault) -> bool {
+        let mut brokers = fault.brokers.iter();
+        let is_own = |id: &BrokerId| self.changes.has_hit(*id) || self.first.broker(*id).is_none();
+        // These layouts have buttons with which the learner causes faults.
+        let has_fault_buttons =
+            self.lesson.stage.layout == StageLayout::Cluster || self.lesson.is_incident();
+        let is_new = fault.number > self.first.event_number || self.has_only_extended(fault);
+        is_new && (has_fault_buttons || brokers.any(is_own))
+    }
+
     /// Whether a failure during the lesson has joined this earlier fault, of which nothing is left to report.
-    pub(super) fn has_only_extended(&self, fault: &TrackedFault) -> bool {
+    fn has_only_extended(&self, fault: &TrackedFault) -> bool {
         let is_down = |id: &BrokerId| {
             ClusterFault::Broker(*id).is_in(&self.latest) || self.latest.is_cut_off(*id)
         };

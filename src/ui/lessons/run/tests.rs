@@ -1,5 +1,6 @@
 //! Tests of a lesson's run on fake snapshots.
 
+use klar_base::ids::BrokerId;
 use klar_model::{CommandOutcome, CommandSuccess};
 
 use super::*;
