@@ -287,9 +287,19 @@ fn every_state_and_link_has_a_text_description() {
 fn a_narrow_card_shows_its_brokers_state_in_whole_words() {
     let mut window = open(&troubled(), SIZES[1], true, |_| {});
     show(&mut window);
-    for said in ["stopped", "starting · fenced", "crashed", "fenced"] {
-        let labels = window.get_all_by_role_and_label(egui::accesskit::Role::Label, said);
-        assert!(labels.count() > 0, "{said}");
+    let shortened = crate::legibility::shortened_texts(&window);
+    for (broker, state) in [
+        (2, "paused"),
+        (3, "stopped"),
+        (4, "fenced"),
+        (5, "starting"),
+        (6, "crashed"),
+    ] {
+        let header = window.get_by_label_contains(&format!("Broker {broker} in the cluster: "));
+        let texts = crate::legibility::texts_within(&window, header.rect());
+        let drawn = texts.iter().find(|text| text.starts_with(state));
+        let is_whole = |text: &String| shortened.iter().all(|(cut, _)| cut != text);
+        assert!(drawn.is_some_and(is_whole), "{state} in {texts:?}");
     }
 }
 

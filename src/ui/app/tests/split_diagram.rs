@@ -152,7 +152,14 @@ fn clients_stay_in_view_up_to_ten_brokers() {
 
 #[test]
 fn an_old_leader_still_thinks_it_leads_and_its_producer_counts_down() {
-    check_themes_and_sizes("cluster-split", &split(6, false), show);
+    check_themes_and_sizes("cluster-split", &split(6, false), |window| {
+        show(window);
+        let text = screen_text(window);
+        assert!(
+            text.lines().any(|line| line == "still thinks it leads"),
+            "{text}"
+        );
+    });
 
     for brokers in [3, 6] {
         let window = presenting(&split(brokers, false));

@@ -13,8 +13,7 @@ use klar_widgets::theme::{self, ColorTheme, cluster as measure, radius, size, sp
 use klar_widgets::{self as widgets, glossary_label};
 
 use super::card::BrokerCard;
-use super::layout::ReplicaDetailLevel;
-use super::rows::{ReplicaRow, STILL_LEADS};
+use super::rows::ReplicaRow;
 use super::state_icon;
 use crate::components::remote_facts::state_color;
 use crate::context::ViewContext;
@@ -66,7 +65,12 @@ impl BrokerCard<'_> {
         let theme = ColorTheme::of(ui);
         let broker = self.broker;
         draw_state_icon(ui, view, broker);
-        widgets::heading(ui, &format!("Broker {}", broker.id));
+        // A narrow header has room for the word "Broker" or for the broker's state, but not for both.
+        let text = self.header_text_variants(view, theme);
+        let is_abbreviated =
+            self.is_narrow() && view.profile().knows_broker_state && !text.0[0].is_empty();
+        let word = if is_abbreviated { "" } else { "Broker " };
+        widgets::heading(ui, &format!("{word}{}", broker.id));
         let port = egui::RichText::new(format!(":{}", broker.port)).font(theme::mono_small());
         if !self.is_narrow() {
             if view.profile().knows_broker_state && !self.is_presenting {
@@ -79,30 +83,18 @@ impl BrokerCard<'_> {
                 self.rect.width() >= measure::MIN_WIDTH_FOR_NOTES && !self.is_presenting,
             );
         }
-        let text = self.header_text_variants(view, theme);
         draw_text_and_button(ui, view, text, |ui, view| {
             self.draw_action_buttons(ui, view)
         });
     }
 
-    /// The header says what a stale leader believes if its lanes have no room for that, and else what is wrong.
+    /// What is wrong with the broker or else, if no band names it, its rack.
     fn header_text_variants(
         &self,
         view: &ViewContext<'_>,
         theme: &ColorTheme,
     ) -> ([String; 3], egui::Color32) {
-        let has_wide_lanes = self.replica_layout.detail == ReplicaDetailLevel::Cells
-            && self.rect.width() >= measure::MIN_WIDTH_FOR_NOTES;
         let (variants, color) = state_text_variants(view, self.broker, theme);
-        if !has_wide_lanes
-            && self.broker.state == BrokerState::Running
-            && self.rows.iter().any(ReplicaRow::is_stale_leader)
-        {
-            let [short, shortest] = STILL_LEADS.map(str::to_owned);
-            let phrases = [variants[0].as_str(), &short].into_iter();
-            let phrases: Vec<&str> = phrases.filter(|phrase| !phrase.is_empty()).collect();
-            return ([phrases.join(" · "), short, shortest], theme.warning);
-        }
         match self.rack {
             Some(rack) if variants[0].is_empty() => {
                 let name = format!("rack {rack}");

@@ -23,7 +23,7 @@ use super::legend::DiagramLegend;
 use super::link_lines::{self, OccupiedAreas};
 use super::racks::{self, RackBands};
 use super::rows::{self, ReplicaRow};
-use super::{drag, featured, heatmap};
+use super::{drag, featured, heatmap, stale_leaders};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 
@@ -201,13 +201,30 @@ impl<'a> ClusterDiagram<'a> {
             };
             card.draw(ui, view);
         }
-        racks::draw_splits(ui, self.snapshot, &layout);
+        self.draw_splits(ui, &layout, &columns);
         if has_links {
             link_lines::draw(ui, view, &layout, self.scope.is_presenting, &occupied);
         }
         drag::draw(ui, view, &layout);
         self.request_visible_data(view, &layout, &columns);
         layout
+    }
+
+    /// Draws the lines of network splits, and above them the beliefs that the lanes have no room for.
+    fn draw_splits(&self, ui: &Ui, layout: &CardsLayout, columns: &LaneColumns) {
+        racks::draw_splits(ui, self.snapshot, layout);
+        if columns.has_room_for_belief {
+            return;
+        }
+        for (broker, card) in self.snapshot.brokers.iter().zip(&layout.cards) {
+            if self
+                .rows_of(broker.id)
+                .iter()
+                .any(ReplicaRow::is_stale_leader)
+            {
+                stale_leaders::draw_tag(ui, *card);
+            }
+        }
     }
 
     fn rows_of(&self, id: BrokerId) -> &[ReplicaRow<'a>] {

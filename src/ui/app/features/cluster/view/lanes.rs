@@ -41,6 +41,8 @@ const MIN_REQUESTED_RECORDS: i64 = 16;
 const REMOTE_NAME_SHARE: f32 = 0.5;
 /// Long keys are elided rather than leaving fewer labelled records than this in a lane.
 const MIN_LABELLED_RECORDS: f32 = 5.0;
+/// The width of a stale leader's text and a few records beside it.
+const MIN_WIDTH_FOR_BELIEF: f32 = 3.0 * measure::NOTE;
 /// A labelled lane keeps this part of its records free right of the high watermark, and at most the next constant.
 const UNCOMMITTED_DIVISOR: i64 = 4;
 const MAX_UNCOMMITTED_SLOTS: i64 = 3;
@@ -50,6 +52,8 @@ const MAX_UNCOMMITTED_SLOTS: i64 = 3;
 pub struct LaneColumns {
     /// Whether records are large and labelled with their key.
     pub is_labelled: bool,
+    /// Whether a lane can say that its replica still thinks it leads, and keep some records.
+    pub has_room_for_belief: bool,
     pub name_font: FontId,
     /// The number of records that fit into a lane.
     pub cell_count: i64,
@@ -127,6 +131,7 @@ impl LaneColumns {
         };
         LaneColumns {
             is_labelled,
+            has_room_for_belief: available >= MIN_WIDTH_FOR_BELIEF,
             name_font,
             cell_count: (available / cell.x).max(0.0) as i64,
             badge: badge.into(),
@@ -156,6 +161,7 @@ impl LaneColumns {
             number: across(row.right() - self.number, self.number),
             cell_width: self.cell.x,
             hollow_from: None,
+            has_room_for_belief: self.has_room_for_belief,
             is_labelled: self.is_labelled,
         }
     }
@@ -187,6 +193,7 @@ pub struct ReplicaRowRects {
     pub cell_width: f32,
     /// From this offset on, records are drawn hollow.
     pub hollow_from: Option<i64>,
+    pub has_room_for_belief: bool,
     is_labelled: bool,
 }
 

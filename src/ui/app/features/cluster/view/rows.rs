@@ -17,8 +17,7 @@ use klar_query::short_names::ShortNames;
 /// behind.
 const LAG_WARNING_MS: u64 = 1_000;
 
-/// What a stale leader believes, in two wordings.
-pub const STILL_LEADS: [&str; 2] = ["still thinks it leads", "thinks it leads"];
+pub const STILL_LEADS: &str = "still thinks it leads";
 
 /// One replica of one partition, on the card of the broker that holds it. Every frame makes one for each replica,
 /// so values that only drawn rows need are methods, not fields.
@@ -252,7 +251,7 @@ impl<'a> ReplicaRow<'a> {
             self.role.label()
         )];
         if self.is_stale_leader() {
-            parts.push(STILL_LEADS[0].to_owned());
+            parts.push(STILL_LEADS.to_owned());
         }
         if let Some(count) = self.records_to_drop() {
             let records = pluralize(count.unsigned_abs(), "record");

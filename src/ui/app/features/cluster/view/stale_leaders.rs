@@ -12,7 +12,7 @@ use klar_model::{ClusterSnapshot, EventKind, PartitionSnapshot, RecordLane};
 use klar_query::format;
 use klar_widgets::lane::LaneMetrics;
 use klar_widgets::record_card::{CardStyle, RecordCard};
-use klar_widgets::theme::{self, ColorTheme, cluster as measure};
+use klar_widgets::theme::{self, ColorTheme, cluster as measure, radius, space};
 
 use super::lanes::{self, LaneShapes, ReplicaRowRects};
 use super::rows::{ReplicaRow, STILL_LEADS};
@@ -24,8 +24,6 @@ const DROP_SHOWN_US: u64 = 15_000_000;
 const MAX_REMEMBERED_REPLICAS: usize = 256;
 /// The most dropped records that a lane shows.
 const MAX_DROPPED_CARDS: usize = 3;
-/// A lane keeps this many of its records if a shorter wording allows that.
-const MIN_KEPT_RECORDS: f32 = 3.0;
 
 /// The hollow records that were last drawn for each stale leader. No log has them once they are dropped.
 #[derive(Debug, Clone, Default)]
@@ -48,7 +46,19 @@ fn own_lane<'a>(snapshot: &'a ClusterSnapshot, row: &ReplicaRow<'_>) -> Option<&
     Some(lane)
 }
 
-/// Says that the replica still thinks it leads, and adds its records. Those that no other replica has are hollow.
+/// Says that a broker still thinks it leads on the lower edge of its card, which has room even if the lanes have none.
+pub fn draw_tag(ui: &Ui, card: Rect) {
+    let theme = ColorTheme::of(ui);
+    let room = card.width() - 2.0 * space::M;
+    let text = klar_widgets::elided(ui, STILL_LEADS, theme::small_heading(), theme.warning, room);
+    let corner = (card.left_bottom() + vec2(space::M, -text.size().y / 2.0)).round();
+    let ground = Rect::from_min_size(corner, text.size()).expand2(vec2(space::XS, 0.0));
+    ui.painter().rect_filled(ground, radius::SMALL, theme.card);
+    ui.painter().galley(corner, text, theme.warning);
+}
+
+/// Adds the replica's records and, if there is room, says that it still thinks it leads.
+/// Those that no other replica has are hollow.
 pub fn push_lane(
     ui: &Ui,
     view: &mut ViewContext<'_>,
@@ -57,12 +67,9 @@ pub fn push_lane(
     mut parts: ReplicaRowRects,
     metrics: &LaneMetrics,
 ) {
-    let variants = STILL_LEADS.map(str::to_owned);
-    let room = parts.cells.width() - MIN_KEPT_RECORDS * parts.cell_width;
-    let (font, color) = (theme::small_heading(), ColorTheme::of(ui).warning);
-    let text = klar_widgets::first_that_fits(ui, &variants, font, color, room);
-    // In a narrow card, the header says it.
-    if !text.elided && !parts.is_narrow() {
+    if parts.has_room_for_belief {
+        let (font, color) = (theme::small_heading(), ColorTheme::of(ui).warning);
+        let text = klar_widgets::elided(ui, STILL_LEADS, font, color, parts.cells.width());
         parts.draw_before_cells(ui, text);
     }
 
