@@ -129,9 +129,6 @@ pub fn serve(
             Ok(()) => connection.serve_requests(&mut client, &mut reader).await,
             Err(reason) => connection.actual_reason(reason),
         };
-        if matches!(reason, DisconnectReason::CutOff) {
-            Box::pin(connection.stay_silent(&mut reader)).await;
-        }
         connection.report_end(&client, reason);
     }
 }
@@ -203,7 +200,11 @@ impl ClientConnection<'_> {
             reader.needs_login = true;
             while self.driver.needs_login(client.connection) {
                 self.slot.uses_sasl.set(true);
-                Box::pin(self.serve_request(client, reader)).await?;
+                let served = Box::pin(self.serve_request(client, reader)).await;
+                if matches!(served, Err(DisconnectReason::CutOff)) {
+                    Box::pin(self.stay_silent(reader)).await;
+                }
+                served?;
             }
             reader.needs_login = false;
             Ok(())
@@ -237,7 +238,7 @@ impl ClientConnection<'_> {
         loop {
             match self.serve_request(client, reader).await {
                 Ok(moved) => bytes_since_yield += moved,
-                Err(DisconnectReason::Ignored) => break,
+                Err(DisconnectReason::Ignored | DisconnectReason::CutOff) => break,
                 Err(reason) => return self.actual_reason(reason),
             }
             if bytes_since_yield >= YIELD_AFTER_BYTES {
@@ -246,7 +247,7 @@ impl ClientConnection<'_> {
             }
         }
 
-        Box::pin(self.ignore_requests(reader)).await;
+        Box::pin(self.stay_silent(reader)).await;
         DisconnectReason::Ignored
     }
 

@@ -41,6 +41,8 @@ pub struct ConnectionSlot {
     pub uses_sasl: Cell<bool>,
     /// Whether a split that clients cannot cross applies to the connection.
     pub is_client: Cell<bool>,
+    /// Whether such a split has lost a request or a response of the connection.
+    pub was_cut_off: Cell<bool>,
 }
 
 impl ConnectionSlot {

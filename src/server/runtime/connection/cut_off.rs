@@ -21,15 +21,17 @@ impl ClientConnection<'_> {
     /// Call this before a request reaches the broker, and before a response is written.
     pub(super) fn check_link(&self) -> Result<(), DisconnectReason> {
         if self.slot.is_client.get() && self.driver.peers.is_cut_off_from_clients() {
+            self.slot.was_cut_off.set(true);
             return Err(DisconnectReason::CutOff);
         }
         Ok(())
     }
 
+    /// Ignores requests until the client leaves, or the split ends that has silenced the connection.
     pub(super) async fn stay_silent(&self, reader: &mut FrameReader) {
         tokio::select! {
             () = self.ignore_requests(reader) => {}
-            () = self.driver.peers.wait_until_clients_return() => {}
+            () = self.driver.peers.wait_until_clients_return(), if self.slot.was_cut_off.get() => {}
         }
     }
 }
