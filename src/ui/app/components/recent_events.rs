@@ -22,8 +22,10 @@ pub fn draw_recent_events(
     view: &mut ViewContext<'_>,
     concerns: impl Fn(&ClusterEvent) -> bool,
 ) {
-    // The events would give away the cause of an incident. A learner meets them with the Timeline.
-    if !view.state.shows_problems() || klar_widgets::is_folded(ui.ctx(), "Timeline") {
+    // The events would give away the cause of an incident. An experiment folds them until it has shown the Timeline.
+    let is_untaught =
+        klar_widgets::is_folded(ui.ctx(), "Timeline") && !view.state.lesson.is_incident_open;
+    if !view.state.shows_problems() || is_untaught {
         return;
     }
     let snapshot = view.snapshot.clone();

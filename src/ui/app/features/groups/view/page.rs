@@ -37,7 +37,9 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
         draw_actions(ui, view, group);
     });
     GroupHealth::of(&view.state.problems.health(), &group.group).draw_summary(ui);
-    draw_deliveries(ui, view, &group.group);
+    if !widgets::is_folded(ui.ctx(), "To receive") {
+        draw_deliveries(ui, view, &group.group);
+    }
     draw_last_reset(ui, view, &group.group);
 
     let rebalance_count = view.history.groups().rebalances(&group.group).count();

@@ -31,6 +31,7 @@ pub fn code_frame(ui: &Ui) -> Frame {
 
 /// Draws the visible lines into the rest of the space. Each `salt` has its own scroll position.
 pub fn draw_lines(ui: &mut Ui, salt: &str, lines: &[SchemaLine]) {
+    widgets::mark_target(ui, "schema text", ui.available_rect_before_wrap());
     code_frame(ui).show(ui, |ui| {
         ui.spacing_mut().item_spacing.y = 0.0;
         ui.spacing_mut().interact_size.y = LINE_HEIGHT;
@@ -63,8 +64,7 @@ fn draw_line(ui: &mut Ui, line: &SchemaLine) {
             .text(at, Align2::RIGHT_CENTER, number, font, theme.muted);
     }
     let text = RichText::new(format!("{sign} {}", line.text)).font(theme::mono());
-    let label = ui.add(Label::new(text.color(color)).extend().selectable(true));
-    widgets::mark_target(ui, &line.text, label.rect);
+    ui.add(Label::new(text.color(color)).extend().selectable(true));
 }
 
 /// Draws the verdict, and below it each field's reason and remedy.
