@@ -200,12 +200,6 @@ impl Producer {
         self.partitioner.key_hash = hash;
     }
 
-    /// Sets `request.timeout.ms` for the requests that are not sent yet.
-    #[doc(hidden)]
-    pub fn set_request_timeout(&mut self, timeout_ms: i64) {
-        self.links.set_request_timeout(timeout_ms);
-    }
-
     pub fn new(config: ProducerConfig) -> Producer {
         let id_state = if config.idempotence {
             ProducerIdState::Missing {

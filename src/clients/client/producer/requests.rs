@@ -35,6 +35,12 @@ const MAX_SEQUENCE_REFUSALS: u32 = 30;
 type Destination = (String, PartitionIndex);
 
 impl Producer {
+    /// Sets `request.timeout.ms` for the requests that are not sent yet.
+    #[doc(hidden)]
+    pub fn set_request_timeout(&mut self, timeout_ms: i64) {
+        self.links.set_request_timeout(timeout_ms);
+    }
+
     /// Makes the producer check after a timeout whether the broker was fenced.
     #[doc(hidden)]
     pub fn enable_fencing_check(&mut self) {

@@ -39,7 +39,7 @@ use klar_broker::BrokerConfig;
 use klar_client::BrokerAddress;
 use klar_model::{
     AuthorizerSettings, BrokerFiles, BrokerState, CommandId, Durability, EventKind, Failure,
-    LinkSnapshot, ListenerSnapshot, NetworkSplit, PaceSnapshot, SnapshotFocus,
+    ListenerSnapshot, NetworkSplit, PaceSnapshot, SnapshotFocus,
 };
 use klar_runtime::{
     BrokerExit, BrokerReport, BrokerThread, BrokerThreadCommand, BrokerThreadConfig,
@@ -431,22 +431,6 @@ impl BrokerSupervisor {
     /// Returns the state of each broker for building a snapshot, ordered by id.
     pub fn views(&self) -> Vec<BrokerView<'_>> {
         self.members.iter().map(|(id, m)| m.view(*id)).collect()
-    }
-
-    /// Returns the directed links between brokers that are cut or delayed.
-    pub fn faulty_links(&self) -> Vec<LinkSnapshot> {
-        let faulty = self.links.faulty();
-        let shown = faulty.filter_map(|(from, to, wire)| match (from, to) {
-            (LinkEndpoint::Broker(from), LinkEndpoint::Broker(to)) => Some(LinkSnapshot {
-                from,
-                to,
-                cut: wire.cut,
-                delay_ms: wire.delay_us / 1_000,
-            }),
-            // `splits` reports the links to clients.
-            _ => None,
-        });
-        shown.collect()
     }
 
     /// Returns the listeners of every broker, for the snapshot.

@@ -5,12 +5,28 @@
 
 use klar_base::ids::BrokerId;
 use klar_base::links::LinkEndpoint;
-use klar_model::{EventKind, Failure, FailureKind, NetworkSplit};
+use klar_model::{EventKind, Failure, FailureKind, LinkSnapshot, NetworkSplit};
 
 use super::BrokerSupervisor;
 use super::commands::{USER_REQUEST, sentence_about};
 
 impl BrokerSupervisor {
+    /// Returns the directed links between brokers that are cut or delayed.
+    pub fn faulty_links(&self) -> Vec<LinkSnapshot> {
+        let faulty = self.links.faulty();
+        let shown = faulty.filter_map(|(from, to, wire)| match (from, to) {
+            (LinkEndpoint::Broker(from), LinkEndpoint::Broker(to)) => Some(LinkSnapshot {
+                from,
+                to,
+                cut: wire.cut,
+                delay_ms: wire.delay_us / 1_000,
+            }),
+            // `splits` reports the links to clients.
+            _ => None,
+        });
+        shown.collect()
+    }
+
     pub fn splits(&self) -> Vec<NetworkSplit> {
         self.splits.clone()
     }
