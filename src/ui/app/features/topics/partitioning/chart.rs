@@ -157,9 +157,8 @@ impl SpreadChart<'_> {
             let column = Rect::from_center_size(pos2(middle, plot.center().y), size);
             let top = self.draw_bar(column, spread, partition, shares[partition]);
 
-            let label_x = middle.clamp(plot.left() + space::M, plot.right() - space::L);
             let label = |y: f32, align: Align2, text: String, color: Color32| {
-                painter.text(pos2(label_x, y), align, text, theme::mono_small(), color);
+                painter.text(pos2(middle, y), align, text, theme::mono_small(), color);
             };
             if pitch >= measure::LABEL_PITCH || busiest == Some(partition) {
                 let share = share_text(shares[partition]);
