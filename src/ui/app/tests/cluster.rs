@@ -295,7 +295,8 @@ fn a_narrow_card_shows_its_brokers_state_in_whole_words() {
         (5, "starting"),
         (6, "crashed"),
     ] {
-        let header = window.get_by_label_contains(&format!("Broker {broker} in the cluster: "));
+        let label = format!("Broker {broker} in the cluster: ");
+        let header = window.get_by_label_contains(&label);
         let texts = crate::legibility::texts_within(&window, header.rect());
         let drawn = texts.iter().find(|text| text.starts_with(state));
         let is_whole = |text: &String| shortened.iter().all(|(cut, _)| cut != text);
