@@ -122,9 +122,6 @@ pub fn small_choice(ui: &mut Ui, chosen: bool, text: &str) -> Response {
         let button = Button::new(words).fill(fill).stroke(line);
         ui.add(button.min_size(vec2(0.0, size::LINK_ROW)))
     });
-    if !chosen {
-        crate::mark_target(ui, text, response.inner.rect);
-    }
     let (response, enabled) = (response.inner, ui.is_enabled());
     response.widget_info(|| WidgetInfo::selected(Role::RadioButton, enabled, chosen, text));
     response

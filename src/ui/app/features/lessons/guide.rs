@@ -59,6 +59,10 @@ fn current_pointer(state: &UiState) -> Option<&ViewPointer> {
     pointer.filter(|_| is_open)
 }
 
+pub(super) fn leads_to_a_view(state: &UiState) -> bool {
+    current_pointer(state).is_some_and(|pointer| pointer.view.is_some())
+}
+
 /// The names to look for: those of the pointer on its page, and else those that lead there.
 fn path(state: &UiState, pointer: &ViewPointer) -> (Vec<String>, bool) {
     let location = &state.location;

@@ -14,7 +14,7 @@ use klar_widgets::{self as widgets, inline_code_paragraph};
 use super::actions::{apply_remedy, lesson_accepts};
 use super::incident::{IncidentPage, IncidentState};
 use super::state::{LessonController, LessonInput};
-use super::{incident_measures, incident_pages};
+use super::{guide, incident_measures, incident_pages};
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
 
@@ -251,6 +251,10 @@ fn draw_applications(ui: &mut Ui, view: &mut ViewContext<'_>, run: &LessonRun) {
         let page = IncidentPage::Application(index);
         let is_shown = view.state.features.get::<IncidentState>().page == Some(page);
         let button = widgets::small_choice(ui, is_shown, &application.name);
+        // A group of the same name is in the views.
+        if !is_shown && !guide::leads_to_a_view(view.state) {
+            widgets::mark_target(ui, &application.name, button.rect);
+        }
 
         let name = format!("Open the application {}", application.name);
         button.widget_info(|| WidgetInfo::selected(Role::Button, true, is_shown, &name));

@@ -57,9 +57,12 @@ impl FrameFieldsPane {
                 ui.spacing_mut().interact_size.y = size::LINK_ROW;
                 ui.horizontal(|ui| {
                     for side in FrameSide::BOTH {
-                        if widgets::small_choice(ui, pointer.side == side, &title(detail, side))
-                            .clicked()
-                        {
+                        let (name, is_shown) = (title(detail, side), pointer.side == side);
+                        let choice = widgets::small_choice(ui, is_shown, &name);
+                        if !is_shown {
+                            widgets::mark_target(ui, &name, choice.rect);
+                        }
+                        if choice.clicked() {
                             pointer.side = side;
                         }
                     }
