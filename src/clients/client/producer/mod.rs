@@ -8,6 +8,7 @@
 mod batch;
 mod cancel;
 mod coordinators;
+mod leaders;
 mod queue;
 mod requests;
 mod stamped;

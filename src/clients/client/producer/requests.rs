@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
-use klar_model::{Acks, ClientRoutes};
+use klar_model::Acks;
 use klar_protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use klar_protocol::messages::produce::{
     PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse,
@@ -35,37 +35,6 @@ const MAX_SEQUENCE_REFUSALS: u32 = 30;
 type Destination = (String, PartitionIndex);
 
 impl Producer {
-    /// Sets `request.timeout.ms` for the requests that are not sent yet.
-    #[doc(hidden)]
-    pub fn set_request_timeout(&mut self, timeout_ms: i64) {
-        self.links.set_request_timeout(timeout_ms);
-    }
-
-    /// Makes the producer check after a timeout whether the broker was fenced.
-    #[doc(hidden)]
-    pub fn enable_fencing_check(&mut self) {
-        self.links.checks_fencing = true;
-    }
-
-    /// Where the producer sends the records of each partition that it has written to.
-    #[doc(hidden)]
-    pub fn routes(&self) -> ClientRoutes {
-        let mut sent_to = BTreeMap::new();
-        for (leader, batches) in self.sent.values() {
-            let partitions = batches
-                .iter()
-                .map(|sent| (sent.topic.as_str(), sent.partition));
-            sent_to.extend(partitions.map(|partition| (partition, *leader)));
-        }
-
-        let partitions = self
-            .topics
-            .iter()
-            .flat_map(|(topic, queues)| queues.keys().map(move |index| (topic.as_str(), *index)));
-        self.links
-            .routes(partitions.map(|key| (key.0, key.1, sent_to.get(&key).copied())))
-    }
-
     /// Requests a producer id if one is missing and no batch with the old one is in flight.
     pub(super) fn request_producer_id(&mut self, now: Time) {
         let ProducerIdState::Missing { not_before } = self.id_state else {
