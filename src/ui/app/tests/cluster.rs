@@ -501,6 +501,8 @@ fn links_are_cut_slowed_and_healed_and_a_broker_is_added() {
     window.run();
     palette(&mut window, "heal link 1 4");
     palette(&mut window, "cut link 2 3");
+    window.get_by_label("More").click();
+    window.run();
     window.get_by_label("Add a broker").click();
     window.run();
     let cut = |from, to, both_ways| Command::CutLink {

@@ -15,8 +15,8 @@ use crate::context::state::{DialogKind, NavigationTarget};
 use crate::features::cluster::{image_actions, reassignment_actions, what_if};
 
 const MENU_LABEL: &str = "More";
-/// The most buttons beside the menu.
-const MAX_BESIDE_MENU: usize = 2;
+/// The most buttons between *What if…* and the menu. Another would displace the number of topics.
+const MAX_BESIDE_MENU: usize = 1;
 
 /// A button of the header, or an entry of its menu.
 struct HeaderButton {
