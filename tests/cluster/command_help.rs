@@ -82,7 +82,7 @@ fn a_usage_error_is_json_only_on_request() {
         output.stdout
     };
     for (line, expected) in [
-        ("ctl --json kill", "<BROKER>"),
+        ("ctl --json kill", "<BROKER|--rack <NAME>>"),
         ("ctl kill x --json", "not a broker id"),
         ("ctl --json topics", "subcommand"),
     ] {
