@@ -7,7 +7,7 @@ use klar_base::ids::KeyHash;
 use klar_cluster::control::{ControlRequest, SocketRequest};
 use klar_decode::RecordExpression;
 use klar_model::{
-    FormatChoice, KeyHashChoice, LargeKey, PartitionSpread, PartitioningPreview,
+    Failure, FormatChoice, KeyHashChoice, LargeKey, PartitionSpread, PartitioningPreview,
     PartitioningRequest, TopicSnapshot, share_text,
 };
 
@@ -65,7 +65,11 @@ pub fn run(
     });
     let done = transfer::await_outcome(dir, request, &command)
         .map_err(|error| explain_older_klar(error, "--dry-run"))?;
-    let mut preview = Arc::unwrap_or_clone(done.partitioning.unwrap_or_default());
+    let Some(preview) = done.partitioning else {
+        let failure = Failure::new("NO_PREVIEW", done.sentence, "Run the command again");
+        return Err(CtlError::Failed(failure));
+    };
+    let mut preview = Arc::unwrap_or_clone(preview);
     let warning =
         klar_diagnosis::moved_keys_warning(topic).filter(|_| preview.moved_keys != Some(0));
     preview.sentences.notes.extend(warning.map(str::to_owned));

@@ -118,6 +118,7 @@ fn one_partition_shows_no_hash_so_the_user_chooses() {
 
     press(&mut live, "sarama: FNV-1a");
     live.wait_for_text("With 2: ");
+    live.wait_for_text("These figures assume that the producers use FNV-1a.");
     live.close();
 }
 

@@ -326,7 +326,14 @@ fn draw_sentences(ui: &mut Ui, topic: &TopicSnapshot, preview: Option<&Partition
     let preview = preview.filter(|preview| preview.records > 0);
 
     if let Some(preview) = preview {
-        line(ui, &preview.sentences.spread, theme::body(), theme.text);
+        let spread = &preview.sentences.spread;
+        let text = match (preview.producers_hash, preview.hash) {
+            (None, Some(hash)) => {
+                format!("These figures assume that the producers use {hash}. {spread}")
+            }
+            _ => spread.clone(),
+        };
+        line(ui, &text, theme::body(), theme.text);
     }
     match preview.filter(|preview| preview.then.is_some()) {
         Some(known) if known.moved_keys == Some(0) => {

@@ -57,7 +57,10 @@ impl PreviewRequests {
         });
         match ended.and_then(|(request, sent)| Some((request, sent.result?))) {
             Some((request, Ok(done))) => {
-                self.newest = Some((request, done.partitioning.unwrap_or_default()))
+                self.newest = done.partitioning.map(|preview| (request, preview));
+                if self.newest.is_none() {
+                    self.halt = Some(PreviewHalt::Stopped);
+                }
             }
             Some((_, Err(failure))) => {
                 (self.newest, self.halt) = (None, Some(PreviewHalt::Failed(failure)))
