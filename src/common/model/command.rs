@@ -404,6 +404,8 @@ pub enum Command {
     #[doc(hidden)]
     CancelSend(super::CancelSendRequest),
     #[doc(hidden)]
+    Consumer(super::ConsumerRequest),
+    #[doc(hidden)]
     SetIntended(super::SetIntendedRequest),
     #[doc(hidden)]
     RemoveMember(super::RemoveMemberRequest),

@@ -45,7 +45,7 @@ impl Command {
 #[expect(clippy::too_many_lines, reason = "a table: one arm per command")]
 fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
     use {Command::*, CommandEffect::*, CommandProperty::*};
-    use {super::BrokerAction as B, RegistryCommand as R, SecurityCommand as A, ShareCommand as S};
+    use {super::BrokerAction as B, super::ConsumerRequest as C, RegistryCommand as R, SecurityCommand as A, ShareCommand as S};
 
     match command {
         CreateTopic { .. } => (Writes, &[]),
@@ -85,6 +85,8 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
         StartConsumer { .. } | StartIsolated { .. } | StartWithPollInterval { .. } => (Writes, &[Destructive]),
         ResumeConsumer { .. } => (Writes, &[LessonScoped, Quiet]),
         PauseConsumer { .. } | CrashConsumer { .. } | StopConsumer { .. } => (Reads, &[LessonScoped, Quiet]),
+        Consumer(C::Watch { .. }) => (Reads, &[Quiet, Repeatable]),
+        Consumer(C::Commit { .. } | C::Seek { .. }) => (Writes, &[Quiet]),
 
         Browse(_) | StopBrowse | SetTopicFormats { .. } | Unlock { .. } => (Reads, &[]),
         LabelRecords { .. } => (Reads, &[Quiet]),

@@ -38,6 +38,8 @@ pub use check::*;
 pub use clients::activity::*;
 #[doc(hidden)]
 pub use clients::connect::*;
+#[doc(hidden)]
+pub use clients::consumer_output::*;
 pub use clients::consumers::*;
 #[doc(hidden)]
 pub use clients::deliveries::*;

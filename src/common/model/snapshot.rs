@@ -128,6 +128,10 @@ pub struct ClusterSnapshot {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
     pub record_labels: Vec<Arc<super::TopicLabels>>,
+    /// The output of the consumers that `ConsumerRequest::Watch` has named.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub consumer_output: Vec<Arc<super::ConsumerOutput>>,
     /// The formats that the user has chosen, by topic.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[doc(hidden)]

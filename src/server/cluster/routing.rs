@@ -148,6 +148,7 @@ pub fn route(command: Command) -> RoutedCommand {
         C::PauseConsumer { id } => consumers(ConsumerCommand::Pause(id)),
         C::ResumeConsumer { id } => consumers(ConsumerCommand::Resume(id)),
         C::CrashConsumer { id } => consumers(ConsumerCommand::Crash(id)),
+        C::Consumer(request) => consumers(ConsumerCommand::Request(request)),
         C::StopConsumer { id } => consumers(ConsumerCommand::Stop(id)),
 
         C::Browse(query) => browser(BrowseCommand::Start(SearchPlan::in_raw_bytes(query))),

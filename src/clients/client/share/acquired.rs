@@ -77,7 +77,8 @@ pub(super) fn read_acquired(
 
 /// Returns a copy and its size.
 fn copy_record(record: &RecordView<'_>, value_prefix_bytes: Option<usize>) -> (OwnedRecord, usize) {
-    let Some(prefix_bytes) = value_prefix_bytes else {
+    let is_longer = |bytes: &usize| record.value.is_some_and(|value| value.len() > *bytes);
+    let Some(prefix_bytes) = value_prefix_bytes.filter(is_longer) else {
         return (record.to_owned(), record.bytes);
     };
 

@@ -86,7 +86,7 @@ impl ShareConsumer {
         })
     }
 
-    /// Delivers only the beginning of each value and no headers. A caller that shows no more saves their memory.
+    /// Delivers only the beginning of a longer value, without headers. A caller that shows no more saves their memory.
     #[doc(hidden)]
     #[must_use]
     pub fn with_value_prefixes(mut self, bytes: usize) -> ShareConsumer {

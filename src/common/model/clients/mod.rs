@@ -2,6 +2,7 @@
 
 pub(crate) mod activity;
 pub(crate) mod connect;
+pub(crate) mod consumer_output;
 pub(crate) mod consumers;
 pub(crate) mod deliveries;
 pub(crate) mod exited_members;

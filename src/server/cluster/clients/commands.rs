@@ -13,8 +13,8 @@ use klar_base::wall_clock::WallOffset;
 use klar_client::{AbortRequest, BrokerAddress, ClientMachine, GroupChange};
 use klar_files::RecordEncoders;
 use klar_model::{
-    AcknowledgeType, CommandId, EndTransaction, LabelRequest, SearchSlot, ShareBehaviour,
-    ShareConsumerPlan,
+    AcknowledgeType, CommandId, ConsumerRequest, EndTransaction, LabelRequest, SearchSlot,
+    ShareBehaviour, ShareConsumerPlan,
 };
 use klar_runtime::administration_client_ids as client_ids;
 use klar_start_file::StartConsumers;
@@ -65,6 +65,7 @@ pub enum ConsumerCommand {
     Resume(u64),
     Crash(u64),
     Stop(u64),
+    Request(ConsumerRequest),
 }
 
 pub enum BrowseCommand {
@@ -77,11 +78,12 @@ pub enum BrowseCommand {
 impl ClientCommand {
     /// Whether the command only changes the state of a client, so that it can run while every broker is down.
     pub fn works_without_brokers(&self) -> bool {
-        use ConsumerCommand::{Crash, Pause, Resume, SetBehaviour, Stop};
+        use ConsumerCommand::{Crash, Pause, Request, Resume, SetBehaviour, Stop};
         matches!(
             self,
-            ClientCommand::Consumer(Pause(_) | Resume(_) | Crash(_) | Stop(_) | SetBehaviour(..))
-                | ClientCommand::Label(_)
+            ClientCommand::Consumer(
+                Pause(_) | Resume(_) | Crash(_) | Stop(_) | SetBehaviour(..) | Request(_)
+            ) | ClientCommand::Label(_)
                 | ClientCommand::Producer(ProducerCommand::Cancel(_))
                 | ClientCommand::Browse(_, BrowseCommand::Pause | BrowseCommand::Stop)
                 | ClientCommand::Producer(ProducerCommand::EndTransaction(
@@ -219,6 +221,7 @@ impl CommandRunner {
             C::SetBehaviour(consumer, behaviour) => {
                 Vec::from_iter(consumers.set_behaviour(now, id, consumer, behaviour))
             }
+            C::Request(request) => Vec::from_iter(consumers.run_request(now, id, request)),
             C::Pause(consumer) => Vec::from_iter(consumers.pause(now, id, consumer)),
             C::Resume(consumer) => Vec::from_iter(consumers.resume(now, id, consumer)),
             C::Crash(consumer) => Vec::from_iter(consumers.crash(now, id, consumer)),

@@ -140,6 +140,7 @@ impl ClusterLoop {
         let mut snapshot = self.schemas.complete_snapshot(merged);
         snapshot.record_timelines = self.record_timelines(&snapshot);
         snapshot.record_labels = self.commands.label_lanes(self.iteration_time, &snapshot);
+        snapshot.consumer_output = self.commands.consumer_output(&mut self.schemas);
         snapshot
     }
 }

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::Offset;
 use klar_model::{
-    Command, LANE_CELLS, LabelRequest, LaneFocus, MAX_LABELLED_TOPICS, SearchSlot, SnapshotFocus,
-    TrafficCommand, TrafficQuery,
+    Command, ConsumerRequest, LANE_CELLS, LabelRequest, LaneFocus, MAX_LABELLED_TOPICS, SearchSlot,
+    SnapshotFocus, TrafficCommand, TrafficQuery,
 };
 use tokio::sync::oneshot;
 
@@ -22,6 +22,7 @@ pub const OWN_WINDOW: u64 = 0;
 #[derive(Default)]
 pub struct ViewerInterests {
     focuses: Vec<(u64, SnapshotFocus)>,
+    consumers: Vec<(u64, Vec<u64>)>,
     traffic: Vec<(u64, TrafficQuery)>,
     labels: Vec<(u64, Vec<LabelRequest>)>,
     searching: BTreeMap<SearchSlot, u64>,
@@ -100,6 +101,11 @@ impl ViewerInterests {
                     }
                 }
             }
+            Command::Consumer(ConsumerRequest::Watch { ids }) => {
+                let own = Some(std::mem::take(ids)).filter(|own| !own.is_empty());
+                put_first(&mut self.consumers, viewer, own);
+                ids.extend(self.consumers.iter().flat_map(|(_, watched)| watched));
+            }
             Command::Browse(_) | Command::SearchRecords(_) | Command::SearchTable { .. } => {
                 self.searching.insert(SearchSlot::Table, viewer);
             }
@@ -119,6 +125,10 @@ impl ViewerInterests {
         }
         if self.labels.iter().any(|(id, _)| *id == viewer) {
             commands.push(self.combine(viewer, Command::LabelRecords { topics: Vec::new() }));
+        }
+        if self.consumers.iter().any(|(id, _)| *id == viewer) {
+            let unwatch = Command::Consumer(ConsumerRequest::Watch { ids: Vec::new() });
+            commands.push(self.combine(viewer, unwatch));
         }
         self.searching.retain(|&slot, id| {
             if *id == viewer {

@@ -435,6 +435,7 @@ impl RemoteLoop {
         }
         let mut snapshot = self.schemas.complete_snapshot(snapshot);
         snapshot.record_labels = self.commands.label_lanes(now, &snapshot);
+        snapshot.consumer_output = self.commands.consumer_output(&mut self.schemas);
 
         // While the survey runs, there is a snapshot at least once a second.
         let has_offsets = snapshot

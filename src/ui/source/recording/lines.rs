@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use klar_base::ids::Time;
 use klar_model::{
-    BrokerFiles, BrowseRow, BrowseSnapshot, ClusterEvent, ClusterSnapshot, FocusedRecordFields,
-    GroupSnapshot, RecordLane, RecordLookup, RegistrySnapshot, RequestDetail, SearchSlot,
-    SegmentDetail, ShareGroupSnapshot, SharePartitionSnapshot, TopicLabels, TopicSnapshot,
-    TracedRequest, TrafficPage, TrafficQuery,
+    BrokerFiles, BrowseRow, BrowseSnapshot, ClusterEvent, ClusterSnapshot, ConsumerOutput,
+    FocusedRecordFields, GroupSnapshot, OutputLine, RecordLane, RecordLookup, RegistrySnapshot,
+    RequestDetail, SearchSlot, SegmentDetail, ShareGroupSnapshot, SharePartitionSnapshot,
+    TopicLabels, TopicSnapshot, TracedRequest, TrafficPage, TrafficQuery,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::ser::{CompactFormatter, Formatter};
@@ -125,6 +125,7 @@ pub enum DetailPart {
     RequestDetail(Arc<RequestDetail>),
     SearchRow(Arc<BrowseRow>),
     Labels(Arc<TopicLabels>),
+    OutputLine(Arc<OutputLine>),
     Registry(Arc<RegistrySnapshot>),
     RecordFields(Arc<FocusedRecordFields>),
 }
@@ -144,6 +145,9 @@ pub struct StoredDetails {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub side_searches: Vec<(SearchSlot, BrowseSnapshot, Vec<usize>)>,
     pub labels: Vec<usize>,
+    /// Each consumer's output without its lines, and the indexes of those. Only a stream has any.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub consumer_output: Vec<(ConsumerOutput, Vec<usize>)>,
     pub registry: Option<usize>,
     pub record_fields: Option<usize>,
 }

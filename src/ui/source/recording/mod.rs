@@ -1,7 +1,7 @@
 //! The history of snapshots that a window has seen in the last minutes.
 //!
 //! A [`SnapshotRecorder`] keeps them within limits of time and memory. A [`SnapshotRecording`] returns each one
-//! unchanged, except that search results and most traced requests are left out.
+//! unchanged, except that search results, the output of consumers and most traced requests are left out.
 
 mod appendix;
 mod deliveries;
@@ -162,6 +162,7 @@ impl SnapshotRecording {
         // The first is the focused record's, and the others belong to search results.
         snapshot.record_timelines.truncate(1);
         snapshot.record_labels = Vec::new();
+        snapshot.consumer_output = Vec::new();
         snapshot.key_names = Default::default();
         traffic::keep_newest_requests(&mut snapshot);
         let settings = snapshot.brokers.iter_mut();

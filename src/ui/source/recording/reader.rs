@@ -9,9 +9,10 @@ use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
 use klar_model::{
     BrokerFiles, BrowseRow, ClusterEvent, ClusterSnapshot, FocusedRecordFields, GroupSnapshot,
-    HealthMemory, MAX_ENDED_PROBLEMS, MAX_LASTING_PROBLEMS, MAX_TRAFFIC_ROWS, PREVIEWED_CELLS,
-    RecordLane, RecordLookup, RegistrySnapshot, RequestDetail, SegmentDetail, ShareGroupSnapshot,
-    SharePartitionSnapshot, TopicLabels, TopicSnapshot, TracedRequest, one_line,
+    HealthMemory, MAX_ENDED_PROBLEMS, MAX_LASTING_PROBLEMS, MAX_OUTPUT_LINES, MAX_TRAFFIC_ROWS,
+    OutputLine, PREVIEWED_CELLS, RecordLane, RecordLookup, RegistrySnapshot, RequestDetail,
+    SegmentDetail, ShareGroupSnapshot, SharePartitionSnapshot, TopicLabels, TopicSnapshot,
+    TracedRequest, one_line,
 };
 
 use super::health::HealthMemoryDelta;
@@ -309,6 +310,7 @@ impl RecordingLoader {
             events: Vec::new(),
             browse: None,
             record_labels: Vec::new(),
+            consumer_output: Vec::new(),
             registry: None,
             record_fields: None,
             traffic: only_findings(snapshot.rest.traffic.as_deref(), traffic_before),
@@ -338,6 +340,7 @@ struct DetailParts {
     request_details: Vec<Arc<RequestDetail>>,
     search_rows: Vec<Arc<BrowseRow>>,
     labels: Vec<Arc<TopicLabels>>,
+    output_lines: Vec<Arc<OutputLine>>,
     registries: Vec<Arc<RegistrySnapshot>>,
     record_fields: Vec<Arc<FocusedRecordFields>>,
 }
@@ -349,6 +352,7 @@ impl DetailParts {
             DetailPart::RequestDetail(detail) => self.request_details.push(detail),
             DetailPart::SearchRow(row) => self.search_rows.push(row),
             DetailPart::Labels(labels) => self.labels.push(labels),
+            DetailPart::OutputLine(line) => self.output_lines.push(line),
             DetailPart::Registry(registry) => self.registries.push(registry),
             DetailPart::RecordFields(fields) => self.record_fields.push(fields),
         }
@@ -378,6 +382,11 @@ impl DetailParts {
         for (slot, mut search, rows) in stored.side_searches {
             search.rows = resolve_all(&self.search_rows, &rows, MAX_SEARCH_ROWS, "search result")?;
             to.side_searches.insert(slot, Arc::new(search));
+        }
+        for (mut output, lines) in stored.consumer_output {
+            output.lines =
+                resolve_all(&self.output_lines, &lines, MAX_OUTPUT_LINES, "output line")?;
+            to.consumer_output.push(Arc::new(output));
         }
         Ok(())
     }

@@ -114,7 +114,9 @@ impl<'a> SnapshotStreamReader<'a> {
 
 #[cfg(test)]
 mod tests {
-    use klar_model::{BrowseRow, BrowseSnapshot, RegistrySnapshot, SearchSlot};
+    use klar_model::{
+        BrowseRow, BrowseSnapshot, ConsumerOutput, OutputLine, RegistrySnapshot, SearchSlot,
+    };
 
     use super::*;
 
@@ -135,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_records_are_streamed_but_never_recorded() {
+    fn whole_records_and_consumer_output_are_streamed_but_never_recorded() {
         let row = BrowseRow {
             whole: Some(Arc::default()),
             ..BrowseRow::default()
@@ -148,6 +150,9 @@ mod tests {
         snapshot
             .side_searches
             .insert(SearchSlot::Shown, Arc::new(search));
+        let mut output = ConsumerOutput::default();
+        output.lines = vec![Arc::new(OutputLine::Event("paused".into()))];
+        snapshot.consumer_output = vec![Arc::new(output)];
 
         let mut bytes = Vec::new();
         let mut writer = SnapshotStreamWriter::new(Box::new(&mut bytes)).unwrap();
@@ -156,10 +161,12 @@ mod tests {
         let mut reader = SnapshotStreamReader::new(Box::new(&bytes[..])).unwrap();
         let streamed = reader.read().unwrap().unwrap();
         assert_eq!(streamed.side_searches, snapshot.side_searches);
+        assert_eq!(streamed.consumer_output, snapshot.consumer_output);
 
         let mut recording = crate::recording::SnapshotRecording::default();
         recording.push(streamed, WallTime(0), false);
         assert!(recording.snapshot(0).unwrap().side_searches.is_empty());
+        assert!(recording.snapshot(0).unwrap().consumer_output.is_empty());
     }
 
     #[test]

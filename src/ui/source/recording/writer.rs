@@ -6,8 +6,8 @@ use std::io;
 use std::sync::{Arc, Weak};
 
 use klar_model::{
-    BrowseSnapshot, ClusterSnapshot, DeliverySnapshot, HealthMemory, SecuritySnapshot,
-    ShareGroupSnapshot, TrafficPage,
+    BrowseSnapshot, ClusterSnapshot, ConsumerOutput, DeliverySnapshot, HealthMemory,
+    SecuritySnapshot, ShareGroupSnapshot, TrafficPage,
 };
 
 use super::deliveries::DeliveryDelta;
@@ -132,6 +132,7 @@ impl PartIndex {
                 // These and the traced requests are stored only by `index_details`.
                 browse: None,
                 record_labels: Vec::new(),
+                consumer_output: Vec::new(),
                 registry: None,
                 record_fields: None,
                 traffic: only_findings(snapshot.traffic.as_deref(), None),
@@ -198,6 +199,13 @@ impl PartIndex {
             let rows = std::mem::take(&mut search.rows);
             let rows = self.index_all(&rows, |row| Detail(SearchRow(row)), lines)?;
             details.side_searches.push((*slot, search, rows));
+        }
+        for output in &snapshot.consumer_output {
+            let mut output = ConsumerOutput::clone(output);
+            let printed = std::mem::take(&mut output.lines);
+            let printed =
+                self.index_all(&printed, |one| Detail(DetailPart::OutputLine(one)), lines)?;
+            details.consumer_output.push((output, printed));
         }
         Ok(details)
     }

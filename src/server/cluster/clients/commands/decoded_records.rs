@@ -1,11 +1,12 @@
-//! Connects the clients that decode records to the rest of the cluster: the labeller to the snapshots' lanes, and both
-//! the labeller and the search to the schemas.
+//! Connects the clients that decode records to the rest of the cluster: the labeller to the snapshots' lanes, and
+//! the labeller, the search and the consumers' output to the schemas.
 
 use std::sync::Arc;
 
 use klar_base::ids::Time;
 use klar_model::{
-    ClusterSnapshot, CommandId, Failure, LabelRequest, MAX_LABELLED_TOPICS, SearchSlot, TopicLabels,
+    ClusterSnapshot, CommandId, ConsumerOutput, Failure, LabelRequest, MAX_LABELLED_TOPICS,
+    SearchSlot, TopicLabels,
 };
 use klar_runtime::administration_client_ids as client_ids;
 
@@ -54,6 +55,11 @@ impl CommandRunner {
         labels
     }
 
+    /// Decodes the new lines of the watched consumers, and returns their output.
+    pub fn consumer_output(&mut self, schemas: &mut SchemaService) -> Vec<Arc<ConsumerOutput>> {
+        self.consumers.watched_output(schemas)
+    }
+
     /// Gives the searches and the labeller the schemas that they are waiting for, as far as they are known.
     pub fn supply_schemas(&mut self, now: Time, schemas: &mut SchemaService) {
         let are_stale = schemas.take_decoders_are_stale();
@@ -72,6 +78,7 @@ impl CommandRunner {
 
         if are_stale {
             self.kept_searches.renew_decoders(schemas.formats());
+            self.changed |= self.consumers.renew_decoders();
         }
         for slot in Vec::from_iter(self.searches.keys().copied()) {
             self.supply_search(now, slot, schemas, are_stale);

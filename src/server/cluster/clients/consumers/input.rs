@@ -1,6 +1,6 @@
 //! The source of records for one of klar's own consumers: a group membership or manually assigned partitions.
 //!
-//! Both offer the same operations: poll records, mark them as processed or seek back, and pause partitions.
+//! Both offer the same operations: poll records, mark them as processed or seek, and pause partitions.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,8 @@ use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
 use klar_client::{
     ClientConfig, ClientError, ClientMachine, CommitPolicy, Consumer, ConsumerConfig,
     ConsumerEvent, FetchedRecords, GroupConsumer, GroupConsumerConfig, GroupEvent, GroupProtocol,
-    GroupSubscription, MemberState, OffsetReset, OffsetSpec, PartitionAssignor, failure_name,
+    GroupSubscription, MemberState, OffsetReset, OffsetSpec, PartitionAssignor, PartitionOffset,
+    failure_name,
 };
 use klar_model::{
     AutoOffsetReset, ClassicAssignor, ClientRoutes, CommitWhen, ConsumedPartition, ConsumerMode,
@@ -38,7 +39,14 @@ pub enum ConsumerInput {
 pub enum ConsumerNotice {
     /// The consumer's state has changed.
     Changed,
-    Assigned,
+    Assigned(Vec<NamedPartition>),
+    /// The partitions were revoked in an orderly way, or lost.
+    Unassigned {
+        partitions: Vec<NamedPartition>,
+        are_lost: bool,
+    },
+    RebalanceBegan(String),
+    Committed(Vec<PartitionOffset>),
     RecoverableError(Failure),
     /// The consumer has closed as requested.
     Closed,
@@ -108,14 +116,13 @@ impl ConsumerInput {
         }
     }
 
-    /// Seeks back to `first`, because records that were polled will not be processed.
-    pub fn seek_back(&mut self, now: Time, (topic, partition): &NamedPartition, first: Offset) {
+    pub fn seek(&mut self, now: Time, (topic, partition): &NamedPartition, to: ReadFrom) {
         match self {
             ConsumerInput::Member(member) => {
-                member.seek(now, topic, *partition, OffsetSpec::Offset(first));
+                _ = member.seek(now, topic, *partition, offset_spec(to))
             }
             ConsumerInput::Standalone(standalone) => {
-                standalone.read_from(now, *partition, OffsetSpec::Offset(first));
+                standalone.read_from(now, *partition, offset_spec(to));
             }
         }
     }
@@ -267,10 +274,29 @@ fn group_config(plan: &MemberPlan, links: ClientConfig) -> GroupConsumerConfig {
     config
 }
 
+fn offset_spec(from: ReadFrom) -> OffsetSpec {
+    match from {
+        ReadFrom::Earliest => OffsetSpec::Earliest,
+        ReadFrom::Latest => OffsetSpec::Latest,
+        ReadFrom::Offset(offset) => OffsetSpec::Offset(offset),
+        ReadFrom::TimeMs(ms) => OffsetSpec::TimeMs(ms),
+    }
+}
+
 fn to_notice(event: GroupEvent) -> ConsumerNotice {
     match event {
         GroupEvent::Failed { error } => ConsumerNotice::Failed(member_failure(&error)),
-        GroupEvent::Assigned { .. } => ConsumerNotice::Assigned,
+        GroupEvent::Assigned { partitions } => ConsumerNotice::Assigned(partitions),
+        GroupEvent::Revoked { partitions } => ConsumerNotice::Unassigned {
+            partitions,
+            are_lost: false,
+        },
+        GroupEvent::Lost { partitions } => ConsumerNotice::Unassigned {
+            partitions,
+            are_lost: true,
+        },
+        GroupEvent::RebalanceBegan { why } => ConsumerNotice::RebalanceBegan(why),
+        GroupEvent::Committed { offsets } => ConsumerNotice::Committed(offsets),
         GroupEvent::Closed => ConsumerNotice::Closed,
         GroupEvent::CommitFailed { error, .. } => ConsumerNotice::RecoverableError(error.to_failure()),
         GroupEvent::PartitionFailed {
@@ -349,12 +375,7 @@ impl StandaloneConsumer {
         mut consumer: Consumer,
     ) -> StandaloneConsumer {
         consumer.watch_topic(now, topic);
-        let from = match from {
-            ReadFrom::Earliest => OffsetSpec::Earliest,
-            ReadFrom::Latest => OffsetSpec::Latest,
-            ReadFrom::Offset(offset) => OffsetSpec::Offset(offset),
-            ReadFrom::TimeMs(ms) => OffsetSpec::TimeMs(ms),
-        };
+        let from = offset_spec(from);
         let mut standalone = StandaloneConsumer {
             consumer,
             topic: topic.to_owned(),

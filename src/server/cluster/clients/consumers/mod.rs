@@ -4,20 +4,23 @@
 //! its connections, and its group detects that as it would for any other client.
 
 mod input;
+mod output;
 mod own_consumer;
 mod share_worker;
 mod worker;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use klar_base::ids::Time;
 use klar_client::{BrokerAddress, ClientConfig, ClientMachine};
 use klar_model::{
-    AcknowledgeType, CommandId, CommandSuccess, ConsumerMode, ConsumerPlan, ConsumerState,
-    DEFAULT_CLIENT_ID_PREFIX, Failure, FailureKind, MAX_ENDED_CONSUMERS, MAX_RUNNING_CONSUMERS,
-    ShareBehaviour, ShareConsumerPlan, one_line,
+    AcknowledgeType, CommandId, CommandSuccess, ConsumerMode, ConsumerOutput, ConsumerPlan,
+    ConsumerRequest, ConsumerState, DEFAULT_CLIENT_ID_PREFIX, Failure, FailureKind,
+    MAX_ENDED_CONSUMERS, MAX_RUNNING_CONSUMERS, ShareBehaviour, ShareConsumerPlan, one_line,
 };
 use klar_start_file::StartConsumers;
+use output::OutputLog;
 use own_consumer::{OwnConsumer, OwnConsumerSnapshot, OwnConsumerSnapshots};
 use share_worker::ShareWorker;
 use worker::ConsumerWorker;
@@ -25,6 +28,7 @@ use worker::ConsumerWorker;
 use super::as_user::ActingUser;
 use super::connections::OwnClientId;
 use super::connections::client_config;
+use super::registry_client::SchemaService;
 use crate::brokers::member::BrokerView;
 use crate::command_result::CommandResult;
 
@@ -32,10 +36,18 @@ use crate::command_result::CommandResult;
 pub struct RunningConsumers {
     bootstrap: Vec<BrokerAddress>,
     running: BTreeMap<u64, OwnConsumer>,
-    finished: VecDeque<OwnConsumerSnapshot>,
+    finished: VecDeque<FinishedConsumer>,
+    /// The consumers whose output is in snapshots.
+    watched: BTreeSet<u64>,
     last_id: u64,
     pub results: Vec<CommandResult>,
     closed_clients: Vec<OwnClientId>,
+}
+
+struct FinishedConsumer {
+    id: u64,
+    snapshot: OwnConsumerSnapshot,
+    output: OutputLog,
 }
 
 impl RunningConsumers {
@@ -44,6 +56,7 @@ impl RunningConsumers {
             bootstrap,
             running: BTreeMap::new(),
             finished: VecDeque::new(),
+            watched: BTreeSet::new(),
             last_id: 0,
             results: Vec::new(),
             closed_clients: Vec::new(),
@@ -202,6 +215,59 @@ impl RunningConsumers {
         Some(OwnClientId::Consumer(consumer))
     }
 
+    pub fn run_request(
+        &mut self,
+        now: Time,
+        id: CommandId,
+        request: ConsumerRequest,
+    ) -> Option<OwnClientId> {
+        let (consumer, activity, result) = match request {
+            ConsumerRequest::Watch { ids } => {
+                self.watched = ids.into_iter().take(MAX_RUNNING_CONSUMERS).collect();
+                self.succeed(id, "Changed which consumers are watched.".to_owned());
+                return None;
+            }
+            ConsumerRequest::Commit { id } => {
+                let worker = self.positioned_worker(id);
+                (id, "committing", worker.and_then(|one| one.commit(now)))
+            }
+            ConsumerRequest::Seek { id, partition, to } => {
+                let worker = self.positioned_worker(id);
+                (
+                    id,
+                    "seeking",
+                    worker.and_then(|one| one.seek(now, partition.as_ref(), to)),
+                )
+            }
+            unknown => {
+                let failure =
+                    Failure::new("UNKNOWN_COMMAND", format!("{unknown:?}"), "Upgrade klar");
+                self.results.push(CommandResult::failed(id, failure));
+                return None;
+            }
+        };
+
+        match result {
+            Ok(()) => self.succeed(id, format!("Consumer {consumer} is {activity}.")),
+            Err(failure) => self.results.push(CommandResult::failed(id, failure)),
+        }
+        Some(OwnClientId::Consumer(consumer))
+    }
+
+    /// Returns a consumer that can commit or seek.
+    fn positioned_worker(&mut self, consumer: u64) -> Result<&mut ConsumerWorker, Failure> {
+        let running = self.running.get_mut(&consumer);
+        match running.filter(|one| one.state() != ConsumerState::Stopping) {
+            Some(OwnConsumer::Regular(worker)) => Ok(worker),
+            Some(OwnConsumer::Share(_)) => Err(Failure::new(
+                "IS_A_SHARE_CONSUMER",
+                format!("consumer {consumer} is a share consumer, which has no position"),
+                "Acknowledge its records instead",
+            )),
+            None => Err(no_such_consumer(consumer)),
+        }
+    }
+
     pub fn pause(&mut self, now: Time, id: CommandId, consumer: u64) -> Option<OwnClientId> {
         let worker = self.require_state(id, consumer, ConsumerState::Running)?;
         worker.pause(now);
@@ -252,7 +318,7 @@ impl RunningConsumers {
             return None;
         };
         worker.mark_crashed(now, &mut self.results);
-        self.retire(&worker, consumer);
+        self.retire(worker, consumer);
         self.succeed(id, format!("Consumer {consumer} crashed."));
         Some(OwnClientId::Consumer(consumer))
     }
@@ -283,7 +349,7 @@ impl RunningConsumers {
         if !worker.state().is_alive()
             && let Some(worker) = self.running.remove(&consumer)
         {
-            self.retire(&worker, consumer);
+            self.retire(worker, consumer);
             return true;
         }
         changed
@@ -331,14 +397,40 @@ impl RunningConsumers {
     /// Returns the running and the most recently finished consumers, ordered by id.
     pub fn snapshots(&self) -> OwnConsumerSnapshots {
         let running = self.running.values().map(OwnConsumer::snapshot);
-        self.finished.iter().cloned().chain(running).collect()
+        let finished = self.finished.iter().map(|one| one.snapshot.clone());
+        finished.chain(running).collect()
     }
 
-    fn retire(&mut self, worker: &OwnConsumer, consumer: u64) {
+    pub fn watched_output(&mut self, schemas: &mut SchemaService) -> Vec<Arc<ConsumerOutput>> {
+        let watched = self.watched.clone();
+        let logs = self.logs().filter(|(id, _)| watched.contains(id));
+        logs.map(|(id, log)| log.output(id, schemas)).collect()
+    }
+
+    /// Decodes all output again. Returns whether any is in snapshots.
+    pub fn renew_decoders(&mut self) -> bool {
+        self.logs().for_each(|(_, log)| log.renew_decoders());
+        !self.watched.is_empty()
+    }
+
+    fn logs(&mut self) -> impl Iterator<Item = (u64, &mut OutputLog)> {
+        let running = self.running.iter_mut().map(|(id, one)| (*id, one.output()));
+        running.chain(
+            self.finished
+                .iter_mut()
+                .map(|one| (one.id, &mut one.output)),
+        )
+    }
+
+    fn retire(&mut self, mut worker: OwnConsumer, consumer: u64) {
         if self.finished.len() == MAX_ENDED_CONSUMERS {
             self.finished.pop_front();
         }
-        self.finished.push_back(worker.snapshot());
+        self.finished.push_back(FinishedConsumer {
+            id: consumer,
+            snapshot: worker.snapshot(),
+            output: std::mem::take(worker.output()),
+        });
         self.closed_clients.push(OwnClientId::Consumer(consumer));
     }
 

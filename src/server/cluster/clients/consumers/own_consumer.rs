@@ -4,6 +4,7 @@ use klar_base::ids::Time;
 use klar_client::ClientMachine;
 use klar_model::{ConsumerSnapshot, ConsumerState, ShareConsumerSnapshot};
 
+use crate::clients::consumers::output::OutputLog;
 use crate::clients::consumers::share_worker::ShareWorker;
 use crate::clients::consumers::worker::ConsumerWorker;
 use crate::command_result::CommandResult;
@@ -46,6 +47,13 @@ impl OwnConsumer {
         match self {
             OwnConsumer::Regular(worker) => worker.input.machine(),
             OwnConsumer::Share(worker) => &mut worker.consumer,
+        }
+    }
+
+    pub fn output(&mut self) -> &mut OutputLog {
+        match self {
+            OwnConsumer::Regular(worker) => &mut worker.output,
+            OwnConsumer::Share(worker) => &mut worker.output,
         }
     }
 

@@ -20,6 +20,7 @@ use klar_model::{
 use klar_protocol::ErrorCode;
 use klar_protocol::records::murmur2;
 
+use super::output::{MAX_DECODED_BYTES, OutputLog, ReceivedRecord};
 use crate::brokers::member::BrokerView;
 use crate::clients::as_user::{ActingUser, explain_denial};
 use crate::command_result::CommandResult;
@@ -35,6 +36,7 @@ const PAUSE_AFTER_EXPIRY_MS: i64 = 1_000;
 pub struct ShareWorker {
     pub consumer: ShareConsumer,
     pub user: ActingUser,
+    pub output: OutputLog,
     number: u64,
     client_id: String,
     plan: ShareConsumerPlan,
@@ -96,8 +98,9 @@ impl ShareWorker {
         config.acquire_mode = ShareAcquireMode::RecordLimit;
         let consumer = ShareConsumer::new(config).map_err(|error| error.to_failure())?;
         Ok(ShareWorker {
-            consumer: consumer.with_value_prefixes(CONSUMED_BYTES),
+            consumer: consumer.with_value_prefixes(MAX_DECODED_BYTES),
             user: None,
+            output: OutputLog::default(),
             number,
             client_id,
             plan,
@@ -283,6 +286,7 @@ impl ShareWorker {
     }
 
     fn set_state(&mut self, now: Time, state: ConsumerState) {
+        self.output.add_state(state);
         self.state = state;
         self.since = now;
     }
@@ -328,6 +332,8 @@ impl ShareWorker {
     fn abandon_first(&mut self) {
         if let Some(first) = self.held.pop_front() {
             self.consumer.abandon(&first.delivery);
+            let text = format!("lost its lock on {}", record_name(&first.record));
+            self.output.add_event(&text);
             self.counts.expired += 1;
         }
     }
@@ -341,8 +347,7 @@ impl ShareWorker {
                     self.work_began = now;
                 }
                 if self.state != ConsumerState::Stopping {
-                    let held = records.into_iter().map(|one| HeldDelivery::new(now, one));
-                    self.held.extend(held);
+                    records.into_iter().for_each(|one| self.hold(now, one));
                 }
             }
             ShareEvent::Acknowledged {
@@ -356,17 +361,36 @@ impl ShareWorker {
                 self.forget(now, |held| deliveries.iter().any(|lost| lost.id == held.id));
             }
             ShareEvent::Retrying { error } => {
-                let failure = Some(self.explain(&error));
-                return std::mem::replace(&mut self.last_error, failure) != self.last_error;
+                let failure = self.explain(&error);
+                if self.last_error.as_ref() == Some(&failure) {
+                    return false;
+                }
+                self.report(failure);
             }
             ShareEvent::Failed { error } => {
-                self.last_error = Some(self.explain(&error));
+                self.report(self.explain(&error));
                 self.end(now, ConsumerState::Failed, results);
             }
             ShareEvent::Closed if self.state == ConsumerState::Failed => {}
             ShareEvent::Closed => self.end(now, ConsumerState::Stopped, results),
         }
         true
+    }
+
+    fn hold(&mut self, now: Time, received: ShareRecord) {
+        let held = HeldDelivery::new(now, &received);
+        let is_cut = |value: &Vec<u8>| value.len() == MAX_DECODED_BYTES;
+        self.output.add_record(ReceivedRecord {
+            start: held.record.clone(),
+            whole: Some(received.record)
+                .filter(|record| !record.value.as_ref().is_some_and(is_cut)),
+        });
+        self.held.push_back(held);
+    }
+
+    fn report(&mut self, failure: Failure) {
+        self.output.add_error(&failure);
+        self.last_error = Some(failure);
     }
 
     fn forget(&mut self, now: Time, is_lost: impl Fn(&ShareDelivery) -> bool) {
@@ -407,7 +431,7 @@ impl ShareWorker {
         }
         let record = record_name(&sent.record);
         failure.what = format!("cannot {} {record}: {}", how.name(), failure.what);
-        self.last_error = Some(failure.clone());
+        self.report(failure.clone());
         Some(CommandResult::failed(sent.command?, failure))
     }
 
@@ -423,6 +447,8 @@ impl ShareWorker {
                 }
             }
         }
+        let text = format!("{} {}", past_tense(sent.how), record_name(&sent.record));
+        self.output.add_event(&text);
         self.newest.truncate(RECORDS_SHOWN - 1);
         self.newest.push_front((sent.record, sent.how));
     }
@@ -444,9 +470,9 @@ impl ShareWorker {
 }
 
 impl HeldDelivery {
-    fn new(now: Time, received: ShareRecord) -> HeldDelivery {
+    fn new(now: Time, received: &ShareRecord) -> HeldDelivery {
         let prefix = |bytes: &[u8]| bytes[..bytes.len().min(CONSUMED_BYTES)].to_vec();
-        let (record, delivery) = (received.record, received.delivery);
+        let (record, delivery) = (&received.record, received.delivery.clone());
         HeldDelivery {
             record: ConsumedRecord {
                 topic: delivery.topic.clone(),

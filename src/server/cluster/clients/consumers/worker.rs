@@ -8,15 +8,17 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, Time};
-use klar_client::{ClientConfig, FetchedRecords};
+use klar_base::word_lists::join_at_most;
+use klar_client::{ClientConfig, FetchedRecords, PartitionOffset};
 use klar_model::{
     CONSUMED_BYTES, ConsumedRecord, ConsumerMode, ConsumerPlan, ConsumerSnapshot, ConsumerState,
     Failure, Isolation, MAX_CONSUMED_PARTITIONS, MAX_CONSUMER_RATE, MAX_POLL_RECORDS,
-    NamedPartition, RECORDS_SHOWN,
+    NamedPartition, RECORDS_SHOWN, ReadFrom,
 };
-use klar_protocol::records::{MAX_DECOMPRESSED_BYTES, murmur2};
+use klar_protocol::records::{MAX_DECOMPRESSED_BYTES, OwnedRecord, murmur2};
 
 use super::input::{ConsumerInput, ConsumerNotice};
+use super::output::{MAX_DECODED_BYTES, OutputLog, ReceivedRecord};
 use crate::clients::as_user::{ActingUser, explain_denial};
 
 /// The minimum interval between processing steps.
@@ -29,10 +31,15 @@ const MAX_POLLS_PER_STEP: u32 = 50;
 const MAX_BACKLOG_MS: i64 = 500;
 /// The lowest rate above 0, records per second.
 const MIN_RATE: f64 = 0.1;
+/// The most bytes of one poll that are kept whole for the output. A compressed chunk can hold far more.
+const MAX_KEPT_POLL_BYTES: usize = 16 * 1024 * 1024;
+/// The most partitions that one line of the output names.
+const MAX_NAMED_PARTITIONS: usize = 12;
 
 pub struct ConsumerWorker {
     pub input: ConsumerInput,
     pub user: ActingUser,
+    pub output: OutputLog,
     number: u64,
     client_id: String,
     isolation: Isolation,
@@ -59,6 +66,7 @@ pub struct ConsumerWorker {
 /// A record that waits to be processed.
 struct PolledRecord {
     record: ConsumedRecord,
+    whole: Option<OwnedRecord>,
     bytes: u64,
 }
 
@@ -90,6 +98,7 @@ impl ConsumerWorker {
         Ok(ConsumerWorker {
             input: ConsumerInput::new(now, &plan.reads, isolation, max_poll_interval_ms, links)?,
             user: None,
+            output: OutputLog::default(),
             isolation,
             max_poll_interval_ms,
             number,
@@ -129,6 +138,61 @@ impl ConsumerWorker {
     pub fn resume(&mut self, now: Time) {
         self.input.set_paused(now, false);
         self.set_state(now, ConsumerState::Running);
+    }
+
+    /// Commits what it has processed, whatever its plan says.
+    pub fn commit(&mut self, now: Time) -> Result<(), Failure> {
+        if self.plan.group().is_none() {
+            let what = format!("consumer {} has no group to commit to", self.number);
+            return Err(Failure::new(
+                "NOT_A_MEMBER",
+                what,
+                "Start a consumer in a group",
+            ));
+        }
+
+        // Otherwise the processed records of the current poll would not count yet.
+        self.rewind_unprocessed(now);
+        match &mut self.input {
+            ConsumerInput::Member(member) if !member.is_committed() => member.commit(),
+            _ => self.output.add_event("nothing new to commit"),
+        }
+        Ok(())
+    }
+
+    /// Continues at another position in one of its partitions, or in all of them.
+    pub fn seek(
+        &mut self,
+        now: Time,
+        partition: Option<&NamedPartition>,
+        to: ReadFrom,
+    ) -> Result<(), Failure> {
+        let owned = self.input.partitions().into_iter();
+        let owned = owned.map(|owned| (owned.topic, owned.partition));
+        let moved = Vec::from_iter(owned.filter(|owned| partition.is_none_or(|one| one == owned)));
+        if moved.is_empty() {
+            let named = partition.map_or("any partition".to_owned(), partition_name);
+            let what = format!("consumer {} does not own {named}", self.number);
+            return Err(Failure::new(
+                "NOT_ASSIGNED",
+                what,
+                "Wait for its assignment",
+            ));
+        }
+
+        self.rewind_unprocessed(now);
+        for partition in &moved {
+            self.input.seek(now, partition, to);
+        }
+        let target = match to {
+            ReadFrom::Earliest => "the beginning".to_owned(),
+            ReadFrom::Latest => "the end".to_owned(),
+            ReadFrom::Offset(offset) => format!("offset {offset}"),
+            ReadFrom::TimeMs(ms) => format!("timestamp {ms}"),
+        };
+        let text = format!("seek to {target} in {}", partition_list(&moved));
+        self.output.add_event(&text);
+        Ok(())
     }
 
     /// Closes cleanly, after seeking back to the first unprocessed record.
@@ -206,6 +270,7 @@ impl ConsumerWorker {
     }
 
     fn set_state(&mut self, now: Time, state: ConsumerState) {
+        self.output.add_state(state);
         self.state = state;
         self.since = now;
     }
@@ -222,7 +287,9 @@ impl ConsumerWorker {
     fn rewind_unprocessed(&mut self, now: Time) {
         for (topic_partition, end) in std::mem::take(&mut self.polled) {
             match self.first_unprocessed(&topic_partition) {
-                Some(first) => self.input.seek_back(now, &topic_partition, first),
+                Some(first) => self
+                    .input
+                    .seek(now, &topic_partition, ReadFrom::Offset(first)),
                 None => self.input.mark_processed(&topic_partition, end),
             }
         }
@@ -233,7 +300,8 @@ impl ConsumerWorker {
         let mut any = false;
         while let Some(notice) = self.input.poll_notice(now) {
             any = true;
-            if matches!(notice, ConsumerNotice::Assigned) {
+            self.print_notice(&notice);
+            if matches!(notice, ConsumerNotice::Assigned(_)) {
                 // A member that was removed, as by a live reset, has recovered.
                 self.last_error
                     .take_if(|failure| failure.name.starts_with("UNKNOWN_MEMBER_ID"));
@@ -241,12 +309,16 @@ impl ConsumerWorker {
 
             match notice {
                 // Partitions that are assigned during a pause must be paused too.
-                ConsumerNotice::Changed | ConsumerNotice::Assigned
+                ConsumerNotice::Changed | ConsumerNotice::Assigned(_)
                     if self.state == ConsumerState::Paused =>
                 {
                     self.input.set_paused(now, true);
                 }
-                ConsumerNotice::Changed | ConsumerNotice::Assigned => {}
+                ConsumerNotice::Changed
+                | ConsumerNotice::Assigned(_)
+                | ConsumerNotice::Unassigned { .. }
+                | ConsumerNotice::RebalanceBegan(_)
+                | ConsumerNotice::Committed(_) => {}
                 ConsumerNotice::RecoverableError(failure) => self.last_error = Some(failure),
                 ConsumerNotice::Closed => {
                     self.set_state(now, self.final_state);
@@ -261,6 +333,46 @@ impl ConsumerWorker {
             }
         }
         any
+    }
+
+    fn print_notice(&mut self, notice: &ConsumerNotice) {
+        let text = match notice {
+            ConsumerNotice::Changed | ConsumerNotice::Closed => return,
+            ConsumerNotice::RecoverableError(failure) | ConsumerNotice::Failed(failure) => {
+                let failure = explain_denial(&self.user, "read", failure.clone());
+                return self.output.add_error(&failure);
+            }
+            ConsumerNotice::RebalanceBegan(why) => format!("rebalance: {why}"),
+            ConsumerNotice::Assigned(partitions) => {
+                format!("assigned {}", partition_list(partitions))
+            }
+            ConsumerNotice::Unassigned {
+                partitions,
+                are_lost,
+            } => {
+                for partition in partitions {
+                    self.output.commits.on_unassigned(partition);
+                }
+                let verb = if *are_lost { "lost" } else { "revoked" };
+                format!("{verb} {}", partition_list(partitions))
+            }
+            ConsumerNotice::Committed(offsets) => {
+                let mut named = Vec::new();
+                for PartitionOffset {
+                    topic,
+                    partition,
+                    offset,
+                } in offsets
+                {
+                    self.output
+                        .commits
+                        .on_committed((topic.clone(), *partition), *offset);
+                    named.push(format!("{topic}-{partition} at {offset}"));
+                }
+                format!("committed {}", join_at_most(&named, MAX_NAMED_PARTITIONS))
+            }
+        };
+        self.output.add_event(&text);
     }
 
     /// Alternates between processing and polling until no record is due or available.
@@ -304,7 +416,12 @@ impl ConsumerWorker {
         if self.newest.len() == RECORDS_SHOWN {
             self.newest.pop_front();
         }
-        self.newest.push_back(taken.record);
+        self.newest.push_back(taken.record.clone());
+        self.output.commits.on_processed(&taken.record);
+        self.output.add_record(ReceivedRecord {
+            start: taken.record,
+            whole: taken.whole,
+        });
     }
 
     /// Polls the next records. Returns false if there are none.
@@ -315,12 +432,13 @@ impl ConsumerWorker {
             self.pacer.restart(now, self.records);
             return false;
         }
+        let mut room = MAX_KEPT_POLL_BYTES;
         for chunk in fetched {
             self.polled
                 .push(((chunk.topic.clone(), chunk.partition), chunk.next));
             let unprocessed = &mut self.unprocessed;
             let visited = chunk.visit(MAX_DECOMPRESSED_BYTES, |record| {
-                unprocessed.push_back(to_polled_record(&chunk, record))
+                unprocessed.push_back(to_polled_record(&chunk, record, &mut room))
             });
             if let Err(error) = visited {
                 self.on_unreadable_batch(now, &chunk, &error.to_string());
@@ -332,15 +450,18 @@ impl ConsumerWorker {
 
     /// An unreadable batch stops the consumer, as it would end a loop around Kafka's consumer.
     fn on_unreadable_batch(&mut self, now: Time, chunk: &FetchedRecords, why: &str) {
-        self.last_error = Some(Failure {
-            name: "UNREADABLE_RECORDS".into(),
-            what: format!(
-                "{}-{} from offset {}: {why}",
-                chunk.topic, chunk.partition, chunk.from
-            ),
-            what_to_do:
-                "Start it at a later offset, or reset its group's offset past these records.".into(),
-        });
+        let failure =
+            self.last_error.insert(Failure {
+                name: "UNREADABLE_RECORDS".into(),
+                what: format!(
+                    "{}-{} from offset {}: {why}",
+                    chunk.topic, chunk.partition, chunk.from
+                ),
+                what_to_do:
+                    "Start it at a later offset, or reset its group's offset past these records."
+                        .into(),
+            });
+        self.output.add_error(failure);
         self.polled.clear();
         self.unprocessed.clear();
         self.input.close(now);
@@ -349,10 +470,28 @@ impl ConsumerWorker {
     }
 }
 
+fn partition_name((topic, partition): &NamedPartition) -> String {
+    format!("{topic}-{partition}")
+}
+
+fn partition_list(partitions: &[NamedPartition]) -> String {
+    if partitions.is_empty() {
+        return "no partitions".to_owned();
+    }
+    let names = Vec::from_iter(partitions.iter().map(partition_name));
+    join_at_most(&names, MAX_NAMED_PARTITIONS)
+}
+
+/// Keeps the whole record if it fits into `room`, which it then reduces.
 fn to_polled_record(
     chunk: &FetchedRecords,
     record: &klar_protocol::records::RecordView<'_>,
+    room: &mut usize,
 ) -> PolledRecord {
+    let whole = (record.bytes <= MAX_DECODED_BYTES.min(*room)).then(|| {
+        *room -= record.bytes;
+        record.to_owned()
+    });
     let prefix = |bytes: &[u8]| bytes[..bytes.len().min(CONSUMED_BYTES)].to_vec();
     let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len) as u64;
     PolledRecord {
@@ -365,6 +504,7 @@ fn to_polled_record(
             key_hash: record.key.map(murmur2),
             value: record.value.map(prefix),
         },
+        whole,
         bytes: length(record.key) + length(record.value),
     }
 }
