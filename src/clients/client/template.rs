@@ -6,8 +6,16 @@
 use std::fmt::Write as _;
 
 use klar_base::ids::Time;
+use klar_base::typed_amounts::parse_duration_ns;
 use rand::Rng;
 use thiserror::Error;
+
+const DEFAULT_FLOAT_SCALE: usize = 3;
+const MAX_FLOAT_SCALE: usize = 18;
+/// A range of at most this many integers is checked whole. Of a longer one, both ends and some between them are.
+const MAX_LISTED_INTEGERS: i128 = 32;
+/// The longest period of `{past}`: 50 years, which stays after the Unix epoch.
+const MAX_PAST_MS: i64 = 50 * 365 * 86_400_000;
 
 /// A template, parsed.
 #[derive(Debug, Clone, PartialEq)]
@@ -32,10 +40,12 @@ enum TemplatePart {
     Int {
         low: i64,
         high: i64,
+        cycles: bool,
     },
     Float {
         low: f64,
         high: f64,
+        scale: usize,
     },
     Pick(Vec<String>),
     /// One after another.
@@ -46,6 +56,19 @@ enum TemplatePart {
     Word,
     Now,
     NowMs,
+    Past {
+        period_ms: i64,
+        form: TimeForm,
+    },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum TimeForm {
+    Instant,
+    Local,
+    Date,
+    TimeOfDay,
+    EpochMs,
 }
 
 /// Placeholders without arguments.
@@ -151,6 +174,18 @@ impl RecordTemplate {
         }
         out
     }
+
+    /// The texts that each part of the template can become in `count` records, shortest first. Where there are too
+    /// many, these are the extremes and some between them. Fixed text has one choice.
+    #[doc(hidden)]
+    pub fn choices(&self, count: u64, now: Time) -> Vec<Vec<String>> {
+        let sorted = |part: &TemplatePart| {
+            let mut choices = part.choices(count.saturating_sub(1), now);
+            choices.sort_by_key(String::len);
+            choices
+        };
+        self.parts.iter().map(sorted).collect()
+    }
 }
 
 /// Parses the text between two braces; `None` if it is not a placeholder.
@@ -167,27 +202,60 @@ fn parse_placeholder(inside: &str) -> Result<Option<TemplatePart>, TemplateError
     };
     let part = match name {
         "int" => {
-            let (low, high) =
-                two_numbers(arguments).ok_or_else(|| wrong("needs two whole numbers"))?;
+            let cycled = arguments.strip_suffix(" cycle");
+            let (low, high) = two_numbers(cycled.unwrap_or(arguments))
+                .ok_or_else(|| wrong("needs two whole numbers"))?;
             if low > high {
                 return Err(wrong("the first number is larger than the second"));
             }
-            TemplatePart::Int { low, high }
+            let cycles = cycled.is_some();
+            TemplatePart::Int { low, high, cycles }
         }
         "float" => {
-            let (low, high) = two_numbers::<f64>(arguments)
-                .filter(|(low, high)| low.is_finite() && high.is_finite())
+            let (ends, scale) = match arguments.trim_end().rsplit_once(' ') {
+                Some((ends, scale)) if ends.split_whitespace().count() == 2 => {
+                    let scale = scale.parse().ok().filter(|scale| *scale <= MAX_FLOAT_SCALE);
+                    (
+                        ends,
+                        scale.ok_or_else(|| wrong("takes 0 to 18 decimal places"))?,
+                    )
+                }
+                _ => (arguments, DEFAULT_FLOAT_SCALE),
+            };
+            let (low, high) = two_numbers::<f64>(ends)
+                .filter(|(low, high)| (high - low).is_finite())
                 .ok_or_else(|| wrong("needs two numbers"))?;
             if low > high {
                 return Err(wrong("the first number is larger than the second"));
             }
-            TemplatePart::Float { low, high }
+            TemplatePart::Float { low, high, scale }
+        }
+        // Without a period, such as in `{past due}`, the braces are ordinary text.
+        "past" if arguments.starts_with(|first: char| first.is_ascii_digit()) => {
+            let why = "needs a period such as 7d, and may add date, time, local or ms";
+            parse_past(arguments).ok_or_else(|| wrong(why))?
         }
         "pick" => TemplatePart::Pick(arguments.split('|').map(str::to_owned).collect()),
         "cycle" => TemplatePart::Cycle(arguments.split('|').map(str::to_owned).collect()),
         _ => return Ok(None),
     };
     Ok(Some(part))
+}
+
+fn parse_past(arguments: &str) -> Option<TemplatePart> {
+    let (period, form) = arguments.split_once(' ').unwrap_or((arguments, ""));
+    let period_ms = i64::try_from(parse_duration_ns(period)? / 1_000_000).ok()?;
+    let form = match form {
+        "" => TimeForm::Instant,
+        "local" => TimeForm::Local,
+        "date" => TimeForm::Date,
+        "time" => TimeForm::TimeOfDay,
+        "ms" => TimeForm::EpochMs,
+        _ => return None,
+    };
+    (0..=MAX_PAST_MS)
+        .contains(&period_ms)
+        .then_some(TemplatePart::Past { period_ms, form })
 }
 
 fn two_numbers<T: std::str::FromStr>(arguments: &str) -> Option<(T, T)> {
@@ -203,10 +271,20 @@ impl TemplatePart {
             TemplatePart::Text(text) => out.write_str(text),
             TemplatePart::Counter => write!(out, "{n}"),
             TemplatePart::Uuid => write_uuid(random.random(), out),
-            TemplatePart::Int { low, high } => write!(out, "{}", random.random_range(*low..=*high)),
-            TemplatePart::Float { low, high } => {
+            TemplatePart::Int {
+                low,
+                high,
+                cycles: true,
+            } => {
+                let (low, high) = (i128::from(*low), i128::from(*high));
+                write!(out, "{}", low + i128::from(n) % (high - low + 1))
+            }
+            TemplatePart::Int { low, high, .. } => {
+                write!(out, "{}", random.random_range(*low..=*high))
+            }
+            TemplatePart::Float { low, high, scale } => {
                 let share: f64 = random.random();
-                write!(out, "{:.3}", low + (high - low) * share)
+                write!(out, "{:.*}", *scale, low + (high - low) * share)
             }
             TemplatePart::Pick(choices) => {
                 out.write_str(&choices[random.random_range(0..choices.len())])
@@ -220,17 +298,96 @@ impl TemplatePart {
                 one_of(FIRST_NAMES, random),
                 one_of(LAST_NAMES, random)
             ),
-            TemplatePart::Email => {
-                let first = one_of(FIRST_NAMES, random).to_lowercase();
-                let last = one_of(LAST_NAMES, random).to_lowercase();
-                write!(out, "{first}.{last}@example.com")
-            }
+            TemplatePart::Email => out.write_str(&email(
+                one_of(FIRST_NAMES, random),
+                one_of(LAST_NAMES, random),
+            )),
             TemplatePart::City => out.write_str(one_of(CITIES, random)),
             TemplatePart::Word => out.write_str(one_of(WORDS, random)),
             TemplatePart::Now => write!(out, "{}", now.iso()),
             TemplatePart::NowMs => write!(out, "{}", now.as_ms()),
+            TemplatePart::Past { period_ms, form } => {
+                out.write_str(&form.text(now.as_ms() - random.random_range(0..=*period_ms)))
+            }
         };
     }
+
+    /// `last` is the number of the last record.
+    fn choices(&self, last: u64, now: Time) -> Vec<String> {
+        let words = |words: &[&str]| -> Vec<String> {
+            words.iter().map(|word| (*word).to_owned()).collect()
+        };
+        // The third time is never a whole second, which a schema might accept by chance.
+        let times = |form: TimeForm, period_ms: i64| {
+            let now = now.as_ms();
+            [now - period_ms, now, now | 1]
+                .map(|ms| form.text(ms))
+                .to_vec()
+        };
+        match self {
+            TemplatePart::Text(text) => vec![text.clone()],
+            TemplatePart::Counter => integer_choices(0, last.into()),
+            TemplatePart::Uuid => words(&[
+                "00000000-0000-4000-8000-000000000000",
+                "01234567-89ab-4cde-9f01-23456789abcd",
+                "ffffffff-ffff-4fff-bfff-ffffffffffff",
+            ]),
+            TemplatePart::Int { low, high, .. } => integer_choices((*low).into(), (*high).into()),
+            TemplatePart::Float { low, high, scale } => {
+                // The ends are often round, so other numbers have to use the last decimal place.
+                let next = high.min(low + 0.1_f64.powi(*scale as i32));
+                let numbers = [*low, next, low + (high - low) / 7.0, *high];
+                numbers
+                    .map(|number| format!("{number:.*}", *scale))
+                    .to_vec()
+            }
+            TemplatePart::Pick(choices) | TemplatePart::Cycle(choices) => choices.clone(),
+            TemplatePart::Name => name_choices(|first, last| format!("{first} {last}")),
+            TemplatePart::Email => name_choices(email),
+            TemplatePart::City => words(CITIES),
+            TemplatePart::Word => words(WORDS),
+            TemplatePart::Now => times(TimeForm::Instant, 0),
+            TemplatePart::NowMs => times(TimeForm::EpochMs, 0),
+            TemplatePart::Past { period_ms, form } => times(*form, *period_ms),
+        }
+    }
+}
+
+impl TimeForm {
+    fn text(self, ms: i64) -> String {
+        let iso = Time::from_ms(ms).iso().to_string();
+        let part = match self {
+            TimeForm::Instant => return iso,
+            TimeForm::EpochMs => return ms.to_string(),
+            TimeForm::Local => 0..23,
+            TimeForm::Date => 0..10,
+            TimeForm::TimeOfDay => 11..19,
+        };
+        iso.get(part).unwrap_or(&iso).to_owned()
+    }
+}
+
+fn integer_choices(low: i128, high: i128) -> Vec<String> {
+    if high - low < MAX_LISTED_INTEGERS {
+        return (low..=high).map(|number| number.to_string()).collect();
+    }
+    let numbers = [low, low + 1, low + (high - low) / 2, high - 1, high];
+    numbers.map(|number| number.to_string()).to_vec()
+}
+
+/// Every first and last name once, paired by length so that the shortest and the longest pair are among them.
+fn name_choices(join: fn(&str, &str) -> String) -> Vec<String> {
+    let [firsts, lasts] = [FIRST_NAMES, LAST_NAMES].map(|names| {
+        let mut names = names.to_vec();
+        names.sort_by_key(|name| name.len());
+        names
+    });
+    let pairs = firsts.into_iter().zip(lasts);
+    pairs.map(|(first, last)| join(first, last)).collect()
+}
+
+fn email(first: &str, last: &str) -> String {
+    format!("{first}.{last}@example.com").to_lowercase()
 }
 
 fn one_of(words: &'static [&'static str], random: &mut impl Rng) -> &'static str {
@@ -278,6 +435,13 @@ mod tests {
             ("{cycle a|b|c} {cycle a|b|c|d}", "a c"),
             ("{int 5 5}", "5"),
             ("{float 2 2}", "2.000"),
+            ("{float 2 2 1} {float 2 2 0}", "2.0 2"),
+            ("{int 1 10 cycle}", "3"),
+            ("{past 0s date} {past 0s time}", "2024-02-29 12:34:56"),
+            (
+                "{past 0s local} {past due}",
+                "2024-02-29T12:34:56.789 {past due}",
+            ),
             (r#"{"id": {n}, "tags": {}}"#, r#"{"id": 42, "tags": {}}"#),
             ("{unknown} {n", "{unknown} {n"),
             ("}{n}{", "}42{"),
@@ -311,6 +475,8 @@ mod tests {
             "{int 5 1}",
             "{float 0 inf}",
             "{int 1 2 3}",
+            "{float 1 2 19}",
+            "{past 7d week}",
         ] {
             let error = RecordTemplate::parse(template).unwrap_err();
             assert_eq!(error.placeholder, template);

@@ -10,10 +10,12 @@ use prost_reflect::{FileDescriptor, MessageDescriptor};
 use crate::arena::FieldArena;
 use crate::avro::AvroCodec;
 use crate::connect::DecimalLayout;
+use crate::example::FieldDomain;
 use crate::json::JsonWriter;
-use crate::json_schema::{json_schema_example, write_checked};
+use crate::json_schema::{check_formats, json_field_domain, json_schema_example, write_checked};
 use crate::protobuf::{
-    all_messages, find_message, message_example, write_message, write_message_indexes,
+    all_messages, find_message, message_example, message_field_domain, write_message,
+    write_message_indexes,
 };
 use crate::sink::{FieldError, FieldOutput, FieldResult};
 
@@ -278,6 +280,34 @@ impl RecordEncoder {
         };
         let text = written.ok().and_then(|()| String::from_utf8(json).ok());
         text.unwrap_or_else(|| "{}".into())
+    }
+
+    /// What the schema says about the field at this path of a record's JSON.
+    pub fn field_domain(&self, path: &[PathStep]) -> FieldDomain {
+        let domain = match self.payload_codec() {
+            PayloadCodec::Avro(avro) => avro.field_domain(path),
+            PayloadCodec::Protobuf(message) => message_field_domain(message, path),
+            PayloadCodec::Json(codec) => codec
+                .schema()
+                .ok()
+                .map(|schema| json_field_domain(schema, path)),
+        };
+        domain.unwrap_or_default()
+    }
+
+    /// Checks the formats of a JSON Schema in what [`RecordEncoder::encode`] has returned. Encoding ignores them.
+    ///
+    /// # Errors
+    /// A string does not have its format.
+    pub fn check_formats(&self, encoded: &[u8]) -> Result<(), EncodeError> {
+        let PayloadCodec::Json(codec) = self.payload_codec() else {
+            return Ok(());
+        };
+        let json = encoded.get(self.prefix().len()..).unwrap_or_default();
+        let schema = codec.schema().map_err(FieldError::new);
+        schema
+            .and_then(|schema| check_formats(schema, json))
+            .map_err(EncodeError::from_field)
     }
 
     /// The full names of the messages of a Protobuf schema; empty for other types.

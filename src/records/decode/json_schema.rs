@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::arena::ArenaNode;
 use crate::example::{
     EXAMPLE_DATE, EXAMPLE_FRACTION, EXAMPLE_INSTANT, EXAMPLE_UUID, FULL_EXAMPLE_VALUES,
-    example_text,
+    FieldDomain, example_text, text_for_pattern,
 };
 use crate::input::unknown_field;
 use crate::json::JsonWriter;
@@ -17,6 +17,8 @@ use crate::sink::{ContainerKind, FieldError, FieldOutput, FieldResult, FieldScal
 const MAX_SUBSCHEMAS: usize = 64;
 /// The most characters or elements that an example has in order to reach a minimum.
 const MAX_EXAMPLE_LEN: u64 = 1_000;
+/// The multiples that are suggested for a number with `multipleOf`.
+const SUGGESTED_MULTIPLES: u32 = 12;
 
 /// A document and a subschema inside it.
 type SchemaPlace<'a> = (&'a Value, &'a Value);
@@ -124,6 +126,13 @@ pub fn write_checked(schema: &JsonSchema, root: ArenaNode<'_>, out: &mut Vec<u8>
         .or_else(|_| write_and_validate(Some(&ValueSchemas::root(schema, true))))
 }
 
+/// Checks the keyword `format` in JSON that [`write_checked`] has written.
+pub fn check_formats(schema: &JsonSchema, json: &[u8]) -> FieldResult {
+    let value = serde_json::from_slice(json).map_err(|error| FieldError::new(error.to_string()))?;
+    let valid = schema.validate_formats(&value);
+    valid.map_err(|violation| explain(schema, &value, violation))
+}
+
 /// Words a missing or unknown property as the other formats do, and keeps the validator's message otherwise.
 fn explain(schema: &JsonSchema, mut value: &Value, violation: JsonViolation) -> FieldError {
     let mut schemas = ValueSchemas::root(schema, true);
@@ -192,6 +201,64 @@ pub fn json_schema_example(schema: &JsonSchema, out: &mut FieldOutput<'_>) -> Fi
     JsonExample::default().value(&ValueSchemas::root(schema, false), "", out)
 }
 
+pub fn json_field_domain(schema: &JsonSchema, path: &[PathStep]) -> FieldDomain {
+    let root = ValueSchemas::root(schema, false);
+    let schemas = path.iter().fold(root, |schemas, step| match step {
+        PathStep::Field(name) => schemas.property(name),
+        PathStep::Index(index) => schemas.element(*index as usize),
+    });
+
+    let bound = |keyword| schemas.keyword(keyword).and_then(Value::as_f64);
+    let (scale, units) = if schemas.allows("number") {
+        (2, 100.0)
+    } else {
+        (0, 1.0)
+    };
+    let inside =
+        |keyword, step: f64| bound(keyword).map(|limit| ((limit * units).round() + step) / units);
+    let min = inside("exclusiveMinimum", 1.0).or(bound("minimum"));
+    let max = inside("exclusiveMaximum", -1.0).or(bound("maximum"));
+
+    let list = |keyword| schemas.keyword(keyword).and_then(Value::as_array);
+    let listed = list("enum").or(list("examples").filter(|examples| examples.len() > 1));
+    let choices = match (listed, bound("multipleOf")) {
+        (Some(values), _) => values.iter().map(Value::to_string).collect(),
+        (None, Some(step)) => multiples(step, min.unwrap_or(step), max),
+        (None, None) => Vec::new(),
+    };
+    let is_number = schemas.allows("number") || schemas.allows("integer");
+    FieldDomain {
+        choices,
+        min,
+        max,
+        scale: is_number.then_some(scale),
+    }
+}
+
+/// Multiples that are also multiples in floating point. Python's validator takes 19.99 for no multiple of 0.01.
+fn multiples(step: f64, min: f64, max: Option<f64>) -> Vec<String> {
+    let places = step
+        .to_string()
+        .split_once('.')
+        .map_or(0, |(_, places)| places.len());
+    let (first, last) = (
+        (min / step).ceil(),
+        (max.unwrap_or(min + 100.0_f64.max(20.0 * step)) / step).floor(),
+    );
+    let factors = (0..SUGGESTED_MULTIPLES).map(|index| {
+        (first + (last - first) * f64::from(index) / f64::from(SUGGESTED_MULTIPLES - 1)).round()
+    });
+    let mut texts: Vec<_> = factors
+        .map(|factor| format!("{:.places$}", factor * step))
+        .collect();
+    texts.retain(|text| {
+        text.parse()
+            .is_ok_and(|number: f64| (number / step).fract() == 0.0)
+    });
+    texts.dedup();
+    texts
+}
+
 #[derive(Default)]
 struct JsonExample<'a> {
     /// The subschemas of the objects and arrays that are being written.
@@ -209,12 +276,13 @@ impl<'a> JsonExample<'a> {
         containers.any(|(_, one)| is_open(*one))
     }
 
-    /// No text can be made up for a pattern, so an optional value with one is left out.
+    /// An optional value is left out if no text can be made up for its pattern.
     fn is_worth_showing(&self, schemas: &ValueSchemas<'a>) -> bool {
         self.values < FULL_EXAMPLE_VALUES
             && !self.is_recursive(schemas)
             && schemas.places.iter().all(|(_, one)| **one != false)
-            && (schemas.keyword("pattern").is_none() || stated_value(schemas).is_some())
+            && (stated_value(schemas).is_some()
+                || fits_pattern(schemas, &example_string(schemas, "")))
     }
 
     fn value(
@@ -307,14 +375,30 @@ fn example_string(schemas: &ValueSchemas<'_>, name: &str) -> String {
         Some("uuid") => EXAMPLE_UUID,
         Some("ipv4") => "192.0.2.1",
         Some("ipv6") => "2001:db8::1",
-        Some(format @ ("email" | "uri")) => example_text(format),
+        Some("email" | "idn-email") => example_text("email"),
+        Some("uri" | "iri" | "uri-reference" | "iri-reference") => example_text("uri"),
+        Some("hostname" | "idn-hostname") => "host-1.example.com",
+        Some("duration") => "PT15M",
+        Some("json-pointer") => "/text",
         _ => example_text(name),
     };
-    let len = clamp_len(schemas, text.len() as u64, "minLength", "maxLength");
-    text.chars()
-        .chain(std::iter::repeat('x'))
-        .take(len)
-        .collect()
+    let allowed_len = |len: usize| clamp_len(schemas, len as u64, "minLength", "maxLength");
+    let padded = text.chars().chain(std::iter::repeat('x'));
+    let usual: String = padded.take(allowed_len(text.len())).collect();
+
+    let pattern = schemas.keyword("pattern").and_then(Value::as_str);
+    let Some(pattern) = pattern.filter(|_| !fits_pattern(schemas, &usual)) else {
+        return usual;
+    };
+    let repeats = [4, 1, allowed_len(1) as u32].into_iter();
+    let mut texts = repeats.filter_map(|repeats| text_for_pattern(pattern, repeats));
+    let fitting = texts.find(|text| allowed_len(text.chars().count()) == text.chars().count());
+    fitting.unwrap_or(usual)
+}
+
+fn fits_pattern(schemas: &ValueSchemas<'_>, text: &str) -> bool {
+    let mut patterns = schemas.names("pattern");
+    patterns.all(|pattern| regex::Regex::new(pattern).is_ok_and(|regex| regex.is_match(text)))
 }
 
 /// The usual number if the schema's bounds allow it, and otherwise one next to a bound.

@@ -37,6 +37,7 @@ use klar_protocol::records::{RecordHeaders, RecordView};
 pub use avro::read_with_schema;
 pub use codec::{EncodeError, RecordEncoder, SchemaOrigin, fingerprint as schema_fingerprint};
 pub use decoder::RecordDecoder;
+pub use example::FieldDomain;
 pub use filter::{
     FilterCompletion, FilterError, FilterKind, FilterTokenKind, FilterVerdict, RecordExpression,
     RecordFilter, SearchScope, complete_filter, equality_filter, filter_tokens, literal_filter,

@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use klar_base::ids::Time;
+use klar_client::RecordTemplate;
 use klar_decode::{EncodeError, RecordEncoder, schema_id_header};
 use klar_model::{
     Command, CommandSuccess, Failure, FileReadSettings, RecordPart, RecordSubjects,
@@ -90,6 +92,30 @@ impl RecordEncoders {
         self.subjects.as_deref()
     }
 
+    pub fn for_part(&self, part: RecordPart) -> Option<&SubjectEncoder> {
+        let found = self.encoders.iter().find(|encoder| encoder.part == part);
+        found.map(Arc::as_ref)
+    }
+
+    /// Checks every choice of the template for keys or values against their schema, if they have one.
+    ///
+    /// # Errors
+    /// A choice does not fit.
+    pub fn check_template(
+        &self,
+        part: RecordPart,
+        template: Option<&RecordTemplate>,
+        count: Option<u64>,
+        now: Time,
+    ) -> Result<(), Failure> {
+        let Some((encoder, template)) = self.for_part(part).zip(template) else {
+            return Ok(());
+        };
+        encoder
+            .check_template(template, count, now)
+            .map_err(mismatch_failure)
+    }
+
     /// Encodes a record's key and value. Null stays null.
     ///
     /// # Errors
@@ -107,11 +133,7 @@ impl RecordEncoders {
             };
             encoder
                 .encode_part(bytes, headers, StoredAs(""))
-                .map_err(|what| Failure {
-                    name: SCHEMA_MISMATCH.into(),
-                    what,
-                    what_to_do: "Correct it, or choose another subject or version".into(),
-                })?;
+                .map_err(mismatch_failure)?;
         }
         Ok(())
     }
@@ -124,6 +146,14 @@ impl RecordEncoders {
 
 /// The name of the failure for a record that does not fit its schema.
 pub const SCHEMA_MISMATCH: &str = "SCHEMA_MISMATCH";
+
+fn mismatch_failure(what: String) -> Failure {
+    Failure::new(
+        SCHEMA_MISMATCH,
+        what,
+        "Correct it, or choose another subject or version",
+    )
+}
 
 /// Encodes the records of one file. The default only restores the bytes of a decoded export.
 #[derive(Clone, Default)]
@@ -274,6 +304,24 @@ impl SubjectEncoder {
         }
     }
 
+    fn describe_mismatch(&self, why: &str) -> String {
+        format!(
+            "the {} does not fit {}: {why}",
+            self.part.name(),
+            self.label
+        )
+    }
+
+    /// Whether a producer could send this text.
+    pub(super) fn check_text(&self, text: &str, checks_formats: bool) -> Result<(), String> {
+        let mut bytes = Some(text.as_bytes().to_vec());
+        self.encode_part(&mut bytes, &mut Vec::new(), StoredAs(""))?;
+
+        let checked = bytes.filter(|_| checks_formats);
+        let formats = checked.map_or(Ok(()), |encoded| self.encoder.check_formats(&encoded));
+        formats.map_err(|error| self.describe_mismatch(&error.message))
+    }
+
     /// Replaces the text of a key or value with its encoding.
     fn encode_part(
         &self,
@@ -281,13 +329,7 @@ impl SubjectEncoder {
         headers: &mut Vec<RawHeader>,
         stored_as: StoredAs<'_>,
     ) -> Result<(), String> {
-        let mismatch = |why: String| {
-            format!(
-                "the {} does not fit {}: {why}",
-                self.part.name(),
-                self.label
-            )
-        };
+        let mismatch = |why: String| self.describe_mismatch(&why);
         let is_protobuf = self.schema_type == SchemaType::Protobuf;
         let named = bytes
             .as_deref()

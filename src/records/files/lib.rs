@@ -31,9 +31,11 @@ mod sample;
 mod schema_file;
 mod stored_as;
 mod table_layout;
+mod template_check;
 mod time_columns;
 mod typed_table;
 mod unwrapping;
+mod varying;
 mod writer;
 
 #[cfg(test)]
@@ -56,6 +58,7 @@ pub use options::{
 pub use reader::RecordReader;
 pub use sample::{FormatSample, sample};
 pub use schema_file::read_schema_file;
+pub use varying::{DEFAULT_DISTINCT_KEYS, is_template, key_template, value_template};
 pub use writer::{DecodedPayload, RecordWriter, is_export_line};
 
 /// Bytes of a file's beginning that [`sample`] needs; the whole file if it is shorter.

@@ -1,9 +1,11 @@
 //! An example of an Avro schema. A record does not contain itself where the schema leaves a choice.
 
+use klar_model::PathStep;
+
 use super::naming::BranchNaming;
 use super::{AvroCodec, AvroKind, AvroType, TimeKind};
 use crate::example::{
-    EXAMPLE_FRACTION, EXAMPLE_INSTANT, EXAMPLE_UUID, FULL_EXAMPLE_VALUES, example_text,
+    EXAMPLE_FRACTION, EXAMPLE_INSTANT, EXAMPLE_UUID, FULL_EXAMPLE_VALUES, FieldDomain, example_text,
 };
 use crate::sink::{ContainerKind, FieldError, FieldOutput, FieldResult, FieldScalar};
 
@@ -17,6 +19,48 @@ impl AvroCodec {
             values: 0,
         };
         example.value(0, "", out)
+    }
+
+    pub fn field_domain(&self, path: &[PathStep]) -> Option<FieldDomain> {
+        self.domain_within(0, path)
+    }
+
+    fn domain_within(&self, type_index: usize, path: &[PathStep]) -> Option<FieldDomain> {
+        match (&self.types[type_index].kind, path) {
+            (AvroKind::Union(branches), _) => branches.iter().find_map(|branch| match path {
+                [PathStep::Field(name), rest @ ..] if *name == branch.name => {
+                    self.domain_within(branch.type_index, rest)
+                }
+                _ => self.domain_within(branch.type_index, path),
+            }),
+            (AvroKind::Record { fields, positions }, [PathStep::Field(name), rest @ ..]) => {
+                self.domain_within(fields[*positions.get(name)?].type_index, rest)
+            }
+            (AvroKind::Array(inner) | AvroKind::Map(inner), [_, rest @ ..]) => {
+                self.domain_within(*inner, rest)
+            }
+            (AvroKind::Enum(symbols), []) => Some(FieldDomain::of_symbols(symbols.iter())),
+            (AvroKind::Int | AvroKind::Long, []) => Some(FieldDomain::of_scale(0)),
+            (
+                AvroKind::Decimal {
+                    precision, scale, ..
+                },
+                [],
+            ) => {
+                // More digits than these are beyond any range that is suggested, and beyond a float's precision.
+                let nines = |digits: usize| "9".repeat(digits.min(7));
+                let max = format!(
+                    "0{}.{}0",
+                    nines(precision.saturating_sub(*scale)),
+                    nines(*scale)
+                );
+                Some(FieldDomain {
+                    max: max.parse().ok().filter(|_| *precision < scale + 7),
+                    ..FieldDomain::of_scale(*scale)
+                })
+            }
+            _ => None,
+        }
     }
 }
 

@@ -1,9 +1,12 @@
 //! An example of a Protobuf message. It sets the first member of each `oneof`, and no message contains itself.
 
+use klar_model::PathStep;
 use prost_reflect::{Cardinality, FieldDescriptor, Kind, MessageDescriptor};
 
 use super::WellKnownType;
-use crate::example::{EXAMPLE_FRACTION, EXAMPLE_INSTANT, FULL_EXAMPLE_VALUES, example_text};
+use crate::example::{
+    EXAMPLE_FRACTION, EXAMPLE_INSTANT, FULL_EXAMPLE_VALUES, FieldDomain, example_text,
+};
 use crate::sink::{ContainerKind, FieldOutput, FieldResult, FieldScalar};
 
 /// Optional messages below this level are left out.
@@ -11,6 +14,33 @@ const FULL_EXAMPLE_DEPTH: usize = 8;
 
 pub fn message_example(message: &MessageDescriptor, out: &mut FieldOutput<'_>) -> FieldResult {
     ProtobufExample::default().message(message, "", out)
+}
+
+pub fn message_field_domain(message: MessageDescriptor, path: &[PathStep]) -> Option<FieldDomain> {
+    let mut kind = Kind::Message(message);
+    for step in path {
+        // A repeated field has the kind of its elements.
+        let PathStep::Field(name) = step else {
+            continue;
+        };
+        let message = kind.as_message()?;
+        let field = if message.is_map_entry() {
+            message.map_entry_value_field()
+        } else {
+            message
+                .get_field_by_name(name)
+                .or_else(|| message.get_field_by_json_name(name))?
+        };
+        kind = field.kind();
+    }
+
+    let names = kind
+        .as_enum()?
+        .values()
+        .map(|symbol| symbol.name().to_owned());
+    Some(FieldDomain::of_symbols(
+        names.filter(|name| !name.ends_with("UNSPECIFIED")),
+    ))
 }
 
 #[derive(Default)]

@@ -13,7 +13,7 @@ use crate::cursor::{ByteCursor, put_zigzag};
 use crate::input::alternatives;
 use crate::sink::{FieldError, FieldResult, MAX_DEPTH};
 
-pub use example::message_example;
+pub use example::{message_example, message_field_domain};
 pub use read::read_message;
 pub use schemaless::{looks_like_protobuf, read_schemaless};
 pub use write::write_message;

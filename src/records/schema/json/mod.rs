@@ -7,6 +7,8 @@ mod linking;
 mod patterns;
 mod references;
 
+use std::sync::OnceLock;
+
 use jsonschema::error::ValidationErrorKind;
 use jsonschema::{Draft, PatternOptions, ValidationError, Validator};
 use klar_model::{PathStep, SchemaBundle};
@@ -24,6 +26,8 @@ pub struct JsonSchema {
     references: JsonReferences,
     linked: LinkedSchema,
     validator: Validator,
+    /// Only templates need it, so it is built on first use.
+    format_validator: OnceLock<Option<Validator>>,
 }
 
 /// The first place at which a JSON value does not fit its schema.
@@ -44,22 +48,14 @@ impl JsonSchema {
         // Up to draft 7, Confluent's registry reads a definition only if a `$ref` names it.
         let linked = LinkedSchema::new(&root, &references, is_modern(draft))?;
         check_against_draft(&linked.targets()[0], "#", draft)?;
-        let validator = jsonschema::options()
-            .offline()
-            .with_draft(draft)
-            .with_pattern_options(PatternOptions::fancy_regex().size_limit(MAX_PATTERN_BYTES))
-            .should_validate_formats(false)
-            .build(&linked.shallow_document())
-            .map_err(|error| {
-                let located = check_targets(&linked, draft).err();
-                located.unwrap_or_else(|| SchemaError::new(error.to_string()))
-            })?;
+        let validator = build_validator(&linked, draft, false)?;
         Ok(JsonSchema {
             root,
             draft,
             references,
             linked,
             validator,
+            format_validator: OnceLock::new(),
         })
     }
 
@@ -83,6 +79,19 @@ impl JsonSchema {
         result.map_err(|error| violation(&error, value))
     }
 
+    /// Checks the keyword `format` in a value that [`JsonSchema::validate`] has accepted.
+    ///
+    /// # Errors
+    /// A string does not have its format.
+    pub fn validate_formats(&self, value: &Value) -> Result<(), JsonViolation> {
+        let build = || build_validator(&self.linked, self.draft, true).ok();
+        let Some(validator) = self.format_validator.get_or_init(build) else {
+            return Ok(());
+        };
+        let result = validator.validate(value);
+        result.map_err(|error| violation(&error, value))
+    }
+
     /// The subschema that a `$ref` names, and then the document that contains it. `document` is the one that has the
     /// `$ref`: [`JsonSchema::root`], or one that this method returned.
     pub fn resolve<'a>(
@@ -92,6 +101,26 @@ impl JsonSchema {
     ) -> Option<(&'a Value, &'a Value)> {
         self.references.resolve(&self.root, document, reference)
     }
+}
+
+fn build_validator(
+    linked: &LinkedSchema,
+    draft: Draft,
+    checks_formats: bool,
+) -> Result<Validator, SchemaError> {
+    // The library knows `uuid` only from draft 2019-09 on, but schemas of draft 7 use it too.
+    let is_uuid = |text: &str| text.len() == 36 && apache_avro::Uuid::try_parse(text).is_ok();
+    jsonschema::options()
+        .offline()
+        .with_draft(draft)
+        .with_pattern_options(PatternOptions::fancy_regex().size_limit(MAX_PATTERN_BYTES))
+        .with_format("uuid", is_uuid)
+        .should_validate_formats(checks_formats)
+        .build(&linked.shallow_document())
+        .map_err(|error| {
+            let located = check_targets(linked, draft).err();
+            located.unwrap_or_else(|| SchemaError::new(error.to_string()))
+        })
 }
 
 fn is_modern(draft: Draft) -> bool {

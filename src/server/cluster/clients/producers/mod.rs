@@ -226,7 +226,11 @@ impl RunningProducers {
         }
         let number = self.next_id();
         let links = client_config(&self.bootstrap, &producer_client_id(number));
-        match create(number, links).and_then(|worker| worker.with_encoders(encoders)) {
+        let worker = create(number, links).and_then(|mut worker| {
+            worker.wall_offset = self.wall_offset;
+            worker.with_encoders(encoders)
+        });
+        match worker {
             Ok(plan) => {
                 self.workers.insert(number, plan);
                 Some(number)

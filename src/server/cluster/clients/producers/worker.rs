@@ -11,7 +11,7 @@ use klar_client::{
 use klar_files::RecordEncoders;
 use klar_model::{
     CommandId, Failure, MAX_PRODUCER_RATE, OneTransaction, ProducerPlan, ProducerSettings,
-    ProducerSnapshot, TransactionalPlan,
+    ProducerSnapshot, RecordPart, TransactionalPlan,
 };
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
@@ -191,7 +191,7 @@ impl ProducerWorker {
     /// Makes the producer encode its records.
     ///
     /// # Errors
-    /// One of the given records does not fit its schema, or the first that the templates make.
+    /// One of the given records does not fit its schema, or a choice of a placeholder does not.
     pub fn with_encoders(mut self, encoders: RecordEncoders) -> Result<ProducerWorker, Failure> {
         let encode = |record: &mut ProducerRecord| {
             encoders.encode(&mut record.key, &mut record.value, &mut record.headers)
@@ -199,8 +199,10 @@ impl ProducerWorker {
         match &mut self.fixed_records {
             Some(given) => given.iter_mut().try_for_each(encode)?,
             None => {
-                let random = &mut self.random.clone();
-                encode(&mut self.templates.record(&self.plan, random, 0, self.began))?;
+                let (key, value) = (self.templates.key.as_ref(), self.templates.value.as_ref());
+                let now = self.wall_offset.wall_time(self.began).as_time();
+                encoders.check_template(RecordPart::Key, key, self.plan.count, now)?;
+                encoders.check_template(RecordPart::Value, value, self.plan.count, now)?;
             }
         }
         Ok(ProducerWorker { encoders, ..self })

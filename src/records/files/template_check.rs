@@ -1,0 +1,69 @@
+//! Checks the choices of a template's placeholders against a schema, so that no record fails after others were sent.
+//!
+//! All placeholders advance together, so the number of rounds is that of the longest list of choices. Combinations of
+//! fields are only sampled, which is why a producer still encodes, and so checks, each record.
+
+use klar_base::ids::Time;
+use klar_client::RecordTemplate;
+use klar_protocol::records::murmur2;
+
+use super::{SubjectEncoder, excerpt};
+
+/// The last value of `{n}` that is checked for a producer without an end.
+const ENDLESS_COUNT: u64 = 1_000_000;
+/// The rounds that mix the choices, for rules that relate several fields.
+const MIXED_ROUNDS: usize = 16;
+
+impl SubjectEncoder {
+    /// Checks a template for `count` records, or for a producer without an end.
+    ///
+    /// # Errors
+    /// Names the field and the choice that does not fit.
+    pub fn check_template(
+        &self,
+        template: &RecordTemplate,
+        count: Option<u64>,
+        now: Time,
+    ) -> Result<(), String> {
+        let parts = template.choices(count.unwrap_or(ENDLESS_COUNT), now);
+        // Text without placeholders is held to the same rules as a single record.
+        let checks_formats = !template.is_plain();
+        let check = |texts: &[&str]| self.check_text(&texts.concat(), checks_formats);
+
+        let listed = parts.iter().map(Vec::len).max().unwrap_or(1);
+        let mixed = if listed > 1 { MIXED_ROUNDS } else { 0 };
+        let rounds = || (0..listed + mixed).map(|round| choose(&parts, round, round >= listed));
+        let Some((failing, why)) =
+            rounds().find_map(|texts| check(&texts).err().map(|why| (texts, why)))
+        else {
+            return Ok(());
+        };
+
+        // The choice at fault is the first that makes a fitting record fail. If none fits, the message has to do.
+        let Some(mut texts) = rounds().find(|texts| check(texts).is_ok()) else {
+            return Err(why);
+        };
+        for (index, choice) in failing.into_iter().enumerate() {
+            if std::mem::replace(&mut texts[index], choice) != choice
+                && let Err(why) = check(&texts)
+            {
+                return Err(format!("with the choice `{}`, {why}", excerpt(choice)));
+            }
+        }
+        Err(why)
+    }
+}
+
+/// One text for each part of the template.
+fn choose(parts: &[Vec<String>], round: usize, is_mixed: bool) -> Vec<&str> {
+    let mut texts = Vec::with_capacity(parts.len());
+    for (position, choices) in parts.iter().enumerate() {
+        let index = if is_mixed {
+            murmur2(&(round * parts.len() + position).to_le_bytes()) as usize % choices.len()
+        } else {
+            round.min(choices.len() - 1)
+        };
+        texts.push(choices[index].as_str());
+    }
+    texts
+}
