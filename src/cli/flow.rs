@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use klar_diagnosis::flow::{
-    FlowDirection, FlowEdge, FlowGraph, FlowProgress, FlowTopic, state_of, symptom_of,
+    FlowDirection, FlowEdge, FlowGraph, FlowProgress, FlowTopic, rate_text, state_of, symptom_of,
 };
 use klar_diagnosis::health::{HealthReport, TopicProgress};
 use klar_diagnosis::problems::{DiagnosedProblem, DiagnosisScope};
@@ -149,10 +149,7 @@ impl FlowReport {
         let group = edge.group.as_ref().filter(|group| *group != name);
         let rate = self.progress.health.rate_of(&self.graph, edge);
         let facts = [
-            rate.map(|rate| match rate {
-                0.05..9.95 => format!("{rate:.1}/s"),
-                _ => format!("{}/s", count(rate.round() as u64)),
-            }),
+            rate.map(rate_text),
             edge.lag
                 .map(|lag| format!("lag {}", count(lag.unsigned_abs()))),
             group.map(|group| format!("group {}", one_line(group))),

@@ -13,6 +13,7 @@ use jiff::{Timestamp, Zoned};
 use klar_base::ids::{Offset, Time};
 use klar_base::wall_clock::WallTime;
 
+pub use klar_diagnosis::flow::rate_text as rate;
 pub use klar_model::amounts::{bytes, count, pluralize};
 
 /// A signed whole number with thousands separators.
@@ -56,17 +57,6 @@ pub fn without_options(text: &str) -> String {
     let first = parts.next().into_iter();
     let rest = parts.map(|part| part.split_once(')').map_or(part, |(_, after)| after));
     first.chain(rest).collect()
-}
-
-/// Events per second: `0/s`, `0.4/s`, `812/s`, `12,400/s`.
-pub fn rate(per_second: f64) -> String {
-    if per_second <= 0.0 || !per_second.is_finite() {
-        "0/s".to_owned()
-    } else if per_second < 9.95 {
-        format!("{per_second:.1}/s")
-    } else {
-        format!("{}/s", count(per_second.round() as u64))
-    }
 }
 
 /// Bytes per second: `0 B/s`, `9.4 MiB/s`.

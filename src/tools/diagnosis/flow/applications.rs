@@ -5,10 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_base::ids::ProducerId;
 use klar_model::{ConnectionSnapshot, one_line};
 
-use super::client_ids::{chosen_name, language_of};
+use super::client_ids::{chosen_name, is_admin, language_of};
 use super::graph::{FlowApplication, JoinEvidence, only};
 use super::groups::base_groups;
+use super::identity::{GENERAL_TOOLS, JAVA_LAUNCHERS};
 use super::join::{ClientPlace, JoinedClients, place_of};
+use crate::problems::search::is_closed_by_client;
+
+/// How the groups begin that Kafka's own tools make up.
+const GENERATED_GROUP_PREFIXES: [&str; 3] = [
+    "console-consumer-",
+    "console-share-consumer",
+    "perf-consumer-",
+];
 
 pub fn describe(id: String, clients: &JoinedClients<'_>) -> FlowApplication {
     let connections = clients.connections.iter().copied();
@@ -72,6 +81,7 @@ pub fn describe(id: String, clients: &JoinedClients<'_>) -> FlowApplication {
         is_unlocated,
         is_own: is_own(clients),
         is_stopped: instances == 0,
+        is_one_off: instances == 0 && is_one_off(clients),
         last_active: connections
             .filter_map(|one| Some(one.contact.ended.as_ref()?.at))
             .max(),
@@ -111,10 +121,7 @@ fn instance_count(clients: &JoinedClients<'_>, places: usize) -> usize {
         return places + own;
     }
     // The members of a connector's group are tasks.
-    let workers = (clients
-        .connect_cluster()
-        .map(|cluster| cluster.members.len()))
-    .or(clients.connector().map(|_| 0));
+    let workers = clients.connector().map(|_| 0);
 
     // The threads of one Streams instance are members with the same client id before the thread's name.
     let instances = |members: &[(&str, &str)]| {
@@ -143,21 +150,17 @@ fn instance_count(clients: &JoinedClients<'_>, places: usize) -> usize {
 
 fn name(id: &str, clients: &JoinedClients<'_>) -> String {
     if let Some(program) = clients.sharing_program {
-        return program.to_owned();
+        return program_name(program).to_owned();
     } else if let Some(cluster) = clients.connect_cluster() {
         return cluster.name.to_owned();
-    } else if clients.connector().is_some() {
-        return "Kafka Connect".to_owned();
+    } else if let Some(connector) = clients.connector() {
+        return format!("{connector} connector");
     }
 
     let groups = base_groups(&clients.groups.iter().map(|group| group.name).collect());
     // NestJS gives every program the same group unless the user chooses one.
     if groups.len() > 1 || groups.iter().any(|group| group.starts_with("nestjs-group")) {
-        let program = clients.program().filter(|(_, is_specific)| *is_specific);
-        let name = clients
-            .client_name()
-            .or(program.map(|(program, _)| program));
-        return name.map_or_else(|| Vec::from_iter(groups).join(" + "), str::to_owned);
+        return name_of_several_groups(clients, &groups);
     }
     let client_ids = clients.connections.iter().map(|one| one.client_id.as_str());
     let chosen = client_ids.filter(|id| chosen_name(id).is_some() && !id.contains('@'));
@@ -169,10 +172,51 @@ fn name(id: &str, clients: &JoinedClients<'_>) -> String {
         .or(producer.filter(|name| !name.is_empty()))
         .or(clients.own_consumers.first().map(|one| one.client_id))
         .or(only(chosen.collect::<BTreeSet<_>>()))
-        .or(id.split_once(':').map(|(_, name)| name));
+        .or(id.split_once(':').map(|(_, name)| program_name(name)));
     name.filter(|name| !name.is_empty())
         .unwrap_or("no group id")
         .to_owned()
+}
+
+fn name_of_several_groups(clients: &JoinedClients<'_>, groups: &BTreeSet<&str>) -> String {
+    let program = clients.program().filter(|(_, is_specific)| *is_specific);
+    let program = program.map(|(program, _)| program_name(program));
+
+    // A name that only some of its clients have is that of one listener.
+    let mut ids = clients.connections.iter().map(|one| one.client_id.as_str());
+    let are_all_named = ids.all(|id| is_admin(id) || chosen_name(id).is_some());
+    let chosen = clients.client_name();
+    if let Some(name) = chosen.filter(|_| are_all_named).or(program).or(chosen) {
+        return name.to_owned();
+    }
+
+    match Vec::from_iter(groups.iter().copied())[..] {
+        [first, _, _, ..] => format!("{first} + {} groups", groups.len() - 1),
+        ref few => few.join(" + "),
+    }
+}
+
+fn program_name(program: &str) -> &str {
+    let mut launchers = JAVA_LAUNCHERS.iter();
+    let folder = launchers.find_map(|launcher| program.strip_suffix(launcher));
+    folder.unwrap_or(program)
+}
+
+/// Whether a stopped application looks like a finished run of a tool or script. A group of the user's own stands for a
+/// service, whose lag matters while it is stopped, and a client that has lost its broker may still run.
+fn is_one_off(clients: &JoinedClients<'_>) -> bool {
+    let program = clients.program();
+    let is_tool = program.is_some_and(|(program, _)| GENERAL_TOOLS.contains(&program));
+    let is_generated = |name: &str| {
+        let mut prefixes = GENERATED_GROUP_PREFIXES.iter();
+        prefixes.any(|prefix| name.starts_with(prefix))
+    };
+    let connections = clients.connections.iter();
+    let last = connections.max_by_key(|one| one.contact.ended.as_ref().map(|end| end.at));
+
+    (is_tool || clients.groups.iter().all(|group| is_generated(group.name)))
+        && last.is_none_or(|last| last.own || is_closed_by_client(last))
+        && clients.connector().is_none()
 }
 
 fn language<'a>(clients: &JoinedClients<'a>, software: &'a str) -> &'a str {

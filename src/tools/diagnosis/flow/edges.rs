@@ -2,19 +2,24 @@
 //!
 //! A group's subscription makes an edge, and the fetches of the application's connections give it its rate. A fetch
 //! names no group, so one that fits no subscription is a consumer without a group.
+//!
+//! A connection remembers all that it has ever done. What is no longer true of it is left out here: its use of a topic
+//! that was deleted since, a subscription that has changed, and the work of a process that has exited.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::Time;
 use klar_model::{
-    ClusterSnapshot, ConnectionSnapshot, SCHEMAS_TOPIC, TopicActivity, TopicSnapshot,
+    ClusterSnapshot, ConnectionSnapshot, EventKind, SCHEMAS_TOPIC, TopicActivity, TopicSnapshot,
 };
 
+use super::RECONNECT_GRACE_MS;
 use super::client_ids::is_admin;
 use super::graph::FlowDirection::{Read, Write};
-use super::graph::{FlowDirection, FlowEdge};
+use super::graph::{FlowApplication, FlowDirection, FlowEdge, FlowGraph};
 use super::groups::ReadingGroup;
 use super::join::JoinedClients;
+use crate::problems::search::is_closed_by_client;
 
 /// Direction, topic and group.
 type EdgeKey<'a> = (FlowDirection, &'a str, Option<&'a str>);
@@ -23,144 +28,292 @@ pub fn is_shown(topic: &TopicSnapshot) -> bool {
     !topic.internal && topic.name != SCHEMAS_TOPIC
 }
 
-/// The edges with the names of their topics, in the graph's order. Their indexes are not set yet.
-pub fn edges_of<'a>(
+pub struct EdgeFinder<'a> {
     snapshot: &'a ClusterSnapshot,
     now: Time,
-    clients: &JoinedClients<'a>,
-    is_stopped: bool,
-) -> Vec<(&'a str, FlowEdge)> {
-    let mut edges: BTreeMap<EdgeKey<'a>, FlowEdge> = BTreeMap::new();
-    for group in &clients.groups {
-        for (topic, lag) in &group.topics {
-            let edge = edges.entry((Read, topic, Some(group.name))).or_default();
-            (edge.lag, edge.is_share_group) = (*lag, group.is_share_group);
-        }
-    }
-    let exists = |topic: &str| snapshot.topic(topic).is_some();
-    for &connection in &clients.connections {
-        let activity = &connection.contact.activity;
-        for produced in activity.produced.iter().filter(|one| exists(&one.topic)) {
-            count(
-                edges.entry((Write, &produced.topic, None)).or_default(),
-                now,
-                produced,
-            );
-        }
-        // klar also fetches in order to show records, which is no part of the user's system.
-        if connection.own && clients.own_consumers.is_empty() {
-            continue;
-        }
-        for fetched in activity.fetched.iter().filter(|one| exists(&one.topic)) {
-            let group = fetching_group(clients, connection, &fetched.topic);
-            count(
-                edges.entry((Read, &fetched.topic, group)).or_default(),
-                now,
-                fetched,
-            );
-        }
-    }
-    for producer in clients
-        .own_producers
-        .iter()
-        .filter(|one| exists(&one.plan.topic))
-    {
-        let edge = edges
-            .entry((Write, &producer.plan.topic, None))
-            .or_default();
-        edge.records = Some(producer.acked);
-    }
-    let standalone = clients.own_consumers.iter().filter_map(|one| one.topic);
-    for topic in standalone.filter(|topic| exists(topic)) {
-        edges.entry((Read, topic, None)).or_default();
-    }
-    for key in attempted_edges(snapshot, clients, is_stopped) {
-        edges.entry(key).or_default();
-    }
-
-    edges.retain(|(_, topic, _), _| snapshot.topic(topic).is_none_or(|topic| is_shown(topic)));
-    let complete = |((direction, topic, group), edge): (EdgeKey<'a>, FlowEdge)| {
-        let group = group.map(str::to_owned);
-        (
-            topic,
-            FlowEdge {
-                direction,
-                group,
-                ..edge
-            },
-        )
-    };
-    edges.into_iter().map(complete).collect()
+    /// When each topic was last deleted, as far as the snapshot's events go back.
+    deletions: BTreeMap<&'a str, Time>,
 }
 
-/// The reads and writes that were refused, or whose topic is missing.
-fn attempted_edges<'a>(
-    snapshot: &'a ClusterSnapshot,
-    clients: &JoinedClients<'a>,
-    is_stopped: bool,
-) -> Vec<EdgeKey<'a>> {
-    let mut keys = Vec::new();
-    for &connection in &clients.connections {
-        if connection.own || is_admin(&connection.client_id) {
-            continue;
-        }
-
-        // An earlier run may have misspelt a topic that the running one has right.
-        let is_current = is_stopped || connection.contact.ended.is_none();
-        let counts = |topic: &&str| is_current || snapshot.topic(topic).is_some();
-        let activity = &connection.contact.activity;
-        for topic in activity.refused_writes().filter(counts) {
-            keys.push((Write, topic, None));
-        }
-        for topic in activity.refused_reads().filter(counts) {
-            keys.push((Read, topic, fetching_group(clients, connection, topic)));
-        }
-
-        let missing = activity.missing_topics.iter();
-        for topic in missing.filter(|topic| is_current && snapshot.topic(topic).is_none()) {
-            keys.push(missing_topic_edge(clients, connection, topic));
-        }
-    }
-
-    // A producer whose schema is refused sends the brokers nothing about its topic.
-    for refused in &snapshot.registry_refusals {
-        let mut connections = clients.connections.iter();
-        if let (Some(process), Some(topic)) = (&refused.process, refused.refusal.topic.as_deref())
-            && connections.any(|connection| connection.contact.process.as_deref() == Some(process))
-        {
-            keys.push((Write, topic, None));
-        }
-    }
-    keys
-}
-
-fn count(edge: &mut FlowEdge, now: Time, activity: &TopicActivity) {
-    edge.records = Some(edge.records.unwrap_or(0).saturating_add(activity.records));
-    edge.rate = Some(edge.rate.unwrap_or(0.0) + activity.rate(now));
-    edge.last_active = edge.last_active.max(activity.last_record);
-}
-
-/// The application's group that reads a topic; among several, one that has a member with the connection's client id.
-fn fetching_group<'a>(
-    clients: &JoinedClients<'a>,
-    connection: &ConnectionSnapshot,
-    topic: &str,
-) -> Option<&'a str> {
-    let mut groups = clients
-        .groups
-        .iter()
-        .filter(|group| group.topics.contains_key(topic));
-    let is_member = |group: &&ReadingGroup<'_>| {
-        group
-            .members
+impl<'a> EdgeFinder<'a> {
+    pub fn new(snapshot: &'a ClusterSnapshot, now: Time) -> EdgeFinder<'a> {
+        let deletions = snapshot
+            .events
             .iter()
-            .any(|(id, _)| *id == connection.client_id)
-    };
-    groups
-        .clone()
-        .find(is_member)
-        .or_else(|| groups.next())
-        .map(|group| group.name)
+            .filter_map(|event| match &event.kind {
+                EventKind::TopicDeleted { topic, .. } => Some((topic.as_str(), event.time)),
+                _ => None,
+            });
+        EdgeFinder {
+            snapshot,
+            now,
+            deletions: deletions.collect(),
+        }
+    }
+
+    /// The edges with the names of their topics, in the graph's order. Their indexes are not set yet, and their
+    /// `write_share` is still a rate.
+    pub fn edges_of(
+        &self,
+        clients: &JoinedClients<'a>,
+        application: &FlowApplication,
+    ) -> Vec<(&'a str, FlowEdge)> {
+        let (snapshot, subscriptions) = (self.snapshot, Subscriptions::of(clients));
+        let mut edges: BTreeMap<EdgeKey<'a>, FlowEdge> = BTreeMap::new();
+        for group in &clients.groups {
+            for (topic, lag) in &group.topics {
+                let edge = edges.entry((Read, topic, Some(group.name))).or_default();
+                (edge.lag, edge.is_share_group) = (*lag, group.is_share_group);
+            }
+        }
+        self.add_traffic(clients, application, &subscriptions, &mut edges);
+
+        let exists = |topic: &str| snapshot.topic(topic).is_some();
+        for producer in clients
+            .own_producers
+            .iter()
+            .filter(|one| exists(&one.plan.topic))
+        {
+            let edge = edges
+                .entry((Write, &producer.plan.topic, None))
+                .or_default();
+            edge.records = Some(producer.acked);
+        }
+        let standalone = clients.own_consumers.iter().filter_map(|one| one.topic);
+        for topic in standalone.filter(|topic| exists(topic)) {
+            edges.entry((Read, topic, None)).or_default();
+        }
+        for key in self.attempted_edges(clients, application, &subscriptions) {
+            edges.entry(key).or_default();
+        }
+
+        edges.retain(|(_, topic, _), _| snapshot.topic(topic).is_none_or(|topic| is_shown(topic)));
+        let complete = |((direction, topic, group), edge): (EdgeKey<'a>, FlowEdge)| {
+            let group = group.map(str::to_owned);
+            (
+                topic,
+                FlowEdge {
+                    direction,
+                    group,
+                    ..edge
+                },
+            )
+        };
+        edges.into_iter().map(complete).collect()
+    }
+
+    /// Counts the records that the application's connections have written and fetched.
+    fn add_traffic(
+        &self,
+        clients: &JoinedClients<'a>,
+        application: &FlowApplication,
+        subscriptions: &Subscriptions<'a>,
+        edges: &mut BTreeMap<EdgeKey<'a>, FlowEdge>,
+    ) {
+        let exists = |activity: &&TopicActivity| self.snapshot.topic(&activity.topic).is_some();
+        let mut earlier = Vec::new();
+        for &connection in &clients.connections {
+            let activity = &connection.contact.activity;
+            let has_exited = application.is_stopped || has_exited(connection, application);
+            let is_long_closed = self.is_long_closed(connection) && !application.is_stopped;
+
+            for produced in activity.produced.iter().filter(exists) {
+                let key = (Write, &*produced.topic, None);
+                if self.is_deleted_since(&produced.topic, produced.last_record) {
+                    continue;
+                }
+                if has_exited && is_long_closed {
+                    earlier.push((key, produced));
+                } else {
+                    self.count(edges.entry(key).or_default(), produced, has_exited);
+                }
+            }
+
+            // klar also fetches in order to show records, which is no part of the user's system.
+            if connection.own && clients.own_consumers.is_empty() {
+                continue;
+            }
+            for fetched in activity.fetched.iter().filter(exists) {
+                let group = match subscriptions.groups_fetching(connection, &fetched.topic) {
+                    [] if is_long_closed => continue,
+                    [] if subscriptions.has_left(connection, fetched, self.now) => continue,
+                    [] => None,
+                    [group] => Some(*group),
+                    // One group's records must not make another one look healthy.
+                    _ => continue,
+                };
+                let key = (Read, &*fetched.topic, group);
+                if self.has_ended_before_deletion(connection, &fetched.topic) {
+                    continue;
+                }
+                let edge = edges.entry(key).or_default();
+                if !self.is_deleted_since(&fetched.topic, fetched.last_record) {
+                    self.count(edge, fetched, has_exited);
+                }
+            }
+        }
+
+        for (key, produced) in earlier {
+            if let Some(edge) = edges.get_mut(&key) {
+                self.count(edge, produced, true);
+            }
+        }
+    }
+
+    /// The reads and writes that were refused, or whose topic is missing.
+    fn attempted_edges(
+        &self,
+        clients: &JoinedClients<'a>,
+        application: &FlowApplication,
+        subscriptions: &Subscriptions<'a>,
+    ) -> Vec<EdgeKey<'a>> {
+        let (snapshot, mut keys) = (self.snapshot, Vec::new());
+        for &connection in &clients.connections {
+            if connection.own || is_admin(&connection.client_id) {
+                continue;
+            }
+
+            // An earlier run may have misspelt a topic that the running one has right.
+            let is_current = application.is_stopped || connection.contact.ended.is_none();
+            let is_over = !is_current
+                && has_exited(connection, application)
+                && self.is_long_closed(connection);
+            let counts = |topic: &&str| {
+                (is_current || snapshot.topic(topic).is_some())
+                    && !is_over
+                    && !self.has_ended_before_deletion(connection, topic)
+            };
+            let group_of = |topic: &'a str| {
+                subscriptions
+                    .groups_fetching(connection, topic)
+                    .first()
+                    .copied()
+            };
+
+            let activity = &connection.contact.activity;
+            for topic in activity.refused_writes().filter(counts) {
+                keys.push((Write, topic, None));
+            }
+            for topic in activity.refused_reads().filter(counts) {
+                keys.push((Read, topic, group_of(topic)));
+            }
+            let missing = activity.missing_topics.iter().map(String::as_str);
+            for topic in missing.filter(|topic| counts(topic) && snapshot.topic(topic).is_none()) {
+                keys.push(match group_of(topic) {
+                    Some(group) => (Read, topic, Some(group)),
+                    None => missing_topic_edge(clients, connection, topic),
+                });
+            }
+        }
+
+        // A producer whose schema is refused sends the brokers nothing about its topic.
+        for refused in &snapshot.registry_refusals {
+            let mut connections = clients.connections.iter();
+            if let (Some(process), Some(topic)) =
+                (&refused.process, refused.refusal.topic.as_deref())
+                && connections
+                    .any(|connection| connection.contact.process.as_deref() == Some(process))
+            {
+                keys.push((Write, topic, None));
+            }
+        }
+        keys
+    }
+
+    fn count(&self, edge: &mut FlowEdge, activity: &TopicActivity, has_exited: bool) {
+        let rate = activity.rate(self.now);
+        edge.records = Some(edge.records.unwrap_or(0).saturating_add(activity.records));
+        edge.rate = Some(edge.rate.unwrap_or(0.0) + if has_exited { 0.0 } else { rate });
+        edge.write_share += rate;
+        edge.last_active = edge.last_active.max(activity.last_record);
+    }
+
+    fn is_deleted_since(&self, topic: &str, time: Option<Time>) -> bool {
+        let deleted = self.deletions.get(topic);
+        time.zip(deleted)
+            .is_some_and(|(time, deleted)| time < *deleted)
+    }
+
+    fn has_ended_before_deletion(&self, connection: &ConnectionSnapshot, topic: &str) -> bool {
+        self.is_deleted_since(topic, connection.contact.ended.as_ref().map(|end| end.at))
+    }
+
+    /// A connection that a broker's failure has ended does not count: its client still wants its topics.
+    fn is_long_closed(&self, connection: &ConnectionSnapshot) -> bool {
+        let ended = connection.contact.ended.as_ref().map(|end| end.at);
+        is_closed_by_client(connection) && ended <= Some(self.now.plus_ms(-RECONNECT_GRACE_MS))
+    }
+}
+
+/// Whether the connection's process is known, and is not among the application's running ones.
+fn has_exited(connection: &ConnectionSnapshot, application: &FlowApplication) -> bool {
+    let process = connection.contact.process.as_ref();
+    process.is_some_and(|process| application.process_ids.binary_search(&process.id).is_err())
+}
+
+/// Turns each `write_share` into the part of its topic's writes that running processes have made on that edge.
+pub fn share_out_writes(graph: &mut FlowGraph) {
+    let mut totals = vec![0.0; graph.topics.len()];
+    for edge in graph.edges.iter().filter(|edge| edge.direction == Write) {
+        totals[edge.topic] += edge.write_share;
+    }
+    for edge in &mut graph.edges {
+        let rate = edge
+            .rate
+            .filter(|rate| *rate > 0.0 && edge.direction == Write);
+        edge.write_share = rate.map_or(0.0, |rate| rate / totals[edge.topic]);
+    }
+}
+
+/// The groups of one application by what they read.
+#[derive(Default)]
+struct Subscriptions<'a> {
+    /// By topic, and by the client id of a member or else `None` for any.
+    readers: BTreeMap<(&'a str, Option<&'a str>), Vec<&'a str>>,
+    /// A topic that a group has left, and the client id of one of its members.
+    former: BTreeSet<(&'a str, &'a str)>,
+}
+
+impl<'a> Subscriptions<'a> {
+    fn of(clients: &JoinedClients<'a>) -> Subscriptions<'a> {
+        let mut all = Subscriptions::default();
+        for group in &clients.groups {
+            let ids: BTreeSet<&str> = group.members.iter().map(|(id, _)| *id).collect();
+            for id in ids.iter().copied().map(Some).chain([None]) {
+                for topic in group.topics.keys() {
+                    all.readers
+                        .entry((*topic, id))
+                        .or_default()
+                        .push(group.name);
+                }
+            }
+            for topic in &group.former_topics {
+                all.former.extend(ids.iter().map(|id| (*topic, *id)));
+            }
+        }
+        all
+    }
+
+    /// The groups that read a topic. Those that have a member with the connection's client id rule out the others.
+    fn groups_fetching(&self, connection: &'a ConnectionSnapshot, topic: &'a str) -> &[&'a str] {
+        let members = self.readers.get(&(topic, Some(&*connection.client_id)));
+        members
+            .or(self.readers.get(&(topic, None)))
+            .map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether a member has fetched the topic under an earlier subscription.
+    fn has_left(
+        &self,
+        connection: &'a ConnectionSnapshot,
+        fetched: &'a TopicActivity,
+        now: Time,
+    ) -> bool {
+        let id = connection.client_id.as_str();
+        let mut others = connection.contact.activity.fetched.iter();
+        others.any(|other| self.readers.contains_key(&(&*other.topic, Some(id))))
+            || self.former.contains(&(&*fetched.topic, id)) && fetched.rate(now) <= 0.0
+    }
 }
 
 /// Metadata does not say what a client wants with a topic, so its other requests decide.
@@ -173,13 +326,13 @@ fn missing_topic_edge<'a>(
     let named = activity.groups.iter().chain(&activity.looked_up_groups);
     let is_named = |group: &&ReadingGroup<'_>| named.clone().any(|name| name == group.name);
     // A group without topics waits for one.
-    let is_waiting =
-        |group: &&ReadingGroup<'_>| group.topics.is_empty() && activity.produced.is_empty();
+    let is_producer = !activity.produced.is_empty() || connection.client_id.contains("producer");
+    let is_waiting = |group: &&ReadingGroup<'_>| group.topics.is_empty() && !is_producer;
     let groups = || clients.groups.iter();
     let group = groups()
         .find(is_named)
         .or_else(|| groups().find(is_waiting));
-    let group = fetching_group(clients, connection, topic).or(group.map(|group| group.name));
+    let group = group.map(|group| group.name);
     let is_consumer = group.is_some()
         || named.count() > 0
         || connection.contact.isolation.is_some()

@@ -1,7 +1,7 @@
 //! The types of the graph, and lookups in it.
 
 use klar_base::ids::{BrokerId, ConnectionId, ProducerId, Time};
-use klar_model::amounts::pluralize;
+use klar_model::amounts::{count, pluralize};
 use serde::Serialize;
 
 use super::client_ids::chosen_name;
@@ -55,6 +55,9 @@ pub struct FlowApplication {
     pub is_own: bool,
     /// It has neither an open connection nor a group member.
     pub is_stopped: bool,
+    /// It is a tool or script that has finished.
+    #[serde(skip)]
+    pub is_one_off: bool,
     /// When it last wrote or read a record, or disconnected.
     pub last_active: Option<Time>,
 }
@@ -107,8 +110,11 @@ pub struct FlowEdge {
     /// The records on the connections that brokers remember, counted each time that they are fetched. `None` if no
     /// connection is known to carry them.
     pub records: Option<u64>,
-    /// Records per second in the last five seconds; `None` like `records`.
+    /// Records per second in the last five seconds, without those of processes that have exited; `None` like `records`.
     pub rate: Option<f64>,
+    /// For a write, its part of what the topic got in those seconds, from 0 to 1.
+    #[serde(skip)]
+    pub write_share: f64,
     /// When a record last passed.
     pub last_active: Option<Time>,
     /// The sum over the partitions with a committed offset; `None` without one.
@@ -262,8 +268,11 @@ impl FlowGraph {
     }
 
     pub fn edges_of_application(&self, application: usize) -> impl Iterator<Item = &FlowEdge> {
-        let edges = self.edges.iter();
-        edges.filter(move |edge| edge.application == application)
+        let first = self
+            .edges
+            .partition_point(|edge| edge.application < application);
+        let edges = self.edges[first..].iter();
+        edges.take_while(move |edge| edge.application == application)
     }
 
     pub fn edges_of_topic(&self, topic: usize) -> impl Iterator<Item = &FlowEdge> {
@@ -271,8 +280,22 @@ impl FlowGraph {
     }
 }
 
+/// A lower rate is written as `0/s`.
+pub const MIN_SHOWN_RATE: f64 = 0.05;
+
+/// Events per second, as the window and `klar ctl` write them: `0/s`, `0.4/s`, `812/s`, `12,400/s`.
+pub fn rate_text(per_second: f64) -> String {
+    if per_second < MIN_SHOWN_RATE || !per_second.is_finite() {
+        "0/s".to_owned()
+    } else if per_second < 9.95 {
+        format!("{per_second:.1}/s")
+    } else {
+        format!("{}/s", count(per_second.round() as u64))
+    }
+}
+
 /// The item, if there is exactly one.
-pub(super) fn only<T>(items: impl IntoIterator<Item = T>) -> Option<T> {
+pub(crate) fn only<T>(items: impl IntoIterator<Item = T>) -> Option<T> {
     let mut items = items.into_iter();
     items.next().filter(|_| items.next().is_none())
 }

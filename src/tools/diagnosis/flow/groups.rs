@@ -12,10 +12,32 @@ pub struct ReadingGroup<'a> {
     pub is_share_group: bool,
     /// Its members are Kafka Connect workers.
     pub is_connect_cluster: bool,
-    /// The client id and host of each member.
+    /// The client id and host of each member, unless its process is known to have exited.
     pub members: Vec<(&'a str, &'a str)>,
     /// The topics that it reads, each with its lag if that is known.
     pub topics: BTreeMap<&'a str, Option<i64>>,
+    /// The topics that it has read, and no longer subscribes to.
+    pub former_topics: BTreeSet<&'a str>,
+}
+
+/// A member's client id and host, and a topic that its group reads or `None` for any.
+type MemberKey<'a> = ((&'a str, &'a str), Option<&'a str>);
+
+pub fn groups_by_member<'a>(
+    groups: &BTreeMap<&'a str, ReadingGroup<'a>>,
+) -> BTreeMap<MemberKey<'a>, BTreeSet<&'a str>> {
+    let mut index: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+    for group in groups.values() {
+        for member in BTreeSet::from_iter(&group.members) {
+            for topic in group.topics.keys().copied().map(Some).chain([None]) {
+                index
+                    .entry((*member, topic))
+                    .or_default()
+                    .insert(group.name);
+            }
+        }
+    }
+    index
 }
 
 /// All groups by name.
@@ -60,14 +82,18 @@ fn consumer_group<'a>(snapshot: &'a ClusterSnapshot, group: &'a GroupSnapshot) -
     let lags = described_lags(snapshot, group);
     let by_topic = lags.chunk_by(|one, next| one.topic == next.topic);
     let lags = by_topic.map(|lags| (lags[0].topic, LagSum::of(lags).number()));
+    let topics = topics_with_lag(snapshot, subscribed, committed.clone(), lags);
+    let former = committed.filter(|topic| !topics.contains_key(topic.as_str()));
     ReadingGroup {
         name: &group.group,
         is_share_group: false,
         is_connect_cluster: group.protocol_type == "connect",
         members: members
+            .filter(|one| snapshot.exited_member(&group.group, &one.id).is_none())
             .map(|one| (&*one.client_id, host(&one.host)))
             .collect(),
-        topics: topics_with_lag(snapshot, subscribed, committed, lags),
+        former_topics: former.map(String::as_str).collect(),
+        topics,
     }
 }
 
@@ -76,6 +102,8 @@ fn share_group<'a>(snapshot: &ClusterSnapshot, group: &'a ShareGroupSnapshot) ->
     let subscribed = members.clone().flat_map(|one| &one.subscribed);
     let committed = partitions.clone().map(|one| &one.topic);
     let lags = partitions.map(|one| (one.topic.as_str(), one.lag(snapshot)));
+    let topics = topics_with_lag(snapshot, subscribed, committed.clone(), lags);
+    let former = committed.filter(|topic| !topics.contains_key(topic.as_str()));
     ReadingGroup {
         name: &group.group,
         is_share_group: true,
@@ -83,7 +111,8 @@ fn share_group<'a>(snapshot: &ClusterSnapshot, group: &'a ShareGroupSnapshot) ->
         members: members
             .map(|one| (&*one.client_id, host(&one.host)))
             .collect(),
-        topics: topics_with_lag(snapshot, subscribed, committed, lags),
+        former_topics: former.map(String::as_str).collect(),
+        topics,
     }
 }
 

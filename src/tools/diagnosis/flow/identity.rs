@@ -12,8 +12,11 @@ pub const INTERPRETERS: &[&str] = &[
     "bun", "dotnet", "java", "node", "nodejs", "php", "pypy", "python", "ruby",
 ];
 
+/// These start a Java service, which its folder names better.
+pub const JAVA_LAUNCHERS: [&str; 3] = ["/JarLauncher", "/app.jar", "/quarkus-run.jar"];
+
 /// Programs that both produce and consume, as their arguments say.
-const GENERAL_TOOLS: &[&str] = &["kaf", "kafkacat", "kafkactl", "kcat", "rpk"];
+pub const GENERAL_TOOLS: &[&str] = &["kaf", "kafkacat", "kafkactl", "kcat", "rpk"];
 
 impl<'a> JoinedClients<'a> {
     /// The name that the user has given all of its named clients.
@@ -41,7 +44,7 @@ impl<'a> JoinedClients<'a> {
         self.groups.iter().find(|group| group.is_connect_cluster)
     }
 
-    /// The first of its connectors by name, if it is a Connect worker.
+    /// The connector of Kafka Connect whose tasks it consists of.
     pub fn connector(&self) -> Option<&'a str> {
         let connections = self.connections.iter();
         connections

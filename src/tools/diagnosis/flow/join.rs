@@ -12,18 +12,21 @@ use klar_model::{
 };
 
 use super::client_ids::{
-    chosen_name, connector_of, is_admin, is_connect_storage, is_named_after_group,
+    chosen_name, connector_of, is_admin, is_connect_storage, is_named_after_group, language_of,
 };
-use super::graph::JoinEvidence;
-use super::groups::{ReadingGroup, base_group, base_groups, host, reading_groups};
+use super::graph::{JoinEvidence, only};
+use super::groups::{
+    ReadingGroup, base_group, base_groups, groups_by_member, host, reading_groups,
+};
 use super::identity::identity;
 use super::shared_groups::split_by_program;
 use super::short_runs::short_run_pairs;
+use crate::problems::search::is_closed_by_client;
 
 /// How long a client without a group stays in the graph after it has ended.
 pub const STOPPED_CLIENT_VISIBLE_MS: i64 = 10 * 60 * 1_000;
 
-/// A process or client id with more unrelated groups or client names than this is shown as several applications.
+/// An address or client id with more unrelated groups or client names than this is shown as several applications.
 const MAX_UNRELATED_PARTS: usize = 2;
 
 /// The parts of one application.
@@ -85,8 +88,7 @@ enum JoinKey<'a> {
     Transaction(&'a str),
     Place(ClientPlace<'a>),
     Name(&'a str, Option<ClientPlace<'a>>),
-    /// The standalone Connect worker on this host.
-    ConnectWorker(&'a str),
+    Connector(&'a str),
 }
 
 /// Disjoint sets of keys, each with the weakest evidence that has merged it.
@@ -207,10 +209,13 @@ fn client_connections(snapshot: &ClusterSnapshot, now: Time) -> Vec<&ConnectionS
 impl<'a> ClientJoiner<'a> {
     /// Joins by what requests name: groups, producer ids and transactional ids.
     fn join_by_requests(&mut self) {
+        let activities = self.connections.iter().map(|one| &one.contact.activity);
+        let accepted = activities.filter(|activity| activity.refusals.is_empty());
+        let joined: BTreeSet<&String> = accepted.flat_map(|activity| &activity.groups).collect();
         let groups: Vec<_> = self
             .connections
             .iter()
-            .map(|one| self.groups_of(one))
+            .map(|one| self.groups_of(one, &joined))
             .collect();
         for (index, connection) in self.connections.iter().enumerate() {
             let mut join =
@@ -245,7 +250,12 @@ impl<'a> ClientJoiner<'a> {
         }
     }
 
-    fn groups_of(&self, connection: &'a ConnectionSnapshot) -> Vec<&'a str> {
+    /// `joined` has the groups that any connection has used. Those of them that do not exist were deleted.
+    fn groups_of(
+        &self,
+        connection: &'a ConnectionSnapshot,
+        joined: &BTreeSet<&String>,
+    ) -> Vec<&'a str> {
         if connection.own || is_admin(&connection.client_id) {
             return Vec::new();
         }
@@ -253,60 +263,72 @@ impl<'a> ClientJoiner<'a> {
         let used = activity.groups.iter().map(String::as_str);
         let mut groups: Vec<&str> = used.filter(|name| self.groups.contains_key(name)).collect();
         // A tool that describes groups looks them up, too. But they exist, and it asks for no missing topic.
-        if let ([group], true) = (&activity.looked_up_groups[..], activity.groups.is_empty())
-            && !(self.groups.contains_key(group.as_str()) && activity.missing_topics.is_empty())
-        {
-            groups.push(group);
+        if let ([group], true) = (&activity.looked_up_groups[..], activity.groups.is_empty()) {
+            let is_awaited = if self.groups.contains_key(group.as_str()) {
+                !activity.missing_topics.is_empty()
+            } else {
+                !(is_closed_by_client(connection) && joined.contains(group))
+            };
+            groups.extend(is_awaited.then_some(group.as_str()));
         }
         groups
     }
 
-    /// Joins the connections of each process or host, unless it has many unrelated parts. Returns the other connections.
+    /// Joins the tasks of each connector, and the other connections of each process or host. Returns those that remain.
     fn join_by_place(&mut self) -> Vec<usize> {
         let mut places: BTreeMap<Option<ClientPlace<'a>>, Vec<usize>> = BTreeMap::new();
-        for (index, connection) in self.connections.iter().enumerate() {
-            if !connection.own {
-                places.entry(place_of(connection)).or_default().push(index);
+        for (index, &connection) in self.connections.iter().enumerate() {
+            let place = place_of(connection);
+            match connector_of(&connection.client_id) {
+                _ if connection.own => {}
+                Some(name) => {
+                    let evidence = match place {
+                        Some(ClientPlace::Process(..)) => JoinEvidence::Process,
+                        _ => JoinEvidence::ClientId,
+                    };
+                    let task = JoinKey::Connection(index);
+                    self.sets.join(task, JoinKey::Connector(name), evidence);
+                }
+                None => places.entry(place).or_default().push(index),
             }
         }
+
         let mut loose = places.remove(&None).unwrap_or_default();
         for (place, indexes) in places
             .into_iter()
             .filter_map(|(place, all)| Some((place?, all)))
         {
-            let evidence = match place {
-                ClientPlace::Process(..) => JoinEvidence::Process,
-                ClientPlace::Host(_) => JoinEvidence::Address,
-            };
             let groups = indexes.iter().flat_map(|index| &self.used_groups[*index]);
             let groups: BTreeSet<&str> = groups.copied().collect();
-            let ids = indexes.iter().map(|index| self.connections[*index]);
-            let is_worker = ids
-                .clone()
-                .any(|connection| connector_of(&connection.client_id).is_some())
-                || groups
-                    .iter()
-                    .any(|group| self.groups[group].is_connect_cluster);
-            let names: BTreeSet<&str> = ids.filter_map(|one| chosen_name(&one.client_id)).collect();
-            if is_worker
-                || base_groups(&groups).len().max(base_groups(&names).len()) <= MAX_UNRELATED_PARTS
-            {
+            let connections = indexes.iter().map(|index| self.connections[*index]);
+            let (evidence, is_one_program) = match place {
+                ClientPlace::Process(..) => (JoinEvidence::Process, !is_forwarded(connections)),
+                ClientPlace::Host(_) => {
+                    let names = connections.filter_map(|one| chosen_name(&one.client_id));
+                    let names = base_groups(&names.collect()).len();
+                    let parts = base_groups(&groups).len().max(names);
+                    (JoinEvidence::Address, parts <= MAX_UNRELATED_PARTS)
+                }
+            };
+            if is_one_program {
                 for index in indexes {
                     self.sets
                         .join(JoinKey::Connection(index), JoinKey::Place(place), evidence);
                 }
                 continue;
             }
+
             for group in &groups {
                 let base = JoinKey::Group(base_group(group, &groups));
-                self.sets.join(JoinKey::Group(group), base, evidence);
+                self.sets
+                    .join(JoinKey::Group(group), base, JoinEvidence::Address);
             }
             loose.extend(indexes);
         }
         loose
     }
 
-    /// Joins the clients of a Connect worker whose process is unknown, by the ids that Connect gives them.
+    /// Joins a Connect worker's own clients by the ids that Connect gives them, if its process is unknown.
     fn join_connect_workers(&mut self, loose: &mut Vec<usize>) {
         let clusters = self
             .groups
@@ -316,21 +338,16 @@ impl<'a> ClientJoiner<'a> {
 
         loose.retain(|&index| {
             let connection = self.connections[index];
-            let (id, address) = (connection.client_id.as_str(), host(connection.host()));
-            let is_task = connector_of(id).is_some();
-            let mut candidates = clusters.iter().filter(|cluster| {
-                let mut workers = cluster.members.iter();
-                is_connect_storage(id, cluster.name)
-                    || workers.any(|worker| worker.1 == address && (is_task || worker.0 == id))
+            let client @ (id, _) = (connection.client_id.as_str(), host(connection.host()));
+            let candidates = clusters.iter().filter(|cluster| {
+                is_connect_storage(id, cluster.name) || cluster.members.contains(&client)
             });
-            let worker = match (candidates.next(), candidates.next()) {
-                (Some(cluster), None) => JoinKey::Group(cluster.name),
-                (None, _) if is_task => JoinKey::ConnectWorker(address),
-                _ => return true,
+            let Some(cluster) = only(candidates) else {
+                return true;
             };
 
-            self.sets
-                .join(JoinKey::Connection(index), worker, JoinEvidence::ClientId);
+            let (part, worker) = (JoinKey::Connection(index), JoinKey::Group(cluster.name));
+            self.sets.join(part, worker, JoinEvidence::ClientId);
             false
         });
     }
@@ -397,17 +414,9 @@ impl<'a> ClientJoiner<'a> {
 
     /// Joins by chosen client ids, and finds the group of a connection that only fetches.
     fn join_by_inference(&mut self, loose: &[usize]) {
-        let mut groups_by_member: BTreeMap<(&str, &str), BTreeSet<&'a str>> = BTreeMap::new();
+        let groups_by_member = groups_by_member(&self.groups);
         let mut groups_by_name: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
         let mut groups_by_place: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
-        for group in self.groups.values() {
-            for member in &group.members {
-                groups_by_member
-                    .entry(*member)
-                    .or_default()
-                    .insert(group.name);
-            }
-        }
         for &index in loose {
             let (connection, groups) = (self.connections[index], &self.used_groups[index]);
             let (name, place) = (chosen_name(&connection.client_id), place_of(connection));
@@ -439,29 +448,25 @@ impl<'a> ClientJoiner<'a> {
             }
             let activity = &connection.contact.activity;
             let is_specific = name.is_some() || is_named_after_group(id);
-            let fetches_for = |group: &str| {
-                let topics = &self.groups[group].topics;
-                activity
-                    .fetched
-                    .iter()
-                    .any(|one| topics.contains_key(&*one.topic))
+            let fetched = activity.fetched.iter().map(|one| Some(&*one.topic));
+            let any_topic = (is_specific && activity.fetched.is_empty()).then_some(None);
+            let member = (id, host(connection.host()));
+            let mut fitting = (fetched.chain(any_topic))
+                .filter_map(|topic| groups_by_member.get(&(member, topic)))
+                .flatten()
+                .copied()
+                .filter(|group| place.is_none() || groups_by_place[&place].contains(group));
+            let first = fitting.next();
+            let candidates = (first, fitting.find(|group| Some(*group) != first));
+            let evidence = if is_specific {
+                JoinEvidence::ClientId
+            } else {
+                JoinEvidence::Address
             };
-            let members = groups_by_member.get(&(id, host(connection.host())));
-            let candidates: Vec<&str> = (members.into_iter().flatten().copied())
-                .filter(|group| place.is_none() || groups_by_place[&place].contains(group))
-                .filter(|group| fetches_for(group) || is_specific && activity.fetched.is_empty())
-                .collect();
-            match candidates[..] {
-                [group] if is_specific => {
-                    self.sets
-                        .join(part, JoinKey::Group(group), JoinEvidence::ClientId)
-                }
-                [group] => self
-                    .sets
-                    .join(part, JoinKey::Group(group), JoinEvidence::Address),
-                _ if name.is_some() => {}
-                [] => {}
-                _ => _ = self.left_out.insert(index),
+            match candidates {
+                (Some(group), None) => self.sets.join(part, JoinKey::Group(group), evidence),
+                (Some(_), Some(_)) if name.is_none() => _ = self.left_out.insert(index),
+                _ => {}
             }
         }
     }
@@ -504,6 +509,17 @@ impl<'a> ClientJoiner<'a> {
         };
         sets.into_iter().map(with_evidence).collect()
     }
+}
+
+/// Whether one process has the connections of several languages, as a proxy does that klar does not know by name.
+fn is_forwarded<'a>(connections: impl Iterator<Item = &'a ConnectionSnapshot>) -> bool {
+    let languages = connections.flat_map(|connection| {
+        let process = connection.contact.process.as_ref();
+        let interpreted = process.map(|process| process.language.as_str());
+        [interpreted, language_of(&connection.software, "")]
+    });
+    let languages = languages.flatten().filter(|language| !language.is_empty());
+    languages.collect::<BTreeSet<_>>().len() > 1
 }
 
 /// Whether a connection without a group has done nothing that the graph could show.

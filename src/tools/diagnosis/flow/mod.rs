@@ -19,7 +19,11 @@ use std::collections::BTreeMap;
 
 pub use client_ids::chosen_name;
 pub(crate) use client_ids::is_admin;
-pub use graph::{FlowApplication, FlowDirection, FlowEdge, FlowGraph, FlowTopic, JoinEvidence};
+pub(crate) use graph::only;
+pub use graph::{
+    FlowApplication, FlowDirection, FlowEdge, FlowGraph, FlowTopic, JoinEvidence, MIN_SHOWN_RATE,
+    rate_text,
+};
 pub use join::STOPPED_CLIENT_VISIBLE_MS;
 pub(crate) use join::{ClientPlace, place_of};
 use klar_base::ids::Time;
@@ -34,16 +38,17 @@ const STREAMS_SUFFIXES: [&str; 4] = [
     "-subscription-response-topic",
 ];
 
-/// A client that never gets to a topic may close each connection before it tries again. It stays for this long.
+/// A client that never gets to a topic may close each connection before it tries again. It stays for this long, and so
+/// do the edges of an earlier run, which the new one has yet to confirm.
 const RECONNECT_GRACE_MS: i64 = 30_000;
 
 impl FlowGraph {
     /// `now` is cluster time. A remote cluster reports no connections, so it has one application for each group.
     pub fn of(snapshot: &ClusterSnapshot, now: Time) -> FlowGraph {
-        let mut found = Vec::new();
+        let (mut found, finder) = (Vec::new(), edges::EdgeFinder::new(snapshot, now));
         for (id, clients) in join::join_clients(snapshot, now) {
             let application = applications::describe(id, &clients);
-            let edges = edges::edges_of(snapshot, now, &clients, application.is_stopped);
+            let edges = finder.edges_of(&clients, &application);
             // A client that uses no topic matters only while the user runs it.
             let has_ended = application.is_stopped
                 && application.last_active <= Some(now.plus_ms(-RECONNECT_GRACE_MS));
@@ -74,6 +79,7 @@ impl FlowGraph {
             }
             graph.applications.push(application);
         }
+        edges::share_out_writes(&mut graph);
         applications::make_names_unique(&mut graph.applications);
         mark_streams_topics(&mut graph);
         for index in 0..graph.topics.len() {

@@ -1,7 +1,7 @@
 //! Separates different programs that have the same group id.
 //!
-//! Only running processes count as evidence: a program that was renamed is still one application, and instances often
-//! have client ids of their own.
+//! A program counts while it runs, and afterwards if it has a group of its own. So one that was renamed is still one
+//! application. Client ids are no evidence, because instances often have their own.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,23 +9,28 @@ use klar_model::{ClusterSnapshot, ConnectionSnapshot};
 
 use super::graph::{JoinEvidence, only};
 use super::groups::ReadingGroup;
-use super::identity::INTERPRETERS;
+use super::identity::{INTERPRETERS, JAVA_LAUNCHERS};
 use super::join::{JoinedClients, place_of};
 
-/// One part for each program, if several are members of one of the groups; otherwise `clients` as they are.
+/// One part for each program, if several share a group or each has its own; otherwise `clients` as they are.
 pub fn split_by_program<'a>(
     snapshot: &ClusterSnapshot,
     clients: JoinedClients<'a>,
 ) -> Vec<JoinedClients<'a>> {
-    if clients.groups.iter().all(|group| group.members.len() < 2) {
+    if clients.groups.len() < 2 && clients.groups.iter().all(|group| group.members.len() < 2) {
         return vec![clients];
     }
-    let (mut parts, others) = running_programs(&clients);
+    let (mut parts, others) = programs(&clients);
     let is_shared = |group: &ReadingGroup<'_>| {
         let programs = parts.iter().filter(|part| has_member(part, group));
         group.members.len() > 1 && programs.count() > 1
     };
-    if !clients.groups.iter().any(is_shared) {
+    let has_group =
+        |part: &JoinedClients<'_>| clients.groups.iter().any(|group| uses_group(part, group));
+    let are_separate = clients.groups.len() > 1
+        && parts.iter().all(has_group)
+        && others.iter().all(|other| other.contact.ended.is_some());
+    if parts.len() < 2 || !(are_separate || clients.groups.iter().any(is_shared)) {
         return vec![clients];
     }
 
@@ -41,8 +46,12 @@ pub fn split_by_program<'a>(
 
     for group in &clients.groups {
         let is_unclaimed = !parts.iter().any(|part| uses_group(part, group));
+        let is_in_use = parts
+            .iter()
+            .any(|part| is_running(part) && uses_group(part, group));
         for (index, part) in parts.iter_mut().enumerate() {
-            if uses_group(part, group) || is_unclaimed && index == 0 {
+            let is_user = uses_group(part, group) && (is_running(part) || !is_in_use);
+            if is_user || is_unclaimed && index == 0 {
                 let own = own_part_of(snapshot, group, part, &clients);
                 part.groups.push(own);
             }
@@ -52,22 +61,36 @@ pub fn split_by_program<'a>(
     parts
 }
 
-/// The connections of each known program that runs, and the other connections.
-fn running_programs<'a>(
+/// The connections of each known program that runs or has a group of its own, and the other connections.
+fn programs<'a>(
     clients: &JoinedClients<'a>,
 ) -> (Vec<JoinedClients<'a>>, Vec<&'a ConnectionSnapshot>) {
     let connections = clients.connections.iter().copied();
     let open = connections
         .clone()
         .filter(|connection| connection.contact.ended.is_none());
-    let running: BTreeSet<_> = open.map(place_of).collect();
+    let mut counted: BTreeSet<_> = open.map(place_of).collect();
+
+    let mut users: BTreeMap<&String, Vec<&ConnectionSnapshot>> = BTreeMap::new();
+    for connection in connections.clone() {
+        for group in &connection.contact.activity.groups {
+            users.entry(group).or_default().push(connection);
+        }
+    }
+    for users in users.values() {
+        let processes = users.iter().filter_map(|one| one.contact.process.as_ref());
+        let names = processes.map(|process| comparable_name(&process.program));
+        if names.collect::<BTreeSet<_>>().len() == 1 {
+            counted.extend(users.iter().copied().map(place_of));
+        }
+    }
 
     let (mut parts, mut others) = (BTreeMap::<String, JoinedClients<'a>>::new(), Vec::new());
     for connection in connections {
         if let Some(process) = &connection.contact.process
             && let program = process.program.as_str()
             && !INTERPRETERS.contains(&program)
-            && running.contains(&place_of(connection))
+            && counted.contains(&place_of(connection))
         {
             let part = parts.entry(comparable_name(program)).or_default();
             part.sharing_program = part.sharing_program.max(Some(program));
@@ -82,20 +105,16 @@ fn running_programs<'a>(
 
 /// The same for a program however it is started: `OrderServiceApplication` in an IDE, and `order-service` as a jar.
 fn comparable_name(program: &str) -> String {
-    let endings = [
-        ".py",
-        ".js",
-        ".ts",
-        "/JarLauncher",
-        "/app.jar",
-        "/quarkus-run.jar",
-        "Kt",
-        "Application",
-    ];
-    let name = endings
-        .iter()
-        .fold(program, |name, ending| name.trim_end_matches(ending));
+    let endings = JAVA_LAUNCHERS
+        .into_iter()
+        .chain([".py", ".js", ".ts", "Kt", "Application"]);
+    let name = endings.fold(program, |name, ending| name.trim_end_matches(ending));
     name.to_lowercase().replace(['-', '_'], "")
+}
+
+fn is_running(part: &JoinedClients<'_>) -> bool {
+    let mut connections = part.connections.iter();
+    connections.any(|connection| connection.contact.ended.is_none())
 }
 
 fn has_client_id(part: &JoinedClients<'_>, client_id: &str) -> bool {
@@ -112,7 +131,9 @@ fn uses_group(part: &JoinedClients<'_>, group: &ReadingGroup<'_>) -> bool {
 }
 
 fn has_member(part: &JoinedClients<'_>, group: &ReadingGroup<'_>) -> bool {
-    uses_group(part, group) && group.members.iter().any(|(id, _)| has_client_id(part, id))
+    is_running(part)
+        && uses_group(part, group)
+        && group.members.iter().any(|(id, _)| has_client_id(part, id))
 }
 
 fn fetches(clients: &JoinedClients<'_>, topic: &str) -> bool {

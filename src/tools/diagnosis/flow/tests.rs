@@ -12,6 +12,7 @@ use klar_model::{
 use super::client_ids::chosen_name;
 use super::{FlowDirection, FlowGraph, JoinEvidence, STOPPED_CLIENT_VISIBLE_MS};
 
+mod present;
 mod programs;
 
 const NOW: Time = Time(1_000_000_000);
@@ -251,7 +252,7 @@ fn containers_are_told_apart_by_address() {
 }
 
 #[test]
-fn a_process_is_split_only_if_it_has_many_unrelated_groups() {
+fn a_process_is_one_application_unless_it_forwards_other_programs() {
     let client = ("rdkafka", Some((1, "tests.py")));
     let mut system = TestSystem::with_topics(&["a", "b", "c", "d"]);
     system.produce(client, "a");
@@ -259,8 +260,10 @@ fn a_process_is_split_only_if_it_has_many_unrelated_groups() {
     system.consume(client, "red-retry-0", "b");
     assert_eq!(system.lines(), ["red x1 <a <b >a"]);
     system.consume(client, "green", "c");
-    assert_eq!(system.lines(), ["tests.py x1 <a <b <c >a"]);
     system.consume(client, "blue", "d");
+    assert_eq!(system.lines(), ["tests.py x1 <a <b <c <d >a"]);
+
+    system.0.connections[0].software = "apache-kafka-java 4.1.0".into();
     let expected = [
         "blue? x1 <d",
         "green? x1 <c",

@@ -19,7 +19,7 @@ use super::explanations::ProblemIndex;
 use super::group_steps::GroupReading;
 use super::partitions::{PartitionJudge, RECENT_MS};
 use super::{HealthState, ProgressStep, StepOutcome, StepReport, TopicProgress};
-use crate::flow::{FlowDirection, FlowEdge, FlowGraph};
+use crate::flow::{FlowDirection, FlowEdge, FlowGraph, only};
 use crate::problems::search::{ProblemSearch, WAIT_LIMIT_MS, duration_text};
 use crate::problems::{
     DENIED, DiagnosedProblem, MISSING_TOPIC, MISSPELT_TOPIC, OFFLINE_PARTITIONS, OPEN_TRANSACTION,
@@ -87,13 +87,14 @@ impl<'a> ConsumerSurvey<'a> {
         (progress, problems)
     }
 
-    /// The application's only group, if that names no topic because its members have left before their first commit.
+    /// The application's only group that names no topic because its members have left before their first commit.
     fn vacated_group(&self, edge: &FlowEdge) -> Option<&'a str> {
-        let [name] = &self.graph.applications[edge.application].groups[..] else {
-            return None;
-        };
-        let group = self.search.snapshot.group(name)?;
-        (group.members.is_empty() && group.offsets.is_empty()).then_some(name)
+        let names = self.graph.applications[edge.application].groups.iter();
+        let vacated = names.filter(|name| {
+            let group = self.search.snapshot.group(name);
+            group.is_some_and(|group| group.members.is_empty() && group.offsets.is_empty())
+        });
+        only(vacated).map(String::as_str)
     }
 
     /// Whether an external application had connections, and has none now.

@@ -2,7 +2,6 @@
 
 use egui::Ui;
 use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph};
-use klar_query::flow_edges::edge_text;
 use klar_query::flow_nodes::{FlowNodeId, GraphIndex};
 use klar_query::format;
 use klar_widgets::theme::{size, space};
@@ -106,7 +105,7 @@ fn draw_neighbours(
             let rate = rate.map_or(String::new(), |rate| format!("{} · ", format::rate(rate)));
             let row = ListRow {
                 name: other.name(graph),
-                number: &(rate + &edge_text(edge, view.now)),
+                number: &(rate + &view.edge_text(graph, edge)),
                 selected: false,
                 height: size::ROW,
                 dimmed: !graph.topics[edge.topic].exists,

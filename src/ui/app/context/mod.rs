@@ -22,6 +22,7 @@ use std::sync::Arc;
 
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
+use klar_diagnosis::flow::{FlowEdge, FlowGraph};
 use klar_model::{
     ClusterSnapshot, Command, CommandId, CommandProperty, ConnectionSnapshot, ConsumerSnapshot,
     Failure, ProducerSnapshot, SnapshotFocus, TopicSnapshot, VisibleRows, shell_word,
@@ -247,6 +248,13 @@ impl ViewContext<'_> {
     /// Records and bytes per second written to a topic.
     pub fn topic_rate(&self, topic: &Arc<TopicSnapshot>) -> (f64, f64) {
         self.history.topic_rate(self.rate_time, topic)
+    }
+
+    /// The figure for a read or a write: its lag, its rate, or when its last record passed.
+    pub fn edge_text(&self, graph: &FlowGraph, edge: &FlowEdge) -> String {
+        let topic = self.snapshot.topic(&graph.topics[edge.topic].name);
+        let topic_rate = topic.map_or(0.0, |topic| self.topic_rate(topic).0);
+        klar_query::flow_edges::edge_text(edge, topic_rate, self.now)
     }
 
     /// Records per second processed by a built-in consumer.

@@ -27,11 +27,14 @@ use crate::source_profile::SourceProfile;
 /// The interval between two counter samples.
 const SAMPLE_INTERVAL_US: u64 = 250_000;
 /// The number of counter samples kept for rates.
-const MAX_SAMPLES: usize = 8;
+const MAX_SAMPLES: usize = 22;
 /// The number of connections whose requests are counted.
 const MAX_COUNTED_CONNECTIONS: usize = 4_000;
 /// The window over which a rate is measured.
 const RATE_WINDOW_US: u64 = 1_000_000;
+/// The window of a topic's rate, which is that of the brokers' rates. Over one second, two records a second would read
+/// as anything from 1 to 4.
+const TOPIC_RATE_WINDOW_US: u64 = 5_000_000;
 /// The interval between two points of the throughput curve.
 const POINT_INTERVAL_US: u64 = 500_000;
 /// Points kept: one hour.
@@ -264,12 +267,12 @@ impl MetricsHistory {
         }
     }
 
-    /// Records and bytes per second written to one topic, over about the last second.
+    /// Records and bytes per second written to one topic, over about the last five seconds.
     pub fn topic_rate(&self, wall: WallTime, topic: &TopicSnapshot) -> (f64, f64) {
         if let Some(records) = self.inferred_rate(wall, topic) {
             return (records, 0.0);
         }
-        let before = self.baseline_sample(wall);
+        let before = self.topic_baseline(wall, |sample| sample.topics.contains_key(&topic.id));
         let Some((then, previous)) = before.and_then(|b| Some((b.wall, b.topics.get(&topic.id)?)))
         else {
             return (0.0, 0.0);
@@ -315,7 +318,22 @@ impl MetricsHistory {
             requests: 0.0,
             ..self.rates(wall, newest)
         };
+        let earlier = self.topic_baseline(wall, |_| true);
         rates != ClusterRates::default()
+            || earlier.is_some_and(|sample| sample.totals.records_in < newest.totals.records_in)
+    }
+
+    /// The oldest usable sample in a topic's window. An idle window takes no samples, so there may be none yet.
+    fn topic_baseline(
+        &self,
+        wall: WallTime,
+        is_usable: impl Fn(&CounterSample) -> bool,
+    ) -> Option<&CounterSample> {
+        let found = self.samples.iter().find(|sample| {
+            (RATE_WINDOW_US..=TOPIC_RATE_WINDOW_US).contains(&wall.since_us(sample.wall))
+                && is_usable(sample)
+        });
+        found.or_else(|| self.baseline_sample(wall))
     }
 
     /// The sample that rates are measured against: the newest that is old enough, else the oldest.

@@ -56,7 +56,17 @@ fn rates_are_differences_over_about_a_second_and_fall_to_zero() {
         history.rates(WallTime(19 * 250_000), &newest),
         ClusterRates::default()
     );
-    assert!(!history.is_settling(WallTime(19 * 250_000), &newest));
+
+    // A topic's rate has a longer window, and needs frames until it has fallen, too.
+    let later = WallTime(19 * 250_000);
+    assert_eq!(history.topic_rate(later, &newest.topics[0]).0.round(), 58.0);
+    assert!(history.is_settling(later, &newest));
+    for quarter in 20..32 {
+        observe(&mut history, Time(quarter * 250_000), &newest);
+    }
+    let later = WallTime(31 * 250_000);
+    assert_eq!(history.topic_rate(later, &newest.topics[0]), (0.0, 0.0));
+    assert!(!history.is_settling(later, &newest));
 }
 
 #[test]

@@ -64,23 +64,70 @@ fn the_name_of_a_framework_or_an_interpreter_merges_nothing() {
 }
 
 #[test]
-fn a_connect_worker_is_one_application() {
+fn a_service_with_many_groups_is_named_after_its_program_through_restarts() {
+    for (program, name) in [
+        ("pricing/quarkus-run.jar", "pricing"),
+        ("java", "a + 2 groups"),
+    ] {
+        let mut system = TestSystem::with_topics(&["a", "b", "c"]);
+        for id in [1, 2, 3] {
+            let process = Some((id, program));
+            system.consume(("kafka-consumer-a", process), "a", "a");
+            system.consume(("kafka-consumer-b", process), "b", "b");
+            system.consume(("kafka-consumer-c", process), "c", "c");
+            system.produce(("kafka-producer-b", process), "b");
+            if id == 1 {
+                system.exit(60_000, 1_000);
+            }
+        }
+        assert_eq!(system.lines(), [format!("{name} x2 <a <b <c >b")]);
+        assert_eq!(ids(&system), ["group:a"]);
+    }
+}
+
+#[test]
+fn programs_that_share_one_of_their_groups_stay_apart_when_one_stops() {
+    let mut system = TestSystem::with_topics(&["a", "b", "c"]);
+    let [billing, mailer] = [(1, "billing.py"), (2, "mailer.py")].map(|it| ("rdkafka", Some(it)));
+    system.consume(mailer, "mail", "b");
+    system.consume(mailer, "shared", "c");
+    system.exit(60_000, 1_000);
+    for group in &mut system.0.groups {
+        Arc::make_mut(group).members.clear();
+    }
+    system.consume(billing, "billing", "a");
+    system.consume(billing, "shared", "c");
+    assert_eq!(system.lines(), ["billing.py x1 <a <c", "mailer.py x0 <b"]);
+
+    system.consume(mailer, "mail", "b");
+    system.consume(mailer, "shared", "c");
+    assert_eq!(
+        system.lines(),
+        ["billing.py x1 <a <c", "mailer.py x1 <b <c"]
+    );
+}
+
+#[test]
+fn a_connect_worker_has_one_application_for_each_connector() {
     for (process, mark) in [(Some((1, "ConnectDistributed")), ""), (None, "?")] {
-        let mut system = TestSystem::with_topics(&["a", "b", "c", "status"]);
+        let mut system = TestSystem::with_topics(&["a", "c", "status"]);
         system.consume(("connector-consumer-s3-0", process), "connect-s3", "a");
         system.consume(("connector-consumer-s3-1", process), "connect-s3", "a");
-        system.consume(("connector-consumer-db-0", process), "connect-db", "b");
         system.produce(("connector-producer-files-0", process), "c");
-        assert_eq!(system.lines(), [format!("Kafka Connect{mark} x1 <a <b >c")]);
-
         system.consume(("connect-1", process), "workers", "status");
-        Arc::make_mut(&mut system.0.groups[2]).protocol_type = "connect".into();
+        Arc::make_mut(&mut system.0.groups[1]).protocol_type = "connect".into();
         system.produce(("workers-statuses", process), "status");
+
+        let expected = [
+            "files connector x1 >c".to_owned(),
+            format!("s3 connector{mark} x1 <a"),
+            format!("workers{mark} x1 <status >status"),
+        ];
+        assert_eq!(system.lines(), expected);
         assert_eq!(
-            system.lines(),
-            [format!("workers{mark} x1 <a <b <status >c >status")]
+            ids(&system),
+            ["connector:files", "group:connect-s3", "group:workers"]
         );
-        assert_eq!(ids(&system), ["group:workers"]);
     }
 }
 

@@ -65,6 +65,17 @@ pub const ACTIONS: &[UiAction] = &[
                 .shows_retry_topics ^= true;
         },
     ),
+    without_shortcut(
+        GROUP,
+        "Unfold or fold the stopped clients",
+        |_| true,
+        |view| {
+            view.state
+                .features
+                .get_mut::<FlowViewState>()
+                .shows_stopped_clients ^= true;
+        },
+    ),
 ];
 
 /// Opens a topic's page, or the page of an application's group. An application without a group is listed in Clients.

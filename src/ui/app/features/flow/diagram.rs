@@ -12,7 +12,7 @@ use klar_diagnosis::health::HealthReport;
 use klar_diagnosis::problems::DiagnosedProblem;
 use klar_query::flow_nodes::{FlowNodeId, GraphIndex};
 
-use super::folding::fold_topics;
+use super::folding::{fold_topics, foldable_clients};
 use super::layout::{GridCell, GridLayout};
 
 pub const MAX_NODES: usize = 300;
@@ -28,6 +28,7 @@ pub struct DiagramScope {
     /// Whether the changelog and repartition topics of Kafka Streams are nodes of their own.
     pub shows_internal_topics: bool,
     pub shows_retry_topics: bool,
+    pub shows_stopped_clients: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -67,6 +68,8 @@ pub struct FlowDiagram {
     /// What is in scope, but beyond the limits.
     pub omitted_nodes: usize,
     pub omitted_links: usize,
+    /// How many finished tools and scripts have a node only if the scope shows stopped clients.
+    pub stopped_clients: usize,
 }
 
 impl FlowDiagram {
@@ -93,6 +96,13 @@ impl FlowDiagram {
         let first = [preferred, &unwell].concat();
         let adjacency = GraphAdjacency::new(&graph, fold_topics(&graph, &scope, &unwell));
         let mut chosen = adjacency.in_scope(&scope, &first);
+        let stopped = foldable_clients(&graph, &scope, &first);
+        chosen.retain(|node| match node {
+            GraphIndex::Application(at) => {
+                scope.shows_stopped_clients || stopped.binary_search(at).is_err()
+            }
+            GraphIndex::Topic(_) => true,
+        });
         let omitted_nodes = chosen.len().saturating_sub(MAX_NODES);
         chosen.truncate(MAX_NODES);
         let mut nodes: Vec<_> = chosen.into_iter().map(|at| adjacency.node(at)).collect();
@@ -119,6 +129,7 @@ impl FlowDiagram {
             layout,
             omitted_nodes,
             omitted_links,
+            stopped_clients: stopped.len(),
         }
     }
 

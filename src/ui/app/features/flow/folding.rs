@@ -1,5 +1,5 @@
-//! Decides which topics get no node: Streams' internal topics fold into their application, and retry topics into
-//! their topic.
+//! Decides what gets no node: Streams' internal topics fold into their application, retry topics into their topic, and
+//! tools and scripts that have finished into a count.
 
 use std::collections::BTreeSet;
 
@@ -7,6 +7,33 @@ use klar_diagnosis::flow::FlowGraph;
 use klar_query::flow_nodes::GraphIndex;
 
 use super::diagram::DiagramScope;
+
+/// Folding fewer would save no room, and hide the first client of a new user.
+const MIN_FOLDED_CLIENTS: usize = 2;
+
+/// The applications that are folded unless the scope shows stopped clients, in ascending order. The `kept` ones are
+/// never among them, and neither is what the focus or the filter asks for.
+pub fn foldable_clients(
+    graph: &FlowGraph,
+    scope: &DiagramScope,
+    kept: &[GraphIndex],
+) -> Vec<usize> {
+    if scope.focus.is_some() || !scope.filter.trim().is_empty() {
+        return Vec::new();
+    }
+
+    let kept: BTreeSet<&GraphIndex> = kept.iter().collect();
+    let is_foldable = |at: &usize| {
+        graph.applications[*at].is_one_off
+            && graph.edges_of_application(*at).next().is_some()
+            && !kept.contains(&GraphIndex::Application(*at))
+    };
+    let mut clients: Vec<usize> = (0..graph.applications.len()).filter(is_foldable).collect();
+    if clients.len() < MIN_FOLDED_CLIENTS {
+        clients.clear();
+    }
+    clients
+}
 
 /// By topic, the node that it is folded into. The `kept` topics are never folded.
 pub fn fold_topics(

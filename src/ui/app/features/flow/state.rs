@@ -7,6 +7,7 @@ pub struct FlowViewState {
     /// Whether a diagram that is larger than the view is shrunk to fit.
     pub fits_window: bool,
     pub shows_retry_topics: bool,
+    pub shows_stopped_clients: bool,
     /// What the view has found of the followed key, for the inspector.
     pub report: PathReport,
     /// Set to make the view repeat its search.

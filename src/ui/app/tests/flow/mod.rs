@@ -2,6 +2,7 @@
 
 pub mod fake;
 mod health;
+mod stopped_clients;
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -378,7 +379,7 @@ fn flow_names_the_hot_and_the_cold_path_only_for_groups_of_the_demo() {
 }
 
 #[test]
-fn a_long_name_has_its_rate_in_the_sidebar() {
+fn a_long_name_has_its_rate_in_the_sidebar_and_the_same_one_on_its_arrow() {
     let fixture = fake::shop();
     let mut window = open_flow(&fixture, SIZES[2]);
     for second in 1..=3 {
@@ -389,4 +390,11 @@ fn a_long_name_has_its_rate_in_the_sidebar() {
     let mut labels = rows.filter_map(|row| row.accesskit_node().label());
     let label = labels.find(|label| label.starts_with(COMPLETED)).unwrap();
     assert!(label.ends_with("/s"), "{label}");
+
+    let rate = label.rsplit(' ').next().unwrap();
+    let card = window
+        .get_by_label_contains(&format!("Topic {COMPLETED}."))
+        .rect();
+    let nearby = texts_within(&window, card.expand(2.0 * card.height()));
+    assert!(nearby.iter().any(|text| text == rate), "{rate} {nearby:?}");
 }

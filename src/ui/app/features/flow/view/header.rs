@@ -48,6 +48,11 @@ impl FlowHeader {
                     flow.shows_retry_topics ^=
                         widgets::choice(ui, flow.shows_retry_topics, "Retry topics").clicked();
                 }
+                if diagram.stopped_clients > 0 {
+                    let label = format::pluralize(diagram.stopped_clients as u64, "stopped client");
+                    flow.shows_stopped_clients ^=
+                        widgets::choice(ui, flow.shows_stopped_clients, &label).clicked();
+                }
                 draw_text(ui, &summaries(view, diagram));
             });
         });

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use egui::{Align2, Color32, Rangef, Rect, Shape, Stroke, Ui, vec2};
 use klar_diagnosis::flow::{FlowDirection, FlowEdge, state_of, symptom_of};
 use klar_diagnosis::health::{HealthState, TopicProgress};
-use klar_query::flow_edges::edge_text;
 use klar_query::groups::approx_seconds;
 use klar_widgets::fewer_phrases;
 use klar_widgets::health::health_colour;
@@ -130,7 +129,10 @@ impl LinkPainter<'_, '_> {
         let (view, (topic, _)) = (self.view, self.ends(link));
         let edges = self.diagram.graph.edges[link.edges.clone()].iter();
         let edge = edges.max_by_key(|edge| edge.lag).unwrap_or(self.edge(link));
-        let (figure, progress) = (edge_text(edge, view.now), self.progress(link));
+        let (figure, progress) = (
+            view.edge_text(&self.diagram.graph, edge),
+            self.progress(link),
+        );
         let Some(symptom) = symptom_of(progress) else {
             let texts = Some(figure).filter(|figure| !figure.is_empty());
             return (Vec::from_iter(texts), theme.muted);

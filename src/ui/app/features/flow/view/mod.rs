@@ -14,7 +14,8 @@ mod path_search;
 use std::sync::Arc;
 
 use egui::Ui;
-use klar_query::flow_nodes::GraphIndex;
+use klar_diagnosis::flow::FlowGraph;
+use klar_query::flow_nodes::{FlowNodeId, GraphIndex};
 use klar_query::reported;
 use klar_widgets::input::click_guard;
 use klar_widgets::placeholder;
@@ -31,7 +32,7 @@ pub struct FlowView {
     search: path_search::PathSearch,
     canvas: canvas::FlowCanvas,
     diagram: Option<Arc<FlowDiagram>>,
-    /// The topics of the path when the diagram was built.
+    /// The nodes of the path and the selection when the diagram was built.
     preferred: Vec<GraphIndex>,
 }
 
@@ -77,16 +78,7 @@ impl FlowView {
         let health = view.state.problems.health();
         (view.state.location.flow_focus).take_if(|id| GraphIndex::find(&graph, id).is_none());
         let scope = scope(view);
-        let steps = view
-            .state
-            .features
-            .get::<FlowViewState>()
-            .report
-            .path
-            .steps
-            .iter();
-        let topics = steps.filter_map(|step| graph.topic_index(&step.topic));
-        let preferred: Vec<GraphIndex> = topics.map(GraphIndex::Topic).collect();
+        let preferred = preferred_nodes(view, &graph);
         let old = self.diagram.as_ref().filter(|old| old.scope == scope);
         if let Some(old) = old
             && Arc::ptr_eq(&old.graph, &graph)
@@ -115,6 +107,25 @@ impl FlowView {
     }
 }
 
+/// The nodes that are never folded or left out: those of the followed key's path, and a selected one-off client.
+fn preferred_nodes(view: &ViewContext<'_>, graph: &FlowGraph) -> Vec<GraphIndex> {
+    let path = &view.state.features.get::<FlowViewState>().report.path;
+    let selected = view.state.location.selection.flow_node(graph);
+    let is_wanted = |id: &str| {
+        matches!(&selected, Some(FlowNodeId::Application(selected)) if selected == id)
+            || path.steps.iter().any(|step| step.is_written_by(id))
+    };
+
+    let topics = path
+        .steps
+        .iter()
+        .filter_map(|step| graph.topic_index(&step.topic));
+    let applications = graph.applications.iter().enumerate();
+    let clients = applications.filter(|(_, client)| client.is_one_off && is_wanted(&client.id));
+    let clients = clients.map(|(at, _)| GraphIndex::Application(at));
+    topics.map(GraphIndex::Topic).chain(clients).collect()
+}
+
 fn scope(view: &ViewContext<'_>) -> DiagramScope {
     DiagramScope {
         focus: view.state.location.flow_focus.clone(),
@@ -125,6 +136,11 @@ fn scope(view: &ViewContext<'_>) -> DiagramScope {
             .features
             .get::<FlowViewState>()
             .shows_retry_topics,
+        shows_stopped_clients: view
+            .state
+            .features
+            .get::<FlowViewState>()
+            .shows_stopped_clients,
     }
 }
 

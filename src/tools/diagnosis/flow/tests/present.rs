@@ -1,0 +1,106 @@
+//! The graph leaves out what connections remember, but is no longer true.
+
+use klar_model::{ClusterEvent, EventKind};
+
+use super::*;
+
+const WEB: TestClient = ("rdkafka", Some((1, "web.py")));
+
+#[test]
+fn what_was_done_with_a_deleted_topic_does_not_return_with_its_name() {
+    let mut system = TestSystem::with_topics(&["a"]);
+    system.connect(KCAT).on_missing_topic("b");
+    system.exit(60_000, 50_000);
+    system.produce(WEB, "a");
+    assert_eq!(system.lines(), ["web.py x1 >a", "kcat x0 >b"]);
+
+    let deletion = |topic: &str| ClusterEvent {
+        number: 1,
+        time: NOW.plus_ms(1),
+        broker: None,
+        kind: EventKind::TopicDeleted {
+            topic: topic.into(),
+            cause: String::new(),
+        },
+    };
+    system.0.events = ["a", "b"].map(deletion).map(Arc::new).into();
+    assert_eq!(system.lines(), ["web.py x1"]);
+    assert_eq!(system.graph().topics.len(), 1);
+}
+
+#[test]
+fn a_changed_subscription_loses_its_edge() {
+    let mut system = TestSystem::with_topics(&["a", "b"]);
+    system.consume(WEB, "g", "a");
+    Arc::make_mut(&mut system.0.groups[0]).members[0].subscribed = vec!["b".into()];
+    assert_eq!(FlowGraph::of(&system.0, NOW.plus_ms(10_000)).edges.len(), 1);
+
+    let activity = &mut system.0.connections[1].contact.activity;
+    activity.on_fetched(NOW, &"b".into(), 0);
+    assert_eq!(system.lines(), ["g x1 <b"]);
+}
+
+#[test]
+fn a_deleted_group_is_not_kept_by_its_closed_connections() {
+    let mut system = TestSystem::with_topics(&["a", "b"]);
+    system.connect(WEB).on_group_lookup("g");
+    system.consume(WEB, "g", "a");
+    system.exit(60_000, 40_000);
+    system.0.groups.clear();
+    system.produce(WEB, "b");
+    assert_eq!(system.lines(), ["web.py x1 >b"]);
+}
+
+#[test]
+fn an_exited_process_has_no_rate_and_soon_no_edge_beside_its_successor() {
+    let mut system = TestSystem::with_topics(&["a", "b"]);
+    system.produce(WEB, "a");
+    system.exit(1_000, 0);
+    assert_eq!(system.graph().edges[0].rate, Some(0.0));
+
+    system.produce(("rdkafka", Some((2, "web.py"))), "b");
+    system.produce(KCAT, "a");
+    let writes = |graph: FlowGraph| -> Vec<_> {
+        let edges = graph.edges.iter();
+        edges.map(|edge| (edge.topic, edge.write_share)).collect()
+    };
+    assert_eq!(writes(system.graph()), [(0, 0.5), (0, 0.0), (1, 1.0)]);
+    let later = FlowGraph::of(&system.0, NOW.plus_ms(60_000));
+    assert_eq!(writes(later), [(0, 0.0), (1, 0.0)]);
+}
+
+#[test]
+fn a_fetch_that_fits_two_groups_of_a_process_counts_for_neither() {
+    let mut system = TestSystem::with_topics(&["a"]);
+    system.consume(WEB, "green", "a");
+    system.consume(WEB, "red", "a");
+    let records = system.graph().edges.into_iter().map(|edge| edge.records);
+    assert!(records.eq([None, None]));
+}
+
+#[test]
+fn only_finished_tools_and_scripts_are_one_off() {
+    for (client, group, why, is_one_off) in [
+        (WEB, None, "", true),
+        (WEB, None, "the broker was killed", false),
+        (WEB, Some("billing"), "", false),
+        (WEB, Some("console-consumer-4711"), "", true),
+        (KCAT, Some("billing"), "", true),
+    ] {
+        let mut system = TestSystem::with_topics(&["a"]);
+        let activity = system.produce(client, "a");
+        if let Some(group) = group {
+            activity.on_group_request(group);
+            system.0.groups = vec![Arc::new(empty_group(group, "a"))];
+        }
+        assert!(!system.graph().applications[0].is_one_off);
+
+        system.exit(2_000, 1_000);
+        system.0.gone[0].contact.ended.as_mut().unwrap().why = why.into();
+        assert_eq!(
+            system.graph().applications[0].is_one_off,
+            is_one_off,
+            "{group:?} {why}"
+        );
+    }
+}
