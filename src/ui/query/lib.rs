@@ -31,6 +31,7 @@ pub mod record_columns;
 pub mod record_count;
 pub mod record_envelope;
 pub mod record_fields;
+pub mod record_matches;
 pub mod record_search;
 pub mod record_sort;
 pub mod record_text;

@@ -461,7 +461,13 @@ impl FieldCatalog {
                 _ if is_text => wanted.min(min_text_chars),
                 _ => wanted,
             };
-            if chars + space.gap_chars > left || placed.iter().any(|one| one.column == *column) {
+            // The most wanted column is never left out, however long its heading is.
+            let chars = if placed.len() == 1 {
+                chars.min(left - space.gap_chars).max(0.0)
+            } else {
+                chars
+            };
+            if chars > left - space.gap_chars || placed.iter().any(|one| one.column == *column) {
                 continue;
             }
             left -= chars + space.gap_chars;

@@ -189,6 +189,8 @@ pub mod size {
     /// The side panels shrink before the view between them gets narrower than this.
     pub const CENTRAL_MIN: f32 = 440.0;
     pub const INSPECTOR: f32 = 296.0;
+    /// In a narrower window, the inspector folds away while nothing is selected.
+    pub const INSPECTOR_FOLDS_BELOW: f32 = 1100.0;
     pub const INSPECTOR_RANGE: std::ops::RangeInclusive<f32> = 240.0..=560.0;
     /// The height of the collapsed timeline; `TIMELINE` is that of the expanded one.
     pub const TIMELINE_LINE: f32 = 30.0;

@@ -16,6 +16,7 @@ mod lesson_answers;
 mod lesson_tasks;
 mod lessons;
 mod lessons_abandoned;
+mod live_switch;
 mod read_budget;
 mod record_labels;
 mod record_search;

@@ -1,4 +1,4 @@
-//! A banner above the view, with buttons that repair what it reports.
+//! A banner below the view, with buttons that repair what it reports.
 
 use egui::{Color32, CornerRadius, Frame, Label, Margin, RichText, Role, Stroke, Ui, WidgetInfo};
 use klar_query::faults::ClusterOperation;
@@ -11,8 +11,8 @@ use crate::context::ViewContext;
 /// The most undo buttons in one banner; the broker cards offer the others.
 pub const MAX_UNDO_BUTTONS: usize = 3;
 
-/// Draws one banner with the longest of `variants` that fits, and its undo buttons. Returns true if it has a "show"
-/// link and that was clicked.
+/// Draws one banner with the longest of `variants` that fits, and its undo buttons. If none fits, the shortest wraps
+/// below the title. Returns true if it has a "show" link and that was clicked.
 pub fn draw_banner(
     ui: &mut Ui,
     view: &mut ViewContext<'_>,
@@ -33,6 +33,7 @@ pub fn draw_banner(
         .stroke(Stroke::new(size::LINE, color))
         .corner_radius(CornerRadius::same(radius::CONTROL))
         .inner_margin(Margin::symmetric(space::M as i8, space::XS as i8));
+    let mut wrapped = None;
     let buttons = |ui: &mut Ui| {
         let show = has_show_link.then(|| widgets::link(ui, "Show"));
         if let Some(show) = &show {
@@ -57,7 +58,11 @@ pub fn draw_banner(
             };
             let room = ui.available_width() - space::S;
             let line = widgets::first_that_fits(ui, variants, theme::body(), theme.text, room);
-            let is_truncated = line.elided || line.text() != detail;
+            if line.elided {
+                wrapped = variants.last();
+                return;
+            }
+            let is_truncated = line.text() != detail;
             let shown = ui.add(Label::new(line));
             shown.widget_info(|| WidgetInfo::labeled(Role::Label, true, detail));
             if is_truncated {
@@ -67,12 +72,18 @@ pub fn draw_banner(
         show.is_some_and(|show| show.clicked())
     };
     let right_to_left = egui::Layout::right_to_left(egui::Align::Center);
-    let drawn = frame.show(ui, |ui| {
-        let room = egui::vec2(ui.available_width(), size::CONTROL);
-        ui.allocate_ui_with_layout(room, right_to_left, buttons)
-            .inner
-    });
-    drawn.inner
+    let mut frame = frame.begin(ui);
+    let inside = &mut frame.content_ui;
+    let room = egui::vec2(inside.available_width(), size::CONTROL);
+    let is_shown = inside
+        .allocate_ui_with_layout(room, right_to_left, buttons)
+        .inner;
+    if let Some(detail) = wrapped {
+        widgets::colored_paragraph(inside, detail, theme.text);
+        inside.add_space(space::XS);
+    }
+    frame.end(ui);
+    is_shown
 }
 
 /// How many undo buttons fit beside a title; always at least one.

@@ -6,7 +6,7 @@ use klar_model::GroupLag;
 use klar_query::format;
 use klar_widgets as widgets;
 use klar_widgets::health::health_colour;
-use klar_widgets::theme::{self, ColorTheme};
+use klar_widgets::theme::{self, ColorTheme, group};
 
 /// A state with the words that must accompany its colour.
 #[derive(Clone, Copy)]
@@ -53,7 +53,7 @@ impl<'a> GroupHealth<'a> {
         LabelledState::or_unknown(found.map(|progress| (progress.state, &*progress.label)))
     }
 
-    /// Draws the group's state and symptom. It is always one line, so that a fault does not move the page.
+    /// Draws the group's state and symptom. A narrow page reserves two lines, so that a fault does not move it.
     pub fn draw_summary(&self, ui: &mut Ui) {
         let whole = self.whole();
         let steps =
@@ -72,13 +72,14 @@ impl<'a> GroupHealth<'a> {
         }
 
         let text = format::capitalized(&phrases.join(" · "));
-        let variants = [
-            text.clone(),
-            format::capitalized(&phrases[..phrases.len().min(2)].join(" · ")),
-        ];
         let color = whole.color(ColorTheme::of(ui));
-        let line =
-            widgets::first_that_fits(ui, &variants, theme::body(), color, ui.available_width());
-        ui.label(line).on_hover_text(text);
+        let is_narrow = ui.available_width() < group::ONE_LINE_SUMMARY;
+        let line = ui
+            .fonts_mut(|fonts| fonts.row_height(&theme::body()))
+            .ceil();
+        ui.vertical(|ui| {
+            ui.set_min_height(if is_narrow { 2.0 * line } else { line });
+            widgets::colored_paragraph(ui, &text, color);
+        });
     }
 }

@@ -29,6 +29,7 @@ pub mod registry_switch;
 pub mod remedies;
 pub mod remote_connection;
 pub mod remote_facts;
+pub mod results_below;
 pub mod sample_program;
 pub mod sort_throttle;
 pub mod stall;

@@ -15,11 +15,14 @@ use klar_model::{
 };
 use klar_query::format;
 use klar_query::record_fields::short_text;
-use klar_query::record_search::{looks_unfinished, progress_text, unchecked_text};
+use klar_query::record_search::{
+    is_live_switch, is_same_but_for_start, looks_unfinished, progress_text, unchecked_text,
+};
 use klar_widgets::filter_box::{FilterBox, FilterInput};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{elided, paragraph, placeholder, small_link};
 
+use super::results_below::draw_below;
 use crate::context::ViewContext;
 use crate::context::replay::back_to_now;
 use crate::context::state::NavigationTarget;
@@ -32,6 +35,8 @@ struct LastSearch(Option<BrowseQuery>);
 const FILTER_DEBOUNCE_US: u64 = 300_000;
 /// The most characters of a message about the filter, which may quote a record.
 const MAX_MESSAGE_CHARS: usize = 300;
+/// A live tail waits for the search of earlier records until that has scanned this many.
+const MAX_SCANNED_BEFORE_TAIL: u64 = 10_000;
 
 #[derive(Default)]
 pub struct RecordSearch {
@@ -165,6 +170,30 @@ impl RecordSearch {
         }
     }
 
+    /// The query to send for a live tail, which begins with the rows of an ordinary search.
+    fn query_for_tail(&self, tail: BrowseQuery, formats: &TopicFormats) -> BrowseQuery {
+        let sent = self.sent.as_ref();
+        let sent = sent.filter(|sent| sent.1 == *formats && is_same_but_for_start(&sent.0, &tail));
+        let has_read_enough = |results: &BrowseSnapshot| {
+            results.state != BrowseState::Running
+                || results.scanned >= MAX_SCANNED_BEFORE_TAIL
+                || !results.missing_partitions.is_empty()
+        };
+
+        match sent {
+            None => BrowseQuery {
+                from: BrowseFrom::Newest,
+                ..tail
+            },
+            Some(_)
+                if self.was_query_seen && self.results.as_deref().is_some_and(has_read_enough) =>
+            {
+                tail
+            }
+            Some((sent, _)) => sent.clone(),
+        }
+    }
+
     /// Sends the search if it differs from the one that runs, and takes its results from the snapshot. Returns true if
     /// a new search began. `formats` are only compared: other formats need a new search.
     pub fn update(
@@ -173,12 +202,21 @@ impl RecordSearch {
         query: BrowseQuery,
         formats: TopicFormats,
     ) -> bool {
+        let is_live = query.from == BrowseFrom::LiveTail;
+        let query = if is_live {
+            self.query_for_tail(query, &formats)
+        } else {
+            query
+        };
         let wanted = (query, formats);
         let is_last = view.state.features.get::<LastSearch>().0.as_ref() == Some(&wanted.0);
         let is_same = self.sent.as_ref() == Some(&wanted);
         if !is_last || !is_same {
             let (query, latest_per_key) = (wanted.0.clone(), self.latest_per_key);
-            let resume = is_same && !query.topic.is_empty();
+            let sent = self.sent.as_ref();
+            let is_switch =
+                sent.is_some_and(|sent| sent.1 == wanted.1 && is_live_switch(&sent.0, &query));
+            let resume = (is_same || is_switch) && !query.topic.is_empty();
             let id = view.send_quietly(if resume || latest_per_key {
                 Command::SearchTable {
                     query,
@@ -191,7 +229,7 @@ impl RecordSearch {
             if id.is_some() {
                 view.state.features.get_mut::<LastSearch>().0 = Some(wanted.0.clone());
                 (self.sent, self.was_query_seen) = (Some(wanted), false);
-                self.is_paused_while_hidden &= resume;
+                self.is_paused_while_hidden &= resume && is_same;
             }
             return id.is_some() && !resume;
         }
@@ -210,6 +248,13 @@ impl RecordSearch {
         if browse.as_ref().is_some_and(is_ready) && std::mem::take(&mut self.steps_into_rows) {
             // Selecting a row would close a form that was opened meanwhile.
             view.state.row_step = i32::from(!view.ctx.text_edit_focused());
+        }
+
+        let has_changed =
+            browse.as_ref().map(Arc::as_ptr) != self.results.as_ref().map(Arc::as_ptr);
+        if is_live && wanted.0.from != BrowseFrom::LiveTail && browse.is_some() && has_changed {
+            // The next frame may begin the tail.
+            view.ctx.request_repaint();
         }
 
         self.was_query_seen |= browse.is_some();
@@ -320,11 +365,21 @@ impl RecordSearch {
                 ));
             });
         });
-        if let Some(text) = results.as_deref().and_then(unchecked_text) {
-            let text = RichText::new(short_text(&text, MAX_MESSAGE_CHARS)).font(theme::small());
-            ui.add(Label::new(text.color(theme.warning)).wrap());
+        draw_below(ui, "search omissions", |ui| {
+            if let Some(text) = results.as_deref().and_then(unchecked_text) {
+                let text = RichText::new(short_text(&text, MAX_MESSAGE_CHARS)).font(theme::small());
+                ui.add(Label::new(text.color(theme.warning)).wrap());
+            }
+        });
+        if self
+            .results
+            .as_ref()
+            .is_some_and(|results| !results.rows.is_empty())
+        {
+            draw_below(ui, "search failure", |ui| self.draw_failure(ui, view));
+        } else {
+            self.draw_failure(ui, view);
         }
-        self.draw_failure(ui, view);
     }
 
     fn draw_search_links(

@@ -61,6 +61,9 @@ impl KeyEffect {
 
 pub const SAVE_KEYS: KeyShortcut = KeyShortcut::command(Key::S);
 
+/// The keys that create a topic, which the Start view names.
+pub const CREATE_TOPIC_KEYS: KeyShortcut = KeyShortcut::command(Key::N);
+
 impl KeyShortcut {
     /// A key by itself.
     pub const fn plain(key: Key) -> KeyShortcut {

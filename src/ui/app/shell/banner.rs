@@ -1,4 +1,4 @@
-//! Banners above the view for as long as something is wrong: brokers that are down, links that are cut or slow, and
+//! Banners below the view for as long as something is wrong: brokers that are down, links that are cut or slow, and
 //! armed injection rules.
 //!
 //! A banner about a fault has a button that repairs it. The cluster diagram shows faults itself and must not move, so

@@ -1,4 +1,4 @@
-//! A box above the view during `klar check` and in its recordings: the scenario, and then the verdict. In a failed
+//! A box below the view during `klar check` and in its recordings: the scenario, and then the verdict. In a failed
 //! test's recording, it has the test's name and message.
 
 use egui::{Color32, RichText, ScrollArea, Ui};
@@ -12,7 +12,7 @@ use klar_widgets::theme::{self, ColorTheme, space};
 use crate::context::ViewContext;
 
 /// The height, in points, beyond which the details scroll.
-const DETAILS_HEIGHT: f32 = 72.0;
+const DETAILS_HEIGHT: f32 = 120.0;
 
 pub fn draw(ui: &mut Ui, view: &ViewContext<'_>) {
     if let Some(test) = &view.recording.appendix().failed_test {

@@ -11,6 +11,7 @@ mod glossary_popup;
 pub mod history;
 pub mod image_export;
 mod inspector;
+mod inspector_fold;
 pub mod lesson_return;
 mod nav;
 mod notices;
@@ -25,7 +26,9 @@ mod topbar;
 mod unsent_edits;
 pub mod views;
 
-use egui::{CentralPanel, Frame, Margin, Panel, Rect, Stroke, StrokeKind, Ui, Vec2, vec2};
+use egui::{
+    CentralPanel, Frame, Margin, Panel, Rect, Stroke, StrokeKind, Ui, UiBuilder, Vec2, pos2, vec2,
+};
 use klar_query::reported;
 use klar_widgets as widgets;
 use klar_widgets::input::click_guard;
@@ -34,6 +37,7 @@ use klar_widgets::theme::{ColorTheme, size, space};
 pub use self::glossary_popup::draw_glossary_popup;
 pub use self::notices::draw_notices;
 pub use self::presenter::draw_keys_and_clicks;
+use crate::components::results_below::draw_below;
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
 use crate::context::shortcut::{KeyEffect, finish_key_requests, has_cluster_keys};
@@ -107,14 +111,14 @@ fn draw_panels(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewCont
         .for_each(|topic| view.mark_topic_visible(topic));
 }
 
-/// Draws the current view with the shared banners `above` it, and tracks which area receives shortcuts.
+/// Draws the current view with the shared `banners` below it, and tracks which area receives shortcuts.
 fn draw_central_area(
     ui: &mut Ui,
     views: &mut [Box<dyn MainView>],
     context: &mut ViewContext<'_>,
     room: Vec2,
     form: Option<Rect>,
-    above: impl FnOnce(&mut Ui, &mut ViewContext<'_>),
+    banners: impl FnOnce(&mut Ui, &mut ViewContext<'_>),
 ) {
     let frame = Frame::new()
         .fill(ColorTheme::of(ui).window)
@@ -125,29 +129,26 @@ fn draw_central_area(
     let is_covered = ui.available_width() < 2.0 * room.x;
     let drawn = CentralPanel::no_frame().frame(frame).show(ui, |ui| {
         if is_covered {
-            return views.iter_mut().for_each(|view| view.on_hidden(context));
+            views.iter_mut().for_each(|view| view.on_hidden(context));
+            return pos2(
+                context.ctx.content_rect().right(),
+                ui.max_rect().bottom() + room.y,
+            );
         }
 
-        above(ui, context);
-        if reported::has_never_connected(context.snapshot) {
-            return remote::connection_page::draw(ui, context);
-        }
-        let shown = context.state.location.view;
-        for view in views {
-            if view.key() == shown {
-                view.draw(ui, context)
-            } else {
-                view.on_hidden(context)
-            }
-        }
+        draw_below(ui, "banners", |ui| {
+            groups::reset_outcome::draw_for_page(ui, context);
+            banners(ui, context);
+        });
+        let place = ui.available_rect_before_wrap();
+        let right = inspector_fold::view_right_edge(context.state, place.right());
+        let mut ui = ui.new_child(UiBuilder::new().max_rect(place.with_max_x(right)));
+        ui.shrink_clip_rect(place.expand2(room));
+        draw_view(&mut ui, views, context);
+        place.max + room
     });
 
-    let below_notices = if is_covered {
-        context.ctx.content_rect()
-    } else {
-        drawn.response.rect
-    };
-    notices::set_right_edge(context.ctx, below_notices.right());
+    notices::set_corner(context.ctx, drawn.inner);
     let view = takes_focus.then_some(drawn.response.rect);
     // A panel that a click opened in this frame is not drawn yet, and keeps keyboard focus.
     if form.is_some() || !context.state.shows_form_panel() {
@@ -164,6 +165,21 @@ fn draw_central_area(
     }
 
     finish_key_requests(context.state);
+}
+
+fn draw_view(ui: &mut Ui, views: &mut [Box<dyn MainView>], context: &mut ViewContext<'_>) {
+    if reported::has_never_connected(context.snapshot) {
+        return remote::connection_page::draw(ui, context);
+    }
+
+    let shown = context.state.location.view;
+    for view in views {
+        if view.key() == shown {
+            view.draw(ui, context)
+        } else {
+            view.on_hidden(context)
+        }
+    }
 }
 
 /// Draws the panel beside the view: an open form, else the reader, else the lesson, else the inspector.

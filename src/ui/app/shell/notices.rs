@@ -1,7 +1,7 @@
 //! Notices in the lower right corner of the central area, and an undo chip for each topic that is about to be deleted.
 //! They cover neither the inspector's buttons nor those below the log lanes.
 
-use egui::{Align2, Area, Button, Id, Order, RichText, Ui, vec2};
+use egui::{Align2, Area, Button, Id, Order, Pos2, RichText, Ui, vec2};
 use klar_model::{Command, EventSeverity};
 use klar_query::format;
 use klar_widgets as widgets;
@@ -21,13 +21,13 @@ const MIN_WIDTH: f32 = 240.0;
 /// The height of the row of controls at the bottom of a view.
 const FOOTER_HEIGHT: f32 = size::CONTROL + 2.0 * space::S;
 
-fn right_edge_id() -> Id {
-    Id::unique("right edge of the notices")
+fn corner_id() -> Id {
+    Id::unique("corner of the notices")
 }
 
-/// Records where the central area ends, which depends on the panel beside it.
-pub fn set_right_edge(ctx: &egui::Context, x: f32) {
-    ctx.data_mut(|data| data.insert_temp(right_edge_id(), x));
+/// Records the view's lower right corner, which depends on the panels and banners around it.
+pub fn set_corner(ctx: &egui::Context, corner: Pos2) {
+    ctx.data_mut(|data| data.insert_temp(corner_id(), corner));
 }
 
 /// Draws the notices above the timeline and the fault's card.
@@ -63,16 +63,21 @@ pub fn draw_notices(ctx: &egui::Context, view: &mut ViewContext<'_>) {
     } else {
         FOOTER_HEIGHT
     };
-    let window_width = ctx.content_rect().width();
-    let right = if view.state.shows_stage() {
-        lessons::stage_measures::text_width(window_width)
-    } else {
-        let edge = ctx.data(|data| data.get_temp::<f32>(right_edge_id()));
-        edge.map_or(0.0, |x| window_width - x)
+    let window = ctx.content_rect();
+    let window_width = window.width();
+    let (right, bottom) = match ctx.data(|data| data.get_temp::<Pos2>(corner_id())) {
+        _ if view.state.shows_stage() => {
+            (lessons::stage_measures::text_width(window_width), timeline)
+        }
+        Some(corner) if !is_presenting => (window_width - corner.x, window.bottom() - corner.y),
+        corner => (
+            corner.map_or(0.0, |corner| window_width - corner.x),
+            timeline,
+        ),
     };
     let middle = window_width - right - remembered.nav_width;
     let width = (middle - 2.0 * space::M).clamp(MIN_WIDTH, WIDTH);
-    let corner = vec2(-right - space::M, -timeline - footer - space::M);
+    let corner = vec2(-right - space::M, -bottom - footer - space::M);
     Area::new(Id::unique("notices"))
         .order(Order::Foreground)
         .anchor(Align2::RIGHT_BOTTOM, corner)

@@ -9,7 +9,7 @@ use egui::{Frame, Id, InnerResponse, Margin, Panel, Rect, Ui};
 use klar_widgets::theme::records::{BESIDE_READER, READER_MIN, READER_SHARE, READER_WITH_SIDEBAR};
 use klar_widgets::theme::{ColorTheme, size, space};
 
-use super::{draw_side_panel, nav};
+use super::{draw_side_panel, inspector_fold, nav};
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
 use crate::context::state::{TopicTab, UiState, ViewKey};
@@ -47,7 +47,10 @@ pub fn draw<'a>(
         // The other panels keep their ids.
         ui.skip_ahead_auto_ids(1);
     }
-    if !is_full_size && !is_open {
+    let is_folded = inspector_fold::update(ui.ctx(), view.state);
+    if !is_full_size && (!is_open || is_folded) {
+        // The view's widgets keep their ids, and with them the keyboard focus.
+        ui.skip_ahead_auto_ids(1);
         return (listed, None);
     }
 

@@ -16,7 +16,7 @@ use crate::legibility::{is_fully_visible, texts_within};
 
 /// `billing` works in partition 0 and falls behind in 1. If it is stuck, that is in partition 2: it fetches an odd
 /// record again and again, or else only waits.
-fn billing(is_stuck: bool, has_odd_record: bool) -> Fixture {
+pub fn billing(is_stuck: bool, has_odd_record: bool) -> Fixture {
     let topics = vec![
         fake_topic("orders", 3, 41_042, 15.0),
         fake_topic("payments", 2, 9_311, 0.0),

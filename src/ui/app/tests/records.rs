@@ -73,6 +73,33 @@ fn transfers_across_themes_and_sizes() {
 }
 
 #[test]
+fn results_and_banners_neither_move_nor_cover_the_page() {
+    let fixture = Fixture::shop();
+    let mut window = open(&fixture, SIZES[2], true, |state| {
+        state.open_tab("orders", TopicTab::Records)
+    });
+    a_second_later(&mut window);
+    let before = window.get_by_label("Column key").rect();
+
+    fixture.edit(|snapshot| {
+        snapshot.transfers = vec![transfer(
+            1,
+            TransferDirection::Export,
+            TransferState::Complete,
+        )];
+        snapshot.pace.paused = true;
+        if let Some(browse) = snapshot.browse.as_mut().map(Arc::make_mut) {
+            browse.undecodable = 2;
+        }
+    });
+    a_second_later(&mut window);
+
+    assert_eq!(window.get_by_label("Column key").rect(), before);
+    assert!(shows(&window, "Copy path") && shows(&window, "Skipped 2 records"));
+    assert_eq!(crate::legibility::problems(&window), [] as [String; 0]);
+}
+
+#[test]
 fn a_running_import_is_cancelled_from_any_view() {
     let running = transfer(7, TransferDirection::Import, TransferState::Running);
     let fixture = shop_with(vec![running]);

@@ -394,3 +394,52 @@ fn a_deletion_that_can_be_undone_is_reported_once() {
     assert!(confirmations(&mut window).is_empty());
     window.get_by_label("Undo the deletion of payments");
 }
+
+#[test]
+fn a_small_window_folds_the_empty_inspector_and_a_click_moves_nothing() {
+    let has_inspector = |window: &Window| window.query_by_label("Inspector").is_some();
+    let at_clients = |size| {
+        open(&Fixture::shop(), size, true, |state| {
+            state.go_to(ViewKey::Clients);
+            state.location.clients_tab = ClientsTab::Connections;
+        })
+    };
+    assert!(has_inspector(&at_clients(SIZES[1])));
+
+    let mut window = at_clients(SIZES[2]);
+    assert!(!has_inspector(&window));
+    window.key_press(Key::I);
+    window.run();
+    assert!(has_inspector(&window));
+
+    let row = |window: &Window| {
+        let rows = window
+            .get_all_by_role(egui::Role::ListBoxOption)
+            .map(|row| row.rect());
+        let rows = rows.filter(|row| row.left() > klar_widgets::theme::size::NAV);
+        rows.min_by(|a, b| a.top().total_cmp(&b.top())).unwrap()
+    };
+    for x in [0.1, 0.9] {
+        let mut window = at_clients(SIZES[2]);
+        let before = row(&window);
+        let at = before.lerp_inside([x, 0.5]);
+        window.hover_at(at);
+        window.step();
+        let click = [true, false].map(|pressed| egui::Event::PointerButton {
+            pos: at,
+            button: egui::PointerButton::Primary,
+            pressed,
+            modifiers: Modifiers::NONE,
+        });
+        window.input_mut().events.extend(click);
+        window.run_steps(3);
+        assert_ne!(
+            window.state_mut().state_mut().location.selection,
+            SelectedItem::Nothing
+        );
+        assert_eq!(row(&window), before);
+
+        window.run_steps(5);
+        assert!(row(&window).width() < before.width());
+    }
+}

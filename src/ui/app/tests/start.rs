@@ -205,3 +205,24 @@ fn a_scene_fills_a_running_cluster_and_is_removed_again() {
     stage.wait_for_text("Load: Connected cars");
     stage.close();
 }
+
+#[test]
+fn the_first_screen_creates_a_topic_by_keyboard_and_opens_it() {
+    let mut stage = LiveWindow::open(1);
+    stage.window.state_mut().state_mut().go_to(ViewKey::Start);
+    stage.wait_for_text("One broker is running");
+    stage.window.get_by_label("Create a topic").focus();
+    stage.window.step();
+    stage.window.key_press(Key::Enter);
+    stage.wait_for_text("Topic name");
+    a_second_later(&mut stage.window);
+
+    stage.window.event(egui::Event::Text("orders".into()));
+    stage.window.step();
+    stage.window.key_press(Key::Enter);
+    stage.wait_for_window("the topic's page", |window| {
+        let location = &window.state_mut().state_mut().location;
+        location.view == ViewKey::Topics && location.open_topic.as_deref() == Some("orders")
+    });
+    stage.close();
+}

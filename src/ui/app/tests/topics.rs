@@ -251,7 +251,9 @@ fn records_are_requested_once_and_again_when_choices_change() {
         let sent = fixture.commands();
         sent.into_iter()
             .filter_map(|command| match command {
-                Command::SearchRecords(query) => Some(query.from),
+                Command::SearchRecords(query) | Command::SearchTable { query, .. } => {
+                    Some(query.from)
+                }
                 _ => None,
             })
             .collect()

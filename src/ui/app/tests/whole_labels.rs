@@ -6,8 +6,9 @@ use klar_app::context::state::{ClientsTab, DialogKind, TopicTab, ViewKey};
 use klar_widgets::theme::size;
 
 use crate::fixture::Fixture;
-use crate::harness::{Window, check_themes_and_sizes};
-use crate::legibility::{elided_within, is_fully_visible};
+use crate::group_health::billing;
+use crate::harness::{SIZES, Window, check_themes_and_sizes, open};
+use crate::legibility::{elided_within, is_fully_visible, texts_within};
 use crate::{groups, three_brokers};
 
 /// Runs the usual checks, and also rejects an ellipsis anywhere right of the navigation.
@@ -79,4 +80,27 @@ fn connect_shows_every_line_of_every_language_for_three_brokers() {
             assert_eq!(window.get_by_label("Close").rect(), close, "{language}");
         }
     });
+}
+
+#[test]
+fn a_blocked_group_has_its_whole_verdict_and_its_tabs_stay_in_place() {
+    let page = |is_stuck| {
+        open(&billing(is_stuck, true), SIZES[2], true, |state| {
+            state.open_group("billing")
+        })
+    };
+    let (mut window, working) = (page(true), page(false));
+    let verdict = window
+        .get_by_label_contains("Blocked · Fetches partition 2")
+        .rect();
+    let painted = texts_within(&window, verdict.expand(2.0)).join(" ");
+    assert!(painted.ends_with("waiting"), "{painted}");
+    assert_eq!(
+        window.get_by_label("Offsets").rect(),
+        working.get_by_label("Offsets").rect()
+    );
+
+    window.get_by_label("Offsets").click();
+    window.run();
+    assert!(is_fully_visible(&window, "blocked for 20 s"));
 }

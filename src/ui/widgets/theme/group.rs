@@ -28,3 +28,5 @@ pub const BAND: f32 = 16.0;
 pub const BAND_PITCH: f32 = 22.0;
 /// Spacing of the hatching on a band that had no owner.
 pub const HATCH: f32 = 6.0;
+/// On a page at least this wide, one line is enough for the group's state and symptom.
+pub const ONE_LINE_SUMMARY: f32 = 700.0;

@@ -37,5 +37,5 @@ pub const CHART_MAX: f32 = 340.0;
 
 /// The width of the column with a partition's lag, in a tab of this width.
 pub fn numbers_width(tab_width: f32) -> f32 {
-    (tab_width * 0.15).clamp(100.0, 160.0).round()
+    (tab_width * 0.15).clamp(108.0, 160.0).round()
 }

@@ -107,9 +107,11 @@ impl RecordBrowser {
         }
         let selected = self.selector.first_scan(&self.topic, partition, start..end);
         let scan = selected.unwrap_or_else(|| match self.start() {
-            BrowseFrom::Newest => PartitionScan::backward(start, end),
+            BrowseFrom::Newest => {
+                PartitionScan::backward(start, self.switch.end_of(partition, end))
+            }
             BrowseFrom::Offset(offset) => PartitionScan::forward(offset.max(start), end),
-            BrowseFrom::LiveTail => PartitionScan::tail(start),
+            BrowseFrom::LiveTail => self.tail_scan(partition, start, end),
             BrowseFrom::Earliest | BrowseFrom::TimeMs(_) => PartitionScan::forward(start, end),
         });
         self.scans.insert(partition, scan);

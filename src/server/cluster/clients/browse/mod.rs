@@ -7,6 +7,7 @@
 
 mod bounds;
 mod kept;
+mod live_switch;
 mod matcher;
 mod missing;
 mod omissions;
@@ -30,6 +31,7 @@ use klar_model::{
     BrowseFrom, BrowseQuery, BrowseSnapshot, BrowseState, Failure, RecordSelection, TopicFormats,
 };
 use klar_protocol::records::BatchError;
+use live_switch::LiveSwitch;
 use matcher::RecordMatcher;
 use missing::MissingPartitions;
 use order::OrderCheck;
@@ -64,6 +66,7 @@ pub struct RecordBrowser {
     created_at_ms: i64,
     /// Where a live tail begins in a partition that has no scan yet.
     tail_start: OffsetSpec,
+    switch: LiveSwitch,
     /// The rest of a chunk, for the next step.
     unscanned: Option<FetchedRecords>,
     needed_schema: Option<SchemaLookup>,
@@ -124,6 +127,7 @@ impl RecordBrowser {
             waiting_since: now,
             created_at_ms: i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX),
             tail_start: OffsetSpec::Latest,
+            switch: LiveSwitch::default(),
             unscanned: None,
             needed_schema: None,
             elapsed: Duration::ZERO,
@@ -278,6 +282,7 @@ impl RecordBrowser {
             return self.find_bounds(now);
         }
         if self.scans.is_empty() && !self.missing.has_topic(&self.topic) {
+            self.read_back_after_tail();
             return self.begin_topic(now);
         }
 
@@ -348,7 +353,7 @@ impl RecordBrowser {
             of: self
                 .topic_offsets()
                 .saturating_add(other_offsets)
-                .max(self.scanned),
+                .max(self.scanned + self.switch.unscanned),
             bytes_scanned: self.bytes_scanned,
             state: self.state(),
             missing_partitions: self.missing.names(),

@@ -9,6 +9,7 @@ impl RecordBrowser {
         let is_complete = self.phase == BrowsePhase::Complete;
         let omissions = [
             self.unreached_records(),
+            self.switch.omission(),
             ReadOmission::behind_open_transaction(self.held_back),
             ReadOmission::deleted(self.deleted_offsets),
         ];

@@ -23,7 +23,11 @@ pub struct MatchedRows {
     page_size: usize,
     limit: usize,
     /// Whether rows that were shown had to make room for later ones.
-    has_dropped_shown: bool,
+    pub has_dropped_shown: bool,
+    /// The rows that were taken over from a live tail, which a backward search comes across again.
+    taken_over: BTreeSet<(PartitionIndex, Offset)>,
+    /// Where the logs ended when a live tail began to catch up.
+    pub backlog_ends: BTreeMap<PartitionIndex, Offset>,
     /// The number of held rows that were dropped, and their latest timestamp.
     dropped_held: Option<(u64, i64)>,
 }
@@ -58,6 +62,24 @@ impl MatchedRows {
         }
     }
 
+    /// Begins with the rows of a search that started at `from`, newest first.
+    pub fn take_over(&mut self, before: &MatchedRows, from: BrowseFrom) {
+        self.shown.clone_from(&before.shown);
+        (self.limit, self.has_dropped_shown) = (self.shown.len(), before.has_dropped_shown);
+
+        match from {
+            BrowseFrom::Newest => {}
+            BrowseFrom::LiveTail => {
+                self.taken_over = self
+                    .shown
+                    .iter()
+                    .map(|row| (row.partition, row.offset))
+                    .collect();
+            }
+            _ => self.shown.make_contiguous().sort_by_key(newest_first),
+        }
+    }
+
     /// Makes room for another page, by dropping the shown rows if there would be too many.
     pub fn add_page(&mut self) {
         if self.limit + self.page_size > MAX_BROWSE_ROWS {
@@ -65,6 +87,11 @@ impl MatchedRows {
             (self.limit, self.has_dropped_shown) = (0, true);
         }
         self.limit += self.page_size;
+
+        // A tail lists rows as they arrive, and older ones are placed by their time.
+        if !self.taken_over.is_empty() {
+            self.shown.make_contiguous().sort_by_key(newest_first);
+        }
     }
 
     pub fn free_rows(&self) -> usize {
@@ -93,10 +120,21 @@ impl MatchedRows {
     pub fn add(&mut self, found: Vec<Arc<BrowseRow>>, start: BrowseFrom, is_all_topics: bool) {
         match start {
             // These rows are shown once no partition can have newer ones.
-            BrowseFrom::Newest => self.held.extend(found),
+            BrowseFrom::Newest => {
+                let is_new =
+                    |row: &Arc<BrowseRow>| !self.taken_over.contains(&(row.partition, row.offset));
+                self.held.extend(found.into_iter().filter(is_new));
+            }
             BrowseFrom::LiveTail => {
                 for row in found {
-                    self.shown.push_front(row);
+                    // A backlog arrives partition by partition, and not in the order in which it was written.
+                    let backlog_end = self.backlog_ends.get(&row.partition);
+                    let position = if backlog_end.is_some_and(|end| row.offset < *end) {
+                        sorted_position(&self.shown, &row)
+                    } else {
+                        0
+                    };
+                    self.shown.insert(position, row);
                 }
                 self.has_dropped_shown |= self.shown.len() > MAX_BROWSE_ROWS;
                 self.shown.truncate(MAX_BROWSE_ROWS);

@@ -69,7 +69,15 @@ impl CommandRunner {
         let topic = plan.request.query.topic.clone();
         let browser = match self.kept_searches.take(now, &plan, &links) {
             Some(kept) => kept,
-            None => RecordBrowser::new(now, plan, links)?,
+            None => {
+                let before = self.searches.get(&slot).map(|search| &search.browser);
+                let before = before.filter(|before| before.is_switched_by(&plan.request));
+                let mut browser = RecordBrowser::new(now, plan, links)?;
+                if let Some(before) = before {
+                    browser.take_over(before);
+                }
+                browser
+            }
         };
 
         let replaced = self.close_search(slot);

@@ -1,4 +1,4 @@
-//! A line above the view for each copy between clusters: its progress, then how it ended.
+//! A line below the view for each copy between clusters: its progress, then how it ended.
 
 use egui::{Align, Color32, Layout, ScrollArea, Ui, vec2};
 use klar_model::{CopyProgress, CopyState, one_line};

@@ -7,7 +7,7 @@ mod move_preview;
 mod reset_command;
 pub mod reset_form;
 mod reset_members;
-mod reset_outcome;
+pub mod reset_outcome;
 pub mod reset_panel;
 pub mod state;
 pub mod view;

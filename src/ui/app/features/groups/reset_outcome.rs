@@ -8,10 +8,27 @@ use klar_query::format;
 use klar_widgets as widgets;
 use klar_widgets::theme::{ColorTheme, size, space};
 
+use super::reset_form::OffsetResetForm;
 use crate::context::ViewContext;
 use crate::context::group_move::GroupMove;
+use crate::context::state::{FormPanel, ViewKey};
 
 const MAX_NAMED_MOVES: usize = 3;
+
+/// Draws the outcome for the group whose page is shown, unless the reset panel has it.
+pub fn draw_for_page(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let (state, snapshot) = (&*view.state, view.snapshot);
+    let is_in_panel = |group: &str| {
+        state.form_panel == Some(FormPanel::Reset)
+            && state.features.get::<OffsetResetForm>().group == group
+    };
+    let group = state.location.open_group.as_deref();
+    let group = group.filter(|group| state.location.view == ViewKey::Groups && !is_in_panel(group));
+
+    if let Some(reset) = group.and_then(|group| snapshot.group_reset(group)) {
+        draw(ui, view, reset);
+    }
+}
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, reset: &GroupReset) {
     let colors = ColorTheme::of(ui);

@@ -11,6 +11,7 @@ use klar_query::record_fields::{
     cell_text, is_container, key_encoding, key_field_text, offset_text, schema_text, short_text,
     whole_key_text,
 };
+use klar_query::record_matches::MAX_SEARCHED_CHARS;
 use klar_query::record_text::preview;
 use klar_query::value_colours::label_of_row;
 use klar_widgets::TableCell;
@@ -19,8 +20,6 @@ use klar_widgets::theme::ColorTheme;
 
 /// The most characters of a cell, which its tooltip shows; the cell truncates further to what fits.
 const MAX_CELL_CHARS: usize = 300;
-/// The most characters of a wide cell that are searched for a match.
-const MAX_SEARCHED_CHARS: usize = 8 * 1024;
 /// How many bytes stay before a match that would otherwise be cut off.
 const MATCH_CONTEXT_BYTES: usize = 12;
 

@@ -51,7 +51,7 @@ pub fn draw_mode(ui: &mut Ui, latest_per_key: &mut bool) {
 /// Draws the buttons that choose the start, from right to left.
 pub fn draw_start(ui: &mut Ui, chosen: &mut RecordSearchOptions) {
     let is_live = chosen.start == BrowseStart::LiveTail;
-    let live = choice(ui, is_live, "Live").on_hover_text("Shows records as they are written.");
+    let live = choice(ui, is_live, "Live").on_hover_text("Adds records as they are written.");
     if live.clicked() {
         chosen.start = if is_live {
             BrowseStart::Newest
@@ -99,17 +99,23 @@ pub fn draw_range(
             }
         }
     });
-    if has_field
-        && chosen.start == BrowseStart::Time
-        && let Some(reading) = field_hint(&chosen.time, now_ms)
-    {
-        widgets::small_wrapped(ui, &reading);
+    if !has_field {
+        return;
     }
-    if let Some(problem) = problem {
-        let color = ColorTheme::of(ui).warning;
-        ui.colored_label(color, problem);
-        widgets::small(ui, "Any records below are from the previous search.");
-    }
+
+    // The room is reserved, so that the rows stay in place while the user types.
+    ui.vertical(|ui| {
+        ui.set_min_height(2.0 * size::LINK_ROW);
+        ui.spacing_mut().item_spacing.y = 0.0;
+        if let Some(problem) = problem {
+            ui.colored_label(ColorTheme::of(ui).warning, problem);
+            widgets::small(ui, "Any records below are from the previous search.");
+        } else if chosen.start == BrowseStart::Time
+            && let Some(reading) = field_hint(&chosen.time, now_ms)
+        {
+            widgets::small_wrapped(ui, &reading);
+        }
+    });
 }
 
 /// Draws the menu of rarely used options. `search` is what an export takes over.

@@ -29,6 +29,7 @@ use crate::components::record_search::{RecordSearch, draw_replay_notice};
 use crate::components::registry_address::draw_confirmation_request;
 use crate::components::registry_switch::{self, is_waiting_for_registry};
 use crate::components::remedies;
+use crate::components::results_below::draw_below;
 use crate::components::transfer_offers::can_export;
 use crate::context::ViewContext;
 use crate::context::main_view::TopicTabContent;
@@ -231,7 +232,9 @@ impl TopicRecords {
         let mut parts = self.table.decoded_parts();
         self.is_waiting_for_registry = parts.any(|part| is_waiting_for_registry(view, part));
         if self.is_waiting_for_registry {
-            registry_switch::draw_offer(ui, view);
+            draw_below(ui, "registry offer", |ui| {
+                registry_switch::draw_offer(ui, view)
+            });
         }
     }
 
@@ -354,7 +357,8 @@ impl TopicRecords {
         chosen: &mut RecordSearchOptions,
     ) {
         let end = high_watermarks(topic, chosen);
-        self.searched_up_to = self.searched_up_to.or(end);
+        let is_live = chosen.start == BrowseStart::LiveTail && !chosen.latest_per_key;
+        self.searched_up_to = self.searched_up_to.filter(|_| !is_live).or(end);
         let is_newest_first = chosen.latest_per_key || chosen.start == BrowseStart::Newest;
         let has_newer_records = is_newest_first && end > self.searched_up_to;
         let is_wide = ui.available_width() >= WIDE_TABLE;

@@ -10,7 +10,7 @@ use egui::{
 };
 use klar_decode::{FilterKind, RecordFilter, SearchScope};
 use klar_model::{
-    BrowseRow, BrowseSnapshot, BrowseState, DecodedPart, FieldPath, FieldTreeLimit,
+    BrowseFrom, BrowseRow, BrowseSnapshot, BrowseState, DecodedPart, FieldPath, FieldTreeLimit,
     MAX_BROWSE_ROWS, PathStep, RecordPart,
 };
 use klar_query::format::{self, TimestampMs};
@@ -19,6 +19,8 @@ use klar_query::record_columns::{
     FieldCatalog, MAX_CHOSEN_COLUMNS, PlacedColumn, RecordColumn, TableSpace,
 };
 use klar_query::record_envelope::shown_field;
+use klar_query::record_matches::{add_matched_columns, is_in_value};
+use klar_query::record_search::is_live_switch;
 use klar_query::record_sort::{RecordSort, coverage_text};
 use klar_widgets::theme::records::{COLUMNS_MENU_WIDTH, MONO_CHAR, NARROW_TABLE, WIDE_TABLE};
 use klar_widgets::theme::{self, ColorTheme, size, space};
@@ -42,6 +44,8 @@ pub struct RecordTable {
     results: Option<Arc<BrowseSnapshot>>,
     /// The filter of `results`, for highlighting.
     filter: Option<RecordFilter>,
+    /// The columns that the filter reads, or in which it has found its text.
+    matched: Vec<RecordColumn>,
     fields: FieldCatalog,
     automatic: Vec<RecordColumn>,
     /// Whether `fields` and `automatic` come from this search.
@@ -120,7 +124,8 @@ impl RecordTable {
             return;
         }
         let before = before.filter(|before| {
-            before.query == results.query && before.selection == results.selection
+            (before.query == results.query || is_live_switch(&before.query, &results.query))
+                && before.selection == results.selection
         });
         self.has_dropped_rows |= before.as_ref().is_some_and(|before| {
             before.rows.len() == MAX_BROWSE_ROWS
@@ -129,7 +134,17 @@ impl RecordTable {
         });
         if before.is_none() {
             self.filter = RecordFilter::parse(&results.query.filter, SearchScope::default()).ok();
+            self.matched = self
+                .filtered_fields()
+                .iter()
+                .cloned()
+                .map(RecordColumn::Field)
+                .collect();
         }
+        if let Some(filter) = &self.filter {
+            add_matched_columns(&mut self.matched, filter, &results.query, &results.rows);
+        }
+
         let old_first = before.as_ref().and_then(|before| before.rows.first());
         let now_at = old_first.and_then(|first| {
             let mut rows = results.rows.iter();
@@ -142,9 +157,9 @@ impl RecordTable {
         let has_ended = matches!(
             results.state,
             BrowseState::Complete | BrowseState::LimitReached
-        ) && before
-            .as_ref()
-            .is_some_and(|before| before.state == BrowseState::Running);
+        ) && before.as_ref().is_some_and(|before| {
+            before.state == BrowseState::Running && before.query.from != BrowseFrom::LiveTail
+        });
         if has_ended || old_first.is_none() || old_first.zip(now_at).is_some_and(is_decoded_anew) {
             self.has_sampled = false;
         }
@@ -223,12 +238,11 @@ impl RecordTable {
             let area = ScrollArea::vertical().max_height(size::MENU);
             area.show_rows(ui, size::CONTROL, columns.len(), |ui, visible| {
                 for column in &columns[visible] {
-                    let is_filtered = matches!(column, RecordColumn::Field(path)
-                        if self.filtered_fields().contains(path));
+                    let is_filtered = self.matched.contains(column) && self.is_placed(column);
                     let mut on = self.is_placed(column) || chosen_now.contains(column);
                     let checkbox = egui::Checkbox::new(&mut on, column.heading());
                     let checkbox = ui.add_enabled(!is_filtered, checkbox);
-                    let why = "The filter reads this field, so it is always shown.";
+                    let why = "The filter matches in this column, so it is always shown.";
                     if checkbox.on_disabled_hover_text(why).changed() {
                         self.choose(chosen, column.clone(), on);
                     }
@@ -355,11 +369,21 @@ impl RecordTable {
     }
 
     fn place_columns(&mut self, ui: &Ui, chosen: Option<&[RecordColumn]>, time_chars: usize) {
-        let filtered = self.filtered_fields().iter().cloned();
-        let mut requested: Vec<_> = filtered.map(RecordColumn::Field).collect();
         let is_inner_field = |column: &RecordColumn| matches!(column, RecordColumn::Field(path) if path.part == RecordPart::Value && !path.steps.is_empty());
         let chosen = chosen
             .filter(|all| !(self.fields.has_only_plain_values() && all.iter().any(is_inner_field)));
+
+        // The whole value shows a text wherever it was found.
+        let value = RecordColumn::whole(RecordPart::Value);
+        let mut requested = self.matched.clone();
+        if self.filter_kind() != Some(FilterKind::Expression)
+            && chosen.unwrap_or(&self.automatic).contains(&value)
+        {
+            for column in requested.iter_mut().filter(|column| is_in_value(column)) {
+                column.clone_from(&value);
+            }
+        }
+
         // The key identifies a row, so it is the last of the chosen columns to be left out.
         let key = RecordColumn::whole(RecordPart::Key);
         requested.extend(chosen.is_some_and(|all| all.contains(&key)).then_some(key));

@@ -3,14 +3,16 @@
 //! The window opens on this view while the cluster is empty. Cards form a row if there is space, otherwise a column.
 
 use egui::{
-    Align, CornerRadius, Layout, Rect, ScrollArea, Sense, StrokeKind, Ui, UiBuilder, Vec2, vec2,
+    Align, Button, CornerRadius, Layout, Rect, ScrollArea, Sense, StrokeKind, TextWrapMode, Ui,
+    UiBuilder, Vec2, vec2,
 };
 use klar_base::ids::Time;
 use klar_model::{BrokerState, ClusterSnapshot};
 use klar_query::scenes::SCENES;
 use klar_query::{format, internal_topics};
 use klar_widgets as widgets;
-use klar_widgets::theme::{self, ColorTheme, radius, space};
+use klar_widgets::status_line::with_accessible_name;
+use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 use klar_widgets::titled_card::{ROW_LAYOUT_MIN_WIDTH, draw_card_content};
 
 use super::actions::{fill, is_idle, remove, supports_scenes};
@@ -18,6 +20,7 @@ use super::state::DemoSceneState;
 use crate::context::ViewContext;
 use crate::context::main_view::{DrawPart, MainView};
 use crate::context::replay::play_all;
+use crate::context::shortcut::CREATE_TOPIC_KEYS;
 use crate::context::state::{DialogKind, ViewKey};
 
 const CARD_HEIGHT_IN_ROW: f32 = 136.0;
@@ -63,7 +66,7 @@ impl MainView for StartView {
             return;
         }
 
-        widgets::title(ui, &greeting(view.snapshot));
+        draw_title(ui, view);
         ui.add_space(space::S);
         ScrollArea::vertical()
             .id_salt("start")
@@ -95,6 +98,25 @@ impl MainView for StartView {
                 });
             });
     }
+}
+
+/// Draws the greeting, and the button that creates a topic beside it or else below it.
+fn draw_title(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    ui.horizontal_wrapped(|ui| {
+        widgets::title(ui, &greeting(view.snapshot));
+        if !view.abilities.change_topics || view.present.is_some() {
+            return;
+        }
+
+        let keys = CREATE_TOPIC_KEYS.label(ui.ctx().os().is_mac());
+        let button = Button::new("Create a topic")
+            .shortcut_text(keys)
+            .wrap_mode(TextWrapMode::Extend);
+        let button = ui.add(button.min_size(vec2(0.0, size::CONTROL)));
+        if with_accessible_name(button, "Create a topic").clicked() {
+            view.state.dialog = Some(DialogKind::CreateTopic);
+        }
+    });
 }
 
 /// Explains that this is a recording, and offers to play it.

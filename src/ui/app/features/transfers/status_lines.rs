@@ -1,4 +1,4 @@
-//! A line above the view for each import and export: its progress, then how it ended. In the past it shows the progress
+//! A line below the view for each import and export: its progress, then how it ended. In the past it shows the progress
 //! at that moment.
 
 use egui::{Align, Label, Layout, RichText, Ui, vec2};

@@ -8,10 +8,11 @@ use crate::components::consumer_operations::{can_perform, perform_on_selected};
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, without_shortcut};
 use crate::context::replay::can_go_back;
-use crate::context::shortcut::{KeyEffect, KeyShortcut};
+use crate::context::shortcut::{CREATE_TOPIC_KEYS, KeyEffect, KeyShortcut};
 use crate::context::state::{DialogKind, ThemeChoice, TopicTab, ViewKey};
 use crate::features::produce::key_page;
 use crate::features::topics::partitioning::{TRY_PARTITIONING, can_try};
+use crate::shell::inspector_fold;
 
 /// Focuses the view's filter. The shell opens the palette instead if no filter takes the focus.
 pub const FIND_KEYS: KeyShortcut = KeyShortcut::command(Key::F);
@@ -73,7 +74,7 @@ pub const ACTIONS: &[UiAction] = &[
         group: "Window",
         shortcut: Some(KeyShortcut::plain(Key::I)),
         is_enabled: always,
-        run: |view| view.state.preferences.inspector_open ^= true,
+        run: |view| inspector_fold::toggle(view.state),
     },
     UiAction {
         name: "Expand or collapse the timeline",
@@ -160,7 +161,7 @@ pub const ACTIONS: &[UiAction] = &[
     UiAction {
         name: "Create a topic",
         group: "Topics",
-        shortcut: Some(KeyShortcut::command(Key::N)),
+        shortcut: Some(CREATE_TOPIC_KEYS),
         is_enabled: |view| view.abilities.change_topics,
         run: |view| view.state.dialog = Some(DialogKind::CreateTopic),
     },

@@ -100,3 +100,33 @@ fn a_user_filters_avro_records_and_follows_one_through_all_topics() {
     settle_on_text(&mut window, "1 match · all 8 scanned");
     window.get_by_label_contains("0 ms: orders, ");
 }
+
+#[test]
+fn live_keeps_the_rows_also_under_a_new_filter() {
+    let cluster = Cluster::with_brokers(1).unwrap();
+    cluster.create_topic("orders", 2).unwrap();
+    cluster.produce("orders", "a", "first").unwrap();
+    let source = PinnedSource::on_cluster(&cluster);
+    let mut app = source.app().with_frozen_clock();
+    app.state_mut()
+        .go_to(klar_app::context::state::ViewKey::Topics);
+    let mut window = source.open_window(app, SIZES[0]);
+    settle_on_text(&mut window, "orders, 2, 1,");
+    state(&mut window).open_tab("orders", TopicTab::Records);
+    settle_on_text(&mut window, "1 record · all 1 scanned");
+
+    cluster.produce("orders", "b", "second").unwrap();
+    window.get_by_label("Live").click();
+    settle_on_text(&mut window, "2 records · 2 scanned · live");
+    window.get_by_label("Live").click();
+    settle_on_text(&mut window, "2 records · all 2 scanned");
+
+    window.get_by_label("Live").click();
+    settle_on_text(&mut window, "2 records · 2 scanned · live");
+    window.get_by_label(FILTER).focus();
+    window.step();
+    window.get_by_label(FILTER).type_text("first");
+    window.step();
+    window.key_press(Key::Enter);
+    settle_on_text(&mut window, "1 match · 2 scanned · live");
+}

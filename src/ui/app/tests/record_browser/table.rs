@@ -308,3 +308,34 @@ fn the_palette_searches_all_topics_and_the_topic_resumes_afterwards() {
     };
     assert_eq!((&*search.topic, &*search.filter), ("orders", OSLO));
 }
+
+#[test]
+fn a_narrow_table_keeps_the_column_that_a_search_matched() {
+    let value = |nth| {
+        format!(
+            r#"{{"a":"a{nth}","b":"b{nth}","c":"c{nth}","d":"d{nth}","to":{{"city":"Oslo"}},"tags":["x","gift"],
+                "amount_in_the_smallest_unit_of_the_currency_of_the_customer":7}}"#
+        )
+    };
+    let long = "amount_in_the_smallest_unit_of_the_currency_of_the_customer";
+    let expression = format!("value.{long} > 1");
+
+    for (filter, column) in [
+        ("oslo", "to.city"),
+        ("/gi.t/", "tags[1]"),
+        (expression.as_str(), long),
+    ] {
+        let fixture = Fixture::shop();
+        set_rows(&fixture, rows_with(8, value));
+        let mut window = open_records_in(&fixture, SIZES[2], true);
+        search_for(&mut window, filter);
+        state(&mut window).produce_into("orders");
+        a_second_later(&mut window);
+
+        let columns = field_columns(&window);
+        assert!(
+            columns.iter().any(|shown| shown == column),
+            "{filter}: {columns:?}"
+        );
+    }
+}

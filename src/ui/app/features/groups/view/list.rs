@@ -25,7 +25,7 @@ use crate::context::ViewContext;
 use crate::context::state::{DialogKind, SelectedItem};
 
 const SPARKLINE_POINTS: usize = 48;
-const PROGRESS_WIDTH: f32 = 116.0;
+const PROGRESS_WIDTH: f32 = 132.0;
 
 static COLUMNS: [TableColumn; 9] = [
     TableColumn::text("group"),

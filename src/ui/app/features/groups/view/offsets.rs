@@ -25,14 +25,14 @@ const BEYOND_END_WIDTH: f32 = 100.0;
 const PARTITION: TableColumn = TableColumn::text("partition");
 const COMMITTED: TableColumn = TableColumn::number("committed", 72.0);
 const PENDING: TableColumn = TableColumn::number("pending", 64.0);
-const LOG_END: TableColumn = TableColumn::number("log end", 72.0);
+const LOG_END: TableColumn = TableColumn::number("log end", 72.0).hide_order(6);
 const LAG: TableColumn = TableColumn::number("lag", 68.0);
-const PROGRESS: TableColumn = TableColumn::fixed("progress", 100.0);
-const TO_RECEIVE: TableColumn = TableColumn::number("to receive", 72.0);
-const BEHIND: TableColumn = TableColumn::number("behind", 56.0);
-const OWNER: TableColumn = TableColumn::fixed("owner", 76.0);
-const COMMITTED_AT: TableColumn = TableColumn::fixed("committed at", 92.0);
-const METADATA: TableColumn = TableColumn::fixed("metadata", 56.0);
+const PROGRESS: TableColumn = TableColumn::fixed("progress", 120.0);
+const TO_RECEIVE: TableColumn = TableColumn::number("to receive", 72.0).hide_order(5);
+const BEHIND: TableColumn = TableColumn::number("behind", 56.0).hide_order(4);
+const OWNER: TableColumn = TableColumn::fixed("owner", 76.0).hide_order(3);
+const COMMITTED_AT: TableColumn = TableColumn::fixed("committed at", 92.0).hide_order(2);
+const METADATA: TableColumn = TableColumn::fixed("metadata", 56.0).hide_order(1);
 
 static COLUMNS: [TableColumn; 10] = [
     PARTITION,

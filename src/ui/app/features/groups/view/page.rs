@@ -17,10 +17,8 @@ use super::{assignment, offsets, rebalances};
 use crate::components::group_header::draw_header;
 use crate::components::group_health::GroupHealth;
 use crate::context::ViewContext;
-use crate::context::state::{DialogKind, FormPanel, GroupTab, NavigationTarget};
+use crate::context::state::{DialogKind, GroupTab, NavigationTarget};
 use crate::features::groups::actions::selected_offset;
-use crate::features::groups::reset_form::OffsetResetForm;
-use crate::features::groups::reset_outcome;
 
 /// Apache Kafka's default for `group.initial.rebalance.delay.ms`.
 const KAFKA_INITIAL_REBALANCE_DELAY_MS: &str = "3000";
@@ -40,7 +38,6 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
     if !widgets::is_folded(ui.ctx(), "To receive") {
         draw_deliveries(ui, view, &group.group);
     }
-    draw_last_reset(ui, view, &group.group);
 
     let rebalance_count = view.history.groups().rebalances(&group.group).count();
     let rebalances = match rebalance_count {
@@ -135,15 +132,6 @@ fn draw_deliveries(ui: &mut Ui, view: &mut ViewContext<'_>, group: &str) {
     });
     if let Some(topic) = clicked {
         view.state.open_deliveries(&topic[0].topic, group);
-    }
-}
-
-/// Draws the outcome of the last reset, unless the reset panel is open for this group.
-fn draw_last_reset(ui: &mut Ui, view: &mut ViewContext<'_>, group: &str) {
-    let is_in_panel = view.state.form_panel == Some(FormPanel::Reset)
-        && view.state.features.get::<OffsetResetForm>().group == group;
-    if let Some(reset) = view.snapshot.group_reset(group).filter(|_| !is_in_panel) {
-        reset_outcome::draw(ui, view, reset);
     }
 }
 

@@ -228,11 +228,11 @@ pub fn draw_lag(
         theme::heading(),
         color,
     );
-    paint_cell_text(
+    paint_fitting(
         ui,
         label_place,
         Align::Max,
-        position.label,
+        &[position.label, position.state.name()].map(str::to_owned),
         theme::small(),
         color,
     );

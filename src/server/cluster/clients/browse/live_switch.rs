@@ -1,0 +1,168 @@
+//! Lets a search keep its rows when it becomes a live tail, and when that ends.
+//!
+//! The new search takes over the rows and the offset up to which each partition was read. A tail reads on from there.
+//! After a tail, the search stands still. If it is continued, it reads back from there and skips the rows that it has.
+
+use std::collections::BTreeMap;
+
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_client::OffsetSpec;
+use klar_model::{
+    BrowseFrom, BrowseQuery, BrowseState, MAX_BROWSE_ROWS, OmissionReason, ReadOmission,
+};
+
+use super::scan::PartitionScan;
+use super::{BrowsePhase, RecordBrowser, SearchRequest};
+use crate::clients::span_length;
+
+/// The most offsets of all partitions that a tail reads to catch up, so that it soon shows what is written now.
+const MAX_LIVE_BACKLOG_OFFSETS: i64 = 100_000;
+
+/// What a search has taken over from the one before it.
+#[derive(Default)]
+pub struct LiveSwitch {
+    ends: BTreeMap<PartitionIndex, Offset>,
+    /// Whether the rows had every match since the log start.
+    is_whole: bool,
+    /// How many older offsets were not scanned.
+    pub unscanned: u64,
+    skipped: u64,
+}
+
+impl LiveSwitch {
+    /// Where a backward scan of a partition with this log end begins.
+    pub fn end_of(&self, partition: PartitionIndex, log_end: Offset) -> Offset {
+        self.ends
+            .get(&partition)
+            .map_or(log_end, |end| log_end.min(*end))
+    }
+
+    pub fn omission(&self) -> Option<ReadOmission> {
+        ReadOmission::counted(OmissionReason::Limit, self.skipped, |records| {
+            format!("Live skipped up to {records} to catch up with the topic.")
+        })
+    }
+}
+
+impl RecordBrowser {
+    /// Whether a request asks to go on with this search, with the live tail switched on or off.
+    pub fn is_switched_by(&self, request: &SearchRequest) -> bool {
+        let from = request.query.from;
+        let is_switch = match self.query.from {
+            BrowseFrom::LiveTail => from == BrowseFrom::Newest,
+            _ => from == BrowseFrom::LiveTail,
+        };
+
+        is_switch
+            && request.resume
+            && request.query
+                == BrowseQuery {
+                    from,
+                    ..self.query.clone()
+                }
+            && request.selection.is_all()
+            && self.selector.selection.is_all()
+            && self.all_topics.is_none()
+            && self.matcher.is_decoding()
+            && !matches!(self.state(), BrowseState::Failed(_))
+    }
+
+    /// Call it on a new search for whose request [`RecordBrowser::is_switched_by`] holds.
+    pub fn take_over(&mut self, before: &RecordBrowser) {
+        let progress = before.snapshot();
+        let is_whole = match before.query.from {
+            BrowseFrom::LiveTail => before.switch.is_whole,
+            BrowseFrom::Earliest => true,
+            BrowseFrom::Newest => before.phase == BrowsePhase::Complete,
+            BrowseFrom::Offset(_) | BrowseFrom::TimeMs(_) => false,
+        };
+        self.switch = LiveSwitch {
+            ends: before.read_ends(),
+            is_whole: is_whole && before.missing.is_empty(),
+            // A tail reads what a forward search has left.
+            unscanned: match before.query.from {
+                BrowseFrom::Newest => progress.of - progress.scanned,
+                _ => before.switch.unscanned,
+            },
+            skipped: before.switch.skipped,
+        };
+        self.rows.take_over(&before.rows, before.query.from);
+        (self.scanned, self.elapsed) = (before.scanned, before.elapsed);
+        self.matcher.undecodable = before.matcher.undecodable;
+
+        // This applies to partitions that are new, or were unavailable.
+        self.created_at_ms = before.created_at_ms;
+        self.tail_start = OffsetSpec::TimeMs(before.created_at_ms);
+
+        if self.query.from == BrowseFrom::Newest {
+            let is_complete =
+                self.switch.is_whole && self.switch.skipped == 0 && !self.rows.has_dropped_shown;
+            self.halt(if is_complete {
+                BrowsePhase::Complete
+            } else {
+                BrowsePhase::LimitReached
+            });
+        }
+    }
+
+    /// The offset in each partition after the newest one that was read.
+    fn read_ends(&self) -> BTreeMap<PartitionIndex, Offset> {
+        let scanned = self.scans.iter().map(|(partition, scan)| {
+            (
+                *partition,
+                if scan.is_backward() {
+                    scan.high
+                } else {
+                    scan.next
+                },
+            )
+        });
+        // An unavailable partition has no scan, but may have rows.
+        let listed = self
+            .rows
+            .shown
+            .iter()
+            .map(|row| (row.partition, row.offset + 1));
+
+        let mut ends = self.switch.ends.clone();
+        for (partition, offset) in scanned.chain(listed) {
+            let end = ends.entry(partition).or_insert(offset);
+            *end = offset.max(*end);
+        }
+        ends
+    }
+
+    /// The tail of a partition. It begins at `start` unless it goes on after an earlier search.
+    pub(super) fn tail_scan(
+        &mut self,
+        partition: PartitionIndex,
+        start: Offset,
+        log_end: Offset,
+    ) -> PartitionScan {
+        let Some(read_end) = self
+            .switch
+            .ends
+            .get(&partition)
+            .map(|end| log_end.min(*end))
+        else {
+            return PartitionScan::tail(start);
+        };
+        let share = MAX_LIVE_BACKLOG_OFFSETS / i64::from(self.partition_count.max(1));
+        let start = read_end.max(Offset(log_end.0 - share.max(MAX_BROWSE_ROWS as i64)));
+
+        self.switch.skipped += span_length(read_end, start);
+        self.rows.backlog_ends.insert(partition, log_end);
+        PartitionScan::tail(start)
+    }
+
+    /// Prepares a search that has stood still since its tail ended for reading back.
+    pub(super) fn read_back_after_tail(&mut self) {
+        if self.query.from == BrowseFrom::Newest
+            && self.scans.is_empty()
+            && !self.switch.ends.is_empty()
+        {
+            (self.scanned, self.matcher.undecodable) = (0, 0);
+            (self.switch.unscanned, self.switch.skipped) = (0, 0);
+        }
+    }
+}
