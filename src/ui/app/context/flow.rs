@@ -36,6 +36,10 @@ impl ViewContext<'_> {
     }
 
     fn cached_flow(&self, is_usable: impl Fn(&CachedFlowGraph) -> bool) -> Arc<FlowGraph> {
+        if let Some(graph) = self.state.problems.background_graph() {
+            return graph;
+        }
+
         let id = Id::unique("flow graph");
         let is_fresh = |time: Time| time.0.abs_diff(self.now.0) < MAX_GRAPH_AGE_US;
         let cached = self.ctx.data(|data| data.get_temp::<CachedFlowGraph>(id));

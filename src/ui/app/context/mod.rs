@@ -1,6 +1,7 @@
 //! Everything a view needs to draw one frame: the snapshot, the shared state, and methods to send commands.
 
 pub mod action;
+pub mod background_task;
 mod colours;
 mod confirmation_gate;
 mod flow;

@@ -16,7 +16,6 @@ impl ViewContext<'_> {
 
     /// Call it once per frame, before anything is drawn.
     pub fn update_problems(&mut self) {
-        let frame_s = self.ctx.input(|input| input.time);
         let scope = if self.state.lesson.is_incident_open {
             DiagnosisScope::ExternalAndOwnConsumers
         } else {
@@ -24,11 +23,12 @@ impl ViewContext<'_> {
         };
         let problems = &mut self.state.problems;
         if let Some(seconds) = problems.update(
+            self.ctx,
             self.snapshot,
             self.now,
-            frame_s,
             self.present.is_none(),
             scope,
+            !self.state.is_repeatable,
         ) {
             self.ctx
                 .request_repaint_after(Duration::from_secs_f64(seconds));

@@ -1,7 +1,6 @@
 //! What the window needs from the desktop and its disk: a native window, the settings file, the file dialog,
 //! exports, starting a second klar, and a message box for when no window opens.
 
-pub mod background_task;
 pub mod child_instance;
 pub mod export;
 pub mod file_picker;
@@ -9,3 +8,5 @@ pub mod message;
 mod placement;
 pub mod run;
 pub mod settings;
+
+pub use crate::context::background_task;

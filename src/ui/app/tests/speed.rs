@@ -38,9 +38,16 @@ const SIZE: Vec2 = Vec2::new(1440.0, 900.0);
 /// Draws frames while the snapshot changes in every frame and the mouse wheel turns, and prints what they cost.
 fn measure(name: &str, fixture: &Fixture, setup: impl FnOnce(&mut UiState)) {
     let mut app = App::new(Box::new(fixture.clone()), None).with_frozen_clock();
+    app.state_mut().is_repeatable = false;
     setup(app.state_mut());
     let ctx = egui::Context::default();
     theme::install(&ctx);
+    let is_flow = app.state_mut().location.view == ViewKey::Flow;
+    klar_testing::eventually_ok("the first layout", || {
+        let is_loading = is_flow && draw_frame(&ctx, &mut app, 0).1;
+        if is_loading { Err("loading") } else { Ok(()) }
+    });
+
     let mut costs = Vec::with_capacity(FRAMES);
     for frame in 0..WARM_UP + FRAMES {
         fixture.set_now_ms(NOW_MS + frame as i64 * FRAME_MS);
@@ -49,6 +56,10 @@ fn measure(name: &str, fixture: &Fixture, setup: impl FnOnce(&mut UiState)) {
         let (cost, _) = draw_frame(&ctx, &mut app, frame);
         if frame >= WARM_UP {
             costs.push(cost);
+        }
+        // At the real pace, new diagrams arrive from their thread as often as in use.
+        if is_flow {
+            std::thread::sleep(Duration::from_millis(FRAME_MS as u64).saturating_sub(cost));
         }
     }
     print_costs(name, costs);

@@ -103,6 +103,8 @@ pub struct UiState {
     /// Destructive commands that wait for [`DialogKind::ConfirmDestructive`].
     pub awaiting_confirmation: Vec<Command>,
     pub problems: ProblemListState,
+    /// Whether a frame waits for the health report and for Flow's layout, so that tests and images can be repeated.
+    pub is_repeatable: bool,
     pub dialog: Option<DialogKind>,
     /// The moment of the past that is shown; `None` is the present.
     pub playback: Option<PlaybackPosition>,

@@ -1,6 +1,6 @@
 //! The Problems list of the shown snapshot.
 
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, OnceLock};
 
 use klar_base::ids::Time;
 use klar_diagnosis::flow::FlowGraph;
@@ -9,8 +9,9 @@ use klar_diagnosis::problems::{DiagnosedProblem, DiagnosisScope};
 use klar_model::ClusterSnapshot;
 
 use super::UiState;
+use crate::context::background_task::BackgroundMemo;
 
-/// A snapshot with more connections, groups and topics than this is searched only at intervals.
+/// A snapshot with more connections, groups and topics than this is searched only at intervals, on another thread.
 const MAX_ITEMS_SEARCHED_AT_ONCE: usize = 200;
 /// So is one with more committed offsets than this, since each is judged by itself.
 const MAX_OFFSETS_SEARCHED_AT_ONCE: usize = 500;
@@ -18,17 +19,41 @@ const SEARCH_INTERVAL_S: f64 = 0.5;
 /// A verdict can change with time alone.
 const VERDICT_LIFETIME_MS: i64 = 500;
 
+#[derive(Debug, Clone)]
+struct SearchInput {
+    snapshot: Arc<ClusterSnapshot>,
+    now: Time,
+    scope: DiagnosisScope,
+}
+
+impl PartialEq for SearchInput {
+    fn eq(&self, other: &SearchInput) -> bool {
+        Arc::ptr_eq(&self.snapshot, &other.snapshot)
+            && (self.now, self.scope) == (other.now, other.scope)
+    }
+}
+
+/// The health model, and its problems in the order of the list.
+type SearchResult = (Arc<HealthReport>, Arc<[DiagnosedProblem]>);
+
+fn search(input: &SearchInput) -> SearchResult {
+    let report = HealthReport::of(&input.snapshot, input.now, input.scope);
+    let listed = report.problems_by_effect().into();
+    (Arc::new(report), listed)
+}
+
 #[derive(Debug, Clone, Default)]
 pub struct ProblemListState {
     pub shows_advice: bool,
     pub shows_intended: bool,
     pub shows_ended: bool,
-    searched: Weak<ClusterSnapshot>,
-    /// In seconds of the window's own clock.
-    searched_at: Option<f64>,
-    scope: DiagnosisScope,
+    /// The newest search, which may still be running, and when it began in seconds of the window's own clock.
+    wanted: Option<(SearchInput, f64)>,
+    searches: BackgroundMemo<SearchInput, SearchResult>,
+    /// What `report` is about.
+    searched: Option<SearchInput>,
+    is_in_background: bool,
     report: Arc<HealthReport>,
-    report_time: Time,
     /// With the time at which they expire.
     verdicts: OnceLock<(Time, Arc<[ClientVerdict]>)>,
     listed: Arc<[DiagnosedProblem]>,
@@ -39,11 +64,12 @@ impl ProblemListState {
     /// snapshot comes first.
     pub fn update(
         &mut self,
+        ctx: &egui::Context,
         snapshot: &Arc<ClusterSnapshot>,
         now: Time,
-        frame_s: f64,
         is_present: bool,
         scope: DiagnosisScope,
+        may_use_threads: bool,
     ) -> Option<f64> {
         if self
             .verdicts
@@ -53,25 +79,57 @@ impl ProblemListState {
             self.verdicts.take();
         }
 
+        let (frame_s, is_large) = (ctx.input(|input| input.time), is_large(snapshot));
         let is_due = self.report.next_check.is_some_and(|next| now >= next);
-        if is_due || scope != self.scope || self.searched.as_ptr() != Arc::as_ptr(snapshot) {
-            let is_recent = self
-                .searched_at
-                .is_some_and(|at| frame_s - at < SEARCH_INTERVAL_S);
-            if is_recent && is_large(snapshot) {
-                return Some(SEARCH_INTERVAL_S);
-            }
-            (self.searched, self.searched_at) = (Arc::downgrade(snapshot), Some(frame_s));
-            (self.scope, self.report_time) = (scope, now);
-            self.verdicts.take();
-            self.report = Arc::new(HealthReport::of(snapshot, now, scope));
-            self.listed = self.report.problems_by_effect().into();
+        let is_current = self.wanted.as_ref().is_some_and(|(wanted, _)| {
+            !is_due && wanted.scope == scope && Arc::ptr_eq(&wanted.snapshot, snapshot)
+        });
+        let is_recent =
+            (self.wanted.as_ref()).is_some_and(|(_, at)| frame_s - at < SEARCH_INTERVAL_S);
+        let is_postponed = !is_current && is_recent && is_large;
+        if !is_current && !is_postponed {
+            let snapshot = Arc::clone(snapshot);
+            self.wanted = Some((
+                SearchInput {
+                    snapshot,
+                    now,
+                    scope,
+                },
+                frame_s,
+            ));
+        }
+
+        // Without a first report the window would claim that there are no problems, so it waits for that one.
+        self.is_in_background = is_large && may_use_threads && self.searched.is_some();
+        self.take_result(ctx);
+        if is_postponed {
+            return Some(SEARCH_INTERVAL_S);
         }
         let next = self
             .report
             .next_check
             .filter(|_| is_present && !snapshot.pace.paused)?;
         Some((next.since_us(now) as f64 / 1e6).max(SEARCH_INTERVAL_S))
+    }
+
+    fn take_result(&mut self, ctx: &egui::Context) {
+        let is_in_background = self.is_in_background;
+        if let Some((wanted, _)) = &self.wanted
+            && let Some((input, (report, listed))) =
+                self.searches
+                    .latest(ctx, wanted, |_| is_in_background, search)
+            && !Arc::ptr_eq(report, &self.report)
+        {
+            self.searched = Some(input.clone());
+            (self.report, self.listed) = (Arc::clone(report), Arc::clone(listed));
+            self.verdicts.take();
+        }
+    }
+
+    /// The newest graph of a cluster that is too large to build one during a frame.
+    pub fn background_graph(&self) -> Option<Arc<FlowGraph>> {
+        self.is_in_background
+            .then(|| Arc::clone(&self.report.graph))
     }
 
     /// The health model of the shown snapshot. Its symptoms may be drawn even while problems are hidden.
@@ -81,8 +139,9 @@ impl ProblemListState {
 
     /// The health model's graph and its time, if the model is of this snapshot.
     pub fn graph_of(&self, snapshot: &Arc<ClusterSnapshot>) -> Option<(Arc<FlowGraph>, Time)> {
-        (self.searched.as_ptr() == Arc::as_ptr(snapshot))
-            .then(|| (Arc::clone(&self.report.graph), self.report_time))
+        let searched = self.searched.as_ref()?;
+        Arc::ptr_eq(&searched.snapshot, snapshot)
+            .then(|| (Arc::clone(&self.report.graph), searched.now))
     }
 
     /// The connection doctor's verdicts, computed when they are first needed.

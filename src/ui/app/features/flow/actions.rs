@@ -56,6 +56,17 @@ pub const ACTIONS: &[UiAction] = &[
     ),
     without_shortcut(
         GROUP,
+        "Select the next node with a problem",
+        |view| view.problems().iter().any(|problem| problem.is_counted()),
+        |view| {
+            view.state
+                .features
+                .get_mut::<FlowViewState>()
+                .selects_next_problem = true
+        },
+    ),
+    without_shortcut(
+        GROUP,
         "Unfold or fold the retry topics",
         |_| true,
         |view| {

@@ -1,19 +1,20 @@
 //! Chooses the applications and topics that the Flow view shows, and gives each its cell, its state and its problems.
 //!
-//! Guarantees: a diagram has at most [`MAX_NODES`] nodes and [`MAX_LINKS`] links. It is laid out again only if its nodes
-//! or links differ from those of the previous diagram, never because of rates or lag.
+//! Guarantees: a diagram has at most [`MAX_NODES`] nodes and [`MAX_LINKS`] links. It is laid out again only if its nodes,
+//! its links or the shape of its space differ from those of the previous diagram, never because of rates or states.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
+use egui::Vec2;
 use klar_diagnosis::flow::{FlowGraph, FlowProgress, state_of};
 use klar_diagnosis::health::HealthReport;
 use klar_diagnosis::problems::DiagnosedProblem;
 use klar_query::flow_nodes::{FlowNodeId, GraphIndex};
 
 use super::folding::{fold_topics, foldable_clients};
-use super::layout::{GridCell, GridLayout};
+use super::layout::{GridCell, GridLayout, GridShape, LayoutNode};
 
 pub const MAX_NODES: usize = 300;
 pub const MAX_LINKS: usize = 1_000;
@@ -31,12 +32,40 @@ pub struct DiagramScope {
     pub shows_stopped_clients: bool,
 }
 
+/// Everything that a diagram is made from.
+#[derive(Debug, Clone, Default)]
+pub struct DiagramInput {
+    pub graph: Arc<FlowGraph>,
+    pub health: Arc<HealthReport>,
+    pub problems: Arc<[DiagnosedProblem]>,
+    pub scope: DiagramScope,
+    /// If not everything fits, these nodes and those that need attention are shown first.
+    pub preferred: Vec<GraphIndex>,
+    pub space: Vec2,
+    pub must_fit: bool,
+    /// Its nodes keep their places if they can. It does not count in a comparison.
+    pub previous: Option<Arc<FlowDiagram>>,
+}
+
+impl PartialEq for DiagramInput {
+    fn eq(&self, other: &DiagramInput) -> bool {
+        let has_no_problems = self.problems.is_empty() && other.problems.is_empty();
+        Arc::ptr_eq(&self.graph, &other.graph)
+            && Arc::ptr_eq(&self.health, &other.health)
+            && (has_no_problems || Arc::ptr_eq(&self.problems, &other.problems))
+            && (&self.scope, &self.preferred) == (&other.scope, &other.preferred)
+            && (self.space, self.must_fit) == (other.space, other.must_fit)
+    }
+}
+
 #[derive(Debug, Clone)]
 pub struct DiagramNode {
     pub id: FlowNodeId,
     pub index: GraphIndex,
     /// Indexes into [`FlowDiagram::problems`], the most severe first.
     pub problems: Vec<usize>,
+    /// Indexes into [`FlowDiagram::links`].
+    pub links: Vec<usize>,
     /// The number of internal topics that are folded into this application, or of retry topics into this topic.
     pub folded_topics: usize,
     /// Whether anything reads this topic, or this application writes anything, whether that is shown or not.
@@ -49,7 +78,7 @@ pub struct DiagramLink {
     pub to: usize,
     /// Its edges in the graph. There are several if an application reads a topic with several groups.
     pub edges: Range<usize>,
-    /// Its position from the left among the links that enter its target from the same side, and their number.
+    /// Its position from the left among the links that enter its target, and their number.
     pub port: (usize, usize),
 }
 
@@ -63,7 +92,7 @@ pub struct FlowDiagram {
     pub nodes: Vec<DiagramNode>,
     /// By source and target.
     pub links: Vec<DiagramLink>,
-    /// It is shared with the previous diagram if the nodes and links are the same.
+    /// It is shared with the previous diagram if the nodes, the links and the shape are the same.
     pub layout: Arc<GridLayout>,
     /// What is in scope, but beyond the limits.
     pub omitted_nodes: usize,
@@ -73,15 +102,9 @@ pub struct FlowDiagram {
 }
 
 impl FlowDiagram {
-    /// If not everything fits, the nodes that need attention and the `preferred` ones are shown first.
-    pub fn new(
-        graph: Arc<FlowGraph>,
-        health: Arc<HealthReport>,
-        problems: Arc<[DiagnosedProblem]>,
-        scope: DiagramScope,
-        preferred: &[GraphIndex],
-        previous: Option<&FlowDiagram>,
-    ) -> FlowDiagram {
+    pub fn new(input: &DiagramInput) -> FlowDiagram {
+        let (graph, problems) = (Arc::clone(&input.graph), Arc::clone(&input.problems));
+        let scope = input.scope.clone();
         let counted = problems
             .iter()
             .enumerate()
@@ -89,11 +112,11 @@ impl FlowDiagram {
         let troubled: Vec<(usize, GraphIndex)> = counted
             .flat_map(|(nth, one)| std::iter::repeat(nth).zip(GraphIndex::of_problem(&graph, one)))
             .collect();
-        let progress = FlowProgress::new(&graph, health);
+        let progress = FlowProgress::new(&graph, Arc::clone(&input.health));
         let mut unwell = nodes_needing_attention(&graph, &progress);
         unwell.extend(troubled.iter().map(|(_, index)| *index));
 
-        let first = [preferred, &unwell].concat();
+        let first = [&input.preferred[..], &unwell].concat();
         let adjacency = GraphAdjacency::new(&graph, fold_topics(&graph, &scope, &unwell));
         let mut chosen = adjacency.in_scope(&scope, &first);
         let stopped = foldable_clients(&graph, &scope, &first);
@@ -117,7 +140,12 @@ impl FlowDiagram {
         let mut links = links_between(&graph, &places);
         let omitted_links = links.len().saturating_sub(MAX_LINKS);
         links.truncate(MAX_LINKS);
-        let layout = lay_out(&nodes, &links, previous.filter(|old| old.scope == scope));
+        for (nth, link) in links.iter().enumerate() {
+            nodes[link.from].links.push(nth);
+            nodes[link.to].links.push(nth);
+        }
+
+        let layout = lay_out(&nodes, &links, &unwell.into_iter().collect(), input);
         assign_ports(&mut links, &layout);
         FlowDiagram {
             graph,
@@ -190,30 +218,38 @@ fn links_between(graph: &FlowGraph, places: &BTreeMap<GraphIndex, usize>) -> Vec
 fn lay_out(
     nodes: &[DiagramNode],
     links: &[DiagramLink],
-    previous: Option<&FlowDiagram>,
+    urgent: &BTreeSet<GraphIndex>,
+    input: &DiagramInput,
 ) -> Arc<GridLayout> {
     let ends = |links: &[DiagramLink]| -> Vec<(usize, usize)> {
         links.iter().map(|link| (link.from, link.to)).collect()
     };
-    let Some(old) = previous else {
-        return Arc::new(GridLayout::new(&vec![None; nodes.len()], &ends(links)));
-    };
-    let (ends, old_ends) = (ends(links), ends(&old.links));
-    let ids = nodes.iter().map(|node| &node.id);
-    if ends == old_ends && ids.eq(old.nodes.iter().map(|node| &node.id)) {
+    let shape = GridShape::new(input.space, nodes.len(), input.must_fit);
+    let previous = input
+        .previous
+        .as_deref()
+        .filter(|old| old.scope == input.scope);
+    if let Some(old) = previous
+        && old.layout.shape == shape
+        && ends(links) == ends(&old.links)
+        && (nodes.iter().map(|node| &node.id)).eq(old.nodes.iter().map(|node| &node.id))
+    {
         return Arc::clone(&old.layout);
     }
-    let is_linked =
-        |ends: &[(usize, usize)], node| ends.iter().any(|(from, to)| *from == node || *to == node);
+
     // A node that gets its first link moves to its neighbour.
-    let kept_cell = |(node, id): (usize, &FlowNodeId)| {
-        let was = old.position(id)?;
-        (is_linked(&old_ends, was) || !is_linked(&ends, node)).then(|| old.layout.cells[was])
+    let kept_cell = |node: &DiagramNode| {
+        let (old, was) = previous.and_then(|old| Some((old, old.position(&node.id)?)))?;
+        (node.links.is_empty() || !old.nodes[was].links.is_empty()).then(|| old.layout.cells[was])
     };
-    let ids = nodes.iter().map(|node| &node.id).enumerate();
+    let nodes = nodes.iter().map(|node| LayoutNode {
+        previous: kept_cell(node),
+        is_urgent: urgent.contains(&node.index),
+    });
     Arc::new(GridLayout::new(
-        &ids.map(kept_cell).collect::<Vec<_>>(),
-        &ends,
+        &nodes.collect::<Vec<_>>(),
+        &ends(links),
+        shape,
     ))
 }
 
@@ -221,13 +257,19 @@ fn assign_ports(links: &mut [DiagramLink], layout: &GridLayout) {
     let mut entries: Vec<_> = (links.iter().enumerate())
         .map(|(nth, link)| {
             let (from, to) = (layout.cells[link.from], layout.cells[link.to]);
-            ((link.to, from.row < to.row), from.column, nth)
+            // A link that passes other rows arrives between two columns.
+            let half_columns = match to.row - from.row {
+                1 => 2 * from.column,
+                _ if from.column < to.column => 2 * to.column - 1,
+                _ => 2 * to.column + 1,
+            };
+            (link.to, half_columns, nth)
         })
         .collect();
     entries.sort_unstable();
-    for side in entries.chunk_by(|a, b| a.0 == b.0) {
-        for (port, (_, _, nth)) in side.iter().enumerate() {
-            links[*nth].port = (port, side.len());
+    for ports in entries.chunk_by(|a, b| a.0 == b.0) {
+        for (port, (_, _, nth)) in ports.iter().enumerate() {
+            links[*nth].port = (port, ports.len());
         }
     }
 }
@@ -239,6 +281,7 @@ struct GraphAdjacency<'a> {
     targets: Vec<Vec<GraphIndex>>,
     /// By topic: the node that it is folded into.
     folded_into: Vec<Option<GraphIndex>>,
+    folded_counts: Vec<usize>,
 }
 
 impl<'a> GraphAdjacency<'a> {
@@ -249,7 +292,12 @@ impl<'a> GraphAdjacency<'a> {
             sources: vec![Vec::new(); count],
             targets: vec![Vec::new(); count],
             folded_into,
+            folded_counts: vec![0; count],
         };
+        for owner in all.folded_into.iter().flatten() {
+            let slot = all.slot(*owner);
+            all.folded_counts[slot] += 1;
+        }
         for edge in &graph.edges {
             if all.folded_into[edge.topic].is_none() {
                 let (from, to) = GraphIndex::ends(edge);
@@ -269,13 +317,12 @@ impl<'a> GraphAdjacency<'a> {
     }
 
     fn node(&self, index: GraphIndex) -> DiagramNode {
-        let owners = self.folded_into.iter();
-        let folded_topics = owners.filter(|owner| **owner == Some(index)).count();
         DiagramNode {
             id: index.id(self.graph),
             index,
             problems: Vec::new(),
-            folded_topics,
+            links: Vec::new(),
+            folded_topics: self.folded_counts[self.slot(index)],
             has_targets: !self.targets[self.slot(index)].is_empty(),
         }
     }
@@ -372,15 +419,20 @@ pub mod tests {
         ])
     }
 
+    fn input(graph: FlowGraph) -> DiagramInput {
+        DiagramInput {
+            graph: Arc::new(graph),
+            space: egui::vec2(916.0, 760.0),
+            ..DiagramInput::default()
+        }
+    }
+
     fn diagram(graph: FlowGraph, scope: DiagramScope, old: Option<&FlowDiagram>) -> FlowDiagram {
-        FlowDiagram::new(
-            Arc::new(graph),
-            Arc::default(),
-            Arc::default(),
+        FlowDiagram::new(&DiagramInput {
             scope,
-            &[],
-            old,
-        )
+            previous: old.cloned().map(Arc::new),
+            ..input(graph)
+        })
     }
 
     fn names(graph: &FlowGraph, scope: DiagramScope) -> String {
@@ -467,16 +519,10 @@ pub mod tests {
         let services: Vec<_> = (0..500)
             .map(|nth| (names[nth], &names[..9], &names[4 * nth..][..4]))
             .collect();
-        let graph = Arc::new(graph_of(&services));
-        let last = [GraphIndex::Topic(1_999)];
-        let shown = FlowDiagram::new(
-            graph,
-            Arc::default(),
-            Arc::default(),
-            DiagramScope::default(),
-            &last,
-            None,
-        );
+        let shown = FlowDiagram::new(&DiagramInput {
+            preferred: vec![GraphIndex::Topic(1_999)],
+            ..input(graph_of(&services))
+        });
         assert_eq!(
             (shown.nodes.len(), shown.omitted_nodes),
             (MAX_NODES, 2_500 - MAX_NODES)

@@ -1,18 +1,39 @@
-//! Places the nodes of a directed graph in a grid, so that links point down and the longest chain is straight.
+//! Places the nodes of a directed graph in a grid of the view's shape, so that links are short and point down.
 //!
-//! Guarantees: the result depends only on the arguments. No two nodes share a cell, and only links that close a cycle
-//! point up. Nodes keep their previous cells unless that makes the diagram much worse than a new layout. Links are not
-//! routed here: the gaps between rows and columns are always free for them.
+//! Each node takes the cheapest free cell, and then nodes swap cells while that lowers the cost. So a chain that reaches
+//! the bottom continues in the next column, and a wide fan fills several rows.
+//!
+//! Guarantees: the result depends only on the arguments. No two nodes share a cell. The grid is never wider than the view,
+//! and higher only if the nodes outnumber its cells. Nodes keep their previous cells unless that is much worse than a new
+//! layout. Links are not routed here: the gaps between rows and columns are always free for them.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-/// Unconnected parts stand side by side in at least this many columns.
-const MIN_COLUMNS: i32 = 3;
-/// A diagram this small can fit on one screen, so it does not waste a row or a column to stay as it was.
-const MAX_NODES_ON_ONE_SCREEN: usize = 24;
-/// The number of nearest free cells among which a node's cell is chosen.
-const CANDIDATE_CELLS: usize = 4;
+use egui::{Vec2, vec2};
+
+use super::measures;
+
+/// So many nodes may fill every cell to stay on one screen. A larger diagram leaves a fifth free, or else it scrolls.
+pub const MAX_NODES_ON_ONE_SCREEN: usize = 25;
+/// The most column counts that are compared for such a diagram.
+const MAX_TRIED_WIDTHS: usize = 6;
+const MAX_SWAP_PASSES: usize = 4;
+/// How many rows a node looks ahead for its chain, and how far it moves in one swap.
+const MAX_REACH_ROWS: i32 = 12;
+
+// The costs, of which a link to the next column has 2.
+const SKIPPING_LINK_COST: i32 = 6;
+const RETURNING_LINK_COST: i32 = 30;
+/// For a chain that would reach beyond the grid.
+const CUT_CHAIN_COST: i32 = 8;
+/// For a node of another part right above or below, which would seem to be connected.
+const STRANGER_COST: i32 = 3;
+/// For each row and each column, and for each column that makes the nodes narrow.
+const LINE_COST: i32 = 3;
+const NARROW_COLUMN_COST: i32 = 24;
+/// For an urgent node below the first screen.
+const OUT_OF_VIEW_COST: i32 = 10_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct GridCell {
@@ -29,51 +50,132 @@ impl GridCell {
     }
 }
 
+/// How many cells are in view.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct GridShape {
+    rows: i32,
+    columns: i32,
+    /// So many columns leave room for the nodes' details.
+    wide_columns: i32,
+}
+
+impl GridShape {
+    /// The shape with the smallest legible cells. If it `must_fit`, they shrink until there are enough for `count` nodes.
+    pub fn new(space: Vec2, count: usize, must_fit: bool) -> GridShape {
+        let space = (space - Vec2::from(measures::MARGINS)).max(Vec2::splat(1.0));
+        let mut pitch = vec2(measures::TIGHT_COLUMN_PITCH, measures::ROW_PITCH[0]);
+        loop {
+            let shape = GridShape {
+                rows: ((space.y / pitch.y) as i32).max(1),
+                columns: ((space.x / pitch.x) as i32).max(1),
+                wide_columns: (space.x / measures::COLUMN_PITCH[0]) as i32,
+            };
+            if !must_fit || shape.holds(count, shape.columns) {
+                return shape;
+            }
+            pitch *= 0.95;
+        }
+    }
+
+    fn holds(self, count: usize, columns: i32) -> bool {
+        let spare = if count > MAX_NODES_ON_ONE_SCREEN {
+            count / 4
+        } else {
+            0
+        };
+        (self.rows * columns) as usize >= count + spare
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub struct LayoutNode {
+    /// The cell that it should keep.
+    pub previous: Option<GridCell>,
+    /// Whether it belongs on the first screen of a diagram that scrolls.
+    pub is_urgent: bool,
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct GridLayout {
     /// By node.
     pub cells: Vec<GridCell>,
     pub rows: i32,
     pub columns: i32,
+    pub shape: GridShape,
+    /// Where the longest chain of the first part begins.
+    pub first: Option<usize>,
+    /// Whether a link enters the first row, and so needs a gap above it.
+    pub has_top_gap: bool,
 }
 
 impl GridLayout {
-    /// `previous` has an entry for every node: the cell that it should keep, if any. `links` are pairs of source and
-    /// target.
-    pub fn new(previous: &[Option<GridCell>], links: &[(usize, usize)]) -> GridLayout {
-        let graph = LayeredGraph::new(previous.len(), links);
-        let fresh = graph.place(&vec![None; previous.len()]);
-        if previous.iter().all(Option::is_none) {
-            return fresh;
-        }
-        let kept = graph.place(previous);
-        let is_compact = match previous.len() {
-            ..=MAX_NODES_ON_ONE_SCREEN => kept.rows <= fresh.rows && kept.columns <= fresh.columns,
-            _ => kept.rows * kept.columns <= fresh.rows * fresh.columns * 3 / 2,
-        };
-        let is_direct = kept.link_length(links) <= fresh.link_length(links) * 3 / 2;
-        if is_compact && is_direct && graph.points_down(&kept) {
-            kept
+    /// `links` are pairs of source and target.
+    pub fn new(nodes: &[LayoutNode], links: &[(usize, usize)], shape: GridShape) -> GridLayout {
+        let count = nodes.len();
+        let is_small = count <= MAX_NODES_ON_ONE_SCREEN;
+        let scrolls = !shape.holds(count, shape.columns);
+        let is_urgent = nodes.iter().map(|node| node.is_urgent && scrolls);
+        let graph = LayeredGraph::new(is_urgent.collect(), links);
+        let rows = if scrolls {
+            2 * count as i32 / shape.columns + shape.rows
         } else {
-            fresh
-        }
-    }
+            shape.rows
+        };
+        let widths = (1..=shape.columns)
+            .filter(|columns| shape.holds(count, *columns) || *columns == shape.columns)
+            .take(if is_small { MAX_TRIED_WIDTHS } else { 1 });
+        let placer = |columns| GridPlacer::new(&graph, shape, rows, columns);
 
-    fn link_length(&self, links: &[(usize, usize)]) -> u32 {
-        let ends = links.iter().map(|(a, b)| (self.cells[*a], self.cells[*b]));
-        ends.map(|(a, b)| a.row.abs_diff(b.row) + a.column.abs_diff(b.column))
-            .sum()
+        let mut fresh = Vec::new();
+        for columns in widths {
+            fresh.push(placer(columns).finish(columns / 2));
+            fresh.extend((is_small && columns > 1).then(|| placer(columns).finish(0)));
+        }
+        let (cost, fresh) = fresh
+            .into_iter()
+            .min_by_key(|(cost, _)| *cost)
+            .unwrap_or_default();
+
+        // New nodes go between the old ones if they can, because another column would move them all.
+        let kept_columns = nodes
+            .iter()
+            .filter_map(|node| Some(node.previous?.column + 1))
+            .max();
+        let widths = kept_columns
+            .into_iter()
+            .flat_map(|columns| [columns, columns + 1]);
+        let mut kept = widths
+            .filter(|columns| *columns <= shape.columns && (rows * columns) as usize >= count)
+            .filter_map(|columns| Some(placer(columns).keeping(nodes)?.finish(0)));
+        let limit = cost + cost / 4 + 4 * LINE_COST;
+        kept.find(|(cost, _)| *cost <= limit)
+            .map_or(fresh, |(_, kept)| kept)
     }
 }
 
-/// The graph without the links that close cycles.
+fn link_cost(from: GridCell, to: GridCell) -> i32 {
+    let (rows, columns) = (to.row - from.row, (to.column - from.column).abs());
+    let vertical = match rows {
+        1 => 0,
+        2.. => SKIPPING_LINK_COST + 2 * rows,
+        _ => RETURNING_LINK_COST - rows,
+    };
+    vertical + columns * (columns + 3) / 2
+}
+
 struct LayeredGraph {
+    /// By node, all links that begin or end there.
+    links: Vec<Vec<(usize, usize)>>,
+    is_urgent: Vec<bool>,
+    /// The neighbours, without the links that close cycles. Those below that begin the longest chains come first.
     above: Vec<Vec<usize>>,
-    /// Those that begin the longest chains come first.
     below: Vec<Vec<usize>>,
+    /// The number of links in the longest chain that ends at each node, and in the longest that begins there.
     rank: Vec<i32>,
-    /// The number of links in the longest chain that begins at each node.
-    depth: Vec<usize>,
+    depth: Vec<i32>,
+    /// The connected part of each node, and the nodes in the order in which they are placed.
+    component: Vec<usize>,
+    order: Vec<usize>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -84,18 +186,26 @@ enum VisitState {
 }
 
 impl LayeredGraph {
-    fn new(count: usize, links: &[(usize, usize)]) -> LayeredGraph {
-        let (mut targets, mut has_source) = (vec![Vec::new(); count], vec![false; count]);
-        for &(from, to) in links {
-            targets[from].push(to);
-            has_source[to] = true;
-        }
+    fn new(is_urgent: Vec<bool>, links: &[(usize, usize)]) -> LayeredGraph {
+        let count = is_urgent.len();
         let mut graph = LayeredGraph {
+            links: vec![Vec::new(); count],
+            is_urgent,
             above: vec![Vec::new(); count],
             below: vec![Vec::new(); count],
             rank: vec![0; count],
             depth: vec![0; count],
+            component: vec![0; count],
+            order: Vec::new(),
         };
+        let (mut targets, mut has_source) = (vec![Vec::new(); count], vec![false; count]);
+        for &(from, to) in links {
+            targets[from].push(to);
+            has_source[to] = true;
+            graph.links[from].push((from, to));
+            graph.links[to].push((from, to));
+        }
+
         let (mut states, mut bottom_up) = (vec![VisitState::New; count], Vec::new());
         let sources = (0..count).filter(|node| !has_source[*node]);
         for node in sources.chain(0..count) {
@@ -105,12 +215,12 @@ impl LayeredGraph {
             let ranks = graph.above[node].iter().map(|above| graph.rank[*above] + 1);
             graph.rank[node] = ranks.max().unwrap_or(0);
         }
-        // A producer belongs right above its topic, however late in a chain that is.
-        for &node in &bottom_up {
-            let ranks = graph.below[node].iter().map(|below| graph.rank[*below] - 1);
-            if graph.below[node].len() >= graph.above[node].len() {
-                graph.rank[node] = ranks.min().unwrap_or(0);
-            }
+
+        for (component, nodes) in graph.components().into_iter().enumerate() {
+            nodes
+                .iter()
+                .for_each(|node| graph.component[*node] = component);
+            graph.order.extend(nodes);
         }
         graph
     }
@@ -140,11 +250,8 @@ impl LayeredGraph {
         bottom_up.push(node);
     }
 
-    fn neighbours(&self, node: usize) -> impl Iterator<Item = usize> {
-        self.below[node].iter().chain(&self.above[node]).copied()
-    }
-
-    /// The connected parts, the largest first. Each begins with the top of its longest chain.
+    /// The connected parts, each depth first from the top of its longest chain. Those with an urgent node come first, and
+    /// the smallest of them, so that many fit on the first screen. The others follow from the largest.
     fn components(&self) -> Vec<Vec<usize>> {
         let mut tops: Vec<usize> = (0..self.rank.len()).collect();
         tops.sort_by_key(|node| Reverse(self.depth[*node]));
@@ -154,263 +261,256 @@ impl LayeredGraph {
             while let Some(node) = open.pop() {
                 if !std::mem::replace(&mut is_seen[node], true) {
                     component.push(node);
-                    open.extend(self.neighbours(node));
+                    open.extend(self.below[node].iter().chain(&self.above[node]).rev());
                 }
             }
             components.extend((!component.is_empty()).then_some(component));
         }
-        components.sort_by_key(|component| Reverse(component.len()));
+
+        components.sort_by_key(|nodes| {
+            let is_urgent = nodes.iter().any(|node| self.is_urgent[*node]);
+            if is_urgent {
+                nodes.len()
+            } else {
+                usize::MAX - nodes.len()
+            }
+        });
         components
     }
-
-    fn points_down(&self, layout: &GridLayout) -> bool {
-        layout.cells.iter().zip(&self.below).all(|(cell, below)| {
-            cell.row >= 0 && below.iter().all(|node| layout.cells[*node].row > cell.row)
-        })
-    }
-
-    /// Places the nodes that have no `fixed` cell: first around the fixed ones, then whole new parts in the free space.
-    fn place(&self, fixed: &[Option<GridCell>]) -> GridLayout {
-        let (old, new): (Vec<_>, Vec<_>) = (self.components().into_iter())
-            .partition(|nodes| nodes.iter().any(|node| fixed[*node].is_some()));
-        let mut grid = GridPlacer {
-            graph: self,
-            cells: fixed.to_vec(),
-            taken: fixed.iter().flatten().copied().collect(),
-            extends_layout: true,
-            reach: 0,
-        };
-        let mut claimed = BTreeSet::new();
-        for nodes in &old {
-            grid.reach = reach(nodes);
-            for &node in nodes.iter().filter(|node| fixed[**node].is_some()) {
-                grid.place_neighbours(node);
-            }
-            claim(&mut claimed, &grid.cells_of(nodes));
-        }
-        grid.extends_layout = false;
-        let mut columns = MIN_COLUMNS.max((fixed.len() as i32 / 2).isqrt());
-        for nodes in &new {
-            (grid.taken, grid.reach) = (BTreeSet::new(), reach(nodes));
-            grid.place(nodes[0]);
-            let (corner, size) = bounds(&grid.cells_of(nodes));
-            columns = columns.max(size.column);
-            let free = free_corner(&claimed, size, columns);
-            let shift = free.moved(-corner.row, -corner.column);
-            for &node in nodes {
-                grid.cells[node] = grid.cells[node].map(|at| at.moved(shift.row, shift.column));
-            }
-            claim(&mut claimed, &grid.cells_of(nodes));
-        }
-        let cells: Vec<GridCell> = grid.cells.into_iter().flatten().collect();
-        let (corner, size) = bounds(&cells);
-        GridLayout {
-            cells,
-            rows: corner.row + size.row,
-            columns: corner.column + size.column,
-        }
-    }
-}
-
-/// How many columns from its neighbours a node may be, if it can move to another row instead.
-fn reach(component: &[usize]) -> i32 {
-    ((component.len() as i32).isqrt() / 2).max(2)
-}
-
-/// The top left corner of the cells, and how many rows and columns they span.
-fn bounds(cells: &[GridCell]) -> (GridCell, GridCell) {
-    let span = |of: fn(&GridCell) -> i32| {
-        let first = cells.iter().map(of).min().unwrap_or(0);
-        (first, cells.iter().map(of).max().unwrap_or(-1) + 1 - first)
-    };
-    let ((row, rows), (column, columns)) = (span(|cell| cell.row), span(|cell| cell.column));
-    let size = GridCell::default().moved(rows, columns);
-    (GridCell { row, column }, size)
-}
-
-/// Reserves a part's cells and those between them. A part with branches also gets the rows in which its links curve.
-fn claim(claimed: &mut BTreeSet<GridCell>, cells: &[GridCell]) {
-    let margin = i32::from(bounds(cells).1.column > 1);
-    let mut spans: BTreeMap<i32, (i32, i32)> = BTreeMap::new();
-    for cell in cells {
-        for row in cell.row - margin..=cell.row + margin {
-            let span = spans.entry(row).or_insert((cell.column, cell.column));
-            *span = (span.0.min(cell.column), span.1.max(cell.column));
-        }
-    }
-    for (row, (first, last)) in spans {
-        claimed.extend((first..=last).map(|column| GridCell { row, column }));
-    }
-}
-
-/// The first corner, in reading order, of a free rectangle of this size.
-fn free_corner(claimed: &BTreeSet<GridCell>, size: GridCell, columns: i32) -> GridCell {
-    let is_free = |corner: &GridCell| {
-        let mut starts = (0..size.row).map(|row| corner.moved(row, 0));
-        starts.all(|at| claimed.range(at..at.moved(0, size.column)).next().is_none())
-    };
-    let in_row = |row| (0..=columns - size.column).map(move |column| GridCell { row, column });
-    (0..).flat_map(in_row).find(is_free).unwrap_or_default()
 }
 
 struct GridPlacer<'a> {
     graph: &'a LayeredGraph,
+    shape: GridShape,
+    rows: i32,
+    columns: i32,
     cells: Vec<Option<GridCell>>,
-    taken: BTreeSet<GridCell>,
-    /// Rows follow from the neighbours instead of the ranks, and no column is added on the left.
-    extends_layout: bool,
-    reach: i32,
+    /// The node in each cell, in reading order.
+    occupants: Vec<Option<usize>>,
+    is_fixed: Vec<bool>,
 }
 
-impl GridPlacer<'_> {
-    fn cells_of(&self, nodes: &[usize]) -> Vec<GridCell> {
-        nodes.iter().filter_map(|node| self.cells[*node]).collect()
+impl<'a> GridPlacer<'a> {
+    fn new(graph: &'a LayeredGraph, shape: GridShape, rows: i32, columns: i32) -> Self {
+        GridPlacer {
+            graph,
+            shape,
+            rows,
+            columns,
+            cells: vec![None; graph.order.len()],
+            occupants: vec![None; (rows * columns) as usize],
+            is_fixed: vec![false; graph.order.len()],
+        }
     }
 
-    /// Places a node, and then everything that is connected to it. Going depth first keeps each branch together.
-    fn place(&mut self, node: usize) {
-        let cell = self.free_cell(node, self.wanted_cell(node));
-        self.cells[node] = Some(cell);
-        self.taken.insert(cell);
-        self.place_neighbours(node);
+    /// Fixes the nodes in their previous cells, unless one of those is outside the grid.
+    fn keeping(mut self, nodes: &[LayoutNode]) -> Option<Self> {
+        for (node, cell) in nodes.iter().map(|node| node.previous).enumerate() {
+            if let Some(cell) = cell {
+                self.slot(cell)?;
+                self.put(Some(node), cell);
+                self.is_fixed[node] = true;
+            }
+        }
+        Some(self)
     }
 
-    fn place_neighbours(&mut self, node: usize) {
+    /// Places the remaining nodes, the first of them near `first_column`, and returns the layout with its cost.
+    fn finish(mut self, first_column: i32) -> (i32, GridLayout) {
         let graph = self.graph;
-        for neighbour in graph.neighbours(node) {
-            if self.cells[neighbour].is_none() {
-                self.place(neighbour);
+        for (nth, &node) in graph.order.iter().enumerate() {
+            if self.is_fixed[node] {
+                continue;
+            }
+            let free = self
+                .cells_in(0, self.rows)
+                .filter(|cell| self.occupant(*cell).is_none());
+            let best = free.min_by_key(|cell| {
+                let aside = i32::from(nth == 0) * (cell.column - first_column).abs();
+                self.position_cost(node, *cell) + self.chain_cost(node, *cell) + aside
+            });
+            self.put(Some(node), best.unwrap_or_default());
+        }
+        for _ in 0..MAX_SWAP_PASSES {
+            if !self.swap_where_cheaper() {
+                break;
+            }
+        }
+
+        let mut cells: Vec<GridCell> = self.cells.iter().flatten().copied().collect();
+        let costs = cells
+            .iter()
+            .enumerate()
+            .map(|(node, cell)| self.neighbour_cost(node, *cell));
+        // Both ends have counted each link.
+        let cost = costs.sum::<i32>() / 2;
+        self.sort_equals(&mut cells);
+        let rows = close_gaps(&mut cells, |cell| &mut cell.row);
+        let columns = close_gaps(&mut cells, |cell| &mut cell.column);
+        let narrow_columns = (columns - self.shape.wide_columns).max(0);
+        let layout = GridLayout {
+            has_top_gap: graph
+                .links
+                .iter()
+                .flatten()
+                .any(|(_, to)| cells[*to].row == 0),
+            cells,
+            rows,
+            columns,
+            shape: self.shape,
+            first: graph.order.first().copied(),
+        };
+        (
+            cost + (rows + columns) * LINE_COST + narrow_columns * NARROW_COLUMN_COST,
+            layout,
+        )
+    }
+
+    /// Tries each node in the cells around it, and returns whether any has moved.
+    fn swap_where_cheaper(&mut self) -> bool {
+        let mut has_moved = false;
+        for node in 0..self.cells.len() {
+            let Some(mut home) = self.cells[node].filter(|_| !self.is_fixed[node]) else {
+                continue;
+            };
+            let top = if self.graph.is_urgent[node] {
+                0
+            } else {
+                home.row - MAX_REACH_ROWS
+            };
+            for cell in self.cells_in(top, top + 2 * MAX_REACH_ROWS) {
+                let other = self.occupant(cell);
+                if other.is_some_and(|other| other == node || self.is_fixed[other]) {
+                    continue;
+                }
+                let before = self.cell_cost(home) + self.cell_cost(cell);
+                self.put(other, home);
+                self.put(Some(node), cell);
+                if self.cell_cost(home) + self.cell_cost(cell) < before {
+                    (home, has_moved) = (cell, true);
+                } else {
+                    self.put(other, cell);
+                    self.put(Some(node), home);
+                }
+            }
+        }
+        has_moved
+    }
+
+    /// Puts nodes with the same neighbours, such as the consumers of one topic, in reading order.
+    fn sort_equals(&self, cells: &mut [GridCell]) {
+        let mut equals: BTreeMap<_, Vec<usize>> = BTreeMap::new();
+        for node in (0..cells.len()).filter(|node| !self.is_fixed[*node]) {
+            let links = self.graph.links[node].iter();
+            let others: Vec<_> = links
+                .map(|&(from, to)| (from == node, from + to - node))
+                .collect();
+            equals
+                .entry((others, self.graph.is_urgent[node]))
+                .or_default()
+                .push(node);
+        }
+        for nodes in equals.into_values() {
+            let mut sorted: Vec<GridCell> = nodes.iter().map(|node| cells[*node]).collect();
+            sorted.sort_unstable();
+            for (node, cell) in nodes.into_iter().zip(sorted) {
+                cells[node] = cell;
             }
         }
     }
 
-    fn wanted_cell(&self, node: usize) -> GridCell {
-        let above = self.cells_of(&self.graph.above[node]);
-        let below = self.cells_of(&self.graph.below[node]);
-        let mut columns: Vec<i32> = above.iter().chain(&below).map(|at| at.column).collect();
-        columns.sort_unstable();
-        let row = above.iter().map(|cell| cell.row + 1).max();
-        let row = row.or(below.iter().map(|cell| cell.row - 1).min());
-        GridCell {
-            row: (row.filter(|_| self.extends_layout)).unwrap_or(self.graph.rank[node]),
-            column: columns.get(columns.len() / 2).copied().unwrap_or(0),
-        }
+    fn cell_cost(&self, cell: GridCell) -> i32 {
+        self.occupant(cell)
+            .map_or(0, |node| self.position_cost(node, cell))
     }
 
-    /// A free cell near the wanted one, if possible with room for the rest of its chain. The end of a chain moves to
-    /// another row when its own is full, so that a topic with many consumers does not make the diagram very wide.
-    fn free_cell(&self, node: usize, wanted: GridCell) -> GridCell {
-        let (above, below) = (&self.graph.above[node], &self.graph.below[node]);
-        let (step, reach) = match (above.is_empty(), below.is_empty()) {
-            (_, true) => (1, self.reach),
-            (true, false) => (-1, self.reach),
-            (false, false) => (0, self.cells.len() as i32),
-        };
-        let is_blocked = |cell: GridCell, rows: i32, next: &[usize]| {
-            next.iter().any(|next| self.cells[*next].is_none())
-                && self.taken.contains(&cell.moved(rows, 0))
-        };
-        let cost = |cell: &GridCell| {
-            let is_blocked = is_blocked(*cell, 1, below) || is_blocked(*cell, -1, above);
-            2 * cell.column.abs_diff(wanted.column) + 3 * u32::from(is_blocked)
-        };
-        let is_free = |cell: &GridCell| {
-            !self.taken.contains(cell) && (cell.column >= 0 || !self.extends_layout)
-        };
-        let best_in_row = |detour: i32| {
-            let offsets = (0..=reach).flat_map(|distance| [distance, -distance]);
-            let cells = offsets.map(|offset| wanted.moved(detour * step, offset));
-            cells.filter(is_free).take(CANDIDATE_CELLS).min_by_key(cost)
-        };
-        (0..).find_map(best_in_row).unwrap_or(wanted)
+    fn position_cost(&self, node: usize, cell: GridCell) -> i32 {
+        // The last row in view may be covered by the buttons for further problems.
+        let is_hidden = self.graph.is_urgent[node] && cell.row >= (self.shape.rows - 1).max(1);
+        self.neighbour_cost(node, cell) + cell.row / 2 + i32::from(is_hidden) * OUT_OF_VIEW_COST
     }
+
+    /// What the node's links to placed nodes cost, and the nodes of other parts around it.
+    fn neighbour_cost(&self, node: usize, cell: GridCell) -> i32 {
+        let (graph, mut cost) = (self.graph, 0);
+        for &(from, to) in &graph.links[node] {
+            cost += match self.cells[from + to - node] {
+                Some(other) if from == node => link_cost(cell, other),
+                Some(other) => link_cost(other, cell),
+                None => 0,
+            };
+        }
+        for (rows, columns) in [(1, 0), (-1, 0), (0, 1), (0, -1)] {
+            if let Some(other) = self.occupant(cell.moved(rows, columns))
+                && graph.component[other] != graph.component[node]
+                && !(graph.links[other].is_empty() && graph.links[node].is_empty())
+            {
+                cost += if rows == 0 { 1 } else { STRANGER_COST };
+            }
+        }
+        cost
+    }
+
+    /// What it costs that the chains below and above the node, if they have yet to be placed, cannot run straight.
+    fn chain_cost(&self, node: usize, cell: GridCell) -> i32 {
+        let (graph, mut cost) = (self.graph, 0);
+        for (next, length, step) in [
+            (&graph.below[node], graph.depth[node], 1),
+            (&graph.above[node], graph.rank[node], -1),
+        ] {
+            if next.iter().all(|next| self.cells[*next].is_some()) {
+                continue;
+            }
+            let ahead = (1..=length.min(MAX_REACH_ROWS)).map(|rows| cell.moved(step * rows, 0));
+            cost += 2 * ahead.filter(|cell| self.occupant(*cell).is_some()).count() as i32;
+            // A chain that has to be cut begins as far from that edge as it can.
+            if self.slot(cell.moved(step * length, 0)).is_none() {
+                cost += CUT_CHAIN_COST
+                    + 2 * if step > 0 {
+                        cell.row
+                    } else {
+                        length - cell.row
+                    };
+            }
+        }
+        cost
+    }
+
+    fn cells_in(&self, top: i32, bottom: i32) -> impl Iterator<Item = GridCell> + use<> {
+        let columns = self.columns;
+        let in_row = move |row| (0..columns).map(move |column| GridCell { row, column });
+        (top.max(0)..bottom.min(self.rows)).flat_map(in_row)
+    }
+
+    fn slot(&self, GridCell { row, column }: GridCell) -> Option<usize> {
+        let is_inside = row >= 0 && row < self.rows && column >= 0 && column < self.columns;
+        is_inside.then_some((row * self.columns + column) as usize)
+    }
+
+    fn occupant(&self, cell: GridCell) -> Option<usize> {
+        self.occupants[self.slot(cell)?]
+    }
+
+    fn put(&mut self, node: Option<usize>, cell: GridCell) {
+        if let Some(slot) = self.slot(cell) {
+            self.occupants[slot] = node;
+        }
+        if let Some(node) = node {
+            self.cells[node] = Some(cell);
+        }
+    }
+}
+
+/// Removes the empty rows or columns, and returns how many are left.
+fn close_gaps(cells: &mut [GridCell], line: fn(&mut GridCell) -> &mut i32) -> i32 {
+    let mut used: Vec<i32> = cells.iter_mut().map(|cell| *line(cell)).collect();
+    used.sort_unstable();
+    used.dedup();
+    for own in cells.iter_mut().map(line) {
+        *own = used.partition_point(|other| *other < *own) as i32;
+    }
+    used.len() as i32
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// A chain from 0 to 7 with three branches, and a separate pair.
-    const SHOP: [(usize, usize); 12] = [
-        (0, 1),
-        (1, 2),
-        (2, 3),
-        (3, 4),
-        (4, 5),
-        (5, 6),
-        (6, 7),
-        (0, 8),
-        (8, 9),
-        (1, 10),
-        (11, 12),
-        (2, 13),
-    ];
-
-    fn fresh(count: usize, links: &[(usize, usize)]) -> GridLayout {
-        GridLayout::new(&vec![None; count], links)
-    }
-
-    fn after(before: &GridLayout, count: usize, links: &[(usize, usize)]) -> GridLayout {
-        let cell = |node| before.cells.get(node).copied();
-        GridLayout::new(&(0..count).map(cell).collect::<Vec<_>>(), links)
-    }
-
-    #[test]
-    fn the_longest_chain_is_straight_and_a_separate_part_uses_the_space_beside_it() {
-        let layout = fresh(14, &SHOP);
-        assert_eq!((layout.rows, layout.columns), (8, 3));
-        for (row, cell) in (0..8).zip(&layout.cells) {
-            assert_eq!(*cell, GridCell { row, column: 1 });
-        }
-        assert_eq!(layout.cells[8].moved(1, 0), layout.cells[9]);
-        assert_eq!(layout.cells[11].moved(1, 0), layout.cells[12]);
-    }
-
-    #[test]
-    fn a_new_node_moves_no_other() {
-        let before = fresh(14, &SHOP);
-        // In a new layout, this longer branch would take the place of the chain's end.
-        let links = [&SHOP[..], &[(5, 14), (14, 15)]].concat();
-        assert_eq!(after(&before, 16, &links).cells[..14], before.cells);
-        assert_eq!(after(&before, 13, &SHOP[..11]).cells, before.cells[..13]);
-    }
-
-    #[test]
-    fn only_the_link_that_closes_a_cycle_points_up() {
-        let links = [(0, 1), (1, 2), (2, 3), (3, 4), (4, 1)];
-        let rows: Vec<i32> = fresh(5, &links).cells.iter().map(|at| at.row).collect();
-        assert_eq!(rows, [0, 1, 2, 3, 4]);
-        assert_eq!(fresh(2, &[(0, 1), (1, 0)]).rows, 2);
-    }
-
-    #[test]
-    fn many_consumers_of_one_topic_fill_several_rows() {
-        let links: Vec<_> = (1..=20).map(|consumer| (0, consumer)).collect();
-        let layout = fresh(21, &links);
-        assert_eq!((layout.rows, layout.columns), (5, 5));
-    }
-
-    #[test]
-    fn a_growing_graph_always_has_a_cell_for_each_node_inside_the_grid() {
-        for seed in 0..20_u32 {
-            let pick = |nth: u32| klar_base::ids::murmur2(&[seed as u8, nth as u8]) as usize % 15;
-            let (mut links, mut layout) = (BTreeSet::new(), GridLayout::default());
-            for nth in 0..40 {
-                let (application, topic) = (pick(2 * nth), 15 + pick(2 * nth + 1));
-                links.insert([(application, topic), (topic, application)][nth as usize % 2]);
-                let links: Vec<_> = links.iter().copied().collect();
-                // A node that had no link before is placed anew.
-                let cell = |node| layout.cells.get(node).copied().filter(|_| node != topic);
-                layout = GridLayout::new(&(0..30).map(cell).collect::<Vec<_>>(), &links);
-                assert_eq!(layout.cells.iter().collect::<BTreeSet<_>>().len(), 30);
-                for cell in &layout.cells {
-                    assert!((0..layout.rows).contains(&cell.row), "seed {seed}");
-                    assert!((0..layout.columns).contains(&cell.column), "seed {seed}");
-                }
-                for (from, to) in links {
-                    assert_ne!(layout.cells[from].row, layout.cells[to].row, "seed {seed}");
-                }
-            }
-        }
-    }
-}
+mod tests;

@@ -10,6 +10,8 @@ pub struct FlowViewState {
     pub shows_stopped_clients: bool,
     /// What the view has found of the followed key, for the inspector.
     pub report: PathReport,
+    /// Set to make the view select the next node with a problem.
+    pub selects_next_problem: bool,
     /// Set to make the view repeat its search.
     pub searches_again: bool,
 }

@@ -58,7 +58,10 @@ pub fn add_service(
 }
 
 /// A cluster whose only clients are the services that `add` adds.
-fn system(topics: &[(&str, i64, f64)], add: impl Fn(&mut ClusterSnapshot) + 'static) -> Fixture {
+pub fn system(
+    topics: &[(&str, i64, f64)],
+    add: impl Fn(&mut ClusterSnapshot) + 'static,
+) -> Fixture {
     let topics = (topics.iter()).map(|(name, records, rate)| fake_topic(name, 3, *records, *rate));
     Fixture::new(topics.collect()).with_groups(move |snapshot| {
         let template = snapshot.connections.len();

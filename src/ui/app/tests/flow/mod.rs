@@ -2,6 +2,7 @@
 
 pub mod fake;
 mod health;
+mod layout;
 mod stopped_clients;
 
 use std::cell::Cell;
@@ -14,7 +15,6 @@ use klar_app::features::flow::diagram::MAX_NODES;
 use klar_app::features::flow::state::FlowViewState;
 use klar_model::{BrowseQuery, Command, CreatedResources};
 use klar_query::scenes::SCENES;
-use klar_widgets::theme::size;
 
 use self::fake::{KEY, MISSPELT};
 use crate::fixture::{Fixture, NOW_MS};
@@ -322,24 +322,6 @@ fn flow_lights_the_arrow_where_a_key_waits() {
     let waiting = arrow_color(&window, "Application shipping-service");
     assert_eq!(waiting, arrow_color(&window, "Application payment-service"));
     assert_ne!(waiting, arrow_color(&window, "Application catalog"));
-}
-
-#[test]
-fn flow_shows_four_columns_in_the_smallest_window_and_offers_to_fit_more() {
-    let groups = &["a", "b", "c", "d", "e", "f"];
-    for (readers, overflows) in [(4, false), (6, true)] {
-        let mut window = open_flow(&fake::fan_out(&groups[..readers]), SIZES[2]);
-        assert_eq!(window.query_by_label("Fit").is_some(), overflows);
-        if overflows {
-            window.get_by_label("Fit").click();
-            window.run();
-        }
-        let view =
-            Rect::from_x_y_ranges(size::NAV..=SIZES[2].x - size::INSPECTOR, 0.0..=SIZES[2].y);
-        let mut whole = nodes(&window);
-        whole.retain(|(_, rect)| view.contains_rect(*rect));
-        assert_eq!(whole.len(), readers + 1);
-    }
 }
 
 #[test]

@@ -4,9 +4,9 @@ use egui::scroll_area::{DragScroll, ScrollSource};
 use egui::{Align, Rect, Role, ScrollArea, Sense, Ui, WidgetInfo, vec2};
 use klar_query::flow_nodes::FlowNodeId;
 use klar_widgets::input::file_drop::register_drop_target;
-use klar_widgets::theme::space;
 
 use super::geometry::DiagramGeometry;
+use super::hidden_problems;
 use super::links::LinkPainter;
 use super::nodes::NodePainter;
 use crate::context::ViewContext;
@@ -19,6 +19,8 @@ use crate::features::flow::state::FlowViewState;
 pub struct FlowCanvas {
     /// The node that was last scrolled into view, and the diagram and zoom in which that was.
     revealed: Option<(FlowNodeId, DiagramScope, bool)>,
+    /// Set to scroll the selection to the middle, away from the buttons at the edges.
+    centres_selection: bool,
     /// Whether the diagram was larger than the view when it was last drawn.
     pub overflows: bool,
 }
@@ -27,13 +29,12 @@ impl FlowCanvas {
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, diagram: &FlowDiagram) {
         move_selection(view, diagram);
         let space = ui.available_size();
-        let geometry = DiagramGeometry::new(
+        let mut geometry = DiagramGeometry::new(
             diagram,
             space,
             view.state.features.get::<FlowViewState>().fits_window,
         );
-        let size = geometry.size();
-        let whole = (size + vec2(0.0, 2.0 * space::XS)).floor().max(space);
+        let whole = vec2(space.x, geometry.size().y.floor().max(space.y));
         if self.overflows != (whole != space) {
             self.overflows = whole != space;
             ui.ctx().request_repaint();
@@ -42,23 +43,31 @@ impl FlowCanvas {
             drag: DragScroll::Always,
             ..ScrollSource::default()
         };
-        ScrollArea::both()
+        let output = ScrollArea::vertical()
             .id_salt("flow")
             .scroll_source(source)
             .animated(false)
             .auto_shrink(false)
             .show(ui, |ui| {
+                let whole = vec2(ui.available_width(), whole.y);
                 let (area, background) = ui.allocate_exact_size(whole, Sense::CLICK);
                 let name = "Diagram of applications and topics";
                 background.widget_info(|| WidgetInfo::labeled(Role::Image, true, name));
                 if background.clicked() {
                     view.state.select(SelectedItem::Nothing);
                 }
-                let mut geometry = geometry;
-                geometry.origin = area.min + vec2((area.width() - size.x) / 2.0, space::XS);
+                geometry.place_in(area);
                 self.reveal(ui, view, diagram, &geometry);
                 draw_visible(ui, view, diagram, &geometry, area);
             });
+
+        let clicked = hidden_problems::draw(ui, view, diagram, &geometry, output.inner_rect);
+        if let Some(node) = clicked.or_else(|| next_problem(view, diagram)) {
+            let id = diagram.nodes[node].id.clone();
+            view.state.select(SelectedItem::of_flow_node(id));
+            (self.revealed, self.centres_selection) = (None, true);
+            ui.ctx().request_repaint();
+        }
     }
 
     /// Scrolls to the selection, or else to the start of the path or the top of the diagram, whenever that changes.
@@ -84,7 +93,9 @@ impl FlowCanvas {
         }
         self.revealed = Some((id.clone(), diagram.scope.clone(), flow.fits_window));
         let rect = geometry.node_rect(node);
-        if !ui.clip_rect().contains_rect(rect) {
+        if std::mem::take(&mut self.centres_selection) {
+            ui.scroll_to_rect(rect, Some(Align::Center));
+        } else if !ui.clip_rect().contains_rect(rect) {
             // A node that was clicked stays under the pointer.
             let is_partly_visible = ui.clip_rect().intersects(rect);
             ui.scroll_to_rect(rect, (!is_partly_visible).then_some(Align::Center));
@@ -100,6 +111,24 @@ fn top_node(diagram: &FlowDiagram) -> Option<usize> {
     (0..diagram.nodes.len()).min_by_key(|node| diagram.layout.cells[*node])
 }
 
+/// The node with a problem that follows the selection in reading order, if the user has asked for it.
+fn next_problem(view: &mut ViewContext<'_>, diagram: &FlowDiagram) -> Option<usize> {
+    if !std::mem::take(
+        &mut view
+            .state
+            .features
+            .get_mut::<FlowViewState>()
+            .selects_next_problem,
+    ) {
+        return None;
+    }
+
+    let cells = &diagram.layout.cells;
+    let current = selected(view, diagram).map(|node| cells[node]);
+    let troubled = (0..cells.len()).filter(|node| !diagram.nodes[*node].problems.is_empty());
+    troubled.min_by_key(|node| (Some(cells[*node]) <= current, cells[*node]))
+}
+
 fn move_selection(view: &mut ViewContext<'_>, diagram: &FlowDiagram) {
     let direction = match (view.state.row_step, view.state.lane_move) {
         (0, Some(LaneMove::Earlier)) => (0, -1),
@@ -109,7 +138,7 @@ fn move_selection(view: &mut ViewContext<'_>, diagram: &FlowDiagram) {
     };
     let next = match selected(view, diagram) {
         Some(node) => diagram.next_towards(node, direction),
-        None => top_node(diagram),
+        None => diagram.layout.first,
     };
     if let Some(next) = next {
         let id = diagram.nodes[next].id.clone();

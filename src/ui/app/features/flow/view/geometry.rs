@@ -7,15 +7,13 @@ use klar_widgets::theme::space;
 use crate::features::flow::diagram::{DiagramLink, FlowDiagram};
 use crate::features::flow::measures;
 
-/// The number of straight pieces in a bend.
-const BEND_STEPS: usize = 16;
-/// How far left of the middle of its nodes an upward link runs, as a share of an application's width.
-const UPWARD_SHARE: f32 = 0.26;
+/// The least and the greatest number of straight pieces in a bend.
+const BEND_STEPS: [usize; 2] = [4, 16];
 
 pub struct DiagramGeometry<'a> {
     diagram: &'a FlowDiagram,
     /// The top left corner of the first cell.
-    pub origin: Pos2,
+    origin: Pos2,
     pitch: Vec2,
     topic_size: Vec2,
 }
@@ -24,31 +22,22 @@ pub struct DiagramGeometry<'a> {
 pub struct LinkRoute {
     pub points: Vec<Pos2>,
     pub tip: Pos2,
-    /// 1 if the link points down, and −1 if it points up.
-    pub direction: f32,
 }
 
 impl<'a> DiagramGeometry<'a> {
-    /// Cells shrink to fit the space. Unless it `must_fit`, they stop at the size at which names can still be read.
+    /// Cells shrink to fit the space. Unless it `must_fit`, rows stop at the height at which two lines can be read.
     pub fn new(diagram: &'a FlowDiagram, space: Vec2, must_fit: bool) -> DiagramGeometry<'a> {
         let layout = &diagram.layout;
-        let fit = |ideal: f32, [least, most]: [f32; 2]| match ideal {
-            _ if must_fit && ideal < least => ideal.max(0.0),
-            _ => ideal.floor().clamp(least, most),
-        };
+        let room = (space - Vec2::from(measures::MARGINS)).max(Vec2::ZERO);
         // No gap follows the last row.
-        let rows = layout.rows as f32 - 1.0 + measures::NODE_SHARE;
-        let column = space.x / layout.columns as f32;
-        let column_range = match column {
-            measures::TIGHT_COLUMN_PITCH.. => {
-                [measures::TIGHT_COLUMN_PITCH, measures::COLUMN_PITCH[1]]
-            }
-            _ => measures::COLUMN_PITCH,
-        };
+        let rows =
+            layout.rows as f32 - f32::from(!layout.has_top_gap) * (1.0 - measures::NODE_SHARE);
+        let [lowest, highest] = measures::ROW_PITCH;
         let pitch = vec2(
-            fit(column, column_range),
-            fit((space.y - 2.0 * space::XS) / rows, measures::ROW_PITCH),
+            (room.x / layout.columns as f32).min(measures::COLUMN_PITCH[1]),
+            (room.y / rows).clamp(f32::from(!must_fit) * lowest, highest),
         );
+        let pitch = pitch.floor().max(Vec2::splat(1.0));
         let ([narrow, wide], [least, most]) = (measures::COLUMN_PITCH, measures::COLUMN_GAP);
         let gap = remap_clamp(pitch.x, narrow..=wide, least..=most).min(pitch.x / 4.0);
         DiagramGeometry {
@@ -59,10 +48,21 @@ impl<'a> DiagramGeometry<'a> {
         }
     }
 
+    /// The size with the margins.
     pub fn size(&self) -> Vec2 {
         let layout = &self.diagram.layout;
         let cells = vec2(layout.columns as f32, layout.rows as f32) * self.pitch;
-        cells - vec2(0.0, self.row_gap())
+        cells + Vec2::from(measures::MARGINS) + vec2(0.0, self.top_gap() - self.row_gap())
+    }
+
+    /// Centres the diagram at the top of the area.
+    pub fn place_in(&mut self, area: Rect) {
+        let left = (area.width() - self.size().x + measures::MARGINS[0]) / 2.0;
+        self.origin = area.min + vec2(left, space::XS + self.top_gap());
+    }
+
+    fn top_gap(&self) -> f32 {
+        f32::from(self.diagram.layout.has_top_gap) * self.row_gap()
     }
 
     pub fn row_gap(&self) -> f32 {
@@ -87,56 +87,57 @@ impl<'a> DiagramGeometry<'a> {
     /// A rectangle that contains the whole link.
     pub fn link_bounds(&self, link: &DiagramLink) -> Rect {
         let both = self.node_rect(link.from).union(self.node_rect(link.to));
-        both.expand2(vec2(self.pitch.x - self.application_width(), 0.0))
+        both.expand2(vec2(
+            self.pitch.x - self.application_width(),
+            self.row_gap(),
+        ))
     }
 
-    /// A link that skips rows runs between two columns, on one of three tracks.
+    /// A link leaves at the bottom and enters at the top. Unless it leads to the next row, it runs between two columns, on
+    /// one of three tracks.
     pub fn route(&self, link: &DiagramLink) -> LinkRoute {
-        let (from, to) = (self.node_rect(link.from), self.node_rect(link.to));
         let cells = &self.diagram.layout.cells;
-        let rows = cells[link.to].row - cells[link.from].row;
-        let (direction, width) = (rows.signum() as f32, self.application_width());
+        let (from, to, gap) = (cells[link.from], cells[link.to], self.row_gap());
         let (port, ports) = (link.port.0 as f32, link.port.1 as f32);
-        let (shift, room) = match rows {
-            1.. => (0.0, width * 0.6),
-            _ => (-width * UPWARD_SHARE, width * 0.2),
-        };
-        let port = (port - (ports - 1.0) / 2.0) * (room / ports).min(measures::PORT_PITCH);
-        let half_height = from.height() / 2.0 * direction;
-        let start = from.center() + vec2(shift, half_height);
-        let tip = to.center() + vec2(shift + port, -half_height);
-        let arrow = measures::ARROW[0].min(self.row_gap() / 2.0);
-        let end = tip - vec2(0.0, arrow * direction);
-        let mut points = vec![start];
-        if rows.abs() > 1 {
-            let side = match cells[link.from].column - cells[link.to].column {
-                0 => direction,
-                columns => columns.signum() as f32,
-            };
-            let track = ((link.from % 3) as f32 - 1.0) * measures::TRACK_PITCH;
-            let x = to.center().x + side * self.pitch.x / 2.0 + track;
-            let gap = self.row_gap() * direction;
-            bend_to(&mut points, pos2(x, start.y + gap));
-            points.push(pos2(x, tip.y - gap));
-        }
-        bend_to(&mut points, end);
-        LinkRoute {
-            points,
-            tip,
-            direction,
-        }
-    }
-}
+        let port_pitch = (self.application_width() * 0.6 / ports).min(measures::PORT_PITCH);
+        let start = self.node_rect(link.from).center_bottom();
+        let entry = self.node_rect(link.to).center_top();
+        let tip = entry + vec2((port - (ports - 1.0) / 2.0) * port_pitch, 0.0);
+        let end = tip - vec2(0.0, measures::ARROW[0].min(gap / 2.0));
 
-/// Continues a line with a curve that begins and ends vertically.
-fn bend_to(points: &mut Vec<Pos2>, end: Pos2) {
-    let start = points[points.len() - 1];
-    if (start.x - end.x).abs() < 1.0 {
-        return points.push(pos2(start.x, end.y));
+        let side = if from.column < to.column { -0.5 } else { 0.5 };
+        let track = ((link.from % 3) as f32 - 1.0) * measures::TRACK_PITCH;
+        let x = entry.x + side * self.pitch.x + track;
+        let mut points = vec![start];
+        match to.row - from.row {
+            1 => self.bend_to(&mut points, end, (start.y + end.y) / 2.0),
+            2.. => {
+                self.bend_to(&mut points, pos2(x, start.y + gap), start.y + gap / 2.0);
+                points.push(pos2(x, tip.y - gap));
+                self.bend_to(&mut points, end, (tip.y - gap + end.y) / 2.0);
+            }
+            _ => {
+                let dip = space::M.min(gap / 2.0);
+                self.bend_to(&mut points, pos2(x, start.y), start.y + dip);
+                points.push(pos2(x, end.y));
+                self.bend_to(&mut points, end, tip.y - gap * 0.9);
+            }
+        }
+        LinkRoute { points, tip }
     }
-    let middle = (start.y + end.y) / 2.0;
-    let controls = [start, pos2(start.x, middle), pos2(end.x, middle), end];
-    let (fill, stroke) = (egui::Color32::TRANSPARENT, egui::Stroke::NONE);
-    let curve = egui::epaint::CubicBezierShape::from_points_stroke(controls, false, fill, stroke);
-    points.extend((1..=BEND_STEPS).map(|step| curve.sample(step as f32 / BEND_STEPS as f32)));
+
+    /// Continues a line with a curve that begins and ends vertically, and is drawn towards the height `pull`.
+    fn bend_to(&self, points: &mut Vec<Pos2>, end: Pos2, pull: f32) {
+        let start = points[points.len() - 1];
+        if (start.x - end.x).abs() < 1.0 {
+            return points.push(pos2(start.x, end.y));
+        }
+
+        let controls = [start, pos2(start.x, pull), pos2(end.x, pull), end];
+        let (fill, stroke) = (egui::Color32::TRANSPARENT, egui::Stroke::NONE);
+        let curve =
+            egui::epaint::CubicBezierShape::from_points_stroke(controls, false, fill, stroke);
+        let steps = (self.row_gap() as usize / 2).clamp(BEND_STEPS[0], BEND_STEPS[1]);
+        points.extend((1..=steps).map(|step| curve.sample(step as f32 / steps as f32)));
+    }
 }

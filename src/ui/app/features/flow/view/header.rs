@@ -9,11 +9,10 @@ use klar_widgets::{self as widgets, first_that_fits};
 
 use crate::context::ViewContext;
 use crate::features::flow::diagram::FlowDiagram;
+use crate::features::flow::layout::MAX_NODES_ON_ONE_SCREEN;
 use crate::features::flow::measures;
 use crate::features::flow::state::FlowViewState;
 
-/// A smaller diagram needs no filter.
-const MIN_NODES_FOR_FILTER: usize = 25;
 /// The share of the header's width that the field for a key takes.
 const FIELD_SHARE: f32 = 0.28;
 
@@ -31,7 +30,7 @@ impl FlowHeader {
         overflows: bool,
     ) {
         let has_filter = diagram.scope.focus.is_none()
-            && (diagram.nodes.len() >= MIN_NODES_FOR_FILTER || !diagram.scope.filter.is_empty());
+            && (diagram.nodes.len() > MAX_NODES_ON_ONE_SCREEN || !diagram.scope.filter.is_empty());
         let [least, most] = measures::FOLLOW_FIELD;
         let width = (ui.available_width() * FIELD_SHARE).clamp(least, most);
         ui.horizontal(|ui| {

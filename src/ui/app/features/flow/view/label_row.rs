@@ -20,7 +20,7 @@ impl LabelRow {
     pub fn new<'a>(bounds: Rect, routes: impl Iterator<Item = &'a LinkRoute>) -> LabelRow {
         let (mut taken, mut crossed) = (Vec::new(), Vec::new());
         let reaches_row = |a: f32, b: f32| a.min(b) < bounds.bottom() && a.max(b) > bounds.top();
-        for route in routes.filter(|route| reaches_row(route.points[0].y, route.tip.y)) {
+        for route in routes {
             if reaches_row(route.points[route.points.len() - 1].y, route.tip.y) {
                 taken.push(Rangef::point(route.tip.x).expand(space::S - 1.0));
             }
@@ -92,7 +92,6 @@ mod tests {
             let routes = [(left, end), (400.0, 30.0), (right, end)].map(|(x, y)| LinkRoute {
                 points: vec![pos2(x, 0.0), pos2(x, y - measures::ARROW[0])],
                 tip: pos2(x, y),
-                direction: 1.0,
             });
             let bounds = Rect::from_x_y_ranges(0.0..=800.0, 12.0..=26.0);
             let placed = LabelRow::new(bounds, routes.iter()).place(400.0, false, &texts);

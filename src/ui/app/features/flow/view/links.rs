@@ -71,11 +71,8 @@ impl LinkPainter<'_, '_> {
         let mut rows = BTreeMap::new();
         for (_, link, route) in links.iter().rev() {
             if clip.expand(self.geometry.row_gap()).contains(route.tip) {
-                // The labels of upward arrows share the row of the others in their gap.
-                let is_upward = route.direction < 0.0;
-                let gap = self.diagram.layout.cells[link.to].row + i32::from(is_upward);
-                let bottom =
-                    route.tip.y + f32::from(is_upward) * self.geometry.row_gap() - space::XS;
+                let gap = self.diagram.layout.cells[link.to].row;
+                let bottom = route.tip.y - space::XS;
                 let heights = Rangef::new(bottom - measures::LABEL_HEIGHT, bottom);
                 let row = rows.entry(gap).or_insert_with(|| {
                     let bounds = Rect::from_x_y_ranges(area.x_range(), heights);
@@ -167,7 +164,7 @@ impl LinkPainter<'_, '_> {
         let (texts, color) = self.label(link, theme);
         let bend = route.points[route.points.len() - 2].x - route.tip.x;
         let (port, ports) = link.port;
-        let is_left = route.direction < 0.0 || 2 * port + 1 < ports || ports == 1 && bend > 0.0;
+        let is_left = 2 * port + 1 < ports || ports == 1 && bend > 0.0;
         if let Some((rect, text)) = row.place(route.tip.x, is_left, &texts) {
             let (painter, font) = (ui.painter(), theme::mono_small());
             painter.rect_filled(rect, 0.0, theme.window);

@@ -1,11 +1,12 @@
 //! The Flow view: applications and topics as a graph, with rates, lag, problems and the path of a followed key.
 //!
-//! Guarantees: the diagram is bounded, it is laid out only when its nodes or links change, and a frame draws only what
-//! is visible. No node moves within a second of a click, unless that click asked for it.
+//! Guarantees: the diagram is bounded, a large one is built on another thread while the previous one is drawn, and a frame
+//! draws only what is visible. No node moves within a second of a click, unless that click asked for it.
 
 mod canvas;
 mod geometry;
 mod header;
+mod hidden_problems;
 mod label_row;
 mod links;
 mod nodes;
@@ -13,27 +14,34 @@ mod path_search;
 
 use std::sync::Arc;
 
-use egui::Ui;
+use egui::{Ui, Vec2, vec2};
 use klar_diagnosis::flow::FlowGraph;
 use klar_query::flow_nodes::{FlowNodeId, GraphIndex};
 use klar_query::reported;
 use klar_widgets::input::click_guard;
 use klar_widgets::placeholder;
+use klar_widgets::theme::size;
 
-use super::diagram::{DiagramScope, FlowDiagram};
+use super::diagram::{DiagramInput, DiagramScope, FlowDiagram};
 use super::state::FlowViewState;
 use crate::context::ViewContext;
+use crate::context::background_task::BackgroundMemo;
 use crate::context::main_view::MainView;
 use crate::context::state::{DialogKind, ViewKey};
+
+/// The most nodes of a graph whose diagram is built during a frame, and the most if it probably needs a new layout.
+const MAX_NODES_BUILT_AT_ONCE: usize = 200;
+const MAX_NODES_LAID_OUT_AT_ONCE: usize = 16;
 
 #[derive(Default)]
 pub struct FlowView {
     header: header::FlowHeader,
     search: path_search::PathSearch,
     canvas: canvas::FlowCanvas,
-    diagram: Option<Arc<FlowDiagram>>,
-    /// The nodes of the path and the selection when the diagram was built.
-    preferred: Vec<GraphIndex>,
+    diagrams: BackgroundMemo<DiagramInput, Arc<FlowDiagram>>,
+    /// The diagram that is drawn, and the space that it was made for.
+    shown: Option<(Arc<FlowDiagram>, Vec2)>,
+    header_height: Option<f32>,
 }
 
 impl MainView for FlowView {
@@ -51,18 +59,29 @@ impl MainView for FlowView {
 
     fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         self.search.update(view);
-        let diagram = self.current_diagram(view);
+        let whole = ui.available_size();
+        let header_height = self
+            .header_height
+            .unwrap_or(size::CONTROL + ui.spacing().item_spacing.y);
+        let Some(diagram) = self.current_diagram(view, whole - vec2(0.0, header_height)) else {
+            klar_widgets::title(ui, "Flow");
+            placeholder(ui, "Loading…", None);
+            return;
+        };
+
+        let wanted_scope = scope(view);
         // Rates fall to zero only if snapshots keep coming.
         let mut rates = diagram.graph.edges.iter().filter_map(|edge| edge.rate);
         view.focus.counters |= rates.any(|rate| rate > 0.0);
         self.header.draw(ui, view, &diagram, self.canvas.overflows);
+        self.header_height = Some((whole.y - ui.available_height()).round());
         if diagram.nodes.is_empty() {
             draw_empty(ui, view);
         } else {
             self.canvas.draw(ui, view, &diagram);
         }
         mark_groups_visible(view);
-        if diagram.scope != scope(view) {
+        if scope(view) != wanted_scope || self.header_height != Some(header_height) {
             ui.ctx().request_repaint();
         }
     }
@@ -73,37 +92,59 @@ impl MainView for FlowView {
 }
 
 impl FlowView {
-    fn current_diagram(&mut self, view: &mut ViewContext<'_>) -> Arc<FlowDiagram> {
-        let (graph, problems) = (view.flow(), view.problems());
-        let health = view.state.problems.health();
+    fn current_diagram(
+        &mut self,
+        view: &mut ViewContext<'_>,
+        space: Vec2,
+    ) -> Option<Arc<FlowDiagram>> {
+        let graph = view.flow();
         (view.state.location.flow_focus).take_if(|id| GraphIndex::find(&graph, id).is_none());
-        let scope = scope(view);
-        let preferred = preferred_nodes(view, &graph);
-        let old = self.diagram.as_ref().filter(|old| old.scope == scope);
-        if let Some(old) = old
-            && Arc::ptr_eq(&old.graph, &graph)
-            && Arc::ptr_eq(&old.problems, &problems)
-            && Arc::ptr_eq(&old.progress.health, &health)
-            && self.preferred == preferred
-        {
-            return Arc::clone(old);
-        }
-        let new = FlowDiagram::new(
+        let flow = view.state.features.get::<FlowViewState>();
+        let input = DiagramInput {
+            preferred: preferred_nodes(view, &graph),
             graph,
-            health,
-            problems,
-            scope,
-            &preferred,
-            old.map(Arc::as_ref),
-        );
-        if let Some(old) = old
-            && !Arc::ptr_eq(&old.layout, &new.layout)
-            && click_guard::is_guarding(view.ctx)
-        {
-            return Arc::clone(old);
+            health: view.state.problems.health(),
+            problems: view.problems(),
+            scope: scope(view),
+            space,
+            must_fit: flow.fits_window,
+            previous: self.shown.as_ref().map(|(shown, _)| Arc::clone(shown)),
+        };
+
+        let is_slow = !view.state.is_repeatable && self.is_slow(&input);
+        let build = |input: &DiagramInput| Arc::new(FlowDiagram::new(input));
+        let (input, new) = self.diagrams.latest(view.ctx, &input, |_| is_slow, build)?;
+        let is_held = self.shown.as_ref().is_some_and(|(old, _)| {
+            let is_asked_for = old.scope != new.scope || old.layout.shape != new.layout.shape;
+            !is_asked_for
+                && !Arc::ptr_eq(&old.layout, &new.layout)
+                && click_guard::is_guarding(view.ctx)
+        });
+        if !is_held {
+            self.shown = Some((Arc::clone(new), input.space));
         }
-        self.preferred = preferred;
-        Arc::clone(self.diagram.insert(Arc::new(new)))
+        self.shown.as_ref().map(|(shown, _)| Arc::clone(shown))
+    }
+
+    /// A thread for every snapshot would double the repaints, so a graph of medium size gets one only when it changes.
+    fn is_slow(&self, input: &DiagramInput) -> bool {
+        let sizes = |graph: &FlowGraph| {
+            (
+                graph.applications.len() + graph.topics.len(),
+                graph.edges.len(),
+            )
+        };
+        let is_unchanged = self.shown.as_ref().is_some_and(|(old, space)| {
+            sizes(&old.graph) == sizes(&input.graph)
+                && old.scope == input.scope
+                && *space == input.space
+        });
+        let limit = if is_unchanged {
+            MAX_NODES_BUILT_AT_ONCE
+        } else {
+            MAX_NODES_LAID_OUT_AT_ONCE
+        };
+        sizes(&input.graph).0 > limit
     }
 }
 

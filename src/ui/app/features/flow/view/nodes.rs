@@ -18,7 +18,7 @@ use klar_query::scenes::group_role;
 use klar_query::{format, reported};
 use klar_widgets::health::health_colour;
 use klar_widgets::theme::{self, ColorTheme, lane, radius, size, space};
-use klar_widgets::{fewer_phrases, first_that_fits};
+use klar_widgets::{elided, fewer_phrases, first_that_fits};
 
 use crate::components::problem_cards::severity_color;
 use crate::context::ViewContext;
@@ -65,10 +65,10 @@ impl<'a, 'b> NodePainter<'a, 'b> {
                 self.description(nth, filling.as_deref()),
             )
         });
-        let problem = node.problems.first().map(|at| &self.diagram.problems[*at]);
-        let state = state_of(self.progress(node));
-        let health = (state.needs_attention().then(|| health_colour(theme, state)))
-            .or(problem.map(|problem| severity_color(theme, problem.severity)));
+        let (state, health) = (
+            state_of(self.progress(node)),
+            self.problem_colour(node, theme),
+        );
         let (corner, fill, is_missing) = match node.index {
             GraphIndex::Application(_) => (rect.height() / 2.0, theme.selected, false),
             GraphIndex::Topic(at) => {
@@ -99,6 +99,14 @@ impl<'a, 'b> NodePainter<'a, 'b> {
             self.paint_content(ui, node, rect, health, is_missing);
         }
         response.on_hover_ui(|ui| _ = ui.label(self.description(nth, filling.as_deref())))
+    }
+
+    /// The colour of the node's symptom or of its worst problem, if it has one.
+    pub fn problem_colour(&self, node: &DiagramNode, theme: &ColorTheme) -> Option<Color32> {
+        let problem = node.problems.first().map(|at| &self.diagram.problems[*at]);
+        let state = state_of(self.progress(node));
+        (state.needs_attention().then(|| health_colour(theme, state)))
+            .or(problem.map(|problem| severity_color(theme, problem.severity)))
     }
 
     fn progress(&self, node: &DiagramNode) -> Option<&TopicProgress> {
@@ -135,9 +143,10 @@ impl<'a, 'b> NodePainter<'a, 'b> {
         is_missing: bool,
     ) {
         let (graph, theme) = (&self.diagram.graph, ColorTheme::of(ui));
-        let (font, padding) = match rect.width() {
-            measures::WIDE_NODE.. => (theme::heading(), space::M),
-            _ => (theme::small_heading(), space::XS),
+        let padding = if rect.width() < measures::WIDE_NODE {
+            space::XS
+        } else {
+            space::M
         };
         let mut inner = rect.shrink2(vec2(padding, 0.0));
         let has_two_lines = rect.height() >= measures::TWO_LINES;
@@ -166,7 +175,7 @@ impl<'a, 'b> NodePainter<'a, 'b> {
                 (self.topic_names(topic), details, ink, is_narrow)
             }
         };
-        let name = first_that_fits(ui, &names, font, ink, inner.width());
+        let name = name_galley(ui, &names, rect, ink, inner.width());
         // A name that needs the space is more important than the sketch.
         let sketch_width = SKETCH_CELLS as f32 * (measures::RECORD[0] + measures::RECORD_GAP);
         if let FlowNodeId::Topic(topic) = &node.id
@@ -177,19 +186,6 @@ impl<'a, 'b> NodePainter<'a, 'b> {
         {
             inner.max.x -= self.paint_sketch(ui, topic, inner) + space::XS;
         }
-        let paint = |galley: Arc<Galley>, offset: f32| {
-            let slack = if is_centred {
-                inner.width() - galley.size().x
-            } else {
-                0.0
-            };
-            let top = rect.center().y + offset - galley.size().y / 2.0;
-            let at = pos2(inner.left() + slack / 2.0, top).round();
-            ui.painter().galley(at, galley, ink);
-        };
-        if !has_two_lines {
-            return paint(name, 0.0);
-        }
         let (texts, color) = match (self.problem_texts(node), health) {
             (Some(texts), Some(color)) if !is_missing => (texts, color),
             _ if self.filling_text(node).is_some() => (
@@ -198,12 +194,27 @@ impl<'a, 'b> NodePainter<'a, 'b> {
             ),
             _ => (self.detail_texts(node, &details), theme.muted),
         };
-        let offset = rect.height() * measures::LINE_OFFSET_SHARE;
-        paint(name, -offset);
-        paint(
-            first_that_fits(ui, &texts, theme::small(), color, inner.width()),
-            offset,
-        );
+
+        // A long name takes the line of the details, but not that of a problem.
+        let room =
+            1 + usize::from(has_two_lines) + usize::from(rect.height() >= measures::THREE_LINES);
+        let mut lines = match names.last() {
+            Some(long) if name.elided && room > 1 + usize::from(health.is_some()) => {
+                let line = |half| elided(ui, half, theme::small_heading(), ink, inner.width());
+                Vec::from(halves(long).map(line))
+            }
+            _ => vec![name],
+        };
+        if lines.len() < room {
+            lines.push(first_that_fits(
+                ui,
+                &texts,
+                theme::small(),
+                color,
+                inner.width(),
+            ));
+        }
+        paint_lines(ui, lines, inner, is_centred);
     }
 
     /// The details in ever fewer words. A label that does not fit gives way to its state.
@@ -223,7 +234,7 @@ impl<'a, 'b> NodePainter<'a, 'b> {
     }
 
     /// The node's worst problem, or else its symptom, in ever fewer words.
-    fn problem_texts(&self, node: &DiagramNode) -> Option<Vec<String>> {
+    pub fn problem_texts(&self, node: &DiagramNode) -> Option<Vec<String>> {
         let worst = node
             .problems
             .first()
@@ -368,7 +379,7 @@ impl<'a, 'b> NodePainter<'a, 'b> {
         };
         let mut sentences = vec![format!("{kind} {}.", name(nth))];
         let (mut sources, mut targets, mut others) = (Vec::new(), Vec::new(), Vec::new());
-        for link in &diagram.links {
+        for link in node.links.iter().map(|at| &diagram.links[*at]) {
             let (names, other) = match (link.from == nth, link.to == nth) {
                 (true, _) => (&mut targets, link.to),
                 (_, true) => (&mut sources, link.from),
@@ -396,6 +407,37 @@ impl<'a, 'b> NodePainter<'a, 'b> {
         let state = Some(state_of(self.progress(node))).filter(|state| state.needs_attention());
         sentences.extend(state.map(|state| format!("It is {}.", state.name())));
         klar_model::one_line(&sentences.join(" ")).into_owned()
+    }
+}
+
+/// The first of the names that fits, in the large font if the node is wide enough.
+fn name_galley(ui: &Ui, names: &[String], node: Rect, ink: Color32, width: f32) -> Arc<Galley> {
+    let in_font = |font| first_that_fits(ui, names, font, ink, width);
+    let large = (node.width() >= measures::WIDE_NODE).then(|| in_font(theme::heading()));
+    large
+        .filter(|name| !name.elided)
+        .unwrap_or_else(|| in_font(theme::small_heading()))
+}
+
+/// Splits a name after a separator near its middle, or else in the middle.
+fn halves(name: &str) -> [&str; 2] {
+    let breaks = name.char_indices().map(|(at, _)| at);
+    let best = breaks.min_by_key(|at| {
+        let is_in_word = !name[..*at].ends_with(['.', '-', '_', ' ', '/']);
+        at.abs_diff(name.len() / 2) + usize::from(is_in_word) * name.len() / 6
+    });
+    name.split_at(best.unwrap_or(0)).into()
+}
+
+fn paint_lines(ui: &Ui, lines: Vec<Arc<Galley>>, inner: Rect, is_centred: bool) {
+    let count = lines.len() as f32;
+    let pitch = inner.height() * measures::LINE_PITCH_SHARE * 3.0 / (count + 1.0);
+    for (nth, galley) in lines.into_iter().enumerate() {
+        let slack = f32::from(is_centred) * (inner.width() - galley.size().x);
+        let middle = inner.center().y + (nth as f32 - (count - 1.0) / 2.0) * pitch;
+        let at = pos2(inner.left() + slack / 2.0, middle - galley.size().y / 2.0);
+        ui.painter()
+            .galley(at.round(), galley, ColorTheme::of(ui).text);
     }
 }
 
