@@ -1,6 +1,7 @@
 //! `klar ctl produce`: one record, piped lines, or the records of a file.
 
 mod dry_run;
+mod many;
 mod piped;
 mod placement;
 
@@ -15,8 +16,8 @@ use klar_base::ids::PartitionIndex;
 use klar_cluster::control::{ControlRequest, SocketRequest};
 use klar_files::import::{SampledFile, TopicLimits};
 use klar_files::{
-    ColumnOptions, FileReadOptions, FormatSample, NamedFileFormat, parse_file_format,
-    parse_separator, parse_subject,
+    ColumnOptions, FileReadOptions, FormatSample, NamedFileFormat, RecordEncoders,
+    parse_file_format, parse_separator, parse_subject,
 };
 use klar_model::{
     Acks, ColumnUse, Command, Compression, DateOrder, EndTransaction, FileFormat, FileReadSettings,
@@ -71,6 +72,15 @@ pub struct ProduceArguments {
     /// transaction.timeout.ms: after this time the coordinator aborts an open transaction
     #[arg(long, value_name = "MS", default_value_t = TRANSACTION_TIMEOUT_MS, value_parser = parse_timeout_ms, requires = "transactional_id")]
     transaction_timeout: i32,
+    /// Send made-up records whose fields vary, from the topic's schema or like --key and --value
+    #[arg(long, conflicts_with_all = ["file", "timestamp", "transactional_id"])]
+    example: bool,
+    /// Send N records. Placeholders in --key, --value and --header, such as `{int 1 9}`, are filled in
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..), conflicts_with_all = ["file", "timestamp", "transactional_id"])]
+    count: Option<u64>,
+    /// The number of distinct keys of --example; 0 sends null keys [default: 100]
+    #[arg(long, value_name = "N", requires = "example")]
+    keys: Option<u32>,
     /// Send the records of this file instead; - is standard input
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
@@ -198,6 +208,9 @@ struct FileParsingArguments {
 
 pub fn run(dir: &Path, arguments: ProduceArguments) -> Result<(), CtlError> {
     let subjects = arguments.subjects.subjects(&arguments.topic)?;
+    if arguments.example || arguments.count.is_some() {
+        return many::run(dir, arguments, subjects);
+    }
     if arguments.timestamp.is_some() {
         let limits = TopicLimits::from_snapshot(&fetch_snapshot(dir)?, &arguments.topic);
         if let Some(warning) = limits.timestamp_warning() {
@@ -267,6 +280,15 @@ fn produce(
         }
         Some(file) => import(dir, &absolute(file)?, arguments, subjects),
     }
+}
+
+fn look_up_encoders(dir: &Path, subjects: &RecordSubjects) -> Result<RecordEncoders, CtlError> {
+    let look_up = |command| match execute(dir, command) {
+        Err(CtlError::Failed(failure)) => Ok(Err(failure)),
+        other => other.map(Ok),
+    };
+    let found = RecordEncoders::lookups(subjects).into_iter().map(look_up);
+    RecordEncoders::new(subjects, found.collect::<Result<_, _>>()?).map_err(CtlError::Failed)
 }
 
 fn buffer_error(error: io::Error) -> CtlError {

@@ -10,14 +10,14 @@ use std::time::Instant;
 use klar_base::ids::{KeyHash, Time};
 use klar_decode::HeaderValue;
 use klar_files::import::{FileCheck, TopicLimits};
-use klar_files::{FileRecord, FormatSample, RecordEncoders};
+use klar_files::{FileRecord, FormatSample};
 use klar_model::{
     ColumnUse, Failure, FileFormat, ImportPlan, RecordSubjects, key_preview, one_line,
 };
 use klar_runtime::ClusterClock;
 
 use super::placement::ProducePlacement;
-use crate::cli::control::{CtlError, execute, fetch_snapshot};
+use crate::cli::control::{CtlError, fetch_snapshot};
 use crate::cli::interrupt;
 use crate::cli::print::{is_json, print_as_json, print_line};
 use crate::cli::transfer::{PROGRESS_INTERVAL, clear_progress, show_progress};
@@ -40,15 +40,8 @@ pub fn run(
     if !is_json() {
         preview(&plan.file, sample)?;
     }
-    let look_up = |command| match execute(dir, command) {
-        Err(CtlError::Failed(failure)) => Ok(Err(failure)),
-        other => other.map(Ok),
-    };
-    let found = RecordEncoders::lookups(subjects).into_iter().map(look_up);
-    let encoders = RecordEncoders::new(subjects, found.collect::<Result<_, _>>()?);
-    let encoder = encoders
-        .map_err(CtlError::Failed)?
-        .for_file(&sample.reading, &sample.records);
+    let encoder =
+        super::look_up_encoders(dir, subjects)?.for_file(&sample.reading, &sample.records);
     let limits = match fetch_snapshot(dir) {
         Ok(snapshot) => TopicLimits::from_snapshot(&snapshot, &plan.topic),
         Err(CtlError::NotRunning { .. }) => {

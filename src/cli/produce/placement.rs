@@ -39,7 +39,8 @@ impl ProducePlacement {
             // The default needs no sample, which an older klar cannot take. The write reports any other problem.
             Err(_) => return Ok(decided),
         };
-        let is_tombstone = arguments.value.is_none() && arguments.file.is_none();
+        let is_tombstone =
+            arguments.value.is_none() && arguments.file.is_none() && !arguments.example;
         let (route, warning) = sample
             .decide(is_auto, key, is_tombstone)
             .map_err(CtlError::Failed)?;

@@ -58,6 +58,7 @@ pub use options::{
 pub use reader::RecordReader;
 pub use sample::{FormatSample, sample};
 pub use schema_file::read_schema_file;
+pub use template_check::check_template_text;
 pub use varying::{DEFAULT_DISTINCT_KEYS, is_template, key_template, value_template};
 pub use writer::{DecodedPayload, RecordWriter, is_export_line};
 

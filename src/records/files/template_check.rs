@@ -14,6 +14,22 @@ const ENDLESS_COUNT: u64 = 1_000_000;
 /// The rounds that mix the choices, for rules that relate several fields.
 const MIXED_ROUNDS: usize = 16;
 
+/// Checks the arguments of a text's placeholders, and their choices if there is a schema.
+///
+/// # Errors
+/// As [`SubjectEncoder::check_template`], or a placeholder is invalid.
+pub fn check_template_text(
+    text: &str,
+    encoder: Option<&SubjectEncoder>,
+    count: Option<u64>,
+    now: Time,
+) -> Result<(), String> {
+    let template = RecordTemplate::parse(text).map_err(|error| error.to_string())?;
+    encoder.map_or(Ok(()), |encoder| {
+        encoder.check_template(&template, count, now)
+    })
+}
+
 impl SubjectEncoder {
     /// Checks a template for `count` records, or for a producer without an end.
     ///

@@ -11,7 +11,8 @@ use klar_decode::{FieldDomain, json_tokens};
 use klar_model::PathStep;
 use serde::de::IgnoredAny;
 
-use super::SubjectEncoder;
+use super::encoders::SubjectEncoder;
+use super::template_check::check_template_text;
 
 /// The number of distinct keys, unless the user chooses one.
 pub const DEFAULT_DISTINCT_KEYS: u32 = 100;
@@ -119,9 +120,7 @@ fn typed_or_example(typed: &str, encoder: Option<&SubjectEncoder>) -> String {
 }
 
 fn fits(template: &str, encoder: Option<&SubjectEncoder>, now: Time) -> bool {
-    RecordTemplate::parse(template).is_ok_and(|template| {
-        encoder.is_none_or(|encoder| encoder.check_template(&template, None, now).is_ok())
-    })
+    check_template_text(template, encoder, None, now).is_ok()
 }
 
 fn scalar_fields<'a>(text: &'a str, encoder: Option<&SubjectEncoder>) -> Vec<ScalarField<'a>> {

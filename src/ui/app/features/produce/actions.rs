@@ -32,6 +32,18 @@ pub const ACTIONS: &[UiAction] = &[
             }
         },
     },
+    UiAction {
+        name: "Send many records…",
+        group: "Clients",
+        shortcut: None,
+        is_enabled: |view| view.abilities.produce,
+        run: |view| {
+            if view.state.form_panel != Some(FormPanel::Produce) || !view.state.shows_form_panel() {
+                view.state.open_produce_panel();
+            }
+            view.state.send_many();
+        },
+    },
     producer_action("Commit this producer's transaction", |view| {
         end_selected(view, EndTransaction::Commit);
     }),

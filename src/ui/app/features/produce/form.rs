@@ -25,6 +25,7 @@ pub const MAX_EDITABLE_BYTES: usize = 16 * 1024;
 /// The longest key or value that the panel sends: as much as a snapshot carries of a record.
 pub const MAX_FIELD_BYTES: usize = MAX_LISTED_BYTES;
 pub const MAX_HEADER_ROWS: usize = 64;
+const MAX_STREAM_RECORDS: u64 = 1_000_000_000_000;
 /// Two hex digits and a space.
 pub const HEX_CHARS_PER_BYTE: usize = 3;
 
@@ -88,7 +89,7 @@ pub struct ProduceForm {
     pub now_ms: i64,
     pub settings: ProducerSettings,
     pub fixed_partition: String,
-    /// Records per second.
+    /// Records per second; empty is as fast as possible.
     pub rate: String,
     /// The number of records after which to stop; empty never stops.
     pub count: String,
@@ -467,15 +468,11 @@ impl ProduceForm {
             return Err("Placeholders: a stream always fills them in; untick “as typed”, or send one record".to_owned());
         }
 
-        let rate = parse_within("Rate", &self.rate, 0.1..=MAX_PRODUCER_RATE)?;
-        let count = match self.count.trim() {
-            "" => None,
-            text => Some(
-                text.parse::<u64>()
-                    .ok()
-                    .filter(|count| *count > 0)
-                    .ok_or(format!("Stop after: {text:?} is not a number of records"))?,
-            ),
+        let count = self.stream_count()?;
+        let rate = match self.rate.trim() {
+            "" if count.is_some() => MAX_PRODUCER_RATE,
+            "" => return Err("Rate: a producer without an end needs one".to_owned()),
+            text => parse_within("Rate", text, 0.1..=MAX_PRODUCER_RATE)?,
         };
         Ok(ProducerPlan {
             name: if self.name.trim().is_empty() {
@@ -491,6 +488,13 @@ impl ProduceForm {
             rate,
             count,
         })
+    }
+
+    /// The number of records of a stream; `None` if it has no end.
+    pub fn stream_count(&self) -> Result<Option<u64>, String> {
+        let text = Some(self.count.trim()).filter(|text| !text.is_empty());
+        let count = text.map(|text| parse_within("Stop after", text, 1..=MAX_STREAM_RECORDS));
+        count.transpose()
     }
 
     fn header_templates(&self) -> Result<Vec<(String, String)>, String> {

@@ -1,7 +1,7 @@
 //! The state of the produce panel, and the ways to open it.
 
 use super::editor::ValueEditor;
-use super::form::{ProduceForm, ProduceMode};
+use super::form::ProduceForm;
 use super::pending::{PendingSend, WrittenCopies};
 use crate::context::record_copy::RecordCopy;
 use crate::context::state::{FormPanel, UiState};
@@ -48,6 +48,7 @@ pub struct ProducePanelState {
     pub(super) is_expanded: Option<bool>,
     /// The height of the form without the value's text, when it was last drawn.
     pub(super) fields_height: f32,
+    pub(super) many: super::many::SendManyState,
 }
 
 impl ProducePanelState {
@@ -153,8 +154,17 @@ impl UiState {
             Some(topic) => self.produce_into(topic),
             None => self.open_produce_panel(),
         }
-        self.produce_form().mode = ProduceMode::AtRate;
-        self.produce_form().transactions.enabled = true;
+        self.send_many();
+        self.features
+            .get_mut::<ProducePanelState>()
+            .many
+            .wants_transactions = true;
+    }
+
+    /// Turns the open produce panel to *Send many*.
+    pub fn send_many(&mut self) {
+        let panel = self.features.get_mut::<ProducePanelState>();
+        (panel.many.is_open, panel.wants_focus, panel.request) = (true, true, None);
     }
 
     fn produce_form(&mut self) -> &mut ProduceForm {
@@ -165,6 +175,7 @@ impl UiState {
         self.show_form(FormPanel::Produce);
         let panel = self.features.get_mut::<ProducePanelState>();
         (panel.wants_focus, panel.request, panel.is_expanded) = (true, None, None);
+        panel.many.is_open = false;
     }
 
     /// Opens the produce panel on a copy of a record, or on a saved one.

@@ -36,9 +36,12 @@ pub const TEMPLATES: &[ProducePreset] = &[
     },
 ];
 
+/// What *Send many* begins with if there is neither a value nor a schema.
+pub const DEFAULT_TEMPLATE: &ProducePreset = &TEMPLATES[1];
+
 /// What the placeholders are, for the panel's hint.
-pub const PLACEHOLDERS: &str = "{n} counter · {uuid} · {int 1 9} · {float 0 1} · {pick a|b|c} · {cycle a|b|c} · \
-{name} · {email} · {city} · {word} · {now} · {now_ms}";
+pub const PLACEHOLDERS: &str = "{n} counter · {uuid} · {int 1 9} · {int 1 9 cycle} in turn · {float 0 9 2} with 2 decimal places · {pick a|b|c} · {cycle a|b|c} · \
+{name} · {email} · {city} · {word} · {now} · {now_ms} · {past 7d} · {past 7d date}";
 
 #[cfg(test)]
 mod tests {

@@ -1,0 +1,120 @@
+//! The fields of *Send many*, and its preview.
+
+use egui::Ui;
+use klar_base::ids::Time;
+use klar_model::one_line;
+use klar_widgets as widgets;
+use klar_widgets::text_view::TextView;
+use klar_widgets::theme::{self, ColorTheme, space};
+
+use super::draft::{PREVIEW_RECORDS, PreviewRecord, SendManyDraft};
+use crate::context::ViewContext;
+use crate::features::produce::editor::MIN_TEXT_HEIGHT;
+use crate::features::produce::form::ProduceForm;
+use crate::features::produce::templates::{PLACEHOLDERS, TEMPLATES};
+use crate::features::produce::{settings, transaction_fields};
+
+/// The height of the other fields, the preview and the folds, which the value's template leaves in sight.
+const OTHER_FIELDS_HEIGHT: f32 = 410.0;
+
+pub fn draw_amounts(ui: &mut Ui, draft: &mut SendManyDraft, takes_focus: bool, now: Time) {
+    widgets::property_list(ui, |facts| {
+        facts.field("Stop after", |ui| {
+            let note = if draft.form.count.trim().is_empty() { "no end" } else { "records" };
+            let field = number_field(ui, &mut draft.form.count, "Stop after this many records", note);
+            if takes_focus {
+                field.request_focus();
+            }
+        });
+        facts.field("Rate", |ui| {
+            let note = if draft.form.rate.trim().is_empty() { "no limit" } else { "per second" };
+            number_field(ui, &mut draft.form.rate, "Rate in records per second", note);
+        });
+        facts.field("Distinct keys", |ui| {
+            let note = if draft.distinct_keys.trim().is_empty() { "as below" } else { "in turn" };
+            if number_field(ui, &mut draft.distinct_keys, "Number of distinct keys", note).changed() {
+                draft.apply_distinct_keys(now);
+            }
+        });
+        facts.field("Key", |ui| {
+            let mut text = draft.form.key.text.clone();
+            if widgets::hinted_field(ui, &mut text, "Key template", "null").changed() {
+                draft.set_key_template(&text);
+            }
+        });
+    });
+}
+
+fn number_field(ui: &mut Ui, text: &mut String, name: &str, note: &str) -> egui::Response {
+    let row = ui.horizontal(|ui| {
+        let field = widgets::number_input(ui, text, name);
+        widgets::muted(ui, note);
+        field
+    });
+    row.inner
+}
+
+/// `page_height` is the height of the page above its footer.
+pub fn draw_value(ui: &mut Ui, draft: &mut SendManyDraft, editor: &mut TextView, page_height: f32) {
+    if draft.sends_tombstones() {
+        widgets::small_wrapped(ui, "Every record is a tombstone.");
+        return;
+    }
+
+    ui.horizontal_wrapped(|ui| {
+        ui.spacing_mut().interact_size.y = 0.0;
+        widgets::muted(ui, "Value");
+        if let Some(choice) = draft.form.subjects.value.choice() {
+            widgets::small(ui, &format!("checked against {}", one_line(&choice.subject)));
+            return;
+        }
+        for template in TEMPLATES {
+            let link = widgets::small_link(ui, template.name);
+            if link.on_hover_text("Use this template").clicked() {
+                draft.set_key_template(template.key);
+                draft.set_value_template(template.value);
+                editor.replace_text(template.value.to_owned());
+            }
+        }
+    });
+
+    let height = (page_height - OTHER_FIELDS_HEIGHT).max(MIN_TEXT_HEIGHT).floor();
+    if editor.show(ui, "Value template", height).changed() {
+        draft.set_value_template(editor.text());
+    }
+    widgets::fold(ui, "Placeholders", false, |ui| _ = widgets::small_wrapped(ui, PLACEHOLDERS));
+
+    if draft.form.literal_placeholders {
+        let text = "Send {placeholders} as typed";
+        ui.checkbox(&mut draft.form.literal_placeholders, text);
+    }
+}
+
+/// Without records it keeps its height, so that a mistake in the template moves nothing.
+pub fn draw_preview(ui: &mut Ui, records: Option<&[PreviewRecord]>) {
+    let color = ColorTheme::of(ui).text;
+    ui.scope(|ui| {
+        ui.spacing_mut().item_spacing.y = space::XS;
+        widgets::muted(ui, "Preview");
+        for index in 0..PREVIEW_RECORDS as usize {
+            let record = records.and_then(|records| records.get(index));
+            let line = record.map_or_else(|| "–".to_owned(), PreviewRecord::line);
+            let galley = widgets::elided(ui, &one_line(&line), theme::mono_small(), color, ui.available_width());
+            let label = ui.add(egui::Label::new(galley).show_tooltip_when_elided(false));
+            if let Some(value) = record.and_then(|record| record.value.as_deref()) {
+                label.on_hover_text(egui::RichText::new(value).font(theme::mono_small()));
+            }
+        }
+    });
+}
+
+pub fn draw_settings(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ProduceForm) {
+    settings::draw(ui, view, form);
+    transaction_fields::draw(ui, &mut form.transactions);
+    widgets::property_list(ui, |facts| {
+        facts.field("Name", |ui| {
+            let default = format!("{}-gen", form.topic);
+            widgets::hinted_field(ui, &mut form.name, "Producer name", &default);
+        });
+    });
+}
