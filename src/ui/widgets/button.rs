@@ -54,7 +54,9 @@ fn filled_button(ui: &mut Ui, button: Button<'_>, enabled: bool) -> Response {
         .fill(ColorTheme::of(ui).primary)
         .stroke(Stroke::NONE)
         .min_size(vec2(0.0, size::CONTROL));
-    enter_key::press_on_enter(ui.add_enabled(enabled, button))
+    let response = ui.add_enabled(enabled, button);
+    crate::focus_ring(ui, &response, response.rect.expand(size::LINE_STRONG));
+    enter_key::press_on_enter(response)
 }
 
 /// A button for a destructive action.
@@ -65,8 +67,21 @@ pub fn danger_button(ui: &mut Ui, text: &str) -> Response {
 
 /// Text that can be clicked, without a frame.
 pub fn link(ui: &mut Ui, text: &str) -> Response {
-    let theme = ColorTheme::of(ui);
-    ui.add(Button::new(RichText::new(text).color(theme.accent)).frame(false))
+    let text = RichText::new(text).color(ColorTheme::of(ui).accent);
+    frameless(ui, Button::new(text))
+}
+
+/// A [`link`] that draws no attention.
+pub fn muted_link(ui: &mut Ui, text: &str) -> Response {
+    let text = RichText::new(text).color(ColorTheme::of(ui).muted);
+    frameless(ui, Button::new(text))
+}
+
+/// Without a frame, egui would not show that the button has the focus.
+fn frameless(ui: &mut Ui, button: Button<'_>) -> Response {
+    let response = ui.add(button.frame(false));
+    crate::focus_ring(ui, &response, response.rect.expand2(vec2(space::XS, 0.0)));
+    response
 }
 
 /// A [`link`] of one line that shows a name, shortened to the available width.
@@ -78,7 +93,7 @@ pub fn name_link(ui: &mut Ui, name: &str) -> Response {
         ColorTheme::of(ui).accent,
         ui.available_width(),
     );
-    let response = ui.add(Button::new(galley.clone()).frame(false).small());
+    let response = frameless(ui, Button::new(galley.clone()).small());
     crate::full_text_on_hover(response, &galley)
 }
 
@@ -86,23 +101,24 @@ pub fn name_link(ui: &mut Ui, name: &str) -> Response {
 pub fn small_link(ui: &mut Ui, text: &str) -> Response {
     let text = RichText::new(text).font(theme::small());
     let link = Button::new(text.color(ColorTheme::of(ui).accent));
-    ui.add(link.frame(false).small())
+    frameless(ui, link.small())
 }
 
-/// One of several choices, drawn filled when chosen.
+/// One of several choices. The chosen one is tinted, because only the main button is filled.
 pub fn choice(ui: &mut Ui, chosen: bool, text: &str) -> Response {
     let theme = ColorTheme::of(ui);
-    let (fill, text_color, line) = if chosen {
-        (theme.primary, theme.on_primary, Stroke::NONE)
+    let (fill, line) = if chosen {
+        (theme.selected, Stroke::new(size::LINE, theme.accent))
     } else {
-        (theme.card, theme.text, theme.hairline())
+        (theme.card, theme.hairline())
     };
     let response = ui.add(
-        Button::new(RichText::new(text).color(text_color))
+        Button::new(RichText::new(text).color(theme.text))
             .fill(fill)
             .stroke(line)
             .min_size(vec2(0.0, size::CONTROL)),
     );
+    crate::focus_ring(ui, &response, response.rect.expand(size::LINE_STRONG));
     let enabled = ui.is_enabled();
     response.widget_info(|| WidgetInfo::selected(Role::RadioButton, enabled, chosen, text));
     response
@@ -296,7 +312,8 @@ fn hinted_edit<'a>(ui: &Ui, text: &'a mut String, hint: &str) -> TextEdit<'a> {
     line_edit(text, ui.available_width()).hint_text(hint)
 }
 
-fn line_edit(text: &mut String, width: f32) -> TextEdit<'_> {
+/// The field of [`text_field`], for a caller that gives it an id.
+pub fn line_edit(text: &mut String, width: f32) -> TextEdit<'_> {
     TextEdit::singleline(text)
         .char_limit(MAX_FIELD_CHARS)
         .desired_width(width)

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use egui::{Color32, ComboBox, Galley, Response, Role, Ui, WidgetInfo};
+use egui::{Button, Color32, ComboBox, FontId, Galley, Popup, Response, Role, Ui, WidgetInfo};
 use klar_query::config_value::config_choices;
 
 use crate::theme::{self, size, space};
@@ -25,6 +25,42 @@ pub fn drop_down(
         ..WidgetInfo::labeled(Role::ComboBox, enabled, name)
     });
     response
+}
+
+/// A text without a frame that opens a menu. It shows the first of `labels` that fits, and its value is the longest.
+pub fn menu_label(
+    ui: &mut Ui,
+    name: &str,
+    labels: &[String],
+    font: FontId,
+    color: Color32,
+    width: f32,
+) -> Response {
+    let with_arrow = Vec::from_iter(labels.iter().map(|label| format!("{label} ▾")));
+    let galley = crate::first_that_fits(ui, &with_arrow, font, color, width);
+    let is_whole = !galley.elided && with_arrow.first().is_some_and(|all| all == galley.text());
+    let button = ui.add(Button::new(galley).frame(false));
+    crate::focus_ring(ui, &button, button.rect.expand2(egui::vec2(space::XS, 0.0)));
+
+    let current = labels.first().map_or("", String::as_str);
+    button.widget_info(|| WidgetInfo {
+        current_text_value: Some(current.to_owned()),
+        ..WidgetInfo::labeled(Role::ComboBox, button.enabled(), name)
+    });
+    if is_whole {
+        button
+    } else {
+        button.on_hover_text(current)
+    }
+}
+
+/// Shows the menu of a button. If a key closes it, the focus returns to the button.
+pub fn show_menu(button: &Response, menu: Popup<'_>, entries: impl FnOnce(&mut Ui)) {
+    let (ctx, id) = (&button.ctx, menu.get_id());
+    let has_closed = menu.show(entries).is_some() && !Popup::is_id_open(ctx, id);
+    if has_closed && !ctx.input(|input| input.pointer.any_click()) {
+        button.request_focus();
+    }
 }
 
 /// A name as the text of a closed drop-down that takes at most the available width.

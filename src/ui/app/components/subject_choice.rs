@@ -37,21 +37,55 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, part: RecordPart, input: &m
             draw_subjects(ui, registry, &mut chosen);
         });
         if let Some((subject, choice)) = subject.zip(chosen.as_mut()) {
-            draw_version(ui, &label("version"), subject, choice);
+            let current = version_name(choice.version);
+            widgets::drop_down(ui, &label("version"), &current, VERSION_WIDTH, |ui| {
+                draw_versions(ui, subject, choice);
+            });
         }
     });
     if let (Some(choice), [first, _, ..]) = (&mut chosen, input.messages()) {
         let current = choice.message.clone().unwrap_or_else(|| first.clone());
         widgets::drop_down(ui, &label("message"), &current, width, |ui| {
-            for message in input.messages().iter().take(MAX_OFFERED_ENTRIES) {
-                let entry = ui.selectable_label(*message == current, one_line(message));
-                if entry.clicked() {
-                    choice.message = Some(message.clone());
-                }
-            }
+            draw_messages(ui, input.messages(), choice);
         });
     }
-    if let Some(name) = name
+    load(ui, view, input);
+    if chosen != before {
+        input.choose(chosen);
+        ui.ctx().request_repaint();
+    }
+}
+
+/// Draws the same choice as entries of a menu. Returns true if it has changed.
+pub fn draw_submenus(ui: &mut Ui, view: &ViewContext<'_>, input: &mut SubjectInput) -> bool {
+    let mut chosen = input.choice().cloned();
+    let registry = view.registry().map(AsRef::as_ref);
+    ui.menu_button("Subject", |ui| draw_subjects(ui, registry, &mut chosen));
+
+    if let Some(choice) = &mut chosen {
+        let list = || egui::ScrollArea::vertical().max_height(size::MENU);
+        if let Some(subject) = registry.and_then(|all| all.subject(&choice.subject)) {
+            ui.menu_button("Version", |ui| {
+                list().show(ui, |ui| draw_versions(ui, subject, choice));
+            });
+        }
+        if input.messages().len() > 1 {
+            ui.menu_button("Message", |ui| {
+                list().show(ui, |ui| draw_messages(ui, input.messages(), choice));
+            });
+        }
+    }
+
+    let has_changed = chosen.as_ref() != input.choice();
+    if has_changed {
+        input.choose(chosen);
+    }
+    has_changed
+}
+
+/// Has the chosen subject's versions loaded, and says so if that fails.
+pub fn load(ui: &mut Ui, view: &mut ViewContext<'_>, input: &SubjectInput) {
+    if let Some(name) = input.choice().map(|choice| choice.subject.as_str())
         && let Some(failure) = view.load_subject(name)
     {
         widgets::colored_paragraph(ui, &failure.sentence(), ColorTheme::of(ui).bad);
@@ -59,9 +93,15 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, part: RecordPart, input: &m
             view.state.subjects.loads.remove(name);
         }
     }
-    if chosen != before {
-        input.choose(chosen);
-        ui.ctx().request_repaint();
+}
+
+fn draw_messages(ui: &mut Ui, messages: &[String], choice: &mut SubjectChoice) {
+    let current = choice.message.as_ref().or(messages.first()).cloned();
+    for message in messages.iter().take(MAX_OFFERED_ENTRIES) {
+        let entry = ui.selectable_label(Some(message) == current.as_ref(), one_line(message));
+        if entry.clicked() {
+            choice.message = Some(message.clone());
+        }
     }
 }
 
@@ -87,16 +127,17 @@ fn draw_subjects(
     });
 }
 
-fn draw_version(ui: &mut Ui, label: &str, subject: &SubjectSnapshot, choice: &mut SubjectChoice) {
-    let name = |version: Option<i32>| version.map_or("latest".to_owned(), |n| format!("v{n}"));
+fn version_name(version: Option<i32>) -> String {
+    version.map_or("latest".to_owned(), |number| format!("v{number}"))
+}
+
+fn draw_versions(ui: &mut Ui, subject: &SubjectSnapshot, choice: &mut SubjectChoice) {
     let numbers = subject.versions.iter().rev().map(|one| Some(one.version));
-    widgets::drop_down(ui, label, &name(choice.version), VERSION_WIDTH, |ui| {
-        for version in [None].into_iter().chain(numbers).take(MAX_OFFERED_ENTRIES) {
-            let entry = ui.selectable_value(&mut choice.version, version, name(version));
-            if entry.changed() {
-                // Another version need not have the same messages.
-                choice.message = None;
-            }
+    for version in [None].into_iter().chain(numbers).take(MAX_OFFERED_ENTRIES) {
+        let entry = ui.selectable_value(&mut choice.version, version, version_name(version));
+        if entry.changed() {
+            // Another version need not have the same messages.
+            choice.message = None;
         }
-    });
+    }
 }

@@ -18,8 +18,19 @@ pub fn topic_drop_down(ui: &mut Ui, snapshot: &ClusterSnapshot, name: &mut Strin
 }
 
 pub fn topic_entries(ui: &mut Ui, snapshot: &ClusterSnapshot, name: &mut String) {
-    let topics = snapshot.topics.iter().filter(|topic| !topic.internal);
-    for topic in topics.take(MAX_OFFERED_TOPICS) {
-        ui.selectable_value(name, topic.name.clone(), &topic.name);
+    for topic in offered_topics(snapshot, "") {
+        ui.selectable_value(name, topic.to_owned(), topic);
     }
+}
+
+/// The names of the user's topics that contain `part`.
+pub fn offered_topics<'a>(
+    snapshot: &'a ClusterSnapshot,
+    part: &'a str,
+) -> impl Iterator<Item = &'a str> {
+    let topics = snapshot.topics.iter().filter(|topic| !topic.internal);
+    let names = topics.map(|topic| topic.name.as_str());
+    names
+        .filter(move |name| name.contains(part))
+        .take(MAX_OFFERED_TOPICS)
 }

@@ -1,4 +1,4 @@
-//! No form acts while one of its fields is invalid.
+//! No form acts while one of its fields is invalid, and each has the order of focus that `focus_order.rs` demands.
 //!
 //! Fields are found in the accessibility tree, and the list of dialogs is exhaustive. A new field or dialog therefore
 //! fails here until its invalid texts and its button are listed. `clusters.rs` walks through the connection form.
@@ -21,7 +21,7 @@ use klar_model::{Command, CommandId, CommandOutcome, CommandSuccess};
 use self::Step::{Choose, Click, Spoil, Type};
 use crate::fixture::Fixture;
 use crate::harness::{SIZES, open, screen_text};
-use crate::{groups, open_forms, schemas, three_brokers};
+use crate::{focus_order, groups, open_forms, schemas, three_brokers};
 
 #[derive(Clone, Copy)]
 pub enum Step<'a> {
@@ -125,9 +125,9 @@ fn dialog_steps<'a>(dialog: &DialogKind, csv_file: &'a str) -> Vec<Step<'a>> {
 fn panel_steps(panel: FormPanel) -> &'static [Step<'static>] {
     match panel {
         FormPanel::Produce => &[
-            Type("Topic", "orders"), Click("Key as Hex"), Click("Value as Hex"), Click("Add header"), Spoil("Send"),
-            Click("fixed"), Click("Producer settings"), Spoil("Send"),
-            Click("Key as Text"), Click("Value as Text"), Click("Continuous"), Click("all or nothing"),
+            Choose("Key encoding", "Hex"), Choose("Value encoding", "Hex"), Click("Headers"), Click("Add header"), Spoil("Send to"),
+            Click("Producer settings"), Click("fixed"), Spoil("Send to"),
+            Choose("Key encoding", "Text"), Choose("Value encoding", "Text"), Click("Continuous"), Click("all or nothing"),
             Spoil("Start sending"),
         ],
         FormPanel::Consume => &[
@@ -146,7 +146,7 @@ fn panel_steps(panel: FormPanel) -> &'static [Step<'static>] {
     }
 }
 
-fn is_field(role: Role) -> bool {
+pub fn is_field(role: Role) -> bool {
     matches!(
         role,
         Role::TextInput | Role::MultilineTextInput | Role::PasswordInput | Role::SpinButton
@@ -268,6 +268,7 @@ pub fn walk_through<State>(
     steps: &[Step<'_>],
 ) {
     let mut known = fields(window);
+    let outside = focus_order::control_names(window);
     open_form(window.state_mut());
     window.run_steps(4);
 
@@ -288,9 +289,13 @@ pub fn walk_through<State>(
                     spoil(window, button, &field, &valid);
                 }
                 wait_until_enabled(window, button);
+                focus_order::check_order(window, &outside);
                 known = fields(window);
             }
         }
+    }
+    if steps.is_empty() {
+        focus_order::check_order(window, &outside);
     }
 
     for field in fields(window).keys() {

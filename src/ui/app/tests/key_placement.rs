@@ -67,6 +67,10 @@ fn a_typed_key_and_a_stream_follow_librdkafka() {
     assert_ne!(KeyHash::Murmur2.partition(b"c-23", PARTITIONS), Some(home));
     panel(&mut live).form.key = BytesField::from_text("c-23");
     live.wait_for_text(&format!(
+        "Goes to partition {home}, as this topic's other keys do (CRC-32)."
+    ));
+    live.click("Change the partition");
+    live.wait_for_text(&format!(
         "CRC-32(key) mod 3 = {home}. orders has its keys where CRC-32"
     ));
     live.click("Send to orders");
@@ -99,7 +103,7 @@ fn without_a_hash_a_new_key_waits_for_a_choice() {
     let mut live = with_keys(|number, _| PartitionIndex(number % PARTITIONS));
 
     panel(&mut live).form.key = BytesField::from_text("c-7");
-    live.wait_for_text("Partition 1, which already has this key.");
+    live.wait_for_text("Goes to partition 1, where this key already is.");
     live.click("Send to orders");
     live.wait_for_text("Written to orders-1");
 

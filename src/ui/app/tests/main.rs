@@ -32,6 +32,7 @@ mod featured_topic;
 #[allow(dead_code)] // each view's tests use another part of it
 mod fixture;
 mod flow;
+mod focus_order;
 mod glossary;
 mod group_health;
 mod group_moves;

@@ -71,7 +71,7 @@ pub fn typed(text: &str) -> Vec<Event> {
     events.collect()
 }
 
-fn key_event(key: Key, modifiers: Modifiers, pressed: bool) -> Event {
+pub fn key_event(key: Key, modifiers: Modifiers, pressed: bool) -> Event {
     Event::Key {
         key,
         physical_key: None,

@@ -14,6 +14,7 @@ use crate::harness::{
     SIZES, Window, check_themes_and_sizes, click_at, open, open_produce, settle_on_text,
 };
 use crate::legibility::is_fully_visible;
+use crate::schemas::choose;
 
 fn outcome(id: u64, result: Result<&str, Failure>) -> CommandOutcome {
     let result = result.map(|sentence| CommandSuccess {
@@ -203,8 +204,7 @@ fn a_tombstone_is_sent_from_the_panel() {
     window.get_by_label("Record key").focus();
     window.run();
     window.get_by_label("Record key").type_text("bike-17");
-    window.get_by_label("Value as Tombstone").click();
-    window.run();
+    choose(&mut window, "Value encoding", "Tombstone");
     window.get_by_label("Send to orders").click();
     window.run();
     match &fixture.commands()[..] {
@@ -225,6 +225,30 @@ fn a_tombstone_is_sent_from_the_panel() {
             .encoding,
         FieldEncoding::Null
     );
+}
+
+#[test]
+fn the_value_fills_a_small_window_and_neither_a_result_nor_clearing_moves_it() {
+    let fixture = Fixture::shop();
+    let mut window = open(&fixture, SIZES[2], true, |state| {
+        state.produce_into("orders")
+    });
+    let editor = window.get_by_label("Record value").rect();
+    assert!(editor.height() > SIZES[2].y * 0.45, "{editor:?}");
+    assert!(window.query_by_label("Find in text").is_none());
+
+    crate::harness::type_over(&mut window, "Record value", "typed");
+    window.get_by_label("Send to orders").click();
+    window.run();
+    assert_eq!(window.get_by_label("Record value").rect(), editor);
+    fixture.edit(|snapshot| snapshot.outcomes = vec![outcome(1, Ok("Written."))]);
+    settle_on_text(&mut window, "Written.");
+    assert_eq!(window.get_by_label("Record value").rect(), editor);
+
+    window.get_by_label("Clear the record").click();
+    window.run();
+    assert_eq!(window.get_by_label("Record value").rect(), editor);
+    assert_eq!(send(&mut window, &fixture).value, Some(Vec::new()));
 }
 
 /// Clicks *Send to orders*, and returns the record that was sent.
@@ -288,11 +312,9 @@ fn a_blank_key_is_sent_as_null_or_empty_as_the_form_says() {
     window.key_press(Key::Backspace);
     window.run();
     assert_eq!(send(&mut window, &fixture).key, None);
-    window.get_by_label("Empty key is \"\"").click();
-    window.run();
+    choose(&mut window, "Key encoding", "Empty key is \"\"");
     assert_eq!(send(&mut window, &fixture).key, Some(Vec::new()));
-    window.get_by_label("Empty key is null").click();
-    window.run();
+    choose(&mut window, "Key encoding", "Empty key is null");
     assert_eq!(send(&mut window, &fixture).key, None);
 }
 
@@ -471,8 +493,7 @@ fn a_result_stays_in_the_panel_after_snapshots_drop_it() {
     window.run();
     window.get_by_label(written);
     // The changed form has not been sent, so the result disappears.
-    window.get_by_label("Value as Hex").click();
-    window.run();
+    choose(&mut window, "Value encoding", "Hex");
     assert!(window.query_by_label(written).is_none());
 }
 

@@ -66,15 +66,8 @@ fn a_low_window_shows_a_copys_text_and_destination() {
 
     let footer = window.get_by_label_contains("sent unchanged").rect().top();
     assert!(window.get_by_label("Record value").rect().center().y < footer);
-    assert!(window.get_by_label("fixed").rect().bottom() > footer);
-
-    click(&mut window, "to partition 1 · 3 headers");
-    for label in ["Header 3 key", "fixed"] {
-        assert!(
-            window.get_by_label(label).rect().bottom() < footer,
-            "{label}"
-        );
-    }
+    assert!(window.get_by_label("Headers (3)").rect().bottom() < footer);
+    window.get_by_label_contains("partition 1");
 
     type_over(&mut window, "Record key", "abc");
     let partitions = klar_source::SnapshotSource::latest(&fixture)
@@ -83,7 +76,7 @@ fn a_low_window_shows_a_copys_text_and_destination() {
         .partitions
         .len();
     let partition = klar_base::ids::partition_for_key(b"abc", partitions as i32);
-    window.get_by_label(&format!("to partition {partition} · 3 headers"));
+    window.get_by_label_contains(&format!("partition {partition}"));
 }
 
 #[test]
@@ -93,12 +86,13 @@ fn the_only_send_button_writes_to_the_records_topic_and_partition() {
 
     for topic in ["payments", "orders"] {
         edit_record_of(&mut window, topic);
-        assert_eq!(window.query_all_by_label_contains("Send ").count(), 1);
-        window.get_by_label_contains("Stays in partition 1");
+        assert_eq!(window.query_all_by_label_contains("Send to").count(), 1);
+        window.get_by_label("Goes to partition 1, where the original is.");
         let sent = send_to(&mut window, &fixture, topic);
         assert_eq!(sent.settings.partition, PartitionBy::Fixed(PARTITION));
 
         // This choice must not apply to the next record.
+        click(&mut window, "Change the partition");
         click(&mut window, "fixed");
     }
 }
@@ -127,7 +121,7 @@ fn a_record_leaves_its_partition_only_with_another_key_or_topic() {
         let sent = send_to(&mut window, &fixture, topic);
         assert_eq!(sent.settings.partition, partition, "{key} in {topic}");
         assert_eq!(sent.headers, record.headers);
-        let note = window.query_by_label_contains("Stays in partition");
+        let note = window.query_by_label_contains("where the original is");
         assert_eq!(note.is_none(), partition == PartitionBy::Automatic);
     }
 }
@@ -136,6 +130,7 @@ fn a_record_leaves_its_partition_only_with_another_key_or_topic() {
 fn another_topics_form_inherits_nothing_of_the_record() {
     let fixture = Fixture::shop();
     let (mut window, _) = with_loaded_record(&fixture);
+    click(&mut window, "Change the partition");
     click(&mut window, "fixed");
 
     window.state_mut().state_mut().produce_into("payments");

@@ -236,8 +236,10 @@ fn a_producer_is_not_started_again_before_its_first_acknowledgement() {
 fn a_pasted_line_end_reaches_only_the_value() {
     let fixture = Fixture::shop();
     let mut window = open_form(&fixture);
-    window.get_by_label("Add header").click_accesskit();
-    window.run();
+    for label in ["Headers", "Add header"] {
+        window.get_by_label(label).click_accesskit();
+        window.run();
+    }
     for (field, text) in [
         ("Record key", "customer-9 \r\n"),
         ("Header 1 key", "\ntrace\n"),

@@ -175,14 +175,23 @@ pub fn with_stable_height(ui: &mut Ui, name: &str, content: impl FnOnce(&mut Ui)
     ui.data_mut(|data| data.insert_temp(id, LastFrameHeight { height, frame }));
 }
 
+fn footer_id(name: &str) -> Id {
+    Id::unique(("foot", name))
+}
+
+/// The height that was last passed to [`relayout_if_footer_resized`].
+pub(crate) fn footer_height(ctx: &Context, name: &str) -> Option<f32> {
+    ctx.data(|data| data.get_temp(footer_id(name)))
+}
+
 /// Repeats this frame's layout if a panel's footer changed its height; otherwise its buttons would be misplaced for one
 /// frame.
 pub fn relayout_if_footer_resized(ctx: &Context, name: &'static str, height: f32) {
-    let id = Id::unique(("foot", name));
-    let before = ctx.data(|data| data.get_temp::<f32>(id));
-    ctx.data_mut(|data| data.insert_temp(id, height));
-    if before.is_some_and(|before| before != height) {
+    if footer_height(ctx, name) != Some(height) {
+        ctx.data_mut(|data| data.insert_temp(footer_id(name), height));
         ctx.request_discard(name);
+        // egui repeats a layout only once in a frame.
+        ctx.request_repaint();
     }
 }
 

@@ -1,10 +1,12 @@
-//! Makes a click or `Ctrl Enter` act on everything that was typed before it.
+//! Keeps the order of keys that arrive in one frame.
 //!
-//! A panel's footer is drawn before its fields, so within one frame its button would see their previous text.
+//! A panel's footer may be drawn before its fields, so within one frame its button would see their previous text. egui
+//! moves the focus once in a frame, and gives all of the frame's text to one field.
 
 use egui::{Context, Event, Key, Plugin, RawInput};
 
 /// An egui plugin that holds back a click or `Ctrl Enter`, and all later events, if it follows an edit in its frame.
+/// `Tab` and `Ctrl Enter` share their frame with no other key.
 #[derive(Default)]
 pub struct EditOrder {
     held: Vec<Event>,
@@ -25,9 +27,27 @@ impl EditOrder {
             .enumerate()
             .skip_while(|(_, event)| !is_edit(event));
         let action = from_edit.find(|(_, event)| is_action(event));
-        let end = action.map_or(self.held.len(), |(index, _)| index);
-        events.extend(self.held.drain(..end));
-        self.awaits_redraw = !self.held.is_empty();
+        let action = action.map(|(index, _)| index);
+        let boundary = self.end_of_lone_key();
+        let end = action.into_iter().chain(boundary).min();
+        events.extend(self.held.drain(..end.unwrap_or(self.held.len())));
+        self.awaits_redraw = action.is_some() && end == action;
+    }
+
+    /// Where the frame ends: before a key that needs a frame of its own, or after it if it comes first.
+    fn end_of_lone_key(&self) -> Option<usize> {
+        let is_input = |event: &Event| {
+            is_edit(event)
+                || matches!(
+                    event,
+                    Event::Key { pressed: true, .. } | Event::PointerButton { .. }
+                )
+        };
+        let lone = self.held.iter().position(is_lone_key)?;
+        if self.held[..lone].iter().any(is_input) {
+            return Some(lone);
+        }
+        (lone + 1..self.held.len()).find(|index| is_input(&self.held[*index]))
     }
 }
 
@@ -60,6 +80,11 @@ fn is_edit(event: &Event) -> bool {
         },
         _ => false,
     }
+}
+
+fn is_lone_key(event: &Event) -> bool {
+    matches!(event, Event::Key { key, pressed: true, modifiers, .. }
+        if *key == Key::Tab || *key == Key::Enter && modifiers.command)
 }
 
 fn is_action(event: &Event) -> bool {
@@ -100,11 +125,11 @@ mod tests {
 
         for action in [send, click] {
             let mut order = EditOrder::default();
-            let mut frames = [vec![text("a"), action.clone()], vec![text("b")], vec![]];
+            let mut frames = [vec![text("a"), action.clone()], vec![], vec![]];
             for events in &mut frames {
                 order.schedule(events);
             }
-            assert_eq!(frames, [vec![text("a")], vec![], vec![action, text("b")]]);
+            assert_eq!(frames, [vec![text("a")], vec![], vec![action]]);
         }
     }
 }

@@ -22,6 +22,18 @@ impl TextView {
         &self.find_text
     }
 
+    /// Whether a find box that appears only on demand is needed.
+    pub fn is_finding(&self) -> bool {
+        let is_requested = self.focus_request == Some(FocusRequest::FindBox);
+        is_requested || self.find_has_focus || !self.find_text.is_empty()
+    }
+
+    /// Empties the find box, and leaves the selection as it is.
+    pub fn stop_finding(&mut self) {
+        self.find_text.clear();
+        (self.has_stale_matches, self.find_has_focus) = (true, false);
+    }
+
     /// Fills the find box and goes to the first match.
     pub fn set_find(&mut self, text: &str) {
         self.find_text = text.chars().take(MAX_FIND_CHARS).collect();

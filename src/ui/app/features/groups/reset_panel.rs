@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use egui::{ComboBox, Frame, Label, Panel, RichText, Role, ScrollArea, Ui, WidgetInfo, vec2};
+use egui::{ComboBox, Label, RichText, Role, ScrollArea, Ui, WidgetInfo, vec2};
 use klar_base::ids::Offset;
 use klar_diagnosis::{ResetRow, ResetTo, reset_effect};
 use klar_model::{
@@ -16,7 +16,6 @@ use klar_query::share_groups::group_with_offsets;
 use klar_query::time::field_hint;
 use klar_query::{format, reported};
 use klar_widgets as widgets;
-use klar_widgets::input::click_guard;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::reset_command::ctl_arguments;
@@ -63,55 +62,55 @@ fn draw_form(
         && outcome.is_some_and(GroupReset::is_applied)
         && matches!(&rows[..], [row] if !row.moves());
 
-    let footer = Panel::bottom("reset buttons")
-        .frame(Frame::new())
-        .show_separator_line(false)
-        .show(ui, |ui| {
-            widgets::divider(ui);
-            draw_result(ui, view, form);
-            if let Some(reset) = outcome.filter(|_| !is_applied) {
-                reset_outcome::draw(ui, view, reset);
+    let footer = widgets::FormFooter::reserve(ui, "reset");
+    ui.allocate_ui(vec2(ui.available_width(), footer.room_above(ui)), |ui| {
+        ui.take_available_width();
+        let target = form.fixed_target.clone();
+        let title = target
+            .as_ref()
+            .map_or("Reset offsets", |target| move_preview::labels(target).0);
+        widgets::header(ui, title, &group.group);
+        let texts = ScrollArea::vertical()
+            .id_salt("reset texts")
+            .max_height(ui.available_height() * MAX_TEXT_SHARE);
+        texts.show(ui, |ui| {
+            match &target {
+                Some(target) => move_preview::draw_target(ui, view, &group.group, target),
+                None => draw_fields(ui, view, form, group, &rows),
             }
-            if let Some(why) = obstacle.filter(|_| !is_applied) {
-                widgets::small_wrapped(ui, why);
+            if let Some(reset) = outcome.filter(|_| is_applied) {
+                return reset_outcome::draw(ui, view, reset);
             }
-            ui.horizontal_wrapped(|ui| {
-                if !is_applied {
-                    draw_apply_button(ui, view, form, group, &rows, obstacle.is_none());
-                }
-                draw_other_buttons(ui, view, form, &rows);
-            });
+            if is_at_target {
+                widgets::paragraph(ui, "The group's offset is now here.");
+            } else {
+                move_preview::draw_effect(ui, view.snapshot, form, &rows);
+            }
+            reset_members::draw(ui, view, form, group);
+            draw_notes(ui, view.snapshot, group);
         });
-    click_guard::relayout_if_footer_resized(ui.ctx(), "reset", footer.response.rect.height());
-
-    let target = form.fixed_target.clone();
-    let title = target
-        .as_ref()
-        .map_or("Reset offsets", |target| move_preview::labels(target).0);
-    widgets::header(ui, title, &group.group);
-    let texts = ScrollArea::vertical()
-        .id_salt("reset texts")
-        .max_height(ui.available_height() * MAX_TEXT_SHARE);
-    texts.show(ui, |ui| {
-        match &target {
-            Some(target) => move_preview::draw_target(ui, view, &group.group, target),
-            None => draw_fields(ui, view, form, group, &rows),
+        if !is_applied && !is_at_target {
+            widgets::divider(ui);
+            draw_preview_table(ui, view.snapshot, form, &rows);
         }
-        if let Some(reset) = outcome.filter(|_| is_applied) {
-            return reset_outcome::draw(ui, view, reset);
-        }
-        if is_at_target {
-            widgets::paragraph(ui, "The group's offset is now here.");
-        } else {
-            move_preview::draw_effect(ui, view.snapshot, form, &rows);
-        }
-        reset_members::draw(ui, view, form, group);
-        draw_notes(ui, view.snapshot, group);
     });
-    if !is_applied && !is_at_target {
+
+    footer.show(ui, |ui| {
         widgets::divider(ui);
-        draw_preview_table(ui, view.snapshot, form, &rows);
-    }
+        draw_result(ui, view, form);
+        if let Some(reset) = outcome.filter(|_| !is_applied) {
+            reset_outcome::draw(ui, view, reset);
+        }
+        if let Some(why) = obstacle.filter(|_| !is_applied) {
+            widgets::small_wrapped(ui, why);
+        }
+        ui.horizontal_wrapped(|ui| {
+            if !is_applied {
+                draw_apply_button(ui, view, form, group, &rows, obstacle.is_none());
+            }
+            draw_other_buttons(ui, view, form, &rows);
+        });
+    });
 }
 
 /// The group's last reset, unless it could be mistaken for the outcome of a newer request.

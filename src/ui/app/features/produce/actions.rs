@@ -21,6 +21,9 @@ pub const ACTIONS: &[UiAction] = &[
     editor_action("Format the edited value", None, |view| {
         request(view, EditorRequest::Format);
     }),
+    editor_action("Clear the edited record", None, |view| {
+        request(view, EditorRequest::Clear);
+    }),
     UiAction {
         name: "Cancel the records that wait to be sent",
         group: "Clients",

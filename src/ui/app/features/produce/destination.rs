@@ -1,15 +1,18 @@
-//! The partition of the form's records: its field, the note in the panel's title, and its effect on the command.
+//! The partition of the form's records: its field, the note below the key, and its effect on the command.
 
-use egui::{Align, Layout, TextWrapMode, Ui};
+use egui::Ui;
 use klar_base::ids::{KeyHash, PartitionIndex};
-use klar_model::{Command, KeyHashChoice, KeyRoute, PartitionBy};
-use klar_query::format;
+use klar_model::{Command, HashVerdict, KeyHashChoice, KeyRoute, PartitionBy};
 use klar_widgets as widgets;
+use klar_widgets::theme::{self, ColorTheme};
 
 use super::form::{FieldEncoding, ProduceForm, ProduceMode};
 use super::resend::has_placeholders;
 use crate::components::key_placement::{self, MissingRoute};
 use crate::context::ViewContext;
+
+/// The room for *Change* beside the note.
+const CHANGE_LINK_WIDTH: f32 = 52.0;
 
 /// Whether the partition depends on the key's hash.
 fn is_placed_by_key(form: &ProduceForm) -> bool {
@@ -128,50 +131,94 @@ pub fn draw_field(
     }
 }
 
-/// Draws the note on an unusual partition and a copy's headers, whose fields may be out of sight. Returns true if it
-/// was clicked.
-pub fn draw(ui: &mut Ui, view: &ViewContext<'_>, form: &ProduceForm) -> bool {
-    let route = route(view, form);
-    let needs_choice = matches!(route, Some(Err(MissingRoute::Undecided)));
-    let remark = match route {
-        Some(Ok(KeyRoute::Seen(_))) => Some("has this key".to_owned()),
-        Some(Ok(KeyRoute::Hash(hash))) => key_placement::placement(view, &form.topic)
-            .and_then(|sample| sample.disagreement(hash, known_key(form).as_deref()))
-            .map(|_| "keys disagree".to_owned())
-            .or((hash != KeyHash::default()).then(|| hash.to_string())),
-        Some(Err(_)) | None => None,
+/// Says on one line where the record goes. Returns true if the user asks to change that.
+pub fn draw_note(ui: &mut Ui, view: &ViewContext<'_>, form: &ProduceForm) -> bool {
+    let (texts, is_warning) = note(view, form);
+    let theme = ColorTheme::of(ui);
+    let color = if is_warning {
+        theme.warning
+    } else {
+        theme.muted
     };
-    if !form.edits_copy() && !needs_choice && remark.is_none() {
-        return false;
+
+    let width = ui.available_width() - CHANGE_LINK_WIDTH;
+    let galley = widgets::first_that_fits(ui, &texts, theme::small(), color, width);
+    let is_whole = !galley.elided && galley.text() == texts[0];
+    let label = ui.label(galley);
+    label.widget_info(|| egui::WidgetInfo::labeled(egui::Role::Label, true, &texts[0]));
+    if !is_whole {
+        label.on_hover_text(&texts[0]);
     }
 
+    let change = widgets::small_link(ui, "Change");
+    change.accessible_name("Change the partition").clicked()
+}
+
+/// The note in full and in short, and whether it is a warning.
+fn note(view: &ViewContext<'_>, form: &ProduceForm) -> ([String; 2], bool) {
     let count = view
         .topic(&form.topic)
         .map_or(0, |topic| topic.partitions.len() as i32);
-    let by_key = match route {
-        Some(Ok(KeyRoute::Hash(hash))) => {
-            known_key(form).and_then(|key| hash.partition(&key, count))
-        }
-        Some(Ok(KeyRoute::Seen(partition))) => Some(partition),
-        Some(Err(_)) | None => None,
+    let goes_to = |partition: PartitionIndex, why: &str| {
+        let full = format!("Goes to partition {partition}, {why}.");
+        ([full, format!("To partition {partition}.")], false)
     };
-    let mut text = match (form.partition(count), by_key) {
-        (Err(_), _) => "invalid partition".to_owned(),
-        (Ok(PartitionBy::Fixed(index)), _) | (_, Some(index)) => format!("to partition {index}"),
-        (_, None) if needs_choice => "choose a partition".to_owned(),
-        (_, None) => "auto partition".to_owned(),
-    };
-    text.extend(remark.map(|remark| format!(" · {remark}")));
-    if !form.headers.is_empty() {
-        text = format!(
-            "{text} · {}",
-            format::pluralize(form.headers.len() as u64, "header")
-        );
-    }
+    let same = |text: &str, is_warning| ([text.to_owned(), text.to_owned()], is_warning);
 
-    let link = ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
-        ui.style_mut().wrap_mode = Some(TextWrapMode::Truncate);
-        widgets::small_link(ui, &text).on_hover_text("Show the headers and the partition")
-    });
-    link.inner.clicked()
+    match (form.partition(count), route(view, form)) {
+        (Err(_), _) => same("No such partition.", true),
+        (Ok(PartitionBy::Fixed(index)), _) if form.settings.partition == PartitionBy::Automatic => {
+            goes_to(index, "where the original is")
+        }
+        (Ok(PartitionBy::Fixed(index)), _) => goes_to(index, "as you chose"),
+        (_, None) => {
+            let full = "Without a key, it goes to any partition.";
+            ([full.to_owned(), "To any partition.".to_owned()], false)
+        }
+        (_, Some(Err(MissingRoute::Sampling))) => same(key_placement::SAMPLING_TEXT, false),
+        (_, Some(Err(MissingRoute::Undecided))) => same("Choose a partition.", true),
+        (_, Some(Ok(KeyRoute::Seen(index)))) => goes_to(index, "where this key already is"),
+        (_, Some(Ok(KeyRoute::Hash(hash)))) => hash_note(view, form, hash, count),
+    }
+}
+
+fn hash_note(
+    view: &ViewContext<'_>,
+    form: &ProduceForm,
+    hash: KeyHash,
+    count: i32,
+) -> ([String; 2], bool) {
+    let key = known_key(form);
+    let key = key.as_deref();
+    let place = match key.and_then(|key| hash.partition(key, count)) {
+        Some(partition) => format!("partition {partition}"),
+        None => "the key's partition".to_owned(),
+    };
+    let short = format!("To {place}.");
+
+    let (why, short, is_warning) = match key_placement::placement(view, &form.topic) {
+        Some(sample) if sample.disagreement(hash, key).is_some() => (
+            "but the topic's keys disagree",
+            "Keys disagree.".to_owned(),
+            true,
+        ),
+        Some(sample)
+            if is_tombstone(form)
+                && key.and_then(|key| sample.unseen_key_warning(key)).is_some() =>
+        {
+            (
+                "but may miss older records of this key",
+                "May miss the key.".to_owned(),
+                true,
+            )
+        }
+        Some(sample) if matches!(sample.verdict, HashVerdict::Decided { .. }) => {
+            ("as this topic's other keys do", short, false)
+        }
+        _ => ("by the hash of its key", short, false),
+    };
+    (
+        [format!("Goes to {place}, {why} ({hash})."), short],
+        is_warning,
+    )
 }

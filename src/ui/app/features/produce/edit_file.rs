@@ -124,8 +124,6 @@ impl StoredEdit {
 
         let form = ProduceForm {
             topic: self.topic,
-            is_topic_edited: true,
-            mode: self.mode,
             key: self.key,
             allows_invalid_json: self.allows_invalid_json,
             subjects: SubjectInputs::chosen(self.subjects),

@@ -2,24 +2,21 @@
 
 use std::sync::Arc;
 
-use egui::Ui;
+use egui::{Align, Key, Layout, Ui};
 use klar_model::{Failure, RecordPart};
 use klar_query::json_format;
 use klar_widgets as widgets;
 use klar_widgets::text_view::TextView;
-use klar_widgets::theme::{size, space};
+use klar_widgets::theme::space;
 
 use super::form::{FieldEncoding, ProduceForm};
 use super::value::{ValueField, looks_like_json};
 use super::value_check::{ValueChecker, ValueVerdict};
-use super::{field, schema_fields};
+use super::{encoding_menu, schema_fields};
 use crate::context::ViewContext;
 
 /// Below this height, the form scrolls instead.
 pub const MIN_TEXT_HEIGHT: f32 = 140.0;
-/// Up to this height, a copy's text leaves only one row of the fields below it in sight.
-const COPY_TEXT_HEIGHT: f32 = 340.0;
-const FORMAT_BUTTON_WIDTH: f32 = 3.0 * size::CONTROL;
 
 #[derive(Debug, Clone, Default)]
 pub struct ValueEditor {
@@ -53,59 +50,65 @@ impl ValueEditor {
         self.text_view.set_error(error);
     }
 
-    /// Draws the tools, and below them the text with this height.
-    pub fn draw(
-        &mut self,
-        ui: &mut Ui,
-        view: &mut ViewContext<'_>,
-        form: &mut ProduceForm,
-        height: f32,
-    ) {
-        let mut formats = false;
-        field::pair(
-            ui,
-            form,
-            |ui, form| formats = self.draw_tools(ui, &mut form.value),
-            |ui, form| schema_fields::draw(ui, view, form, RecordPart::Value),
-        );
-        if formats {
-            self.format(view, &mut form.value);
-        }
-        if form.value.encoding == FieldEncoding::Null {
+    /// Draws the text with this height, and above it the find box while that is in use.
+    pub fn draw(&mut self, ui: &mut Ui, value: &mut ValueField, height: f32) {
+        if value.encoding == FieldEncoding::Null {
             self.height = 0.0;
+            let text = "A tombstone has no value. In a compacted topic, it deletes its key.";
+            widgets::paragraph(ui, text);
             return;
         }
 
-        self.height = height.max(MIN_TEXT_HEIGHT);
-        if form.original.is_some() {
-            let in_sight =
-                ui.clip_rect().height() - ui.min_rect().height() - size::CONTROL - space::S;
-            self.height = self.height.max(in_sight.min(COPY_TEXT_HEIGHT).floor());
+        if self.text_view.is_finding() {
+            ui.horizontal(|ui| self.draw_find_box(ui));
         }
-
+        self.height = height.max(MIN_TEXT_HEIGHT);
         if self
             .text_view
             .show(ui, "Record value", self.height)
             .changed()
         {
-            form.value.set_text(self.text_view.text());
-            self.shown = Some(Arc::clone(&form.value.text));
+            value.set_text(self.text_view.text());
+            self.shown = Some(Arc::clone(&value.text));
         }
     }
 
-    /// Returns true if *Format* was clicked.
-    fn draw_tools(&mut self, ui: &mut Ui, value: &mut ValueField) -> bool {
-        field::draw_encoding_choice(ui, "Value", &mut value.encoding, "Tombstone");
-        if value.encoding == FieldEncoding::Null {
-            return false;
-        }
+    fn draw_find_box(&mut self, ui: &mut Ui) {
+        let escapes =
+            self.text_view.has_focus() && ui.input(|input| input.key_pressed(Key::Escape));
+        let width = ui.available_width() - space::XL - space::S;
+        self.text_view.find_box(ui, width);
 
-        let format = ui.horizontal(|ui| {
-            self.text_view
-                .find_box(ui, ui.available_width() - FORMAT_BUTTON_WIDTH);
-            widgets::button_if(ui, value.is_text(), "Format", "Hex is not JSON.")
+        if widgets::status_line::close_button(ui, "Find in text").clicked() || escapes {
+            self.text_view.stop_finding();
+        }
+    }
+
+    /// Draws *Example*, *Format* and the menu of encodings on one line.
+    pub fn draw_tools(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ProduceForm) {
+        // The menu keeps its id, and so the focus, when a choice in it removes the links.
+        ui.horizontal(|ui| {
+            if schema_fields::has_example(form, RecordPart::Value)
+                && widgets::link(ui, "Example")
+                    .accessible_name("Insert example value")
+                    .on_hover_text("Replaces the text with JSON that fits the schema")
+                    .clicked()
+            {
+                schema_fields::insert_example(form, RecordPart::Value);
+            }
+
+            let value = &mut form.value;
+            if value.is_text()
+                && (value.was_json() || looks_like_json(&value.text))
+                && widgets::link(ui, "Format").clicked()
+            {
+                self.format(view, value);
+            }
         });
-        format.inner.clicked()
+
+        ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+            encoding_menu::draw(ui, view, form, RecordPart::Value);
+        });
     }
 
     pub fn draw_summary(&mut self, ui: &mut Ui, form: &mut ProduceForm) {

@@ -1,91 +1,86 @@
-//! Parts of the produce form: its columns, the key, and the choice of how a text becomes bytes.
+//! The key's field, and the rows of the produce form.
 
-use egui::{Event, RichText, TextEdit, Ui};
+use egui::{Align, Event, Id, Key, Layout, Rect, RichText, Ui, UiBuilder, vec2};
 use klar_model::key_text;
 use klar_query::format;
 use klar_query::record_fields::short_text;
 use klar_widgets as widgets;
-use klar_widgets::theme::{self, ColorTheme, space};
+use klar_widgets::theme::{self, ColorTheme, size};
 
-use super::form::{BytesField, FieldEncoding, HEX_CHARS_PER_BYTE, MAX_EDITABLE_BYTES, ProduceForm};
+use super::form::{BytesField, FieldEncoding, HEX_CHARS_PER_BYTE, MAX_EDITABLE_BYTES};
 
-/// The room beside the key for its size, or for what an empty key means.
-const KEY_NOTE_WIDTH: f32 = 104.0;
-
+const LABEL_WIDTH: f32 = 40.0;
 const MAX_NOTE_CHARS: usize = 120;
 
-/// From this width on, the form has two columns.
-const TWO_COLUMNS_WIDTH: f32 = 520.0;
-
-/// Draws two parts of the form side by side, or one below the other in a narrow panel.
-pub fn pair(
-    ui: &mut Ui,
-    form: &mut ProduceForm,
-    left: impl FnOnce(&mut Ui, &mut ProduceForm),
-    right: impl FnOnce(&mut Ui, &mut ProduceForm),
-) {
-    if ui.available_width() < TWO_COLUMNS_WIDTH {
-        left(ui, form);
-        return right(ui, form);
-    }
-
-    ui.columns(2, |columns| {
-        columns[0].vertical(|ui| {
-            ui.set_max_width(ui.available_width() - space::L);
-            left(ui, form);
-        });
-        columns[1].vertical(|ui| right(ui, form));
+/// Draws a row's label, and returns the room beside it.
+pub fn labelled_row(ui: &mut Ui, label: &str) -> Rect {
+    let row = ui.horizontal(|ui| {
+        let cell = vec2(LABEL_WIDTH, size::CONTROL);
+        widgets::name_cell(ui, label, theme::body(), ColorTheme::of(ui).muted, cell);
+        ui.allocate_space(vec2(ui.available_width(), size::CONTROL))
+            .1
     });
+    row.inner
 }
 
-pub fn draw_key(ui: &mut Ui, field: &mut BytesField, takes_focus: bool) {
-    draw_encoding_choice(ui, "Key", &mut field.encoding, "Null key");
+/// A `Ui` for controls in room that was left for them. Their ids do not depend on what else is drawn.
+pub fn row_at(ui: &mut Ui, name: &str, room: Rect, layout: fn(Align) -> Layout) -> Ui {
+    let builder = UiBuilder::new().scope_id(Id::unique(("produce row", name)));
+    ui.new_child(builder.max_rect(room).layout(layout(Align::Center)))
+}
+
+pub fn key_id() -> Id {
+    Id::unique("record key")
+}
+
+/// Draws the key's field across the available width. Returns true if `Enter` has left it.
+pub fn draw_key(ui: &mut Ui, field: &mut BytesField) -> bool {
     if field.encoding == FieldEncoding::Null {
-        return;
+        widgets::muted(ui, "no key");
+        return false;
     }
     if let Some(length) = field.oversized().map(<[u8]>::len) {
-        ui.horizontal(|ui| {
-            ui.label(format!(
-                "{}, too long to edit",
-                format::bytes(length as u64)
-            ));
-            if widgets::link(ui, "Replace").clicked() {
-                *field = BytesField::default();
-            }
-        });
-        return;
+        if widgets::link(ui, "Replace").clicked() {
+            *field = BytesField::default();
+        }
+        let text = format!("{}, too long to edit", format::bytes(length as u64));
+        widgets::elided_label(ui, &text, theme::body(), ColorTheme::of(ui).text);
+        return false;
     }
 
-    let id = egui::Id::unique("record key");
-    if takes_focus {
-        ui.memory_mut(|memory| memory.request_focus(id));
-    }
-    take_long_paste(ui, id, field);
-    let limit = match field.encoding {
+    take_long_paste(ui, key_id(), field);
+    let hint = match (field.is_blank(), field.blank_is_empty_string) {
+        (true, false) => "null",
+        (true, true) => "\"\"",
+        (false, _) => "",
+    };
+    let limit = typing_limit(field);
+    let edit = widgets::line_edit(&mut field.text, ui.available_width())
+        .id(key_id())
+        .char_limit(limit)
+        .hint_text(RichText::new(hint).color(ColorTheme::of(ui).muted));
+    let edit = ui.add(edit);
+
+    let edit = edit.accessible_name("Record key").on_hover_ui(|ui| {
+        let bytes = field.bytes("Key").ok().flatten().unwrap_or_default();
+        ui.label(format::pluralize(bytes.len() as u64, "byte"));
+    });
+    edit.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter))
+}
+
+fn typing_limit(field: &BytesField) -> usize {
+    match field.encoding {
         FieldEncoding::Hex => HEX_CHARS_PER_BYTE * MAX_EDITABLE_BYTES,
         _ => MAX_EDITABLE_BYTES,
-    };
-    ui.horizontal(|ui| {
-        let edit = TextEdit::singleline(&mut field.text)
-            .id(id)
-            .font(theme::mono())
-            .char_limit(limit)
-            .desired_width(ui.available_width() - KEY_NOTE_WIDTH);
-        ui.add(edit).accessible_name("Record key");
+    }
+}
 
-        if field.is_blank() {
-            draw_null_or_empty_choice(ui, &mut field.blank_is_empty_string)
-        } else {
-            draw_byte_count(ui, field)
-        }
-    });
+pub fn draw_key_warnings(ui: &mut Ui, field: &BytesField) {
     draw_exact_text(ui, "The key", field);
-    if field.text.len() >= limit {
+    if field.encoding != FieldEncoding::Null && field.text.len() >= typing_limit(field) {
         let most = format::bytes(MAX_EDITABLE_BYTES as u64);
-        widgets::small(
-            ui,
-            &format!("You can type up to {most} here. Paste a longer key in one piece."),
-        );
+        let note = format!("You can type up to {most} here. Paste a longer key in one piece.");
+        widgets::small_wrapped(ui, &note);
     }
 }
 
@@ -103,33 +98,6 @@ pub fn draw_exact_text(ui: &mut Ui, name: &str, field: &BytesField) {
     }
 }
 
-fn draw_byte_count(ui: &mut Ui, field: &BytesField) {
-    let bytes = field
-        .bytes("Key")
-        .ok()
-        .flatten()
-        .map_or(0, |bytes| bytes.len());
-    ui.horizontal(|ui| widgets::small(ui, &format::pluralize(bytes as u64, "byte")));
-}
-
-/// For a blank field, lets the user choose between null and an empty string.
-fn draw_null_or_empty_choice(ui: &mut Ui, empty_text: &mut bool) {
-    ui.horizontal(|ui| {
-        widgets::small(ui, "Empty:");
-        for (value, text) in [(false, "null"), (true, "\"\"")] {
-            let chosen = *empty_text == value;
-            let response = small_choice(ui, chosen, text);
-            let label = format!("Empty key is {text}");
-            response.widget_info(|| {
-                egui::WidgetInfo::selected(egui::Role::RadioButton, true, chosen, &label)
-            });
-            if response.clicked() {
-                *empty_text = value;
-            }
-        }
-    });
-}
-
 /// A paste that exceeds the typing limit becomes the field's raw bytes, because the text field would truncate it.
 fn take_long_paste(ui: &Ui, id: egui::Id, field: &mut BytesField) {
     if !ui.memory(|memory| memory.has_focus(id)) {
@@ -141,33 +109,4 @@ fn take_long_paste(ui: &Ui, id: egui::Id, field: &mut BytesField) {
             _ => true,
         });
     });
-}
-
-pub fn draw_encoding_choice(ui: &mut Ui, name: &str, current: &mut FieldEncoding, null_name: &str) {
-    ui.horizontal(|ui| {
-        widgets::heading(ui, name);
-        ui.with_layout(egui::Layout::right_to_left(egui::Align::Center), |ui| {
-            for (encoding, text) in [
-                (FieldEncoding::Null, null_name),
-                (FieldEncoding::Hex, "Hex"),
-                (FieldEncoding::Text, "Text"),
-            ] {
-                let chosen = *current == encoding;
-                let response = small_choice(ui, chosen, text);
-                let label = format!("{name} as {text}");
-                response.widget_info(|| {
-                    egui::WidgetInfo::selected(egui::Role::RadioButton, true, chosen, &label)
-                });
-                if response.clicked() {
-                    *current = encoding;
-                }
-            }
-        });
-    });
-}
-
-fn small_choice(ui: &mut Ui, chosen: bool, text: &str) -> egui::Response {
-    let theme = ColorTheme::of(ui);
-    let ink = if chosen { theme.accent } else { theme.muted };
-    ui.add(egui::Button::new(RichText::new(text).font(theme::small()).color(ink)).frame(false))
 }

@@ -5,41 +5,87 @@ use klar_files::with_encoding;
 use klar_model::{Command, CommandSuccess, Failure, ProduceOne, ProducerSnapshot, one_line};
 use klar_query::format;
 use klar_widgets as widgets;
-use klar_widgets::theme::{self, ColorTheme};
+use klar_widgets::theme::{self, ColorTheme, space};
 
-use super::form::{FieldEncoding, ProduceForm, ProduceMode};
+use super::form::{FieldEncoding, ProduceForm};
 use super::pending::{self, PendingSend};
 use super::state::{EditorRequest, ProducePanelState};
 use super::value_check::describe_error;
-use super::{destination, open_transaction, schema_fields};
+use super::{destination, many, open_transaction, schema_fields};
 use crate::context::ViewContext;
 use crate::context::record_copy::RecordCopy;
-use crate::context::repeated_writes::duplicate_job_reason;
 use crate::context::shortcut::SEND_KEYS;
 use crate::context::state::{NavigationTarget, SelectedItem};
 
 /// The height, in points, beyond which the list of running producers scrolls.
 const RUNNING_LIST_HEIGHT: f32 = 104.0;
 
-/// Draws the result of the last send, and the buttons below it. They are at the bottom of the panel, so nothing moves
-/// them.
+/// The height that is kept free for a result or a problem, so that neither moves the form.
+const STATUS_HEIGHT: f32 = 36.0;
+/// The room for *Clear* at the right edge.
+const CLEAR_WIDTH: f32 = 56.0;
+
+/// Draws what will be sent, what became of the last send, and the buttons.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut ProducePanelState) {
-    // A copy needs the room for its text, and presenter mode for the key of a single record.
-    let is_cramped = view.state.presenter.is_on && panel.form.mode == ProduceMode::Once;
-    if !panel.form.edits_copy() && !is_cramped {
-        draw_running_producers(ui, view);
+    let blocker = blocker(view, panel);
+
+    // In one scope, so that the buttons keep their ids and the focus whatever appears above them.
+    ui.scope(|ui| {
+        ui.spacing_mut().item_spacing.y = space::XS;
+        // A copy needs the room for its text, and presenter mode for the key.
+        if !panel.form.edits_copy() && !view.state.presenter.is_on {
+            draw_running_producers(ui, view);
+        }
+        draw_value_options(ui, panel);
+        ui.vertical(|ui| {
+            ui.set_min_height(STATUS_HEIGHT);
+            draw_status(ui, view, panel, blocker.as_deref());
+        });
+    });
+    draw_buttons(ui, view, panel, blocker.is_none());
+}
+
+fn draw_value_options(ui: &mut Ui, panel: &mut ProducePanelState) {
+    let is_broken_json = syntax_warning(panel).is_some() && panel.form.value.was_json();
+    let form = &mut panel.form;
+    if form.value.encoding != FieldEncoding::Null {
+        ui.horizontal(|ui| panel.editor.draw_summary(ui, form));
     }
+    if is_broken_json {
+        ui.checkbox(&mut form.allows_invalid_json, "Allow invalid JSON");
+    }
+    if form.has_placeholders() {
+        let text = "Send {placeholders} as typed";
+        ui.checkbox(&mut form.literal_placeholders, text);
+    }
+}
+
+fn draw_status(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    panel: &ProducePanelState,
+    blocker: Option<&str>,
+) {
     pending::draw(ui, view, panel);
     draw_last_result(ui, view);
+
+    let color = ColorTheme::of(ui).warning;
     let shown = view.state.produce_sent.as_ref();
     if let Some(warning) = shown.and_then(|sent| panel.written.warning(sent.id)) {
-        widgets::colored_paragraph(ui, &warning, ColorTheme::of(ui).warning);
+        widgets::colored_paragraph(ui, &warning, color);
     }
-    if panel.may_be_written && view.state.produce_sent.is_none() {
+    if panel.may_be_written && shown.is_none() {
         let text = "This edit was sent before, and may have been written.";
-        widgets::colored_paragraph(ui, text, ColorTheme::of(ui).warning);
+        widgets::colored_paragraph(ui, text, color);
     }
-    draw_buttons(ui, view, panel);
+
+    let warning = syntax_warning(panel);
+    if let Some(problem) = blocker.or(warning.as_deref()) {
+        ui.add(Label::new(RichText::new(one_line(problem)).color(color)).wrap());
+    } else if shown.is_none() && panel.pending.is_empty() && !panel.may_be_written {
+        let keys = SEND_KEYS.label(ui.ctx().os().is_mac());
+        widgets::small(ui, &format!("{keys} sends the record."));
+    }
 }
 
 /// The syntax error of a value that no schema judges.
@@ -69,51 +115,33 @@ fn blocker(view: &ViewContext<'_>, panel: &ProducePanelState) -> Option<String> 
         .or_else(|| schema_fields::check(view, form).err())
         .or_else(|| panel.editor.verdict.as_ref()?.refusal.clone())
         .or_else(|| syntax_warning(panel).filter(|_| needs_json))
-        .or_else(|| {
-            let start = (form.mode == ProduceMode::AtRate).then(|| encoded_command(view, form));
-            duplicate_job_reason(view.snapshot, &start?.ok()?).map(str::to_owned)
-        })
 }
 
-fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut ProducePanelState) {
-    let (blocker, warning) = (blocker(view, panel), syntax_warning(panel));
-    if let Some(problem) = blocker.as_ref().or(warning.as_ref()) {
-        let color = ColorTheme::of(ui).warning;
-        ui.add(Label::new(RichText::new(one_line(problem)).color(color)).wrap());
-    }
-
-    let can_send = blocker.is_none() && !panel.is_sending();
-    let form = &mut panel.form;
-    if form.value.encoding != FieldEncoding::Null {
-        ui.horizontal(|ui| panel.editor.draw_summary(ui, form));
-    }
-    if warning.is_some() && form.value.was_json() {
-        ui.checkbox(&mut form.allows_invalid_json, "Allow invalid JSON");
-    }
-    if form.has_placeholders() && (form.mode == ProduceMode::Once || form.literal_placeholders) {
-        ui.checkbox(
-            &mut form.literal_placeholders,
-            "Send {placeholders} as typed",
-        );
-    }
-
+fn draw_buttons(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    panel: &mut ProducePanelState,
+    is_valid: bool,
+) {
     ui.horizontal_wrapped(|ui| {
-        let send = widgets::primary_name_button_if(ui, can_send, &send_label(form));
+        let can_send = is_valid && !panel.is_sending();
+        let send = widgets::primary_name_button_if(ui, can_send, &send_label(&panel.form));
         if send
             .on_hover_text(SEND_KEYS.label(ui.ctx().os().is_mac()))
             .clicked()
         {
             panel.request = Some(EditorRequest::Send);
         }
-        if form.mode == ProduceMode::Once
-            && widgets::button(ui, "Save")
-                .accessible_name("Save the draft")
-                .clicked()
-        {
+        many::draw_button(ui, view, panel);
+
+        let save = widgets::button(ui, "Save").accessible_name("Save the draft");
+        if save.clicked() {
             panel.request = Some(EditorRequest::Save);
         }
-        if widgets::button(ui, "Close").clicked() {
-            view.state.form_panel = None;
+        ui.add_space((ui.available_size_before_wrap().x - CLEAR_WIDTH).max(0.0));
+        let clear = widgets::button(ui, "Clear").accessible_name("Clear the record");
+        if clear.clicked() {
+            panel.request = Some(EditorRequest::Clear);
         }
     });
 }
@@ -132,6 +160,10 @@ pub fn run_request(view: &mut ViewContext<'_>, panel: &mut ProducePanelState) {
 
     match request {
         EditorRequest::Format => panel.editor.format(view, &mut panel.form.value),
+        EditorRequest::Clear => {
+            panel.clear();
+            view.state.produce_sent.take_if(|sent| !sent.is_pending());
+        }
         EditorRequest::Save => match draft_copy(&panel.form) {
             Ok(copy) => view
                 .state
@@ -152,14 +184,6 @@ pub fn run_request(view: &mut ViewContext<'_>, panel: &mut ProducePanelState) {
 }
 
 fn encoded_command(view: &ViewContext<'_>, form: &ProduceForm) -> Result<Command, String> {
-    if form.mode == ProduceMode::AtRate {
-        return destination::place(
-            view,
-            form,
-            with_encoding(form.record_subjects(), form.command()?),
-        );
-    }
-
     let mut record = form.filled_record(&expand_placeholders(view, form)?)?;
     let subjects = form.restore_untouched(&mut record);
     destination::place(
@@ -169,7 +193,7 @@ fn encoded_command(view: &ViewContext<'_>, form: &ProduceForm) -> Result<Command
     )
 }
 
-fn draft_copy(form: &ProduceForm) -> Result<RecordCopy, String> {
+pub(super) fn draft_copy(form: &ProduceForm) -> Result<RecordCopy, String> {
     let record = form.record()?;
     let stored = ProduceOne {
         key: form.stored_key().map(Vec::from),
@@ -189,13 +213,9 @@ fn draft_copy(form: &ProduceForm) -> Result<RecordCopy, String> {
 }
 
 fn send_label(form: &ProduceForm) -> String {
-    let verb = match form.mode {
-        ProduceMode::Once => "Send",
-        ProduceMode::AtRate => "Start sending",
-    };
     match form.topic.as_str() {
-        "" => verb.to_owned(),
-        topic => format!("{verb} to {}", one_line(topic)),
+        "" => "Send".to_owned(),
+        topic => format!("Send to {}", one_line(topic)),
     }
 }
 
@@ -227,7 +247,7 @@ fn send(view: &mut ViewContext<'_>, panel: &mut ProducePanelState, command: Comm
         return;
     };
 
-    panel.form.sent_count += u64::from(panel.form.mode == ProduceMode::Once);
+    panel.form.sent_count += 1;
     panel.may_be_written = false;
     (send.form, send.is_edit) = (
         Some(panel.form.clone()),
@@ -244,32 +264,30 @@ fn draw_last_result(ui: &mut Ui, view: &mut ViewContext<'_>) {
     match sent.result {
         None => {}
         Some(Ok(done)) => {
-            widgets::paragraph(ui, &result_text(view, &done));
-            if let Some((topic, partition, offset)) = done.produced
-                && widgets::name_link(ui, &format!("Show {topic}-{partition} @ {offset}")).clicked()
-            {
-                view.state.open_topic(&topic);
-                view.state
-                    .select(SelectedItem::Record(topic, partition, offset));
-            }
+            ui.horizontal_wrapped(|ui| draw_success(ui, view, done));
         }
         Some(Err(failure)) => draw_failure(ui, view, &failure),
     }
 }
 
-/// The result's sentence, or a note that the producer it started has ended since.
-fn result_text(view: &ViewContext<'_>, done: &CommandSuccess) -> String {
-    let Some(id) = done.producer else {
-        return done.sentence.clone();
-    };
-    match view.snapshot.producer(id) {
-        Some(producer) if producer.running => done.sentence.clone(),
-        Some(producer) => format!("Producer {id} stopped: {}.", delivery_summary(producer)),
-        None => format!("Producer {id} stopped."),
+fn draw_success(ui: &mut Ui, view: &mut ViewContext<'_>, done: CommandSuccess) {
+    let theme = ColorTheme::of(ui);
+    ui.spacing_mut().item_spacing.x = space::XS;
+    ui.colored_label(theme.ok, "✓");
+    ui.colored_label(theme.text, &done.sentence);
+
+    if let Some((topic, partition, offset)) = done.produced
+        && widgets::link(ui, "Show")
+            .accessible_name(format!("Show {topic}-{partition} @ {offset}"))
+            .clicked()
+    {
+        view.state.open_topic(&topic);
+        view.state
+            .select(SelectedItem::Record(topic, partition, offset));
     }
 }
 
-fn draw_failure(ui: &mut Ui, view: &ViewContext<'_>, failure: &Failure) {
+pub(super) fn draw_failure(ui: &mut Ui, view: &ViewContext<'_>, failure: &Failure) {
     let color = ColorTheme::of(ui).bad;
     let name = RichText::new(&failure.name).font(theme::heading());
     ui.add(Label::new(name.color(color)).wrap());
@@ -286,7 +304,7 @@ fn delivery_summary(producer: &ProducerSnapshot) -> String {
 }
 
 /// Draws the running producers with their errors. They are in the footer so that their Stop buttons stay visible.
-fn draw_running_producers(ui: &mut Ui, view: &mut ViewContext<'_>) {
+pub(super) fn draw_running_producers(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let snapshot = view.snapshot.clone();
     let mut running = snapshot.producers.iter().filter(|p| p.running).peekable();
     if running.peek().is_none() {

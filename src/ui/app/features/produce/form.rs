@@ -73,8 +73,6 @@ pub enum ProduceMode {
 #[derive(Debug, Clone, PartialEq)]
 pub struct ProduceForm {
     pub topic: String,
-    /// Once the topic has been edited, an empty field is not filled with a suggestion.
-    pub is_topic_edited: bool,
     pub mode: ProduceMode,
     pub key: BytesField,
     pub value: ValueField,
@@ -107,7 +105,6 @@ impl Default for ProduceForm {
     fn default() -> Self {
         ProduceForm {
             topic: String::new(),
-            is_topic_edited: false,
             mode: ProduceMode::Once,
             key: BytesField::default(),
             value: ValueField::default(),
@@ -355,7 +352,6 @@ impl ProduceForm {
 
         self.redirect_failure_headers(topic);
         topic.clone_into(&mut self.topic);
-        self.is_topic_edited = true;
         self.settings.partition = PartitionBy::Automatic;
         self.subjects = match &self.original {
             Some(original)

@@ -1,6 +1,7 @@
 //! The produce panel's part for schemas: the subject of the key or value, an example, and whether the JSON fits.
 
 use egui::Ui;
+use klar_files::SubjectEncoder;
 use klar_model::{RecordPart, RegistryStatus};
 use klar_widgets as widgets;
 
@@ -9,46 +10,50 @@ use crate::components::subject_choice;
 use crate::context::ViewContext;
 use crate::context::state::ViewKey;
 
-/// Draws the choice of subject below a field that holds text.
-pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ProduceForm, part: RecordPart) {
+/// Has the chosen schemas loaded, and says what prevents that.
+pub fn load(ui: &mut Ui, view: &mut ViewContext<'_>, form: &ProduceForm) {
+    subject_choice::load(ui, view, &form.subjects.key);
+    subject_choice::load(ui, view, &form.subjects.value);
+
+    let is_unread = view
+        .registry()
+        .is_some_and(|one| one.status != RegistryStatus::Ready);
+    if is_unread
+        && form.value.is_text()
+        && !subject_choice::is_offered(view, &form.subjects.value)
+        && widgets::link(ui, "The schema registry is not available").clicked()
+    {
+        view.state.go_to(ViewKey::Schemas);
+    }
+}
+
+/// The encoder whose example may replace the text. A copy's own text is not replaced.
+fn example_encoder(form: &ProduceForm, part: RecordPart) -> Option<&SubjectEncoder> {
     let (is_text, input) = match part {
-        RecordPart::Key => (form.key.can_be_encoded(), &mut form.subjects.key),
-        RecordPart::Value => (form.value.is_text(), &mut form.subjects.value),
+        RecordPart::Key => (form.key.can_be_encoded(), &form.subjects.key),
+        RecordPart::Value => (form.value.is_text(), &form.subjects.value),
     };
-    if !is_text {
-        return;
-    }
-    if !subject_choice::is_offered(view, input) {
-        let is_unread = view
-            .registry()
-            .map(|one| one.status != RegistryStatus::Ready);
-        if part == RecordPart::Value
-            && is_unread == Some(true)
-            && widgets::link(ui, "The schema registry is not available").clicked()
-        {
-            view.state.go_to(ViewKey::Schemas);
-        }
-        return;
-    }
-    subject_choice::draw(ui, view, part, input);
-    let offers_example = form.original.is_none() || form.value.text.is_empty();
-    let Some(subject) = input.encoder().filter(|_| offers_example) else {
+    let is_offered = is_text && (form.original.is_none() || form.value.text.is_empty());
+    input.encoder().filter(|_| is_offered).map(AsRef::as_ref)
+}
+
+pub fn has_example(form: &ProduceForm, part: RecordPart) -> bool {
+    example_encoder(form, part).is_some()
+}
+
+pub fn insert_example(form: &mut ProduceForm, part: RecordPart) {
+    let Some(example) = example_encoder(form, part).map(|one| one.encoder.example()) else {
         return;
     };
-    let insert = widgets::link(ui, "Insert example")
-        .on_hover_text("Replaces the text with JSON that fits the schema");
-    let name = format!("Insert example {}", part.name());
-    if insert.accessible_name(name).clicked() {
-        let example = subject.encoder.example();
-        match part {
-            RecordPart::Key => {
-                // The key's field has a single line.
-                let line: String = example.lines().map(str::trim).collect();
-                form.key = BytesField::from_bytes(Some(line.as_bytes()));
-                form.key.blank_is_empty_string = false;
-            }
-            RecordPart::Value => form.value.set_text(&example),
+
+    match part {
+        RecordPart::Key => {
+            // The key's field has a single line.
+            let line: String = example.lines().map(str::trim).collect();
+            form.key = BytesField::from_bytes(Some(line.as_bytes()));
+            form.key.blank_is_empty_string = false;
         }
+        RecordPart::Value => form.value.set_text(&example),
     }
 }
 

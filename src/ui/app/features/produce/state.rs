@@ -1,5 +1,7 @@
 //! The state of the produce panel, and the ways to open it.
 
+use klar_model::PartitionBy;
+
 use super::editor::ValueEditor;
 use super::form::ProduceForm;
 use super::pending::{PendingSend, WrittenCopies};
@@ -15,6 +17,7 @@ pub(super) enum EditorRequest {
     Send,
     Save,
     Format,
+    Clear,
 }
 
 /// An edit that the cluster has not acknowledged.
@@ -32,6 +35,8 @@ pub struct ProducePanelState {
     /// The produce panel was just opened; its first field gets the keyboard focus when it is drawn.
     pub wants_focus: bool,
     pub(super) editor: ValueEditor,
+    /// What is typed into the menu of topics.
+    pub(super) topic_filter: String,
     pub(super) request: Option<EditorRequest>,
     /// Whether the request is from an earlier frame, and waits for the check of a large value.
     pub(super) is_request_waiting: bool,
@@ -114,6 +119,15 @@ impl ProducePanelState {
                 may_be_written,
             });
         }
+    }
+
+    /// Empties the record, and keeps its topic and the producer's settings. The editor can undo this for the value.
+    pub(super) fn clear(&mut self) {
+        let before = std::mem::take(&mut self.form);
+        (self.form.topic, self.form.sent_count) = (before.topic, before.sent_count);
+        self.form.settings = before.settings;
+        self.form.settings.partition = PartitionBy::Automatic;
+        (self.is_edited, self.may_be_written, self.wants_focus) = (false, false, true);
     }
 
     /// Puts an edit back into the form.

@@ -147,17 +147,13 @@ fn write_letter(cluster: &Cluster, topic: &str, contents: Option<&str>, headers:
     cluster.run(Command::Produce(record)).unwrap();
 }
 
-/// The field has a heading of the same name.
 fn type_topic(window: &mut Window, topic: &str) {
     window
-        .get_by_role_and_label(Role::TextInput, "Topic")
-        .focus();
-    window.run();
-    window.key_press_modifiers(egui::Modifiers::COMMAND, Key::A);
-    window.run();
-    window
-        .get_by_role_and_label(Role::TextInput, "Topic")
-        .type_text(topic);
+        .get_by_role_and_label(Role::ComboBox, "Topic")
+        .click();
+    a_second_later(window);
+    window.event(egui::Event::Text(topic.into()));
+    window.key_press(Key::Enter);
     window.run();
 }
 
@@ -204,18 +200,19 @@ fn an_edited_dead_letter_returns_to_its_origin_as_an_ordinary_record() {
 
     select_record(window, "failed", 0, 0);
     click(window, "Edit and send back");
-    settle_on_text(window, "to partition 2 · 1 header");
+    settle_on_text(window, "Goes to partition 2");
+    window.get_by_label("Headers (1)");
     click(window, "Send to orders");
     settle_on_text(window, "Written to orders-2 at offset 0.");
 
     // Any other way to another topic leaves the failure headers behind, too.
     select_record(window, "failed", 0, 0);
     click(window, "Edit a copy");
-    settle_on_text(window, "4 headers");
+    settle_on_text(window, "Headers (4)");
     type_topic(window, "orders");
     settle_on_text(window, "Sent without 3 failure headers.");
     type_topic(window, "failed");
-    settle_on_text(window, "4 headers");
+    settle_on_text(window, "Headers (4)");
 
     select_record(window, "orders.DLT", 0, 0);
     click(window, "Edit and send back");

@@ -25,6 +25,13 @@ fn last_encoded(fixture: &Fixture) -> (RecordSubjects, Command) {
     }
 }
 
+fn choose_for_value(window: &mut Window, submenu: &str, entry: &str) {
+    click(window, "Value encoding");
+    window.get_by_label_contains(submenu).click();
+    a_second_later(window);
+    click(window, entry);
+}
+
 #[test]
 fn the_topics_subject_is_preselected_and_a_mismatch_is_named() {
     let fixture = shop();
@@ -44,8 +51,8 @@ fn the_topics_subject_is_preselected_and_a_mismatch_is_named() {
     click(&mut window, "Send to orders");
     assert_eq!(fixture.commands()[0], fixture.commands()[1]);
 
-    click(&mut window, "Insert example key");
-    choose(&mut window, "Value version", "v1");
+    choose(&mut window, "Key encoding", "Insert example key");
+    choose_for_value(&mut window, "Version", "v1");
     type_over(
         &mut window,
         "Record value",
@@ -70,7 +77,7 @@ fn a_protobuf_message_or_no_schema_can_be_chosen() {
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.produce_into("payments")
     });
-    choose(&mut window, "Value message", "Refund");
+    choose_for_value(&mut window, "Message", "Refund");
     click(&mut window, "Insert example value");
     assert!(
         state(&mut window)
@@ -85,7 +92,7 @@ fn a_protobuf_message_or_no_schema_can_be_chosen() {
     let message = last_encoded(&fixture).0.value.unwrap().message;
     assert_eq!(message.as_deref(), Some("Refund"));
     crate::sending::acknowledge(&mut window, &fixture);
-    choose(&mut window, "Value subject", "No schema");
+    choose(&mut window, "Value encoding", "Text");
     click(&mut window, "Send to payments");
     assert!(matches!(
         fixture.commands().pop(),

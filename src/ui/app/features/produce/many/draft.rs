@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use klar_base::ids::Time;
 use klar_decode::json_tokens;
-use klar_files::{DEFAULT_DISTINCT_KEYS, check_template_text, is_template, key_template, value_template};
+use klar_files::{
+    DEFAULT_DISTINCT_KEYS, check_template_text, is_template, key_template, value_template,
+};
 use klar_query::typed_number::parse_within;
 
 use crate::features::produce::form::{BytesField, FieldEncoding, ProduceForm, ProduceMode};
@@ -45,7 +47,10 @@ impl FormWithSchemas {
     pub fn new(form: &ProduceForm) -> FormWithSchemas {
         let inputs = [&form.subjects.key, &form.subjects.value];
         FormWithSchemas {
-            form: ProduceForm { now_ms: 0, ..form.clone() },
+            form: ProduceForm {
+                now_ms: 0,
+                ..form.clone()
+            },
             schemas: inputs.map(|input| input.encoder().map(|one| Arc::as_ptr(one).addr())),
         }
     }
@@ -57,9 +62,13 @@ impl FormWithSchemas {
     }
 
     pub fn is_large(&self) -> bool {
-        let (typed, schema) = (self.form.value.text.trim(), self.form.subjects.value.encoder());
+        let (typed, schema) = (
+            self.form.value.text.trim(),
+            self.form.subjects.value.encoder(),
+        );
         let example = schema.filter(|_| typed.is_empty());
-        example.map_or(typed.len(), |subject| subject.encoder.example().len()) > MAX_INLINE_TEMPLATE_BYTES
+        example.map_or(typed.len(), |subject| subject.encoder.example().len())
+            > MAX_INLINE_TEMPLATE_BYTES
     }
 
     pub fn draft(&self, now: Time) -> SendManyDraft {
@@ -104,7 +113,10 @@ impl FormWithSchemas {
         let count = form.stream_count().ok().flatten();
         let key = form.key.as_key();
         let (key, value) = (key.template_text(), form.value.template_text());
-        for (name, text, subject) in [("Key", key, &form.subjects.key), ("Value", value, &form.subjects.value)] {
+        for (name, text, subject) in [
+            ("Key", key, &form.subjects.key),
+            ("Value", value, &form.subjects.value),
+        ] {
             let Some(text) = text else { continue };
             let checked = match subject.problem() {
                 Some(problem) => Err(problem.clone()),
@@ -137,10 +149,14 @@ impl SendManyDraft {
         }
 
         let encoder = self.form.subjects.key.encoder().map(Arc::as_ref);
-        let template = parse_within("Distinct keys", &self.distinct_keys, 0..=u32::MAX).and_then(|count| match count {
-            0 => Ok(String::new()),
-            _ => key_template(&self.model_key, count, encoder, now).map_err(|why| format!("Key: {why}")),
-        });
+        let template =
+            parse_within("Distinct keys", &self.distinct_keys, 0..=u32::MAX).and_then(|count| {
+                match count {
+                    0 => Ok(String::new()),
+                    _ => key_template(&self.model_key, count, encoder, now)
+                        .map_err(|why| format!("Key: {why}")),
+                }
+            });
         match template {
             Ok(template) => self.form.key = BytesField::from_text(&template),
             Err(why) => self.key_problem = Some(why),
@@ -164,7 +180,10 @@ impl SendManyDraft {
 impl PreviewRecord {
     /// The key and the value on one line. JSON loses its field names, which are the same in every record.
     pub fn line(&self) -> String {
-        let [key, value] = [&self.key, &self.value].map(|text| text.as_deref().map_or_else(|| "null".to_owned(), values_only));
+        let [key, value] = [&self.key, &self.value].map(|text| {
+            text.as_deref()
+                .map_or_else(|| "null".to_owned(), values_only)
+        });
         format!("{key}  {value}")
     }
 }

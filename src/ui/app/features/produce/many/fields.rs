@@ -20,19 +20,43 @@ const OTHER_FIELDS_HEIGHT: f32 = 410.0;
 pub fn draw_amounts(ui: &mut Ui, draft: &mut SendManyDraft, takes_focus: bool, now: Time) {
     widgets::property_list(ui, |facts| {
         facts.field("Stop after", |ui| {
-            let note = if draft.form.count.trim().is_empty() { "no end" } else { "records" };
-            let field = number_field(ui, &mut draft.form.count, "Stop after this many records", note);
+            let note = if draft.form.count.trim().is_empty() {
+                "no end"
+            } else {
+                "records"
+            };
+            let field = number_field(
+                ui,
+                &mut draft.form.count,
+                "Stop after this many records",
+                note,
+            );
             if takes_focus {
                 field.request_focus();
             }
         });
         facts.field("Rate", |ui| {
-            let note = if draft.form.rate.trim().is_empty() { "no limit" } else { "per second" };
+            let note = if draft.form.rate.trim().is_empty() {
+                "no limit"
+            } else {
+                "per second"
+            };
             number_field(ui, &mut draft.form.rate, "Rate in records per second", note);
         });
         facts.field("Distinct keys", |ui| {
-            let note = if draft.distinct_keys.trim().is_empty() { "as below" } else { "in turn" };
-            if number_field(ui, &mut draft.distinct_keys, "Number of distinct keys", note).changed() {
+            let note = if draft.distinct_keys.trim().is_empty() {
+                "as below"
+            } else {
+                "in turn"
+            };
+            if number_field(
+                ui,
+                &mut draft.distinct_keys,
+                "Number of distinct keys",
+                note,
+            )
+            .changed()
+            {
                 draft.apply_distinct_keys(now);
             }
         });
@@ -65,7 +89,10 @@ pub fn draw_value(ui: &mut Ui, draft: &mut SendManyDraft, editor: &mut TextView,
         ui.spacing_mut().interact_size.y = 0.0;
         widgets::muted(ui, "Value");
         if let Some(choice) = draft.form.subjects.value.choice() {
-            widgets::small(ui, &format!("checked against {}", one_line(&choice.subject)));
+            widgets::small(
+                ui,
+                &format!("checked against {}", one_line(&choice.subject)),
+            );
             return;
         }
         for template in TEMPLATES {
@@ -78,11 +105,15 @@ pub fn draw_value(ui: &mut Ui, draft: &mut SendManyDraft, editor: &mut TextView,
         }
     });
 
-    let height = (page_height - OTHER_FIELDS_HEIGHT).max(MIN_TEXT_HEIGHT).floor();
+    let height = (page_height - OTHER_FIELDS_HEIGHT)
+        .max(MIN_TEXT_HEIGHT)
+        .floor();
     if editor.show(ui, "Value template", height).changed() {
         draft.set_value_template(editor.text());
     }
-    widgets::fold(ui, "Placeholders", false, |ui| _ = widgets::small_wrapped(ui, PLACEHOLDERS));
+    widgets::fold(ui, "Placeholders", false, |ui| {
+        _ = widgets::small_wrapped(ui, PLACEHOLDERS)
+    });
 
     if draft.form.literal_placeholders {
         let text = "Send {placeholders} as typed";
@@ -99,7 +130,13 @@ pub fn draw_preview(ui: &mut Ui, records: Option<&[PreviewRecord]>) {
         for index in 0..PREVIEW_RECORDS as usize {
             let record = records.and_then(|records| records.get(index));
             let line = record.map_or_else(|| "–".to_owned(), PreviewRecord::line);
-            let galley = widgets::elided(ui, &one_line(&line), theme::mono_small(), color, ui.available_width());
+            let galley = widgets::elided(
+                ui,
+                &one_line(&line),
+                theme::mono_small(),
+                color,
+                ui.available_width(),
+            );
             let label = ui.add(egui::Label::new(galley).show_tooltip_when_elided(false));
             if let Some(value) = record.and_then(|record| record.value.as_deref()) {
                 label.on_hover_text(egui::RichText::new(value).font(theme::mono_small()));

@@ -45,7 +45,10 @@ pub fn is_open(panel: &ProducePanelState) -> bool {
 
 pub fn draw_button(ui: &mut Ui, _: &mut ViewContext<'_>, panel: &mut ProducePanelState) {
     let button = widgets::button(ui, "Send many…");
-    if button.on_hover_text("Sends records like this one, with fields that vary").clicked() {
+    if button
+        .on_hover_text("Sends records like this one, with fields that vary")
+        .clicked()
+    {
         (panel.many.is_open, panel.wants_focus, panel.request) = (true, true, None);
         ui.ctx().request_repaint();
     }
@@ -69,20 +72,26 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut ProducePanelSta
     let bottom = FormFooter::reserve(ui, "send many");
     let height = bottom.room_above(ui);
     let area = ScrollArea::vertical().id_salt("send many");
-    area.auto_shrink([false, false]).max_height(height).show(ui, |ui| {
-        fields::draw_amounts(ui, draft, std::mem::take(&mut panel.wants_focus), now);
-        fields::draw_value(ui, draft, &mut many.editor, height);
+    area.auto_shrink([false, false])
+        .max_height(height)
+        .show(ui, |ui| {
+            fields::draw_amounts(ui, draft, std::mem::take(&mut panel.wants_focus), now);
+            fields::draw_value(ui, draft, &mut many.editor, height);
 
-        let input = FormWithSchemas::new(&draft.form);
-        let latest = many.preview.latest(view.ctx, &input, FormWithSchemas::is_large, preview);
-        fields::draw_preview(ui, latest.and_then(|(_, records)| records.as_deref().ok()));
-        fields::draw_settings(ui, view, &mut draft.form);
-        widgets::scroll_to_focus(ui);
-    });
+            let input = FormWithSchemas::new(&draft.form);
+            let latest = many
+                .preview
+                .latest(view.ctx, &input, FormWithSchemas::is_large, preview);
+            fields::draw_preview(ui, latest.and_then(|(_, records)| records.as_deref().ok()));
+            fields::draw_settings(ui, view, &mut draft.form);
+            widgets::scroll_to_focus(ui);
+        });
     destination::request_sample(view, &draft.form);
 
     let input = FormWithSchemas::new(&draft.form);
-    let latest = many.preview.latest(view.ctx, &input, FormWithSchemas::is_large, preview);
+    let latest = many
+        .preview
+        .latest(view.ctx, &input, FormWithSchemas::is_large, preview);
     let verdict = latest.filter(|(checked, _)| *checked == input);
     let is_ready = verdict.is_some() && !destination::is_sampling(view, &draft.form);
     let mismatch = verdict.and_then(|(_, records)| records.as_ref().err().cloned());
@@ -98,9 +107,14 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut ProducePanelSta
     });
 
     // A send waits for the check and for the sample of the topic's keys.
-    match panel.request.take_if(|request| is_ready || problem.is_some() || *request != EditorRequest::Send) {
+    match panel
+        .request
+        .take_if(|request| is_ready || problem.is_some() || *request != EditorRequest::Send)
+    {
         Some(EditorRequest::Send) if problem.is_none() => {
-            let id = command(view, &draft.form).ok().and_then(|command| view.send(command));
+            let id = command(view, &draft.form)
+                .ok()
+                .and_then(|command| view.send(command));
             many.sent = id.map(SentCommand::new);
         }
         Some(EditorRequest::Save) => save(view, &draft.form),
@@ -112,12 +126,17 @@ impl SendManyState {
     /// Makes a new draft if the single record has changed since the last one.
     fn update_draft(&mut self, view: &ViewContext<'_>, single: &ProduceForm) {
         let (source, now) = (FormWithSchemas::new(single), view.wall_time().as_time());
-        self.draft.take_if(|(earlier, _)| !source.has_draft_of(earlier));
+        self.draft
+            .take_if(|(earlier, _)| !source.has_draft_of(earlier));
 
         if self.draft.is_none() {
             let make = move |source: &FormWithSchemas| source.draft(now);
-            let latest = self.drafting.latest(view.ctx, &source, FormWithSchemas::is_large, make);
-            self.draft = latest.filter(|(made_from, _)| *made_from == source).cloned();
+            let latest = self
+                .drafting
+                .latest(view.ctx, &source, FormWithSchemas::is_large, make);
+            self.draft = latest
+                .filter(|(made_from, _)| *made_from == source)
+                .cloned();
             if let Some((_, draft)) = &self.draft {
                 self.editor.edit(draft.form.value.text.to_string());
                 self.sent = None;
@@ -136,13 +155,19 @@ impl SendManyState {
 }
 
 fn command(view: &ViewContext<'_>, form: &ProduceForm) -> Result<Command, String> {
-    destination::place(view, form, with_encoding(form.record_subjects(), form.command()?))
+    destination::place(
+        view,
+        form,
+        with_encoding(form.record_subjects(), form.command()?),
+    )
 }
 
 /// Why nothing can be sent, apart from the templates' schemas.
 fn blocker(view: &ViewContext<'_>, draft: &SendManyDraft) -> Option<String> {
     let form = &draft.form;
-    let partitions = view.topic(&form.topic).map_or(0, |topic| topic.partitions.len() as i32);
+    let partitions = view
+        .topic(&form.topic)
+        .map_or(0, |topic| topic.partitions.len() as i32);
 
     view.read_only_reason()
         .map(str::to_owned)
@@ -150,18 +175,29 @@ fn blocker(view: &ViewContext<'_>, draft: &SendManyDraft) -> Option<String> {
         .or(form.check().err())
         .or(form.partition(partitions).err())
         .or_else(|| destination::blocker(view, form))
-        .or_else(|| duplicate_job_reason(view.snapshot, &command(view, form).ok()?).map(str::to_owned))
+        .or_else(|| {
+            duplicate_job_reason(view.snapshot, &command(view, form).ok()?).map(str::to_owned)
+        })
 }
 
 /// Saves the templates as a record with placeholders, which *Send many* takes as it is.
 fn save(view: &mut ViewContext<'_>, form: &ProduceForm) {
     match footer::draft_copy(form) {
-        Ok(copy) => view.state.navigate(NavigationTarget::SaveRecord(Box::new(copy))),
-        Err(why) => view.notices.show_failure(view.wall, &Failure::new("Not saved", why, "")),
+        Ok(copy) => view
+            .state
+            .navigate(NavigationTarget::SaveRecord(Box::new(copy))),
+        Err(why) => view
+            .notices
+            .show_failure(view.wall, &Failure::new("Not saved", why, "")),
     }
 }
 
-fn draw_status(ui: &mut Ui, view: &mut ViewContext<'_>, sent: Option<&SentCommand>, problem: Option<&str>) {
+fn draw_status(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    sent: Option<&SentCommand>,
+    problem: Option<&str>,
+) {
     ui.spacing_mut().item_spacing.y = space::XS;
     footer::draw_running_producers(ui, view);
     let theme = ColorTheme::of(ui);
@@ -186,7 +222,8 @@ fn draw_status(ui: &mut Ui, view: &mut ViewContext<'_>, sent: Option<&SentComman
                     text += " before it stopped";
                 }
                 widgets::paragraph(ui, &format!("{text}."));
-                if let Some(failure) = producer.last_error.as_ref().filter(|_| producer.failed > 0) {
+                if let Some(failure) = producer.last_error.as_ref().filter(|_| producer.failed > 0)
+                {
                     footer::draw_failure(ui, view, failure);
                 }
             }
@@ -199,7 +236,12 @@ fn draw_status(ui: &mut Ui, view: &mut ViewContext<'_>, sent: Option<&SentComman
 }
 
 /// Returns true if the user goes back to the single record.
-fn draw_buttons(ui: &mut Ui, form: &ProduceForm, can_send: bool, request: &mut Option<EditorRequest>) -> bool {
+fn draw_buttons(
+    ui: &mut Ui,
+    form: &ProduceForm,
+    can_send: bool,
+    request: &mut Option<EditorRequest>,
+) -> bool {
     let label = match form.stream_count() {
         Ok(Some(count)) => format!("Send {}", format::pluralize(count, "record")),
         Ok(None) => "Start sending".to_owned(),
@@ -208,13 +250,21 @@ fn draw_buttons(ui: &mut Ui, form: &ProduceForm, can_send: bool, request: &mut O
 
     let buttons = ui.horizontal_wrapped(|ui| {
         let send = widgets::primary_button_if(ui, can_send, &label);
-        if send.on_hover_text(SEND_KEYS.label(ui.ctx().os().is_mac())).clicked() {
+        if send
+            .on_hover_text(SEND_KEYS.label(ui.ctx().os().is_mac()))
+            .clicked()
+        {
             *request = Some(EditorRequest::Send);
         }
-        if widgets::button(ui, "Save").accessible_name("Save the template").clicked() {
+        if widgets::button(ui, "Save")
+            .accessible_name("Save the template")
+            .clicked()
+        {
             *request = Some(EditorRequest::Save);
         }
-        widgets::button(ui, "Back").accessible_name("Back to one record").clicked()
+        widgets::button(ui, "Back")
+            .accessible_name("Back to one record")
+            .clicked()
     });
     buttons.inner
 }

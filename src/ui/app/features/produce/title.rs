@@ -1,0 +1,149 @@
+//! The title of the produce panel: the menu of topics, and the links that resize and close the panel.
+
+use egui::{Align, Id, Key, Layout, Ui};
+use klar_model::one_line;
+use klar_widgets as widgets;
+use klar_widgets::theme::{self, ColorTheme, size};
+
+use super::form::ProduceForm;
+use super::state::ProducePanelState;
+use crate::components::forms::create_topic::topic_name_error;
+use crate::components::topic_drop_down::offered_topics;
+use crate::context::ViewContext;
+
+/// Below this width, the title leaves no room for the words `Esc close`.
+const WIDE_TITLE: f32 = 360.0;
+/// The room for *Expand* and the close button, in a narrow and in a wide panel.
+const LINKS_WIDTH: [f32; 2] = [64.0, 116.0];
+
+pub fn draw(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    panel: &mut ProducePanelState,
+    is_expanded: bool,
+) {
+    suggest_topic(view, &mut panel.form);
+    let is_wide = ui.available_width() >= WIDE_TITLE;
+    ui.horizontal(|ui| {
+        draw_topic_menu(ui, view, panel, LINKS_WIDTH[usize::from(is_wide)]);
+
+        ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+            let text = if is_wide { "Esc close" } else { "×" };
+            let close = widgets::muted_link(ui, text).accessible_name("Close");
+            if close.clicked() {
+                view.state.form_panel = None;
+            }
+
+            // These layouts have a side panel of one size.
+            let is_resizable = !view.state.presenter.is_on && !view.state.shows_stage();
+            let text = if is_expanded { "Shrink" } else { "Expand" };
+            if is_resizable && widgets::small_link(ui, text).clicked() {
+                panel.is_expanded = Some(!is_expanded);
+            }
+        });
+    });
+
+    let topic = &panel.form.topic;
+    if !topic.is_empty() && view.topic(topic).is_none() {
+        let note = if view.profile().is_polled {
+            "The cluster lists no such topic."
+        } else {
+            "This topic does not exist yet. Sending creates it."
+        };
+        widgets::small_wrapped(ui, note);
+    }
+}
+
+fn suggest_topic(view: &ViewContext<'_>, form: &mut ProduceForm) {
+    // On a remote cluster, the first topic by name is no safe default.
+    if form.topic.is_empty()
+        && !view.profile().guards_writes
+        && let Some(first) = offered_topics(view.snapshot, "").next()
+    {
+        first.clone_into(&mut form.topic);
+    }
+}
+
+fn draw_topic_menu(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    panel: &mut ProducePanelState,
+    reserved_width: f32,
+) {
+    let titles = match panel.form.topic.as_str() {
+        "" => vec!["Choose a topic".to_owned()],
+        topic => vec![
+            format!("Produce to {}", one_line(topic)),
+            one_line(topic).into_owned(),
+        ],
+    };
+    let (color, width) = (
+        ColorTheme::of(ui).text,
+        ui.available_width() - reserved_width,
+    );
+    let button = widgets::menu_label(ui, "Topic", &titles, theme::heading(), color, width);
+
+    let mut chosen = None;
+    if button.clicked() {
+        panel.topic_filter.clear();
+    }
+    let menu = egui::Popup::menu(&button).width(size::FILTER);
+    let menu = menu.close_behavior(egui::PopupCloseBehavior::CloseOnClickOutside);
+    widgets::show_menu(&button, menu, |ui| {
+        chosen = draw_topics(ui, view, &panel.form.topic, &mut panel.topic_filter);
+    });
+
+    if let Some(topic) = chosen.filter(|topic| *topic != panel.form.topic) {
+        panel.form.edit_topic(&topic);
+        view.state.produce_sent.take_if(|sent| !sent.is_pending());
+        (panel.wants_focus, panel.request) = (true, None);
+        ui.ctx().request_repaint();
+    }
+}
+
+/// Lists the topics that match the filter, and the filter itself as a new name. `Enter` chooses the first entry.
+fn draw_topics(
+    ui: &mut Ui,
+    view: &ViewContext<'_>,
+    current: &str,
+    filter: &mut String,
+) -> Option<String> {
+    let field = widgets::search_field(ui, filter, "Find or name a topic", size::FILTER);
+    let takes_first = field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter));
+
+    // A menu is measured before it is shown, and takes no focus until then.
+    let was_measured = ui.data_mut(|data| {
+        let last = data.get_temp_mut_or_default::<bool>(Id::unique("topic menu is measured"));
+        std::mem::replace(last, ui.is_sizing_pass())
+    });
+    if was_measured {
+        field.request_focus();
+    }
+
+    let typed = filter.trim();
+    let exists = view.snapshot.topic(typed).is_some();
+    let others = offered_topics(view.snapshot, typed).filter(|name| *name != typed);
+    let names = exists.then_some(typed).into_iter().chain(others);
+    let mut entries = Vec::from_iter(names.map(|name| (name, one_line(name).into_owned())));
+    match topic_name_error(typed) {
+        None if !exists => entries.push((typed, format!("Use the name {typed}"))),
+        Some(why) if entries.is_empty() => _ = widgets::small_wrapped(ui, &why),
+        _ => {}
+    }
+
+    let mut chosen = entries.first().filter(|_| takes_first && !typed.is_empty());
+    let list = egui::ScrollArea::vertical().max_height(size::MENU);
+    list.show(ui, |ui| {
+        for entry in &entries {
+            let text = widgets::control_text(ui, &entry.1);
+            if ui.selectable_label(entry.0 == current, text).clicked() {
+                chosen = Some(entry);
+            }
+        }
+        widgets::scroll_to_focus(ui);
+    });
+
+    let name = chosen?.0.to_owned();
+    ui.close();
+    Some(name)
+}

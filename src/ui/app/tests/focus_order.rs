@@ -1,0 +1,142 @@
+//! Every form can be filled in by keyboard: `Tab` reaches each control, and takes the text fields in reading order.
+//!
+//! `invalid_fields.rs` has the table of all forms, and calls [`check_order`] whenever a step has revealed fields.
+
+use egui::accesskit::Action;
+use egui::{Event, Key, Modifiers, Rect, Role};
+use egui_kittest::kittest::{NodeT as _, Queryable as _};
+use egui_kittest::{Harness, Node};
+use klar_model::Command;
+
+use crate::fixture::Fixture;
+use crate::harness::{SIZES, open};
+use crate::invalid_fields::is_field;
+use crate::open_forms::{key_event, typed};
+
+/// More stops than any window has.
+const MAX_TAB_STOPS: usize = 300;
+
+type Control = (Role, String);
+
+fn control(node: &Node<'_>) -> Control {
+    let node = node.accesskit_node();
+    (node.role(), node.label().unwrap_or_default())
+}
+
+fn press(modifiers: Modifiers, key: Key) -> Vec<Event> {
+    Vec::from([true, false].map(|pressed| key_event(key, modifiers, pressed)))
+}
+
+/// The enabled controls, in the order of drawing.
+fn controls<'w, State>(window: &'w Harness<'_, State>) -> Vec<Node<'w>> {
+    let all = window.query_all_by(|node| {
+        let takes_input = node.data().supports_action(Action::Click) || is_field(node.role());
+        let is_text = matches!(node.role(), Role::Label | Role::Unknown);
+        takes_input && !is_text && !node.is_disabled() && node.label().is_some()
+    });
+    all.collect()
+}
+
+pub fn control_names<State>(window: &Harness<'_, State>) -> Vec<Control> {
+    controls(window).iter().map(control).collect()
+}
+
+/// Presses `Tab`, and returns the control that has the focus then.
+fn tab<State>(
+    window: &mut Harness<'_, State>,
+    modifiers: Modifiers,
+) -> (Option<egui::Id>, Control) {
+    window.input_mut().events.extend(press(modifiers, Key::Tab));
+    window.run_steps(2);
+
+    let node = window.query_all_by(|node| node.is_focused()).last();
+    let focused = window.ctx.memory(|memory| memory.focused());
+    (focused, control(&node.unwrap()))
+}
+
+fn is_read_before(first: Rect, second: Rect) -> bool {
+    let is_same_line = first.y_range().contains(second.top() + 1.0);
+    first.bottom() <= second.top() + 1.0 || is_same_line && first.right() <= second.left()
+}
+
+/// Goes once around the window from the form's first field, and back from its last one.
+pub fn check_order<State>(window: &mut Harness<'_, State>, outside: &[Control]) {
+    let mut form = controls(window);
+    form.retain(|node| !outside.contains(&control(node)));
+    let places = Vec::from_iter(form.iter().map(|node| (control(node), node.rect())));
+    let fields = form.iter().filter(|node| is_field(control(node).0));
+    let first = fields.min_by_key(|node| (node.rect().top() as i32, node.rect().left() as i32));
+    let Some(first) = first.or(form.first()) else {
+        return;
+    };
+    first.focus();
+    let first = control(first);
+    window.run_steps(2);
+
+    let mut stops = vec![(window.ctx.memory(|memory| memory.focused()), first)];
+    loop {
+        let stop = tab(window, Modifiers::NONE);
+        if stop.0 == stops[0].0 {
+            break;
+        }
+        stops.push(stop);
+        assert!(stops.len() < MAX_TAB_STOPS, "Tab is trapped: {stops:?}");
+    }
+
+    let place = |stop: &Control| places.iter().find(|(one, _)| one == stop);
+    let reached = Vec::from_iter(stops.iter().filter_map(|(_, stop)| place(stop)));
+    let missed = Vec::from_iter(
+        places
+            .iter()
+            .filter(|(one, _)| !reached.iter().any(|(stop, _)| stop == one)),
+    );
+    assert!(missed.is_empty(), "Tab does not reach {missed:?}");
+
+    let fields = Vec::from_iter(reached.into_iter().filter(|((role, _), _)| is_field(*role)));
+    for pair in fields.windows(2) {
+        assert!(is_read_before(pair[0].1, pair[1].1), "Tab goes {pair:?}");
+    }
+
+    let is_form_field = |stop: &Control| is_field(stop.0) && place(stop).is_some();
+    let last = stops.iter().rposition(|(_, stop)| is_form_field(stop));
+    let last = last.unwrap_or_default();
+    if let Some(field) = stops[last].0 {
+        window.ctx.memory_mut(|memory| memory.request_focus(field));
+        window.run_steps(2);
+    }
+    for expected in stops[..last].iter().rev() {
+        assert_eq!(tab(window, Modifiers::SHIFT), *expected, "Shift Tab");
+    }
+}
+
+#[test]
+fn p_a_key_tab_a_value_and_ctrl_enter_send_a_record_however_slow_the_frames_are() {
+    let strokes = [
+        typed("p"),
+        typed("c"),
+        press(Modifiers::NONE, Key::Tab),
+        typed("a b"),
+        press(Modifiers::SHIFT, Key::Tab),
+        typed("-23"),
+        press(Modifiers::NONE, Key::Tab),
+        typed(" c"),
+        press(Modifiers::COMMAND, Key::Enter),
+        typed("later"),
+    ];
+
+    for per_frame in 1..=strokes.len() {
+        let fixture = Fixture::shop();
+        let mut window = open(&fixture, SIZES[2], true, |state| state.open_topic("orders"));
+        for frame in strokes.chunks(per_frame) {
+            window.input_mut().events.extend(frame.concat());
+            window.step();
+        }
+        window.run_steps(strokes.len());
+
+        let [Command::Produce(record)] = &fixture.commands()[..] else {
+            panic!("{per_frame} in a frame: {:?}", fixture.commands());
+        };
+        assert_eq!(record.key.as_deref(), Some(&b"c-23"[..]), "{per_frame}");
+        assert_eq!(record.value.as_deref(), Some(&b"a b c"[..]), "{per_frame}");
+    }
+}
