@@ -137,9 +137,10 @@ const CLIENTS: &[ClientPackage] = &[
             "schemas/files/order1.proto",
             "schemas/files/order2.proto",
             "schemas/files/order3.proto",
+            "schemas/files/order4.proto",
         ],
         install: "\"$ROOT/.ci/packages\" libprotobuf-dev && ln -s \"$DRIVERS\"/schemas/files/* . && \
-                  for n in 1 2 3; do protoc --include_imports -o order$n.desc order$n.proto || exit; done",
+                  for n in 1 2 3 4; do protoc --include_imports -o order$n.desc order$n.proto || exit; done",
     },
     ClientPackage {
         names: &["schemas-python"],

@@ -1,5 +1,6 @@
 //! Foreign serializers against klar's schema registry, and klar's Avro verdicts against Apache Avro's own.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 
 use serde_json::{Value, json};
@@ -52,6 +53,54 @@ fn confluent_javascript() {
 #[test]
 fn franz_sr() {
     evolve_while_a_broker_is_killed("franz");
+}
+
+/// Version 4 of an order has most kinds of fields that real schemas have.
+#[test]
+fn confluent_python_reads_varied_examples() {
+    install::serializers("python");
+    let klar =
+        ClusterUnderTest::start_with_options("schemas-examples", 1, &[], &["--registry", "0"]);
+    let registry = klar.registry.as_deref().unwrap();
+
+    let references = [
+        ("avsc", "shop.Customer"),
+        ("proto", "customer.proto"),
+        ("json", "customer.json"),
+    ];
+    for (format, (ending, reference)) in FORMATS.into_iter().zip(references) {
+        let register = |subject: &str, file: &str, references: Value| {
+            let text = std::fs::read_to_string(install::drivers().join("schemas/files").join(file));
+            let schema = json!({"type": format, "text": text.unwrap(), "references": references});
+            let command = json!({"command": "registry", "action": "register", "subject": subject, "schema": schema});
+            klar.ctl_ok(&["run", &command.to_string()]);
+        };
+        let customer = format!("customer.{ending}");
+        register(&customer, &customer, json!([]));
+        let references = json!([{"name": reference, "subject": customer, "version": 1}]);
+        register(
+            &format!("{format}-value"),
+            &format!("order4.{ending}"),
+            references,
+        );
+
+        klar.ctl_ok(&["topics", "create", format, "--partitions", "1"]);
+        klar.ctl_ok(&["produce", format, "--example", "--count", "1000"]);
+        let arguments = [
+            &klar.bootstrap,
+            registry,
+            format,
+            format,
+            "read",
+            "4",
+            "1000",
+        ];
+        let orders = json_lines(&stdout_of(install::serializers("python").args(arguments)));
+
+        let distinct =
+            |field| BTreeSet::from_iter(orders.iter().map(|order| order[field].to_string())).len();
+        assert_eq!(["id", "status"].map(distinct), [1_000, 3], "{format}");
+    }
 }
 
 /// The fields that every format has. An absent note and one with its default are the same.

@@ -2,6 +2,7 @@
 
 mod contexts;
 mod copies;
+mod examples;
 mod exports;
 mod imports;
 mod masked_versions;

@@ -7,6 +7,7 @@ mod guesses;
 mod mistakes;
 mod real_world;
 mod round_trip;
+mod templates;
 mod times;
 
 use klar_model::{ColumnUse, DateOrder, FileFormat, FileReadSettings, ImportColumn};

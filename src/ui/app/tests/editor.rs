@@ -99,9 +99,9 @@ fn a_correction_by_keyboard_changes_nothing_else() {
     );
 
     // A stream would replace `{name}`.
-    click(&mut window, "Continuous");
+    click(&mut window, "Send many…");
     assert_eq!(send(&mut window, &fixture), None);
-    click(&mut window, "One record");
+    click(&mut window, "Back to one record");
 
     type_over(&mut window, "Record value", "[1.0]");
     click(&mut window, "Format");

@@ -7,7 +7,7 @@ use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{GroupTab, SelectedItem, UiState, ViewKey};
 use klar_app::features::consume::form::ConsumerKind;
 use klar_app::features::consume::state::ConsumePanelState;
-use klar_app::features::produce::form::{BytesField, ProduceMode};
+use klar_app::features::produce::form::BytesField;
 use klar_app::features::produce::state::ProducePanelState;
 use klar_app::features::produce::transaction_form::TransactionEndMode;
 use klar_base::ids::*;
@@ -69,7 +69,7 @@ fn shop() -> Fixture {
 fn at_a_rate(state: &mut UiState) {
     state.open_topic("orders");
     state.open_produce_panel();
-    state.features.get_mut::<ProducePanelState>().form.mode = ProduceMode::AtRate;
+    state.send_many();
     state.features.get_mut::<ProducePanelState>().form.key =
         BytesField::from_text("bike-{int 1 20}");
     state
@@ -138,7 +138,7 @@ fn the_form_for_one_record_hides_transaction_options() {
         state.open_produce_panel();
     });
     assert!(window.query_by_label("all or nothing").is_none());
-    window.get_by_label("Continuous").click();
+    window.get_by_label("Send many…").click();
     window.run();
     window.get_by_label("all or nothing");
     assert!(window.query_by_label("Transactional id").is_none());
@@ -154,7 +154,7 @@ fn a_ticked_box_starts_a_producer_that_writes_in_transactions() {
     scroll_to(&mut window, "manual");
     window.get_by_label("manual").click();
     window.run();
-    window.get_by_label("Start sending to orders").click();
+    window.get_by_label("Send 1,000 records").click();
     window.run();
     let [Command::StartTransactions(plan)] = &fixture.commands()[..] else {
         panic!("{:?}", fixture.commands());

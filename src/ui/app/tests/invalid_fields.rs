@@ -47,8 +47,11 @@ const TIME_FIELDS: &[&str] = &["Start time", "From time", "Until time", "Record 
 #[rustfmt::skip]
 fn invalid_texts(field: &str) -> &'static [&'static str] {
     match field {
-        "Number of partitions" | "Members to start" | "Records per poll" | "Records per second"
+        "Number of partitions" | "Members to start" | "Records per poll"
         | "Records processed per second" | "Probability in percent" => &["", "2x", "1,5", "999999"],
+        "Rate in records per second" => &["2x", "1,5", "999999"],
+        "Number of distinct keys" => &["-1", "1,2"],
+        "Key template" | "Value template" => &["{int 9 1}"],
         "Replication factor" | "Fixed partition" => &["", "1.5", "4"],
         "New partition count" => &["", "12x", "2", "10001"],
         "Offset" | "Start offset" | "From offset" | "Until offset" | "Partition number" | "Only partition"
@@ -127,8 +130,8 @@ fn panel_steps(panel: FormPanel) -> &'static [Step<'static>] {
         FormPanel::Produce => &[
             Choose("Key encoding", "Hex"), Choose("Value encoding", "Hex"), Click("Headers"), Click("Add header"), Spoil("Send to"),
             Click("Producer settings"), Click("fixed"), Spoil("Send to"),
-            Choose("Key encoding", "Text"), Choose("Value encoding", "Text"), Click("Continuous"), Click("all or nothing"),
-            Spoil("Start sending"),
+            Choose("Key encoding", "Text"), Choose("Value encoding", "Text"), Click("Send many…"), Click("all or nothing"),
+            Spoil("Send"),
         ],
         FormPanel::Consume => &[
             Type("Group id", "new"), Click("Consumer settings"), Choose("Commit", "at an interval"), Spoil("Start a member"),

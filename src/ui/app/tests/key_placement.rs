@@ -1,6 +1,6 @@
 //! The window puts a key where the topic's producers put it, on a real broker.
 
-use klar_app::features::produce::form::{BytesField, ProduceMode};
+use klar_app::features::produce::form::BytesField;
 use klar_app::features::produce::state::ProducePanelState;
 use klar_base::ids::{KeyHash, PartitionIndex};
 use klar_model::{Command, PartitionBy, ProduceOne};
@@ -76,13 +76,11 @@ fn a_typed_key_and_a_stream_follow_librdkafka() {
     live.click("Send to orders");
     live.wait_for_text(&format!("Written to orders-{home}"));
 
-    let form = &mut panel(&mut live).form;
-    (form.mode, form.key) = (ProduceMode::AtRate, BytesField::from_text("n-{n}"));
-    (form.rate, form.count) = ("1000".into(), "30".into());
-    live.wait_for_text("CRC-32(key) mod 3, for each key.");
-    live.click("Start sending to orders");
+    live.click("Send many…");
+    live.wait_for_text("Preview");
+    live.click("Send 1,000 records");
     live.wait_until("the stream", |now| {
-        now.producers.iter().any(|one| one.acked == 30)
+        now.producers.iter().any(|one| one.acked == 1_000)
     });
 
     let sample = live

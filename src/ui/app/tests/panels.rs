@@ -3,7 +3,7 @@
 use egui::{Key, Role};
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{DialogKind, SelectedItem};
-use klar_app::features::produce::form::{BytesField, FieldEncoding, HeaderInput, ProduceMode};
+use klar_app::features::produce::form::{BytesField, FieldEncoding, HeaderInput};
 use klar_app::features::produce::state::ProducePanelState;
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
 use klar_model::*;
@@ -57,7 +57,7 @@ fn producing_at_a_rate_across_themes_and_sizes() {
         let state = window.state_mut().state_mut();
         state.open_topic("orders");
         state.open_produce_panel();
-        state.features.get_mut::<ProducePanelState>().form.mode = ProduceMode::AtRate;
+        state.send_many();
         window.run();
         window.get_by_label("Orders").click();
     });
@@ -327,7 +327,7 @@ fn a_running_producer_can_be_stopped_without_scrolling() {
         let mut window = open(&fixture, size, true, |state| {
             state.open_topic("orders");
             state.open_produce_panel();
-            state.features.get_mut::<ProducePanelState>().form.mode = ProduceMode::AtRate;
+            state.send_many();
         });
         assert!(is_fully_visible(&window, "Stop"), "panel, {size:?}");
         let state = window.state_mut().state_mut();
@@ -555,9 +555,9 @@ fn a_producer_that_has_ended_does_not_send_any_more() {
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
         state.open_produce_panel();
-        state.features.get_mut::<ProducePanelState>().form.mode = ProduceMode::AtRate;
+        state.send_many();
     });
-    window.get_by_label("Start sending to orders").click();
+    window.get_by_label("Send 1,000 records").click();
     window.run();
     let started = |running: bool| {
         move |snapshot: &mut ClusterSnapshot| {
@@ -573,14 +573,15 @@ fn a_producer_that_has_ended_does_not_send_any_more() {
                 last_error: None,
                 ..failing_producer()
             }];
+            snapshot.producers[0].plan.count = Some(2_000);
         }
     };
     fixture.edit(started(true));
     window.run();
-    window.get_by_label("Producer 1 is sending to orders.");
+    window.get_by_label("1,042 of 2,000 records");
     fixture.edit(started(false));
     window.run();
-    window.get_by_label("Producer 1 stopped: 1,042 acked.");
+    window.get_by_label("Wrote 1,042 records to orders before it stopped.");
 }
 
 #[test]

@@ -8,7 +8,7 @@ use klar_files::SubjectEncoder;
 use klar_query::format;
 use klar_query::json_format::{self, TextError};
 
-use super::form::{ProduceForm, ProduceMode};
+use super::form::ProduceForm;
 use super::value::{ValueField, looks_like_json};
 use crate::desktop::background_task::BackgroundMemo;
 
@@ -29,7 +29,6 @@ pub struct ValueVerdict {
 #[derive(Debug, Clone)]
 struct CheckInput {
     value: ValueField,
-    mode: ProduceMode,
     expands: bool,
     stored_bytes: Option<usize>,
     encoder: Option<Arc<SubjectEncoder>>,
@@ -39,7 +38,7 @@ impl PartialEq for CheckInput {
     fn eq(&self, other: &CheckInput) -> bool {
         let settings = |input: &CheckInput| {
             let encoder = input.encoder.as_ref().map(Arc::as_ptr);
-            (input.mode, input.expands, input.stored_bytes, encoder)
+            (input.expands, input.stored_bytes, encoder)
         };
         settings(self) == settings(other) && self.value == other.value
     }
@@ -60,7 +59,6 @@ impl ValueChecker {
         let encoder = form.subjects.value.encoder();
         let input = CheckInput {
             value: form.value.clone(),
-            mode: form.mode,
             expands: !form.literal_placeholders,
             stored_bytes: form.stored_value().map(<[u8]>::len),
             encoder: encoder.filter(|_| form.value.is_text()).cloned(),
@@ -96,15 +94,7 @@ impl CheckInput {
                 accepted(bytes.len(), "sent unchanged")
             }
             None => {
-                // A stream's template is minified before its placeholders are filled in.
-                let is_valid = || {
-                    if filled.is_some() && self.mode != ProduceMode::Once {
-                        json_format::check(&value.text).is_ok()
-                    } else {
-                        syntax_error.is_none()
-                    }
-                };
-                let is_minified = value.is_text() && value.minifies && is_valid();
+                let is_minified = value.is_text() && value.minifies && syntax_error.is_none();
                 let how = if is_minified {
                     "sent minified"
                 } else {

@@ -2,7 +2,7 @@
 
 use klar_app::components::forms::subjects::latest_of;
 use klar_app::context::record_copy::RecordCopy;
-use klar_app::features::produce::form::{FieldEncoding, ProduceMode};
+use klar_app::features::produce::form::FieldEncoding;
 use klar_app::features::produce::state::ProducePanelState;
 
 use super::*;
@@ -18,7 +18,7 @@ fn value_subject(choice: SubjectChoice) -> RecordSubjects {
 
 /// The subjects and the inner command of the last command, which must encode.
 #[track_caller]
-fn last_encoded(fixture: &Fixture) -> (RecordSubjects, Command) {
+pub(super) fn last_encoded(fixture: &Fixture) -> (RecordSubjects, Command) {
     match fixture.commands().pop() {
         Some(Command::Encode { subjects, records }) => (subjects, *records),
         other => panic!("{other:?}"),
@@ -58,13 +58,9 @@ fn the_topics_subject_is_preselected_and_a_mismatch_is_named() {
         "Record value",
         r#"{"id": "o-{n}", "total": {int 1 9}}"#,
     );
-    let form = &mut state(&mut window)
-        .features
-        .get_mut::<ProducePanelState>()
-        .form;
-    (form.mode, form.transactions.enabled) = (ProduceMode::AtRate, true);
+    state(&mut window).write_in_transactions(Some("orders"));
     window.run();
-    click(&mut window, "Start sending to orders");
+    click(&mut window, "Start sending");
     let (subjects, records) = last_encoded(&fixture);
     assert_eq!(subjects.key, Some(latest_of("orders-key".into())));
     assert_eq!(subjects.value.unwrap().version, Some(1));

@@ -78,7 +78,7 @@ def read(count: int) -> None:
     consumer.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
     for record in consumer.consume(count, TIMEOUT_SECONDS):
         context = SerializationContext(topic, MessageField.VALUE, record.headers())
-        print(json.dumps(deserialize(record.value(), context)))
+        print(json.dumps(deserialize(record.value(), context), default=str))
     consumer.close()
 
 

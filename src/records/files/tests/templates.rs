@@ -1,0 +1,137 @@
+//! Tests the templates that are made from values and schemas, and their check.
+
+use klar_base::ids::Time;
+use klar_model::{RecordPart, ResolvedSchema, SchemaType};
+
+use crate::{SubjectEncoder, check_template_text, key_template, parse_subject, value_template};
+
+const NOW: Time = Time(1_790_000_000_000_000);
+const AVRO: &str = r#"{"type": "record", "name": "Order", "fields": [
+    {"name": "status", "type": {"type": "enum", "name": "Status", "symbols": ["NEW", "PAID"]}},
+    {"name": "total", "type": {"type": "bytes", "logicalType": "decimal", "precision": 4, "scale": 2}}]}"#;
+const JSON: &str = r#"{"type": "object", "properties": {
+    "at": {"type": "string", "format": "date-time"},
+    "code": {"type": "string", "pattern": "^X[0-9]{3}$"},
+    "name": {"type": "string", "maxLength": 12},
+    "size": {"type": "integer", "minimum": 3, "maximum": 200}}}"#;
+
+fn subject(schema_type: SchemaType, text: &str) -> SubjectEncoder {
+    let mut schema = ResolvedSchema {
+        id: Some(1),
+        versions: Vec::new(),
+        bundle: Default::default(),
+    };
+    (schema.bundle.root.schema_type, schema.bundle.root.text) = (schema_type, text.into());
+    SubjectEncoder::new(
+        RecordPart::Value,
+        &parse_subject("s", None).unwrap(),
+        &schema,
+    )
+    .unwrap()
+}
+
+#[test]
+fn a_typed_value_varies_by_its_content_and_names() {
+    for (typed, template) in [
+        (
+            r#"{"id": 7, "shopId": "s-23"}"#,
+            r#"{"id": {int 1001 999999 cycle}, "shopId": "s-{int 10 99}"}"#,
+        ),
+        (
+            r#"{"total": 250.90, "paid": true}"#,
+            r#"{"total": {float 1 500 2}, "paid": {pick true|false}}"#,
+        ),
+        (
+            r#"[{"city": "Oslo"}, "2026-01-15"]"#,
+            r#"[{"city": "{city}"}, "{past 365d date}"]"#,
+        ),
+        (
+            r#"{"state": "PAID", "note": null}"#,
+            r#"{"state": "PAID", "note": null}"#,
+        ),
+        (r#"{"a": {n}, "b": 2}"#, r#"{"a": {n}, "b": 2}"#),
+        (r#"{"broken": 1"#, r#"{"broken": 1"#),
+        ("hello", "hello {n}"),
+    ] {
+        assert_eq!(value_template(typed, None, NOW), template);
+    }
+}
+
+#[test]
+fn an_example_varies_as_far_as_its_schema_allows() {
+    let compact = |encoder: SubjectEncoder| -> String {
+        value_template("", Some(&encoder), NOW)
+            .lines()
+            .map(str::trim)
+            .collect()
+    };
+    assert_eq!(
+        compact(subject(SchemaType::Avro, AVRO)),
+        r#"{"status": "{pick NEW|PAID}","total": {float 1 99.99 2}}"#
+    );
+    // Some names are too long, so that field keeps its example.
+    assert_eq!(
+        compact(subject(SchemaType::Json, JSON)),
+        r#"{"at": "{past 1h}","code": "X{int 100 999}","name": "Ada Berg","size": {int 3 200}}"#
+    );
+}
+
+#[test]
+fn the_check_names_the_field_and_the_choice() {
+    let (avro, json) = (
+        subject(SchemaType::Avro, AVRO),
+        subject(SchemaType::Json, JSON),
+    );
+    for (encoder, template, field, choice) in [
+        (
+            &avro,
+            r#"{"status": "{pick NEW|PIAD|PAID}", "total": {int 1 9}}"#,
+            "status",
+            "PIAD",
+        ),
+        (
+            &avro,
+            r#"{"status": "NEW", "total": {float 1 9}}"#,
+            "total",
+            "1.001",
+        ),
+        (
+            &avro,
+            r#"{"status": "NEW", "total": {float 1 100 2}}"#,
+            "total",
+            "100.00",
+        ),
+        (&json, r#"{"size": {int 2 200}}"#, "size", "`2`"),
+        (&json, r#"{"size": {int 3 201}}"#, "size", "201"),
+        (&json, r#"{"code": "X{int 100 1000}"}"#, "code", "1000"),
+        (&json, r#"{"code": "X10{n}"}"#, "code", "`10`"),
+        (&json, r#"{"at": "{past 1d date}"}"#, "at", "2026-"),
+    ] {
+        let why = check_template_text(template, Some(encoder), Some(11), NOW).unwrap_err();
+        assert!(
+            why.contains(&format!("field {field}")) && why.contains(choice),
+            "{template}: {why}"
+        );
+    }
+    assert_eq!(
+        check_template_text(r#"{"code": "X10{n}"}"#, Some(&json), Some(10), NOW),
+        Ok(())
+    );
+}
+
+#[test]
+fn keys_count_in_a_field_that_their_schema_leaves_free() {
+    let key = |typed, count, encoder| key_template(typed, count, encoder, NOW);
+    assert_eq!(key("", 5, None).unwrap(), "key-{int 1 5 cycle}");
+    assert_eq!(key("c-23", 50, None).unwrap(), "c-{int 1 50 cycle}");
+
+    let code = subject(
+        SchemaType::Json,
+        r#"{"type": "string", "pattern": "^X[0-9]{3}$"}"#,
+    );
+    assert_eq!(
+        key("", 50, Some(&code)).unwrap(),
+        r#""X{int 100 149 cycle}""#
+    );
+    assert!(key("", 901, Some(&code)).is_err());
+}

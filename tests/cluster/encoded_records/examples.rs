@@ -1,0 +1,54 @@
+//! Tests `klar ctl produce --example` and `--count`.
+
+use std::collections::BTreeSet;
+
+use super::*;
+
+#[test]
+fn examples_vary_and_have_the_chosen_number_of_keys() {
+    let one = RegistryKlar::start();
+    assert_has(
+        &one.error(&["produce", "orders", "--example"]),
+        &["NO_SCHEMA", "orders-value"],
+    );
+
+    one.register("orders-value", "AVRO", ORDER);
+    one.register(
+        "orders-key",
+        "AVRO",
+        r#"{"type": "string", "logicalType": "uuid"}"#,
+    );
+    let printed = one.ok(&[
+        "produce",
+        "orders",
+        "--example",
+        "--count",
+        "200",
+        "--keys",
+        "7",
+    ]);
+    assert_has(&printed, &["Wrote 200 records to orders."]);
+
+    let distinct = |part| BTreeSet::from_iter(one.stored("orders", part));
+    assert_eq!((distinct("key").len(), distinct("value").len()), (7, 200));
+    assert!(distinct("key").iter().flatten().all(|key| key[0] == 0));
+}
+
+#[test]
+fn a_choice_that_does_not_fit_prevents_all_records() {
+    let one = RegistryKlar::start();
+    one.register("visits-value", "JSON", VISIT);
+
+    let value = r#"{"page": "/{word}", "seconds": {cycle 1|2|2.5}}"#;
+    let error = one.error(&[
+        "produce",
+        "visits",
+        "--value-subject",
+        "--value",
+        value,
+        "--count",
+        "9",
+    ]);
+    assert_has(&error, &["SCHEMA_MISMATCH", "field seconds", "`2.5`"]);
+    assert!(!one.has_topic("visits"));
+}
