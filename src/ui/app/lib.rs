@@ -362,6 +362,7 @@ impl App {
     fn send_focus(&mut self, focus: SnapshotFocus, visible_rows: VisibleRows) {
         let send = |command| self.source.send(command);
         self.state.send_label_requests(&focus, send);
+        self.state.send_watched_consumer(send);
 
         if focus != self.sent_focus {
             self.source.set_focus(focus.clone());

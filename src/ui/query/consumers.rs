@@ -2,8 +2,9 @@
 
 use klar_base::ids::Time;
 use klar_model::{
-    ClusterSnapshot, Command, ConsumerMode, ConsumerPlan, ConsumerSnapshot, ConsumerState, Failure,
-    GroupLag, IsolatedPlan, Isolation, MemberProtocol, ShareCommand, ShareConsumerSnapshot,
+    AutoOffsetReset, ClusterSnapshot, Command, ConsumerMode, ConsumerPlan, ConsumerSnapshot,
+    ConsumerState, Failure, GroupLag, IsolatedPlan, Isolation, MemberProtocol, ShareCommand,
+    ShareConsumerSnapshot,
 };
 
 use crate::format;
@@ -14,7 +15,7 @@ pub enum ConsumerAction {
     Pause,
     Resume,
     Crash,
-    Remove,
+    Stop,
     /// Starts another consumer with the same plan.
     StartAgain,
 }
@@ -25,7 +26,7 @@ impl ConsumerAction {
             ConsumerAction::Pause => "Pause",
             ConsumerAction::Resume => "Resume",
             ConsumerAction::Crash => "Crash",
-            ConsumerAction::Remove => "Remove",
+            ConsumerAction::Stop => "Stop",
             ConsumerAction::StartAgain => "Restart",
         }
     }
@@ -40,7 +41,7 @@ impl ConsumerAction {
                 "Kills it, like kill -9: it neither commits nor leaves its group. The group finds out after the \
                  session timeout."
             }
-            ConsumerAction::Remove => "Commits what it has processed, leaves its group and stops.",
+            ConsumerAction::Stop => "Commits what it has processed, leaves its group and stops.",
             ConsumerAction::StartAgain => "Starts a new consumer with the same settings.",
         }
     }
@@ -128,7 +129,7 @@ impl<'a> AnyConsumer<'a> {
             (AnyConsumer::Share(_), ConsumerAction::Crash) => {
                 "Kills it, like kill -9. Its connections close, so brokers release its records at once."
             }
-            (AnyConsumer::Share(_), ConsumerAction::Remove) => {
+            (AnyConsumer::Share(_), ConsumerAction::Stop) => {
                 "Releases its records, leaves its group and stops."
             }
             _ => action.tooltip(),
@@ -167,12 +168,12 @@ pub fn available_actions(state: ConsumerState) -> &'static [ConsumerAction] {
         ConsumerState::Running => &[
             ConsumerAction::Pause,
             ConsumerAction::Crash,
-            ConsumerAction::Remove,
+            ConsumerAction::Stop,
         ],
         ConsumerState::Paused => &[
             ConsumerAction::Resume,
             ConsumerAction::Crash,
-            ConsumerAction::Remove,
+            ConsumerAction::Stop,
         ],
         ConsumerState::Stopping => &[ConsumerAction::Crash],
         _ => &[ConsumerAction::StartAgain],
@@ -265,6 +266,24 @@ pub fn lag(consumer: &ConsumerSnapshot, snapshot: &ClusterSnapshot) -> Option<i6
     };
     let known: Vec<i64> = consumer.partitions.iter().filter_map(one).collect();
     (!known.is_empty()).then(|| known.iter().sum())
+}
+
+/// The lag of its group in its partitions: the records that would be delivered if it crashed now. A standalone consumer
+/// has its [`lag`].
+pub fn committed_lag(consumer: &ConsumerSnapshot, snapshot: &ClusterSnapshot) -> Option<i64> {
+    let ConsumerMode::Group(plan) = &consumer.plan.reads else {
+        return lag(consumer, snapshot);
+    };
+    let lags = consumer.partitions.iter().filter_map(|owned| {
+        let partition = snapshot.partition(&owned.topic, owned.partition);
+        let partition = partition.filter(|partition| has_offsets(partition))?;
+        let start = match plan.reset {
+            AutoOffsetReset::Earliest => Some(partition.log_start),
+            AutoOffsetReset::Latest => owned.position,
+        };
+        GroupLag::new(&owned.topic, partition, owned.committed.or(start)).to_receive()
+    });
+    lags.reduce(|sum, lag| sum + lag)
 }
 
 /// Its record count, rate and lag: `1,042 records · 9.8/s · lag 312`.

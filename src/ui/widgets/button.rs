@@ -283,12 +283,21 @@ pub fn number_input(ui: &mut Ui, text: &mut String, name: &str) -> Response {
     let field = text_field(ui, text, name, size::COLUMN_MIN - 2.0 * space::S);
 
     if field.gained_focus() && !field.is_pointer_button_down_on() && !field.changed() {
-        let mut state = TextEdit::load_state(ui.ctx(), field.id).unwrap_or_default();
-        let everything = CCursorRange::select_all_str(text);
-        state.cursor.set_char_range(Some(everything));
-        state.store(ui.ctx(), field.id);
+        focus_and_select(&field, text);
     }
     field
+}
+
+/// Focuses a text field so that typing replaces its text.
+pub fn focus_and_select(field: &Response, text: &str) {
+    if !field.has_focus() {
+        field.request_focus();
+    }
+    let mut state = TextEdit::load_state(&field.ctx, field.id).unwrap_or_default();
+    state
+        .cursor
+        .set_char_range(Some(CCursorRange::select_all_str(text)));
+    state.store(&field.ctx, field.id);
 }
 
 /// A full-width text field with a hint while it is empty.

@@ -7,14 +7,14 @@ use klar_query::undo::{self, UndoOffer};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 
-/// Executes the action. After a crash or a removal, undo starts another consumer with the same plan.
+/// Executes the action. After a crash or a stop, undo starts another consumer with the same plan.
 pub fn perform(view: &mut ViewContext<'_>, consumer: AnyConsumer<'_>, act: ConsumerAction) {
     let (id, again) = (consumer.id(), consumer.restart_command());
     let (command, ends) = match act {
         ConsumerAction::Pause => (Command::PauseConsumer { id }, None),
         ConsumerAction::Resume => (Command::ResumeConsumer { id }, None),
         ConsumerAction::Crash => (Command::CrashConsumer { id }, Some("crashed")),
-        ConsumerAction::Remove => (Command::StopConsumer { id }, Some("stopped")),
+        ConsumerAction::Stop => (Command::StopConsumer { id }, Some("stopped")),
         ConsumerAction::StartAgain => (again.clone(), None),
     };
     if let Some(ends) = ends {
@@ -30,12 +30,16 @@ pub fn perform(view: &mut ViewContext<'_>, consumer: AnyConsumer<'_>, act: Consu
     }
 }
 
-/// The selected consumer, whether selected directly or as a member of its group.
+/// The selected consumer, whether selected directly or as a member of its group, or else the consume panel's.
 pub fn selected<'a>(view: &ViewContext<'a>) -> Option<AnyConsumer<'a>> {
     let snapshot = view.snapshot;
     match &view.state.location.selection {
         SelectedItem::Consumer(id) => AnyConsumer::all(snapshot).find(|own| own.id() == *id),
         SelectedItem::Member(group, member) => AnyConsumer::of_member(snapshot, group, member),
+        _ if view.state.shows_consume_panel() && !view.state.shows_consume_form() => {
+            AnyConsumer::all(snapshot)
+                .find(|own| Some(own.id()) == view.state.consume_panel.consumer)
+        }
         _ => None,
     }
 }

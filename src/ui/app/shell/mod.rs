@@ -70,7 +70,13 @@ fn draw_panels(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewCont
     }
     if view.state.shows_stage() {
         presenter::sync_window_state(ui.ctx(), view.state.presenter.is_on);
-        return lessons::frame::draw(ui, view, draw_side_panel, cluster::view::draw_presentation);
+        return lessons::frame::draw(
+            ui,
+            view,
+            draw_side_panel,
+            consume::panel::draw,
+            cluster::view::draw_presentation,
+        );
     }
     if presenter::draw(ui, views, view) {
         return;
@@ -127,6 +133,7 @@ fn draw_central_area(
     // Read before drawing: a click that leads to the diagram from another page does not focus it.
     let takes_focus = has_cluster_keys(context.state);
     let is_covered = ui.available_width() < 2.0 * room.x;
+    consume::panel::draw(ui, context);
     let drawn = CentralPanel::no_frame().frame(frame).show(ui, |ui| {
         if is_covered {
             views.iter_mut().for_each(|view| view.on_hidden(context));
@@ -186,7 +193,6 @@ fn draw_view(ui: &mut Ui, views: &mut [Box<dyn MainView>], context: &mut ViewCon
 pub fn draw_side_panel(ui: &mut Ui, view: &mut ViewContext<'_>) {
     match view.state.form_panel {
         Some(FormPanel::Produce) => produce::panel::draw(ui, view),
-        Some(FormPanel::Consume) => consume::panel::draw(ui, view),
         Some(FormPanel::Reset) => groups::reset_panel::draw(ui, view),
         Some(FormPanel::SendKey) => produce::key_page::draw(ui, view),
         None if records::reader::is_open(view.state) => records::reader::draw(ui, view),

@@ -10,13 +10,12 @@ use crate::features::flow::state::FlowViewState;
 use crate::features::produce::actions::edit_copy_at;
 use crate::features::produce::key_page::state::KeyPageState;
 use crate::features::records::state::RecordsRequest;
-use crate::features::{cluster, consume, groups, saved, schemas, start, transfers};
+use crate::features::{cluster, groups, saved, schemas, start, transfers};
 
 /// Lets each feature pick up the results that it waits for. Call once per frame, before drawing.
 pub fn observe(state: &mut UiState, now: WallTime, snapshot: &ClusterSnapshot) {
     cluster::reassignment_actions::observe(state, now, snapshot);
     groups::state::observe(state, now, snapshot);
-    consume::state::observe(state, snapshot);
     schemas::state::observe(state, snapshot);
     transfers::state::observe(state, now, snapshot);
     state

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use egui::Key;
 use egui_kittest::kittest::Queryable;
-use klar_app::context::state::{ClientsTab, FormPanel, SelectedItem, ViewKey};
-use klar_app::features::consume::form::ConsumePanelPage;
+use klar_app::context::state::{ClientsTab, SelectedItem, TopicTab, ViewKey};
+use klar_app::features::consume::form::CommitChoice;
 use klar_app::features::consume::state::ConsumePanelState;
 use klar_base::ids::*;
 use klar_model::*;
@@ -16,7 +16,7 @@ use crate::cluster::palette;
 use crate::failover_story::LiveWindow;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::groups;
-use crate::harness::{SIZES, Window, check_themes_and_sizes, open};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, open, type_over};
 use crate::legibility::is_fully_visible;
 
 fn plan() -> ConsumerPlan {
@@ -30,10 +30,10 @@ fn plan() -> ConsumerPlan {
             },
             instance: None,
             reset: AutoOffsetReset::Earliest,
-            commit: CommitWhen::After,
+            commit: CommitWhen::Interval { ms: 5_000 },
             max_poll_records: 10,
         }),
-        rate: 10.0,
+        rate: 1_000.0,
     }
 }
 
@@ -96,6 +96,37 @@ fn consumer(snapshot: &ClusterSnapshot, id: u64, state: ConsumerState) -> Consum
     }
 }
 
+/// The consumer's newest records, with a commit before the last four.
+fn output(consumer: &ConsumerSnapshot) -> Arc<ConsumerOutput> {
+    let text =
+        |bytes: &Option<Vec<u8>>| bytes.clone().map(|bytes| String::from_utf8(bytes).unwrap());
+    let records = consumer
+        .newest
+        .iter()
+        .rev()
+        .map(|record| OutputLine::Record {
+            address: RecordAddress {
+                topic: record.topic.clone(),
+                partition: record.partition,
+                offset: record.offset,
+            },
+            key: text(&record.key),
+            value: text(&record.value),
+        });
+    let mut output = ConsumerOutput::default();
+    output.lines = records.map(Arc::new).collect();
+    let commit = format!(
+        "committed orders-{} at {}",
+        consumer.id - 1,
+        consumer.newest[3].offset
+    );
+    output
+        .lines
+        .insert(RECORDS_SHOWN - 4, Arc::new(OutputLine::Event(commit)));
+    (output.consumer, output.left_out, output.committed_records) = (consumer.id, 11_976, 11_996);
+    Arc::new(output)
+}
+
 /// A group of three consumers in these states.
 fn three(states: [ConsumerState; 3]) -> Fixture {
     let topics = vec![
@@ -122,6 +153,7 @@ fn three(states: [ConsumerState; 3]) -> Fixture {
             .zip(states)
             .map(|(id, state)| consumer(snapshot, id, state))
             .collect();
+        snapshot.consumer_output = snapshot.consumers.iter().map(output).collect();
     })
 }
 
@@ -131,16 +163,14 @@ pub fn running() -> Fixture {
 
 fn panel(fixture: &Fixture) -> Window {
     open(fixture, SIZES[0], true, |state| {
-        state.form_panel = Some(FormPanel::Consume);
-        state.features.get_mut::<ConsumePanelState>().form.page = ConsumePanelPage::Running;
+        state.consume_panel.show_consumer(1);
     })
 }
 
 fn open_running(window: &mut Window) {
     let state = window.state_mut().state_mut();
     state.open_group("billing");
-    state.form_panel = Some(FormPanel::Consume);
-    state.features.get_mut::<ConsumePanelState>().form.page = ConsumePanelPage::Running;
+    state.consume_panel.show_consumer(1);
 }
 
 #[test]
@@ -156,6 +186,20 @@ fn the_empty_form_across_themes_and_sizes() {
 #[test]
 fn three_members_across_themes_and_sizes() {
     check_themes_and_sizes("consume-running", &running(), open_running);
+}
+
+#[test]
+fn beside_produce_across_themes_and_sizes() {
+    check_themes_and_sizes("consume-and-produce", &running(), |window| {
+        let state = window.state_mut().state_mut();
+        state.open_tab("orders", TopicTab::Records);
+        state.consume_panel.show_consumer(1);
+        state.open_produce_panel();
+        window.run();
+        for label in ["Pause", "Commit", "Seek ▾", "Stop", "Add a member"] {
+            assert!(is_fully_visible(window, label), "{label}");
+        }
+    });
 }
 
 #[test]
@@ -193,21 +237,17 @@ fn members_are_started_from_the_keyboard() {
     let mut window = open(&fixture, SIZES[0], true, |state| state.open_topic("orders"));
     window.key_press(Key::C);
     window.run();
-    window.get_by_label("Group: enter a name, or choose one");
-    window.get_by_label("Group id").focus();
-    window.run();
-    window.get_by_label("Group id").type_text("billing");
-    window.run();
-    window.get_by_label("Start a member").focus();
-    window.run();
+    assert_eq!(window.get_by_label("Group id").value().unwrap(), "try-1");
     window.key_press(Key::Enter);
     window.run();
-    let sent = Command::StartConsumer {
-        plan: plan(),
-        members: 1,
-    };
-    assert_eq!(fixture.commands(), [sent]);
-    window.get_by_label("Starting…");
+    let mut plan = plan();
+    if let ConsumerMode::Group(member) = &mut plan.reads {
+        member.group = "try-1".into();
+    }
+    assert_eq!(
+        fixture.commands(),
+        [Command::StartConsumer { plan, members: 1 }]
+    );
     let refused = Failure {
         name: "TOO_MANY_CONSUMERS".into(),
         what: "64 consumers run already".into(),
@@ -220,11 +260,17 @@ fn members_are_started_from_the_keyboard() {
         }];
     });
     window.run();
-    window.get_by_label("TOO_MANY_CONSUMERS");
+    assert!(
+        window
+            .query_all_by_label_contains("64 consumers run already")
+            .next()
+            .is_some()
+    );
+    type_over(&mut window, "Group id", "billing");
     window.key_press(Key::Escape);
     window.run();
     let state = window.state_mut().state_mut();
-    assert_eq!(state.form_panel, None);
+    assert!(!state.consume_panel.is_open());
     assert_eq!(
         state.features.get::<ConsumePanelState>().form.group,
         "billing",
@@ -263,7 +309,7 @@ fn a_standalone_consumer_is_started_from_the_form() {
     });
     window.get_by_label("Consume").click();
     window.run();
-    assert!(window.query_by_label("New").is_none(), "a lone tab");
+    assert!(window.query_by_label("+ New").is_none(), "a lone tab");
     window.get_by_label("Standalone").click();
     window.run();
     window.get_by_label("Partition number").focus();
@@ -278,7 +324,7 @@ fn a_standalone_consumer_is_started_from_the_form() {
             partition: Some(PartitionIndex(1)),
             from: ReadFrom::Earliest,
         },
-        rate: 10.0,
+        rate: 1_000.0,
     };
     assert_eq!(
         fixture.commands(),
@@ -287,16 +333,40 @@ fn a_standalone_consumer_is_started_from_the_form() {
 }
 
 #[test]
-fn buttons_pause_crash_and_remove() {
+fn the_buttons_and_the_palette_act_on_the_shown_consumer() {
     let fixture = running();
     let mut window = panel(&fixture);
-    for (button, command) in [
-        ("Pause consumer 1", Command::PauseConsumer { id: 1 }),
-        ("Crash consumer 2", Command::CrashConsumer { id: 2 }),
-        ("Remove consumer 1", Command::StopConsumer { id: 1 }),
+    let seek = |id, to| {
+        Command::Consumer(ConsumerRequest::Seek {
+            id,
+            partition: None,
+            to,
+        })
+    };
+    let like_it = Command::StartConsumer {
+        plan: plan(),
+        members: 1,
+    };
+    palette(&mut window, "seek this consumer to an offset");
+    type_over(&mut window, "Offset to seek to", "1,042");
+    for (clicks, command) in [
+        (&["Seek"][..], seek(1, ReadFrom::Offset(Offset(1_042)))),
+        (&["Add a member like consumer 1"], like_it),
+        (&["Pause consumer 1"], Command::PauseConsumer { id: 1 }),
+        (
+            &["2 · orders", "Commit consumer 2"],
+            Command::Consumer(ConsumerRequest::Commit { id: 2 }),
+        ),
+        (&["Seek ▾", "To the end"], seek(2, ReadFrom::Latest)),
+        (
+            &["1 · orders", "Stop consumer 1"],
+            Command::StopConsumer { id: 1 },
+        ),
     ] {
-        window.get_by_label(button).click();
-        window.run();
+        for label in clicks {
+            window.get_by_label(label).click();
+            window.run();
+        }
         assert_eq!(fixture.commands().last(), Some(&command));
     }
     // A consumer that has ended can be started again.
@@ -312,51 +382,66 @@ fn buttons_pause_crash_and_remove() {
 }
 
 #[test]
-fn a_consumer_can_be_removed_without_scrolling() {
+fn a_consumer_can_be_stopped_without_scrolling() {
     let fixture = running();
     for size in SIZES {
         let mut window = open(&fixture, size, true, |state| {
-            state.form_panel = Some(FormPanel::Consume);
-            state.features.get_mut::<ConsumePanelState>().form.page = ConsumePanelPage::Running;
+            state.consume_panel.show_consumer(1);
         });
-        assert!(is_fully_visible(&window, "Remove"), "panel, {size:?}");
+        assert!(is_fully_visible(&window, "Stop"), "panel, {size:?}");
+        window.state_mut().state_mut().consume_panel.close();
         let member = SelectedItem::Member("billing".into(), member_id(2));
         for selection in [SelectedItem::Consumer(2), member] {
             window.state_mut().state_mut().select(selection.clone());
             window.run();
-            assert!(
-                is_fully_visible(&window, "Remove"),
-                "{selection:?}, {size:?}"
-            );
+            assert!(is_fully_visible(&window, "Stop"), "{selection:?}, {size:?}");
         }
     }
 }
 
 #[test]
-fn a_card_shows_its_consumers_state() {
+fn a_tab_shows_its_consumers_lines_and_state() {
     use ConsumerState::{Crashed, Paused, Running};
     let fixture = three([Running, Crashed, Paused]);
     let mut window = panel(&fixture);
-    window.get_by_label("Running (2)");
-    assert_eq!(
-        window
-            .query_all_by_label("billing · stable · generation 4")
-            .count(),
-        2
+    window.get_by_label("Read 12,000 · committed 11,996 · lag 16");
+    window
+        .get_by_label("11,976 earlier lines left out · billing · stable · generation 4 · orders 0");
+    window.get_by_label_contains("committed orders-0 at ");
+
+    let newest = fixture.latest().consumers[0].newest[0].clone();
+    let line = format!(
+        "orders-0 @ {}: ",
+        klar_query::format::signed(newest.offset.0)
     );
-    window.get_by_label("orders 0");
-    window.get_by_label("12,000 records · 10/s · lag 12");
-    window.get_by_label("12,000 records · 6 unprocessed");
-    window.get_by_label("billing · 4.2 s ago, session not expired yet");
+    window.get_by_label_contains(&line).click();
+    window.run();
+    let state = window.state_mut().state_mut();
+    assert_eq!(
+        state.location.selection,
+        SelectedItem::Record(newest.topic, newest.partition, newest.offset)
+    );
+
+    state.go_to(ViewKey::Groups);
+    state.consume_panel.show_consumer(2);
+    window.run();
+    window.get_by_label("Read 12,000 · committed 11,996 · 6 unprocessed");
+    window.get_by_label_contains("billing · 4.2 s ago, session not expired yet");
     window.get_by_label("Restart consumer 2");
-    assert!(window.query_by_label("Crash consumer 2").is_none());
-    window.get_by_label("Resume consumer 3").click();
-    window.run();
+    for label in [
+        "3 · orders",
+        "Resume consumer 3",
+        "2 · orders (crashed)",
+        "1 · orders",
+        "Inspect consumer 1",
+        "Close: the consume panel",
+    ] {
+        window.get_by_label(label).click();
+        window.run();
+    }
     assert_eq!(fixture.commands(), [Command::ResumeConsumer { id: 3 }]);
-    window.get_by_label("Consumer 1").click();
-    window.run();
     window.get_by_label("klar-consumer-1");
-    window.get_by_label("after processing");
+    window.get_by_label_contains("every 5");
     assert_eq!(
         window.query_all_by_label_contains("customer-").count(),
         RECORDS_SHOWN
@@ -388,7 +473,7 @@ fn a_member_of_klars_own_is_marked_and_can_be_crashed_where_it_is() {
     window.get_by_label("Add a member").click();
     window.run();
     let state = window.state_mut().state_mut();
-    assert_eq!(state.form_panel, Some(FormPanel::Consume));
+    assert!(state.shows_consume_form());
     assert_eq!(
         (
             state
@@ -406,6 +491,11 @@ fn a_member_of_klars_own_is_marked_and_can_be_crashed_where_it_is() {
         ),
         ("billing", "orders")
     );
+
+    // A consumer of a topic must not join that group by accident.
+    state.consume_from("orders");
+    window.run();
+    assert_eq!(window.get_by_label("Group id").value().unwrap(), "try-1");
 }
 
 #[test]
@@ -468,6 +558,7 @@ fn members_share_crash_and_make_way_for_a_reset() {
     state.consume_from("orders");
     state.features.get_mut::<ConsumePanelState>().form.group = "billing".into();
     state.features.get_mut::<ConsumePanelState>().form.members = "2".into();
+    state.features.get_mut::<ConsumePanelState>().form.commit = CommitChoice::After;
     // This is the shortest timeout that a coordinator accepts.
     state
         .features
@@ -482,6 +573,7 @@ fn members_share_crash_and_make_way_for_a_reset() {
         p.consumers.len() == 2 && shared && read >= 2
     });
     stage.wait_for_text("billing · stable");
+    stage.wait_for_text("assigned orders-");
     crash_first_member(&mut stage);
     stage.wait_until("the other one has both", |p| {
         p.consumers[1].partitions.len() == 2
@@ -507,6 +599,7 @@ fn members_share_crash_and_make_way_for_a_reset() {
 /// A slow machine may draw no frame before the session expires, so the crashed consumer is drawn with its earlier group.
 fn crash_first_member(stage: &mut LiveWindow) {
     let groups = stage.source.latest().groups.clone();
+    stage.click("Inspect consumer 1");
     stage.click("Crash consumer 1");
     stage.wait_until("a crash", |now| {
         now.consumers[0].state == ConsumerState::Crashed

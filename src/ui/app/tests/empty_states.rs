@@ -5,8 +5,6 @@ use std::sync::Arc;
 use egui::Key;
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{FormPanel, TopicTab, TopicViewOptions, ViewKey};
-use klar_app::features::consume::form::ConsumePanelPage;
-use klar_app::features::consume::state::ConsumePanelState;
 use klar_app::features::groups::reset_form::{OffsetResetForm, ResetStrategy};
 use klar_base::ids::*;
 use klar_model::*;
@@ -154,8 +152,7 @@ fn idle(change: impl Fn(&mut ConsumerSnapshot) + 'static) -> Fixture {
 
 fn running(fixture: &Fixture) -> Window {
     open(fixture, SIZES[0], true, |state| {
-        state.form_panel = Some(FormPanel::Consume);
-        state.features.get_mut::<ConsumePanelState>().form.page = ConsumePanelPage::Running;
+        state.consume_panel.show_consumer(1);
     })
 }
 
@@ -265,7 +262,6 @@ fn reasons_across_themes_and_sizes() {
     check_themes_and_sizes("nothing-consumer", &idle(|_| {}), |window| {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
-        state.form_panel = Some(FormPanel::Consume);
-        state.features.get_mut::<ConsumePanelState>().form.page = ConsumePanelPage::Running;
+        state.consume_panel.show_consumer(1);
     });
 }

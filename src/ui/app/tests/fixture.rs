@@ -346,6 +346,10 @@ impl SnapshotSource for Fixture {
     }
 
     fn send(&self, command: Command) -> Option<CommandId> {
+        // The consume panel sends this by itself, and tests put the output into their snapshots.
+        if let Command::Consumer(ConsumerRequest::Watch { .. }) = command {
+            return Some(CommandId(0));
+        }
         if let Command::Traffic(TrafficCommand::Watch { query }) = command {
             self.inner.traffic_queries.borrow_mut().push(query);
             if !self.inner.frozen.get() {

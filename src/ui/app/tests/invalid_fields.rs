@@ -133,13 +133,6 @@ fn panel_steps(panel: FormPanel) -> &'static [Step<'static>] {
             Choose("Key encoding", "Text"), Choose("Value encoding", "Text"), Click("Send many…"), Click("all or nothing"),
             Spoil("Send"),
         ],
-        FormPanel::Consume => &[
-            Type("Group id", "new"), Click("Consumer settings"), Choose("Commit", "at an interval"), Spoil("Start a member"),
-            Click("By pattern"), Type("Topic name pattern", "o.*"), Spoil("Start a member"),
-            Click("Standalone"), Choose("Start", "an offset"), Spoil("Start consuming"),
-            Choose("Start", "a time"), Spoil("Start consuming"),
-            Click("Share group"), Spoil("Start a member"),
-        ],
         // Every text is a valid key.
         FormPanel::SendKey => &[],
         FormPanel::Reset => &[
@@ -350,7 +343,7 @@ fn no_dialog_acts_on_an_invalid_field() {
 
 #[test]
 fn no_panel_acts_on_an_invalid_field() {
-    let mut failed = vec![FormPanel::Produce, FormPanel::Consume, FormPanel::Reset];
+    let mut failed = vec![FormPanel::Produce, FormPanel::Reset];
     failed.retain(|panel| {
         // The answer to the reset panel's lookup of midnight.
         let fixture = groups::stopped();
@@ -371,6 +364,20 @@ fn no_panel_acts_on_an_invalid_field() {
         })
     });
     assert_eq!(failed, []);
+}
+
+#[test]
+fn the_consume_panel_does_not_act_on_an_invalid_field() {
+    #[rustfmt::skip]
+    let steps = [
+        Click("Consumer settings"), Spoil("Start consuming"),
+        Choose("Subscribe", "by pattern"), Type("Topic name pattern", "o.*"), Spoil("Start consuming"),
+        Click("Standalone"), Choose("Start", "an offset"), Spoil("Start consuming"),
+        Choose("Start", "a time"), Spoil("Start consuming"),
+        Click("Share group"), Spoil("Start consuming"),
+    ];
+    assert!(passes(&groups::stopped(), &steps, |state| state
+        .consume_from("orders")));
 }
 
 #[test]

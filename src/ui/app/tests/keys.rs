@@ -6,9 +6,7 @@ use std::sync::Arc;
 
 use egui::{Color32, Key, Modifiers, Rect, Shape, pos2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
-use klar_app::context::state::{FormPanel, SelectedItem, TopicTab, TopicViewOptions, ViewKey};
-use klar_app::features::consume::form::ConsumePanelPage;
-use klar_app::features::consume::state::ConsumePanelState;
+use klar_app::context::state::{SelectedItem, TopicTab, TopicViewOptions, ViewKey};
 use klar_base::ids::*;
 use klar_model::*;
 use klar_query::key_colours::RecordKey;
@@ -201,8 +199,7 @@ fn a_key_is_followed_through_every_view_until_escape() {
 fn a_key_is_followed_among_the_records_a_consumer_read_last() {
     let mut window = open(&consumers::running(), SIZES[0], true, |state| {
         state.go_to(ViewKey::Groups);
-        state.form_panel = Some(FormPanel::Consume);
-        state.features.get_mut::<ConsumePanelState>().form.page = ConsumePanelPage::Running;
+        state.select(SelectedItem::Consumer(1));
     });
     let panel = Rect::everything_right_of(SIZES[0].x - size::INSPECTOR);
     assert!(hues(&window, panel).len() > 1);

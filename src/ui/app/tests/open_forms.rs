@@ -166,7 +166,7 @@ fn with_nothing_open_the_same_keys_do_change_the_cluster() {
 
 #[test]
 fn no_key_changes_the_cluster_beside_any_form_panel() {
-    for panel in every_variant!(FormPanel: Produce, Consume, Reset, SendKey) {
+    for panel in every_variant!(FormPanel: Produce, Reset, SendKey) {
         let mut setup = KeyTestSetup::new();
         if panel == FormPanel::SendKey {
             for key in [Key::F5, Key::P] {
@@ -177,6 +177,10 @@ fn no_key_changes_the_cluster_beside_any_form_panel() {
         setup.state().form_panel = Some(panel);
         assert_eq!(setup.try_each(&strokes(SYMBOLS)), [], "{panel:?}");
     }
+
+    let mut setup = KeyTestSetup::new();
+    setup.state().consume_panel.shows_form = true;
+    assert_eq!(setup.try_each(&strokes(SYMBOLS)), [], "Consume");
 }
 
 #[test]
@@ -280,7 +284,7 @@ fn a_word_that_arrives_with_the_key_that_opens_something_breaks_nothing() {
 #[test]
 fn a_letter_that_hides_the_form_does_not_let_the_next_one_through() {
     let mut setup = KeyTestSetup::new();
-    setup.state().form_panel = Some(FormPanel::Consume);
+    setup.state().form_panel = Some(FormPanel::Reset);
     for letter in ["i", "k"] {
         assert_eq!(setup.send(typed(letter)), []);
     }

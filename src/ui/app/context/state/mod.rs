@@ -3,6 +3,7 @@
 //! Views change it through their `ViewContext`.
 
 mod clusters;
+mod consume_panel;
 mod dialog_kind;
 mod fault_cards;
 mod feature_states;
@@ -36,6 +37,7 @@ use klar_query::undo::UndoOffer;
 use klar_widgets::input::click_guard::DuplicateCommandFilter;
 
 pub use self::clusters::{ClusterListRequest, OpenCluster};
+pub use self::consume_panel::ConsumePanelTabs;
 pub use self::dialog_kind::{CopyDialogMode, DialogKind, ImageKind};
 pub use self::fault_cards::FaultCards;
 pub use self::feature_states::FeatureStates;
@@ -60,7 +62,6 @@ use super::shortcut_scope::ShortcutScope;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FormPanel {
     Produce,
-    Consume,
     /// Resets a group's offsets.
     Reset,
     /// Presenter mode's field for a key. It takes the place of the view.
@@ -111,6 +112,7 @@ pub struct UiState {
     /// The timeline's span in a recording. It replaces the preferred span, and is not saved.
     pub recording_span_us: Option<i64>,
     pub form_panel: Option<FormPanel>,
+    pub consume_panel: ConsumePanelTabs,
     /// The view has drawn a form in the last frame, such as the field of a setting that is being changed.
     pub has_inline_form: bool,
     /// The newest command sent from the produce panel. The panel shows its outcome, and the Records tab its record.
@@ -203,6 +205,7 @@ impl UiState {
     /// Discards this frame's unhandled key requests, which would otherwise act on another view later.
     pub fn clear_key_requests(&mut self) {
         self.focus_filter = false;
+        self.consume_panel.focuses_form = false;
         self.lane_move = None;
         self.row_step = 0;
     }

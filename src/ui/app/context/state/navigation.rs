@@ -177,8 +177,8 @@ impl UiState {
     /// Handles `Esc` in the Flow view: clears the selection, else stops following, else shows the whole graph. Returns
     /// false if it is for something else.
     pub fn go_up_in_flow(&mut self) -> bool {
-        if self.location.view != ViewKey::Flow || self.dialog.is_some() || self.form_panel.is_some()
-        {
+        let has_form = self.form_panel.is_some() || self.shows_consume_form();
+        if self.location.view != ViewKey::Flow || self.dialog.is_some() || has_form {
             return false;
         }
         std::mem::take(&mut self.location.selection) != SelectedItem::Nothing
@@ -193,6 +193,9 @@ impl UiState {
             return;
         }
         if self.dialog.take().is_some() | self.close_panels() {
+            return;
+        }
+        if std::mem::take(&mut self.consume_panel.shows_form) {
             return;
         }
         if std::mem::take(&mut self.presenter.is_on) {

@@ -1,15 +1,98 @@
-//! Actions on one of klar's own share consumers. `components::consumer_operations` pauses, crashes and removes it.
+//! The palette's entries for the consume panel and klar's own consumers. `components::consumer_operations` pauses,
+//! crashes and stops them.
 
-use klar_model::{AcknowledgeType, Command, ShareBehaviour, ShareCommand, ShareConsumerSnapshot};
-use klar_query::consumers::share_consumer;
+use klar_model::{
+    AcknowledgeType, Command, ConsumerSnapshot, ReadFrom, ShareBehaviour, ShareCommand,
+    ShareConsumerSnapshot,
+};
+use klar_query::consumers::{AnyConsumer, share_consumer};
 
 use super::state::ConsumePanelState;
+use super::{running, seek};
+use crate::components::consumer_operations;
 use crate::components::own_consumer::{set_behaviour, takes_commands};
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, without_shortcut};
 use crate::context::state::SelectedItem;
 
 pub const ACTIONS: &[UiAction] = &[
+    without_shortcut(
+        "Clients",
+        "Show the next consumer's output",
+        |view| view.present.is_none() && next_consumer(view).is_some(),
+        |view| {
+            if let Some(id) = next_consumer(view) {
+                view.state.consume_panel.show_consumer(id);
+            }
+        },
+    ),
+    without_shortcut(
+        "Clients",
+        "Close the consume panel",
+        |view| view.state.shows_consume_panel(),
+        |view| view.state.consume_panel.close(),
+    ),
+    without_shortcut(
+        "Clients",
+        "Inspect this consumer",
+        |view| view.state.shows_consume_panel() && view.state.consume_panel.consumer.is_some(),
+        |view| {
+            if let Some(id) = view.state.consume_panel.consumer {
+                view.state.select(SelectedItem::Consumer(id));
+            }
+        },
+    ),
+    without_shortcut(
+        "Clients",
+        "Add a member like this consumer",
+        |view| {
+            view.abilities.produce
+                && consumer_operations::selected(view).is_some_and(|own| own.group().is_some())
+        },
+        |view| {
+            if let Some(own) = consumer_operations::selected(view) {
+                running::add_member(view, own);
+            }
+        },
+    ),
+    without_shortcut(
+        "Clients",
+        "Commit this consumer's offsets",
+        |view| steerable(view).is_some_and(|own| own.plan.group().is_some()),
+        |view| steer(view, running::commit),
+    ),
+    without_shortcut(
+        "Clients",
+        "Seek this consumer to the beginning",
+        can_seek,
+        |view| {
+            steer(view, |view, id| {
+                seek::seek(view, id, None, ReadFrom::Earliest)
+            })
+        },
+    ),
+    without_shortcut(
+        "Clients",
+        "Seek this consumer to the end",
+        can_seek,
+        |view| {
+            steer(view, |view, id| {
+                seek::seek(view, id, None, ReadFrom::Latest)
+            })
+        },
+    ),
+    without_shortcut(
+        "Clients",
+        "Seek this consumer to an offset",
+        can_seek,
+        |view| steer(view, |view, id| seek::open_form(view, id, false)),
+    ),
+    without_shortcut(
+        "Clients",
+        "Seek this consumer to a time",
+        can_seek,
+        |view| steer(view, |view, id| seek::open_form(view, id, true)),
+    ),
     without_shortcut(
         "Clients",
         "Accept this consumer's record",
@@ -42,12 +125,38 @@ pub const ACTIONS: &[UiAction] = &[
     ),
 ];
 
-/// The selected share consumer, whether selected directly or as a member of its group.
-pub fn selected<'a>(view: &ViewContext<'a>) -> Option<&'a ShareConsumerSnapshot> {
-    match &view.state.location.selection {
-        SelectedItem::Consumer(id) => share_consumer(view.snapshot, *id),
-        SelectedItem::Member(group, member) => view.snapshot.own_share_member(group, member),
+/// The running consumer after the one in the panel, or else the first.
+fn next_consumer(view: &ViewContext<'_>) -> Option<u64> {
+    let shown = view.state.consume_panel.consumer;
+    let alive = AnyConsumer::all(view.snapshot).filter(|own| own.state().is_alive());
+    alive
+        .map(AnyConsumer::id)
+        .min_by_key(|id| (Some(*id) <= shown, *id))
+}
+
+fn steerable<'a>(view: &ViewContext<'a>) -> Option<&'a ConsumerSnapshot> {
+    match consumer_operations::selected(view)? {
+        AnyConsumer::Regular(own) if view.abilities.produce && running::is_steerable(own) => {
+            Some(own)
+        }
         _ => None,
+    }
+}
+
+fn can_seek(view: &ViewContext<'_>) -> bool {
+    steerable(view).is_some()
+}
+
+fn steer(view: &mut ViewContext<'_>, action: fn(&mut ViewContext<'_>, u64)) {
+    if let Some(own) = steerable(view) {
+        action(view, own.id);
+    }
+}
+
+fn selected<'a>(view: &ViewContext<'a>) -> Option<&'a ShareConsumerSnapshot> {
+    match consumer_operations::selected(view)? {
+        AnyConsumer::Share(own) => Some(own),
+        AnyConsumer::Regular(_) => None,
     }
 }
 

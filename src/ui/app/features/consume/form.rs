@@ -10,20 +10,12 @@ use klar_model::{
     TopicSubscription,
 };
 use klar_query::any_group::AnyGroup;
-use klar_query::consumers::start_command;
+use klar_query::consumers::{AnyConsumer, start_command};
 use klar_query::share_groups::shared_topics;
 use klar_query::time::parse_time;
 use klar_query::typed_number::{parse_number, parse_within};
 
 use crate::context::sent_command::SentCommand;
-
-/// What the panel shows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum ConsumePanelPage {
-    #[default]
-    New,
-    Running,
-}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ConsumerKind {
@@ -46,9 +38,9 @@ pub enum ConsumeFrom {
 /// When a member commits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum CommitChoice {
-    #[default]
     After,
     Before,
+    #[default]
     Interval,
     Never,
 }
@@ -56,9 +48,10 @@ pub enum CommitChoice {
 /// Everything in the consume panel.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ConsumeForm {
-    pub page: ConsumePanelPage,
     pub kind: ConsumerKind,
     pub group: String,
+    /// Whether to replace a group that is empty or in use, once.
+    pub needs_free_group: bool,
     /// Comma-separated topic names.
     pub topics: String,
     /// A topic is suggested only once, so that a field which the user empties stays empty.
@@ -100,9 +93,9 @@ pub struct ConsumeForm {
 impl Default for ConsumeForm {
     fn default() -> Self {
         ConsumeForm {
-            page: ConsumePanelPage::New,
             kind: ConsumerKind::Group,
             group: String::new(),
+            needs_free_group: true,
             topics: String::new(),
             has_suggested_topic: false,
             by_pattern: false,
@@ -114,16 +107,17 @@ impl Default for ConsumeForm {
             session_timeout: "10000".to_owned(),
             instance_id: String::new(),
             reset: AutoOffsetReset::Earliest,
-            commit: CommitChoice::After,
+            commit: CommitChoice::Interval,
             commit_interval: "5000".to_owned(),
-            // A poll is processed in about a second at the rate below.
+            // A rebalance waits for a whole poll, which must be short even if the user lowers the rate.
             max_poll_records: "10".to_owned(),
             topic: String::new(),
             partition: String::new(),
             from: ConsumeFrom::Earliest,
             offset: "0".to_owned(),
             time: "00:00".to_owned(),
-            rate: "10".to_owned(),
+            // Fast enough to catch up with a small topic at once, without flooding a remote cluster.
+            rate: "1,000".to_owned(),
             isolation: Isolation::ReadUncommitted,
             members: "1".to_owned(),
             behaviour: ShareBehaviour::Accept,
@@ -138,7 +132,7 @@ impl Default for ConsumeForm {
 impl ConsumeForm {
     /// Prefills the form for another member of the group, with the same subscription as the others.
     pub fn prefill_for_group(&mut self, group: AnyGroup<'_>) {
-        self.page = ConsumePanelPage::New;
+        self.needs_free_group = false;
         match group {
             AnyGroup::Consumer(group) => self.prefill_for_consumer_group(group),
             AnyGroup::Share(group) => self.prefill_for_share_group(group),
@@ -185,16 +179,25 @@ impl ConsumeForm {
 
     /// Prefills the form for a consumer of this topic.
     pub fn prefill_for_topic(&mut self, topic: &str) {
-        // A member on another topic would make an unrelated group rebalance.
-        if !self.topics.is_empty() && !self.topics.split(',').any(|name| name.trim() == topic) {
-            self.group.clear();
-            self.instance_id.clear();
-        }
-
-        self.page = ConsumePanelPage::New;
+        self.needs_free_group = true;
         topic.clone_into(&mut self.topic);
         topic.clone_into(&mut self.topics);
         self.by_pattern = false;
+    }
+
+    /// Names a new group, such as `try-1`, because a member of an existing one would take records from the others.
+    pub fn suggest_group(&mut self, snapshot: &ClusterSnapshot) {
+        let is_free = |name: &str| {
+            let mut own = AnyConsumer::all(snapshot);
+            !name.is_empty()
+                && AnyGroup::find(snapshot, name).is_none()
+                && own.all(|one| one.group() != Some(name))
+        };
+        if std::mem::take(&mut self.needs_free_group) && !is_free(self.group.trim()) {
+            let mut names = (1..u32::MAX).map(|number| format!("try-{number}"));
+            self.group = names.find(|name| is_free(name)).unwrap_or_default();
+            self.instance_id.clear();
+        }
     }
 
     /// Fills empty topic fields with the first non-internal topic.
@@ -423,21 +426,6 @@ mod tests {
             Ok(Command::StartConsumer { plan, .. }) => plan,
             other => panic!("{other:?}"),
         }
-    }
-
-    #[test]
-    fn another_topic_does_not_inherit_the_group() {
-        let mut form = ConsumeForm {
-            group: "billing".into(),
-            topics: "orders, refunds".into(),
-            ..ConsumeForm::default()
-        };
-
-        form.prefill_for_topic("refunds");
-        assert_eq!(form.group, "billing");
-
-        form.prefill_for_topic("clicks");
-        assert_eq!(form.group, "");
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use egui::Ui;
 use klar_model::{CommitWhen, ConsumerMode, ConsumerSnapshot};
-use klar_query::consumers::{assignment_text, lag, state_label};
+use klar_query::consumers::{assignment_text, committed_lag, state_label};
 use klar_query::format;
 use klar_widgets::{self as widgets, header, missing_item_panel};
 
@@ -40,7 +40,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: u64) {
         );
         if consumer.state.is_alive() {
             facts.mono("Rate", &format::rate(rate));
-            let behind = lag(consumer, &snapshot);
+            let behind = committed_lag(consumer, &snapshot);
             facts.mono("Lag", &behind.map_or("–".to_owned(), format::signed));
         }
         facts.mono("Isolation", consumer.isolation.name());

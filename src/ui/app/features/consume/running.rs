@@ -1,85 +1,163 @@
-//! klar's own consumers as the consume panel lists them: each one's state, last records and actions.
+//! The buttons that act on one of klar's own consumers, and the consume panel's footer.
 
-use egui::{Align, Layout, Role, Ui, WidgetInfo};
-use klar_model::ConsumerSnapshot;
+use egui::{Align, Layout, Ui};
+use klar_model::{
+    Command, ConsumerMode, ConsumerOutput, ConsumerRequest, ConsumerSnapshot, ConsumerState,
+    MemberPlan,
+};
 use klar_query::consumers::{
-    AnyConsumer, ConsumerAction, assignment_text, available_actions, membership_text, stats_text,
+    AnyConsumer, ConsumerAction, assignment_text, available_actions, committed_lag, membership_text,
 };
 use klar_query::empty_state::no_records_consumed;
+use klar_query::format;
 use klar_widgets as widgets;
-use klar_widgets::theme::{self, ColorTheme, space};
+use klar_widgets::status_line::with_accessible_name;
+use klar_widgets::theme::{self, ColorTheme, size, space};
 
-use super::share_consumers;
+use super::{seek, share_consumers, state};
 use crate::components::consumer_operations::perform;
-use crate::components::own_consumer::{draw_records, state_badge};
 use crate::components::remedies;
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 
-const RECORDS_PER_CONSUMER: usize = 2;
-
-/// Draws all consumers, the running ones first. Returns true if there is none and the user wants to start one.
-pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) -> bool {
-    let (alive, ended): (Vec<_>, Vec<_>) =
-        AnyConsumer::all(view.snapshot).partition(|one| one.state().is_alive());
-    if alive.is_empty() && ended.is_empty() {
-        widgets::paragraph(ui, "None of klar's own consumers are running.");
-        return widgets::link(ui, "Start one").clicked();
-    }
-    for consumer in alive.into_iter().chain(ended.into_iter().rev()) {
-        widgets::card(ui, |ui| {
-            ui.set_width(ui.available_width());
-            ui.spacing_mut().item_spacing.y = space::XS / 2.0;
-            // Text lines are only as high as their text; buttons keep their own height.
-            ui.spacing_mut().interact_size.y = 0.0;
-            match consumer {
-                AnyConsumer::Regular(consumer) => draw_card(ui, view, consumer),
-                AnyConsumer::Share(consumer) => share_consumers::draw_card(ui, view, consumer),
+/// Adds the consume panel's buttons to a line. *Crash* is in the inspector.
+pub fn add_panel_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: AnyConsumer<'_>) {
+    ui.spacing_mut().item_spacing.x = space::XS;
+    ui.spacing_mut().interact_size.y = size::CONTROL;
+    match consumer {
+        AnyConsumer::Share(own) => {
+            share_consumers::add_record_buttons(ui, view, own);
+            share_consumers::add_consumer_buttons(ui, view, own);
+        }
+        AnyConsumer::Regular(own) if is_steerable(own) => {
+            let toggle = match own.state {
+                ConsumerState::Paused => ConsumerAction::Resume,
+                _ => ConsumerAction::Pause,
+            };
+            add_button(ui, view, consumer, toggle);
+            if own.plan.group().is_some() {
+                let name = format!("Commit consumer {}", own.id);
+                let button = with_accessible_name(widgets::button(ui, "Commit"), &name);
+                if button
+                    .on_hover_text("Commits what it has processed.")
+                    .clicked()
+                {
+                    commit(view, own.id);
+                }
             }
-        });
+            seek::draw_menu(ui, view, own.id);
+            add_button(ui, view, consumer, ConsumerAction::Stop);
+        }
+        AnyConsumer::Regular(_) => add_buttons(ui, view, consumer),
     }
-    false
+
+    if consumer.group().is_some() && consumer.state().is_alive() {
+        let name = format!("Add a member like consumer {}", consumer.id());
+        let button = with_accessible_name(widgets::button(ui, "Add a member"), &name);
+        if button
+            .on_hover_text("Starts another consumer in this group, with the same settings.")
+            .clicked()
+        {
+            add_member(view, consumer);
+        }
+    }
 }
 
-fn draw_card(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: &ConsumerSnapshot) {
-    ui.horizontal(|ui| {
-        if widgets::link(ui, &format!("Consumer {}", consumer.id)).clicked() {
-            view.state.select(SelectedItem::Consumer(consumer.id));
+/// Whether the consumer can commit and seek.
+pub fn is_steerable(consumer: &ConsumerSnapshot) -> bool {
+    matches!(
+        consumer.state,
+        ConsumerState::Running | ConsumerState::Paused
+    )
+}
+
+pub fn commit(view: &mut ViewContext<'_>, id: u64) {
+    view.send(Command::Consumer(ConsumerRequest::Commit { id }));
+}
+
+pub fn add_member(view: &mut ViewContext<'_>, consumer: AnyConsumer<'_>) {
+    let AnyConsumer::Regular(own) = consumer else {
+        return state::start(view, consumer.restart_command());
+    };
+
+    // With the same static name, the new member would fence this one.
+    let mut other = own.clone();
+    if let ConsumerMode::Group(MemberPlan {
+        instance: Some(name),
+        ..
+    }) = &mut other.plan.reads
+    {
+        let newest = AnyConsumer::all(view.snapshot).map(AnyConsumer::id).max();
+        *name = format!("{name}-{}", newest.unwrap_or(0) + 1);
+    }
+    state::start(view, AnyConsumer::Regular(&other).restart_command());
+}
+
+pub fn draw_footer(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    consumer: AnyConsumer<'_>,
+    output: Option<&ConsumerOutput>,
+) {
+    ui.spacing_mut().interact_size.y = size::LINK_ROW;
+    let (counts, mut details) = match consumer {
+        AnyConsumer::Share(own) => share_consumers::footer_texts(view, own),
+        AnyConsumer::Regular(own) => {
+            ui.horizontal_wrapped(|ui| draw_idle_reason(ui, view, own));
+            // A remote cluster reports the offsets of visible topics only.
+            own.partitions
+                .iter()
+                .for_each(|one| view.mark_topic_visible(&one.topic));
+            let mut details = membership_text(view.snapshot, view.now, own);
+            if own.state.is_alive() {
+                details = format!("{details} · {}", assignment_text(own));
+            }
+            (counts_text(view, own, output), details)
         }
+    };
+    if let Some(left_out @ 1..) = output.map(|output| output.left_out) {
+        details = format!(
+            "{} left out · {details}",
+            format::pluralize(left_out, "earlier line")
+        );
+    }
+
+    let colors = ColorTheme::of(ui);
+    ui.horizontal(|ui| {
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
-            state_badge(ui, consumer.state);
+            let name = format!("Inspect consumer {}", consumer.id());
+            if with_accessible_name(widgets::small_link(ui, "Inspect"), &name).clicked() {
+                view.state.select(SelectedItem::Consumer(consumer.id()));
+            }
+            ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
+                widgets::elided_label(ui, &counts, theme::small(), colors.text);
+                if ui.available_width() >= size::COLUMN_MIN {
+                    widgets::elided_label(ui, &details, theme::small(), colors.muted);
+                }
+            });
         });
     });
-    let lines = [
-        membership_text(view.snapshot, view.now, consumer),
-        assignment_text(consumer),
-        stats_text(view.snapshot, view.consumer_rate(consumer), consumer),
-    ];
-    let width = ui.available_width();
-    for (line, mono) in lines.into_iter().zip([false, false, true]) {
-        let theme = ColorTheme::of(ui);
-        let (font, ink) = if mono {
-            (theme::mono_small(), theme.text)
-        } else {
-            (theme::small(), theme.muted)
-        };
-        let galley = widgets::elided(ui, &line, font, ink, width);
-        let is_truncated = galley.elided;
-        let shown = ui.add(egui::Label::new(galley));
-        shown.widget_info(|| WidgetInfo::labeled(Role::Label, true, &line));
-        if is_truncated {
-            shown.on_hover_text(line);
-        }
+}
+
+/// `Read 187 · committed 184 · lag 3`.
+fn counts_text(
+    view: &ViewContext<'_>,
+    consumer: &ConsumerSnapshot,
+    output: Option<&ConsumerOutput>,
+) -> String {
+    let mut parts = vec![format!("Read {}", format::count(consumer.records))];
+    if let Some(output) = output.filter(|_| consumer.plan.group().is_some()) {
+        parts.push(format!(
+            "committed {}",
+            format::count(output.committed_records)
+        ));
     }
-    if consumer.state.is_alive() {
-        let newest = &consumer.newest[..consumer.newest.len().min(RECORDS_PER_CONSUMER)];
-        draw_records(ui, view, newest);
-        draw_idle_reason(ui, view, consumer);
+    if consumer.state == ConsumerState::Crashed && consumer.in_hand > 0 {
+        parts.push(format!("{} unprocessed", format::count(consumer.in_hand)));
     }
-    if let Some(error) = &consumer.last_error {
-        widgets::small_wrapped(ui, &format!("{}: {}", error.name, error.sentence()));
-    }
-    draw_buttons(ui, view, consumer);
+    let lag = committed_lag(consumer, view.snapshot).filter(|_| consumer.state.is_alive());
+    parts.extend(lag.map(|lag| format!("lag {}", format::signed(lag))));
+    parts.join(" · ")
 }
 
 /// If a consumer has read nothing, explains why and offers a remedy.
@@ -103,19 +181,37 @@ pub fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: &Consumer
     });
 }
 
-/// Adds the buttons that pause, crash, remove or restart a consumer to a line.
+/// Adds the buttons that pause, crash, stop or restart a consumer to a line.
 pub fn add_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: AnyConsumer<'_>) {
-    for act in available_actions(consumer.state()) {
-        let button = match (act, consumer) {
-            // A share consumer hangs instead, which looks the same to its group.
-            (ConsumerAction::Pause, AnyConsumer::Share(_)) => continue,
-            (ConsumerAction::Crash, _) => widgets::danger_button(ui, act.label()),
-            _ => widgets::button(ui, act.label()),
-        };
-        let name = format!("{} consumer {}", act.label(), consumer.id());
-        button.widget_info(|| WidgetInfo::labeled(Role::Button, true, &name));
-        if button.on_hover_text(consumer.tooltip(*act)).clicked() {
-            perform(view, consumer, *act);
+    for action in available_actions(consumer.state()) {
+        // A share consumer hangs instead of pausing, which looks the same to its group.
+        if !matches!(
+            (action, consumer),
+            (ConsumerAction::Pause, AnyConsumer::Share(_))
+        ) {
+            add_button(ui, view, consumer, *action);
         }
+    }
+}
+
+fn add_button(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    consumer: AnyConsumer<'_>,
+    action: ConsumerAction,
+) {
+    let button = match action {
+        ConsumerAction::Crash => widgets::danger_button(ui, action.label()),
+        _ => widgets::button(ui, action.label()),
+    };
+    let name = format!("{} consumer {}", action.label(), consumer.id());
+    if with_accessible_name(button, &name)
+        .on_hover_text(consumer.tooltip(action))
+        .clicked()
+    {
+        if action == ConsumerAction::StartAgain {
+            state::await_consumer(view);
+        }
+        perform(view, consumer, action);
     }
 }

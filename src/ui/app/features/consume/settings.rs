@@ -5,7 +5,7 @@ use klar_widgets as widgets;
 
 use super::form::{ConsumeForm, ConsumerKind};
 use super::state::ConsumePanelState;
-use super::{panel, share_consumers};
+use super::{form_page, share_consumers};
 use crate::context::ViewContext;
 
 /// The word that a field's errors begin with, whether it differs from its default, and the function that draws it.
@@ -13,11 +13,16 @@ type FoldedField = (&'static str, bool, fn(&mut Ui, &mut ConsumeForm));
 
 fn folded_fields(form: &ConsumeForm) -> Vec<FoldedField> {
     let usual = ConsumeForm::default();
-    let rate: FoldedField = ("Rate", form.rate != usual.rate, panel::rate_field);
+    let rate: FoldedField = ("Rate", form.rate != usual.rate, form_page::rate_field);
     let isolation: FoldedField = (
         "Isolation",
         form.isolation != usual.isolation,
-        panel::isolation_field,
+        form_page::isolation_field,
+    );
+    let members: FoldedField = (
+        "Members",
+        form.members != usual.members,
+        form_page::members_field,
     );
     let has_poll = form.max_poll_records != usual.max_poll_records;
     let has_name = form.instance_id != usual.instance_id;
@@ -30,23 +35,28 @@ fn folded_fields(form: &ConsumeForm) -> Vec<FoldedField> {
 
     match form.kind {
         ConsumerKind::Standalone => vec![rate, isolation],
-        ConsumerKind::Share => vec![("After", has_behaviour, share_consumers::draw_fields)],
+        ConsumerKind::Share => vec![
+            members,
+            ("After", has_behaviour, share_consumers::draw_fields),
+        ],
         ConsumerKind::Group => vec![
+            members,
+            ("Subscribe", form.by_pattern, form_page::subscription_field),
             rate,
             (
                 "Start",
                 form.reset != usual.reset,
-                panel::offset_reset_field,
+                form_page::offset_reset_field,
             ),
             isolation,
             (
                 "Interval",
                 form.commit != usual.commit,
-                panel::commit_fields,
+                form_page::commit_fields,
             ),
-            ("Poll", has_poll, panel::max_poll_field),
-            ("Session", has_protocol, panel::protocol_fields),
-            ("Static name", has_name, panel::instance_id_field),
+            ("Poll", has_poll, form_page::max_poll_field),
+            ("Session", has_protocol, form_page::protocol_fields),
+            ("Static name", has_name, form_page::instance_id_field),
         ],
     }
 }
@@ -78,6 +88,9 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm) {
 
     // A consumer that is slow on purpose must not look like a fault.
     if !is_open && form.kind != ConsumerKind::Share && !shown.contains("Rate") {
-        panel::hint(ui, &format!("Processes {} records per second.", form.rate));
+        form_page::hint(
+            ui,
+            &format!("Processes up to {} records per second.", form.rate),
+        );
     }
 }

@@ -1,6 +1,6 @@
-//! The parts of the consume panel for klar's own share consumers: the form's fields, and a consumer's card and buttons.
+//! The parts of the consume panel for klar's own share consumers: the form's fields, and a consumer's footer and buttons.
 
-use egui::{Align, Layout, Role, Ui, WidgetInfo};
+use egui::{Role, Ui, WidgetInfo};
 use klar_model::{
     AcknowledgeType, Command, HeldRecord, ShareBehaviour, ShareCommand, ShareConsumerSnapshot,
 };
@@ -11,16 +11,15 @@ use klar_query::share_groups::{
 };
 use klar_widgets as widgets;
 use klar_widgets::drop_down::combo;
-use klar_widgets::theme::{self, ColorTheme, space};
+use klar_widgets::theme::{ColorTheme, space};
 
 use super::actions::{acknowledge_command, toggle_hang};
 use super::form::ConsumeForm;
-use super::panel::{hint, labeled_row, number_field};
+use super::form_page::{hint, labeled_row, number_field};
 use super::running;
-use crate::components::own_consumer::{state_badge, takes_commands};
+use crate::components::own_consumer::takes_commands;
 use crate::context::ViewContext;
 use crate::context::sent_command::SentCommand;
-use crate::context::state::SelectedItem;
 
 const ACKNOWLEDGEMENTS: [(AcknowledgeType, &str, &str); 3] = [
     (
@@ -74,7 +73,6 @@ pub fn draw_start_note(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut Consu
     {
         return;
     }
-    widgets::divider(ui);
     form.earliest_sent.take_if(|(group, _)| *group != name);
     if let Some((_, sent)) = &mut form.earliest_sent {
         sent.observe(view.snapshot);
@@ -100,89 +98,69 @@ pub fn draw_start_note(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut Consu
     }
 }
 
-/// Draws a consumer for the list of running ones.
-pub fn draw_card(ui: &mut Ui, view: &mut ViewContext<'_>, own: &ShareConsumerSnapshot) {
-    ui.horizontal(|ui| {
-        if widgets::link(ui, &format!("Consumer {}", own.id)).clicked() {
-            view.state.select(SelectedItem::Consumer(own.id));
+/// The footer's two texts: what the consumer holds and has done, and its group and behaviour.
+pub fn footer_texts(view: &ViewContext<'_>, own: &ShareConsumerSnapshot) -> (String, String) {
+    let held = match (own.held.first(), own.held_count) {
+        (Some(HeldRecord { record, .. }), 1) => {
+            let offset = format::signed(record.offset.0);
+            format!("{}-{} @ {offset}", record.topic, record.partition)
         }
-        ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
-            state_badge(ui, own.state);
-        });
-    });
-    let group = &own.plan.group;
-    let name = format!("Share group {}", klar_model::one_line(group));
-    if view.snapshot.share_group(group).is_none() {
-        widgets::small(ui, &name);
-    } else if widgets::small_link(ui, &name).clicked() {
-        view.state.open_group(group);
-    }
-    let counts = counts_text(&own.counts);
-    let behaviour = behaviour_label(own.plan.behaviour);
-    let line = format!("{behaviour} · {counts}");
-    widgets::small_wrapped(ui, line.trim_end_matches(" · "));
-    if own.state.is_alive() {
-        // It is always one line, so that the buttons below it stay in place.
-        let held = match (own.held.first(), own.held_count) {
-            (Some(HeldRecord { record, .. }), 1) => {
-                let offset = format::signed(record.offset.0);
-                format!("{}-{} @ {offset}", record.topic, record.partition)
-            }
-            (_, count) => format::pluralize(count.into(), "record"),
-        };
-        let verb = if has_lost_its_locks(view.snapshot, own) {
-            "lost its lock on"
-        } else {
-            "holds"
-        };
-        let (font, ink) = (theme::small(), ColorTheme::of(ui).text);
-        let width = ui.available_width();
-        ui.label(widgets::elided(
-            ui,
-            &format!("{verb} {held}"),
-            font,
-            ink,
-            width,
-        ));
-    }
-    if let Some(error) = &own.last_error {
-        widgets::small_wrapped(ui, &format!("{}: {}", error.name, error.sentence()));
-    }
-    draw_buttons(ui, view, own);
+        (_, count) => format::pluralize(count.into(), "record"),
+    };
+    let verb = if has_lost_its_locks(view.snapshot, own) {
+        "Lost its lock on"
+    } else {
+        "Holds"
+    };
+
+    let counts = format!("{verb} {held} · {}", counts_text(&own.counts));
+    let (group, behaviour) = (
+        klar_model::one_line(&own.plan.group),
+        behaviour_label(own.plan.behaviour),
+    );
+    (
+        counts.trim_end_matches(" · ").to_owned(),
+        format!("share group {group} · {behaviour}"),
+    )
 }
 
-/// Draws the buttons that act on a consumer's first record, and those that act on the consumer.
+/// Draws the buttons that act on a consumer's first record, and below them those that act on the consumer.
 pub fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, own: &ShareConsumerSnapshot) {
-    let add_button = |ui: &mut Ui, is_enabled, label: &str, tooltip: &str| {
-        let button = widgets::button_if(ui, is_enabled, label, "It holds no record.");
-        let name = format!("{label}, consumer {}", own.id);
-        button.widget_info(|| WidgetInfo::labeled(Role::Button, is_enabled, &name));
-        button.on_hover_text(tooltip).clicked()
-    };
     if takes_commands(own) {
         ui.add_space(space::XS);
-        ui.horizontal_wrapped(|ui| {
-            ui.spacing_mut().item_spacing.x = space::XS;
-            for (how, label, tooltip) in ACKNOWLEDGEMENTS {
-                if add_button(ui, own.held_count > 0, label, tooltip) {
-                    view.send(acknowledge_command(own.id, how));
-                }
-            }
-        });
+        ui.horizontal_wrapped(|ui| add_record_buttons(ui, view, own));
     }
     ui.add_space(space::XS);
-    ui.horizontal_wrapped(|ui| {
-        ui.spacing_mut().item_spacing.x = space::XS;
-        let (label, tooltip) = match own.plan.behaviour {
-            ShareBehaviour::Hang => ("Back to work", "Acknowledges and fetches records again."),
-            _ => (
-                "Hang",
-                "Keeps its records and its heartbeat, but does nothing, so that its locks expire.",
-            ),
-        };
-        if takes_commands(own) && add_button(ui, true, label, tooltip) {
-            toggle_hang(view, own);
+    ui.horizontal_wrapped(|ui| add_consumer_buttons(ui, view, own));
+}
+
+pub fn add_record_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, own: &ShareConsumerSnapshot) {
+    ui.spacing_mut().item_spacing.x = space::XS;
+    for (how, label, tooltip) in ACKNOWLEDGEMENTS {
+        if takes_commands(own) && add_button(ui, own.id, own.held_count > 0, label, tooltip) {
+            view.send(acknowledge_command(own.id, how));
         }
-        running::add_buttons(ui, view, AnyConsumer::Share(own));
-    });
+    }
+}
+
+pub fn add_consumer_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, own: &ShareConsumerSnapshot) {
+    ui.spacing_mut().item_spacing.x = space::XS;
+    let (label, tooltip) = match own.plan.behaviour {
+        ShareBehaviour::Hang => ("Back to work", "Acknowledges and fetches records again."),
+        _ => (
+            "Hang",
+            "Keeps its records and its heartbeat, but does nothing, so that its locks expire.",
+        ),
+    };
+    if takes_commands(own) && add_button(ui, own.id, true, label, tooltip) {
+        toggle_hang(view, own);
+    }
+    running::add_buttons(ui, view, AnyConsumer::Share(own));
+}
+
+fn add_button(ui: &mut Ui, consumer: u64, is_enabled: bool, label: &str, tooltip: &str) -> bool {
+    let button = widgets::button_if(ui, is_enabled, label, "It holds no record.");
+    let name = format!("{label}, consumer {consumer}");
+    button.widget_info(|| WidgetInfo::labeled(Role::Button, is_enabled, &name));
+    button.on_hover_text(tooltip).clicked()
 }

@@ -3,19 +3,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_model::ClusterSnapshot;
-use klar_model::ShareBehaviour;
+use klar_model::{Command, ShareBehaviour};
 use klar_query::any_group::AnyGroup;
+use klar_query::consumers::AnyConsumer;
 
 use super::form::ConsumeForm;
-use crate::context::sent_command::SentCommand;
-use crate::context::state::{FormPanel, UiState, ViewKey};
+use super::seek::SeekForm;
+use crate::context::ViewContext;
+use crate::context::shortcut_scope::ShortcutScope;
+use crate::context::state::notices::NoticePolicy;
+use crate::context::state::{UiState, ViewKey};
 
 #[derive(Debug, Clone, Default)]
 pub struct ConsumePanelState {
     /// What is typed in the consume panel; kept while it is closed.
     pub form: ConsumeForm,
-    /// The newest command sent from the consume panel, whose outcome it shows.
-    pub sent: Option<SentCommand>,
+    /// The consumers that have a tab. One that has ended keeps it until the panel is closed.
+    pub(super) tabs: BTreeSet<u64>,
+    /// The highest id when the panel last asked for a consumer. The first one after it gets the panel.
+    pub(super) awaited_after: Option<u64>,
+    pub(super) seek: Option<SeekForm>,
     /// What klar's own consumers did before they were made to hang, by their id.
     pub behaviour_before_hang: BTreeMap<u64, ShareBehaviour>,
     /// The fields that show while their fold is closed. They stay when typing passes through their default.
@@ -46,8 +53,13 @@ impl UiState {
                 .get_mut::<ConsumePanelState>()
                 .form
                 .prefill_for_topic(&topic);
+        } else {
+            self.features
+                .get_mut::<ConsumePanelState>()
+                .form
+                .needs_free_group = true;
         }
-        self.show_consume_panel();
+        self.show_consume_form();
     }
 
     /// Opens the consume panel on this topic.
@@ -56,7 +68,7 @@ impl UiState {
             .get_mut::<ConsumePanelState>()
             .form
             .prefill_for_topic(topic);
-        self.show_consume_panel();
+        self.show_consume_form();
     }
 
     /// Opens the consume panel for one more member of this group.
@@ -67,20 +79,34 @@ impl UiState {
                 .form
                 .prefill_for_group(group);
         }
-        self.show_consume_panel();
+        self.show_consume_form();
     }
 
-    fn show_consume_panel(&mut self) {
-        self.show_form(FormPanel::Consume);
-        let panel = self.features.get_mut::<ConsumePanelState>();
-        panel.sent = None;
-        panel.unfolded_fields.clear();
+    fn show_consume_form(&mut self) {
+        self.consume_panel.shows_form = true;
+        self.consume_panel.focuses_form = true;
+        self.shortcut_scope = ShortcutScope::Elsewhere;
+        self.features
+            .get_mut::<ConsumePanelState>()
+            .unfolded_fields
+            .clear();
     }
 }
 
-/// Picks up the outcome of the panel's command.
-pub fn observe(state: &mut UiState, snapshot: &ClusterSnapshot) {
-    if let Some(sent) = &mut state.features.get_mut::<ConsumePanelState>().sent {
-        sent.observe(snapshot);
+/// Shows the next consumer that starts. On a remote cluster, that happens only after a confirmation.
+pub(super) fn await_consumer(view: &mut ViewContext<'_>) {
+    let newest = AnyConsumer::all(view.snapshot).map(AnyConsumer::id).max();
+    view.state
+        .features
+        .get_mut::<ConsumePanelState>()
+        .awaited_after = Some(newest.unwrap_or(0));
+}
+
+/// Sends a command that starts consumers. The new tab confirms it, so only a failure gets a notice.
+pub(super) fn start(view: &mut ViewContext<'_>, command: Command) {
+    await_consumer(view);
+    match view.send_quietly(command) {
+        Some(id) => view.notices.await_outcome(id, NoticePolicy::FailuresOnly),
+        None => view.notify_not_sent(),
     }
 }

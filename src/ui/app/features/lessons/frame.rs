@@ -20,6 +20,7 @@ pub fn draw(
     ui: &mut Ui,
     view: &mut ViewContext<'_>,
     draw_side_panel: DrawPart,
+    draw_bottom_panel: DrawPart,
     draw_cluster: stage::DrawClusterDiagram,
 ) {
     let theme = ColorTheme::of(ui);
@@ -43,6 +44,7 @@ pub fn draw(
         .resizable(false)
         .frame(frame(theme.panel, margin, space::M))
         .show(ui, |ui| draw_side_panel(ui, view));
+    draw_bottom_panel(ui, view);
     let top = if ui.available_height() < stage_measures::TALL_STAGE {
         space::S
     } else {

@@ -368,6 +368,7 @@ impl UiState {
     pub fn show_lesson(&mut self) {
         self.playback = None;
         self.close_panels();
+        self.consume_panel.close();
         self.close_record();
         let has_task = super::find_panel::open_task(self).is_some();
         self.go_to(if has_task || self.open_incident().is_some() {

@@ -148,9 +148,9 @@ pub const ACTIONS: &[UiAction] = &[
     ),
     without_shortcut(
         "Clients",
-        "Remove this consumer",
-        |view| can_perform(view, ConsumerAction::Remove),
-        |view| perform_on_selected(view, ConsumerAction::Remove),
+        "Stop this consumer",
+        |view| can_perform(view, ConsumerAction::Stop),
+        |view| perform_on_selected(view, ConsumerAction::Stop),
     ),
     without_shortcut(
         "Clients",

@@ -167,7 +167,8 @@ fn run_shortcut(press: &KeyPress, views: &[ViewKey], context: &mut ViewContext<'
     }
 
     let state = &*context.state;
-    let is_typing = ctx.text_edit_focused() || state.focus_filter;
+    let is_typing =
+        ctx.text_edit_focused() || state.focus_filter || state.consume_panel.focuses_form;
     let cancels_drag = press.key == Key::Escape && ctx.drag_stopped_id().is_some();
     if state.dialog.is_some() || egui::Popup::is_any_open(ctx) || cancels_drag {
         return false;

@@ -2,7 +2,7 @@
 
 use egui_kittest::kittest::{NodeT, Queryable};
 use klar_app::context::state::{ClientsTab, SelectedItem, ShareGroupTab, UiState, ViewKey};
-use klar_app::features::consume::form::{ConsumePanelPage, ConsumerKind};
+use klar_app::features::consume::form::ConsumerKind;
 use klar_app::features::consume::state::ConsumePanelState;
 use klar_model::*;
 
@@ -20,9 +20,8 @@ fn the_panel_and_the_inspector_are_legible_across_themes_and_sizes() {
     let fixture = fake::mailers();
     check_screen("share-consume", &fixture, new_share_group);
     check_screen("share-running", &fixture, |state| {
-        state.consume_from(TOPIC);
         state.go_to(ViewKey::Clients);
-        state.features.get_mut::<ConsumePanelState>().form.page = ConsumePanelPage::Running;
+        state.consume_panel.show_consumer(1);
     });
     check_screen("share-consumer", &fixture, |state| {
         state.open_group(GROUP);
@@ -39,13 +38,13 @@ fn a_member_is_added_from_the_page() {
     click(&mut window, "Consumer settings");
     let field = "Processing time in milliseconds";
     type_over(&mut window, field, "soon");
-    let start = window.get_by_label("Start a member");
+    let start = window.get_by_label("Start consuming");
     assert!(start.accesskit_node().is_disabled());
     type_over(&mut window, field, "1,000");
     click(&mut window, "In a group");
     window.get_by_label("Group: mailers is a share group");
     click(&mut window, "Share group");
-    click(&mut window, "Start a member");
+    click(&mut window, "Start consuming");
     let (plan, members) = (fake::plan(ShareBehaviour::Accept), 1);
     let start = Command::share(ShareCommand::StartConsumers { plan, members });
     assert_eq!(fixture.commands(), [start]);
@@ -87,7 +86,7 @@ fn a_click_on_a_member_offers_what_it_can_do() {
     fixture.edit(|snapshot| snapshot.share_consumers[0].plan.behaviour = ShareBehaviour::Hang);
     click(&mut window, "Back to work, consumer 1");
     click(&mut window, "Crash consumer 1");
-    click(&mut window, "Remove consumer 1");
+    click(&mut window, "Stop consumer 1");
     let acknowledge = |how| Command::share(ShareCommand::Acknowledge { id: 1, how });
     let behave = |behaviour| Command::share(ShareCommand::SetBehaviour { id: 1, behaviour });
     let expected = [

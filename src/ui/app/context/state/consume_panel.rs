@@ -1,0 +1,59 @@
+//! What the consume panel shows. It lies below the view, so it is independent of the panel beside it.
+
+use klar_model::{Command, CommandId, ConsumerRequest};
+
+use super::UiState;
+
+/// The panel is closed while it has neither the form nor a consumer.
+#[derive(Debug, Clone, Default)]
+pub struct ConsumePanelTabs {
+    /// Whether the form for a new consumer covers `consumer`.
+    pub shows_form: bool,
+    pub consumer: Option<u64>,
+    /// The form has just opened, and takes the keyboard focus in this frame.
+    pub focuses_form: bool,
+    /// The consumer whose output the cluster was last asked for.
+    watched: Option<u64>,
+}
+
+impl ConsumePanelTabs {
+    pub fn is_open(&self) -> bool {
+        self.shows_form || self.consumer.is_some()
+    }
+
+    pub fn show_consumer(&mut self, id: u64) {
+        (self.shows_form, self.consumer) = (false, Some(id));
+    }
+
+    pub fn close(&mut self) {
+        (self.shows_form, self.consumer) = (false, None);
+    }
+}
+
+impl UiState {
+    /// The past has no output, so the panel is hidden until the window is live again.
+    pub fn shows_consume_panel(&self) -> bool {
+        self.consume_panel.is_open() && self.playback.is_none() && !self.presenter.is_exporting
+    }
+
+    pub fn shows_consume_form(&self) -> bool {
+        self.shows_consume_panel() && self.consume_panel.shows_form
+    }
+
+    /// Asks for the output of the panel's consumer, if that has changed. Call after each frame.
+    pub fn send_watched_consumer(&mut self, send: impl FnOnce(Command) -> Option<CommandId>) {
+        // The cluster forgets what a window has watched when it detaches.
+        if self.is_detached() {
+            self.consume_panel.watched = None;
+            return;
+        }
+
+        let panel = &mut self.consume_panel;
+        if panel.watched != panel.consumer {
+            let ids = Vec::from_iter(panel.consumer);
+            if send(Command::Consumer(ConsumerRequest::Watch { ids })).is_some() {
+                panel.watched = panel.consumer;
+            }
+        }
+    }
+}

@@ -1,0 +1,433 @@
+//! The consume panel's form, which starts group members or standalone consumers that klar runs itself.
+
+use egui::{ComboBox, Key, Response, Role, ScrollArea, Ui, WidgetInfo, vec2};
+use klar_model::{AutoOffsetReset, ClassicAssignor, Isolation};
+use klar_query::any_group::AnyGroup;
+use klar_query::consumers::isolation_description;
+use klar_query::format;
+use klar_query::time::field_hint;
+use klar_widgets as widgets;
+use klar_widgets::drop_down::combo;
+use klar_widgets::theme::{self, ColorTheme, size, space};
+
+use super::form::{CommitChoice, ConsumeForm, ConsumeFrom, ConsumerKind};
+use super::state::{self, ConsumePanelState};
+use super::{settings, share_consumers};
+use crate::context::ViewContext;
+
+const LABEL_WIDTH: f32 = 84.0;
+/// The most names in the drop-downs beside the fields; others can be typed.
+const MAX_OFFERED_NAMES: usize = 200;
+
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    // The form is taken out while it is drawn, so that the rest of the context can still be borrowed.
+    let mut form = std::mem::take(&mut view.state.features.get_mut::<ConsumePanelState>().form);
+    form.suggest_topic(view.snapshot);
+    form.suggest_group(view.snapshot);
+
+    // A slow frame may deliver `Enter` together with the key that opens the form.
+    let is_entered =
+        is_entered_in(ui, view.state.consume_panel.focuses_form) && view.state.dialog.is_none();
+    let height = ui.available_height() - size::CONTROL - ui.spacing().item_spacing.y;
+    ScrollArea::vertical()
+        .id_salt("consume form")
+        .max_height(height)
+        .min_scrolled_height(0.0)
+        .auto_shrink([false, true])
+        .show(ui, |ui| {
+            ui.set_width((ui.available_width() - space::M).min(size::DIALOG));
+            draw_form(ui, view, &mut form);
+        });
+    draw_start_button(ui, view, &form, is_entered);
+
+    view.state.features.get_mut::<ConsumePanelState>().form = form;
+}
+
+/// Whether `Enter` was pressed in a text field inside `ui`, or in one that is about to get the focus. Call it before the
+/// fields are drawn, because they give up the focus.
+pub(super) fn is_entered_in(ui: &Ui, is_taking_focus: bool) -> bool {
+    let ctx = ui.ctx();
+    let field = ctx
+        .memory(|memory| memory.focused())
+        .filter(|_| ctx.text_edit_focused());
+    let field = field.and_then(|id| ctx.read_response(id));
+    let is_inside = field.is_some_and(|field| ui.max_rect().contains(field.rect.center()));
+    (is_inside || is_taking_focus)
+        && ui.input(|input| input.modifiers.is_none() && input.key_pressed(Key::Enter))
+}
+
+fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm) {
+    let kinds = [
+        (ConsumerKind::Group, "In a group"),
+        (ConsumerKind::Share, "Share group"),
+        (ConsumerKind::Standalone, "Standalone"),
+    ];
+    widgets::choices(ui, &mut form.kind, &kinds);
+    match form.kind {
+        ConsumerKind::Share => {
+            topic_names_field(ui, view, form);
+            group_field(ui, view, form);
+            share_consumers::draw_start_note(ui, view, form);
+        }
+        ConsumerKind::Group => {
+            if form.by_pattern {
+                pattern_field(ui, view, form);
+            } else {
+                topic_names_field(ui, view, form);
+            }
+            group_field(ui, view, form);
+        }
+        ConsumerKind::Standalone => {
+            topic_field(ui, view, form);
+            labeled_row(ui, "Partition", |ui| partition_field(ui, form));
+            start_position_fields(ui, form, view.wall_time().as_ms());
+            hint(ui, "Reads without a group and commits no offsets.");
+        }
+    }
+    settings::draw(ui, view, form);
+}
+
+/// Draws a label and its control on one line.
+pub fn labeled_row(ui: &mut Ui, label: &str, value: impl FnOnce(&mut Ui)) {
+    ui.horizontal(|ui| {
+        let cell = vec2(LABEL_WIDTH, size::CONTROL);
+        widgets::term_cell(ui, label, theme::body(), ColorTheme::of(ui).muted, cell);
+        value(ui);
+    });
+}
+
+/// Draws a note below a control that explains its effect.
+pub fn hint(ui: &mut Ui, text: &str) {
+    widgets::small_wrapped(ui, text);
+}
+
+/// Draws a text field with a drop-down of names beside it. Returns the name that was chosen.
+fn field_with_suggestions(
+    ui: &mut Ui,
+    text: &mut String,
+    [label, name, list]: [&str; 3],
+    takes_focus: bool,
+    names: Vec<String>,
+) -> Option<String> {
+    let mut chosen = None;
+    labeled_row(ui, label, |ui| {
+        let width = ui.available_width() - 2.0 * size::CONTROL;
+        let field = widgets::text_field(ui, text, name, width);
+        if takes_focus {
+            widgets::focus_and_select(&field, text);
+        }
+        ComboBox::from_id_salt(list)
+            .selected_text("")
+            .width(size::CONTROL)
+            .height(size::MENU)
+            .show_ui(ui, |ui| {
+                for name in names {
+                    if ui.selectable_label(false, &name).clicked() {
+                        chosen = Some(name);
+                    }
+                }
+            })
+            .response
+            .widget_info(|| WidgetInfo::labeled(Role::ComboBox, true, list));
+    });
+    chosen
+}
+
+fn group_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
+    let wants_share = form.kind == ConsumerKind::Share;
+    let groups = AnyGroup::all(view.snapshot);
+    let groups = groups.filter(|group| matches!(group, AnyGroup::Share(_)) == wants_share);
+    let groups = groups.take(MAX_OFFERED_NAMES);
+    let groups = groups.map(|group| group.name().to_owned()).collect();
+    if let Some(name) = field_with_suggestions(
+        ui,
+        &mut form.group,
+        ["Group", "Group id", "Choose a group"],
+        false,
+        groups,
+    ) && let Some(group) = AnyGroup::find(view.snapshot, &name)
+    {
+        form.prefill_for_group(group);
+    }
+    let known = AnyGroup::find(view.snapshot, form.group.trim());
+    if let Some(group) = known {
+        let members = group.member_count() as u64;
+        let text = format!(
+            "It has {}. What klar's member reads counts as read for the whole group.",
+            format::pluralize(members, "member")
+        );
+        widgets::small_wrapped(ui, &text);
+    }
+}
+
+fn topic_names(view: &ViewContext<'_>) -> Vec<String> {
+    let topics = view.snapshot.topics.iter();
+    let topics = topics
+        .filter(|topic| !topic.internal)
+        .take(MAX_OFFERED_NAMES);
+    topics.map(|topic| topic.name.clone()).collect()
+}
+
+fn pattern_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
+    labeled_row(ui, "Pattern", |ui| {
+        let width = ui.available_width() - space::S;
+        let field = widgets::text_field(ui, &mut form.pattern, "Topic name pattern", width)
+            .on_hover_text("A regular expression that must match the whole topic name");
+        if view.state.consume_panel.focuses_form {
+            widgets::focus_and_select(&field, &form.pattern);
+        }
+    });
+}
+
+pub(super) fn subscription_field(ui: &mut Ui, form: &mut ConsumeForm) {
+    labeled_row(ui, "Subscribe", |ui| {
+        let all = [(false, "by name"), (true, "by pattern")];
+        combo(ui, "Subscribe", &mut form.by_pattern, &all);
+    });
+}
+
+fn topic_names_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
+    let names = topic_names(view);
+    if let Some(name) = field_with_suggestions(
+        ui,
+        &mut form.topics,
+        ["Topics", "Topic names", "Add a topic"],
+        view.state.consume_panel.focuses_form,
+        names,
+    ) {
+        form.add_topic(&name);
+    }
+    let missing = form.topic_names().into_iter();
+    let missing: Vec<String> = missing.filter(|name| view.topic(name).is_none()).collect();
+    if !missing.is_empty() {
+        let text = format!(
+            "Not created yet: {}. Consuming starts once it exists.",
+            missing.join(", ")
+        );
+        widgets::small_wrapped(ui, &text);
+    }
+}
+
+fn topic_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
+    let names = topic_names(view);
+    if let Some(name) = field_with_suggestions(
+        ui,
+        &mut form.topic,
+        ["Topic", "Topic to read", "Choose the topic to read"],
+        view.state.consume_panel.focuses_form,
+        names,
+    ) {
+        form.topic = name;
+    }
+    if !form.topic.is_empty() && view.topic(form.topic.trim()).is_none() {
+        widgets::small(ui, "Not created yet. Consuming starts once it exists.");
+    }
+}
+
+pub(super) fn protocol_fields(ui: &mut Ui, form: &mut ConsumeForm) {
+    labeled_row(ui, "Protocol", |ui| {
+        let all = [(false, "classic"), (true, "consumer (KIP-848)")];
+        combo(ui, "Protocol", &mut form.uses_consumer_protocol, &all);
+    });
+    labeled_row(ui, "Assignor", |ui| {
+        if form.uses_consumer_protocol {
+            let all = [
+                ("", "coordinator's choice"),
+                ("uniform", "uniform"),
+                ("range", "range"),
+            ];
+            combo(ui, "Remote assignor", &mut form.remote_assignor, &all);
+        } else {
+            let all = ClassicAssignor::ALL.map(|one| (one, one.name()));
+            combo(ui, "Assignor", &mut form.assignor, &all);
+        }
+    });
+    if form.uses_consumer_protocol {
+        hint(
+            ui,
+            "The coordinator assigns the partitions and sets the session timeout.",
+        );
+        return;
+    }
+    labeled_row(ui, "Session", |ui| {
+        number_field(
+            ui,
+            &mut form.session_timeout,
+            "Session timeout in milliseconds",
+            "ms",
+        )
+        .on_hover_text("session.timeout.ms");
+    });
+    let text = "A crashed member is removed after this long. Kafka's default is 45,000.";
+    hint(ui, text);
+}
+
+/// A field for a number, and its unit.
+pub fn number_field(ui: &mut Ui, text: &mut String, label: &str, unit: &str) -> Response {
+    let field = widgets::number_input(ui, text, label);
+    widgets::muted(ui, unit);
+    field
+}
+
+pub(super) fn offset_reset_field(ui: &mut Ui, form: &mut ConsumeForm) {
+    labeled_row(ui, "Start", |ui| {
+        let all = [
+            (AutoOffsetReset::Earliest, "earliest"),
+            (AutoOffsetReset::Latest, "latest"),
+        ];
+        combo(
+            ui,
+            "Start position without a committed offset",
+            &mut form.reset,
+            &all,
+        );
+    });
+    hint(ui, "Applies where the group has no committed offset.");
+}
+
+pub(super) fn isolation_field(ui: &mut Ui, form: &mut ConsumeForm) {
+    let all = [Isolation::ReadUncommitted, Isolation::ReadCommitted].map(|one| (one, one.name()));
+    labeled_row(ui, "Isolation", |ui| {
+        combo(ui, "Isolation level", &mut form.isolation, &all);
+    });
+    hint(ui, isolation_description(form.isolation));
+}
+
+pub(super) fn commit_fields(ui: &mut Ui, form: &mut ConsumeForm) {
+    let all = [
+        (CommitChoice::After, "after processing"),
+        (CommitChoice::Before, "before processing"),
+        (CommitChoice::Interval, "at an interval"),
+        (CommitChoice::Never, "never"),
+    ];
+    labeled_row(ui, "Commit", |ui| {
+        combo(ui, "Commit", &mut form.commit, &all)
+    });
+    if form.commit == CommitChoice::Interval {
+        labeled_row(ui, "Every", |ui| {
+            number_field(
+                ui,
+                &mut form.commit_interval,
+                "Commit interval in milliseconds",
+                "ms",
+            )
+            .on_hover_text("auto.commit.interval.ms");
+        });
+    }
+    hint(
+        ui,
+        match form.commit {
+            CommitChoice::After => "At least once: records may be redelivered after a crash.",
+            CommitChoice::Before => "At most once: records may be lost in a crash.",
+            CommitChoice::Interval => "At least once, like Kafka's auto-commit.",
+            CommitChoice::Never => "Everything is redelivered after a crash or a rebalance.",
+        },
+    );
+}
+
+pub(super) fn max_poll_field(ui: &mut Ui, form: &mut ConsumeForm) {
+    labeled_row(ui, "Poll", |ui| {
+        number_field(
+            ui,
+            &mut form.max_poll_records,
+            "Records per poll",
+            "records",
+        )
+        .on_hover_text("max.poll.records");
+    });
+    hint(
+        ui,
+        "Each poll is committed as a whole, and a rebalance waits for it. Kafka's default is 500.",
+    );
+}
+
+pub(super) fn rate_field(ui: &mut Ui, form: &mut ConsumeForm) {
+    labeled_row(ui, "Rate", |ui| {
+        widgets::number_input(ui, &mut form.rate, "Records processed per second")
+            .on_hover_text("0 means no limit");
+        let unit = match form.records_per_s() {
+            Ok(0.0) => "no limit",
+            _ => "records/s",
+        };
+        widgets::muted(ui, unit);
+    });
+}
+
+pub(super) fn members_field(ui: &mut Ui, form: &mut ConsumeForm) {
+    labeled_row(ui, "Members", |ui| {
+        widgets::number_input(ui, &mut form.members, "Members to start");
+    });
+}
+
+pub(super) fn instance_id_field(ui: &mut Ui, form: &mut ConsumeForm) {
+    labeled_row(ui, "Static name", |ui| {
+        let width = ui.available_width() - space::S;
+        widgets::text_field(ui, &mut form.instance_id, "Static name", width).on_hover_text(
+        "group.instance.id: a static member can rejoin within the session timeout without a rebalance. Leave empty \
+         for a dynamic member.",
+    );
+    });
+}
+
+fn partition_field(ui: &mut Ui, form: &mut ConsumeForm) {
+    number_field(ui, &mut form.partition, "Partition number", "empty: all");
+}
+
+fn start_position_fields(ui: &mut Ui, form: &mut ConsumeForm, now_ms: i64) {
+    let all = [
+        (ConsumeFrom::Earliest, "earliest"),
+        (ConsumeFrom::Latest, "latest"),
+        (ConsumeFrom::Offset, "an offset"),
+        (ConsumeFrom::Time, "a time"),
+    ];
+    labeled_row(ui, "Start", |ui| combo(ui, "Start", &mut form.from, &all));
+    let (label, name, text) = match form.from {
+        ConsumeFrom::Offset => ("Offset", "Start offset", &mut form.offset),
+        ConsumeFrom::Time => ("Time", "Start time", &mut form.time),
+        ConsumeFrom::Earliest | ConsumeFrom::Latest => return,
+    };
+    labeled_row(ui, label, |ui| {
+        let width = ui.available_width() - space::S;
+        widgets::text_field(ui, text, name, width);
+    });
+    if form.from == ConsumeFrom::Time
+        && let Some(reading) = field_hint(&form.time, now_ms)
+    {
+        hint(ui, &reading);
+    }
+}
+
+fn draw_start_button(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    form: &ConsumeForm,
+    is_entered: bool,
+) {
+    let command = match view.read_only_reason() {
+        Some(why) => Err(why.to_owned()),
+        None => form.command(view.wall_time(), view.snapshot),
+    };
+    let text = match (form.kind, form.member_count()) {
+        (ConsumerKind::Standalone, _) | (_, Ok(1) | Err(_)) => "Start consuming".to_owned(),
+        (_, Ok(several)) => format!("Start {several} members"),
+    };
+
+    ui.horizontal(|ui| {
+        let button = widgets::primary_button_if(ui, command.is_ok(), &text).on_hover_text("Enter");
+        let colors = ColorTheme::of(ui);
+        match command {
+            Ok(command) if button.clicked() || is_entered => state::start(view, command),
+            Ok(_) => {}
+            Err(why) => {
+                // A cluster without topics is no mistake of the user's.
+                let is_blank = form.topics.is_empty() && form.topic.is_empty();
+                let color = if is_blank {
+                    colors.muted
+                } else {
+                    colors.warning
+                };
+                widgets::elided_label(ui, &why, theme::body(), color);
+            }
+        }
+    });
+}
