@@ -5,6 +5,7 @@
 mod as_user;
 mod cancelled_sends;
 mod check_support;
+mod consumer_output;
 mod embedded;
 mod health_memory;
 #[path = "../../../records/registry/tests/http_call.rs"]

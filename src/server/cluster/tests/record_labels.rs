@@ -11,7 +11,7 @@ const ORDER: &str = r#"{"type":"record","name":"Order","fields":[{"name":"custom
     {"type":"record","name":"Customer","fields":[{"name":"city","type":"string"}]}}]}"#;
 
 /// Starts a cluster whose topic `orders` has three Avro records and one with an unknown schema id.
-fn shop() -> Cluster {
+pub fn shop() -> Cluster {
     let cluster = Cluster::with_brokers(1).unwrap();
     let run = |command| cluster.link.run(Command::Registry(command)).unwrap();
     run(RegistryCommand::Start { port: Some(0) });

@@ -67,7 +67,7 @@ fn invalid_texts(field: &str) -> &'static [&'static str] {
         "Export filter" | "Copy filter" => &["/(/"],
         "Schema text" | "Field 1" => &["", "{"],
         "Schema registry address" => &["registry", "http://"],
-        "Topic" | "Topics" | "Topic name pattern" | "Group id" | "Local topic" | "Subject name" | "Reference 1 name"
+        "Topic" | "Topic names" | "Topic to read" | "Topic name pattern" | "Group id" | "Local topic" | "Subject name" | "Reference 1 name"
         | "Reference 1 subject" | "Principal of the ACL" | "Resource name" | "User name" | "User's password"
         | "User of the quota" | "Broker address" | "File to import" | "File to write" | "Start file to open"
         | "Start file to write" | "Name to save under" => &[""],
