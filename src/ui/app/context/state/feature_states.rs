@@ -26,8 +26,14 @@ impl Clone for Box<dyn FeatureState> {
 }
 
 /// One value of each type. It has its default value when it is first used.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub struct FeatureStates([OnceCell<Box<dyn FeatureState>>; MAX_STATE_TYPES]);
+
+impl Default for FeatureStates {
+    fn default() -> Self {
+        FeatureStates(std::array::from_fn(|_| OnceCell::new()))
+    }
+}
 
 impl FeatureStates {
     pub fn get<T: FeatureState + Default>(&self) -> &T {
