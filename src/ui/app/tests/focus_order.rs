@@ -8,6 +8,7 @@ use egui_kittest::kittest::{NodeT as _, Queryable as _};
 use egui_kittest::{Harness, Node};
 use klar_model::Command;
 
+use crate::failover_story::LiveWindow;
 use crate::fixture::Fixture;
 use crate::harness::{SIZES, open};
 use crate::invalid_fields::is_field;
@@ -139,4 +140,34 @@ fn p_a_key_tab_a_value_and_ctrl_enter_send_a_record_however_slow_the_frames_are(
         assert_eq!(record.key.as_deref(), Some(&b"c-23"[..]), "{per_frame}");
         assert_eq!(record.value.as_deref(), Some(&b"a b c"[..]), "{per_frame}");
     }
+}
+
+#[test]
+fn by_keyboard_alone_a_record_reaches_a_consumer_of_a_new_topic() {
+    let mut live = LiveWindow::open(1);
+    let send = |live: &mut LiveWindow, strokes: &[Vec<Event>]| {
+        live.window.input_mut().events.extend(strokes.concat());
+        live.window.run_steps(3);
+    };
+    let enter = || press(Modifiers::NONE, Key::Enter);
+
+    send(&mut live, &[press(Modifiers::COMMAND, Key::N)]);
+    send(&mut live, &[typed("cars"), enter()]);
+    live.wait_for_window("the new topic", |window| {
+        window.state_mut().state_mut().location.open_topic.is_some()
+    });
+
+    send(&mut live, &[typed("c"), enter()]);
+    live.wait_for_text("assigned cars-0");
+
+    let record = [
+        typed("pbeetle"),
+        press(Modifiers::NONE, Key::Tab),
+        typed("red"),
+        press(Modifiers::COMMAND, Key::Enter),
+    ];
+    send(&mut live, &record);
+    live.wait_for_text("Written to cars-");
+    live.wait_for_text("@ 0: beetle, red");
+    live.close();
 }
