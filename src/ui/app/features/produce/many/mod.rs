@@ -210,7 +210,7 @@ fn draw_status(
             (true, Some(count)) => {
                 ui.horizontal(|ui| {
                     let records = format::pluralize(count, "record");
-                    widgets::progress_bar(ui, acked as f32 / count as f32, &records);
+                    widgets::status_line::progress_bar(ui, acked as f32 / count as f32, &records);
                     widgets::muted(ui, &format!("{} of {records}", format::count(acked)));
                 });
             }
