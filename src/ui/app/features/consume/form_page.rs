@@ -37,6 +37,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         .show(ui, |ui| {
             ui.set_width((ui.available_width() - space::M).min(size::DIALOG));
             draw_form(ui, view, &mut form);
+            widgets::scroll_to_focus(ui);
         });
     draw_start_button(ui, view, &form, is_entered);
 

@@ -25,6 +25,17 @@ pub struct SeekForm {
     has_had_focus: bool,
 }
 
+impl SeekForm {
+    fn target(&self, now_ms: i64) -> Result<ReadFrom, String> {
+        if self.is_time {
+            let time = parse_time(&self.text, now_ms).map_err(|why| format!("Time: {why}"))?;
+            return Ok(ReadFrom::TimeMs(time));
+        }
+        let offset = parse_number("Offset", &self.text, 0..=i64::MAX as u64)?;
+        Ok(ReadFrom::Offset(Offset(offset as i64)))
+    }
+}
+
 pub fn seek(view: &mut ViewContext<'_>, id: u64, partition: Option<NamedPartition>, to: ReadFrom) {
     view.send(Command::Consumer(ConsumerRequest::Seek {
         id,
@@ -117,14 +128,7 @@ pub fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: AnyConsumer<
         });
         form.partition = chosen.cloned();
 
-        let target = if form.is_time {
-            parse_time(&form.text, now_ms)
-                .map(ReadFrom::TimeMs)
-                .map_err(|why| format!("Time: {why}"))
-        } else {
-            let offset = parse_number("Offset", &form.text, 0..=i64::MAX as u64);
-            offset.map(|offset| ReadFrom::Offset(Offset(offset as i64)))
-        };
+        let target = form.target(now_ms);
         let is_clicked = widgets::primary_button_if(ui, target.is_ok(), "Seek").clicked();
         is_done = close_button(ui, "seeking").clicked();
         match target {
