@@ -14,7 +14,7 @@ pub struct FormFooter {
 
 impl FormFooter {
     pub fn reserve(ui: &Ui, name: &'static str) -> FormFooter {
-        let height = click_guard::footer_height(ui.ctx(), name).unwrap_or_default();
+        let height = click_guard::footer_height(ui.ctx(), name);
         let top = ui.max_rect().bottom() - height;
         FormFooter { name, top }
     }

@@ -1,12 +1,12 @@
 //! Puts the outcome of an action below a page, where it neither pushes the page down nor covers it.
 
-use egui::{Frame, Id, Panel, Ui, UiBuilder, vec2};
+use egui::{Frame, Panel, Ui, UiBuilder, vec2};
+use klar_widgets::input::click_guard;
 
 /// Draws `content` at the bottom of the available space, and leaves the rest for what is drawn next. Empty content
 /// takes no space.
 pub fn draw_below(ui: &mut Ui, name: &'static str, content: impl FnOnce(&mut Ui)) {
-    let id = Id::unique(("height below", name));
-    let height = ui.data(|data| data.get_temp::<f32>(id)).unwrap_or(0.0);
+    let height = click_guard::footer_height(ui.ctx(), name);
 
     // The content may take any height. It is measured, and the frame is laid out again if it has changed.
     let available = ui.available_rect_before_wrap();
@@ -14,11 +14,7 @@ pub fn draw_below(ui: &mut Ui, name: &'static str, content: impl FnOnce(&mut Ui)
     let mut below = ui.new_child(UiBuilder::new().id_salt(name).max_rect(place));
     content(&mut below);
     let measured = (below.cursor().top() - place.top()).round();
-    if measured != height {
-        ui.data_mut(|data| data.insert_temp(id, measured));
-        ui.ctx().request_discard(name);
-        ui.request_repaint();
-    }
+    click_guard::relayout_if_footer_resized(ui.ctx(), name, measured);
 
     // The panel is always there, so that the widgets after it keep their ids.
     let gap = if measured > 0.0 {

@@ -180,14 +180,15 @@ fn footer_id(name: &str) -> Id {
 }
 
 /// The height that was last passed to [`relayout_if_footer_resized`].
-pub(crate) fn footer_height(ctx: &Context, name: &str) -> Option<f32> {
+pub fn footer_height(ctx: &Context, name: &str) -> f32 {
     ctx.data(|data| data.get_temp(footer_id(name)))
+        .unwrap_or(0.0)
 }
 
 /// Repeats this frame's layout if a panel's footer changed its height; otherwise its buttons would be misplaced for one
 /// frame.
 pub fn relayout_if_footer_resized(ctx: &Context, name: &'static str, height: f32) {
-    if footer_height(ctx, name) != Some(height) {
+    if footer_height(ctx, name) != height {
         ctx.data_mut(|data| data.insert_temp(footer_id(name), height));
         ctx.request_discard(name);
         // egui repeats a layout only once in a frame.

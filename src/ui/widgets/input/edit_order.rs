@@ -16,7 +16,12 @@ pub struct EditOrder {
 
 impl EditOrder {
     fn schedule(&mut self, events: &mut Vec<Event>) {
-        self.held.append(events);
+        for event in events.drain(..) {
+            // A held key may repeat faster than frames are drawn, and must not go on after its release.
+            if !(is_lone_key(&event) && self.held.last() == Some(&event)) {
+                self.held.push(event);
+            }
+        }
         if std::mem::take(&mut self.awaits_redraw) {
             return;
         }
@@ -123,13 +128,17 @@ mod tests {
         };
         let text = |text: &str| Event::Text(text.into());
 
-        for action in [send, click] {
+        for (action, expected) in [
+            (send.clone(), [vec![send], vec![text("b")]]),
+            (click.clone(), [vec![click, text("b")], vec![]]),
+        ] {
             let mut order = EditOrder::default();
-            let mut frames = [vec![text("a"), action.clone()], vec![], vec![]];
+            let mut frames = [vec![text("a"), action], vec![text("b")], vec![], vec![]];
             for events in &mut frames {
                 order.schedule(events);
             }
-            assert_eq!(frames, [vec![text("a")], vec![], vec![action]]);
+            assert_eq!(frames[..2], [vec![text("a")], vec![]]);
+            assert_eq!(frames[2..], expected);
         }
     }
 }

@@ -20,6 +20,11 @@ fn is_placed_by_key(form: &ProduceForm) -> bool {
         && form.key.as_key().encoding != FieldEncoding::Null
 }
 
+pub fn partition_count(view: &ViewContext<'_>, form: &ProduceForm) -> i32 {
+    view.topic(&form.topic)
+        .map_or(0, |topic| topic.partitions.len() as i32)
+}
+
 fn is_tombstone(form: &ProduceForm) -> bool {
     form.value.encoding == FieldEncoding::Null
 }
@@ -156,9 +161,7 @@ pub fn draw_note(ui: &mut Ui, view: &ViewContext<'_>, form: &ProduceForm) -> boo
 
 /// The note in full and in short, and whether it is a warning.
 fn note(view: &ViewContext<'_>, form: &ProduceForm) -> ([String; 2], bool) {
-    let count = view
-        .topic(&form.topic)
-        .map_or(0, |topic| topic.partitions.len() as i32);
+    let count = partition_count(view, form);
     let goes_to = |partition: PartitionIndex, why: &str| {
         let full = format!("Goes to partition {partition}, {why}.");
         ([full, format!("To partition {partition}.")], false)

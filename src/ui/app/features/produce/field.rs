@@ -13,7 +13,7 @@ const LABEL_WIDTH: f32 = 40.0;
 const MAX_NOTE_CHARS: usize = 120;
 
 /// Draws a row's label, and returns the room beside it.
-pub fn labelled_row(ui: &mut Ui, label: &str) -> Rect {
+pub fn room_beside_label(ui: &mut Ui, label: &str) -> Rect {
     let row = ui.horizontal(|ui| {
         let cell = vec2(LABEL_WIDTH, size::CONTROL);
         widgets::name_cell(ui, label, theme::body(), ColorTheme::of(ui).muted, cell);

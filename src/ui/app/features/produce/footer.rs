@@ -101,9 +101,7 @@ fn syntax_warning(panel: &ProducePanelState) -> Option<String> {
 /// Why the form cannot be sent.
 fn blocker(view: &ViewContext<'_>, panel: &ProducePanelState) -> Option<String> {
     let form = &panel.form;
-    let partitions = view
-        .topic(&form.topic)
-        .map_or(0, |topic| topic.partitions.len() as i32);
+    let partitions = destination::partition_count(view, form);
     let needs_json = form.value.was_json() && !form.allows_invalid_json;
 
     view.read_only_reason()

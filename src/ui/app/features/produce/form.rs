@@ -544,6 +544,15 @@ impl ProduceForm {
     fn check_record(&self) -> Result<(), String> {
         self.check_topic()?;
         self.key.check("Key")?;
+        self.check_headers()?;
+        self.timestamp_ms().map(drop)
+    }
+
+    pub(super) fn check_headers(&self) -> Result<(), String> {
+        if self.mode == ProduceMode::AtRate {
+            return self.header_templates().map(drop);
+        }
+
         for row in &self.headers {
             row.key.check("Header key")?;
             row.value.check("Header value")?;
@@ -554,7 +563,7 @@ impl ProduceForm {
                 ));
             }
         }
-        self.timestamp_ms().map(drop)
+        Ok(())
     }
 }
 

@@ -163,7 +163,7 @@ fn draw_form(
 
     let rows = ui.vertical(|ui| {
         ui.spacing_mut().item_spacing.y = space::XS;
-        let key_row = field::labelled_row(ui, "Key");
+        let key_row = field::room_beside_label(ui, "Key");
         let (key_room, menu_room) = key_row.split_left_right_at_fraction(1.0 - KEY_MENU_SHARE);
         let key_room = key_room.with_max_x(key_room.right() - space::S);
         let key_ui = &mut field::row_at(ui, "key", key_room, Layout::left_to_right);
@@ -174,7 +174,7 @@ fn draw_form(
         let (_, note_row) = ui.allocate_space(egui::vec2(ui.available_width(), size::LINK_ROW));
         field::draw_key_warnings(ui, &form.key);
         schema_fields::load(ui, view, form);
-        let tools_room = field::labelled_row(ui, "Value");
+        let tools_room = field::room_beside_label(ui, "Value");
         editor.draw(ui, &mut form.value, free_height);
         (menu_room, note_row.with_min_x(key_row.left()), tools_room)
     });

@@ -2,7 +2,7 @@
 
 use egui::{ComboBox, Label, RichText, Ui};
 use klar_files::import::TopicLimits;
-use klar_model::{Acks, PartitionBy, TopicSnapshot};
+use klar_model::{Acks, KeyHashChoice, PartitionBy, TopicSnapshot};
 use klar_query::format::{self, TimestampMs};
 use klar_query::time::assumption_hint;
 use klar_widgets as widgets;
@@ -27,17 +27,20 @@ pub fn unfold(ctx: &egui::Context) {
 /// Draws both folds on one line, and below it the open ones. A closed one counts what it hides.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ProduceForm) {
     // A field that prevents sending stays in sight, also once it is corrected.
-    let problem = form.check().err().unwrap_or_default();
-    if problem.starts_with("Header") {
+    if form.check_headers().is_err() {
         widgets::set_fold_open(ui.ctx(), HEADERS_FOLD, true);
     }
-    if problem.starts_with("Timestamp") || destination::blocker(view, form).is_some() {
+    let partition = form.partition(destination::partition_count(view, form));
+    if form.timestamp_ms().is_err()
+        || partition.is_err()
+        || destination::blocker(view, form).is_some()
+    {
         unfold(ui.ctx());
     }
 
     let folds = [
         (HEADERS_FOLD, form.headers.len()),
-        (SETTINGS_FOLD, changed_setting_count(form)),
+        (SETTINGS_FOLD, changed_setting_count(view, form)),
     ];
     let toggles = ui.horizontal_wrapped(|ui| {
         ui.spacing_mut().item_spacing.x = space::L;
@@ -78,10 +81,11 @@ fn draw_section(ui: &mut Ui, name: &str, fields: impl FnOnce(&mut Ui)) {
     ui.scope_builder(egui::UiBuilder::new().scope_id(id), fields);
 }
 
-fn changed_setting_count(form: &ProduceForm) -> usize {
+fn changed_setting_count(view: &ViewContext<'_>, form: &ProduceForm) -> usize {
     let (settings, default) = (&form.settings, ProduceForm::default().settings);
     let changes = [
         settings.partition != PartitionBy::Automatic,
+        key_placement::choice(view, &form.topic) != KeyHashChoice::Auto,
         settings.compression != default.compression,
         settings.idempotence != default.idempotence,
         !form.timestamp.is_empty(),
@@ -205,10 +209,12 @@ fn describe_acks(acks: Acks, topic: &TopicSnapshot) -> String {
         Acks::None => "No acknowledgement: the write may fail unnoticed.".to_owned(),
         Acks::Leader => "Only the leader confirms; lost if it dies first.".to_owned(),
         Acks::All => {
-            let least = topic.configs.iter();
-            let least = least.clone().find(|c| c.name == "min.insync.replicas");
-            let least = least.map_or("1", |config| config.value.as_str());
-            format!("All in-sync replicas confirm, at least {least} (min.insync.replicas).")
+            let mut configs = topic.configs.iter();
+            let minimum = configs.find(|config| config.name == "min.insync.replicas");
+            let at_least = minimum.map_or_else(String::new, |config| {
+                format!(", at least {} (min.insync.replicas)", config.value)
+            });
+            format!("All in-sync replicas confirm{at_least}.")
         }
     }
 }

@@ -121,12 +121,21 @@ impl ProducePanelState {
         }
     }
 
-    /// Empties the record, and keeps its topic and the producer's settings. The editor can undo this for the value.
+    /// Empties the record, and keeps its topic, its schemas and the producer's settings. The editor can undo this for
+    /// the value. An edited copy cannot be typed again, so it is kept as a whole.
     pub(super) fn clear(&mut self) {
+        let is_copy = self.form.original.is_some();
+        if is_copy {
+            self.set_aside();
+        }
+
         let before = std::mem::take(&mut self.form);
         (self.form.topic, self.form.sent_count) = (before.topic, before.sent_count);
         self.form.settings = before.settings;
         self.form.settings.partition = PartitionBy::Automatic;
+        if !is_copy {
+            self.form.subjects = before.subjects;
+        }
         (self.is_edited, self.may_be_written, self.wants_focus) = (false, false, true);
     }
 

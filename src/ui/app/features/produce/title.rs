@@ -101,7 +101,7 @@ fn draw_topic_menu(
     }
 }
 
-/// Lists the topics that match the filter, and the filter itself as a new name. `Enter` chooses the first entry.
+/// Lists the typed name, and below it the topics that contain it. `Enter` takes exactly the typed name.
 fn draw_topics(
     ui: &mut Ui,
     view: &ViewContext<'_>,
@@ -109,7 +109,7 @@ fn draw_topics(
     filter: &mut String,
 ) -> Option<String> {
     let field = widgets::search_field(ui, filter, "Find or name a topic", size::FILTER);
-    let takes_first = field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter));
+    let is_entered = field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter));
 
     // A menu is measured before it is shown, and takes no focus until then.
     let was_measured = ui.data_mut(|data| {
@@ -121,22 +121,25 @@ fn draw_topics(
     }
 
     let typed = filter.trim();
-    let exists = view.snapshot.topic(typed).is_some();
+    let problem = topic_name_error(typed);
+    let own = problem.is_none().then(|| match view.snapshot.topic(typed) {
+        Some(_) => (typed, typed.to_owned()),
+        None => (typed, format!("Use the name {typed}")),
+    });
     let others = offered_topics(view.snapshot, typed).filter(|name| *name != typed);
-    let names = exists.then_some(typed).into_iter().chain(others);
-    let mut entries = Vec::from_iter(names.map(|name| (name, one_line(name).into_owned())));
-    match topic_name_error(typed) {
-        None if !exists => entries.push((typed, format!("Use the name {typed}"))),
-        Some(why) if entries.is_empty() => _ = widgets::small_wrapped(ui, &why),
-        _ => {}
+    let others = others.map(|name| (name, one_line(name).into_owned()));
+    let entries = Vec::from_iter(own.into_iter().chain(others));
+    if let Some(why) = problem.filter(|_| entries.is_empty()) {
+        widgets::small_wrapped(ui, &why);
     }
 
-    let mut chosen = entries.first().filter(|_| takes_first && !typed.is_empty());
+    let marked = if typed.is_empty() { current } else { typed };
+    let mut chosen = entries.iter().find(|entry| is_entered && entry.0 == marked);
     let list = egui::ScrollArea::vertical().max_height(size::MENU);
     list.show(ui, |ui| {
         for entry in &entries {
             let text = widgets::control_text(ui, &entry.1);
-            if ui.selectable_label(entry.0 == current, text).clicked() {
+            if ui.selectable_label(entry.0 == marked, text).clicked() {
                 chosen = Some(entry);
             }
         }

@@ -74,6 +74,7 @@ fn a_protobuf_message_or_no_schema_can_be_chosen() {
         state.produce_into("payments")
     });
     choose_for_value(&mut window, "Message", "Refund");
+    click(&mut window, "Clear the record");
     click(&mut window, "Insert example value");
     assert!(
         state(&mut window)
