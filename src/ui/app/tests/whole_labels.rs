@@ -1,6 +1,6 @@
 //! Labels of ordinary length are neither cut off nor shortened, even in the smallest window.
 
-use egui::{Rect, pos2};
+use egui::{Rect, Role, pos2};
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{ClientsTab, DialogKind, TopicTab, ViewKey};
 use klar_widgets::theme::size;
@@ -96,11 +96,11 @@ fn a_blocked_group_has_its_whole_verdict_and_its_tabs_stay_in_place() {
     let painted = texts_within(&window, verdict.expand(2.0)).join(" ");
     assert!(painted.ends_with("waiting"), "{painted}");
     assert_eq!(
-        window.get_by_label("Offsets").rect(),
-        working.get_by_label("Offsets").rect()
+        window.get_by_role_and_label(Role::Tab, "Offsets").rect(),
+        working.get_by_role_and_label(Role::Tab, "Offsets").rect()
     );
 
-    window.get_by_label("Offsets").click();
+    window.get_by_role_and_label(Role::Tab, "Offsets").click();
     window.run();
     assert!(is_fully_visible(&window, "blocked for 20 s"));
 }

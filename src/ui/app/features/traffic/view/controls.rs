@@ -6,6 +6,7 @@ use klar_widgets as widgets;
 use klar_widgets::theme::requests::{PAUSE_BUTTON, WIDE_VIEW};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
+use crate::components::results_below::draw_below;
 use crate::context::ViewContext;
 use crate::context::state::{DialogKind, TrafficTab};
 use crate::features::traffic::actions::{clear, lists_requests};
@@ -26,16 +27,12 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
             draw_filter(ui, view);
         });
     }
-    if let Some(failure) = view
-        .state
-        .location
-        .filters
-        .traffic
-        .filter_error()
-        .filter(|_| view.is_tracing())
-    {
-        widgets::colored_paragraph(ui, &failure.sentence(), ColorTheme::of(ui).bad);
-    }
+    draw_below(ui, "traffic filter error", |ui| {
+        let failure = view.state.location.filters.traffic.filter_error();
+        if let Some(failure) = failure.filter(|_| view.is_tracing()) {
+            widgets::colored_paragraph(ui, &failure.sentence(), ColorTheme::of(ui).bad);
+        }
+    });
     if is_wide && view.is_tracing() {
         return draw_status(ui, view);
     }
