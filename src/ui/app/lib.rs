@@ -186,7 +186,7 @@ impl App {
     /// Freezes the window's clock at the snapshot's time, for tests.
     pub fn with_frozen_clock(mut self) -> App {
         self.clock = WindowClock::Frozen;
-        self.state.is_repeatable = true;
+        self.state.waits_for_background_work = true;
         self
     }
 

@@ -8,9 +8,7 @@ use klar_diagnosis::flow::FlowGraph;
 use klar_model::ClusterSnapshot;
 
 use super::ViewContext;
-
-/// Rates fall while no snapshot arrives, so a graph is built again after this long.
-const MAX_GRAPH_AGE_US: u64 = 1_000_000;
+use super::state::MAX_GRAPH_AGE_US;
 
 #[derive(Clone)]
 struct CachedFlowGraph {

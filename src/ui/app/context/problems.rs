@@ -28,7 +28,7 @@ impl ViewContext<'_> {
             self.now,
             self.present.is_none(),
             scope,
-            !self.state.is_repeatable,
+            !self.state.waits_for_background_work,
         ) {
             self.ctx
                 .request_repaint_after(Duration::from_secs_f64(seconds));

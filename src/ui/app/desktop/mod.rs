@@ -8,5 +8,3 @@ pub mod message;
 mod placement;
 pub mod run;
 pub mod settings;
-
-pub use crate::context::background_task;

@@ -38,7 +38,7 @@ const SIZE: Vec2 = Vec2::new(1440.0, 900.0);
 /// Draws frames while the snapshot changes in every frame and the mouse wheel turns, and prints what they cost.
 fn measure(name: &str, fixture: &Fixture, setup: impl FnOnce(&mut UiState)) {
     let mut app = App::new(Box::new(fixture.clone()), None).with_frozen_clock();
-    app.state_mut().is_repeatable = false;
+    app.state_mut().waits_for_background_work = false;
     setup(app.state_mut());
     let ctx = egui::Context::default();
     theme::install(&ctx);

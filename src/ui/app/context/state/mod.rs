@@ -48,7 +48,7 @@ pub use self::navigation::NavigationTarget;
 pub use self::playback_position::{PLAYBACK_SLOWDOWNS, PlaybackPosition};
 pub use self::preferences::*;
 pub use self::presenter::PresenterState;
-pub use self::problems::ProblemListState;
+pub use self::problems::{MAX_GRAPH_AGE_US, ProblemListState};
 pub use self::record_colours::RecordColoursState;
 pub use self::selection::SelectedItem;
 use self::subjects::SubjectTracker;
@@ -105,7 +105,7 @@ pub struct UiState {
     pub awaiting_confirmation: Vec<Command>,
     pub problems: ProblemListState,
     /// Whether a frame waits for the health report and for Flow's layout, so that tests and images can be repeated.
-    pub is_repeatable: bool,
+    pub waits_for_background_work: bool,
     pub dialog: Option<DialogKind>,
     /// The moment of the past that is shown; `None` is the present.
     pub playback: Option<PlaybackPosition>,

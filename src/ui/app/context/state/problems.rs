@@ -16,6 +16,8 @@ const MAX_ITEMS_SEARCHED_AT_ONCE: usize = 200;
 /// So is one with more committed offsets than this, since each is judged by itself.
 const MAX_OFFSETS_SEARCHED_AT_ONCE: usize = 500;
 const SEARCH_INTERVAL_S: f64 = 0.5;
+/// Rates fall while no snapshot arrives, so a graph is built again after this long.
+pub const MAX_GRAPH_AGE_US: u64 = 1_000_000;
 /// A verdict can change with time alone.
 const VERDICT_LIFETIME_MS: i64 = 500;
 
@@ -80,13 +82,24 @@ impl ProblemListState {
         }
 
         let (frame_s, is_large) = (ctx.input(|input| input.time), is_large(snapshot));
-        let is_due = self.report.next_check.is_some_and(|next| now >= next);
+        // Rates fall while no snapshot arrives, and after a jump the report is about another moment.
+        let is_old = (self.wanted.as_ref())
+            .is_some_and(|(wanted, _)| wanted.now.0.abs_diff(now.0) >= MAX_GRAPH_AGE_US);
+        let has_rates = || {
+            self.report
+                .graph
+                .edges
+                .iter()
+                .any(|edge| edge.rate > Some(0.0))
+        };
+        let is_due = self.report.next_check.is_some_and(|next| now >= next)
+            || self.is_in_background && is_old && has_rates();
         let is_current = self.wanted.as_ref().is_some_and(|(wanted, _)| {
             !is_due && wanted.scope == scope && Arc::ptr_eq(&wanted.snapshot, snapshot)
         });
         let is_recent =
             (self.wanted.as_ref()).is_some_and(|(_, at)| frame_s - at < SEARCH_INTERVAL_S);
-        let is_postponed = !is_current && is_recent && is_large;
+        let is_postponed = !is_current && is_recent && is_large && !is_old;
         if !is_current && !is_postponed {
             let snapshot = Arc::clone(snapshot);
             self.wanted = Some((

@@ -57,12 +57,19 @@ pub const ACTIONS: &[UiAction] = &[
     without_shortcut(
         GROUP,
         "Select the next node with a problem",
-        |view| view.problems().iter().any(|problem| problem.is_counted()),
+        |view| {
+            let health = view.state.problems.health();
+            view.problems().iter().any(|problem| problem.is_counted())
+                || health
+                    .progress
+                    .iter()
+                    .any(|entry| entry.state.needs_attention())
+        },
         |view| {
             view.state
                 .features
                 .get_mut::<FlowViewState>()
-                .selects_next_problem = true
+                .selects_next_problem = true;
         },
     ),
     without_shortcut(

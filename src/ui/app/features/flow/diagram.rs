@@ -42,6 +42,8 @@ pub struct DiagramInput {
     /// If not everything fits, these nodes and those that need attention are shown first.
     pub preferred: Vec<GraphIndex>,
     pub space: Vec2,
+    /// The part of its width that a folded inspector would take.
+    pub inspector_width: f32,
     pub must_fit: bool,
     /// Its nodes keep their places if they can. It does not count in a comparison.
     pub previous: Option<Arc<FlowDiagram>>,
@@ -54,6 +56,7 @@ impl PartialEq for DiagramInput {
             && Arc::ptr_eq(&self.health, &other.health)
             && (has_no_problems || Arc::ptr_eq(&self.problems, &other.problems))
             && (&self.scope, &self.preferred) == (&other.scope, &other.preferred)
+            && self.inspector_width == other.inspector_width
             && (self.space, self.must_fit) == (other.space, other.must_fit)
     }
 }
@@ -103,6 +106,23 @@ pub struct FlowDiagram {
 
 impl FlowDiagram {
     pub fn new(input: &DiagramInput) -> FlowDiagram {
+        let (mut diagram, urgent) = FlowDiagram::without_layout(input);
+        diagram.layout = (diagram.reusable_layout(input))
+            .unwrap_or_else(|| Arc::new(diagram.lay_out(&urgent, input)));
+        assign_ports(&mut diagram.links, &diagram.layout);
+        diagram
+    }
+
+    /// The number of nodes that [`FlowDiagram::new`] would lay out, which is 0 if the previous layout still holds.
+    pub fn nodes_to_lay_out(input: &DiagramInput) -> usize {
+        let (diagram, _) = FlowDiagram::without_layout(input);
+        diagram
+            .reusable_layout(input)
+            .map_or(diagram.nodes.len(), |_| 0)
+    }
+
+    /// Also returns the nodes that need attention.
+    fn without_layout(input: &DiagramInput) -> (FlowDiagram, BTreeSet<GraphIndex>) {
         let (graph, problems) = (Arc::clone(&input.graph), Arc::clone(&input.problems));
         let scope = input.scope.clone();
         let counted = problems
@@ -145,20 +165,62 @@ impl FlowDiagram {
             nodes[link.to].links.push(nth);
         }
 
-        let layout = lay_out(&nodes, &links, &unwell.into_iter().collect(), input);
-        assign_ports(&mut links, &layout);
-        FlowDiagram {
+        let diagram = FlowDiagram {
             graph,
             progress,
             problems,
             scope,
             nodes,
             links,
-            layout,
+            layout: Arc::default(),
             omitted_nodes,
             omitted_links,
             stopped_clients: stopped.len(),
-        }
+        };
+        (diagram, unwell.into_iter().collect())
+    }
+
+    fn link_ends(&self) -> Vec<(usize, usize)> {
+        self.links.iter().map(|link| (link.from, link.to)).collect()
+    }
+
+    fn shape(&self, input: &DiagramInput) -> GridShape {
+        GridShape::beside(
+            input.inspector_width,
+            input.space,
+            self.nodes.len(),
+            input.must_fit,
+        )
+    }
+
+    fn reusable_layout(&self, input: &DiagramInput) -> Option<Arc<GridLayout>> {
+        let old = input.previous.as_deref()?;
+        let is_same = old.layout.shape == self.shape(input)
+            && self.link_ends() == old.link_ends()
+            && (self.nodes.iter().map(|node| &node.id)).eq(old.nodes.iter().map(|node| &node.id));
+        is_same.then(|| Arc::clone(&old.layout))
+    }
+
+    fn lay_out(&self, urgent: &BTreeSet<GraphIndex>, input: &DiagramInput) -> GridLayout {
+        let previous = input
+            .previous
+            .as_deref()
+            .filter(|old| old.scope == input.scope);
+        // A node that gets its first link moves to its neighbour.
+        let kept_cell = |node: &DiagramNode| {
+            let (old, was) = previous.and_then(|old| Some((old, old.position(&node.id)?)))?;
+            (node.links.is_empty() || !old.nodes[was].links.is_empty())
+                .then(|| old.layout.cells[was])
+        };
+        let nodes = self.nodes.iter().map(|node| LayoutNode {
+            previous: kept_cell(node),
+            is_urgent: urgent.contains(&node.index),
+        });
+        GridLayout::new(
+            &nodes.collect::<Vec<_>>(),
+            &self.link_ends(),
+            self.shape(input),
+        )
     }
 
     /// Whether it is known which way records would pass the link.
@@ -213,44 +275,6 @@ fn links_between(graph: &FlowGraph, places: &BTreeMap<GraphIndex, usize>) -> Vec
     }
     links.sort_by_key(|link| (link.from, link.to));
     links
-}
-
-fn lay_out(
-    nodes: &[DiagramNode],
-    links: &[DiagramLink],
-    urgent: &BTreeSet<GraphIndex>,
-    input: &DiagramInput,
-) -> Arc<GridLayout> {
-    let ends = |links: &[DiagramLink]| -> Vec<(usize, usize)> {
-        links.iter().map(|link| (link.from, link.to)).collect()
-    };
-    let shape = GridShape::new(input.space, nodes.len(), input.must_fit);
-    let previous = input
-        .previous
-        .as_deref()
-        .filter(|old| old.scope == input.scope);
-    if let Some(old) = previous
-        && old.layout.shape == shape
-        && ends(links) == ends(&old.links)
-        && (nodes.iter().map(|node| &node.id)).eq(old.nodes.iter().map(|node| &node.id))
-    {
-        return Arc::clone(&old.layout);
-    }
-
-    // A node that gets its first link moves to its neighbour.
-    let kept_cell = |node: &DiagramNode| {
-        let (old, was) = previous.and_then(|old| Some((old, old.position(&node.id)?)))?;
-        (node.links.is_empty() || !old.nodes[was].links.is_empty()).then(|| old.layout.cells[was])
-    };
-    let nodes = nodes.iter().map(|node| LayoutNode {
-        previous: kept_cell(node),
-        is_urgent: urgent.contains(&node.index),
-    });
-    Arc::new(GridLayout::new(
-        &nodes.collect::<Vec<_>>(),
-        &ends(links),
-        shape,
-    ))
 }
 
 fn assign_ports(links: &mut [DiagramLink], layout: &GridLayout) {

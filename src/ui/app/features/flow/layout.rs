@@ -24,14 +24,20 @@ const MAX_REACH_ROWS: i32 = 12;
 
 // The costs, of which a link to the next column has 2.
 const SKIPPING_LINK_COST: i32 = 6;
+const SKIPPED_ROW_COST: i32 = 2;
 const RETURNING_LINK_COST: i32 = 30;
 /// For a chain that would reach beyond the grid.
 const CUT_CHAIN_COST: i32 = 8;
+/// For each row that a chain cannot use, because it is taken or lies before the chain's start.
+const LOST_ROW_COST: i32 = 2;
 /// For a node of another part right above or below, which would seem to be connected.
-const STRANGER_COST: i32 = 3;
+const UNRELATED_NEIGHBOUR_COST: i32 = 3;
 /// For each row and each column, and for each column that makes the nodes narrow.
 const LINE_COST: i32 = 3;
 const NARROW_COLUMN_COST: i32 = 24;
+/// Nodes keep their cells while that costs at most this percentage of a new layout, plus this amount.
+const KEPT_COST_PERCENT: i32 = 125;
+const KEPT_COST_ALLOWANCE: i32 = 12;
 /// For an urgent node below the first screen.
 const OUT_OF_VIEW_COST: i32 = 10_000;
 
@@ -75,6 +81,15 @@ impl GridShape {
             }
             pitch *= 0.95;
         }
+    }
+
+    /// The shape beside an inspector that may unfold, so that selecting moves no node to another cell. Its width is used
+    /// only if that avoids scrolling.
+    pub fn beside(inspector_width: f32, space: Vec2, count: usize, must_fit: bool) -> GridShape {
+        let narrow = GridShape::new(space - vec2(inspector_width, 0.0), count, must_fit);
+        let wide = GridShape::new(space, count, false);
+        let needs_width = !narrow.holds(count, narrow.columns) && wide.holds(count, wide.columns);
+        if needs_width { wide } else { narrow }
     }
 
     fn holds(self, count: usize, columns: i32) -> bool {
@@ -147,7 +162,7 @@ impl GridLayout {
         let mut kept = widths
             .filter(|columns| *columns <= shape.columns && (rows * columns) as usize >= count)
             .filter_map(|columns| Some(placer(columns).keeping(nodes)?.finish(0)));
-        let limit = cost + cost / 4 + 4 * LINE_COST;
+        let limit = cost * KEPT_COST_PERCENT / 100 + KEPT_COST_ALLOWANCE;
         kept.find(|(cost, _)| *cost <= limit)
             .map_or(fresh, |(_, kept)| kept)
     }
@@ -157,9 +172,10 @@ fn link_cost(from: GridCell, to: GridCell) -> i32 {
     let (rows, columns) = (to.row - from.row, (to.column - from.column).abs());
     let vertical = match rows {
         1 => 0,
-        2.. => SKIPPING_LINK_COST + 2 * rows,
+        2.. => SKIPPING_LINK_COST + SKIPPED_ROW_COST * rows,
         _ => RETURNING_LINK_COST - rows,
     };
+    // Each further column costs one more than the last, which keeps links from crossing.
     vertical + columns * (columns + 3) / 2
 }
 
@@ -344,7 +360,7 @@ impl<'a> GridPlacer<'a> {
             .map(|(node, cell)| self.neighbour_cost(node, *cell));
         // Both ends have counted each link.
         let cost = costs.sum::<i32>() / 2;
-        self.sort_equals(&mut cells);
+        self.sort_interchangeable_nodes(&mut cells);
         let rows = close_gaps(&mut cells, |cell| &mut cell.row);
         let columns = close_gaps(&mut cells, |cell| &mut cell.column);
         let narrow_columns = (columns - self.shape.wide_columns).max(0);
@@ -398,7 +414,7 @@ impl<'a> GridPlacer<'a> {
     }
 
     /// Puts nodes with the same neighbours, such as the consumers of one topic, in reading order.
-    fn sort_equals(&self, cells: &mut [GridCell]) {
+    fn sort_interchangeable_nodes(&self, cells: &mut [GridCell]) {
         let mut equals: BTreeMap<_, Vec<usize>> = BTreeMap::new();
         for node in (0..cells.len()).filter(|node| !self.is_fixed[*node]) {
             let links = self.graph.links[node].iter();
@@ -430,7 +446,7 @@ impl<'a> GridPlacer<'a> {
         self.neighbour_cost(node, cell) + cell.row / 2 + i32::from(is_hidden) * OUT_OF_VIEW_COST
     }
 
-    /// What the node's links to placed nodes cost, and the nodes of other parts around it.
+    /// What the node's links to placed nodes cost, and the nodes of other parts above and below it.
     fn neighbour_cost(&self, node: usize, cell: GridCell) -> i32 {
         let (graph, mut cost) = (self.graph, 0);
         for &(from, to) in &graph.links[node] {
@@ -440,12 +456,12 @@ impl<'a> GridPlacer<'a> {
                 None => 0,
             };
         }
-        for (rows, columns) in [(1, 0), (-1, 0), (0, 1), (0, -1)] {
-            if let Some(other) = self.occupant(cell.moved(rows, columns))
+        for rows in [1, -1] {
+            if let Some(other) = self.occupant(cell.moved(rows, 0))
                 && graph.component[other] != graph.component[node]
                 && !(graph.links[other].is_empty() && graph.links[node].is_empty())
             {
-                cost += if rows == 0 { 1 } else { STRANGER_COST };
+                cost += UNRELATED_NEIGHBOUR_COST;
             }
         }
         cost
@@ -462,15 +478,16 @@ impl<'a> GridPlacer<'a> {
                 continue;
             }
             let ahead = (1..=length.min(MAX_REACH_ROWS)).map(|rows| cell.moved(step * rows, 0));
-            cost += 2 * ahead.filter(|cell| self.occupant(*cell).is_some()).count() as i32;
+            cost +=
+                LOST_ROW_COST * ahead.filter(|cell| self.occupant(*cell).is_some()).count() as i32;
             // A chain that has to be cut begins as far from that edge as it can.
             if self.slot(cell.moved(step * length, 0)).is_none() {
-                cost += CUT_CHAIN_COST
-                    + 2 * if step > 0 {
-                        cell.row
-                    } else {
-                        length - cell.row
-                    };
+                let lost = if step > 0 {
+                    cell.row
+                } else {
+                    length - cell.row
+                };
+                cost += CUT_CHAIN_COST + LOST_ROW_COST * lost;
             }
         }
         cost

@@ -10,7 +10,7 @@ use klar_query::json_format::{self, TextError};
 
 use super::form::ProduceForm;
 use super::value::{ValueField, looks_like_json};
-use crate::desktop::background_task::BackgroundMemo;
+use crate::context::background_task::BackgroundMemo;
 
 /// The longest text that is checked within a frame.
 const MAX_INLINE_CHECK_BYTES: usize = 128 * 1024;

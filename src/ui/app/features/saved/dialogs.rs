@@ -12,8 +12,8 @@ use super::items::{SavedFilter, SavedItem, SavedRecord};
 use super::state::{SavedList, SavedRequests, is_loading, open_awaited_record, warn};
 use crate::components::dialog_buttons::draw_confirm_buttons_if;
 use crate::context::ViewContext;
+use crate::context::background_task::BackgroundTask;
 use crate::context::state::DialogKind;
-use crate::desktop::background_task::BackgroundTask;
 
 type ChangeResult = Result<Vec<SavedItem>, ChangeError>;
 

@@ -15,8 +15,8 @@ use super::export_form::{
 use crate::components::file_field::{FileField, FilePurpose, timestamped_path};
 use crate::components::forms::filter_check::{FILTER_HINT, FilterSyntaxCheck};
 use crate::context::ViewContext;
+use crate::context::background_task::BackgroundTask;
 use crate::context::state::{DialogKind, TopicTab, ViewKey};
-use crate::desktop::background_task::BackgroundTask;
 
 /// The export form, and the state of the check for an existing file.
 #[derive(Default)]

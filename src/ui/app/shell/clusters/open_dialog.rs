@@ -11,7 +11,7 @@ use super::attempt::{ConnectAttempt, ConnectAttemptResult, open_failure};
 use super::fields::{ConnectionFieldFocus, ConnectionFields};
 use super::saved::ClusterConnectionConfig;
 use crate::components::dialog_buttons::show_failure;
-use crate::desktop::background_task::BackgroundTask;
+use crate::context::background_task::BackgroundTask;
 
 const MAX_NAME_CHARS: usize = 80;
 /// The heights, in points, reserved below the fields for the buttons and for a failure.

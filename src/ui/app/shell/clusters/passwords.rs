@@ -8,7 +8,7 @@ use klar_connection::{PasswordKind, Passwords, SecretString};
 use klar_model::Failure;
 use klar_os::DesktopKeyring;
 
-use crate::desktop::background_task::BackgroundTask;
+use crate::context::background_task::BackgroundTask;
 
 const MAX_WAITING_CHANGES: usize = 32;
 

@@ -140,7 +140,7 @@ fn presenting_state(view: &ViewContext<'_>) -> UiState {
     state.location.view = ViewKey::Cluster;
     state.presenter.is_on = true;
     state.presenter.is_exporting = true;
-    state.is_repeatable = true;
+    state.waits_for_background_work = true;
     state.key_palette = view.state.key_palette.clone();
     *state.features.get_mut::<FeaturedTopic>() = view.state.features.get::<FeaturedTopic>().clone();
     state.fault_cards = view.state.fault_cards.clone();

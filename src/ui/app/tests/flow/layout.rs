@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::groups::retry_record;
-use crate::harness::save_and_check;
+use crate::harness::{click_at, save_and_check, step_until, step_until_text};
 use crate::legibility::elided_within;
 
 /// The topics that a service reads and writes, by their numbers.
@@ -78,7 +78,7 @@ fn flow_shows_a_problem_first_and_at_the_edge_once_it_is_scrolled_away() {
     };
     assert!(is_drawn(&window));
 
-    state(&mut window).select(SelectedItem::Application("group:service-39".into()));
+    state(&mut window).select(SelectedItem::Application("group:service-33".into()));
     a_second_later(&mut window);
     assert!(!is_drawn(&window));
     save_and_check(&mut window, "flow-hidden-problem", true, SIZES[2]);
@@ -91,4 +91,41 @@ fn flow_shows_a_problem_first_and_at_the_edge_once_it_is_scrolled_away() {
     window.get_by_label("Fit").click();
     window.run();
     assert_eq!(nodes(&window).len(), 80);
+}
+
+#[test]
+fn a_clicked_node_stays_under_the_pointer_while_the_inspector_unfolds() {
+    let mut window = open_flow(&system_of(1, of(12, |_| (vec![0], vec![])), 0), SIZES[2]);
+    let rows = |window: &Window| {
+        Vec::from_iter(
+            nodes(window)
+                .into_iter()
+                .map(|(name, rect)| (name, rect.top())),
+        )
+    };
+    let (before, rows_before) = (nodes(&window)[0].clone(), rows(&window));
+    click_at(&mut window, before.1.center());
+    assert_eq!(nodes(&window)[0], before);
+
+    a_second_later(&mut window);
+    assert_ne!(nodes(&window)[0], before);
+    assert_eq!(rows(&window), rows_before, "the nodes only become narrower");
+}
+
+#[test]
+fn a_large_diagram_stays_until_its_successor_has_been_built_in_the_background() {
+    let fixture = fake::large(50);
+    let mut window = open(&fixture, SIZES[0], true, |_| {});
+    state(&mut window).waits_for_background_work = false;
+    state(&mut window).go_to(ViewKey::Flow);
+    step_until_text(&mut window, "50 applications · 200 topics");
+
+    fixture.add_edit(|snapshot| {
+        fake::add_service(snapshot, "audit", &[], &[("com.acme.events-0000", 5)])
+    });
+    fixture.set_now_ms(NOW_MS + 2_000);
+    step_until(&mut window, "the new service", |window| {
+        assert!(!nodes(window).is_empty());
+        window.query_by_label_contains("51 applications").is_some()
+    });
 }

@@ -23,8 +23,8 @@ use super::state::{CopyList, CopyStatusLine};
 use crate::components::forms::filter_check::FilterSyntaxCheck;
 use crate::components::registry_address::draw_confirmation_request;
 use crate::context::ViewContext;
+use crate::context::background_task::BackgroundTask;
 use crate::context::state::{CopyDialogMode, OpenCluster};
-use crate::desktop::background_task::BackgroundTask;
 
 /// Progress is drawn at most this often.
 const REPAINT_INTERVAL: Duration = Duration::from_millis(100);

@@ -1,9 +1,11 @@
 //! The scrolling area of the diagram: what is visible, and what the pointer and the arrow keys select.
 
 use egui::scroll_area::{DragScroll, ScrollSource};
-use egui::{Align, Rect, Role, ScrollArea, Sense, Ui, WidgetInfo, vec2};
+use egui::{Align, Rect, Role, ScrollArea, Sense, Ui, Vec2, WidgetInfo, vec2};
 use klar_query::flow_nodes::FlowNodeId;
+use klar_widgets::input::click_guard;
 use klar_widgets::input::file_drop::register_drop_target;
+use klar_widgets::theme::ColorTheme;
 
 use super::geometry::DiagramGeometry;
 use super::hidden_problems;
@@ -21,14 +23,26 @@ pub struct FlowCanvas {
     revealed: Option<(FlowNodeId, DiagramScope, bool)>,
     /// Set to scroll the selection to the middle, away from the buttons at the edges.
     centres_selection: bool,
+    /// The width in which a node was clicked, while that click is guarded.
+    pub held_width: Option<f32>,
     /// Whether the diagram was larger than the view when it was last drawn.
     pub overflows: bool,
 }
 
 impl FlowCanvas {
+    /// The space for the diagram. A click on a node may unfold the inspector, and the second click must still find it.
+    fn space(&mut self, ui: &Ui) -> Vec2 {
+        self.held_width
+            .take_if(|_| !click_guard::is_guarding(ui.ctx()));
+        vec2(
+            self.held_width.unwrap_or(ui.available_width()),
+            ui.available_height(),
+        )
+    }
+
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, diagram: &FlowDiagram) {
         move_selection(view, diagram);
-        let space = ui.available_size();
+        let space = self.space(ui);
         let mut geometry = DiagramGeometry::new(
             diagram,
             space,
@@ -56,13 +70,15 @@ impl FlowCanvas {
                 if background.clicked() {
                     view.state.select(SelectedItem::Nothing);
                 }
-                geometry.place_in(area);
+                geometry.place_in(Rect::from_min_size(area.min, space));
                 self.reveal(ui, view, diagram, &geometry);
-                draw_visible(ui, view, diagram, &geometry, area);
+                if draw_visible(ui, view, diagram, &geometry, area) {
+                    self.held_width = Some(space.x);
+                }
             });
 
         let clicked = hidden_problems::draw(ui, view, diagram, &geometry, output.inner_rect);
-        if let Some(node) = clicked.or_else(|| next_problem(view, diagram)) {
+        if let Some(node) = clicked.or_else(|| next_problem(ui, view, diagram)) {
             let id = diagram.nodes[node].id.clone();
             view.state.select(SelectedItem::of_flow_node(id));
             (self.revealed, self.centres_selection) = (None, true);
@@ -112,7 +128,7 @@ fn top_node(diagram: &FlowDiagram) -> Option<usize> {
 }
 
 /// The node with a problem that follows the selection in reading order, if the user has asked for it.
-fn next_problem(view: &mut ViewContext<'_>, diagram: &FlowDiagram) -> Option<usize> {
+fn next_problem(ui: &Ui, view: &mut ViewContext<'_>, diagram: &FlowDiagram) -> Option<usize> {
     if !std::mem::take(
         &mut view
             .state
@@ -125,7 +141,12 @@ fn next_problem(view: &mut ViewContext<'_>, diagram: &FlowDiagram) -> Option<usi
 
     let cells = &diagram.layout.cells;
     let current = selected(view, diagram).map(|node| cells[node]);
-    let troubled = (0..cells.len()).filter(|node| !diagram.nodes[*node].problems.is_empty());
+    let (painter, theme) = (NodePainter::new(view, diagram, None), ColorTheme::of(ui));
+    let troubled = (0..cells.len()).filter(|node| {
+        painter
+            .problem_colour(&diagram.nodes[*node], theme)
+            .is_some()
+    });
     troubled.min_by_key(|node| (Some(cells[*node]) <= current, cells[*node]))
 }
 
@@ -147,13 +168,14 @@ fn move_selection(view: &mut ViewContext<'_>, diagram: &FlowDiagram) {
     }
 }
 
+/// Returns whether a node was clicked.
 fn draw_visible(
     ui: &mut Ui,
     view: &mut ViewContext<'_>,
     diagram: &FlowDiagram,
     geometry: &DiagramGeometry<'_>,
     area: Rect,
-) {
+) -> bool {
     let clip = ui.clip_rect();
     let rects = (0..diagram.nodes.len()).map(|node| (node, geometry.node_rect(node)));
     let mut visible: Vec<(usize, Rect)> = rects.filter(|(_, at)| clip.intersects(*at)).collect();
@@ -172,6 +194,7 @@ fn draw_visible(
     let responses: Vec<_> = (visible.iter())
         .map(|(node, rect)| (&diagram.nodes[*node].id, painter.draw(ui, *node, *rect)))
         .collect();
+    let is_clicked = responses.iter().any(|(_, response)| response.clicked());
     for (id, response) in responses {
         if response.double_clicked() {
             open(view, id);
@@ -191,4 +214,5 @@ fn draw_visible(
             FlowNodeId::Application(_) => {}
         }
     }
+    is_clicked
 }

@@ -29,7 +29,7 @@ use crate::context::background_task::BackgroundMemo;
 use crate::context::main_view::MainView;
 use crate::context::state::{DialogKind, ViewKey};
 
-/// The most nodes of a graph whose diagram is built during a frame, and the most if it probably needs a new layout.
+/// The most nodes of a graph whose diagram is built during a frame, and the most that are laid out in one.
 const MAX_NODES_BUILT_AT_ONCE: usize = 200;
 const MAX_NODES_LAID_OUT_AT_ONCE: usize = 16;
 
@@ -39,8 +39,7 @@ pub struct FlowView {
     search: path_search::PathSearch,
     canvas: canvas::FlowCanvas,
     diagrams: BackgroundMemo<DiagramInput, Arc<FlowDiagram>>,
-    /// The diagram that is drawn, and the space that it was made for.
-    shown: Option<(Arc<FlowDiagram>, Vec2)>,
+    shown: Option<Arc<FlowDiagram>>,
     header_height: Option<f32>,
 }
 
@@ -63,7 +62,7 @@ impl MainView for FlowView {
         let header_height = self
             .header_height
             .unwrap_or(size::CONTROL + ui.spacing().item_spacing.y);
-        let Some(diagram) = self.current_diagram(view, whole - vec2(0.0, header_height)) else {
+        let Some(diagram) = self.current_diagram(ui, view, whole - vec2(0.0, header_height)) else {
             klar_widgets::title(ui, "Flow");
             placeholder(ui, "Loading…", None);
             return;
@@ -94,12 +93,15 @@ impl MainView for FlowView {
 impl FlowView {
     fn current_diagram(
         &mut self,
+        ui: &Ui,
         view: &mut ViewContext<'_>,
         space: Vec2,
     ) -> Option<Arc<FlowDiagram>> {
         let graph = view.flow();
         (view.state.location.flow_focus).take_if(|id| GraphIndex::find(&graph, id).is_none());
         let flow = view.state.features.get::<FlowViewState>();
+        let has_inspector = view.ctx.content_rect().right() - ui.max_rect().right()
+            >= *size::INSPECTOR_RANGE.start();
         let input = DiagramInput {
             preferred: preferred_nodes(view, &graph),
             graph,
@@ -107,44 +109,33 @@ impl FlowView {
             problems: view.problems(),
             scope: scope(view),
             space,
+            inspector_width: f32::from(!has_inspector) * size::INSPECTOR,
             must_fit: flow.fits_window,
-            previous: self.shown.as_ref().map(|(shown, _)| Arc::clone(shown)),
+            previous: self.shown.clone(),
         };
 
-        let is_slow = !view.state.is_repeatable && self.is_slow(&input);
+        // A thread for every snapshot would double the repaints, so a graph of medium size gets one only for a layout.
+        let is_slow = |input: &DiagramInput| {
+            let nodes = input.graph.applications.len() + input.graph.topics.len();
+            !view.state.waits_for_background_work
+                && (nodes > MAX_NODES_BUILT_AT_ONCE
+                    || FlowDiagram::nodes_to_lay_out(input) > MAX_NODES_LAID_OUT_AT_ONCE)
+        };
         let build = |input: &DiagramInput| Arc::new(FlowDiagram::new(input));
-        let (input, new) = self.diagrams.latest(view.ctx, &input, |_| is_slow, build)?;
-        let is_held = self.shown.as_ref().is_some_and(|(old, _)| {
-            let is_asked_for = old.scope != new.scope || old.layout.shape != new.layout.shape;
+        let (_, new) = self.diagrams.latest(view.ctx, &input, is_slow, build)?;
+
+        let is_node_clicked = self.canvas.held_width.is_some();
+        let is_held = self.shown.as_ref().is_some_and(|old| {
+            let is_reshaped = old.layout.shape != new.layout.shape && !is_node_clicked;
+            let is_asked_for = old.scope != new.scope || is_reshaped;
             !is_asked_for
                 && !Arc::ptr_eq(&old.layout, &new.layout)
                 && click_guard::is_guarding(view.ctx)
         });
         if !is_held {
-            self.shown = Some((Arc::clone(new), input.space));
+            self.shown = Some(Arc::clone(new));
         }
-        self.shown.as_ref().map(|(shown, _)| Arc::clone(shown))
-    }
-
-    /// A thread for every snapshot would double the repaints, so a graph of medium size gets one only when it changes.
-    fn is_slow(&self, input: &DiagramInput) -> bool {
-        let sizes = |graph: &FlowGraph| {
-            (
-                graph.applications.len() + graph.topics.len(),
-                graph.edges.len(),
-            )
-        };
-        let is_unchanged = self.shown.as_ref().is_some_and(|(old, space)| {
-            sizes(&old.graph) == sizes(&input.graph)
-                && old.scope == input.scope
-                && *space == input.space
-        });
-        let limit = if is_unchanged {
-            MAX_NODES_BUILT_AT_ONCE
-        } else {
-            MAX_NODES_LAID_OUT_AT_ONCE
-        };
-        sizes(&input.graph).0 > limit
+        self.shown.clone()
     }
 }
 

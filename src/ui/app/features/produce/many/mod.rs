@@ -19,11 +19,11 @@ use super::form::ProduceForm;
 use super::state::{EditorRequest, ProducePanelState};
 use super::{destination, footer};
 use crate::context::ViewContext;
+use crate::context::background_task::BackgroundMemo;
 use crate::context::repeated_writes::duplicate_job_reason;
 use crate::context::sent_command::SentCommand;
 use crate::context::shortcut::SEND_KEYS;
 use crate::context::state::NavigationTarget;
-use crate::desktop::background_task::BackgroundMemo;
 
 #[derive(Debug, Clone, Default)]
 pub struct SendManyState {

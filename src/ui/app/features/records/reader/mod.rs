@@ -31,8 +31,8 @@ use super::loaded_record::{LOADING, LoadedRecord, ONLY_THE_BEGINNING, only, sele
 use super::{fields, inspector};
 use crate::components::registry_switch::{self, is_waiting_for_registry};
 use crate::context::ViewContext;
+use crate::context::background_task::BackgroundMemo;
 use crate::context::state::{SelectedItem, TopicTab, UiState, ValueFormat, ViewKey};
-use crate::desktop::background_task::BackgroundMemo;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 enum ReaderTab {

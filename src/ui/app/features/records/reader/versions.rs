@@ -21,7 +21,7 @@ use klar_widgets::{self as widgets, DataTable, TableCell, TableColumn, TableRows
 
 use super::documents::part_document;
 use crate::context::ViewContext;
-use crate::desktop::background_task::BackgroundMemo;
+use crate::context::background_task::BackgroundMemo;
 use crate::features::records::loaded_record::LoadedRecord;
 
 /// The most offsets of a partition that are scanned without the user asking for it.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use klar_model::{RegistrySnapshot, SchemaSource};
 
-use crate::desktop::background_task::BackgroundMemo;
+use crate::context::background_task::BackgroundMemo;
 
 /// The most bytes of schemas that are parsed within a frame.
 const MAX_INLINE_BYTES: usize = 16 * 1024;

@@ -24,8 +24,8 @@ use crate::components::forms::create_topic::MAX_PARTITIONS;
 use crate::components::key_placement::{self, MissingRoute};
 use crate::components::topic_drop_down::topic_drop_down;
 use crate::context::ViewContext;
+use crate::context::background_task::BackgroundTask;
 use crate::context::state::DialogKind;
-use crate::desktop::background_task::BackgroundTask;
 
 const TOPIC_FIELD_WIDTH: f32 = 240.0;
 /// The height of everything but the preview, and the preview's minimum and maximum height, in points.
