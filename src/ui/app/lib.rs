@@ -36,7 +36,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use jiff::tz::TimeZone;
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
-use klar_model::{ClusterSnapshot, Command, Failure, RegistryCommand, SnapshotFocus, VisibleRows};
+use klar_model::{ClusterSnapshot, Command, RegistryCommand, SnapshotFocus, VisibleRows};
 use klar_query::history::MetricsHistory;
 use klar_query::history::request_animations::RequestAnimations;
 use klar_query::internal_topics::SchemasTopicMarker;
@@ -204,15 +204,7 @@ impl App {
                 self.state.fault_cards.observe(&snapshot);
             }
         }
-        if let Some(damage) = recording.damage()
-            && let Some(last) = recording.snapshot(recording.len().saturating_sub(1))
-        {
-            let last = format::date_time(last.wall_time());
-            let failure = Failure {
-                name: "The rest of the file is damaged".into(),
-                what: format!("Showing it up to {last}, because {damage}"),
-                what_to_do: String::new(),
-            };
+        if let Some(failure) = context::replay::damage_failure(&recording) {
             self.notices.show_failure(WallTime(0), &failure);
             self.notices.keep_newest();
         }

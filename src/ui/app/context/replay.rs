@@ -2,6 +2,7 @@
 
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
+use klar_model::Failure;
 use klar_query::format;
 use klar_source::recording::SnapshotRecording;
 
@@ -25,6 +26,16 @@ pub fn fitted_span_us(recording: &SnapshotRecording) -> Option<i64> {
     let duration_us = i64::try_from(recording.relevant_duration_us()?).ok()?;
     let margin_us = MIN_SPAN_US.max(duration_us / 10);
     Some(duration_us.saturating_add(margin_us).min(MAX_SPAN_US))
+}
+
+/// What to report about a recording that could be read only in part.
+pub fn damage_failure(recording: &SnapshotRecording) -> Option<Failure> {
+    let damage = recording.damage()?;
+    let last = recording.snapshot(recording.len().saturating_sub(1))?;
+    let last = format::date_time(last.wall_time());
+
+    let what = format!("Showing it up to {last}, because {damage}");
+    Some(Failure::new("The rest of the file is damaged", what, ""))
 }
 
 /// How much time the timeline shows, and the charts that follow it.
