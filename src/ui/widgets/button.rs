@@ -32,25 +32,7 @@ pub fn primary_button(ui: &mut Ui, text: &str) -> Response {
 /// The main button of a panel or dialog, disabled unless `enabled`.
 pub fn primary_button_if(ui: &mut Ui, enabled: bool, text: &str) -> Response {
     let text = RichText::new(text).color(ColorTheme::of(ui).on_primary);
-    filled_button(ui, Button::new(text), enabled)
-}
-
-/// A [`primary_button_if`] whose text contains a name, shortened to the available width.
-pub fn primary_name_button_if(ui: &mut Ui, enabled: bool, text: &str) -> Response {
-    let width = ui.available_width() - 2.0 * ui.spacing().button_padding.x;
-    let galley = crate::elided(
-        ui,
-        text,
-        theme::body(),
-        ColorTheme::of(ui).on_primary,
-        width,
-    );
-    let response = filled_button(ui, Button::new(galley.clone()), enabled);
-    crate::full_text_on_hover(response, &galley)
-}
-
-fn filled_button(ui: &mut Ui, button: Button<'_>, enabled: bool) -> Response {
-    let button = button
+    let button = Button::new(text)
         .fill(ColorTheme::of(ui).primary)
         .stroke(Stroke::NONE)
         .min_size(vec2(0.0, size::CONTROL));

@@ -192,6 +192,8 @@ pub mod size {
     /// In a narrower window, the inspector folds away while nothing is selected.
     pub const INSPECTOR_FOLDS_BELOW: f32 = 1100.0;
     pub const INSPECTOR_RANGE: std::ops::RangeInclusive<f32> = 240.0..=560.0;
+    /// The produce panel is at least this wide, unless the view would get too narrow.
+    pub const PRODUCE_MIN: f32 = 480.0;
     /// The height of the collapsed timeline; `TIMELINE` is that of the expanded one.
     pub const TIMELINE_LINE: f32 = 30.0;
     pub const TIMELINE: f32 = 132.0;

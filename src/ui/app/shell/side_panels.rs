@@ -12,7 +12,7 @@ use klar_widgets::theme::{ColorTheme, size, space};
 use super::{draw_side_panel, inspector_fold, nav};
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
-use crate::context::state::{TopicTab, UiState, ViewKey};
+use crate::context::state::{FormPanel, TopicTab, UiState, ViewKey};
 use crate::features::{produce, records};
 
 /// Draws both panels. Returns the topics that the sidebar lists, and the place of the form if one is open.
@@ -66,7 +66,11 @@ pub fn draw<'a>(
         };
         width..=width
     } else {
-        at_most(size::INSPECTOR_RANGE, available - size::CENTRAL_MIN)
+        let range = at_most(size::INSPECTOR_RANGE, available - size::CENTRAL_MIN);
+        match view.state.form_panel {
+            Some(FormPanel::Produce) => size::PRODUCE_MIN.min(*range.end())..=*range.end(),
+            _ => range,
+        }
     };
     let margin = Margin::symmetric(space::L as i8, space::M as i8);
     let panel = Panel::right("inspector").frame(frame.inner_margin(margin));

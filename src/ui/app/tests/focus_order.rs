@@ -32,8 +32,12 @@ fn press(modifiers: Modifiers, key: Key) -> Vec<Event> {
 fn controls<'w, State>(window: &'w Harness<'_, State>) -> Vec<Node<'w>> {
     let all = window.query_all_by(|node| {
         let takes_input = node.data().supports_action(Action::Click) || is_field(node.role());
-        let is_text = matches!(node.role(), Role::Label | Role::Unknown);
-        takes_input && !is_text && !node.is_disabled() && node.label().is_some()
+        // The palette's entries are reached with the arrow keys.
+        let is_skipped = matches!(
+            node.role(),
+            Role::Label | Role::Unknown | Role::ListBoxOption
+        );
+        takes_input && !is_skipped && !node.is_disabled() && node.label().is_some()
     });
     all.collect()
 }

@@ -128,6 +128,7 @@ fn dialog_steps<'a>(dialog: &DialogKind, csv_file: &'a str) -> Vec<Step<'a>> {
 fn panel_steps(panel: FormPanel) -> &'static [Step<'static>] {
     match panel {
         FormPanel::Produce => &[
+            Choose("Topic", "orders"),
             Choose("Key encoding", "Hex"), Choose("Value encoding", "Hex"), Click("Headers"), Click("Add header"), Spoil("Send to"),
             Click("Producer settings"), Click("fixed"), Spoil("Send to"),
             Choose("Key encoding", "Text"), Choose("Value encoding", "Text"), Click("Send many…"), Click("all or nothing"),

@@ -234,7 +234,8 @@ fn the_value_fills_a_small_window_and_neither_a_result_nor_clearing_moves_it() {
         state.produce_into("orders")
     });
     let editor = window.get_by_label("Record value").rect();
-    assert!(editor.height() > SIZES[2].y * 0.45, "{editor:?}");
+    let lines = editor.height() / klar_widgets::theme::records::TREE_ROW;
+    assert!(lines > 14.0, "{editor:?}");
     assert!(window.query_by_label("Find in text").is_none());
 
     crate::harness::type_over(&mut window, "Record value", "typed");

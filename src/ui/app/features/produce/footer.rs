@@ -22,6 +22,8 @@ const RUNNING_LIST_HEIGHT: f32 = 104.0;
 
 /// The height that is kept free for a result or a problem, so that neither moves the form.
 const STATUS_HEIGHT: f32 = 36.0;
+/// What the row of buttons needs besides the text of *Send*.
+const OTHER_BUTTONS_WIDTH: f32 = 256.0;
 /// The room for *Clear* at the right edge.
 const CLEAR_WIDTH: f32 = 56.0;
 
@@ -123,8 +125,17 @@ fn draw_buttons(
 ) {
     ui.horizontal_wrapped(|ui| {
         let can_send = is_valid && !panel.is_sending();
-        let send = widgets::primary_name_button_if(ui, can_send, &send_label(&panel.form));
+        // The title names the topic too, so the name gives way before the buttons need a second line.
+        let (label, color) = (send_label(&panel.form), ColorTheme::of(ui).on_primary);
+        let width = ui
+            .painter()
+            .layout_no_wrap(label.clone(), theme::body(), color)
+            .size()
+            .x;
+        let fits = width + OTHER_BUTTONS_WIDTH <= ui.available_width();
+        let send = widgets::primary_button_if(ui, can_send, if fits { &label } else { "Send" });
         if send
+            .accessible_name(label)
             .on_hover_text(SEND_KEYS.label(ui.ctx().os().is_mac()))
             .clicked()
         {

@@ -12,29 +12,26 @@ use super::state::{MAX_UNSENT_EDITS, ProducePanelState};
 use super::{destination, encoding_menu, field, footer, many, schema_fields, settings, title};
 use crate::context::ViewContext;
 use crate::context::shortcut_scope::ShortcutScope;
-use crate::context::state::{FormPanel, TopicTab, UiState, ViewKey};
+use crate::context::state::{FormPanel, UiState};
 
 /// The share of the key's row that its menu of encodings may take.
 const KEY_MENU_SHARE: f32 = 0.3;
 
-/// Whether the panel is as large as the reader. Beside a view that shows the records arriving, it stays narrow.
+/// Whether the panel is as large as the reader.
 pub fn is_full_size(state: &UiState) -> bool {
-    state.form_panel == Some(FormPanel::Produce) && is_expanded(state, state.features.get())
+    state.form_panel == Some(FormPanel::Produce) && is_expanded(state.features.get())
 }
 
-fn is_expanded(state: &UiState, panel: &ProducePanelState) -> bool {
-    let shows_records =
-        state.location.view == ViewKey::Topics && state.tab() == Some(TopicTab::Records);
-    panel
-        .is_expanded
-        .unwrap_or(shows_records || panel.form.edits_copy())
+/// A copy takes the place of the reader. A new record leaves the view room to show it arriving.
+fn is_expanded(panel: &ProducePanelState) -> bool {
+    panel.is_expanded.unwrap_or(panel.form.edits_copy())
 }
 
 /// Draws the panel in the inspector's place.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     // The state is taken out while it is drawn, so that the rest of the context can still be borrowed.
     let mut panel = std::mem::take(view.state.features.get_mut::<ProducePanelState>());
-    let is_expanded = is_expanded(view.state, &panel);
+    let is_expanded = is_expanded(&panel);
     ui.scope(|ui| {
         title::draw(ui, view, &mut panel, is_expanded);
         draw_unsent_edit(ui, view, &mut panel);

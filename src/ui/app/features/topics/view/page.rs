@@ -355,7 +355,13 @@ fn draw_copy_entries(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str) {
 }
 
 fn draw_client_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) {
-    if button_unless(ui, view.read_only_reason(), primary_button, "Produce").clicked() {
+    // Beside a form, the main button is the form's.
+    let style = if view.state.shows_form_panel() {
+        button
+    } else {
+        primary_button
+    };
+    if button_unless(ui, view.read_only_reason(), style, "Produce").clicked() {
         view.state
             .navigate(NavigationTarget::ProduceInto(topic.name.clone()));
     }
