@@ -344,6 +344,8 @@ impl App {
             self.send_focus(focus, visible_rows);
         }
         self.send_traffic_query();
+        self.state
+            .send_watched_consumer(|command| self.source.send(command));
         self.location_keeper.observe(&mut self.state, &snapshot);
         self.settings.update(&self.state.preferences);
         self.store_unsent_edits(&ctx);
@@ -354,7 +356,6 @@ impl App {
     fn send_focus(&mut self, focus: SnapshotFocus, visible_rows: VisibleRows) {
         let send = |command| self.source.send(command);
         self.state.send_label_requests(&focus, send);
-        self.state.send_watched_consumer(send);
 
         if focus != self.sent_focus {
             self.source.set_focus(focus.clone());
@@ -447,13 +448,8 @@ impl App {
     fn advance_question(&mut self, wall: WallTime, snapshot: &Arc<ClusterSnapshot>) {
         let source = &self.source;
         let mut send = |command| source.send(command);
-        what_if::advance(
-            &mut self.state,
-            &mut self.notices,
-            wall,
-            snapshot,
-            &mut send,
-        );
+        let (state, notices) = (&mut self.state, &mut self.notices);
+        what_if::advance(state, notices, wall, snapshot, &mut send);
     }
 
     /// Puts the running question back, so that its brokers and replicas do not outlast the window.

@@ -1,6 +1,7 @@
 //! Describes klar's built-in consumers and the actions available on them.
 
 use klar_base::ids::Time;
+use klar_diagnosis::deliveries::LagSum;
 use klar_model::{
     AutoOffsetReset, ClusterSnapshot, Command, ConsumerMode, ConsumerPlan, ConsumerSnapshot,
     ConsumerState, Failure, GroupLag, IsolatedPlan, Isolation, MemberProtocol, ShareCommand,
@@ -268,22 +269,26 @@ pub fn lag(consumer: &ConsumerSnapshot, snapshot: &ClusterSnapshot) -> Option<i6
     (!known.is_empty()).then(|| known.iter().sum())
 }
 
-/// The lag of its group in its partitions: the records that would be delivered if it crashed now. A standalone consumer
-/// has its [`lag`].
-pub fn committed_lag(consumer: &ConsumerSnapshot, snapshot: &ClusterSnapshot) -> Option<i64> {
-    let ConsumerMode::Group(plan) = &consumer.plan.reads else {
-        return lag(consumer, snapshot);
-    };
-    let lags = consumer.partitions.iter().filter_map(|owned| {
+/// The lag of its group in its partitions: the records that would be delivered if it crashed now. A standalone consumer's
+/// runs from its positions. `None` if it has no partitions, or if the end of one is not known.
+pub fn committed_lag(consumer: &ConsumerSnapshot, snapshot: &ClusterSnapshot) -> Option<LagSum> {
+    let lags = consumer.partitions.iter().map(|owned| {
         let partition = snapshot.partition(&owned.topic, owned.partition);
         let partition = partition.filter(|partition| has_offsets(partition))?;
-        let start = match plan.reset {
-            AutoOffsetReset::Earliest => Some(partition.log_start),
-            AutoOffsetReset::Latest => owned.position,
+        let start = match &consumer.plan.reads {
+            ConsumerMode::Group(plan) if plan.reset == AutoOffsetReset::Earliest => {
+                Some(partition.log_start)
+            }
+            _ => owned.position,
         };
-        GroupLag::new(&owned.topic, partition, owned.committed.or(start)).to_receive()
+        Some(GroupLag::new(
+            &owned.topic,
+            partition,
+            owned.committed.or(start),
+        ))
     });
-    lags.reduce(|sum, lag| sum + lag)
+    let lags = lags.collect::<Option<Vec<_>>>()?;
+    (!lags.is_empty() && lags.len() == consumer.partition_count as usize).then(|| LagSum::of(&lags))
 }
 
 /// Its record count, rate and lag: `1,042 records · 9.8/s · lag 312`.

@@ -198,9 +198,10 @@ pub mod size {
     pub const TIMELINE_LINE: f32 = 30.0;
     pub const TIMELINE: f32 = 132.0;
     pub const TIMELINE_RANGE: std::ops::RangeInclusive<f32> = 96.0..=280.0;
-    /// The consume panel: its first height as a share of the view's, its lowest, and what it leaves to the view.
+    /// The consume panel: its first height as a share of the view's, its lowest heights, and what it leaves to the view.
     pub const CONSUME_SHARE: f32 = 0.4;
     pub const CONSUME_MIN: f32 = 168.0;
+    pub const CONSUME_FORM_MIN: f32 = 240.0;
     pub const ABOVE_CONSUME: f32 = 200.0;
     /// The width of the consume panel's buttons. With as much again for the tabs, they share a line.
     pub const CONSUME_BUTTONS: f32 = 400.0;

@@ -132,7 +132,7 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
         lessons::incident_panel::draw(ui, view);
         lessons::find_panel::draw(ui, view);
     }
-    if view.state.location.view != ViewKey::Cluster {
+    if view.state.location.view != ViewKey::Cluster && !view.state.shows_consume_panel() {
         Panel::bottom("presenter timeline")
             .exact_size(TIMELINE_HEIGHT)
             .frame(panel(space::M, space::XS))

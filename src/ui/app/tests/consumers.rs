@@ -271,6 +271,9 @@ fn members_are_started_from_the_keyboard() {
     window.run();
     let state = window.state_mut().state_mut();
     assert!(!state.consume_panel.is_open());
+    state.consume_from("payments");
+    window.run();
+    let state = window.state_mut().state_mut();
     assert_eq!(
         state.features.get::<ConsumePanelState>().form.group,
         "billing",

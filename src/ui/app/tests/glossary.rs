@@ -42,6 +42,8 @@ const EVERYDAY: &[&str] = &[
     "From",
     "Host",
     "How often",
+    "Pattern",
+    "Subscribe",
     "Unprocessed",
     "Kind",
     "Last message",

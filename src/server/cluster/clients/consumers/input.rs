@@ -295,6 +295,10 @@ fn to_notice(event: GroupEvent) -> ConsumerNotice {
             partitions,
             are_lost: true,
         },
+        // The name of that error would look like a fault.
+        GroupEvent::RebalanceBegan { why } if why == ErrorCode::RebalanceInProgress.name() => {
+            ConsumerNotice::RebalanceBegan("the coordinator asks it to rejoin".into())
+        }
         GroupEvent::RebalanceBegan { why } => ConsumerNotice::RebalanceBegan(why),
         GroupEvent::Committed { offsets } => ConsumerNotice::Committed(offsets),
         GroupEvent::Closed => ConsumerNotice::Closed,

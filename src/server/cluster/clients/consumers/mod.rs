@@ -228,15 +228,19 @@ impl RunningConsumers {
                 return None;
             }
             ConsumerRequest::Commit { id } => {
-                let worker = self.positioned_worker(id);
-                (id, "committing", worker.and_then(|one| one.commit(now)))
+                let worker = self.worker_to_commit_or_seek(id);
+                (
+                    id,
+                    "committing",
+                    worker.and_then(|worker| worker.commit(now)),
+                )
             }
             ConsumerRequest::Seek { id, partition, to } => {
-                let worker = self.positioned_worker(id);
+                let worker = self.worker_to_commit_or_seek(id);
                 (
                     id,
                     "seeking",
-                    worker.and_then(|one| one.seek(now, partition.as_ref(), to)),
+                    worker.and_then(|worker| worker.seek(now, partition.as_ref(), to)),
                 )
             }
             unknown => {
@@ -254,10 +258,9 @@ impl RunningConsumers {
         Some(OwnClientId::Consumer(consumer))
     }
 
-    /// Returns a consumer that can commit or seek.
-    fn positioned_worker(&mut self, consumer: u64) -> Result<&mut ConsumerWorker, Failure> {
+    fn worker_to_commit_or_seek(&mut self, consumer: u64) -> Result<&mut ConsumerWorker, Failure> {
         let running = self.running.get_mut(&consumer);
-        match running.filter(|one| one.state() != ConsumerState::Stopping) {
+        match running.filter(|worker| worker.state() != ConsumerState::Stopping) {
             Some(OwnConsumer::Regular(worker)) => Ok(worker),
             Some(OwnConsumer::Share(_)) => Err(Failure::new(
                 "IS_A_SHARE_CONSUMER",
@@ -397,7 +400,7 @@ impl RunningConsumers {
     /// Returns the running and the most recently finished consumers, ordered by id.
     pub fn snapshots(&self) -> OwnConsumerSnapshots {
         let running = self.running.values().map(OwnConsumer::snapshot);
-        let finished = self.finished.iter().map(|one| one.snapshot.clone());
+        let finished = self.finished.iter().map(|ended| ended.snapshot.clone());
         finished.chain(running).collect()
     }
 
@@ -414,11 +417,14 @@ impl RunningConsumers {
     }
 
     fn logs(&mut self) -> impl Iterator<Item = (u64, &mut OutputLog)> {
-        let running = self.running.iter_mut().map(|(id, one)| (*id, one.output()));
+        let running = self
+            .running
+            .iter_mut()
+            .map(|(id, worker)| (*id, worker.output()));
         running.chain(
             self.finished
                 .iter_mut()
-                .map(|one| (one.id, &mut one.output)),
+                .map(|ended| (ended.id, &mut ended.output)),
         )
     }
 

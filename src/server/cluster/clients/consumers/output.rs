@@ -6,24 +6,29 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex};
+use klar_base::word_lists::join_at_most;
 use klar_decode::{InputHeaders, RecordDecoder, RecordInput, SchemaNeeded};
 use klar_model::{
     CONSUMED_BYTES, ConsumedRecord, ConsumerOutput, ConsumerState, Failure, MAX_OUTPUT_LINES,
     NamedPartition, OutputLine, RecordAddress, RecordFormat, RecordPart, hex_preview, key_preview,
     one_line,
 };
-use klar_protocol::records::OwnedRecord;
+use klar_protocol::records::{OwnedRecord, RecordView};
 
 use crate::clients::registry_client::SchemaService;
 
 /// Of a larger record, only the beginning is printed, undecoded.
 pub const MAX_DECODED_BYTES: usize = 64 * 1024;
+/// The most partitions that one line names.
+pub const MAX_NAMED_PARTITIONS: usize = 12;
 /// The most bytes of records that one log keeps.
 const MAX_LOG_BYTES: usize = 2 * 1024 * 1024;
 /// More characters of a key or value than a wide window shows.
 const MAX_TEXT_CHARS: usize = 400;
 /// Few enough characters of an undecodable value that the reason after them is visible.
 const MAX_UNDECODED_CHARS: usize = 24;
+/// The records of older runs never count as committed.
+const MAX_UNCOMMITTED_RUNS: usize = 64;
 
 #[derive(Default)]
 pub struct OutputLog {
@@ -44,9 +49,18 @@ struct LogEntry {
 
 /// A record as a consumer has received it.
 pub struct ReceivedRecord {
-    pub start: ConsumedRecord,
-    /// `None` if the record is too large to keep.
-    pub whole: Option<OwnedRecord>,
+    pub start: Arc<ConsumedRecord>,
+    pub contents: RecordContents,
+}
+
+/// What is kept of a record besides its start.
+pub enum RecordContents {
+    /// The start is the whole record.
+    Short,
+    Whole(OwnedRecord),
+    TooLarge,
+    /// The later records of its poll needed the memory.
+    Dropped,
 }
 
 /// Counts the processed records that a consumer's own commits cover.
@@ -59,14 +73,58 @@ pub struct CommitCounter {
 #[derive(Default)]
 struct PartitionCommits {
     committed: Option<Offset>,
-    /// The records that were processed at or after the committed offset, and the offset after the last of them.
-    uncommitted: u64,
+    /// A new run begins wherever the consumer has gone back.
+    uncommitted: VecDeque<ProcessedRun>,
+}
+
+/// Records with ascending offsets that were processed at or after the committed offset.
+struct ProcessedRun {
+    records: u64,
     next: Offset,
+}
+
+impl RecordContents {
+    pub fn of_view(record: &RecordView<'_>) -> RecordContents {
+        let is_short = |part: Option<&[u8]>| part.is_none_or(|bytes| bytes.len() <= CONSUMED_BYTES);
+        if record.bytes > MAX_DECODED_BYTES {
+            RecordContents::TooLarge
+        } else if is_short(record.key) && is_short(record.value) && record.headers().len() == 0 {
+            RecordContents::Short
+        } else {
+            RecordContents::Whole(record.to_owned())
+        }
+    }
+
+    pub fn of_owned(record: OwnedRecord) -> RecordContents {
+        Some(RecordContents::Whole(record))
+            .filter(|whole| whole.bytes() <= MAX_DECODED_BYTES)
+            .unwrap_or(RecordContents::TooLarge)
+    }
+
+    /// Frees the copy of the whole record, if there is one, and returns its size.
+    pub fn drop_copy(&mut self) -> usize {
+        let bytes = self.bytes();
+        if bytes > 0 {
+            *self = RecordContents::Dropped;
+        }
+        bytes
+    }
+
+    pub fn bytes(&self) -> usize {
+        let RecordContents::Whole(whole) = self else {
+            return 0;
+        };
+        let length = |bytes: &Option<Vec<u8>>| bytes.as_ref().map_or(0, Vec::len);
+        let headers = whole.headers.iter();
+        let headers =
+            headers.map(|header| size_of_val(header) + header.0.len() + length(&header.1));
+        length(&whole.key) + length(&whole.value) + headers.sum::<usize>()
+    }
 }
 
 impl OutputLog {
     pub fn add_record(&mut self, record: ReceivedRecord) {
-        self.bytes += record.kept_bytes();
+        self.bytes += record.contents.bytes();
         self.push(LogEntry {
             record: Some(record),
             line: None,
@@ -110,7 +168,7 @@ impl OutputLog {
         while (self.entries.len() > MAX_OUTPUT_LINES || self.bytes > MAX_LOG_BYTES)
             && let Some(oldest) = self.entries.pop_front()
         {
-            self.bytes -= oldest.record.map_or(0, |record| record.kept_bytes());
+            self.bytes -= oldest.record.map_or(0, |record| record.contents.bytes());
             self.left_out += 1;
         }
     }
@@ -119,7 +177,11 @@ impl OutputLog {
     pub fn renew_decoders(&mut self) {
         self.built = None;
         self.decoders.clear();
-        for entry in self.entries.iter_mut().filter(|one| one.record.is_some()) {
+        for entry in self
+            .entries
+            .iter_mut()
+            .filter(|entry| entry.record.is_some())
+        {
             entry.line = None;
         }
     }
@@ -160,24 +222,19 @@ impl OutputLog {
 }
 
 impl ReceivedRecord {
-    fn kept_bytes(&self) -> usize {
-        let length = |bytes: &Option<Vec<u8>>| bytes.as_ref().map_or(0, Vec::len);
-        self.whole.as_ref().map_or(0, |whole| {
-            let headers = whole.headers.iter();
-            let headers =
-                headers.map(|header| size_of_val(header) + header.0.len() + length(&header.1));
-            length(&whole.key) + length(&whole.value) + headers.sum::<usize>()
-        })
-    }
-
     /// Returns `None` while a schema is being looked up.
     fn decode(
         &self,
         decoders: &mut BTreeMap<String, RecordDecoder>,
         schemas: &mut SchemaService,
     ) -> Option<OutputLine> {
-        let Some(whole) = &self.whole else {
-            return Some(self.undecoded("too large to decode here; click it"));
+        let (key, value, headers) = match &self.contents {
+            RecordContents::Short => (&self.start.key, &self.start.value, &[][..]),
+            RecordContents::Whole(whole) => (&whole.key, &whole.value, &whole.headers[..]),
+            RecordContents::TooLarge => return Some(self.undecoded("too large to decode here")),
+            RecordContents::Dropped => {
+                return Some(self.undecoded("its poll was too large to keep"));
+            }
         };
         let topic = &self.start.topic;
         let decoder = decoders.entry(topic.clone()).or_insert_with(|| {
@@ -188,11 +245,11 @@ impl ReceivedRecord {
         });
         let input = RecordInput {
             partition: self.start.partition,
-            offset: whole.offset,
-            timestamp_ms: whole.timestamp_ms,
-            key: whole.key.as_deref(),
-            value: whole.value.as_deref(),
-            headers: InputHeaders::Listed(&whole.headers),
+            offset: self.start.offset,
+            timestamp_ms: self.start.timestamp_ms,
+            key: key.as_deref(),
+            value: value.as_deref(),
+            headers: InputHeaders::Listed(headers),
         };
 
         let mut text = |part| loop {
@@ -235,6 +292,18 @@ impl ReceivedRecord {
     }
 }
 
+pub fn partition_name((topic, partition): &NamedPartition) -> String {
+    format!("{topic}-{partition}")
+}
+
+pub fn partition_list(partitions: &[NamedPartition]) -> String {
+    if partitions.is_empty() {
+        return "no partitions".to_owned();
+    }
+    let names = Vec::from_iter(partitions.iter().map(partition_name));
+    join_at_most(&names, MAX_NAMED_PARTITIONS)
+}
+
 /// A key or value on one line: text as it is, bytes in hex, and everything else as JSON.
 fn part_text(
     decoder: &mut RecordDecoder,
@@ -273,21 +342,32 @@ impl CommitCounter {
         let partition = partitions.entry(record.partition).or_default();
         if Some(record.offset) < partition.committed {
             self.records += 1;
-        } else {
-            partition.uncommitted += 1;
-            partition.next = record.offset + 1;
+            return;
+        }
+
+        let (runs, next) = (&mut partition.uncommitted, record.offset + 1);
+        match runs.back_mut() {
+            Some(run) if run.next < next => (run.records, run.next) = (run.records + 1, next),
+            _ => runs.push_back(ProcessedRun { records: 1, next }),
+        }
+        if runs.len() > MAX_UNCOMMITTED_RUNS {
+            runs.pop_front();
         }
     }
 
     pub fn on_committed(&mut self, (topic, partition): NamedPartition, offset: Offset) {
         let partitions = self.topics.entry(topic).or_default();
         let partition = partitions.entry(partition).or_default();
-        // Where the log has gaps, this leaves some records for the next commit.
-        let beyond = u64::try_from(partition.next - offset).unwrap_or(0);
-        let covered = partition.uncommitted.saturating_sub(beyond);
-        partition.uncommitted -= covered;
         partition.committed = Some(offset);
-        self.records += covered;
+        partition.uncommitted.retain_mut(|run| {
+            // Where the run has gaps, this leaves some records for the next commit.
+            let beyond = u64::try_from(run.next - offset)
+                .unwrap_or(0)
+                .min(run.records);
+            self.records += run.records - beyond;
+            run.records = beyond;
+            beyond > 0
+        });
     }
 
     /// Forgets a partition that the consumer no longer owns.
@@ -312,14 +392,17 @@ mod tests {
             key_hash: None,
             value: None,
         };
-        let whole = Some(OwnedRecord {
+        let contents = RecordContents::of_owned(OwnedRecord {
             offset: start.offset,
             timestamp_ms: 0,
             key: None,
             value: Some(vec![b'x'; value_bytes]),
             headers: Vec::new(),
         });
-        ReceivedRecord { start, whole }
+        ReceivedRecord {
+            start: Arc::new(start),
+            contents,
+        }
     }
 
     #[test]
@@ -358,5 +441,17 @@ mod tests {
         counter.on_committed(partition, Offset(107));
         (105..108).for_each(|offset| counter.on_processed(&record(offset, 0).start));
         assert_eq!(counter.records, 7);
+    }
+
+    #[test]
+    fn a_commit_after_a_seek_back_does_not_cover_the_later_records() {
+        let mut counter = CommitCounter::default();
+        for offset in (0..10).chain(0..3) {
+            counter.on_processed(&record(offset, 0).start);
+        }
+        for (offset, covered) in [(3, 6), (10, 13)] {
+            counter.on_committed(("t".to_owned(), PartitionIndex(0)), Offset(offset));
+            assert_eq!(counter.records, covered);
+        }
     }
 }

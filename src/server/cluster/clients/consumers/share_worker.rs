@@ -20,7 +20,7 @@ use klar_model::{
 use klar_protocol::ErrorCode;
 use klar_protocol::records::murmur2;
 
-use super::output::{MAX_DECODED_BYTES, OutputLog, ReceivedRecord};
+use super::output::{MAX_DECODED_BYTES, OutputLog, ReceivedRecord, RecordContents};
 use crate::brokers::member::BrokerView;
 use crate::clients::as_user::{ActingUser, explain_denial};
 use crate::command_result::CommandResult;
@@ -98,7 +98,8 @@ impl ShareWorker {
         config.acquire_mode = ShareAcquireMode::RecordLimit;
         let consumer = ShareConsumer::new(config).map_err(|error| error.to_failure())?;
         Ok(ShareWorker {
-            consumer: consumer.with_value_prefixes(MAX_DECODED_BYTES),
+            // With one byte more, a value that was cut counts as too large.
+            consumer: consumer.with_value_prefixes(MAX_DECODED_BYTES + 1),
             user: None,
             output: OutputLog::default(),
             number,
@@ -379,11 +380,9 @@ impl ShareWorker {
 
     fn hold(&mut self, now: Time, received: ShareRecord) {
         let held = HeldDelivery::new(now, &received);
-        let is_cut = |value: &Vec<u8>| value.len() == MAX_DECODED_BYTES;
         self.output.add_record(ReceivedRecord {
-            start: held.record.clone(),
-            whole: Some(received.record)
-                .filter(|record| !record.value.as_ref().is_some_and(is_cut)),
+            start: Arc::new(held.record.clone()),
+            contents: RecordContents::of_owned(received.record),
         });
         self.held.push_back(held);
     }

@@ -15,10 +15,12 @@ use klar_model::{
     Failure, Isolation, MAX_CONSUMED_PARTITIONS, MAX_CONSUMER_RATE, MAX_POLL_RECORDS,
     NamedPartition, RECORDS_SHOWN, ReadFrom,
 };
-use klar_protocol::records::{MAX_DECOMPRESSED_BYTES, OwnedRecord, murmur2};
+use klar_protocol::records::{MAX_DECOMPRESSED_BYTES, RecordView, murmur2};
 
 use super::input::{ConsumerInput, ConsumerNotice};
-use super::output::{MAX_DECODED_BYTES, OutputLog, ReceivedRecord};
+use super::output::{
+    MAX_NAMED_PARTITIONS, OutputLog, ReceivedRecord, RecordContents, partition_list, partition_name,
+};
 use crate::clients::as_user::{ActingUser, explain_denial};
 
 /// The minimum interval between processing steps.
@@ -33,8 +35,6 @@ const MAX_BACKLOG_MS: i64 = 500;
 const MIN_RATE: f64 = 0.1;
 /// The most bytes of one poll that are kept whole for the output. A compressed chunk can hold far more.
 const MAX_KEPT_POLL_BYTES: usize = 16 * 1024 * 1024;
-/// The most partitions that one line of the output names.
-const MAX_NAMED_PARTITIONS: usize = 12;
 
 pub struct ConsumerWorker {
     pub input: ConsumerInput,
@@ -57,7 +57,7 @@ pub struct ConsumerWorker {
     has_more_work: bool,
     records: u64,
     bytes: u64,
-    newest: VecDeque<ConsumedRecord>,
+    newest: VecDeque<Arc<ConsumedRecord>>,
     last_error: Option<Failure>,
     /// The member's state and generation at the last step.
     last_member_status: Option<(&'static str, i32)>,
@@ -65,8 +65,8 @@ pub struct ConsumerWorker {
 
 /// A record that waits to be processed.
 struct PolledRecord {
-    record: ConsumedRecord,
-    whole: Option<OwnedRecord>,
+    record: Arc<ConsumedRecord>,
+    contents: RecordContents,
     bytes: u64,
 }
 
@@ -169,7 +169,8 @@ impl ConsumerWorker {
     ) -> Result<(), Failure> {
         let owned = self.input.partitions().into_iter();
         let owned = owned.map(|owned| (owned.topic, owned.partition));
-        let moved = Vec::from_iter(owned.filter(|owned| partition.is_none_or(|one| one == owned)));
+        let moved =
+            Vec::from_iter(owned.filter(|owned| partition.is_none_or(|chosen| chosen == owned)));
         if moved.is_empty() {
             let named = partition.map_or("any partition".to_owned(), partition_name);
             let what = format!("consumer {} does not own {named}", self.number);
@@ -240,6 +241,7 @@ impl ConsumerWorker {
             }
         }
 
+        let newest = self.newest.iter().rev().cloned();
         let mut routes = self.input.routes();
         if !self.state.is_alive() {
             routes.partitions.clear();
@@ -260,7 +262,7 @@ impl ConsumerWorker {
             in_hand: self.unprocessed.len() as u64,
             records: self.records,
             bytes: self.bytes,
-            newest: Arc::new(self.newest.iter().rev().cloned().collect()),
+            newest: Arc::new(newest.map(Arc::unwrap_or_clone).collect()),
             last_error: self
                 .last_error
                 .clone()
@@ -364,10 +366,9 @@ impl ConsumerWorker {
                     offset,
                 } in offsets
                 {
-                    self.output
-                        .commits
-                        .on_committed((topic.clone(), *partition), *offset);
-                    named.push(format!("{topic}-{partition} at {offset}"));
+                    let partition = (topic.clone(), *partition);
+                    named.push(format!("{} at {offset}", partition_name(&partition)));
+                    self.output.commits.on_committed(partition, *offset);
                 }
                 format!("committed {}", join_at_most(&named, MAX_NAMED_PARTITIONS))
             }
@@ -416,11 +417,11 @@ impl ConsumerWorker {
         if self.newest.len() == RECORDS_SHOWN {
             self.newest.pop_front();
         }
-        self.newest.push_back(taken.record.clone());
+        self.newest.push_back(Arc::clone(&taken.record));
         self.output.commits.on_processed(&taken.record);
         self.output.add_record(ReceivedRecord {
             start: taken.record,
-            whole: taken.whole,
+            contents: taken.contents,
         });
     }
 
@@ -432,13 +433,20 @@ impl ConsumerWorker {
             self.pacer.restart(now, self.records);
             return false;
         }
-        let mut room = MAX_KEPT_POLL_BYTES;
+        // The last records are the ones that stay in the output, so the first give up their contents.
+        let (mut kept_bytes, mut first_kept) = (0, 0);
         for chunk in fetched {
             self.polled
                 .push(((chunk.topic.clone(), chunk.partition), chunk.next));
             let unprocessed = &mut self.unprocessed;
             let visited = chunk.visit(MAX_DECOMPRESSED_BYTES, |record| {
-                unprocessed.push_back(to_polled_record(&chunk, record, &mut room))
+                let polled = to_polled_record(&chunk, record);
+                kept_bytes += polled.contents.bytes();
+                unprocessed.push_back(polled);
+                while kept_bytes > MAX_KEPT_POLL_BYTES {
+                    kept_bytes -= unprocessed[first_kept].contents.drop_copy();
+                    first_kept += 1;
+                }
             });
             if let Err(error) = visited {
                 self.on_unreadable_batch(now, &chunk, &error.to_string());
@@ -470,32 +478,11 @@ impl ConsumerWorker {
     }
 }
 
-fn partition_name((topic, partition): &NamedPartition) -> String {
-    format!("{topic}-{partition}")
-}
-
-fn partition_list(partitions: &[NamedPartition]) -> String {
-    if partitions.is_empty() {
-        return "no partitions".to_owned();
-    }
-    let names = Vec::from_iter(partitions.iter().map(partition_name));
-    join_at_most(&names, MAX_NAMED_PARTITIONS)
-}
-
-/// Keeps the whole record if it fits into `room`, which it then reduces.
-fn to_polled_record(
-    chunk: &FetchedRecords,
-    record: &klar_protocol::records::RecordView<'_>,
-    room: &mut usize,
-) -> PolledRecord {
-    let whole = (record.bytes <= MAX_DECODED_BYTES.min(*room)).then(|| {
-        *room -= record.bytes;
-        record.to_owned()
-    });
+fn to_polled_record(chunk: &FetchedRecords, record: &RecordView<'_>) -> PolledRecord {
     let prefix = |bytes: &[u8]| bytes[..bytes.len().min(CONSUMED_BYTES)].to_vec();
     let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len) as u64;
     PolledRecord {
-        record: ConsumedRecord {
+        record: Arc::new(ConsumedRecord {
             topic: chunk.topic.clone(),
             partition: chunk.partition,
             offset: record.offset,
@@ -503,8 +490,8 @@ fn to_polled_record(
             key: record.key.map(prefix),
             key_hash: record.key.map(murmur2),
             value: record.value.map(prefix),
-        },
-        whole,
+        }),
+        contents: RecordContents::of_view(record),
         bytes: length(record.key) + length(record.value),
     }
 }

@@ -6,7 +6,7 @@ use super::UiState;
 
 /// The panel is closed while it has neither the form nor a consumer.
 #[derive(Debug, Clone, Default)]
-pub struct ConsumePanelTabs {
+pub struct ConsumePanelContent {
     /// Whether the form for a new consumer covers `consumer`.
     pub shows_form: bool,
     pub consumer: Option<u64>,
@@ -16,7 +16,7 @@ pub struct ConsumePanelTabs {
     watched: Option<u64>,
 }
 
-impl ConsumePanelTabs {
+impl ConsumePanelContent {
     pub fn is_open(&self) -> bool {
         self.shows_form || self.consumer.is_some()
     }
@@ -48,11 +48,12 @@ impl UiState {
             return;
         }
 
-        let panel = &mut self.consume_panel;
-        if panel.watched != panel.consumer {
-            let ids = Vec::from_iter(panel.consumer);
+        let shows_lines = self.shows_consume_panel() && !self.consume_panel.shows_form;
+        let wanted = self.consume_panel.consumer.filter(|_| shows_lines);
+        if self.consume_panel.watched != wanted {
+            let ids = Vec::from_iter(wanted);
             if send(Command::Consumer(ConsumerRequest::Watch { ids })).is_some() {
-                panel.watched = panel.consumer;
+                self.consume_panel.watched = wanted;
             }
         }
     }

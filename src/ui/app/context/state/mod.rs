@@ -37,7 +37,7 @@ use klar_query::undo::UndoOffer;
 use klar_widgets::input::click_guard::DuplicateCommandFilter;
 
 pub use self::clusters::{ClusterListRequest, OpenCluster};
-pub use self::consume_panel::ConsumePanelTabs;
+pub use self::consume_panel::ConsumePanelContent;
 pub use self::dialog_kind::{CopyDialogMode, DialogKind, ImageKind};
 pub use self::fault_cards::FaultCards;
 pub use self::feature_states::FeatureStates;
@@ -112,7 +112,7 @@ pub struct UiState {
     /// The timeline's span in a recording. It replaces the preferred span, and is not saved.
     pub recording_span_us: Option<i64>,
     pub form_panel: Option<FormPanel>,
-    pub consume_panel: ConsumePanelTabs,
+    pub consume_panel: ConsumePanelContent,
     /// The view has drawn a form in the last frame, such as the field of a setting that is being changed.
     pub has_inline_form: bool,
     /// The newest command sent from the produce panel. The panel shows its outcome, and the Records tab its record.

@@ -58,15 +58,15 @@ pub const ACTIONS: &[UiAction] = &[
     without_shortcut(
         "Clients",
         "Commit this consumer's offsets",
-        |view| steerable(view).is_some_and(|own| own.plan.group().is_some()),
-        |view| steer(view, running::commit),
+        |view| seekable(view).is_some_and(|own| own.plan.group().is_some()),
+        |view| run_on_seekable(view, running::commit),
     ),
     without_shortcut(
         "Clients",
         "Seek this consumer to the beginning",
         can_seek,
         |view| {
-            steer(view, |view, id| {
+            run_on_seekable(view, |view, id| {
                 seek::seek(view, id, None, ReadFrom::Earliest)
             })
         },
@@ -76,7 +76,7 @@ pub const ACTIONS: &[UiAction] = &[
         "Seek this consumer to the end",
         can_seek,
         |view| {
-            steer(view, |view, id| {
+            run_on_seekable(view, |view, id| {
                 seek::seek(view, id, None, ReadFrom::Latest)
             })
         },
@@ -85,13 +85,13 @@ pub const ACTIONS: &[UiAction] = &[
         "Clients",
         "Seek this consumer to an offset",
         can_seek,
-        |view| steer(view, |view, id| seek::open_form(view, id, false)),
+        |view| run_on_seekable(view, |view, id| seek::open_form(view, id, false)),
     ),
     without_shortcut(
         "Clients",
         "Seek this consumer to a time",
         can_seek,
-        |view| steer(view, |view, id| seek::open_form(view, id, true)),
+        |view| run_on_seekable(view, |view, id| seek::open_form(view, id, true)),
     ),
     without_shortcut(
         "Clients",
@@ -134,9 +134,9 @@ fn next_consumer(view: &ViewContext<'_>) -> Option<u64> {
         .min_by_key(|id| (Some(*id) <= shown, *id))
 }
 
-fn steerable<'a>(view: &ViewContext<'a>) -> Option<&'a ConsumerSnapshot> {
+fn seekable<'a>(view: &ViewContext<'a>) -> Option<&'a ConsumerSnapshot> {
     match consumer_operations::selected(view)? {
-        AnyConsumer::Regular(own) if view.abilities.produce && running::is_steerable(own) => {
+        AnyConsumer::Regular(own) if view.abilities.produce && running::can_commit_or_seek(own) => {
             Some(own)
         }
         _ => None,
@@ -144,11 +144,11 @@ fn steerable<'a>(view: &ViewContext<'a>) -> Option<&'a ConsumerSnapshot> {
 }
 
 fn can_seek(view: &ViewContext<'_>) -> bool {
-    steerable(view).is_some()
+    seekable(view).is_some()
 }
 
-fn steer(view: &mut ViewContext<'_>, action: fn(&mut ViewContext<'_>, u64)) {
-    if let Some(own) = steerable(view) {
+fn run_on_seekable(view: &mut ViewContext<'_>, action: fn(&mut ViewContext<'_>, u64)) {
+    if let Some(own) = seekable(view) {
         action(view, own.id);
     }
 }

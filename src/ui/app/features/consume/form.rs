@@ -50,7 +50,8 @@ pub enum CommitChoice {
 pub struct ConsumeForm {
     pub kind: ConsumerKind,
     pub group: String,
-    /// Whether to replace a group that is empty or in use, once.
+    /// The group that klar last filled in. Unlike one that the user has typed, it is replaced once it is in use.
+    pub offered_group: String,
     pub needs_free_group: bool,
     /// Comma-separated topic names.
     pub topics: String,
@@ -95,6 +96,7 @@ impl Default for ConsumeForm {
         ConsumeForm {
             kind: ConsumerKind::Group,
             group: String::new(),
+            offered_group: String::new(),
             needs_free_group: true,
             topics: String::new(),
             has_suggested_topic: false,
@@ -133,6 +135,7 @@ impl ConsumeForm {
     /// Prefills the form for another member of the group, with the same subscription as the others.
     pub fn prefill_for_group(&mut self, group: AnyGroup<'_>) {
         self.needs_free_group = false;
+        group.name().clone_into(&mut self.offered_group);
         match group {
             AnyGroup::Consumer(group) => self.prefill_for_consumer_group(group),
             AnyGroup::Share(group) => self.prefill_for_share_group(group),
@@ -186,17 +189,18 @@ impl ConsumeForm {
     }
 
     /// Names a new group, such as `try-1`, because a member of an existing one would take records from the others.
-    pub fn suggest_group(&mut self, snapshot: &ClusterSnapshot) {
+    pub fn suggest_group(&mut self, snapshot: &ClusterSnapshot, first_number: u64) {
         let is_free = |name: &str| {
             let mut own = AnyConsumer::all(snapshot);
             !name.is_empty()
                 && AnyGroup::find(snapshot, name).is_none()
-                && own.all(|one| one.group() != Some(name))
+                && own.all(|consumer| consumer.group() != Some(name))
         };
-        if std::mem::take(&mut self.needs_free_group) && !is_free(self.group.trim()) {
-            let mut names = (1..u32::MAX).map(|number| format!("try-{number}"));
+        let is_typed = !self.group.is_empty() && self.group != self.offered_group;
+        if std::mem::take(&mut self.needs_free_group) && !is_typed {
+            let mut names = (first_number..u64::MAX).map(|number| format!("try-{number}"));
             self.group = names.find(|name| is_free(name)).unwrap_or_default();
-            self.instance_id.clear();
+            self.offered_group.clone_from(&self.group);
         }
     }
 

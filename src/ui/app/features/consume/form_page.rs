@@ -13,21 +13,35 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 use super::form::{CommitChoice, ConsumeForm, ConsumeFrom, ConsumerKind};
 use super::state::{self, ConsumePanelState};
 use super::{settings, share_consumers};
+use crate::components::topic_drop_down::offered_topics;
 use crate::context::ViewContext;
 
 const LABEL_WIDTH: f32 = 84.0;
-/// The most names in the drop-downs beside the fields; others can be typed.
-const MAX_OFFERED_NAMES: usize = 200;
+/// The most groups in the drop-down beside the field; others can be typed.
+const MAX_OFFERED_GROUPS: usize = 200;
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     // The form is taken out while it is drawn, so that the rest of the context can still be borrowed.
     let mut form = std::mem::take(&mut view.state.features.get_mut::<ConsumePanelState>().form);
     form.suggest_topic(view.snapshot);
-    form.suggest_group(view.snapshot);
+    // A remote cluster may have groups that klar has not seen, so the number must be one that nobody else uses.
+    let first_number = if view.profile().is_polled {
+        view.wall_time().as_ms().unsigned_abs()
+    } else {
+        1
+    };
+    form.suggest_group(view.snapshot, first_number);
 
     // A slow frame may deliver `Enter` together with the key that opens the form.
     let is_entered =
         is_entered_in(ui, view.state.consume_panel.focuses_form) && view.state.dialog.is_none();
+    let kinds = [
+        (ConsumerKind::Group, "In a group"),
+        (ConsumerKind::Share, "Share group"),
+        (ConsumerKind::Standalone, "Standalone"),
+    ];
+    widgets::choices(ui, &mut form.kind, &kinds);
+
     let height = ui.available_height() - size::CONTROL - ui.spacing().item_spacing.y;
     ScrollArea::vertical()
         .id_salt("consume form")
@@ -58,12 +72,6 @@ pub(super) fn is_entered_in(ui: &Ui, is_taking_focus: bool) -> bool {
 }
 
 fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm) {
-    let kinds = [
-        (ConsumerKind::Group, "In a group"),
-        (ConsumerKind::Share, "Share group"),
-        (ConsumerKind::Standalone, "Standalone"),
-    ];
-    widgets::choices(ui, &mut form.kind, &kinds);
     match form.kind {
         ConsumerKind::Share => {
             topic_names_field(ui, view, form);
@@ -138,7 +146,7 @@ fn group_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
     let wants_share = form.kind == ConsumerKind::Share;
     let groups = AnyGroup::all(view.snapshot);
     let groups = groups.filter(|group| matches!(group, AnyGroup::Share(_)) == wants_share);
-    let groups = groups.take(MAX_OFFERED_NAMES);
+    let groups = groups.take(MAX_OFFERED_GROUPS);
     let groups = groups.map(|group| group.name().to_owned()).collect();
     if let Some(name) = field_with_suggestions(
         ui,
@@ -162,11 +170,9 @@ fn group_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
 }
 
 fn topic_names(view: &ViewContext<'_>) -> Vec<String> {
-    let topics = view.snapshot.topics.iter();
-    let topics = topics
-        .filter(|topic| !topic.internal)
-        .take(MAX_OFFERED_NAMES);
-    topics.map(|topic| topic.name.clone()).collect()
+    offered_topics(view.snapshot, "")
+        .map(str::to_owned)
+        .collect()
 }
 
 fn pattern_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {

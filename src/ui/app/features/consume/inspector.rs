@@ -41,7 +41,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: u64) {
         if consumer.state.is_alive() {
             facts.mono("Rate", &format::rate(rate));
             let behind = committed_lag(consumer, &snapshot);
-            facts.mono("Lag", &behind.map_or("–".to_owned(), format::signed));
+            facts.mono("Lag", &behind.map_or("–".to_owned(), |lag| lag.to_string()));
         }
         facts.mono("Isolation", consumer.isolation.name());
         facts.mono(

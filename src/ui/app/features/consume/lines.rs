@@ -1,5 +1,7 @@
 //! A consumer's output: one line for each record, with its commits, seeks and rebalances between them.
 
+use std::sync::Arc;
+
 use egui::{Id, Rect, Response, Role, ScrollArea, Sense, Ui, WidgetInfo, pos2, vec2};
 use klar_model::{ConsumerOutput, OutputLine, RecordAddress};
 use klar_query::format;
@@ -9,7 +11,7 @@ use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 
-/// The largest share of the width that the partition or the key takes.
+/// The largest share of the width that the partition, the offset or the key takes.
 const MAX_COLUMN_SHARE: f32 = 0.25;
 const NULL: &str = "null";
 
@@ -20,7 +22,7 @@ struct ScrollAnchor {
     offset: f32,
 }
 
-pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, output: &ConsumerOutput) {
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, output: &Arc<ConsumerOutput>) {
     let id = Id::unique(("consumer output", output.consumer));
     let height = ui.available_height().max(0.0);
     let mut area = ScrollArea::vertical()
@@ -60,8 +62,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, output: &ConsumerOutput) {
     ui.data_mut(|data| data.insert_temp(id, anchor));
 }
 
-/// The widths of the partition, the offset and the key. They suit all lines, so that scrolling does not change them.
-fn column_widths(ui: &Ui, output: &ConsumerOutput) -> [f32; 3] {
+/// The most characters of a partition, an offset and a key.
+fn column_chars(output: &ConsumerOutput) -> [usize; 3] {
     let (mut topic, mut partition, mut offset, mut key_chars) = (0, 0, 0, 0);
     for line in &output.lines {
         if let OutputLine::Record { address, key, .. } = &**line {
@@ -77,16 +79,24 @@ fn column_widths(ui: &Ui, output: &ConsumerOutput) -> [f32; 3] {
         }
     }
 
+    let partition = topic + format!("-{partition}").len();
+    [partition, format::signed(offset).len(), key_chars]
+}
+
+/// The widths suit all lines, so that scrolling does not change them. They are counted once for each output.
+fn column_widths(ui: &Ui, output: &Arc<ConsumerOutput>) -> [f32; 3] {
+    let id = Id::unique("consumer output columns");
+    let known = ui.data(|data| data.get_temp::<(Arc<ConsumerOutput>, [usize; 3])>(id));
+    let known = known.filter(|(counted, _)| Arc::ptr_eq(counted, output));
+    let chars = known.map_or_else(|| column_chars(output), |(_, chars)| chars);
+    ui.data_mut(|data| data.insert_temp(id, (Arc::clone(output), chars)));
+
     let digit = ui
         .painter()
         .layout_no_wrap("0".repeat(10), theme::mono(), ColorTheme::of(ui).text);
     let width = |chars: usize| (chars as f32 * digit.size().x / 10.0).ceil() + space::XS;
     let widest = ui.available_width() * MAX_COLUMN_SHARE;
-    [
-        width(topic + format!("-{partition}").len()).min(widest),
-        width(format::signed(offset).len()),
-        width(key_chars).min(widest),
-    ]
+    chars.map(|chars| width(chars).min(widest))
 }
 
 fn draw_line(

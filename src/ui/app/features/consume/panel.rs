@@ -25,14 +25,25 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     }
 
     let room = ui.available_height();
-    let highest = (room - size::ABOVE_CONSUME).max(size::CONSUME_MIN);
+    let lowest = if view.state.consume_panel.shows_form {
+        size::CONSUME_FORM_MIN
+    } else {
+        size::CONSUME_MIN
+    };
+    let highest = (room - size::ABOVE_CONSUME).max(lowest);
+    // Presenter mode zooms the window, so the usual height would leave no room for its view.
+    let name = if view.state.presenter.is_on {
+        "presenter consume"
+    } else {
+        "consume"
+    };
     let frame = Frame::new()
         .fill(ColorTheme::of(ui).panel)
         .inner_margin(Margin::symmetric(space::L as i8, space::S as i8));
-    Panel::bottom("consume")
+    Panel::bottom(name)
         .resizable(true)
-        .default_size((room * size::CONSUME_SHARE).clamp(size::CONSUME_MIN, highest))
-        .size_range(size::CONSUME_MIN..=highest)
+        .default_size((room * size::CONSUME_SHARE).clamp(lowest, highest))
+        .size_range(lowest..=highest)
         .frame(frame)
         .show(ui, |ui| {
             // The content lies in a child, so that it never changes the panel's size.
@@ -46,22 +57,29 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
 /// Gives new consumers their tabs, and shows the one that the panel has started.
 fn follow_consumers(view: &mut ViewContext<'_>) {
     let ids = || AnyConsumer::all(view.snapshot).map(AnyConsumer::id);
+    let is_confirming = view.is_awaiting_confirmation();
     let shown = &mut view.state.consume_panel;
     let panel = view.state.features.get_mut::<ConsumePanelState>();
-    if let Some(newest) = panel.awaited_after
-        && let Some(started) = ids().filter(|id| *id > newest).min()
-        && shown.is_open()
+    panel.is_confirming &= is_confirming;
+    if panel.is_confirming {
+        panel.start.clone_from(&view.state.dialog_sent);
+    }
+    if let Some(sent) = &mut panel.start {
+        sent.observe(view.snapshot);
+    }
+    if let Some(sent) = panel.start.take_if(|sent| !sent.is_pending())
+        && let Some(Ok(done)) = sent.result
+        && let Some(first) = done.consumers.first().filter(|_| shown.is_open())
     {
-        panel.awaited_after = None;
-        shown.show_consumer(started);
+        shown.show_consumer(*first);
     }
 
     shown.consumer.take_if(|shown| ids().all(|id| id != *shown));
     if !shown.is_open() {
-        (panel.awaited_after, panel.seek) = (None, None);
+        panel.seek = None;
         return panel.tabs.clear();
     }
-    let alive = AnyConsumer::all(view.snapshot).filter(|one| one.state().is_alive());
+    let alive = AnyConsumer::all(view.snapshot).filter(|own| own.state().is_alive());
     panel
         .tabs
         .extend(alive.map(AnyConsumer::id).chain(shown.consumer));
@@ -71,9 +89,9 @@ fn follow_consumers(view: &mut ViewContext<'_>) {
 fn draw_content(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let tabs = &view.state.consume_panel;
     let shown = tabs.consumer.filter(|_| !tabs.shows_form);
-    let consumer = AnyConsumer::all(view.snapshot).find(|one| Some(one.id()) == shown);
+    let consumer = AnyConsumer::all(view.snapshot).find(|own| Some(own.id()) == shown);
     let is_wide = ui.available_width() >= 2.0 * size::CONSUME_BUTTONS;
-    let beside_tabs = consumer.filter(|one| is_wide && matches!(one, AnyConsumer::Regular(_)));
+    let beside_tabs = consumer.filter(|own| is_wide && matches!(own, AnyConsumer::Regular(_)));
     draw_header(ui, view, beside_tabs);
 
     // A click on a tab may have opened the form, which must be drawn in this frame to get the focus.
@@ -89,14 +107,14 @@ fn draw_content(ui: &mut Ui, view: &mut ViewContext<'_>) {
     seek::draw_form(ui, view, consumer);
 
     let mut outputs = view.snapshot.consumer_output.iter();
-    let output = outputs
-        .find(|output| output.consumer == consumer.id())
-        .map(|output| &**output);
+    let output = outputs.find(|output| output.consumer == consumer.id());
     Panel::bottom("consume footer")
         .frame(Frame::new())
         .resizable(false)
         .show_separator_line(false)
-        .show(ui, |ui| running::draw_footer(ui, view, consumer, output));
+        .show(ui, |ui| {
+            running::draw_footer(ui, view, consumer, output.map(AsRef::as_ref))
+        });
     if let Some(output) = output {
         lines::draw(ui, view, output);
     }
@@ -135,8 +153,8 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, with_buttons: Option<Any
 
 fn draw_tabs(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let ids = &view.state.features.get::<ConsumePanelState>().tabs;
-    let consumers = AnyConsumer::all(view.snapshot).filter(|one| ids.contains(&one.id()));
-    let mut tabs = Vec::from_iter(consumers.map(|one| (Some(one.id()), tab_name(one))));
+    let consumers = AnyConsumer::all(view.snapshot).filter(|own| ids.contains(&own.id()));
+    let mut tabs = Vec::from_iter(consumers.map(|own| (Some(own.id()), tab_name(own))));
     if tabs.is_empty() {
         return;
     }
@@ -146,10 +164,6 @@ fn draw_tabs(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let shown = &view.state.consume_panel;
     let mut current = shown.consumer.filter(|_| !shown.shows_form);
     if widgets::tabs(ui, &mut current, &tabs) {
-        view.state
-            .features
-            .get_mut::<ConsumePanelState>()
-            .awaited_after = None;
         match current {
             Some(id) => view.state.consume_panel.show_consumer(id),
             None => view.state.open_consume_panel(view.snapshot),

@@ -1,9 +1,9 @@
 //! The buttons that act on one of klar's own consumers, and the consume panel's footer.
 
 use egui::{Align, Layout, Ui};
+use klar_diagnosis::deliveries::LagSum;
 use klar_model::{
     Command, ConsumerMode, ConsumerOutput, ConsumerRequest, ConsumerSnapshot, ConsumerState,
-    MemberPlan,
 };
 use klar_query::consumers::{
     AnyConsumer, ConsumerAction, assignment_text, available_actions, committed_lag, membership_text,
@@ -29,7 +29,7 @@ pub fn add_panel_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: AnyC
             share_consumers::add_record_buttons(ui, view, own);
             share_consumers::add_consumer_buttons(ui, view, own);
         }
-        AnyConsumer::Regular(own) if is_steerable(own) => {
+        AnyConsumer::Regular(own) if can_commit_or_seek(own) => {
             let toggle = match own.state {
                 ConsumerState::Paused => ConsumerAction::Resume,
                 _ => ConsumerAction::Pause,
@@ -63,8 +63,7 @@ pub fn add_panel_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: AnyC
     }
 }
 
-/// Whether the consumer can commit and seek.
-pub fn is_steerable(consumer: &ConsumerSnapshot) -> bool {
+pub fn can_commit_or_seek(consumer: &ConsumerSnapshot) -> bool {
     matches!(
         consumer.state,
         ConsumerState::Running | ConsumerState::Paused
@@ -82,13 +81,8 @@ pub fn add_member(view: &mut ViewContext<'_>, consumer: AnyConsumer<'_>) {
 
     // With the same static name, the new member would fence this one.
     let mut other = own.clone();
-    if let ConsumerMode::Group(MemberPlan {
-        instance: Some(name),
-        ..
-    }) = &mut other.plan.reads
-    {
-        let newest = AnyConsumer::all(view.snapshot).map(AnyConsumer::id).max();
-        *name = format!("{name}-{}", newest.unwrap_or(0) + 1);
+    if let ConsumerMode::Group(member) = &mut other.plan.reads {
+        member.instance = None;
     }
     state::start(view, AnyConsumer::Regular(&other).restart_command());
 }
@@ -103,11 +97,11 @@ pub fn draw_footer(
     let (counts, mut details) = match consumer {
         AnyConsumer::Share(own) => share_consumers::footer_texts(view, own),
         AnyConsumer::Regular(own) => {
-            ui.horizontal_wrapped(|ui| draw_idle_reason(ui, view, own));
+            draw_idle_reason(ui, view, own);
             // A remote cluster reports the offsets of visible topics only.
             own.partitions
                 .iter()
-                .for_each(|one| view.mark_topic_visible(&one.topic));
+                .for_each(|owned| view.mark_topic_visible(&owned.topic));
             let mut details = membership_text(view.snapshot, view.now, own);
             if own.state.is_alive() {
                 details = format!("{details} · {}", assignment_text(own));
@@ -156,7 +150,7 @@ fn counts_text(
         parts.push(format!("{} unprocessed", format::count(consumer.in_hand)));
     }
     let lag = committed_lag(consumer, view.snapshot).filter(|_| consumer.state.is_alive());
-    parts.extend(lag.map(|lag| format!("lag {}", format::signed(lag))));
+    parts.extend(lag.map(LagSum::labelled));
     parts.join(" · ")
 }
 
@@ -209,9 +203,9 @@ fn add_button(
         .on_hover_text(consumer.tooltip(action))
         .clicked()
     {
-        if action == ConsumerAction::StartAgain {
-            state::await_consumer(view);
+        match action {
+            ConsumerAction::StartAgain => state::start(view, consumer.restart_command()),
+            _ => perform(view, consumer, action),
         }
-        perform(view, consumer, action);
     }
 }

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_model::ClusterSnapshot;
 use klar_model::{Command, ShareBehaviour};
 use klar_query::any_group::AnyGroup;
-use klar_query::consumers::AnyConsumer;
 
 use super::form::ConsumeForm;
 use super::seek::SeekForm;
 use crate::context::ViewContext;
+use crate::context::sent_command::SentCommand;
 use crate::context::shortcut_scope::ShortcutScope;
 use crate::context::state::notices::NoticePolicy;
 use crate::context::state::{UiState, ViewKey};
@@ -20,8 +20,10 @@ pub struct ConsumePanelState {
     pub form: ConsumeForm,
     /// The consumers that have a tab. One that has ended keeps it until the panel is closed.
     pub(super) tabs: BTreeSet<u64>,
-    /// The highest id when the panel last asked for a consumer. The first one after it gets the panel.
-    pub(super) awaited_after: Option<u64>,
+    /// The panel's last command that starts consumers. The first of them gets the panel.
+    pub(super) start: Option<SentCommand>,
+    /// Whether that command waits in the dialog that confirms it.
+    pub(super) is_confirming: bool,
     pub(super) seek: Option<SeekForm>,
     /// What klar's own consumers did before they were made to hang, by their id.
     pub behaviour_before_hang: BTreeMap<u64, ShareBehaviour>,
@@ -93,20 +95,15 @@ impl UiState {
     }
 }
 
-/// Shows the next consumer that starts. On a remote cluster, that happens only after a confirmation.
-pub(super) fn await_consumer(view: &mut ViewContext<'_>) {
-    let newest = AnyConsumer::all(view.snapshot).map(AnyConsumer::id).max();
-    view.state
-        .features
-        .get_mut::<ConsumePanelState>()
-        .awaited_after = Some(newest.unwrap_or(0));
-}
-
 /// Sends a command that starts consumers. The new tab confirms it, so only a failure gets a notice.
 pub(super) fn start(view: &mut ViewContext<'_>, command: Command) {
-    await_consumer(view);
-    match view.send_quietly(command) {
+    let sent = view.send_quietly(command);
+    match sent {
         Some(id) => view.notices.await_outcome(id, NoticePolicy::FailuresOnly),
         None => view.notify_not_sent(),
     }
+
+    let is_confirming = view.is_awaiting_confirmation();
+    let panel = view.state.features.get_mut::<ConsumePanelState>();
+    (panel.start, panel.is_confirming) = (sent.map(SentCommand::new), is_confirming);
 }

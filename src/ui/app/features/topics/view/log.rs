@@ -226,7 +226,11 @@ impl LogTab {
         let (topic, theme) = (facts.topic, ColorTheme::of(ui));
         rect = draw_lag_chart(ui, view, facts, rect);
         if !facts.deliveries.is_empty() {
-            rect = log_events::draw(ui, view, facts, rect);
+            // In a low view, as above the consume panel, the bars come first.
+            let bars = measure::COLUMN_TITLES + 2.0 * measure::ROW_MIN + measure::LEGEND_LINE;
+            if rect.height() >= bars + log_events::max_height(facts) {
+                rect = log_events::draw(ui, view, facts, rect);
+            }
             rect = log_deliveries::draw_legend(ui, rect, facts);
         }
 
