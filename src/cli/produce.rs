@@ -95,10 +95,10 @@ pub struct ProduceArguments {
     #[arg(skip)]
     placement: ProducePlacement,
     /// none, gzip, snappy, lz4 or zstd
-    #[arg(long, value_name = "CODEC", default_value = "none", value_parser = parse_enum::<Compression>, conflicts_with_all = ["key", "value"])]
+    #[arg(long, value_name = "CODEC", default_value = "none", value_parser = parse_enum::<Compression>)]
     compression: Compression,
     /// all, 1 or 0; with all, each record is written once and in order
-    #[arg(long, default_value = "all", value_parser = parse_acks, conflicts_with_all = ["key", "value"])]
+    #[arg(long, default_value = "all", value_parser = parse_acks)]
     acks: Acks,
     /// Skip the first N records of the file, to resume an import that ended early
     #[arg(long, value_name = "N", default_value_t = 0, requires = "file")]
@@ -210,6 +210,12 @@ pub fn run(dir: &Path, arguments: ProduceArguments) -> Result<(), CtlError> {
     let subjects = arguments.subjects.subjects(&arguments.topic)?;
     if arguments.example || arguments.count.is_some() {
         return many::run(dir, arguments, subjects);
+    }
+    let has_settings = arguments.compression != Compression::None || arguments.acks != Acks::All;
+    if has_settings && (arguments.key.is_some() || arguments.value.is_some()) {
+        let why =
+            "--compression and --acks cannot be used with --key or --value, except with --count";
+        return Err(CtlError::Usage(why.into()));
     }
     if arguments.timestamp.is_some() {
         let limits = TopicLimits::from_snapshot(&fetch_snapshot(dir)?, &arguments.topic);

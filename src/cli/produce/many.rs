@@ -5,10 +5,11 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use klar_client::RecordTemplate;
 use klar_files::{
     DEFAULT_DISTINCT_KEYS, RecordEncoders, is_template, key_template, value_template, with_encoding,
 };
-use klar_model::amounts::pluralize;
+use klar_model::amounts::{self, pluralize};
 use klar_model::{
     Command, CommandSuccess, Failure, MAX_PRODUCER_RATE, ProducerPlan, ProducerSnapshot,
     RecordPart, RecordSubjects, SubjectChoice,
@@ -35,12 +36,31 @@ pub fn run(
             "--count needs a template: give --value, or --example".into(),
         ));
     }
-    let (key, value) = templates(&arguments, &super::look_up_encoders(dir, &subjects)?)?;
+    let encoders = super::look_up_encoders(dir, &subjects)?;
+    let (key, value) = templates(&arguments, &encoders)?;
+    let count = arguments.count.unwrap_or(1);
+
+    // The producer checks them too, but a mistake should not leave a new topic behind.
+    for (part, text) in [(RecordPart::Key, &key), (RecordPart::Value, &value)] {
+        let template = text
+            .as_deref()
+            .and_then(|text| RecordTemplate::parse(text).ok());
+        let checked = encoders.check_template(
+            part,
+            template.as_ref(),
+            Some(count),
+            ClusterClock::new().now(),
+        );
+        checked.map_err(CtlError::Failed)?;
+    }
+    if arguments.example && !value.as_deref().is_some_and(is_template) {
+        eprintln!("klar: warning: no field of the value can vary, so all values are the same");
+    }
+    create_missing_topic(dir, &arguments)?;
 
     if key.is_some() {
         arguments.placement = ProducePlacement::decide(dir, &arguments, None)?;
     }
-    let count = arguments.count.unwrap_or(1);
     let plan = ProducerPlan {
         name: format!("{}-gen", arguments.topic),
         topic: arguments.topic.clone(),
@@ -65,8 +85,9 @@ pub fn run(
         let stopped = || Failure::new("CANCELLED", "the producer was stopped", "");
         let mut failure = producer.last_error.unwrap_or_else(stopped);
         failure.what = format!(
-            "{}. {sentence}, of {count}",
-            failure.what.trim_end_matches('.')
+            "{}. {sentence}, of {}",
+            failure.what.trim_end_matches('.'),
+            amounts::count(count)
         );
         return Err(CtlError::Failed(failure));
     }
@@ -75,6 +96,26 @@ pub fn run(
         producer: Some(producer.id),
         ..CommandSuccess::default()
     })
+}
+
+/// A single record creates its topic, but klar's running producers do not.
+fn create_missing_topic(dir: &Path, arguments: &ProduceArguments) -> Result<(), CtlError> {
+    if fetch_snapshot(dir)?.topic(&arguments.topic).is_some() || arguments.as_user.is_some() {
+        return Ok(());
+    }
+
+    // As in Kafka, -1 stands for the broker's default.
+    let created = execute(
+        dir,
+        Command::CreateTopic {
+            name: arguments.topic.clone(),
+            partitions: -1,
+            replication_factor: -1,
+            configs: Vec::new(),
+        },
+    )?;
+    eprintln!("{}", created.sentence);
+    Ok(())
 }
 
 /// Uses `TOPIC-key` and `TOPIC-value` where they exist and no other subject is given.
@@ -155,18 +196,22 @@ fn templates(
 /// Starts the producer and waits for its end. Ctrl-C stops it, and so does its first failed record.
 fn run_producer(dir: &Path, command: Command, count: u64) -> Result<ProducerSnapshot, CtlError> {
     let interrupted = interrupt::listen().map_err(CtlError::NoResponse)?;
-    let id = execute(dir, command)?.producer.unwrap_or_default();
+    let started = execute(dir, command)?;
+    let unknown = |what: &str| {
+        CtlError::Failed(Failure::new(
+            "OUTCOME_UNKNOWN",
+            what,
+            "Look at the topic's records",
+        ))
+    };
+    let id = started
+        .producer
+        .ok_or_else(|| unknown("klar did not name the producer that it started"))?;
 
     let mut is_stopping = false;
     loop {
-        let Some(producer) = fetch_snapshot(dir)?.producer(id).cloned() else {
-            let what = format!("klar no longer lists producer {id}");
-            return Err(CtlError::Failed(Failure::new(
-                "OUTCOME_UNKNOWN",
-                what,
-                "Look at the topic's records",
-            )));
-        };
+        let listed = fetch_snapshot(dir)?.producer(id).cloned();
+        let producer = listed.ok_or_else(|| unknown("klar no longer lists the producer"))?;
         if !producer.running {
             clear_progress();
             return Ok(producer);

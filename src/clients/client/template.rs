@@ -317,10 +317,10 @@ impl TemplatePart {
         let words = |words: &[&str]| -> Vec<String> {
             words.iter().map(|word| (*word).to_owned()).collect()
         };
-        // The third time is never a whole second, which a schema might accept by chance.
+        // Of two times in a row, at most one is a whole second, which a schema might accept by chance.
         let times = |form: TimeForm, period_ms: i64| {
             let now = now.as_ms();
-            [now - period_ms, now, now | 1]
+            [now - period_ms, now, now + 1]
                 .map(|ms| form.text(ms))
                 .to_vec()
         };
@@ -332,6 +332,14 @@ impl TemplatePart {
                 "01234567-89ab-4cde-9f01-23456789abcd",
                 "ffffffff-ffff-4fff-bfff-ffffffffffff",
             ]),
+            TemplatePart::Int {
+                low,
+                high,
+                cycles: true,
+            } => {
+                let reached = i128::from(*low) + i128::from(last);
+                integer_choices((*low).into(), reached.min((*high).into()))
+            }
             TemplatePart::Int { low, high, .. } => integer_choices((*low).into(), (*high).into()),
             TemplatePart::Float { low, high, scale } => {
                 // The ends are often round, so other numbers have to use the last decimal place.

@@ -42,13 +42,17 @@ impl SubjectEncoder {
         now: Time,
     ) -> Result<(), String> {
         let parts = template.choices(count.unwrap_or(ENDLESS_COUNT), now);
-        // Text without placeholders is held to the same rules as a single record.
-        let checks_formats = !template.is_plain();
-        let check = |texts: &[&str]| self.check_text(&texts.concat(), checks_formats);
-
         let listed = parts.iter().map(Vec::len).max().unwrap_or(1);
         let mixed = if listed > 1 { MIXED_ROUNDS } else { 0 };
         let rounds = || (0..listed + mixed).map(|round| choose(&parts, round, round >= listed));
+
+        // A single record may break a `format`, and so may the fixed text of a template. Its message is the same in
+        // every round, and hides those of the placeholders.
+        let mut verdicts = rounds().map(|texts| self.check_text(&texts.concat(), true));
+        let first = verdicts.next().unwrap_or(Ok(()));
+        let checks_formats = first.is_ok() || verdicts.any(|verdict| verdict != first);
+        let check = |texts: &[&str]| self.check_text(&texts.concat(), checks_formats);
+
         let Some((failing, why)) =
             rounds().find_map(|texts| check(&texts).err().map(|why| (texts, why)))
         else {

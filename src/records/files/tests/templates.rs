@@ -120,6 +120,19 @@ fn the_check_names_the_field_and_the_choice() {
 }
 
 #[test]
+fn only_what_placeholders_reach_is_held_against_them() {
+    let json = subject(SchemaType::Json, JSON);
+    let template = value_template(r#"{"at": "noon", "size": 5}"#, Some(&json), NOW);
+    assert_eq!(template, r#"{"at": "noon", "size": {int 3 200}}"#);
+
+    let counting = r#"{"size": {int 3 999 cycle}}"#;
+    assert_eq!(
+        check_template_text(counting, Some(&json), Some(50), NOW),
+        Ok(())
+    );
+}
+
+#[test]
 fn keys_count_in_a_field_that_their_schema_leaves_free() {
     let key = |typed, count, encoder| key_template(typed, count, encoder, NOW);
     assert_eq!(key("", 5, None).unwrap(), "key-{int 1 5 cycle}");

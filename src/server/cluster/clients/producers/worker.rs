@@ -85,14 +85,6 @@ impl ProducerWorker {
             });
         }
         let templates = RecordTemplates::parse(&plan)?;
-
-        // Records that are sent at once create a missing topic, as a single one does. A steady producer does not,
-        // because it would bring back a topic that the user deletes.
-        let is_burst = plan.count.is_some() && plan.rate == MAX_PRODUCER_RATE;
-        let links = ClientConfig {
-            create_topics: links.create_topics || is_burst,
-            ..links
-        };
         let config =
             ProducerConfig::new(links, &plan.settings).map_err(|error| error.to_failure())?;
         let seed = seed(now, number);

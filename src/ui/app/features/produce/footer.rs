@@ -141,7 +141,7 @@ fn draw_buttons(
         {
             panel.request = Some(EditorRequest::Send);
         }
-        many::draw_button(ui, view, panel);
+        many::draw_button(ui, panel);
 
         let save = widgets::button(ui, "Save").accessible_name("Save the draft");
         if save.clicked() {

@@ -186,8 +186,7 @@ impl UiState {
 
     /// Turns the open produce panel to *Send many*.
     pub fn send_many(&mut self) {
-        let panel = self.features.get_mut::<ProducePanelState>();
-        (panel.many.is_open, panel.wants_focus, panel.request) = (true, true, None);
+        super::many::open(self.features.get_mut());
     }
 
     fn produce_form(&mut self) -> &mut ProduceForm {

@@ -47,6 +47,8 @@ pub fn draw(
     if !topic.is_empty() && view.topic(topic).is_none() {
         let note = if view.profile().is_polled {
             "The cluster lists no such topic."
+        } else if panel.many.is_open {
+            "This topic does not exist yet."
         } else {
             "This topic does not exist yet. Sending creates it."
         };

@@ -1,5 +1,7 @@
 //! Sending many records from a schema's example.
 
+use klar_app::features::produce::state::ProducePanelState;
+
 use super::*;
 
 fn last_plan(fixture: &Fixture) -> ProducerPlan {
@@ -38,6 +40,14 @@ fn a_choice_that_does_not_fit_is_named_and_a_saved_template_stays_as_it_is() {
     );
     assert!(shows(&window, "Value: with the choice `true`"));
     assert!(is_disabled(&window, "Send 1,000 records"));
+
+    // An edited template stays when the topic changes.
+    for topic in ["payments", "orders"] {
+        let panel = state(&mut window).features.get_mut::<ProducePanelState>();
+        panel.form.edit_topic(topic);
+        window.run();
+    }
+    assert!(shows(&window, "Value: with the choice `true`"));
 
     let template = r#"{"id": "a", "total": {pick 1|2}}"#;
     type_over(&mut window, "Value template", template);

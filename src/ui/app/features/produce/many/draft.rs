@@ -8,6 +8,7 @@ use klar_files::{
     DEFAULT_DISTINCT_KEYS, check_template_text, is_template, key_template, value_template,
 };
 use klar_query::typed_number::parse_within;
+use klar_schema::shortened;
 
 use crate::features::produce::form::{BytesField, FieldEncoding, ProduceForm, ProduceMode};
 use crate::features::produce::templates::DEFAULT_TEMPLATE;
@@ -15,7 +16,9 @@ use crate::features::produce::value::ValueField;
 
 pub const PREVIEW_RECORDS: u64 = 5;
 const DEFAULT_COUNT: &str = "1000";
-/// Making and checking a template encodes it many times, so a longer one is left to a thread.
+/// A value in the preview is cut after this many characters, so that a UUID leaves room for other fields.
+const MAX_PREVIEW_FIELD_CHARS: usize = 12;
+/// Checking a template encodes it many times, so a longer one is left to a thread.
 const MAX_INLINE_TEMPLATE_BYTES: usize = 2 * 1024;
 
 /// A form as the input of a memo. Comparing forms ignores their schemas, so these are added by their addresses.
@@ -33,6 +36,8 @@ pub struct SendManyDraft {
     pub distinct_keys: String,
     /// Why no key template could be made for that number.
     pub key_problem: Option<String>,
+    /// Whether the user has changed a template.
+    pub is_edited: bool,
     /// The key that the others are modelled on.
     model_key: String,
 }
@@ -61,14 +66,12 @@ impl FormWithSchemas {
         self.form == other.form && loaded(self) == loaded(other)
     }
 
+    pub fn has_schema(&self) -> bool {
+        self.schemas.iter().any(Option::is_some)
+    }
+
     pub fn is_large(&self) -> bool {
-        let (typed, schema) = (
-            self.form.value.text.trim(),
-            self.form.subjects.value.encoder(),
-        );
-        let example = schema.filter(|_| typed.is_empty());
-        example.map_or(typed.len(), |subject| subject.encoder.example().len())
-            > MAX_INLINE_TEMPLATE_BYTES
+        self.has_schema() && self.form.value.text.len() > MAX_INLINE_TEMPLATE_BYTES
     }
 
     pub fn draft(&self, now: Time) -> SendManyDraft {
@@ -98,6 +101,7 @@ impl FormWithSchemas {
             form,
             distinct_keys: String::new(),
             key_problem: None,
+            is_edited: false,
             model_key: String::new(),
         };
         if let Some(key) = typed_key.filter(|key| !is_template(key)) {
@@ -166,10 +170,11 @@ impl SendManyDraft {
     pub fn set_key_template(&mut self, template: &str) {
         self.form.key = BytesField::from_text(template);
         (self.distinct_keys, self.key_problem) = (String::new(), None);
+        self.is_edited = true;
     }
 
     pub fn set_value_template(&mut self, template: &str) {
-        self.form.value = ValueField::from_text(template);
+        (self.form.value, self.is_edited) = (ValueField::from_text(template), true);
     }
 
     pub fn sends_tombstones(&self) -> bool {
@@ -198,7 +203,7 @@ fn values_only(text: &str) -> String {
         match token {
             ":" => _ = values.pop(),
             "{" | "}" | "[" | "]" | "," => {}
-            _ => values.push(token.trim_matches('"')),
+            _ => values.push(shortened(token.trim_matches('"'), MAX_PREVIEW_FIELD_CHARS)),
         }
     }
     values.join(" · ")

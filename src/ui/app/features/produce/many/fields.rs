@@ -78,16 +78,26 @@ fn number_field(ui: &mut Ui, text: &mut String, name: &str, note: &str) -> egui:
     row.inner
 }
 
-/// `page_height` is the height of the page above its footer.
-pub fn draw_value(ui: &mut Ui, draft: &mut SendManyDraft, editor: &mut TextView, page_height: f32) {
+/// `page_height` is the height of the page above its footer. Returns true if the user asks for a fresh template.
+pub fn draw_value(
+    ui: &mut Ui,
+    draft: &mut SendManyDraft,
+    editor: &mut TextView,
+    page_height: f32,
+) -> bool {
     if draft.sends_tombstones() {
         widgets::small_wrapped(ui, "Every record is a tombstone.");
-        return;
+        return false;
     }
 
+    let mut resets = false;
     ui.horizontal_wrapped(|ui| {
         ui.spacing_mut().interact_size.y = 0.0;
         widgets::muted(ui, "Value");
+        let reset = widgets::small_link(ui, "Reset").accessible_name("Reset the templates");
+        resets = reset
+            .on_hover_text("Makes the templates again from the single record")
+            .clicked();
         if let Some(choice) = draft.form.subjects.value.choice() {
             widgets::small(
                 ui,
@@ -119,6 +129,7 @@ pub fn draw_value(ui: &mut Ui, draft: &mut SendManyDraft, editor: &mut TextView,
         let text = "Send {placeholders} as typed";
         ui.checkbox(&mut draft.form.literal_placeholders, text);
     }
+    resets
 }
 
 /// Without records it keeps its height, so that a mistake in the template moves nothing.
@@ -126,7 +137,19 @@ pub fn draw_preview(ui: &mut Ui, records: Option<&[PreviewRecord]>) {
     let color = ColorTheme::of(ui).text;
     ui.scope(|ui| {
         ui.spacing_mut().item_spacing.y = space::XS;
-        widgets::muted(ui, "Preview");
+        let values = records.unwrap_or_default().windows(2);
+        let is_fixed = records.is_some()
+            && values
+                .into_iter()
+                .all(|pair| pair[0].value == pair[1].value);
+        widgets::muted(
+            ui,
+            if is_fixed {
+                "Preview: these values are all the same"
+            } else {
+                "Preview"
+            },
+        );
         for index in 0..PREVIEW_RECORDS as usize {
             let record = records.and_then(|records| records.get(index));
             let line = record.map_or_else(|| "–".to_owned(), PreviewRecord::line);

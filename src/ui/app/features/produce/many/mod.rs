@@ -8,7 +8,7 @@ mod fields;
 use egui::{ScrollArea, Ui};
 use klar_files::with_encoding;
 use klar_model::{Command, Failure, one_line};
-use klar_query::format;
+use klar_query::{format, json_format};
 use klar_widgets as widgets;
 use klar_widgets::FormFooter;
 use klar_widgets::text_view::TextView;
@@ -17,17 +17,19 @@ use klar_widgets::theme::{ColorTheme, space};
 use self::draft::{FormWithSchemas, PreviewRecord, SendManyDraft};
 use super::form::ProduceForm;
 use super::state::{EditorRequest, ProducePanelState};
-use super::{destination, footer};
+use super::{destination, footer, schema_fields};
 use crate::context::ViewContext;
 use crate::context::background_task::BackgroundMemo;
 use crate::context::repeated_writes::duplicate_job_reason;
 use crate::context::sent_command::SentCommand;
 use crate::context::shortcut::SEND_KEYS;
 use crate::context::state::NavigationTarget;
+use crate::context::state::notices::NoticePolicy;
 
 #[derive(Debug, Clone, Default)]
 pub struct SendManyState {
     pub(super) is_open: bool,
+    is_opening: bool,
     /// The page was opened to write in transactions, which its next draft takes over.
     pub(super) wants_transactions: bool,
     /// The draft, and the single record that it was made from.
@@ -43,21 +45,27 @@ pub fn is_open(panel: &ProducePanelState) -> bool {
     panel.many.is_open
 }
 
-pub fn draw_button(ui: &mut Ui, _: &mut ViewContext<'_>, panel: &mut ProducePanelState) {
+pub fn draw_button(ui: &mut Ui, panel: &mut ProducePanelState) {
     let button = widgets::button(ui, "Send many…");
     if button
         .on_hover_text("Sends records like this one, with fields that vary")
         .clicked()
     {
-        (panel.many.is_open, panel.wants_focus, panel.request) = (true, true, None);
+        open(panel);
         ui.ctx().request_repaint();
     }
 }
 
+pub fn open(panel: &mut ProducePanelState) {
+    (panel.many.is_open, panel.many.is_opening) = (true, true);
+    (panel.wants_focus, panel.request) = (true, None);
+}
+
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut ProducePanelState) {
+    ui.scope(|ui| schema_fields::load(ui, view, &panel.form));
     let many = &mut panel.many;
-    many.update_draft(view, &panel.form);
-    let Some((_, draft)) = &mut many.draft else {
+    let is_current = many.update_draft(view, &panel.form);
+    let Some((_, draft)) = many.draft.as_mut().filter(|_| is_current) else {
         widgets::muted(ui, "Making the template…");
         return;
     };
@@ -76,7 +84,9 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut ProducePanelSta
         .max_height(height)
         .show(ui, |ui| {
             fields::draw_amounts(ui, draft, std::mem::take(&mut panel.wants_focus), now);
-            fields::draw_value(ui, draft, &mut many.editor, height);
+            if fields::draw_value(ui, draft, &mut many.editor, height) {
+                panel.request = Some(EditorRequest::Clear);
+            }
 
             let input = FormWithSchemas::new(&draft.form);
             let latest = many
@@ -107,40 +117,84 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut ProducePanelSta
     });
 
     // A send waits for the check and for the sample of the topic's keys.
-    match panel
-        .request
-        .take_if(|request| is_ready || problem.is_some() || *request != EditorRequest::Send)
-    {
-        Some(EditorRequest::Send) if problem.is_none() => {
-            let id = command(view, &draft.form)
-                .ok()
-                .and_then(|command| view.send(command));
-            many.sent = id.map(SentCommand::new);
-        }
-        Some(EditorRequest::Save) => save(view, &draft.form),
-        _ => {}
+    let is_due = |request: &mut EditorRequest| {
+        is_ready || problem.is_some() || *request != EditorRequest::Send
+    };
+    if let Some(request) = panel.request.take_if(is_due) {
+        many.run(view, request, problem.is_none());
+        ui.ctx().request_repaint();
     }
 }
 
 impl SendManyState {
-    /// Makes a new draft if the single record has changed since the last one.
-    fn update_draft(&mut self, view: &ViewContext<'_>, single: &ProduceForm) {
-        let (source, now) = (FormWithSchemas::new(single), view.wall_time().as_time());
-        self.draft
-            .take_if(|(earlier, _)| !source.has_draft_of(earlier));
-
-        if self.draft.is_none() {
-            let make = move |source: &FormWithSchemas| source.draft(now);
-            let latest = self
-                .drafting
-                .latest(view.ctx, &source, FormWithSchemas::is_large, make);
-            self.draft = latest
-                .filter(|(made_from, _)| *made_from == source)
-                .cloned();
-            if let Some((_, draft)) = &self.draft {
-                self.editor.edit(draft.form.value.text.to_string());
-                self.sent = None;
+    fn run(&mut self, view: &mut ViewContext<'_>, request: EditorRequest, can_send: bool) {
+        let Some((_, draft)) = &mut self.draft else {
+            return;
+        };
+        match request {
+            EditorRequest::Send => {
+                let command = command(view, &draft.form).ok().filter(|_| can_send);
+                let Some(command) = command else { return };
+                // The page shows the progress, so only a failure needs a notice.
+                let id = view.send_quietly(command);
+                match id {
+                    Some(id) => view.notices.await_outcome(id, NoticePolicy::FailuresOnly),
+                    None => view.notify_not_sent(),
+                }
+                self.sent = id.map(SentCommand::new);
             }
+            EditorRequest::Save => save(view, &draft.form),
+            EditorRequest::Clear => self.draft = None,
+            EditorRequest::Format => match json_format::indent(&draft.form.value.text) {
+                Ok(indented) => {
+                    draft.set_value_template(&indented);
+                    self.editor.replace_text(indented);
+                }
+                Err(error) => {
+                    let failure = Failure::new("Not formatted", error.to_string(), "");
+                    view.notices.show_failure(view.wall, &failure);
+                }
+            },
+        }
+    }
+
+    /// Makes a new draft if the single record has changed since the last one. Returns false until it is there.
+    fn update_draft(&mut self, view: &ViewContext<'_>, single: &ProduceForm) -> bool {
+        let (source, now) = (FormWithSchemas::new(single), view.wall_time().as_time());
+        let is_opening = std::mem::take(&mut self.is_opening);
+        self.draft
+            .take_if(|(earlier, _)| is_opening && !source.has_draft_of(earlier));
+
+        // While the page is open, the topic and its schemas can change. That must not undo what was typed here.
+        if let Some((earlier, draft)) = &mut self.draft
+            && draft.is_edited
+            && !source.has_draft_of(earlier)
+        {
+            draft.form.edit_topic(&single.topic);
+            (draft.form.subjects, *earlier) = (single.subjects.clone(), source.clone());
+        }
+
+        if !self
+            .draft
+            .as_ref()
+            .is_some_and(|(earlier, _)| source.has_draft_of(earlier))
+        {
+            let make = move |source: &FormWithSchemas| source.draft(now);
+            let is_slow = |source: &FormWithSchemas| {
+                source.has_schema() && !view.state.waits_for_background_work
+            };
+            let latest = self.drafting.latest(view.ctx, &source, is_slow, make);
+            let Some((_, made)) = latest.filter(|(made_from, _)| *made_from == source) else {
+                return false;
+            };
+
+            let mut draft = made.clone();
+            if let Some((_, SendManyDraft { form, .. })) = self.draft.take() {
+                (draft.form.count, draft.form.rate) = (form.count, form.rate);
+                draft.form.transactions.enabled = form.transactions.enabled;
+            }
+            self.editor.edit(draft.form.value.text.to_string());
+            (self.draft, self.sent) = (Some((source, draft)), None);
         }
 
         if let Some((_, draft)) = &mut self.draft
@@ -151,6 +205,7 @@ impl SendManyState {
             (draft.form.rate, draft.form.count) = (steady.rate, steady.count);
             draft.form.transactions.enabled = true;
         }
+        true
     }
 }
 
@@ -169,10 +224,15 @@ fn blocker(view: &ViewContext<'_>, draft: &SendManyDraft) -> Option<String> {
         .topic(&form.topic)
         .map_or(0, |topic| topic.partitions.len() as i32);
 
+    let is_missing = view.topic(&form.topic).is_none() && !view.profile().is_polled;
+
     view.read_only_reason()
         .map(str::to_owned)
         .or(draft.key_problem.clone())
         .or(form.check().err())
+        .or_else(|| {
+            is_missing.then(|| "Topic: create it first, or send one record to it".to_owned())
+        })
         .or(form.partition(partitions).err())
         .or_else(|| destination::blocker(view, form))
         .or_else(|| {
