@@ -110,10 +110,28 @@ pub fn term_cell(
     text_color: Color32,
     cell: Vec2,
 ) -> Response {
+    draw_term(ui, name, font, text_color, cell, Sense::click())
+}
+
+/// The [`term_cell`] of a form. `Tab` passes it, because what is typed next is meant for a field; the palette explains
+/// its term too.
+pub fn field_label(ui: &mut Ui, name: &str, cell: Vec2) -> Response {
+    let muted = ColorTheme::of(ui).muted;
+    draw_term(ui, name, theme::body(), muted, cell, Sense::CLICK)
+}
+
+fn draw_term(
+    ui: &mut Ui,
+    name: &str,
+    font: FontId,
+    text_color: Color32,
+    cell: Vec2,
+    sense: Sense,
+) -> Response {
     let Some(entry) = glossary::by_label(name) else {
         return name_cell(ui, name, font, text_color, cell);
     };
-    let (rect, response) = ui.allocate_exact_size(cell, Sense::click());
+    let (rect, response) = ui.allocate_exact_size(cell, sense);
     explain(&response, entry, name);
     let is_highlighted = response.hovered() || response.has_focus();
     let text_color = if is_highlighted {

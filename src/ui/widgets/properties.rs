@@ -10,6 +10,7 @@ use crate::theme::{self, ColorTheme, size, space};
 pub struct PropertyList<'a> {
     ui: &'a mut Ui,
     internal_ids: Vec<(&'static str, String)>,
+    has_fields: bool,
 }
 
 /// Draws a property list.
@@ -19,6 +20,7 @@ pub fn property_list(ui: &mut Ui, rows: impl FnOnce(&mut PropertyList<'_>)) {
         let mut list = PropertyList {
             ui,
             internal_ids: Vec::new(),
+            has_fields: false,
         };
         rows(&mut list);
         list.draw_internal_ids();
@@ -83,13 +85,18 @@ impl PropertyList<'_> {
 
     /// Controls drawn by the caller: the label is level with the text in the first of them.
     pub fn field(&mut self, label: &str, value: impl FnOnce(&mut Ui)) {
+        self.has_fields = true;
         self.pair(label, size::CONTROL, value);
     }
 
     fn pair(&mut self, label: &str, height: f32, value: impl FnOnce(&mut Ui)) {
         self.ui.horizontal_top(|ui| {
             let cell = vec2(size::FACT_LABEL, height);
-            crate::term_cell(ui, label, theme::body(), ColorTheme::of(ui).muted, cell);
+            if self.has_fields {
+                crate::field_label(ui, label, cell);
+            } else {
+                crate::term_cell(ui, label, theme::body(), ColorTheme::of(ui).muted, cell);
+            }
             ui.vertical(value);
         });
     }

@@ -32,10 +32,10 @@ fn press(modifiers: Modifiers, key: Key) -> Vec<Event> {
 fn controls<'w, State>(window: &'w Harness<'_, State>) -> Vec<Node<'w>> {
     let all = window.query_all_by(|node| {
         let takes_input = node.data().supports_action(Action::Click) || is_field(node.role());
-        // The palette's entries are reached with the arrow keys.
+        // The palette's entries are reached with the arrow keys, and the glossary's links through the palette.
         let is_skipped = matches!(
             node.role(),
-            Role::Label | Role::Unknown | Role::ListBoxOption
+            Role::Label | Role::Unknown | Role::ListBoxOption | Role::Link
         );
         takes_input && !is_skipped && !node.is_disabled() && node.label().is_some()
     });
@@ -105,6 +105,9 @@ pub fn check_order<State>(window: &mut Harness<'_, State>, outside: &[Control]) 
     let is_form_field = |stop: &Control| is_field(stop.0) && place(stop).is_some();
     let last = stops.iter().rposition(|(_, stop)| is_form_field(stop));
     let last = last.unwrap_or_default();
+    let label = stops[..last].iter().find(|(_, stop)| stop.0 == Role::Link);
+    assert_eq!(label, None, "Tab stops at a label between two fields");
+
     if let Some(field) = stops[last].0 {
         window.ctx.memory_mut(|memory| memory.request_focus(field));
         window.run_steps(2);

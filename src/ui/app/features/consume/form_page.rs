@@ -100,7 +100,7 @@ fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm) {
 pub fn labeled_row(ui: &mut Ui, label: &str, value: impl FnOnce(&mut Ui)) {
     ui.horizontal(|ui| {
         let cell = vec2(LABEL_WIDTH, size::CONTROL);
-        widgets::term_cell(ui, label, theme::body(), ColorTheme::of(ui).muted, cell);
+        widgets::field_label(ui, label, cell);
         value(ui);
     });
 }
