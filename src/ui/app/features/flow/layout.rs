@@ -34,7 +34,10 @@ const LOST_ROW_COST: i32 = 2;
 const UNRELATED_NEIGHBOUR_COST: i32 = 3;
 /// For each row and each column, and for each column that makes the nodes narrow.
 const LINE_COST: i32 = 3;
-const NARROW_COLUMN_COST: i32 = 24;
+const NARROW_COLUMN_COST: i32 = 16;
+/// For each column that leaves topics no room for their records, except in a diagram of at most so many columns.
+const NO_RECORDS_COST: i32 = 16;
+const FEW_COLUMNS: i32 = 3;
 /// Nodes keep their cells while that costs at most this percentage of a new layout, plus this amount.
 const KEPT_COST_PERCENT: i32 = 125;
 const KEPT_COST_ALLOWANCE: i32 = 12;
@@ -63,6 +66,8 @@ pub struct GridShape {
     columns: i32,
     /// So many columns leave room for the nodes' details.
     wide_columns: i32,
+    /// So many leave room for the records of topics.
+    record_columns: i32,
 }
 
 impl GridShape {
@@ -74,6 +79,7 @@ impl GridShape {
             let shape = GridShape {
                 rows: ((space.y / pitch.y) as i32).max(1),
                 columns: ((space.x / pitch.x) as i32).max(1),
+                record_columns: (space.x / measures::COLUMN_PITCH[1]) as i32,
                 wide_columns: (space.x / measures::COLUMN_PITCH[0]) as i32,
             };
             if !must_fit || shape.holds(count, shape.columns) {
@@ -364,6 +370,8 @@ impl<'a> GridPlacer<'a> {
         let rows = close_gaps(&mut cells, |cell| &mut cell.row);
         let columns = close_gaps(&mut cells, |cell| &mut cell.column);
         let narrow_columns = (columns - self.shape.wide_columns).max(0);
+        let plain_columns = (columns - self.shape.record_columns.max(FEW_COLUMNS)).max(0);
+        let width_cost = narrow_columns * NARROW_COLUMN_COST + plain_columns * NO_RECORDS_COST;
         let layout = GridLayout {
             has_top_gap: graph
                 .links
@@ -376,15 +384,12 @@ impl<'a> GridPlacer<'a> {
             shape: self.shape,
             first: graph.order.first().copied(),
         };
-        (
-            cost + (rows + columns) * LINE_COST + narrow_columns * NARROW_COLUMN_COST,
-            layout,
-        )
+        (cost + (rows + columns) * LINE_COST + width_cost, layout)
     }
 
     /// Tries each node in the cells around it, and returns whether any has moved.
     fn swap_where_cheaper(&mut self) -> bool {
-        let mut has_moved = false;
+        let (mut has_moved, is_large) = (false, self.cells.len() > MAX_NODES_ON_ONE_SCREEN);
         for node in 0..self.cells.len() {
             let Some(mut home) = self.cells[node].filter(|_| !self.is_fixed[node]) else {
                 continue;
@@ -394,16 +399,22 @@ impl<'a> GridPlacer<'a> {
             } else {
                 home.row - MAX_REACH_ROWS
             };
+            let mut home_cost = self.cell_cost(home);
             for cell in self.cells_in(top, top + 2 * MAX_REACH_ROWS) {
                 let other = self.occupant(cell);
                 if other.is_some_and(|other| other == node || self.is_fixed[other]) {
                     continue;
                 }
+                // A large diagram tries only the swaps from which this node gains, which saves most of the work.
+                if is_large && self.position_cost(node, cell) >= home_cost {
+                    continue;
+                }
+
                 let before = self.cell_cost(home) + self.cell_cost(cell);
                 self.put(other, home);
                 self.put(Some(node), cell);
                 if self.cell_cost(home) + self.cell_cost(cell) < before {
-                    (home, has_moved) = (cell, true);
+                    (home, home_cost, has_moved) = (cell, self.cell_cost(cell), true);
                 } else {
                     self.put(other, cell);
                     self.put(Some(node), home);
