@@ -1,5 +1,6 @@
 //! The columns in which a text or a regex was found, so that a table can show why each row matches.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use klar_decode::{FilterKind, RecordFilter};
@@ -11,24 +12,26 @@ use crate::record_fields::{cell_text, is_container};
 
 /// With matches in more of the value's fields than this, one column shows the whole value around the match.
 const MAX_MATCHED_FIELDS: usize = 2;
-/// How many rows at each end of the results are looked at. New rows arrive only there.
-const SAMPLED_ROWS: usize = 50;
 /// The most characters of a cell that are searched for a match.
 pub const MAX_SEARCHED_CHARS: usize = 8 * 1024;
 
-/// Adds a column for each sampled row whose match is in none of `columns`.
+/// Adds a column for each row whose match is in none of `columns`. The `examined` rows are not looked at again.
 pub fn add_matched_columns(
     columns: &mut Vec<RecordColumn>,
     filter: &RecordFilter,
     query: &BrowseQuery,
     rows: &[Arc<BrowseRow>],
+    examined: &[Arc<BrowseRow>],
 ) {
     if !matches!(filter.kind(), FilterKind::Text | FilterKind::Regex) {
         return;
     }
 
-    let (first, rest) = rows.split_at(rows.len().min(SAMPLED_ROWS));
-    for row in first.iter().chain(rest.iter().rev().take(SAMPLED_ROWS)) {
+    let examined: BTreeSet<_> = examined.iter().map(Arc::as_ptr).collect();
+    for row in rows
+        .iter()
+        .filter(|row| !examined.contains(&Arc::as_ptr(row)))
+    {
         let shows_match = |column: &RecordColumn| {
             searched_text(query, row, column).is_some_and(|text| !filter.find_in(&text).is_empty())
         };

@@ -104,7 +104,7 @@ pub fn query(
 }
 
 /// Whether two queries differ at most in where they start.
-pub fn is_same_but_for_start(query: &BrowseQuery, other: &BrowseQuery) -> bool {
+pub fn differs_only_in_start(query: &BrowseQuery, other: &BrowseQuery) -> bool {
     let from = other.from;
     BrowseQuery {
         from,
@@ -118,7 +118,7 @@ pub fn is_live_switch(before: &BrowseQuery, next: &BrowseQuery) -> bool {
         BrowseFrom::LiveTail => next.from == BrowseFrom::Newest,
         _ => next.from == BrowseFrom::LiveTail,
     };
-    is_switch && is_same_but_for_start(before, next)
+    is_switch && differs_only_in_start(before, next)
 }
 
 /// An offset, with or without separators.

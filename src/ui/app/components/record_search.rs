@@ -16,7 +16,7 @@ use klar_model::{
 use klar_query::format;
 use klar_query::record_fields::short_text;
 use klar_query::record_search::{
-    is_live_switch, is_same_but_for_start, looks_unfinished, progress_text, unchecked_text,
+    differs_only_in_start, is_live_switch, looks_unfinished, progress_text, unchecked_text,
 };
 use klar_widgets::filter_box::{FilterBox, FilterInput};
 use klar_widgets::theme::{self, ColorTheme, size, space};
@@ -38,6 +38,12 @@ const MAX_MESSAGE_CHARS: usize = 300;
 /// A live tail waits for the search of earlier records until that has scanned this many.
 const MAX_SCANNED_BEFORE_TAIL: u64 = 10_000;
 
+#[derive(PartialEq)]
+struct SentSearch {
+    query: BrowseQuery,
+    formats: TopicFormats,
+}
+
 #[derive(Default)]
 pub struct RecordSearch {
     input: FilterBox,
@@ -45,7 +51,7 @@ pub struct RecordSearch {
     edited_at: Option<WallTime>,
     /// The filter to search for. It lags behind the input while that is invalid.
     filter: String,
-    sent: Option<(BrowseQuery, TopicFormats)>,
+    sent: Option<SentSearch>,
     /// Whether a snapshot has contained the sent query. If it then disappears, another search has replaced it.
     was_query_seen: bool,
     /// The results of the previous query stay until the new one has any.
@@ -173,7 +179,8 @@ impl RecordSearch {
     /// The query to send for a live tail, which begins with the rows of an ordinary search.
     fn query_for_tail(&self, tail: BrowseQuery, formats: &TopicFormats) -> BrowseQuery {
         let sent = self.sent.as_ref();
-        let sent = sent.filter(|sent| sent.1 == *formats && is_same_but_for_start(&sent.0, &tail));
+        let sent = sent
+            .filter(|sent| sent.formats == *formats && differs_only_in_start(&sent.query, &tail));
         let has_read_enough = |results: &BrowseSnapshot| {
             results.state != BrowseState::Running
                 || results.scanned >= MAX_SCANNED_BEFORE_TAIL
@@ -190,7 +197,7 @@ impl RecordSearch {
             {
                 tail
             }
-            Some((sent, _)) => sent.clone(),
+            Some(sent) => sent.query.clone(),
         }
     }
 
@@ -208,14 +215,15 @@ impl RecordSearch {
         } else {
             query
         };
-        let wanted = (query, formats);
-        let is_last = view.state.features.get::<LastSearch>().0.as_ref() == Some(&wanted.0);
+        let wanted = SentSearch { query, formats };
+        let is_last = view.state.features.get::<LastSearch>().0.as_ref() == Some(&wanted.query);
         let is_same = self.sent.as_ref() == Some(&wanted);
         if !is_last || !is_same {
-            let (query, latest_per_key) = (wanted.0.clone(), self.latest_per_key);
+            let (query, latest_per_key) = (wanted.query.clone(), self.latest_per_key);
             let sent = self.sent.as_ref();
-            let is_switch =
-                sent.is_some_and(|sent| sent.1 == wanted.1 && is_live_switch(&sent.0, &query));
+            let is_switch = sent.is_some_and(|sent| {
+                sent.formats == wanted.formats && is_live_switch(&sent.query, &query)
+            });
             let resume = (is_same || is_switch) && !query.topic.is_empty();
             let id = view.send_quietly(if resume || latest_per_key {
                 Command::SearchTable {
@@ -227,7 +235,7 @@ impl RecordSearch {
                 Command::SearchRecords(query)
             });
             if id.is_some() {
-                view.state.features.get_mut::<LastSearch>().0 = Some(wanted.0.clone());
+                view.state.features.get_mut::<LastSearch>().0 = Some(wanted.query.clone());
                 (self.sent, self.was_query_seen) = (Some(wanted), false);
                 self.is_paused_while_hidden &= resume && is_same;
             }
@@ -240,7 +248,7 @@ impl RecordSearch {
         let browse = view.snapshot.browse.clone();
         let browse = browse.filter(|browse| {
             let is_latest = browse.selection == RecordSelection::LatestPerKey;
-            browse.query == wanted.0 && is_latest == self.latest_per_key
+            browse.query == wanted.query && is_latest == self.latest_per_key
         });
         let is_ready = |browse: &Arc<BrowseSnapshot>| {
             !browse.rows.is_empty() || browse.state != BrowseState::Running
@@ -252,7 +260,7 @@ impl RecordSearch {
 
         let has_changed =
             browse.as_ref().map(Arc::as_ptr) != self.results.as_ref().map(Arc::as_ptr);
-        if is_live && wanted.0.from != BrowseFrom::LiveTail && browse.is_some() && has_changed {
+        if is_live && wanted.query.from != BrowseFrom::LiveTail && browse.is_some() && has_changed {
             // The next frame may begin the tail.
             view.ctx.request_repaint();
         }
@@ -295,7 +303,7 @@ impl RecordSearch {
 
     /// The snapshot's search, if it is this one and is running.
     fn running<'a>(&self, view: &ViewContext<'a>) -> Option<&'a BrowseSnapshot> {
-        let (browse, (query, _)) = (view.snapshot.browse.as_deref()?, self.sent.as_ref()?);
+        let (browse, query) = (view.snapshot.browse.as_deref()?, &self.sent.as_ref()?.query);
         let is_last = view.state.features.get::<LastSearch>().0.as_ref() == Some(query);
         let is_running = browse.query == *query && browse.state == BrowseState::Running;
         // No commands can be sent while the past is shown.

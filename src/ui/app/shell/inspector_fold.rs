@@ -13,6 +13,8 @@ use crate::features::lessons::incident_pages;
 #[derive(Debug, Clone, Default)]
 struct InspectorFold {
     is_folded: bool,
+    /// Whether it is folded unless it is pinned.
+    would_fold: bool,
     /// Whether the user has asked for the inspector although it was folded.
     is_pinned: bool,
     /// Whether the view keeps the width that it had without the inspector, and where it then ended.
@@ -43,8 +45,9 @@ pub fn update(ctx: &Context, state: &mut UiState) -> bool {
     let window = ctx.content_rect();
     let inspector_left = window.right() - state.preferences.inspector_width;
     let fold = state.features.get_mut::<InspectorFold>();
-    let may_fold =
-        window.width() < size::INSPECTOR_FOLDS_BELOW && !has_other_content && !fold.is_pinned;
+    let can_fold = window.width() < size::INSPECTOR_FOLDS_BELOW && !has_other_content;
+    fold.would_fold = can_fold && is_empty;
+    let may_fold = can_fold && !fold.is_pinned;
     let wants_fold = may_fold && is_empty;
 
     // On another page, the clicked thing is gone anyway.
@@ -73,13 +76,13 @@ pub fn view_right_edge(state: &mut UiState, right: f32) -> f32 {
     fold.view_right
 }
 
-/// Shows the inspector if it is folded or hidden, and otherwise hides it.
+/// Shows the inspector if it is folded or hidden, and otherwise folds or hides it.
 pub fn toggle(state: &mut UiState) {
     let is_open = state.preferences.inspector_open;
-    let is_empty = state.location.selection == SelectedItem::Nothing;
     let fold = state.features.get_mut::<InspectorFold>();
     let shows = !is_open || fold.is_folded;
 
-    fold.is_pinned = shows && is_empty;
-    state.preferences.inspector_open = shows;
+    // A folded inspector returns with the next selection, unlike a hidden one.
+    fold.is_pinned = shows && fold.would_fold;
+    state.preferences.inspector_open = shows || fold.would_fold;
 }

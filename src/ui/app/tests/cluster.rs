@@ -22,6 +22,14 @@ pub fn show(window: &mut Window) {
     }
 }
 
+/// Like [`show`], with the inspector that a small window folds away.
+pub fn show_with_inspector(window: &mut Window) {
+    if window.query_by_label("Inspector").is_none() {
+        window.key_press(egui::Key::I);
+    }
+    show(window);
+}
+
 /// A healthy cluster of `brokers` on which every partition of these topics has `factor` replicas.
 pub fn healthy(topics: Vec<crate::fixture::FakeTopic>, brokers: i32, factor: i32) -> Fixture {
     healthy_with(topics, brokers, factor, |_| {})
@@ -401,7 +409,7 @@ fn clients_are_drawn_beside_the_brokers_if_they_fit() {
     show(&mut window);
     window.get_by_label_contains("Client kcat, connected");
     let mut window = open(&healthy(orders(), 3, 3), SIZES[2], true, |_| {});
-    show(&mut window);
+    show_with_inspector(&mut window);
     assert!(
         window
             .query_by_label_contains("Client kcat, connected")

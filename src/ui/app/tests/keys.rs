@@ -271,7 +271,7 @@ fn keys_are_followed_by_key_from_the_palette_and_from_a_record() {
 fn the_legend_names_as_many_keys_as_fit_and_offers_the_rest() {
     let named = |size| {
         let mut window = open(&cars(), size, true, |_| {});
-        show(&mut window);
+        crate::cluster::show_with_inspector(&mut window);
         let names = window.query_all_by_label_contains("Follow key ").count();
         let rest = window.get_by_label_contains("Keys: ");
         let rest = rest.accesskit_node().label().unwrap();
@@ -325,7 +325,7 @@ fn producers_are_left_and_groups_right_of_the_brokers() {
     window.get_by_label_contains(reads);
     // If the cards would get too narrow, nothing is drawn beside them.
     let mut window = open(&cars(), SIZES[2], true, |_| {});
-    show(&mut window);
+    crate::cluster::show_with_inspector(&mut window);
     assert!(window.query_by_label_contains("Group archive, ").is_none());
 }
 

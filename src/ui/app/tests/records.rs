@@ -100,6 +100,26 @@ fn results_and_banners_neither_move_nor_cover_the_page() {
 }
 
 #[test]
+fn many_results_leave_room_for_the_page_above_the_consume_panel() {
+    let failed = |id| {
+        transfer(
+            id,
+            TransferDirection::Import,
+            TransferState::Failed(wrong_line()),
+        )
+    };
+    let fixture = shop_with((1..=3).map(failed).collect());
+    let mut window = open(&fixture, SIZES[2], true, |_| {});
+    window.key_press(egui::Key::C);
+    a_second_later(&mut window);
+
+    window.get_by_label("Start consuming");
+    let row = window.get_by_label_contains("clicks, 12, ").rect();
+    let mut results = window.get_all_by_label("Import of orders.csv failed");
+    assert!(results.all(|result| result.rect().top() > row.bottom()));
+}
+
+#[test]
 fn a_running_import_is_cancelled_from_any_view() {
     let running = transfer(7, TransferDirection::Import, TransferState::Running);
     let fixture = shop_with(vec![running]);

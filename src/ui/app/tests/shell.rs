@@ -411,6 +411,9 @@ fn a_small_window_folds_the_empty_inspector_and_a_click_moves_nothing() {
     window.key_press(Key::I);
     window.run();
     assert!(has_inspector(&window));
+    window.key_press(Key::I);
+    window.run();
+    assert!(!has_inspector(&window) && window.state_mut().state_mut().preferences.inspector_open);
 
     let row = |window: &Window| {
         let rows = window

@@ -4,13 +4,15 @@
 //! After a tail, the search stands still. If it is continued, it reads back from there and skips the rows that it has.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_client::OffsetSpec;
 use klar_model::{
-    BrowseFrom, BrowseQuery, BrowseState, MAX_BROWSE_ROWS, OmissionReason, ReadOmission,
+    BrowseFrom, BrowseQuery, BrowseRow, MAX_BROWSE_ROWS, OmissionReason, ReadOmission,
 };
 
+use super::rows::MatchedRows;
 use super::scan::PartitionScan;
 use super::{BrowsePhase, RecordBrowser, SearchRequest};
 use crate::clients::span_length;
@@ -26,7 +28,11 @@ pub struct LiveSwitch {
     is_whole: bool,
     /// How many older offsets were not scanned.
     pub unscanned: u64,
+    /// How many partitions the topic had. Later ones are read from their start.
+    partition_count: i32,
+    /// How many offsets a tail has skipped, and where the gap in each partition begins.
     skipped: u64,
+    gap_starts: BTreeMap<PartitionIndex, Offset>,
 }
 
 impl LiveSwitch {
@@ -37,7 +43,17 @@ impl LiveSwitch {
             .map_or(log_end, |end| log_end.min(*end))
     }
 
-    pub fn omission(&self) -> Option<ReadOmission> {
+    /// Reports the gaps until the rows before them have been dropped.
+    pub fn omission(&self, rows: &MatchedRows) -> Option<ReadOmission> {
+        let is_before_gap = |row: &Arc<BrowseRow>| {
+            self.gap_starts
+                .get(&row.partition)
+                .is_some_and(|start| row.offset < *start)
+        };
+        if self.skipped == 0 || rows.has_dropped_shown && !rows.shown.iter().any(is_before_gap) {
+            return None;
+        }
+
         ReadOmission::counted(OmissionReason::Limit, self.skipped, |records| {
             format!("Live skipped up to {records} to catch up with the topic.")
         })
@@ -64,7 +80,6 @@ impl RecordBrowser {
             && self.selector.selection.is_all()
             && self.all_topics.is_none()
             && self.matcher.is_decoding()
-            && !matches!(self.state(), BrowseState::Failed(_))
     }
 
     /// Call it on a new search for whose request [`RecordBrowser::is_switched_by`] holds.
@@ -72,7 +87,7 @@ impl RecordBrowser {
         let progress = before.snapshot();
         let is_whole = match before.query.from {
             BrowseFrom::LiveTail => before.switch.is_whole,
-            BrowseFrom::Earliest => true,
+            BrowseFrom::Earliest => before.unbounded.is_empty() && !before.scans.is_empty(),
             BrowseFrom::Newest => before.phase == BrowsePhase::Complete,
             BrowseFrom::Offset(_) | BrowseFrom::TimeMs(_) => false,
         };
@@ -84,13 +99,15 @@ impl RecordBrowser {
                 BrowseFrom::Newest => progress.of - progress.scanned,
                 _ => before.switch.unscanned,
             },
+            partition_count: before.partition_count.max(before.switch.partition_count),
             skipped: before.switch.skipped,
+            gap_starts: before.switch.gap_starts.clone(),
         };
         self.rows.take_over(&before.rows, before.query.from);
         (self.scanned, self.elapsed) = (before.scanned, before.elapsed);
         self.matcher.undecodable = before.matcher.undecodable;
 
-        // This applies to partitions that are new, or were unavailable.
+        // This applies to partitions that were unavailable.
         self.created_at_ms = before.created_at_ms;
         self.tail_start = OffsetSpec::TimeMs(before.created_at_ms);
 
@@ -139,18 +156,22 @@ impl RecordBrowser {
         start: Offset,
         log_end: Offset,
     ) -> PartitionScan {
-        let Some(read_end) = self
+        let is_new = (1..=partition.0).contains(&self.switch.partition_count);
+        let read_end = self
             .switch
             .ends
             .get(&partition)
-            .map(|end| log_end.min(*end))
-        else {
+            .map(|end| log_end.min(*end));
+        let Some(read_end) = read_end.or(is_new.then_some(Offset::ZERO)) else {
             return PartitionScan::tail(start);
         };
         let share = MAX_LIVE_BACKLOG_OFFSETS / i64::from(self.partition_count.max(1));
         let start = read_end.max(Offset(log_end.0 - share.max(MAX_BROWSE_ROWS as i64)));
 
-        self.switch.skipped += span_length(read_end, start);
+        if start > read_end {
+            self.switch.skipped += span_length(read_end, start);
+            self.switch.gap_starts.insert(partition, read_end);
+        }
         self.rows.backlog_ends.insert(partition, log_end);
         PartitionScan::tail(start)
     }

@@ -9,7 +9,7 @@ impl RecordBrowser {
         let is_complete = self.phase == BrowsePhase::Complete;
         let omissions = [
             self.unreached_records(),
-            self.switch.omission(),
+            self.switch.omission(&self.rows),
             ReadOmission::behind_open_transaction(self.held_back),
             ReadOmission::deleted(self.deleted_offsets),
         ];

@@ -11,7 +11,7 @@ use klar_source::remote::RemoteBackend;
 
 use crate::context::state::{OpenCluster, UiState};
 
-/// The maximum number of status lines above the view, and so of concurrent copies.
+/// The maximum number of status lines below the view, and so of concurrent copies.
 pub const MAX_COPIES: usize = 3;
 
 #[derive(Debug, Clone, Default)]

@@ -142,7 +142,14 @@ impl RecordTable {
                 .collect();
         }
         if let Some(filter) = &self.filter {
-            add_matched_columns(&mut self.matched, filter, &results.query, &results.rows);
+            let examined = before.as_ref().map_or(&[][..], |before| &before.rows[..]);
+            add_matched_columns(
+                &mut self.matched,
+                filter,
+                &results.query,
+                &results.rows,
+                examined,
+            );
         }
 
         let old_first = before.as_ref().and_then(|before| before.rows.first());

@@ -195,7 +195,7 @@ impl ExportRecordsDialog {
         }
     }
 
-    /// Starts the export. The line above the view shows its progress.
+    /// Starts the export. The line below the view shows its progress.
     fn start_export(&self, view: &mut ViewContext<'_>, plan: ExportPlan) {
         if view.send(self.form.command(view.snapshot, plan)).is_some() {
             view.state.dialog = None;

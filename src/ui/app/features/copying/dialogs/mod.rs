@@ -1,7 +1,7 @@
 //! The dialogs that move topics to another cluster or copy a slice of a topic to the local one: a form, then the plan
 //! to confirm.
 //!
-//! Progress appears in a line above the view (`shell/copies`).
+//! Progress appears in a line below the view (`shell/copies`).
 
 mod fields;
 mod plan;

@@ -364,7 +364,7 @@ impl ImportRecordsDialog {
             })
     }
 
-    /// Starts the import, once the topic is ready. The line above the view shows its progress.
+    /// Starts the import, once the topic is ready. The line below the view shows its progress.
     pub fn start_import(&mut self, view: &mut ViewContext<'_>) {
         // A field may have been edited while the topic was being created.
         if self.blocking_reason(view).is_some() {
