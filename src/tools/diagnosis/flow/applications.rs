@@ -5,12 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_base::ids::ProducerId;
 use klar_model::{ConnectionSnapshot, one_line};
 
-use super::client_ids::{chosen_name, is_admin, language_of};
+use super::client_ids::{chosen_name, is_admin, is_console_tool, language_of};
 use super::graph::{FlowApplication, JoinEvidence, only};
 use super::groups::base_groups;
 use super::identity::{GENERAL_TOOLS, JAVA_LAUNCHERS};
 use super::join::{ClientPlace, JoinedClients, place_of};
 use crate::problems::search::is_closed_by_client;
+
+/// A program whose connections were all closed within this time counts as a script.
+const MAX_SCRIPT_RUN_MS: i64 = 60_000;
 
 /// How the groups begin that Kafka's own tools make up.
 const GENERATED_GROUP_PREFIXES: [&str; 3] = [
@@ -202,21 +205,27 @@ fn program_name(program: &str) -> &str {
     folder.unwrap_or(program)
 }
 
-/// Whether a stopped application looks like a finished run of a tool or script. A group of the user's own stands for a
-/// service, whose lag matters while it is stopped, and a client that has lost its broker may still run.
+/// Whether a stopped application was a run of a tool or a short script. A group of the user's own or a long run stands
+/// for a service, whose absence matters, and a client that has lost its broker may still run.
 fn is_one_off(clients: &JoinedClients<'_>) -> bool {
-    let program = clients.program();
-    let is_tool = program.is_some_and(|(program, _)| GENERAL_TOOLS.contains(&program));
+    let connections = clients.connections.iter().filter(|one| !one.own);
+    let end = |connection: &ConnectionSnapshot| connection.contact.ended.as_ref().map(|end| end.at);
+    let last = connections.clone().max_by_key(|one| end(one));
+    if last.is_some_and(|last| !is_closed_by_client(last)) || clients.connector().is_some() {
+        return false;
+    }
+
+    let program = clients.program().map(|(program, _)| program);
     let is_generated = |name: &str| {
         let mut prefixes = GENERATED_GROUP_PREFIXES.iter();
         prefixes.any(|prefix| name.starts_with(prefix))
     };
-    let connections = clients.connections.iter();
-    let last = connections.max_by_key(|one| one.contact.ended.as_ref().map(|end| end.at));
-
-    (is_tool || clients.groups.iter().all(|group| is_generated(group.name)))
-        && last.is_none_or(|last| last.own || is_closed_by_client(last))
-        && clients.connector().is_none()
+    let is_short_or_console = |one: &ConnectionSnapshot| {
+        is_console_tool(&one.client_id) || end(one) <= Some(one.since.plus_ms(MAX_SCRIPT_RUN_MS))
+    };
+    program.is_some_and(|program| GENERAL_TOOLS.contains(&program))
+        || clients.groups.iter().all(|group| is_generated(group.name))
+            && connections.copied().all(is_short_or_console)
 }
 
 fn language<'a>(clients: &JoinedClients<'a>, software: &'a str) -> &'a str {

@@ -70,7 +70,7 @@ pub fn chosen_name(client_id: &str) -> Option<&str> {
         return None;
     }
     // Kafka's console tools are two programs.
-    if matches!(client_id, "console-consumer" | "console-producer") {
+    if is_console_tool(client_id) {
         return Some(client_id);
     }
 
@@ -80,6 +80,10 @@ pub fn chosen_name(client_id: &str) -> Option<&str> {
         name = shorter;
     }
     (!name.is_empty() && !DEFAULT_CLIENT_IDS.contains(&name)).then_some(name)
+}
+
+pub fn is_console_tool(client_id: &str) -> bool {
+    matches!(client_id, "console-consumer" | "console-producer")
 }
 
 fn without_suffix(name: &str) -> Option<&str> {

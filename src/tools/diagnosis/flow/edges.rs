@@ -16,7 +16,7 @@ use klar_model::{
 use super::RECONNECT_GRACE_MS;
 use super::client_ids::is_admin;
 use super::graph::FlowDirection::{Read, Write};
-use super::graph::{FlowApplication, FlowDirection, FlowEdge, FlowGraph};
+use super::graph::{FlowApplication, FlowDirection, FlowEdge};
 use super::groups::ReadingGroup;
 use super::join::JoinedClients;
 use crate::problems::search::is_closed_by_client;
@@ -33,6 +33,8 @@ pub struct EdgeFinder<'a> {
     now: Time,
     /// When each topic was last deleted, as far as the snapshot's events go back.
     deletions: BTreeMap<&'a str, Time>,
+    /// The records per second that all listed connections write to each topic, with an edge or without.
+    write_rates: BTreeMap<&'a str, f64>,
 }
 
 impl<'a> EdgeFinder<'a> {
@@ -44,15 +46,22 @@ impl<'a> EdgeFinder<'a> {
                 EventKind::TopicDeleted { topic, .. } => Some((topic.as_str(), event.time)),
                 _ => None,
             });
+
+        let mut write_rates = BTreeMap::new();
+        let connections = snapshot.connections.iter().chain(&snapshot.gone);
+        for produced in connections.flat_map(|one| &one.contact.activity.produced) {
+            *write_rates.entry(&*produced.topic).or_insert(0.0) += produced.rate(now);
+        }
+
         EdgeFinder {
+            write_rates,
             snapshot,
             now,
             deletions: deletions.collect(),
         }
     }
 
-    /// The edges with the names of their topics, in the graph's order. Their indexes are not set yet, and their
-    /// `write_share` is still a rate.
+    /// The edges with the names of their topics, in the graph's order. Their indexes are not set yet.
     pub fn edges_of(
         &self,
         clients: &JoinedClients<'a>,
@@ -90,11 +99,14 @@ impl<'a> EdgeFinder<'a> {
         edges.retain(|(_, topic, _), _| snapshot.topic(topic).is_none_or(|topic| is_shown(topic)));
         let complete = |((direction, topic, group), edge): (EdgeKey<'a>, FlowEdge)| {
             let group = group.map(str::to_owned);
+            let rate = edge.rate.filter(|rate| *rate > 0.0 && direction == Write);
+            let total = self.write_rates.get(topic).copied().unwrap_or(0.0);
             (
                 topic,
                 FlowEdge {
                     direction,
                     group,
+                    write_share: rate.map_or(0.0, |rate| rate / total.max(rate)),
                     ..edge
                 },
             )
@@ -133,9 +145,10 @@ impl<'a> EdgeFinder<'a> {
             if connection.own && clients.own_consumers.is_empty() {
                 continue;
             }
+            let is_of_member = subscriptions.is_of_member(connection);
             for fetched in activity.fetched.iter().filter(exists) {
                 let group = match subscriptions.groups_fetching(connection, &fetched.topic) {
-                    [] if is_long_closed => continue,
+                    [] if is_long_closed || is_of_member => continue,
                     [] if subscriptions.has_left(connection, fetched, self.now) => continue,
                     [] => None,
                     [group] => Some(*group),
@@ -224,7 +237,6 @@ impl<'a> EdgeFinder<'a> {
         let rate = activity.rate(self.now);
         edge.records = Some(edge.records.unwrap_or(0).saturating_add(activity.records));
         edge.rate = Some(edge.rate.unwrap_or(0.0) + if has_exited { 0.0 } else { rate });
-        edge.write_share += rate;
         edge.last_active = edge.last_active.max(activity.last_record);
     }
 
@@ -249,20 +261,6 @@ impl<'a> EdgeFinder<'a> {
 fn has_exited(connection: &ConnectionSnapshot, application: &FlowApplication) -> bool {
     let process = connection.contact.process.as_ref();
     process.is_some_and(|process| application.process_ids.binary_search(&process.id).is_err())
-}
-
-/// Turns each `write_share` into the part of its topic's writes that running processes have made on that edge.
-pub fn share_out_writes(graph: &mut FlowGraph) {
-    let mut totals = vec![0.0; graph.topics.len()];
-    for edge in graph.edges.iter().filter(|edge| edge.direction == Write) {
-        totals[edge.topic] += edge.write_share;
-    }
-    for edge in &mut graph.edges {
-        let rate = edge
-            .rate
-            .filter(|rate| *rate > 0.0 && edge.direction == Write);
-        edge.write_share = rate.map_or(0.0, |rate| rate / totals[edge.topic]);
-    }
 }
 
 /// The groups of one application by what they read.
@@ -302,17 +300,23 @@ impl<'a> Subscriptions<'a> {
             .map_or(&[], Vec::as_slice)
     }
 
-    /// Whether a member has fetched the topic under an earlier subscription.
+    /// Whether the connection is a member's, because it fetches a topic of that member's group.
+    fn is_of_member(&self, connection: &'a ConnectionSnapshot) -> bool {
+        let id = Some(connection.client_id.as_str());
+        let mut topics = connection.contact.activity.fetched.iter();
+        topics.any(|fetched| self.readers.contains_key(&(&*fetched.topic, id)))
+    }
+
+    /// Whether a member with the connection's client id has left the topic, and gets no more records of it.
     fn has_left(
         &self,
         connection: &'a ConnectionSnapshot,
         fetched: &'a TopicActivity,
         now: Time,
     ) -> bool {
-        let id = connection.client_id.as_str();
-        let mut others = connection.contact.activity.fetched.iter();
-        others.any(|other| self.readers.contains_key(&(&*other.topic, Some(id))))
-            || self.former.contains(&(&*fetched.topic, id)) && fetched.rate(now) <= 0.0
+        self.former
+            .contains(&(&*fetched.topic, &*connection.client_id))
+            && fetched.rate(now) <= 0.0
     }
 }
 
@@ -326,7 +330,7 @@ fn missing_topic_edge<'a>(
     let named = activity.groups.iter().chain(&activity.looked_up_groups);
     let is_named = |group: &&ReadingGroup<'_>| named.clone().any(|name| name == group.name);
     // A group without topics waits for one.
-    let is_producer = !activity.produced.is_empty() || connection.client_id.contains("producer");
+    let is_producer = !activity.produced.is_empty() || connection.successes("InitProducerId") > 0;
     let is_waiting = |group: &&ReadingGroup<'_>| group.topics.is_empty() && !is_producer;
     let groups = || clients.groups.iter();
     let group = groups()

@@ -42,10 +42,12 @@ pub fn groups_by_member<'a>(
 
 /// All groups by name.
 pub fn reading_groups(snapshot: &ClusterSnapshot) -> BTreeMap<&str, ReadingGroup<'_>> {
+    let exited = snapshot.exited_members.iter();
+    let exited: BTreeSet<_> = exited.map(|one| (&*one.group, &*one.member)).collect();
     let consumers = snapshot
         .groups
         .iter()
-        .map(|one| consumer_group(snapshot, one));
+        .map(|one| consumer_group(snapshot, one, &exited));
     let sharers = snapshot
         .share_groups
         .iter()
@@ -56,7 +58,11 @@ pub fn reading_groups(snapshot: &ClusterSnapshot) -> BTreeMap<&str, ReadingGroup
         .collect()
 }
 
-fn consumer_group<'a>(snapshot: &'a ClusterSnapshot, group: &'a GroupSnapshot) -> ReadingGroup<'a> {
+fn consumer_group<'a>(
+    snapshot: &'a ClusterSnapshot,
+    group: &'a GroupSnapshot,
+    exited: &BTreeSet<(&str, &str)>,
+) -> ReadingGroup<'a> {
     let members = group.members.iter();
     let assigned = members
         .clone()
@@ -89,7 +95,7 @@ fn consumer_group<'a>(snapshot: &'a ClusterSnapshot, group: &'a GroupSnapshot) -
         is_share_group: false,
         is_connect_cluster: group.protocol_type == "connect",
         members: members
-            .filter(|one| snapshot.exited_member(&group.group, &one.id).is_none())
+            .filter(|one| !exited.contains(&(&*group.group, &*one.id)))
             .map(|one| (&*one.client_id, host(&one.host)))
             .collect(),
         former_topics: former.map(String::as_str).collect(),

@@ -278,18 +278,13 @@ impl<'a> ClientJoiner<'a> {
     fn join_by_place(&mut self) -> Vec<usize> {
         let mut places: BTreeMap<Option<ClientPlace<'a>>, Vec<usize>> = BTreeMap::new();
         for (index, &connection) in self.connections.iter().enumerate() {
-            let place = place_of(connection);
             match connector_of(&connection.client_id) {
                 _ if connection.own => {}
                 Some(name) => {
-                    let evidence = match place {
-                        Some(ClientPlace::Process(..)) => JoinEvidence::Process,
-                        _ => JoinEvidence::ClientId,
-                    };
-                    let task = JoinKey::Connection(index);
-                    self.sets.join(task, JoinKey::Connector(name), evidence);
+                    let (task, connector) = (JoinKey::Connection(index), JoinKey::Connector(name));
+                    self.sets.join(task, connector, JoinEvidence::ClientId);
                 }
-                None => places.entry(place).or_default().push(index),
+                None => places.entry(place_of(connection)).or_default().push(index),
             }
         }
 

@@ -79,7 +79,7 @@ impl FlowGraph {
             }
             graph.applications.push(application);
         }
-        edges::share_out_writes(&mut graph);
+        debug_assert!(graph.edges.is_sorted_by_key(|edge| edge.application));
         applications::make_names_unique(&mut graph.applications);
         mark_streams_topics(&mut graph);
         for index in 0..graph.topics.len() {

@@ -1,4 +1,5 @@
-//! The connectors and tasks of Kafka Connect that have failed. Each connector is one problem, which blocks its worker.
+//! The connectors and tasks of Kafka Connect that have failed. Each connector is one problem, which blocks its
+//! application, or its worker if it has none.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +35,15 @@ pub(super) fn add_failures(
         }
         workers.sort_by_key(|connection| connection.contact.ended.is_some());
         failures.sort_by_key(|failure| failure.task);
-        let problem = failure_problem(search, &failures, &workers);
+        let mut problem = failure_problem(search, &failures, &workers);
+        let group = format!("connect-{connector}");
+        let own = (graph.application_of_group(&group))
+            .or_else(|| graph.application_index(&format!("connector:{connector}")));
+        // The subject's first connection decides on which node the problem is shown.
+        if let Some(first) = own.and_then(|index| graph.applications[index].connections.first()) {
+            problem.subject.connections.insert(0, *first);
+        }
+
         let label = one_line(&problem.label).into_owned();
         let title = one_line(&problem.title);
         let step = StepReport {
@@ -42,22 +51,22 @@ pub(super) fn add_failures(
             problem: Some(problem.id.clone()),
             ..StepReport::new(ProgressStep::MoveOn, StepOutcome::Blocked, &title, "")
         };
-        let owner = graph.applications_of_problem(&problem.subject).pop();
-        let mut worker = owner.map(|index| &graph.applications[index].id);
+        let owner = own.or_else(|| graph.applications_of_problem(&problem.subject).pop());
+        let mut owner = owner.map(|index| &graph.applications[index].id);
 
         // A sink's failed task leaves its group, and this is the reason why its records wait.
-        let sink = search.snapshot.group(&format!("connect-{connector}"));
+        let sink = search.snapshot.group(&group);
         for entry in progress.iter_mut() {
             if let Some(sink) = sink.filter(|sink| sink.members.is_empty())
                 && entry.group.as_ref() == Some(&sink.group)
             {
                 (entry.state, entry.label) = (HealthState::Blocked, label.clone());
                 entry.steps = vec![step.clone()];
-                worker.take_if(|id| **id == entry.application);
+                owner.take_if(|id| **id == entry.application);
             }
         }
 
-        progress.extend(worker.map(|id| TopicProgress {
+        progress.extend(owner.map(|id| TopicProgress {
             application: id.clone(),
             topic: None,
             direction: FlowDirection::Read,

@@ -80,12 +80,19 @@ fn a_fetch_that_fits_two_groups_of_a_process_counts_for_neither() {
 
 #[test]
 fn only_finished_tools_and_scripts_are_one_off() {
-    for (client, group, why, is_one_off) in [
-        (WEB, None, "", true),
-        (WEB, None, "the broker was killed", false),
-        (WEB, Some("billing"), "", false),
-        (WEB, Some("console-consumer-4711"), "", true),
-        (KCAT, Some("billing"), "", true),
+    for (client, group, ran_ms, why, is_one_off) in [
+        (WEB, None, 1_000, "", true),
+        (WEB, None, 600_000, "", false),
+        (WEB, None, 1_000, "the broker was killed", false),
+        (WEB, Some("billing"), 1_000, "", false),
+        (
+            ("console-consumer", None),
+            Some("console-consumer-4711"),
+            600_000,
+            "",
+            true,
+        ),
+        (KCAT, Some("billing"), 600_000, "", true),
     ] {
         let mut system = TestSystem::with_topics(&["a"]);
         let activity = system.produce(client, "a");
@@ -95,12 +102,12 @@ fn only_finished_tools_and_scripts_are_one_off() {
         }
         assert!(!system.graph().applications[0].is_one_off);
 
-        system.exit(2_000, 1_000);
+        system.exit(ran_ms, 0);
         system.0.gone[0].contact.ended.as_mut().unwrap().why = why.into();
         assert_eq!(
             system.graph().applications[0].is_one_off,
             is_one_off,
-            "{group:?} {why}"
+            "{group:?} {ran_ms} {why}"
         );
     }
 }

@@ -120,7 +120,7 @@ fn a_connect_worker_has_one_application_for_each_connector() {
 
         let expected = [
             "files connector x1 >c".to_owned(),
-            format!("s3 connector{mark} x1 <a"),
+            "s3 connector? x1 <a".to_owned(),
             format!("workers{mark} x1 <status >status"),
         ];
         assert_eq!(system.lines(), expected);

@@ -13,6 +13,7 @@ fn shop_after_scripts() -> Fixture {
             let id = 900 + snapshot.gone.len() as u32;
             connection.id.0 = id.into();
             std::sync::Arc::make_mut(connection.contact.process.as_mut().unwrap()).id = id;
+            connection.since = snapshot.time.plus_ms(-60_000);
             connection.contact.ended = Some(ConnectionEnd {
                 at: snapshot.time.plus_ms(-1_000),
                 why: String::new(),
