@@ -9,7 +9,6 @@ use klar_app::context::state::{
     ClientsTab, DialogKind, FormPanel, PlaybackPosition, SelectedItem, TopicTab, TopicViewOptions,
     UiState, ViewKey,
 };
-use klar_app::features::produce::state::ProducePanelState;
 use klar_base::ids::*;
 use klar_model::*;
 use klar_query::isolation::LogPerspective;
@@ -602,14 +601,8 @@ fn views_without_transactions_say_why() {
     window.get_by_label("Produce in transactions").click();
     settle(&mut window);
     let state = window.state_mut().state_mut();
-    assert!(
-        state.form_panel == Some(FormPanel::Produce)
-            && state
-                .features
-                .get::<ProducePanelState>()
-                .form
-                .is_transactional()
-    );
+    assert_eq!(state.form_panel, Some(FormPanel::Produce));
+    window.get_by_label("Transaction timeout in milliseconds");
     let mut window = open(&store(), SIZES[0], true, |state| {
         state.open_tab("orders", TopicTab::Transactions);
     });

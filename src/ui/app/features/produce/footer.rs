@@ -44,7 +44,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut ProducePanelSta
             draw_status(ui, view, panel, blocker.as_deref());
         });
     });
-    draw_buttons(ui, view, panel, blocker.is_none());
+    draw_buttons(ui, panel, blocker.is_none());
 }
 
 fn draw_value_options(ui: &mut Ui, panel: &mut ProducePanelState) {
@@ -117,12 +117,7 @@ fn blocker(view: &ViewContext<'_>, panel: &ProducePanelState) -> Option<String> 
         .or_else(|| syntax_warning(panel).filter(|_| needs_json))
 }
 
-fn draw_buttons(
-    ui: &mut Ui,
-    view: &mut ViewContext<'_>,
-    panel: &mut ProducePanelState,
-    is_valid: bool,
-) {
+fn draw_buttons(ui: &mut Ui, panel: &mut ProducePanelState, is_valid: bool) {
     ui.horizontal_wrapped(|ui| {
         let can_send = is_valid && !panel.is_sending();
         // The title names the topic too, so the name gives way before the buttons need a second line.

@@ -23,7 +23,7 @@ fn two_clicks_send_a_thousand_varied_records() {
     let plan = last_plan(&fixture);
     assert_eq!(plan.count, Some(1_000));
     assert!(plan.key.unwrap().contains("{int 1 100 cycle}"));
-    assert!(plan.value.unwrap().contains("{float "));
+    assert!(plan.value.unwrap().contains("a-{int 1001 999999 cycle}"));
 }
 
 #[test]
@@ -33,11 +33,7 @@ fn a_choice_that_does_not_fit_is_named_and_a_saved_template_stays_as_it_is() {
         state.produce_into("orders")
     });
     click(&mut window, "Send many…");
-    type_over(
-        &mut window,
-        "Value template",
-        r#"{"id": "a", "total": {pick 1|true}}"#,
-    );
+    type_over(&mut window, "Value template", r#"{"id": {pick "a"|true}}"#);
     assert!(shows(&window, "Value: with the choice `true`"));
     assert!(is_disabled(&window, "Send 1,000 records"));
 
@@ -49,7 +45,7 @@ fn a_choice_that_does_not_fit_is_named_and_a_saved_template_stays_as_it_is() {
     }
     assert!(shows(&window, "Value: with the choice `true`"));
 
-    let template = r#"{"id": "a", "total": {pick 1|2}}"#;
+    let template = r#"{"id": {pick "a"|"b"}}"#;
     type_over(&mut window, "Value template", template);
     type_over(&mut window, "Number of distinct keys", "3");
     click(&mut window, "Save the template");
