@@ -78,8 +78,12 @@ pub fn draw_banner(
     let is_shown = inside
         .allocate_ui_with_layout(room, right_to_left, buttons)
         .inner;
-    if let Some(detail) = wrapped {
-        widgets::colored_paragraph(inside, detail, theme.text);
+    if let Some((shortest, detail)) = wrapped.zip(variants.first()) {
+        let shown = widgets::colored_paragraph(inside, shortest, theme.text);
+        shown.widget_info(|| WidgetInfo::labeled(Role::Label, true, detail));
+        if shortest != detail {
+            shown.on_hover_text(detail);
+        }
         inside.add_space(space::XS);
     }
     frame.end(ui);

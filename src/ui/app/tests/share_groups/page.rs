@@ -71,9 +71,10 @@ fn the_list_tells_share_groups_from_other_groups() {
         snapshot.groups = groups.collect();
     });
     check_screen("share-list", &fixture, |state| state.go_to(ViewKey::Groups));
-    // A narrow window has no column of types.
+    // Beside the inspector, a narrow window has no column of types.
     let narrow = open_as(&fixture, SIZES[2], true, |state| {
-        state.go_to(ViewKey::Groups)
+        state.go_to(ViewKey::Groups);
+        state.select(SelectedItem::Topic(TOPIC.into()));
     });
     assert!(is_fully_visible(&narrow, "share") && !is_fully_visible(&narrow, "classic"));
     let mut window = open(&fixture, |state| state.go_to(ViewKey::Groups));
