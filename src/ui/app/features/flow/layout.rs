@@ -137,13 +137,19 @@ impl GridLayout {
         let scrolls = !shape.holds(count, shape.columns);
         let is_urgent = nodes.iter().map(|node| node.is_urgent && scrolls);
         let graph = LayeredGraph::new(is_urgent.collect(), links);
+        // Narrow columns are worth it only to show everything at once.
+        let widest = if scrolls && !is_small {
+            shape.wide_columns.max(1)
+        } else {
+            shape.columns
+        };
         let rows = if scrolls {
-            2 * count as i32 / shape.columns + shape.rows
+            2 * count as i32 / widest + shape.rows
         } else {
             shape.rows
         };
-        let widths = (1..=shape.columns)
-            .filter(|columns| shape.holds(count, *columns) || *columns == shape.columns)
+        let widths = (1..=widest)
+            .filter(|columns| shape.holds(count, *columns) || *columns == widest)
             .take(if is_small { MAX_TRIED_WIDTHS } else { 1 });
         let placer = |columns| GridPlacer::new(&graph, shape, rows, columns);
 
@@ -491,6 +497,13 @@ impl<'a> GridPlacer<'a> {
             let ahead = (1..=length.min(MAX_REACH_ROWS)).map(|rows| cell.moved(step * rows, 0));
             cost +=
                 LOST_ROW_COST * ahead.filter(|cell| self.occupant(*cell).is_some()).count() as i32;
+            // A part does not begin in a gap of one row, however high up that is.
+            let is_start = step > 0
+                && graph.above[node].is_empty()
+                && next.iter().all(|next| self.cells[*next].is_none());
+            if is_start && self.occupant(cell.moved(1, 0)).is_some() {
+                cost += self.rows;
+            }
             // A chain that has to be cut begins as far from that edge as it can.
             if self.slot(cell.moved(step * length, 0)).is_none() {
                 let lost = if step > 0 {
