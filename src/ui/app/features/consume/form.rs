@@ -228,6 +228,15 @@ impl ConsumeForm {
         names.map(str::to_owned).collect()
     }
 
+    pub fn names_existing_topics(&self, snapshot: &ClusterSnapshot) -> bool {
+        let exists = |name: &String| snapshot.topic(name.trim()).is_some();
+        match self.kind {
+            ConsumerKind::Standalone => exists(&self.topic),
+            ConsumerKind::Group if self.by_pattern => false,
+            ConsumerKind::Group | ConsumerKind::Share => self.topic_names().iter().all(exists),
+        }
+    }
+
     /// Adds a topic to the list, unless it is already there.
     pub fn add_topic(&mut self, topic: &str) {
         let mut names = self.topic_names();

@@ -1,6 +1,6 @@
 //! The consume panel's form, which starts group members or standalone consumers that klar runs itself.
 
-use egui::{ComboBox, Key, Response, Role, ScrollArea, Ui, WidgetInfo, vec2};
+use egui::{ComboBox, Event, Key, Response, Role, ScrollArea, Ui, WidgetInfo, vec2};
 use klar_model::{AutoOffsetReset, ClassicAssignor, Isolation};
 use klar_query::any_group::AnyGroup;
 use klar_query::consumers::isolation_description;
@@ -67,8 +67,16 @@ pub(super) fn is_entered_in(ui: &Ui, is_taking_focus: bool) -> bool {
         .filter(|_| ctx.text_edit_focused());
     let field = field.and_then(|id| ctx.read_response(id));
     let is_inside = field.is_some_and(|field| ui.max_rect().contains(field.rect.center()));
-    (is_inside || is_taking_focus)
-        && ui.input(|input| input.modifiers.is_none() && input.key_pressed(Key::Enter))
+    ui.input(|input| {
+        // Text in the same frame has not reached the field.
+        let is_typing = input
+            .events
+            .iter()
+            .any(|event| matches!(event, Event::Text(_)));
+        (is_inside || is_taking_focus && !is_typing)
+            && input.modifiers.is_none()
+            && input.key_pressed(Key::Enter)
+    })
 }
 
 fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm) {
@@ -419,8 +427,11 @@ fn draw_start_button(
         (_, Ok(several)) => format!("Start {several} members"),
     };
 
+    // A stray word such as "invoice" opens the form and replaces its topic, so `Enter` needs topics that exist.
+    let is_entered = is_entered && form.names_existing_topics(view.snapshot);
+
     ui.horizontal(|ui| {
-        let button = widgets::primary_button_if(ui, command.is_ok(), &text).on_hover_text("Enter");
+        let button = widgets::primary_button_if(ui, command.is_ok(), &text);
         let colors = ColorTheme::of(ui);
         match command {
             Ok(command) if button.clicked() || is_entered => state::start(view, command),

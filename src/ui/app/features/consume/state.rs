@@ -32,7 +32,7 @@ pub struct ConsumePanelState {
 }
 
 impl UiState {
-    /// Opens the consume panel, prefilled with the open or selected group or topic if there is one.
+    /// Opens the consume panel, with the topics of the open or selected group or topic if there is one.
     pub fn open_consume_panel(&mut self, snapshot: &ClusterSnapshot) {
         let group = self
             .location
@@ -45,22 +45,15 @@ impl UiState {
             .open_topic
             .as_deref()
             .or(self.location.selection.topic());
+        let form = &mut self.features.get_mut::<ConsumePanelState>().form;
         if let Some(group) = group.and_then(|group| AnyGroup::find(snapshot, group)) {
-            self.features
-                .get_mut::<ConsumePanelState>()
-                .form
-                .prefill_for_group(group);
-        } else if let Some(topic) = topic.map(str::to_owned) {
-            self.features
-                .get_mut::<ConsumePanelState>()
-                .form
-                .prefill_for_topic(&topic);
-        } else {
-            self.features
-                .get_mut::<ConsumePanelState>()
-                .form
-                .needs_free_group = true;
+            form.prefill_for_group(group);
+        } else if let Some(topic) = topic {
+            form.prefill_for_topic(topic);
         }
+
+        // Only *Add a member* joins an application's group, because that takes records from it.
+        form.needs_free_group = true;
         self.show_consume_form();
     }
 
