@@ -30,27 +30,30 @@ pub fn perform(view: &mut ViewContext<'_>, consumer: AnyConsumer<'_>, act: Consu
     }
 }
 
-/// The selected consumer, whether selected directly or as a member of its group, or else the consume panel's.
+/// The selected consumer, whether selected directly or as a member of its group.
 pub fn selected<'a>(view: &ViewContext<'a>) -> Option<AnyConsumer<'a>> {
     let snapshot = view.snapshot;
     match &view.state.location.selection {
         SelectedItem::Consumer(id) => AnyConsumer::all(snapshot).find(|own| own.id() == *id),
         SelectedItem::Member(group, member) => AnyConsumer::of_member(snapshot, group, member),
-        _ if view.state.shows_consume_panel() && !view.state.shows_consume_form() => {
-            AnyConsumer::all(snapshot)
-                .find(|own| Some(own.id()) == view.state.consume_panel.consumer)
-        }
         _ => None,
     }
 }
 
+/// The consumer that the palette acts on: the selected one, or else the one in the consume panel.
+pub fn selected_or_shown<'a>(view: &ViewContext<'a>) -> Option<AnyConsumer<'a>> {
+    let shows_lines = view.state.shows_consume_panel() && !view.state.shows_consume_form();
+    let shown = view.state.consume_panel.consumer.filter(|_| shows_lines);
+    selected(view).or_else(|| AnyConsumer::all(view.snapshot).find(|own| Some(own.id()) == shown))
+}
+
 pub fn can_perform(view: &ViewContext<'_>, act: ConsumerAction) -> bool {
-    let one = selected(view);
+    let one = selected_or_shown(view);
     view.abilities.produce && one.is_some_and(|one| available_actions(one.state()).contains(&act))
 }
 
 pub fn perform_on_selected(view: &mut ViewContext<'_>, act: ConsumerAction) {
-    if let Some(consumer) = selected(view) {
+    if let Some(consumer) = selected_or_shown(view) {
         perform(view, consumer, act);
     }
 }

@@ -47,10 +47,11 @@ pub const ACTIONS: &[UiAction] = &[
         "Add a member like this consumer",
         |view| {
             view.abilities.produce
-                && consumer_operations::selected(view).is_some_and(|own| own.group().is_some())
+                && consumer_operations::selected_or_shown(view)
+                    .is_some_and(|own| own.group().is_some())
         },
         |view| {
-            if let Some(own) = consumer_operations::selected(view) {
+            if let Some(own) = consumer_operations::selected_or_shown(view) {
                 running::add_member(view, own);
             }
         },
@@ -135,7 +136,7 @@ fn next_consumer(view: &ViewContext<'_>) -> Option<u64> {
 }
 
 fn seekable<'a>(view: &ViewContext<'a>) -> Option<&'a ConsumerSnapshot> {
-    match consumer_operations::selected(view)? {
+    match consumer_operations::selected_or_shown(view)? {
         AnyConsumer::Regular(own) if view.abilities.produce && running::can_commit_or_seek(own) => {
             Some(own)
         }
@@ -154,7 +155,7 @@ fn run_on_seekable(view: &mut ViewContext<'_>, action: fn(&mut ViewContext<'_>, 
 }
 
 fn selected<'a>(view: &ViewContext<'a>) -> Option<&'a ShareConsumerSnapshot> {
-    match consumer_operations::selected(view)? {
+    match consumer_operations::selected_or_shown(view)? {
         AnyConsumer::Share(own) => Some(own),
         AnyConsumer::Regular(_) => None,
     }

@@ -82,13 +82,13 @@ pub fn draw_start_note(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut Consu
             return;
         }
     }
-    let warning = "By default, a new share group starts at the end of the log, and skips the records that are \
-                   already there.";
+    let warning = "By default, a new share group starts at the end of the log.";
     widgets::colored_paragraph(ui, warning, ColorTheme::of(ui).text);
     let unnamed = name.is_empty().then_some("Enter the group's name first.");
     let why_not = view.read_only_reason().or(unnamed);
     let link = widgets::button_unless(ui, why_not, widgets::link, "Start at the first record");
-    let tooltip = format!("Sets {AUTO_OFFSET_RESET}=earliest for this group");
+    let tooltip =
+        format!("Sets {AUTO_OFFSET_RESET}=earliest for this group, so that it skips no records");
     if link.on_hover_text(tooltip).clicked() {
         let sent = view.send(Command::share(ShareCommand::AlterGroup {
             group: name.clone(),

@@ -30,6 +30,16 @@ fn the_panel_and_the_inspector_are_legible_across_themes_and_sizes() {
 }
 
 #[test]
+fn the_inspector_keeps_its_selection_beside_the_consume_panel() {
+    let window = open(&fake::mailers(), |state| {
+        state.open_topic(TOPIC);
+        state.consume_panel.show_consumer(1);
+    });
+    window.get_by_label("Accept, consumer 1");
+    assert!(window.query_by_label("share consumer").is_none());
+}
+
+#[test]
 fn a_member_is_added_from_the_page() {
     let fixture = fake::mailers();
     let mut window = open(&fixture, on_tab(ShareGroupTab::Records));
