@@ -23,6 +23,7 @@ use klar_testing::ServerProcess;
 use crate::failover_story::LiveWindow;
 use crate::harness::{SIZES, Window, settle_on_text};
 use crate::images::{kill_a_leader, save_image};
+use crate::open_forms::typed;
 use crate::record_browser::shop::ORDER_SCHEMA;
 
 /// How long the shop runs before a screenshot, which is the span that the timeline shows.
@@ -154,13 +155,8 @@ fn transactions() {
 #[test]
 #[ignore = "overwrites screenshots/reader.png: make screenshots runs it"]
 fn record_in_the_reader() {
-    let mut live = open_cluster();
-    let schema = format!("[[schema]]\nsubject = 'orders-value'\ntext = '''{ORDER_SCHEMA}'''");
-    apply(&live, &(schema + AVRO_ORDERS));
-    wait_for_records(&mut live, "orders", 300);
-    state_of(&mut live).open_tab("orders", TopicTab::Records);
+    let mut live = open_avro_orders();
     let window = &mut live.window;
-    settle_on_text(window, "value: Avro, orders-value v1");
     window.get_by_label("Filter records").focus();
     window.step();
     let filter = r#"value.total > 100 && value.customer.city == "Oslo""#;
@@ -175,6 +171,30 @@ fn record_in_the_reader() {
     state_of(&mut live).location.shows_reader = true;
     live.wait_for_text(r#""city": "Oslo""#);
     take_screenshot(&mut live, "reader", ThemeChoice::Dark);
+    live.close();
+}
+
+#[test]
+#[ignore = "overwrites screenshots/panels.png: make screenshots runs it"]
+fn produce_beside_consume() {
+    let mut live = open_avro_orders();
+
+    live.window.input_mut().events.extend(typed("c"));
+    live.run_for(Duration::from_secs(1));
+    live.window.key_press(egui::Key::Enter);
+    live.wait_for_text("committed 300");
+
+    live.window.input_mut().events.extend(typed("p"));
+    live.run_for(Duration::from_secs(1));
+    live.window.input_mut().events.extend(typed("o-2001"));
+    live.click("Insert example value");
+    live.run_for(Duration::from_secs(1));
+    live.window
+        .key_press_modifiers(egui::Modifiers::COMMAND, egui::Key::Enter);
+    live.wait_for_text("Written to orders-");
+
+    live.window.remove_cursor();
+    take_screenshot(&mut live, "panels", ThemeChoice::Dark);
     live.close();
 }
 
@@ -386,6 +406,17 @@ fn open_cluster_with(settings: Vec<(String, String)>) -> LiveWindow {
     live.wait_until("three brokers", |snapshot| {
         snapshot.brokers.iter().all(|one| one.is_in_use())
     });
+    live
+}
+
+/// Shows the table of 300 orders with an Avro schema.
+fn open_avro_orders() -> LiveWindow {
+    let mut live = open_cluster();
+    let schema = format!("[[schema]]\nsubject = 'orders-value'\ntext = '''{ORDER_SCHEMA}'''");
+    apply(&live, &(schema + AVRO_ORDERS));
+    wait_for_records(&mut live, "orders", 300);
+    state_of(&mut live).open_tab("orders", TopicTab::Records);
+    settle_on_text(&mut live.window, "value: Avro, orders-value v1");
     live
 }
 
