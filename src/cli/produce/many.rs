@@ -105,7 +105,7 @@ fn create_missing_topic(dir: &Path, arguments: &ProduceArguments) -> Result<(), 
     }
 
     // As in Kafka, -1 stands for the broker's default.
-    let created = execute(
+    execute(
         dir,
         Command::CreateTopic {
             name: arguments.topic.clone(),
@@ -114,7 +114,7 @@ fn create_missing_topic(dir: &Path, arguments: &ProduceArguments) -> Result<(), 
             configs: Vec::new(),
         },
     )?;
-    eprintln!("{}", created.sentence);
+    eprintln!("Created the topic {}.", arguments.topic);
     Ok(())
 }
 
