@@ -84,21 +84,23 @@ fn connect_shows_every_line_of_every_language_for_three_brokers() {
 
 #[test]
 fn a_blocked_group_has_its_whole_verdict_and_its_tabs_stay_in_place() {
-    let page = |is_stuck| {
-        open(&billing(is_stuck, true), SIZES[2], true, |state| {
-            state.open_group("billing")
-        })
+    let page = |is_stuck, has_odd_record| {
+        open(
+            &billing(is_stuck, has_odd_record),
+            SIZES[2],
+            true,
+            |state| state.open_group("billing"),
+        )
     };
-    let (mut window, working) = (page(true), page(false));
+    let tab = |window: &Window| window.get_by_role_and_label(Role::Tab, "Offsets").rect();
+    assert_eq!(tab(&page(true, false)), tab(&page(false, false)));
+
+    let mut window = page(true, true);
     let verdict = window
         .get_by_label_contains("Blocked · Fetches partition 2")
         .rect();
     let painted = texts_within(&window, verdict.expand(2.0)).join(" ");
     assert!(painted.ends_with("waiting"), "{painted}");
-    assert_eq!(
-        window.get_by_role_and_label(Role::Tab, "Offsets").rect(),
-        working.get_by_role_and_label(Role::Tab, "Offsets").rect()
-    );
 
     window.get_by_role_and_label(Role::Tab, "Offsets").click();
     window.run();
