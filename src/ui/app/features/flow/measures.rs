@@ -17,7 +17,7 @@ pub const APPLICATION_WIDTH: f32 = 232.0;
 /// A narrower node has a smaller name and less padding.
 pub const WIDE_NODE: f32 = 190.0;
 /// The least size of a node with a name, and the least height of one with a second line.
-pub const NAMED_NODE: [f32; 2] = [48.0, 14.0];
+pub const NAMED_NODE: [f32; 2] = [80.0, 14.0];
 pub const TWO_LINES: f32 = 36.0;
 /// The least height of a node with three lines.
 pub const THREE_LINES: f32 = 48.0;
