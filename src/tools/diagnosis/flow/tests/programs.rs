@@ -97,7 +97,10 @@ fn programs_that_share_one_of_their_groups_stay_apart_when_one_stops() {
     }
     system.consume(billing, "billing", "a");
     system.consume(billing, "shared", "c");
-    assert_eq!(system.lines(), ["billing.py x1 <a <c", "mailer.py x0 <b"]);
+    assert_eq!(
+        system.lines(),
+        ["billing.py x1 <a <c", "mailer.py x0 <b <c"]
+    );
 
     system.consume(mailer, "mail", "b");
     system.consume(mailer, "shared", "c");
