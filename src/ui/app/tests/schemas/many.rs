@@ -34,7 +34,7 @@ fn a_choice_that_does_not_fit_is_named_and_a_saved_template_stays_as_it_is() {
     });
     click(&mut window, "Send many…");
     type_over(&mut window, "Value template", r#"{"id": {pick "a"|true}}"#);
-    assert!(shows(&window, "Value: with the choice `true`"));
+    assert!(shows(&window, "Value: with the choice true"));
     assert!(is_disabled(&window, "Send 1,000 records"));
 
     // An edited template stays when the topic changes.
@@ -43,7 +43,7 @@ fn a_choice_that_does_not_fit_is_named_and_a_saved_template_stays_as_it_is() {
         panel.form.edit_topic(topic);
         window.run();
     }
-    assert!(shows(&window, "Value: with the choice `true`"));
+    assert!(shows(&window, "Value: with the choice true"));
 
     let template = r#"{"id": {pick "a"|"b"}}"#;
     type_over(&mut window, "Value template", template);
