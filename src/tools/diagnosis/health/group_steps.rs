@@ -15,9 +15,9 @@ use super::{StepOutcome, StepReport, explanations};
 use crate::AvailabilityCheck;
 use crate::problems::search::{duration_text, has_left_group, place_text};
 use crate::problems::{
-    ABANDONED_TOPIC, DiagnosedProblem, EXPELLED_MEMBER, IDLE_MEMBER, MISSING_TOPIC,
-    OFFLINE_PARTITIONS, OPEN_TRANSACTION, ProblemSeverity, REBALANCE_LOOP, REBALANCE_WAITS,
-    SKIPPED_RECORDS, SLOW_PROCESSING, STARTED_AT_END, STUCK_CONSUMER, UNDER_MIN_ISR,
+    DiagnosedProblem, EXPELLED_MEMBER, IDLE_MEMBER, MISSING_TOPIC, OFFLINE_PARTITIONS,
+    OPEN_TRANSACTION, ProblemSeverity, REBALANCE_LOOP, REBALANCE_WAITS, SKIPPED_RECORDS,
+    SLOW_PROCESSING, STARTED_AT_END, STUCK_CONSUMER, UNDER_MIN_ISR,
 };
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
@@ -343,7 +343,6 @@ fn add_skip_step(list: &mut ConsumerChecklist<'_>) {
     for (kind, title) in [
         (SKIPPED_RECORDS, "Skipped records"),
         (STARTED_AT_END, "Began at the end"),
-        (ABANDONED_TOPIC, "No longer reads another topic"),
     ] {
         let snapshot = list.survey.search.snapshot;
         let cause = list.cause(&[kind]);

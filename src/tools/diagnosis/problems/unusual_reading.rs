@@ -59,8 +59,8 @@ fn abandoned_topic(
         ),
         fix: "Name all topics in one subscription, because a second one replaces the first."
             .to_owned(),
-        // Without a topic, it holds up the topics that the group still reads.
-        subject: search.group_subject(group, None),
+        // It explains no step, because the topics that the group still reads are not affected.
+        subject: search.group_subject(group, Some(topic)),
         links: vec![
             ProblemLink::Topic(topic.to_owned()),
             ProblemLink::Group(name.clone()),

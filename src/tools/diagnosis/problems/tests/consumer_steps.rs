@@ -774,6 +774,14 @@ fn a_topic_that_a_running_group_has_dropped_is_a_warning() {
     let member = &mut group(&mut snapshot).members[0];
     (member.subscribed, member.assigned) = (vec!["refunds".into()], Vec::new());
     assert!(is_listed(&snapshot));
+
+    let health = HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
+    let mut problems = health.problems.iter();
+    let problem = problems.find(|problem| problem.kind == "abandoned-topic");
+    let problem = problem.unwrap();
+    assert_eq!(problem.subject.topic.as_deref(), Some("payments"));
+    let mut steps = health.progress.iter().flat_map(|entry| &entry.steps);
+    assert!(steps.all(|step| step.problem.as_ref() != Some(&problem.id)));
 }
 
 #[test]
