@@ -336,6 +336,22 @@ fn a_standalone_consumer_is_started_from_the_form() {
 }
 
 #[test]
+fn the_field_that_the_seek_menu_opens_has_the_focus() {
+    for (entry, field) in [
+        ("To an offset…", "Offset to seek to"),
+        ("To a time…", "Time to seek to"),
+    ] {
+        let fixture = running();
+        let mut window = panel(&fixture);
+        for label in ["Seek ▾", entry] {
+            window.get_by_label(label).click();
+            window.run();
+        }
+        assert!(window.get_by_label(field).is_focused(), "{field}");
+    }
+}
+
+#[test]
 fn the_buttons_and_the_palette_act_on_the_shown_consumer() {
     let fixture = running();
     let mut window = panel(&fixture);

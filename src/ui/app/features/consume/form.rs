@@ -64,6 +64,8 @@ pub struct ConsumeForm {
     pub assignor: ClassicAssignor,
     /// `group.remote.assignor`; empty leaves it to the coordinator.
     pub remote_assignor: &'static str,
+    /// The protocol and the assignors were taken from an existing group, and do not carry over to a new one.
+    pub is_protocol_prefilled: bool,
     pub session_timeout: String,
     /// `group.instance.id`; empty for a dynamic member.
     pub instance_id: String,
@@ -105,6 +107,7 @@ impl Default for ConsumeForm {
             uses_consumer_protocol: false,
             assignor: ClassicAssignor::Range,
             remote_assignor: "",
+            is_protocol_prefilled: false,
             // Short enough to watch the session of a crashed member expire.
             session_timeout: "10000".to_owned(),
             instance_id: String::new(),
@@ -154,6 +157,7 @@ impl ConsumeForm {
     fn prefill_for_consumer_group(&mut self, group: &GroupSnapshot) {
         self.kind = ConsumerKind::Group;
         self.group.clone_from(&group.group);
+        self.is_protocol_prefilled = true;
         self.uses_consumer_protocol = group.kind == GroupType::Consumer;
         let named = ClassicAssignor::ALL.into_iter();
         let named = named.into_iter().find(|one| one.name() == group.assignor);
@@ -201,6 +205,12 @@ impl ConsumeForm {
             let mut names = (first_number..u64::MAX).map(|number| format!("try-{number}"));
             self.group = names.find(|name| is_free(name)).unwrap_or_default();
             self.offered_group.clone_from(&self.group);
+
+            if std::mem::take(&mut self.is_protocol_prefilled) {
+                let usual = ConsumeForm::default();
+                self.uses_consumer_protocol = usual.uses_consumer_protocol;
+                (self.assignor, self.remote_assignor) = (usual.assignor, usual.remote_assignor);
+            }
         }
     }
 

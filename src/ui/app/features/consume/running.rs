@@ -4,12 +4,14 @@ use egui::{Align, Layout, Ui};
 use klar_diagnosis::deliveries::LagSum;
 use klar_model::{
     Command, ConsumerMode, ConsumerOutput, ConsumerRequest, ConsumerSnapshot, ConsumerState,
+    Isolation,
 };
 use klar_query::consumers::{
     AnyConsumer, ConsumerAction, assignment_text, available_actions, committed_lag, membership_text,
 };
 use klar_query::empty_state::no_records_consumed;
 use klar_query::format;
+use klar_query::transactions::uses_transactions;
 use klar_widgets as widgets;
 use klar_widgets::status_line::with_accessible_name;
 use klar_widgets::theme::{self, ColorTheme, size, space};
@@ -105,6 +107,10 @@ pub fn draw_footer(
             let mut details = membership_text(view.snapshot, view.now, own);
             if own.state.is_alive() {
                 details = format!("{details} · {}", assignment_text(own));
+            }
+            // A consumer is not told which records were aborted, so its lines cannot mark them.
+            if own.isolation == Isolation::ReadUncommitted && uses_transactions(view.snapshot) {
+                details = format!("read_uncommitted includes aborted records · {details}");
             }
             (counts_text(view, own, output), details)
         }

@@ -117,7 +117,9 @@ pub fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: AnyConsumer<
             "Offset to seek to"
         };
         let field = widgets::search_field(ui, &mut form.text, name, size::FIELD_NUMBER);
-        if !std::mem::replace(&mut form.has_had_focus, true) {
+        // The click in the menu takes the focus away again in each pass of its frame.
+        form.has_had_focus |= field.has_focus() && !ui.input(|input| input.pointer.any_click());
+        if !form.has_had_focus {
             field.request_focus();
         }
         let mut chosen = owned
