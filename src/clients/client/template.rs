@@ -177,10 +177,12 @@ impl RecordTemplate {
 
     /// The texts that each part of the template can become in `count` records, shortest first. Where there are too
     /// many, these are the extremes and some between them. Fixed text has one choice.
+    ///
+    /// Without a `count`, `{n}` has no last value, so only its first is listed.
     #[doc(hidden)]
-    pub fn choices(&self, count: u64, now: Time) -> Vec<Vec<String>> {
+    pub fn choices(&self, count: Option<u64>, now: Time) -> Vec<Vec<String>> {
         let sorted = |part: &TemplatePart| {
-            let mut choices = part.choices(count.saturating_sub(1), now);
+            let mut choices = part.choices(count.map(|count| count.saturating_sub(1)), now);
             choices.sort_by_key(String::len);
             choices
         };
@@ -313,7 +315,7 @@ impl TemplatePart {
     }
 
     /// `last` is the number of the last record.
-    fn choices(&self, last: u64, now: Time) -> Vec<String> {
+    fn choices(&self, last: Option<u64>, now: Time) -> Vec<String> {
         let words = |words: &[&str]| -> Vec<String> {
             words.iter().map(|word| (*word).to_owned()).collect()
         };
@@ -326,7 +328,7 @@ impl TemplatePart {
         };
         match self {
             TemplatePart::Text(text) => vec![text.clone()],
-            TemplatePart::Counter => integer_choices(0, last.into()),
+            TemplatePart::Counter => integer_choices(0, last.unwrap_or(0).into()),
             TemplatePart::Uuid => words(&[
                 "00000000-0000-4000-8000-000000000000",
                 "01234567-89ab-4cde-9f01-23456789abcd",
@@ -337,7 +339,7 @@ impl TemplatePart {
                 high,
                 cycles: true,
             } => {
-                let reached = i128::from(*low) + i128::from(last);
+                let reached = i128::from(*low) + i128::from(last.unwrap_or(u64::MAX));
                 integer_choices((*low).into(), reached.min((*high).into()))
             }
             TemplatePart::Int { low, high, .. } => integer_choices((*low).into(), (*high).into()),

@@ -21,6 +21,10 @@ pub struct FieldDomain {
     pub max: Option<f64>,
     /// The decimal places of a number.
     pub scale: Option<usize>,
+    /// Kafka Connect's name for the type of an integer, such as `io.debezium.time.MicroTimestamp`.
+    pub connect_name: Option<String>,
+    /// Whether another value would be wrong although it can be encoded, as inside a `google.protobuf.Any`.
+    pub is_fixed: bool,
 }
 
 impl FieldDomain {

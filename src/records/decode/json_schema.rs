@@ -232,6 +232,9 @@ pub fn json_field_domain(schema: &JsonSchema, path: &[PathStep]) -> FieldDomain 
         min,
         max,
         scale: is_number.then_some(scale),
+        // Connect's converter writes the name of a type as its title.
+        connect_name: schemas.names("title").last().map(str::to_owned),
+        is_fixed: false,
     }
 }
 
@@ -323,12 +326,22 @@ impl<'a> JsonExample<'a> {
 
     fn properties(&mut self, schemas: &ValueSchemas<'a>, out: &mut FieldOutput<'_>) -> FieldResult {
         let required: Vec<&str> = schemas.names("required").collect();
+        // A property that only another branch of a `oneOf` requires could make that branch valid too.
+        let branches = schemas.places.iter().flat_map(|&(document, one)| {
+            let listed = one["oneOf"].as_array().into_iter().flatten();
+            listed.map(move |branch| (document, branch))
+        });
+        let branches = schemas.expand(branches.collect());
+        let left_out: Vec<&str> = branches.names("required").collect();
+
         let mut written = std::collections::BTreeSet::new();
         let names = required.iter().copied().chain(schemas.property_names());
         for (position, name) in names.enumerate() {
             let property = schemas.property(name);
             let is_required = position < required.len();
-            if (is_required || self.is_worth_showing(&property)) && written.insert(name) {
+            let is_shown =
+                is_required || (!left_out.contains(&name) && self.is_worth_showing(&property));
+            if is_shown && written.insert(name) {
                 out.field(name, |out| self.value(&property, name, out))?;
             }
         }

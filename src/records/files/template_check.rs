@@ -9,8 +9,8 @@ use klar_protocol::records::murmur2;
 
 use super::{SubjectEncoder, excerpt};
 
-/// The last value of `{n}` that is checked for a producer without an end.
-const ENDLESS_COUNT: u64 = 1_000_000;
+/// The number of records for which klar's own placeholders have to fit.
+const SUGGESTED_COUNT: u64 = 1_000_000;
 /// The rounds that mix the choices, for rules that relate several fields.
 const MIXED_ROUNDS: usize = 16;
 
@@ -31,7 +31,7 @@ pub fn check_template_text(
 }
 
 impl SubjectEncoder {
-    /// Checks a template for `count` records, or for a producer without an end.
+    /// Checks a template for `count` records, or for a producer without an end. Like encoding, it ignores `format`.
     ///
     /// # Errors
     /// Names the field and the choice that does not fit.
@@ -41,16 +41,26 @@ impl SubjectEncoder {
         count: Option<u64>,
         now: Time,
     ) -> Result<(), String> {
-        let parts = template.choices(count.unwrap_or(ENDLESS_COUNT), now);
+        self.check_choices(&template.choices(count, now), false)
+    }
+
+    /// Whether a template that klar suggests fits, including the formats of a JSON Schema.
+    pub(super) fn fits_suggestion(&self, template: &RecordTemplate, now: Time) -> bool {
+        self.check_choices(&template.choices(Some(SUGGESTED_COUNT), now), true)
+            .is_ok()
+    }
+
+    fn check_choices(&self, parts: &[Vec<String>], respects_formats: bool) -> Result<(), String> {
         let listed = parts.iter().map(Vec::len).max().unwrap_or(1);
         let mixed = if listed > 1 { MIXED_ROUNDS } else { 0 };
-        let rounds = || (0..listed + mixed).map(|round| choose(&parts, round, round >= listed));
+        let rounds = || (0..listed + mixed).map(|round| choose(parts, round, round >= listed));
 
         // A single record may break a `format`, and so may the fixed text of a template. Its message is the same in
         // every round, and hides those of the placeholders.
-        let mut verdicts = rounds().map(|texts| self.check_text(&texts.concat(), true));
+        let mut verdicts = rounds().map(|texts| self.check_text(&texts.concat(), respects_formats));
         let first = verdicts.next().unwrap_or(Ok(()));
-        let checks_formats = first.is_ok() || verdicts.any(|verdict| verdict != first);
+        let checks_formats =
+            respects_formats && (first.is_ok() || verdicts.any(|verdict| verdict != first));
         let check = |texts: &[&str]| self.check_text(&texts.concat(), checks_formats);
 
         let Some((failing, why)) =

@@ -12,7 +12,6 @@ use klar_model::PathStep;
 use serde::de::IgnoredAny;
 
 use super::encoders::SubjectEncoder;
-use super::template_check::check_template_text;
 
 /// The number of distinct keys, unless the user chooses one.
 pub const DEFAULT_DISTINCT_KEYS: u32 = 100;
@@ -21,6 +20,7 @@ const MAX_VARIED_FIELDS: usize = 200;
 /// The most digits at the end of a text that vary.
 const MAX_VARIED_DIGITS: usize = 9;
 const PLAUSIBLE_EPOCH_MS: Range<f64> = 1e12..4e12;
+const DAY_MS: i64 = 86_400_000;
 
 /// The first row whose word ends the name of a text field applies.
 const TEXTS_BY_NAME: &[(&str, &str)] = &[
@@ -67,7 +67,7 @@ pub fn value_template(typed: &str, encoder: Option<&SubjectEncoder>, now: Time) 
         done.push_str(&text[end..field.range.start]);
         end = field.range.end;
 
-        let mut candidates = field.candidates(position == 0);
+        let mut candidates = field.candidates(position == 0, now);
         if field.range == (0..text.len()) && field.is_string {
             candidates.push(format!("{text} {{n}}"));
         }
@@ -120,7 +120,8 @@ fn typed_or_example(typed: &str, encoder: Option<&SubjectEncoder>) -> String {
 }
 
 fn fits(template: &str, encoder: Option<&SubjectEncoder>, now: Time) -> bool {
-    check_template_text(template, encoder, None, now).is_ok()
+    RecordTemplate::parse(template)
+        .is_ok_and(|parsed| encoder.is_none_or(|subject| subject.fits_suggestion(&parsed, now)))
 }
 
 fn scalar_fields<'a>(text: &'a str, encoder: Option<&SubjectEncoder>) -> Vec<ScalarField<'a>> {
@@ -157,7 +158,52 @@ fn scalar_fields<'a>(text: &'a str, encoder: Option<&SubjectEncoder>) -> Vec<Sca
         }
         previous = token;
     }
+    fields.retain(|field| !field.domain.is_fixed);
     fields
+}
+
+/// The name without its last word, and that word in lower case: `id` for `order_id` and `orderID`, but not for `paid`.
+fn split_last_word(name: &str) -> (&str, String) {
+    let stem = name.trim_end_matches(|letter: char| letter.is_ascii_lowercase());
+    let stem = stem.trim_end_matches(|letter: char| letter.is_ascii_uppercase());
+    (
+        stem.trim_end_matches(['_', '-', ' ']),
+        name[stem.len()..].to_lowercase(),
+    )
+}
+
+/// The placeholder for an integer that has one of Kafka Connect's or Debezium's time types.
+fn connect_time(connect_name: &str, now: Time) -> Option<String> {
+    let debezium = connect_name.strip_prefix("io.debezium.time.");
+    let today = now.as_ms() / DAY_MS;
+    Some(
+        match debezium.or(connect_name.strip_prefix("org.apache.kafka.connect.data."))? {
+            "Timestamp" => "{past 1h ms}".to_owned(),
+            "MicroTimestamp" => "{past 1h ms}000".to_owned(),
+            "NanoTimestamp" => "{past 1h ms}000000".to_owned(),
+            "Date" => format!("{{int {} {today}}}", today - 365),
+            "Time" => format!("{{int 0 {}}}", DAY_MS - 1),
+            "MicroTime" => format!("{{int 0 {}}}", DAY_MS * 1_000 - 1),
+            "NanoTime" => format!("{{int 0 {}}}", DAY_MS * 1_000_000 - 1),
+            _ => return None,
+        },
+    )
+}
+
+/// The placeholder for an integer whose name shows that it is a time, such as `created_at` or `ts_us`.
+fn named_time(name: &str) -> Option<String> {
+    let (stem, word) = split_last_word(name);
+    let zeros = match word.as_str() {
+        "at" | "time" | "timestamp" | "ts" => return Some("{past 1h ms}".to_owned()),
+        "ms" | "millis" => "",
+        "us" | "micros" => "000",
+        "ns" | "nanos" => "000000",
+        _ => return None,
+    };
+    // With a unit, `time` is usually a duration, as in `response_time_ms`.
+    let instants = ["at", "timestamp", "ts", "epoch", "created", "updated"];
+    let is_instant = instants.contains(&split_last_word(stem).1.as_str());
+    is_instant.then(|| format!("{{past 1h ms}}{zeros}"))
 }
 
 impl ScalarField<'_> {
@@ -169,22 +215,12 @@ impl ScalarField<'_> {
         name.unwrap_or_default()
     }
 
-    /// Such as `id` for `order_id`, `orderId` and `orderID`, but not for `paid`.
     fn last_word(&self) -> String {
-        let name = self
-            .name()
-            .rsplit(['_', '-', ' '])
-            .next()
-            .unwrap_or_default();
-        let stem = name.trim_end_matches(|letter: char| letter.is_ascii_lowercase());
-        let start = stem
-            .trim_end_matches(|letter: char| letter.is_ascii_uppercase())
-            .len();
-        name[start..].to_lowercase()
+        split_last_word(self.name()).1
     }
 
     /// The replacements to try, best first.
-    fn candidates(&self, is_first: bool) -> Vec<String> {
+    fn candidates(&self, is_first: bool, now: Time) -> Vec<String> {
         let choices = self.choices();
         if !choices.is_empty() {
             return Vec::from_iter(
@@ -198,7 +234,7 @@ impl ScalarField<'_> {
         match self.text {
             _ if self.is_string => self.text_candidates(is_own_id),
             "true" | "false" => vec!["{pick true|false}".to_owned()],
-            _ => self.number_candidates(is_own_id),
+            _ => self.number_candidates(is_own_id, now),
         }
     }
 
@@ -259,7 +295,7 @@ impl ScalarField<'_> {
         candidates
     }
 
-    fn number_candidates(&self, is_own_id: bool) -> Vec<String> {
+    fn number_candidates(&self, is_own_id: bool, now: Time) -> Vec<String> {
         let Ok(number) = self.text.parse::<f64>() else {
             return Vec::new();
         };
@@ -269,11 +305,13 @@ impl ScalarField<'_> {
             .map_or(0, |(_, places)| places.len());
         let (scale, word) = (self.domain.scale.unwrap_or(places), self.last_word());
 
-        let mut candidates = Vec::new();
+        let connect_name = self.domain.connect_name.as_deref();
+        let mut candidates = Vec::from_iter(connect_name.and_then(|name| connect_time(name, now)));
         // A schema's example has 1 for every integer, so only the name shows that it is a time.
-        let is_named_time =
-            self.text == "1" && matches!(word.as_str(), "at" | "time" | "timestamp" | "ts");
-        if scale == 0 && (is_named_time || PLAUSIBLE_EPOCH_MS.contains(&number)) {
+        if scale == 0 && self.text == "1" {
+            candidates.extend(named_time(self.name()));
+        }
+        if scale == 0 && PLAUSIBLE_EPOCH_MS.contains(&number) {
             candidates.push("{past 1h ms}".to_owned());
         }
         if scale == 0 && is_own_id {

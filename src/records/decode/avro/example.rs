@@ -34,7 +34,13 @@ impl AvroCodec {
                 _ => self.domain_within(branch.type_index, path),
             }),
             (AvroKind::Record { fields, positions }, [PathStep::Field(name), rest @ ..]) => {
-                self.domain_within(fields[*positions.get(name)?].type_index, rest)
+                let mut domain =
+                    self.domain_within(fields[*positions.get(name)?].type_index, rest)?;
+                let field = (self.types[type_index].label.clone(), name.to_string());
+                if let Some(connect_name) = self.connect_names.get(&field) {
+                    domain.connect_name = Some(connect_name.clone());
+                }
+                Some(domain)
             }
             (AvroKind::Array(inner) | AvroKind::Map(inner), [_, rest @ ..]) => {
                 self.domain_within(*inner, rest)

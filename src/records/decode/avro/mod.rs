@@ -28,6 +28,8 @@ const DURATION_FIELDS: [&str; 3] = ["months", "days", "milliseconds"];
 #[derive(Debug)]
 pub struct AvroCodec {
     types: Vec<AvroType>,
+    /// See [`AvroSchema::connect_names`].
+    connect_names: BTreeMap<(String, String), String>,
 }
 
 #[derive(Debug)]
@@ -107,7 +109,10 @@ impl AvroCodec {
             types.push(numbering.convert(next)?);
         }
         naming::name_ambiguous_branches(&mut types);
-        Ok(AvroCodec { types })
+        Ok(AvroCodec {
+            types,
+            connect_names: schema.connect_names(),
+        })
     }
 }
 

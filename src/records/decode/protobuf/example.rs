@@ -3,7 +3,7 @@
 use klar_model::PathStep;
 use prost_reflect::{Cardinality, FieldDescriptor, Kind, MessageDescriptor};
 
-use super::WellKnownType;
+use super::{ANY, WellKnownType};
 use crate::example::{
     EXAMPLE_FRACTION, EXAMPLE_INSTANT, FULL_EXAMPLE_VALUES, FieldDomain, example_text,
 };
@@ -24,6 +24,12 @@ pub fn message_field_domain(message: MessageDescriptor, path: &[PathStep]) -> Op
             continue;
         };
         let message = kind.as_message()?;
+        if message.full_name() == ANY {
+            return Some(FieldDomain {
+                is_fixed: true,
+                ..FieldDomain::default()
+            });
+        }
         let field = if message.is_map_entry() {
             message.map_entry_value_field()
         } else {
@@ -58,10 +64,16 @@ impl ProtobufExample {
         let is_too_deep = kind.as_message().is_some_and(|message| {
             self.open_messages.contains(message) || self.open_messages.len() >= FULL_EXAMPLE_DEPTH
         });
+        // A consumer may not know any type that could be packed, so an `Any` is unset, or empty where it is required.
+        let is_any = field.parent_message().full_name() == ANY
+            || kind
+                .as_message()
+                .is_some_and(|message| message.full_name() == ANY);
         let first_member = field.containing_oneof().and_then(|one| one.fields().next());
         field.cardinality() == Cardinality::Required
             || (self.values < FULL_EXAMPLE_VALUES
                 && !is_too_deep
+                && !is_any
                 && first_member.is_none_or(|first| first == *field))
     }
 

@@ -105,7 +105,6 @@ fn the_check_names_the_field_and_the_choice() {
         (&json, r#"{"size": {int 3 201}}"#, "size", "201"),
         (&json, r#"{"code": "X{int 100 1000}"}"#, "code", "1000"),
         (&json, r#"{"code": "X10{n}"}"#, "code", "`10`"),
-        (&json, r#"{"at": "{past 1d date}"}"#, "at", "2026-"),
     ] {
         let why = check_template_text(template, Some(encoder), Some(11), NOW).unwrap_err();
         assert!(
@@ -130,6 +129,49 @@ fn only_what_placeholders_reach_is_held_against_them() {
         check_template_text(counting, Some(&json), Some(50), NOW),
         Ok(())
     );
+}
+
+#[test]
+fn a_producer_is_not_refused_for_a_format_or_an_endless_counter() {
+    let json = subject(SchemaType::Json, JSON);
+    let check = |template| check_template_text(template, Some(&json), None, NOW);
+    assert_eq!(check(r#"{"at": "{past 1d date}"}"#), Ok(()));
+    assert_eq!(check(r#"{"code": "X10{n}"}"#), Ok(()));
+    assert!(check(r#"{"size": {n}}"#).is_err());
+    assert!(check(r#"{"size": {int 3 999 cycle}}"#).is_err());
+}
+
+#[test]
+fn an_example_leaves_out_what_would_make_it_invalid() {
+    let proto = r#"syntax = "proto3"; import "google/protobuf/any.proto";
+        message Event { bool a = 1; google.protobuf.Any b = 2; }"#;
+    let json = r#"{"properties": {"a": {"type": "boolean"}, "b": {"type": "boolean"}},
+        "oneOf": [{"required": ["a"]}, {"required": ["b"]}]}"#;
+    for encoder in [
+        subject(SchemaType::Protobuf, proto),
+        subject(SchemaType::Json, json),
+    ] {
+        let template = value_template("", Some(&encoder), NOW);
+        let compact: String = template.lines().map(str::trim).collect();
+        assert_eq!(compact, r#"{"a": {pick true|false}}"#);
+    }
+}
+
+#[test]
+fn an_integer_time_has_the_unit_of_its_type_or_name() {
+    let schema = r#"{"type": "record", "name": "shop.Row", "fields": [
+        {"name": "seen", "type": {"type": "long", "connect.name": "io.debezium.time.MicroTimestamp"}},
+        {"name": "born", "type": {"type": "int", "connect.name": "io.debezium.time.Date"}},
+        {"name": "ts_ms", "type": "long"}, {"name": "wait_ms", "type": "long"}]}"#;
+    let template = value_template("", Some(&subject(SchemaType::Avro, schema)), NOW);
+    for field in [
+        r#""seen": {past 1h ms}000,"#,
+        r#""born": {int 20352 20717},"#,
+        r#""ts_ms": {past 1h ms},"#,
+        r#""wait_ms": {int 1 100}"#,
+    ] {
+        assert!(template.contains(field), "{template}");
+    }
 }
 
 #[test]
