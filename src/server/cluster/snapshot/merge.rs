@@ -23,12 +23,17 @@ use super::merge_topics::{
 use crate::ClusterFacts;
 use crate::brokers::member::{BrokerView, bootstrap};
 
+/// How many topics' deletions are remembered after their events.
+const MAX_EARLIER_DELETIONS: usize = 200;
+
 /// The latest events and command outcomes, each in a bounded queue.
 #[derive(Debug, Default)]
 pub struct EventLog {
     pub events: VecDeque<Arc<ClusterEvent>>,
     pub outcomes: VecDeque<CommandOutcome>,
     pub last_event_number: u64,
+    /// A connection outlasts the events, and Flow must not take its use of a deleted topic for that of a new one.
+    pub earlier_deletions: Vec<(String, Time)>,
 }
 
 /// The parts of a snapshot that come from the cluster rather than from a broker.
@@ -58,8 +63,15 @@ impl EventLog {
     /// Numbers and stores an event.
     pub fn push_event(&mut self, broker: Option<BrokerId>, time: Time, kind: EventKind) {
         self.last_event_number += 1;
-        if self.events.len() == EVENTS_KEPT {
-            self.events.pop_front();
+        if self.events.len() == EVENTS_KEPT
+            && let Some(oldest) = self.events.pop_front()
+            && let EventKind::TopicDeleted { topic, .. } = &oldest.kind
+        {
+            self.earlier_deletions.retain(|(name, _)| name != topic);
+            if self.earlier_deletions.len() == MAX_EARLIER_DELETIONS {
+                self.earlier_deletions.remove(0);
+            }
+            self.earlier_deletions.push((topic.clone(), oldest.time));
         }
         self.events.push_back(Arc::new(ClusterEvent {
             number: self.last_event_number,
@@ -118,6 +130,7 @@ pub fn merge_snapshots(
         polls: polls(views),
         in_flight: in_flight(views),
         events: event_log.events.iter().cloned().collect(),
+        earlier_deletions: event_log.earlier_deletions.clone(),
         outcomes: event_log.outcomes.iter().cloned().collect(),
         lanes,
         stale_leader_lanes: stale_leader_lanes(views, &topics),

@@ -31,7 +31,7 @@ pub fn is_shown(topic: &TopicSnapshot) -> bool {
 pub struct EdgeFinder<'a> {
     snapshot: &'a ClusterSnapshot,
     now: Time,
-    /// When each topic was last deleted, as far as the snapshot's events go back.
+    /// When each topic was last deleted.
     deletions: BTreeMap<&'a str, Time>,
     /// The records per second that all listed connections write to each topic, with an edge or without.
     write_rates: BTreeMap<&'a str, f64>,
@@ -47,6 +47,9 @@ impl<'a> EdgeFinder<'a> {
                 _ => None,
             });
 
+        let earlier = snapshot.earlier_deletions.iter();
+        let earlier = earlier.map(|(topic, time)| (topic.as_str(), *time));
+
         let mut write_rates = BTreeMap::new();
         let connections = snapshot.connections.iter().chain(&snapshot.gone);
         for produced in connections.flat_map(|one| &one.contact.activity.produced) {
@@ -57,7 +60,7 @@ impl<'a> EdgeFinder<'a> {
             write_rates,
             snapshot,
             now,
-            deletions: deletions.collect(),
+            deletions: earlier.chain(deletions).collect(),
         }
     }
 

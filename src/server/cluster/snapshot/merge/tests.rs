@@ -154,6 +154,20 @@ fn events_are_numbered_without_gaps_and_the_oldest_are_forgotten() {
 }
 
 #[test]
+fn the_last_deletion_of_a_topic_outlasts_its_event() {
+    let mut event_log = EventLog::default();
+    for time in [Time(1), Time(2)] {
+        let (topic, cause) = ("orders".into(), String::new());
+        event_log.push_event(None, time, EventKind::TopicDeleted { topic, cause });
+    }
+    for _ in 0..EVENTS_KEPT {
+        let cause = String::new();
+        event_log.push_event(None, Time(3), EventKind::BrokerStopped { cause });
+    }
+    assert_eq!(event_log.earlier_deletions, [("orders".into(), Time(2))]);
+}
+
+#[test]
 fn crashed_broker_keeps_its_message_and_is_not_the_controller() {
     let state = BrokerState::Crashed {
         message: "boom".into(),
