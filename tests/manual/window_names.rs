@@ -22,7 +22,7 @@ const LABEL_FOLDERS: &[&str] = &["src/ui/app", "src/ui/query", "src/ui/widgets"]
 const OTHER_BOLD_TEXT: &[&str] = &["Show ended", "duplicated", "lost"];
 
 /// The keys that text fields handle, which are therefore in no table.
-const TEXT_KEYS: &[&str] = &["Tab", "F3"];
+const TEXT_KEYS: &[&str] = &["Tab", "F3", "Ctrl Z"];
 
 /// The buttons that are worded differently from the palette command that has their key.
 const BUTTON_COMMANDS: &[(&str, &str)] = &[
