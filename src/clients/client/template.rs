@@ -232,8 +232,8 @@ fn parse_placeholder(inside: &str) -> Result<Option<TemplatePart>, TemplateError
             }
             TemplatePart::Float { low, high, scale }
         }
-        // Without a period, such as in `{past due}`, the braces are ordinary text.
-        "past" if arguments.starts_with(|first: char| first.is_ascii_digit()) => {
+        // Without a period, as in `{past due}` or `{past 3 days}`, the braces are ordinary text.
+        "past" if starts_with_period(arguments) => {
             let why = "needs a period such as 7d, and may add date, time, local or ms";
             parse_past(arguments).ok_or_else(|| wrong(why))?
         }
@@ -242,6 +242,13 @@ fn parse_placeholder(inside: &str) -> Result<Option<TemplatePart>, TemplateError
         _ => return Ok(None),
     };
     Ok(Some(part))
+}
+
+fn starts_with_period(arguments: &str) -> bool {
+    let first_word = arguments.split(' ').next().unwrap_or_default();
+
+    first_word.starts_with(|first: char| first.is_ascii_digit())
+        && parse_duration_ns(first_word).is_some()
 }
 
 fn parse_past(arguments: &str) -> Option<TemplatePart> {
@@ -453,6 +460,8 @@ mod tests {
                 "2024-02-29T12:34:56.789 {past due}",
             ),
             (r#"{"id": {n}, "tags": {}}"#, r#"{"id": 42, "tags": {}}"#),
+            ("{past 3 days}", "{past 3 days}"),
+            ("{{pick past} 7d}", "{past 7d}"),
             ("{unknown} {n", "{unknown} {n"),
             ("}{n}{", "}42{"),
         ] {

@@ -220,10 +220,7 @@ fn command(view: &ViewContext<'_>, form: &ProduceForm) -> Result<Command, String
 /// Why nothing can be sent, apart from the templates' schemas.
 fn blocker(view: &ViewContext<'_>, draft: &SendManyDraft) -> Option<String> {
     let form = &draft.form;
-    let partitions = view
-        .topic(&form.topic)
-        .map_or(0, |topic| topic.partitions.len() as i32);
-
+    let partitions = destination::partition_count(view, form);
     let is_missing = view.topic(&form.topic).is_none() && !view.profile().is_polled;
 
     view.read_only_reason()
