@@ -60,6 +60,9 @@ pub struct GlobalOptions {
     /// free one]
     #[arg(long, value_name = "PORT", global = true)]
     pub registry: Option<Option<u16>>,
+    /// Serve the schema registry over HTTP without a login, even if a listener has TLS or SASL, and only on loopback
+    #[arg(long, global = true)]
+    pub plain_registry: bool,
     /// Start file with the brokers, topics, schemas, records, groups, producers and consumers to begin with
     #[arg(long, value_name = "FILE", global = true)]
     pub start: Option<PathBuf>,
@@ -167,6 +170,7 @@ impl GlobalOptions {
             advertise: self.advertise.clone(),
             is_secure: self.secure || self.secure_only,
             is_secure_only: self.secure_only,
+            has_plain_registry: self.plain_registry,
             cluster_id: environment.cluster_id,
             origins,
         };

@@ -1,10 +1,14 @@
 //! `klar serve`: the cluster without a window.
 
+use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::process::ExitCode;
 
 use klar_cluster::{Cluster, ClusterEnd, ClusterLink, PortChoice, StartError};
-use klar_model::{Command, FailureKind, RegistryCommand, SecurityCommand, one_line};
+use klar_model::{
+    ClientLocation, Command, FailureKind, ListenerSnapshot, RegistryCommand, Route,
+    SecurityCommand, one_line,
+};
 use serde::Serialize;
 
 use super::initial_topics;
@@ -23,7 +27,9 @@ struct ReadyLine<'a> {
     data_dir: String,
     pid: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
-    registry: Option<String>,
+    registry: Option<&'a str>,
+    /// The bootstrap servers of each listener, by its name.
+    listeners: BTreeMap<&'a str, String>,
 }
 
 #[derive(Debug, Default, clap::Args)]
@@ -184,14 +190,18 @@ pub fn wait_for_exit(cluster: Cluster) -> ExitCode {
 
 fn print_ready(cluster: &Cluster) {
     let facts = &cluster.facts;
-    let registry = cluster.snapshot().ok().and_then(|now| now.registry.clone());
+    let snapshot = cluster.snapshot().unwrap_or_else(|_| cluster.link.latest());
+    let listeners = snapshot.listeners.iter();
+    let listeners =
+        listeners.filter_map(|listener| Some((&*listener.name, bootstrap_of(listener)?)));
     let line = ReadyLine {
         ready: true,
         bootstrap: &facts.bootstrap,
         cluster_id: &facts.cluster_id,
         data_dir: facts.dir.display().to_string(),
         pid: std::process::id(),
-        registry: registry.map(|registry| registry.url.clone()),
+        registry: snapshot.registry.as_ref().map(|registry| &*registry.url),
+        listeners: listeners.collect(),
     };
     let mut stdout = std::io::stdout().lock();
     let printed = serde_json::to_writer(&mut stdout, &line)
@@ -201,6 +211,15 @@ fn print_ready(cluster: &Cluster) {
     if let Err(error) = printed {
         tracing::warn!("could not print the ready line: {error}");
     }
+}
+
+/// The address for this machine, or else for the containers to which the listener advertises itself.
+fn bootstrap_of(listener: &ListenerSnapshot) -> Option<String> {
+    let mut locations = ClientLocation::ALL.into_iter();
+    locations.find_map(|location| match listener.route_from(location) {
+        Route::Bootstrap(servers) => Some(servers),
+        Route::OwnAddress(_) | Route::None(_) => None,
+    })
 }
 
 /// Logs the lines that Kafka logs once it is serving. Programs that start Kafka's container images wait for one of

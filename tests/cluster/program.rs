@@ -25,6 +25,9 @@ pub struct ReadyLine {
     pub data_dir: String,
     pub pid: u32,
     pub registry: Option<String>,
+    /// Earlier releases do not print it.
+    #[serde(default)]
+    pub listeners: std::collections::BTreeMap<String, String>,
 }
 
 pub struct Klar {

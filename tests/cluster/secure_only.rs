@@ -127,6 +127,37 @@ fn the_registry_requires_a_login() {
 }
 
 #[test]
+fn a_plain_registry_needs_no_login_and_stays_on_loopback() {
+    let sasl = "--set=listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0 --set=sasl.enabled.mechanisms=SCRAM-SHA-256";
+    for options in ["--secure-only --port 0 --advertise kafka.test:0", sasl] {
+        let (klar, _) = start(&format!("{options} --registry 0 --plain-registry"));
+        let url = klar.ready.registry.as_ref().unwrap();
+        assert!(url.starts_with("http://127.0.0.1:"), "{url}");
+        let request = "GET /subjects HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+        assert_eq!(status_and_body(&exchange(url, request)).0, 200);
+
+        // The sentence would name any address beyond loopback.
+        klar.ctl_ok(&["registry", "off"]);
+        let started = klar.ctl_ok(&["registry", "on", "0"]);
+        assert!(
+            started.contains("listens on http://127.0.0.1:"),
+            "{started}"
+        );
+    }
+}
+
+#[test]
+fn the_ready_line_has_the_address_of_each_listener() {
+    let (klar, _) = start("--secure-only --port 0 --advertise host.docker.internal:0");
+    let expected = json!({
+        "PLAINTEXT": klar.ready.bootstrap,
+        "SECURE": address(&klar, 1),
+        "SECURE_EXTERNAL": address(&klar, 2).replace("127.0.0.1", "host.docker.internal"),
+    });
+    assert_eq!(json!(klar.ready.listeners), expected);
+}
+
+#[test]
 fn a_configured_listener_without_a_login_stops_the_start() {
     let own = |protocol: &str, settings: &str| {
         let listeners = format!(

@@ -136,6 +136,8 @@ pub struct StartExtras {
     pub is_secure: bool,
     /// `--secure-only`.
     pub is_secure_only: bool,
+    /// `--plain-registry`.
+    pub has_plain_registry: bool,
     /// The name and value of an environment variable that gives a new data directory its cluster id.
     pub cluster_id: Option<(String, String)>,
     /// The variable or file that a setting comes from, for messages about that setting.

@@ -159,6 +159,7 @@ pub fn start(
 ) -> Result<Cluster, StartError> {
     let plan = ListenerPlan::new(&config, extras.advertise.as_ref());
     let mut plan = plan.map_err(|why| listener_error(&why, extras))?;
+    plan.has_plain_registry = extras.has_plain_registry;
     check_values(&config.settings, extras)?;
     if choice == PortChoice::Temporary {
         plan.take_any_ports();

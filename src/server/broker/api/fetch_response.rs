@@ -100,7 +100,7 @@ fn count_sent_records(
     // Only followers send their log start offset; their fetches do not count as consumed.
     if requested.log_start < 0 {
         broker.totals.bytes_out += bytes;
-        broker.totals.records_out += result.record_count;
+        broker.totals.records_out += result.visible.count;
     }
 }
 

@@ -483,6 +483,7 @@ fn a_commit_reaches_the_partition_of_another_broker() {
         .flat_map(|one| &one.contact.activity.fetched);
     let records: u64 = fetched.map(|topic| topic.records).sum();
     assert_eq!(records, 1, "the marker is no fetched record");
+    assert_eq!(cluster.snapshot(leader).totals.records_out, 1);
 }
 
 #[test]

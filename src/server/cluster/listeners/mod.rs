@@ -83,6 +83,8 @@ fn value_suffix(value: &str) -> String {
 pub struct ListenerPlan {
     /// There is at least one, and exactly one is the inter-broker listener.
     pub listeners: Vec<PlannedListener>,
+    /// The schema registry does not follow the listeners, but serves HTTP on loopback.
+    pub has_plain_registry: bool,
     /// The value of the `listeners` setting, for error messages.
     configured_value: String,
 }
@@ -197,6 +199,7 @@ impl ListenerPlan {
             .to_owned();
         Ok(ListenerPlan {
             listeners,
+            has_plain_registry: false,
             configured_value,
         })
     }

@@ -26,13 +26,14 @@ impl RegistryClientSettings {
         let trust = &for_brokers[for_brokers.find(TRUSTSTORE).unwrap_or(for_brokers.len())..];
         let trust = trust.replace(TRUSTSTORE, &format!("schema.registry.{TRUSTSTORE}"));
         let (user, password) = (&files.user, password.trim());
-        let text = format!(
-            "{for_brokers}{MARKER}\
-             schema.registry.url={url}\n\
-             basic.auth.credentials.source=USER_INFO\n\
-             basic.auth.user.info={user}:{password}\n\
-             {trust}"
-        );
+        let mut text = format!("{for_brokers}{MARKER}schema.registry.url={url}\n");
+        if url.starts_with("https:") {
+            text += &format!(
+                "basic.auth.credentials.source=USER_INFO\n\
+                 basic.auth.user.info={user}:{password}\n\
+                 {trust}"
+            );
+        }
         // The file exists, so it keeps its permissions.
         fs::write(&file, text).map_err(with_path(file.as_ref()))?;
         Ok(RegistryClientSettings { file })

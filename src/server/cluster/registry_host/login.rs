@@ -123,7 +123,9 @@ fn refusal(why: &str, what_to_do: &str) -> Failure {
     Failure {
         name: "REGISTRY_UNPROTECTED".into(),
         what: format!("the schema registry would be a way around the login: {why}"),
-        what_to_do: what_to_do.into(),
+        what_to_do: format!(
+            "{what_to_do}. For a registry without a login on loopback, start klar with --plain-registry"
+        ),
     }
 }
 

@@ -2,7 +2,8 @@
 //! directory remembers whether it is on.
 //!
 //! The registry runs as a job on its own thread (`service`), and is an ordinary client of the brokers (`schema_log`).
-//! It listens on the brokers' addresses (`ports`), and is secured if they are (`login`).
+//! It listens on the brokers' addresses (`ports`), and is secured if they are (`login`). With `--plain-registry` it
+//! has neither TLS nor a login, and therefore listens on loopback only.
 
 mod client_file;
 mod login;
@@ -12,6 +13,7 @@ mod schema_log;
 mod service;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -50,6 +52,7 @@ pub struct RegistryHost {
     /// The certificates of the brokers' listeners, by name.
     tls_servers: BTreeMap<String, Arc<TlsServer>>,
     logins: BTreeMap<String, Arc<ListenerSecurity>>,
+    is_plain: bool,
     running: Option<RunningRegistry>,
     handover: Box<RegistryHandover>,
     /// The first command completes when the registry has started or stopped.
@@ -86,6 +89,7 @@ impl RegistryHost {
             requests,
             tls_servers: listeners.tls_servers(),
             logins: listeners.logins(),
+            is_plain: listeners.has_plain_registry,
             running: None,
             handover: Box::default(),
             commands: VecDeque::new(),
@@ -217,6 +221,13 @@ impl RegistryHost {
 
     /// Returns the port on which the registry listens.
     fn spawn(&mut self, port: Option<u16>, listeners: &[ListenerSnapshot]) -> Result<u16, Failure> {
+        // Both the addresses and the protection come from this list, so a plain registry cannot be open to others.
+        let plain = [ListenerSnapshot {
+            host: Ipv4Addr::LOCALHOST.to_string(),
+            ..ListenerSnapshot::default()
+        }];
+        let listeners = if self.is_plain { &plain[..] } else { listeners };
+
         let protection = RegistryProtection::of(listeners, &self.tls_servers, &self.logins)?;
         let tls = protection
             .as_ref()
