@@ -22,7 +22,9 @@ mod windows;
 #[cfg(feature = "window")]
 pub use keyring::DesktopKeyring;
 pub use program_names::ProgramName;
-pub use socket_owners::{SocketEnds, SocketOwner, has_exited, running_program, socket_owners};
+pub use socket_owners::{
+    SocketEnds, SocketOwner, has_exited, process_start, running_program, socket_owners,
+};
 pub use tcp::{check_no_listener, connect_tcp};
 pub use this::files::{
     HeldDirectory, MAPS_FILES, absolute, make_private_dir, owner, read_at, restrict_to_owner,

@@ -79,10 +79,20 @@ fn first_owner(mut id: u32, descriptor: &std::ffi::OsStr, inode: u64) -> u32 {
 }
 
 pub fn parent_id(id: u32) -> Option<u32> {
+    stat_field(id, 1)?.try_into().ok()
+}
+
+/// In clock ticks since the machine started.
+pub fn process_start(id: u32) -> Option<u64> {
+    stat_field(id, 19)
+}
+
+/// A number in a process's `stat`, where its state has index 0.
+fn stat_field(id: u32, index: usize) -> Option<u64> {
     let stat = fs::read_to_string(process_dir(id).join("stat")).ok()?;
     // The name before the state may contain spaces and parentheses.
     let (_, fields) = stat.rsplit_once(')')?;
-    fields.split_ascii_whitespace().nth(1)?.parse().ok()
+    fields.split_ascii_whitespace().nth(index)?.parse().ok()
 }
 
 pub fn has_exited(id: u32) -> bool {

@@ -50,6 +50,13 @@ pub fn parent_id(id: u32) -> Option<u32> {
     read_process(id, ProcessRefreshKind::nothing(), Process::parent).map(Pid::as_u32)
 }
 
+/// In seconds since 1970. `sysinfo` gives 0 for a process that it may not read.
+pub fn process_start(id: u32) -> Option<u64> {
+    read_process(id, ProcessRefreshKind::nothing(), |process| {
+        Some(process.start_time()).filter(|seconds| *seconds > 0)
+    })
+}
+
 /// A lookup that fails proves nothing.
 pub fn has_exited(id: u32) -> bool {
     let (Ok(mut system), id) = (System::new(), Pid::from_u32(id)) else {

@@ -75,6 +75,11 @@ pub fn has_exited(process_id: u32) -> bool {
     system::has_exited(process_id)
 }
 
+/// When a process started, on a clock of the system's choice. The value serves only to compare processes.
+pub fn process_start(process_id: u32) -> Option<u64> {
+    system::process_start(process_id)
+}
+
 /// An IPv6 socket shows an IPv4 address as a mapped one.
 fn canonical(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(address.ip().to_canonical(), address.port())
@@ -150,6 +155,8 @@ mod tests {
         waitid(id, WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).unwrap();
         assert_eq!(running_program(child.id()), None);
         assert!(has_exited(child.id()) && !has_exited(std::process::id()));
+        let [own, later] = [std::process::id(), child.id()].map(|id| process_start(id).unwrap());
+        assert!(own <= later);
         child.wait().unwrap();
     }
 
