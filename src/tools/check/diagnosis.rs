@@ -1,10 +1,15 @@
 //! Finds in the history of a run why one record was lost, duplicated or reordered.
 //!
-//! A cause states only what the requests show. If they fit no known pattern, there is none.
+//! A cause states only what the requests show. If they fit no known pattern, `unexplained` says what was recorded.
+//! No broker sees a program's configuration, so a fix names a setting only if the requests show it, or with an "if".
 
+mod pools;
 mod repeats;
 mod shares;
 mod skips;
+mod totals;
+mod transactions;
+mod unexplained;
 
 use std::collections::BTreeMap;
 
@@ -12,7 +17,10 @@ use klar_base::ids::Offset;
 use klar_model::{ClientLibrary, ClientSetting};
 
 use self::CheckFix::{InWords, WithSetting};
+pub use self::pools::AcknowledgedWrites;
 pub use self::skips::diagnose_skip;
+pub use self::totals::diagnose_last_value;
+pub use self::unexplained::unexplained_stall;
 use crate::history::{
     ACKS_ALL, HistoryEntry, HistoryEvent, OutputWrite, RequestOutcome, RunHistory, TransactionEnd,
     acks_text,
@@ -26,19 +34,21 @@ const FIX_ACKS: CheckFix = WithSetting(
 const FIX_SEND_ERRORS: CheckFix =
     InWords("Check the result of every send, and retry or stop on an error.");
 const FIX_COMMIT_AFTER_SEND: CheckFix = WithSetting(
-    "Commit offsets only after every send has succeeded",
+    "Commit a record's offset only after its output is acknowledged. If the client commits automatically, change that",
     ClientSetting::ManualCommits,
 );
 const FIX_COMMIT_AFTER_STORE: CheckFix = WithSetting(
-    "Commit offsets only after the records are stored",
+    "Commit an offset only after all records before it are stored. If the client commits automatically, change that",
     ClientSetting::ManualCommits,
 );
+const FIX_OFFSETS_WITH_OUTPUT: CheckFix =
+    InWords("Send a record's offset to the same transaction as its output.");
 const FIX_MARK_AFTER_SEND: CheckFix =
     InWords("Mark a record as sent only after its send has succeeded.");
 const FIX_REWIND: CheckFix =
     InWords("After an abort, seek back to the committed offsets, or exit.");
 const FIX_GROUP: CheckFix = WithSetting(
-    "Resume from the committed offsets, and keep the group the same across restarts",
+    "To resume from the committed offsets, keep the group the same across restarts",
     ClientSetting::GroupId,
 );
 
@@ -47,13 +57,23 @@ pub enum CheckFix {
     InWords(&'static str),
     /// Advice without its full stop, which the setting follows.
     WithSetting(&'static str, ClientSetting),
+    /// Advice without its full stop, for a program that uses no transactions yet.
+    UseTransactions(&'static str),
 }
 
 impl CheckFix {
-    pub fn text(self, library: ClientLibrary) -> String {
+    pub fn text(self, history: &RunHistory) -> String {
+        let library = history.library();
         match self {
             InWords(text) => text.to_owned(),
             WithSetting(advice, setting) => library.remedy(advice, setting),
+            Self::UseTransactions(advice) if history.is_kafka_streams => {
+                format!("{advice}: processing.guarantee=exactly_once_v2.")
+            }
+            Self::UseTransactions(_) if library == ClientLibrary::KafkaGo => {
+                "kafka-go's Writer has no transactions, so use another library, or let the consumers drop duplicates.".to_owned()
+            }
+            Self::UseTransactions(advice) => format!("{advice}."),
         }
     }
 }
@@ -61,7 +81,7 @@ impl CheckFix {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordDiagnosis {
     pub cause: String,
-    pub fix: Option<CheckFix>,
+    pub fix: CheckFix,
     /// The indexes of the history's entries that show the cause.
     pub evidence: Vec<usize>,
 }
@@ -86,21 +106,19 @@ pub struct RecordHistory<'a> {
     /// In the order of the history. An observed output has none.
     pub attempts: &'a [WriteAttempt<'a>],
     pub is_observed: bool,
+    /// The writes of all records, this one included.
+    pub acknowledged: &'a AcknowledgedWrites,
 }
 
 fn diagnosis(
     cause: String,
-    fix: impl Into<Option<CheckFix>>,
+    fix: CheckFix,
     evidence: impl IntoIterator<Item = usize>,
 ) -> Option<RecordDiagnosis> {
-    let mut evidence: Vec<usize> = evidence.into_iter().collect();
-    evidence.sort_unstable();
-    evidence.dedup();
-    let fix = fix.into();
     Some(RecordDiagnosis {
         cause,
         fix,
-        evidence,
+        evidence: evidence.into_iter().collect(),
     })
 }
 
@@ -142,6 +160,33 @@ impl RecordHistory<'_> {
         self.find(from, |entry| entry.delivers(&input.partition, input.offset))
     }
 
+    /// The indexes of all responses that have the record's input.
+    fn reads(&self) -> impl Iterator<Item = usize> {
+        std::iter::successors(self.read_after(0), |read| self.read_after(read + 1))
+    }
+
+    fn is_consumer(&self) -> bool {
+        self.find(0, |entry| entry.read().is_some()).is_some()
+    }
+
+    fn has_stored_attempt(&self) -> bool {
+        let mut attempts = self.attempts.iter();
+        attempts.any(|one| self.entry(one.index).outcome.is_work_done())
+    }
+
+    /// The fix for a record that counted as done too early, by this commit if it is known.
+    fn fix_early_commit(&self, commit: Option<usize>) -> CheckFix {
+        if self.is_observed {
+            FIX_COMMIT_AFTER_STORE
+        } else if commit.is_some_and(|commit| self.entry(commit).transactional_id().is_some()) {
+            FIX_OFFSETS_WITH_OUTPUT
+        } else if self.is_consumer() {
+            FIX_COMMIT_AFTER_SEND
+        } else {
+            FIX_MARK_AFTER_SEND
+        }
+    }
+
     /// The program came back in another group after the process of this entry.
     fn in_new_group(
         &self,
@@ -175,15 +220,23 @@ impl RecordHistory<'_> {
         })
     }
 
+    /// Whether the entry is an accepted commit that lies beyond the record's input.
+    fn is_covered_by(&self, entry: &HistoryEntry) -> bool {
+        self.input
+            .zip(entry.commit())
+            .is_some_and(|(input, commit)| {
+                commit.offsets.get(&input.partition) > Some(&input.offset)
+                    && entry.outcome.is_work_done()
+            })
+    }
+
     /// The first commit that took effect and lies beyond the record's input.
     fn covering_commit(&self) -> Option<usize> {
-        let input = self.input.filter(|_| !self.has_several_groups())?;
+        if self.has_several_groups() {
+            return None;
+        }
         let mut commits = self.history.from(0).filter(|(index, entry)| {
-            let offset = entry
-                .commit()
-                .and_then(|one| one.offsets.get(&input.partition));
-            offset > Some(&input.offset)
-                && entry.outcome.is_work_done()
+            self.is_covered_by(entry)
                 && (self.history.transaction_end(*index))
                     .is_none_or(|end| matches!(end, TransactionEnd::Committed(_)))
         });
@@ -197,6 +250,7 @@ impl RecordHistory<'_> {
         (self.taken_for_retry())
             .or_else(|| self.lost_after_acknowledgement())
             .or_else(|| self.lost_in_aborted_transaction())
+            .or_else(|| self.passed_by_later_records())
             .or_else(|| self.lost_after_error())
             .or_else(|| self.skipped())
             .or_else(|| self.lost_in_handover())
@@ -238,11 +292,7 @@ impl RecordHistory<'_> {
         let commit = self.covering_commit().filter(|commit| {
             *commit > start && self.entry(*commit).process == self.entry(start).process
         })?;
-        if self
-            .attempts
-            .iter()
-            .any(|one| self.entry(one.index).outcome.is_work_done())
-        {
+        if self.has_stored_attempt() {
             return None;
         }
         let cause = format!(
@@ -274,9 +324,9 @@ impl RecordHistory<'_> {
             acks_text(write.acks)
         );
         let fix = match write.acks {
-            ACKS_ALL => {
-                InWords("Set min.insync.replicas=2, and leave unclean leader elections off.")
-            }
+            ACKS_ALL => InWords(
+                "Check the topic: acks=all is safe only with min.insync.replicas of 2 or more, and without unclean leader elections.",
+            ),
             _ => FIX_ACKS,
         };
         diagnosis(cause, fix, [index, kill])
@@ -293,38 +343,41 @@ impl RecordHistory<'_> {
                 let cause = format!("{cause}, but committed a later offset.");
                 diagnosis(cause, FIX_REWIND, [index, abort, commit])
             }
-            None => diagnosis(
-                format!("{cause}."),
-                self.input.map(|_| FIX_REWIND),
-                [index, abort],
-            ),
+            None if self.is_consumer() => {
+                diagnosis(format!("{cause}."), FIX_REWIND, [index, abort])
+            }
+            None => {
+                let fix = InWords(
+                    "After an abort, send the records again in a new transaction, or report the failure.",
+                );
+                diagnosis(format!("{cause}."), fix, [index, abort])
+            }
         }
     }
 
     fn lost_after_error(&self) -> Option<RecordDiagnosis> {
         let index = self.attempts.last()?.index;
-        let failure = failure_text(self.entry(index).outcome)?;
+        let (outcome, commit) = (self.entry(index).outcome, self.covering_commit());
+        let failure = failure_text(outcome)?;
+        // A client that is killed may still have been waiting or retrying, so it has not ignored an error.
+        let is_final = matches!(outcome, RequestOutcome::Failed(error) if !error.retriable());
+        let end = self.find(index.max(commit.unwrap_or(0)), HistoryEntry::is_crash);
+        let is_killed =
+            end.is_some_and(|end| matches!(self.entry(end).event, HistoryEvent::ProgramKilled));
+        if is_killed && !is_final && !self.is_from_share_group() {
+            return None;
+        }
+
         let mut cause = format!(
             "Its last write {failure}, and the program or its client library did not send it again."
         );
-        let commit = self.covering_commit();
         if commit.is_some() {
             cause += " Its input was committed all the same.";
         }
-        let has_stopped = self
-            .find(index, |entry| {
-                matches!(
-                    entry.event,
-                    HistoryEvent::ProgramExited {
-                        is_success: false,
-                        ..
-                    }
-                )
-            })
-            .is_some();
+        let has_stopped = end.is_some() && !is_killed;
         let fix = match commit {
-            Some(commit) if commit < index || has_stopped => FIX_COMMIT_AFTER_SEND,
-            None if has_stopped && self.input.is_none() => FIX_MARK_AFTER_SEND,
+            Some(early) if early < index || has_stopped => self.fix_early_commit(commit),
+            None if has_stopped && self.input.is_none() => self.fix_early_commit(None),
             _ => FIX_SEND_ERRORS,
         };
         diagnosis(cause, fix, [index].into_iter().chain(commit))
@@ -333,7 +386,12 @@ impl RecordHistory<'_> {
     fn lost_in_crash(&self) -> Option<RecordDiagnosis> {
         let last_attempt = self.attempts.last().map(|attempt| attempt.index);
         let from = last_attempt.or_else(|| self.read_after(0)).unwrap_or(0);
-        let end = self.find(from, HistoryEntry::is_program_end)?;
+        // A run can have several kills, and the one after the commit has lost the record.
+        let end_after = |index: usize| self.find(index.max(from), HistoryEntry::is_program_end);
+        let end = self
+            .covering_commit()
+            .and_then(end_after)
+            .or_else(|| end_after(from))?;
         let interruption = interruption_text(self.entry(end))?;
         let is_stored = |index: usize| {
             let is_abandoned =
@@ -355,16 +413,20 @@ impl RecordHistory<'_> {
         }
         match self.covering_commit() {
             Some(commit) if commit < end => {
-                let (done, fix) = if self.is_observed {
-                    ("it was stored", FIX_COMMIT_AFTER_STORE)
+                let done = if self.is_observed {
+                    "it was stored"
                 } else {
-                    ("its output was written", FIX_COMMIT_AFTER_SEND)
+                    "its output was written"
                 };
                 let (name, interruption) = (self.name, interruption.to_lowercase());
                 let cause = format!(
                     "The offset of {name} was committed before {done}, and then {interruption}."
                 );
-                diagnosis(cause, fix, evidence.chain([commit]))
+                diagnosis(
+                    cause,
+                    self.fix_early_commit(Some(commit)),
+                    evidence.chain([commit]),
+                )
             }
             _ if self.input.is_some()
                 && self.read_after(end).is_none()
@@ -374,12 +436,15 @@ impl RecordHistory<'_> {
                     "{interruption} before it had committed the offset of {}, and did not read it again.",
                     self.name
                 );
-                diagnosis(cause, FIX_GROUP, evidence)
+                let fix = InWords(
+                    "After a restart, resume at the first record whose work is not done, and do not seek past it.",
+                );
+                diagnosis(cause, fix, evidence)
             }
             _ if self.input.is_none() && !self.is_observed => {
                 let cause =
                     format!("{interruption} before it was written, and did not send it later.");
-                diagnosis(cause, None, evidence)
+                diagnosis(cause, self.fix_early_commit(None), evidence)
             }
             _ => None,
         }
@@ -402,7 +467,13 @@ impl RecordHistory<'_> {
             .find(read, HistoryEntry::is_transaction_abort)
             .filter(|abort| *abort < commit);
         let evidence = [read, commit].into_iter().chain(abort);
-        diagnosis(cause, abort.map(|_| FIX_REWIND), evidence)
+        let fix = match abort {
+            Some(_) => FIX_REWIND,
+            None => InWords(
+                "Look for where the program drops records, such as after an error, and commit only what is done.",
+            ),
+        };
+        diagnosis(cause, fix, evidence)
     }
 }
 

@@ -18,6 +18,8 @@ use crate::report::count_of;
 pub const ACKS_ALL: i16 = -1;
 /// How many ranges of an acknowledgement its line names.
 const MAX_SHOWN_RANGES: usize = 4;
+/// How many entries a violation's timeline shows.
+const MAX_TIMELINE_ENTRIES: usize = 20;
 
 #[derive(Debug, Clone, Default)]
 pub struct RunHistory {
@@ -26,6 +28,7 @@ pub struct RunHistory {
     pub groups: BTreeMap<u32, BTreeSet<String>>,
     /// The client libraries that klar has recognised.
     pub libraries: BTreeSet<ClientLibrary>,
+    pub is_kafka_streams: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -67,6 +70,8 @@ pub enum HistoryEvent {
     },
     /// An InitProducerId request for this transactional id, which aborts its open transaction.
     InitTransactions(String),
+    /// A request with which a consumer that has read input takes part in a rebalance.
+    Rejoin(ApiKey),
     ProgramKilled,
     /// klar has sent SIGTERM.
     ProgramTerminated,
@@ -104,6 +109,19 @@ pub struct InputCommit {
     pub group: String,
     pub offsets: PartitionOffsets,
     pub transactional_id: Option<String>,
+    pub metadata: GroupMetadata,
+    /// The indexes of the entries that had no response yet when it arrived.
+    pub in_flight: Vec<usize>,
+}
+
+/// Whether a TxnOffsetCommit request names its group member, so that the coordinator can fence it (KIP-447).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum GroupMetadata {
+    /// An OffsetCommit request always counts as this.
+    Sent,
+    Omitted,
+    /// The version of the request has no such fields.
+    Unsupported,
 }
 
 #[derive(Debug, Clone)]
@@ -214,6 +232,29 @@ impl HistoryEntry {
         matches!(self.event, HistoryEvent::EndTransaction { is_commit, .. } if !is_commit)
     }
 
+    pub fn transactional_id(&self) -> Option<&String> {
+        match &self.event {
+            HistoryEvent::Write(write) => write.transactional_id.as_ref(),
+            HistoryEvent::Commit(commit) => commit.transactional_id.as_ref(),
+            HistoryEvent::EndTransaction {
+                transactional_id, ..
+            } => Some(transactional_id),
+            _ => None,
+        }
+    }
+
+    /// Whether the program was killed or has failed. One that exits by itself has had its chance to finish its work.
+    pub fn is_crash(&self) -> bool {
+        matches!(
+            self.event,
+            HistoryEvent::ProgramKilled
+                | HistoryEvent::ProgramExited {
+                    is_success: false,
+                    ..
+                }
+        )
+    }
+
     pub fn is_program_end(&self) -> bool {
         matches!(
             self.event,
@@ -238,11 +279,7 @@ impl RunHistory {
     /// How the transaction of the write or commit at this index ended. `None` if it is in no transaction.
     pub fn transaction_end(&self, index: usize) -> Option<TransactionEnd> {
         let entry = &self.entries[index];
-        let id = match &entry.event {
-            HistoryEvent::Write(write) => write.transactional_id.as_ref()?,
-            HistoryEvent::Commit(commit) => commit.transactional_id.as_ref()?,
-            _ => return None,
-        };
+        let id = entry.transactional_id()?;
         let mut end = TransactionEnd::Abandoned;
         for (index, later) in self.from(index) {
             if matches!(&later.event, HistoryEvent::InitTransactions(other) if other == id) {
@@ -272,6 +309,48 @@ impl RunHistory {
             }
         }
         Some(end)
+    }
+
+    /// The TxnOffsetCommit and EndTxn requests of the transaction that the entry at this index belongs to.
+    pub fn transaction_requests(&self, index: usize) -> Vec<usize> {
+        let entry = &self.entries[index];
+        let Some(id) = entry.transactional_id() else {
+            return Vec::new();
+        };
+        let is_own = |other: &HistoryEntry| {
+            other.process == entry.process && other.transactional_id() == Some(id)
+        };
+        let is_boundary = |other: &HistoryEntry| match &other.event {
+            HistoryEvent::InitTransactions(new) => other.process == entry.process && new == id,
+            HistoryEvent::EndTransaction { .. } => is_own(other) && other.outcome.is_work_done(),
+            _ => false,
+        };
+
+        let previous = self.entries[..index].iter().rposition(is_boundary);
+        let end = self.entries[index..].iter().position(is_boundary);
+        let span = previous.map_or(0, |previous| previous + 1)
+            ..end.map_or(self.entries.len(), |end| index + end + 1);
+        span.filter(|index| is_own(&self.entries[*index]) && self.entries[*index].write().is_none())
+            .collect()
+    }
+
+    /// These entries in order, one line each, together with the offsets and the ends of their transactions.
+    pub fn timeline(&self, evidence: &[usize]) -> Vec<String> {
+        let transactions = evidence
+            .iter()
+            .flat_map(|index| self.transaction_requests(*index));
+        let shown: BTreeSet<usize> = transactions.chain(evidence.iter().copied()).collect();
+        let mut lines: Vec<String> = shown
+            .iter()
+            .map(|index| self.entries[*index].to_string())
+            .collect();
+
+        if lines.len() > MAX_TIMELINE_ENTRIES {
+            let middle = MAX_TIMELINE_ENTRIES / 2..lines.len() - MAX_TIMELINE_ENTRIES / 2;
+            let gap = format!("     …    {}", count_of(middle.len(), "more line"));
+            lines.splice(middle, [gap]);
+        }
+        lines
     }
 
     /// Whether a broker rejected an idempotent producer's first batch for a partition, and accepted a later one. The first can
@@ -395,6 +474,21 @@ impl fmt::Display for InputAcknowledgement {
     }
 }
 
+impl fmt::Display for InputCommit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let in_transaction = self.transactional_id.as_ref().map_or("", |_| "Txn");
+        let offsets = self.offsets.iter();
+        let offsets: Vec<String> = offsets
+            .map(|(partition, offset)| format!("{partition} at {offset}"))
+            .collect();
+        write!(f, "{in_transaction}OffsetCommit {}", offsets.join(", "))?;
+        match self.metadata {
+            GroupMetadata::Sent => Ok(()),
+            GroupMetadata::Omitted | GroupMetadata::Unsupported => write!(f, ", no group member"),
+        }
+    }
+}
+
 impl fmt::Display for HistoryEntry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:6.3} s  ", self.at.as_secs_f64())?;
@@ -414,14 +508,7 @@ impl fmt::Display for HistoryEntry {
                     success = "sent".to_owned();
                 }
             }
-            HistoryEvent::Commit(commit) => {
-                let in_transaction = commit.transactional_id.as_ref().map_or("", |_| "Txn");
-                let offsets = commit.offsets.iter();
-                let offsets: Vec<String> = offsets
-                    .map(|(partition, offset)| format!("{partition} at {offset}"))
-                    .collect();
-                write!(f, "{in_transaction}OffsetCommit {}", offsets.join(", "))?;
-            }
+            HistoryEvent::Commit(commit) => write!(f, "{commit}")?,
             HistoryEvent::Acknowledge(acknowledgement) => write!(f, "{acknowledgement}")?,
             HistoryEvent::EndTransaction { is_commit, .. } => {
                 write!(f, "EndTxn {}", if *is_commit { "commit" } else { "abort" })?;
@@ -441,6 +528,7 @@ impl fmt::Display for HistoryEntry {
                 let (position, unread) = (offsets.end, offsets.start);
                 return write!(f, "Fetch {partition} from offset {position}, not {unread}");
             }
+            HistoryEvent::Rejoin(api) => return write!(f, "{} in a rebalance", api.name()),
             HistoryEvent::CoordinatorSlowed => return write!(f, "klar began to delay OffsetFetch"),
             HistoryEvent::LocksExpired => return write!(f, "klar let the program's locks expire"),
             HistoryEvent::ProgramKilled => return write!(f, "klar killed the program"),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::aggregation::{LastValueDifference, ValueChange, differing_last_values, value_text};
 use crate::baseline::BaselineRun;
 use crate::comparison::{ComparisonMethod, OutputComparison, OutputPair, RunOutput, TopicOutput};
-use crate::history::HistoryEntry;
+use crate::diagnosis::diagnose_last_value;
 use crate::identity::{IdentifiedRecord, short_id};
 use crate::output::{SentRecord, index_input, sent_records};
 use crate::plan::CheckError;
@@ -13,7 +13,9 @@ use crate::report::{GuaranteeViolation, ScenarioReport, ScenarioStatus, Violatio
 use crate::run::ScenarioRun;
 use crate::scenarios::CheckScenario;
 use crate::supervisor::is_input_committed;
-use crate::violations::{MAX_LISTED_IDS, ViolationFinder, attempts_by_id, list_text};
+use crate::violations::{
+    MAX_LISTED_IDS, ViolationFinder, acknowledged_writes, attempts_by_id, list_text,
+};
 
 pub fn compare_output(
     run: &mut ScenarioRun<'_>,
@@ -162,13 +164,15 @@ fn compare_records(
     let sent = sent_on_any_stage(run, pair)?;
     let inputs = &index_input(run, pair.actual.identity)?;
     let history = &run.tracker.history;
+    let (attempts, difference) = (&attempts_by_id(history, sent), pair.difference());
     let finder = ViolationFinder {
         plan: run.context.plan,
         topic: pair.actual.topic.as_deref(),
         history,
-        attempts: &attempts_by_id(history, sent),
+        attempts,
+        acknowledged: acknowledged_writes(history, attempts, inputs, &pair.expected.records),
         inputs,
-        difference: pair.difference(),
+        difference,
         actual: &pair.actual.records,
     };
     Ok(finder.find())
@@ -207,21 +211,12 @@ fn compare_last_values(
         0 => String::new(),
         count => format!(", and is wrong for {}", count_of(count, "more key")),
     };
-    let restart = history.entries.iter().find(|entry| entry.is_program_end());
-    let (kind, fix) = match first.change {
-        ValueChange::Lower => (
-            ViolationKind::Lost,
-            "Keep the state where it survives a restart, and commit input only once it is there.",
-        ),
-        ValueChange::Higher => (
-            ViolationKind::Duplicated,
-            "Update the state and the offsets together: in Kafka Streams, with exactly_once_v2.",
-        ),
-        ValueChange::Unknown => (
-            ViolationKind::Unexpected,
-            "If this output is not an aggregation, name an id with --match.",
-        ),
+    let kind = match first.change {
+        ValueChange::Lower => ViolationKind::Lost,
+        ValueChange::Higher => ViolationKind::Duplicated,
+        ValueChange::Unknown => ViolationKind::Unexpected,
     };
+    let diagnosis = diagnose_last_value(history, first.change);
     report.violations.push(GuaranteeViolation {
         kind,
         count: wrong.len(),
@@ -231,9 +226,9 @@ fn compare_last_values(
             .map(|one| one.expected.key.clone())
             .collect(),
         summary: format!("{}{others}.", last_value_text(first)),
-        cause: None,
-        fix: (restart.is_some() || kind != ViolationKind::Lost).then(|| fix.to_owned()),
-        requests: restart.map(HistoryEntry::to_string).into_iter().collect(),
+        cause: diagnosis.cause,
+        fix: diagnosis.fix.text(history),
+        requests: history.timeline(&diagnosis.evidence),
     });
 }
 

@@ -73,9 +73,9 @@ pub struct GuaranteeViolation {
     /// The ids of the first hundred records.
     pub ids: Vec<String>,
     pub summary: String,
-    /// `None` if the requests do not show one.
-    pub cause: Option<String>,
-    pub fix: Option<String>,
+    /// If the requests show no cause, this says what they do show, and the fix says what to look at.
+    pub cause: String,
+    pub fix: String,
     /// The requests and faults that show the cause, one line each.
     pub requests: Vec<String>,
 }
@@ -134,9 +134,7 @@ impl ScenarioReport {
 impl GuaranteeViolation {
     /// The summary, the cause and the fix as one paragraph.
     pub fn text(&self) -> String {
-        let parts = [Some(&self.summary), self.cause.as_ref(), self.fix.as_ref()];
-        let parts: Vec<&str> = parts.into_iter().flatten().map(String::as_str).collect();
-        parts.join(" ")
+        format!("{} {} {}", self.summary, self.cause, self.fix)
     }
 }
 

@@ -489,6 +489,7 @@ impl RequestTracker {
                 if library != ClientLibrary::Unknown {
                     self.history.libraries.insert(library);
                 }
+                self.history.is_kafka_streams |= request.client_id.contains("-StreamThread-");
                 if library == ClientLibrary::Librdkafka {
                     self.process.librdkafka_software = Some(format!("{name} {version}"));
                 }

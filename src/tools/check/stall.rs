@@ -4,7 +4,7 @@ use klar_model::TransactionState;
 use klar_protocol::ApiKey;
 
 use crate::baseline::BaselineRun;
-use crate::diagnosis::{CheckFix, diagnose_skip};
+use crate::diagnosis::{CheckFix, diagnose_skip, unexplained_stall};
 use crate::evidence::last_requests;
 use crate::history::HistoryEvent;
 use crate::identity::short_id;
@@ -81,14 +81,15 @@ pub fn report_stall(
             summary += &format!(" The output still lacks {names}.");
         }
     }
-    let (cause, fix) = stall_cause(run).unzip();
+    let history = &run.tracker.history;
+    let (cause, fix) = stall_cause(run).unwrap_or_else(|| unexplained_stall(history));
     let stall = GuaranteeViolation {
         kind: ViolationKind::Stalled,
         count,
         ids,
         summary,
         cause,
-        fix: fix.map(|fix| fix.text(run.tracker.history.library())),
+        fix: fix.text(history),
         requests,
     };
     report.violations.insert(0, stall);
@@ -113,7 +114,7 @@ fn stall_cause(run: &ScenarioRun<'_>) -> Option<(String, CheckFix)> {
         ));
     }
     if let Some(skip) = diagnose_skip(history, None) {
-        return Some((skip.cause, skip.fix?));
+        return Some((skip.cause, skip.fix));
     }
     let has_lost_broker = history
         .entries

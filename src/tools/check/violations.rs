@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use klar_base::ids::Offset;
 use klar_base::word_lists::join_with_and;
 
-use crate::diagnosis::{CheckFix, RecordDiagnosis, RecordHistory, WriteAttempt};
+use crate::diagnosis::{
+    AcknowledgedWrites, CheckFix, RecordDiagnosis, RecordHistory, WriteAttempt,
+};
 use crate::difference::{MisorderedPair, OutputDifference};
-use crate::history::RunHistory;
+use crate::history::{RequestOutcome, RunHistory};
 use crate::identity::{IdentifiedRecord, InputIndex, short_id};
 use crate::output::SentRecord;
 use crate::plan::{CheckPlan, DeliveryGuarantee};
@@ -38,12 +40,32 @@ pub fn attempts_by_id(history: &RunHistory, sent: Vec<SentRecord>) -> AttemptsBy
     attempts
 }
 
+pub fn acknowledged_writes(
+    history: &RunHistory,
+    attempts: &AttemptsById<'_>,
+    inputs: &InputIndex,
+    expected: &[IdentifiedRecord],
+) -> AcknowledgedWrites {
+    let mut acknowledged = AcknowledgedWrites::new();
+    for record in expected {
+        if let Some(input) = inputs.input_of(record) {
+            let writes = attempts.get(&record.id).into_iter().flatten();
+            let writes = (writes.map(|attempt| attempt.index))
+                .filter(|index| history.entries[*index].outcome == RequestOutcome::Succeeded);
+            let place = (input.partition.clone(), input.offset);
+            acknowledged.entry(place).or_default().extend(writes);
+        }
+    }
+    acknowledged
+}
+
 pub struct ViolationFinder<'a> {
     pub plan: &'a CheckPlan,
     /// `None` for the observer.
     pub topic: Option<&'a str>,
     pub history: &'a RunHistory,
     pub attempts: &'a AttemptsById<'a>,
+    pub acknowledged: AcknowledgedWrites,
     pub inputs: &'a InputIndex,
     pub difference: OutputDifference<'a>,
     pub actual: &'a [IdentifiedRecord],
@@ -124,18 +146,18 @@ impl<'a> ViolationFinder<'a> {
                 summary.trim_end_matches('.')
             );
         }
-        let evidence = diagnosis.iter().flat_map(|diagnosis| &diagnosis.evidence);
-        let requests = evidence.map(|index| self.history.entries[*index].to_string());
+        let diagnosis = diagnosis.unwrap_or_else(|| {
+            let is_unique = self.difference.counts(&listed[index].id).0 <= 1;
+            self.with_history(listed[index], |record| record.unexplained(kind, is_unique))
+        });
         Some(GuaranteeViolation {
             kind,
             count: records.len(),
             ids,
             summary,
-            requests: requests.collect(),
-            fix: diagnosis
-                .as_ref()
-                .and_then(|found| Some(found.fix?.text(self.history.library()))),
-            cause: diagnosis.map(|found| found.cause),
+            cause: diagnosis.cause,
+            fix: diagnosis.fix.text(self.history),
+            requests: self.history.timeline(&diagnosis.evidence),
         })
     }
 
@@ -146,15 +168,22 @@ impl<'a> ViolationFinder<'a> {
         diagnose: impl FnOnce(&RecordHistory<'_>) -> Option<RecordDiagnosis>,
     ) -> Option<RecordDiagnosis> {
         let is_unique = self.difference.counts(&record.id).0 == 1;
-        is_unique.then(|| {
-            diagnose(&RecordHistory {
-                history: self.history,
-                name: &short_id(&record.id),
-                input: self.inputs.input_of(record),
-                attempts: self.attempts.get(&record.id).map_or(&[], Vec::as_slice),
-                is_observed: self.topic.is_none(),
-            })
-        })?
+        is_unique.then(|| self.with_history(record, diagnose))?
+    }
+
+    fn with_history<T>(
+        &self,
+        record: &IdentifiedRecord,
+        examine: impl FnOnce(&RecordHistory<'_>) -> T,
+    ) -> T {
+        examine(&RecordHistory {
+            history: self.history,
+            name: &short_id(&record.id),
+            input: self.inputs.input_of(record),
+            attempts: self.attempts.get(&record.id).map_or(&[], Vec::as_slice),
+            is_observed: self.topic.is_none(),
+            acknowledged: &self.acknowledged,
+        })
     }
 
     fn loss_summary(&self, record: &IdentifiedRecord) -> String {
@@ -196,7 +225,7 @@ impl<'a> ViolationFinder<'a> {
         if earlier.partition != later.partition {
             let diagnosis = RecordDiagnosis {
                 cause: "Kafka keeps order only within a partition.".into(),
-                fix: Some(CheckFix::InWords("Choose the partition by the key.")),
+                fix: CheckFix::InWords("Choose the partition by the key."),
                 evidence: Vec::new(),
             };
             return (summary, Some(diagnosis));

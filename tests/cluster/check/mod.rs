@@ -146,6 +146,10 @@ impl CheckOutput {
         let mut scenarios = report["scenarios"].as_array().unwrap().iter();
         let scenario = scenarios.find(|one| one["name"] == name).unwrap();
         assert_eq!(scenario["status"], status, "{}", self.stderr);
+        for violation in scenario["violations"].as_array().unwrap() {
+            let is_sentence = |field: &str| violation[field].as_str().unwrap().ends_with('.');
+            assert!(is_sentence("cause") && is_sentence("fix"), "{violation:#}");
+        }
         scenario.clone()
     }
 }

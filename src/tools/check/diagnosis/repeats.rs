@@ -4,8 +4,7 @@ use klar_model::ClientSetting;
 
 use super::CheckFix::{self, InWords, WithSetting};
 use super::{
-    FIX_GROUP, RecordDiagnosis, RecordHistory, WriteAttempt, diagnosis, failure_text,
-    interruption_text,
+    RecordDiagnosis, RecordHistory, WriteAttempt, diagnosis, failure_text, interruption_text,
 };
 use crate::history::{HistoryEntry, RequestOutcome, TransactionEnd};
 use crate::identity::IdentifiedRecord;
@@ -13,9 +12,11 @@ use crate::identity::IdentifiedRecord;
 pub(super) const FIX_IDEMPOTENCE: CheckFix =
     WithSetting("Turn on idempotence", ClientSetting::Idempotence);
 pub(super) const FIX_OWN_RETRY: CheckFix = WithSetting(
-    "Idempotence does not cover a record that the program sends again. Leave retries to the producer, and let it try for longer",
+    "Idempotence covers only the producer's own retries. If the program sends a record again, leave that to the producer, and let it try for longer",
     ClientSetting::DeliveryTimeout,
 );
+const FIX_TRANSACTION: CheckFix =
+    CheckFix::UseTransactions("Write the output and commit the offsets in one transaction");
 
 impl RecordHistory<'_> {
     /// `copies` are the record's places in the output.
@@ -31,7 +32,8 @@ impl RecordHistory<'_> {
         let read_twice = if self.is_from_share_group() {
             self.delivered_again(Some((first.index, second.index)))
         } else {
-            self.read_twice(first.index, second.index, Some(first))
+            self.open_during_rebalance(first, second)
+                .or_else(|| self.read_twice(first.index, second.index, Some(first)))
         };
         read_twice.or_else(|| self.sent_twice(first, second))
     }
@@ -96,7 +98,11 @@ impl RecordHistory<'_> {
         }
         if let Some(commit) = self.covering_commit().filter(|commit| *commit < read) {
             let cause = "The program or its client library read its input again, although it had committed the offset.";
-            return diagnosis(cause.into(), FIX_GROUP, evidence.chain([commit]));
+            let fix = InWords(
+                "Resume from the committed offsets: do not seek back, and never commit a lower offset than before.",
+            );
+            let last = (commit..read).rfind(|index| self.entry(*index).commit().is_some());
+            return diagnosis(cause.into(), fix, evidence.chain([commit]).chain(last));
         }
         let written = if self.is_observed {
             "stored"
@@ -118,23 +124,16 @@ impl RecordHistory<'_> {
                 self.name
             ),
         };
-        let is_outside = |entry: &HistoryEntry| {
-            (entry.commit()).is_some_and(|commit| commit.transactional_id.is_none())
-        };
-        let end = first.and_then(|first| self.history.transaction_end(first.index));
-        let fix = match end {
+        let fix = match self.entry(after).transactional_id() {
             None if self.is_observed => {
                 InWords("Store each id only once, or store the offsets together with the results.")
             }
-            None => InWords("Write the output and commit the offsets in one transaction."),
-            Some(TransactionEnd::Committed(end)) if self.find(0, is_outside).is_some() => {
-                cause += " Its offsets are committed outside the transaction.";
-                let fix = InWords(
-                    "Send the offsets to the transaction instead of committing them with the consumer.",
-                );
-                return diagnosis(cause, fix, evidence.chain([end]));
+            None => FIX_TRANSACTION,
+            Some(_) => {
+                let (reason, fix) = self.missing_offsets(after)?;
+                cause = format!("{cause} {reason}");
+                fix
             }
-            Some(_) => return diagnosis(cause, None, evidence),
         };
         diagnosis(cause, fix, evidence)
     }
@@ -151,7 +150,16 @@ impl RecordHistory<'_> {
             let cause = format!(
                 "{interruption} after the first write, and sent it again when it was restarted."
             );
-            return diagnosis(cause, None, evidence.chain([end]));
+            let fix = InWords(
+                "Idempotence does not outlast a restart. Find out from the output where to resume, or let the \
+                 consumers drop duplicates.",
+            );
+            return diagnosis(cause, fix, evidence.chain([end]));
+        }
+        if self.entry(first.index).process != self.entry(second.index).process {
+            let cause = "Two instances of the program wrote it, because one went on after it had been replaced.";
+            let is_plain = first.write.transactional_id.is_none();
+            return diagnosis(cause.into(), FIX_TRANSACTION, evidence).filter(|_| is_plain);
         }
         if let Some(TransactionEnd::Committed(end) | TransactionEnd::Unknown(end)) =
             self.history.transaction_end(first.index)
@@ -166,6 +174,14 @@ impl RecordHistory<'_> {
         }
         let first_write = match self.entry(first.index).outcome {
             RequestOutcome::ResponseLost => "The response to the first write was lost".to_owned(),
+            // Input that was read again explains the second write better, even if its cause is unknown.
+            RequestOutcome::Succeeded
+                if self
+                    .reads()
+                    .any(|read| (first.index..second.index).contains(&read)) =>
+            {
+                return None;
+            }
             RequestOutcome::Succeeded => {
                 let cause = "The first write was acknowledged, and the program or its client library sent it again all the same.";
                 return diagnosis(

@@ -19,7 +19,7 @@ const FIX_DELIVERY_LIMIT: CheckFix = InWords(
                                   release a record or exit, and give the group a dead-letter topic.",
 );
 const FIX_SAME_GROUP: CheckFix = WithSetting(
-    "A new share group starts at the end of the topic, so keep the group the same across restarts",
+    "If the program restarts in a new share group, it begins at the end of the topic. Keep the group the same across restarts",
     ClientSetting::GroupId,
 );
 const FIX_IDEMPOTENT_WORK: CheckFix = InWords(
@@ -38,8 +38,7 @@ impl RecordHistory<'_> {
 
     /// The indexes of the responses that delivered the record's input. The program may also read the topic in other ways.
     fn deliveries(&self) -> Vec<usize> {
-        let reads = std::iter::successors(self.read_after(0), |read| self.read_after(read + 1));
-        reads
+        self.reads()
             .filter(|read| self.entry(*read).delivery_count().is_some())
             .collect()
     }
@@ -107,17 +106,7 @@ impl RecordHistory<'_> {
         let (name, write) = (self.name, self.attempts.last().map(|attempt| attempt.index));
         let outcome = write.map(|index| self.entry(index).outcome);
         let transaction = write.and_then(|index| self.history.transaction_end(index));
-        let end = self.find(accept, |entry| {
-            // A program that exits by itself has had its chance to write the record.
-            entry.is_program_end()
-                && !matches!(
-                    entry.event,
-                    HistoryEvent::ProgramExited {
-                        is_success: true,
-                        ..
-                    }
-                )
-        });
+        let end = self.find(accept, HistoryEntry::is_crash);
         let done = if self.is_observed {
             "it was stored"
         } else {

@@ -1,4 +1,4 @@
-//! Each known pattern in a history gives its cause, and a history without one gives none.
+//! Each known pattern in a history gives its cause, and every other history says what was recorded.
 
 use std::time::Duration;
 
@@ -8,12 +8,14 @@ use klar_protocol::{ApiKey, ErrorCode};
 
 use super::repeats::{FIX_IDEMPOTENCE, FIX_OWN_RETRY};
 use super::*;
+use crate::aggregation::ValueChange;
 use crate::difference::tests::records;
-use crate::history::{InputAcknowledgement, InputCommit};
+use crate::history::{GroupMetadata, InputAcknowledgement, InputCommit};
 use crate::partitions::NamedPartition;
+use crate::report::ViolationKind;
 
-/// Builds a history from steps such as `write acks=1 at=0, kill-broker`. Every step concerns one record, whose input is at
-/// offset 0.
+/// Builds a history from steps such as `write acks=1 at=0, kill-broker`. The examined record's input is at offset 0.
+/// `later` is a write of the record at offset 1.
 fn history(steps: &str) -> RunHistory {
     let mut process = 1;
     let entry = |step: &str| {
@@ -25,8 +27,8 @@ fn history(steps: &str) -> RunHistory {
         let transactional_id = words.contains(&"txn").then(|| "billing".to_owned());
         let partition = NamedPartition::new("topic", 0);
         let event = match words[0] {
-            "write" => HistoryEvent::Write(OutputWrite {
-                broker: BrokerId(1),
+            "write" | "later" => HistoryEvent::Write(OutputWrite {
+                broker: BrokerId(if words[0] == "write" { 1 } else { 2 }),
                 partition,
                 acks: number("acks=").unwrap_or(ACKS_ALL),
                 sequence: number("seq=").map(|seq| (ProducerId(7), ProducerEpoch(0), seq.into())),
@@ -36,7 +38,7 @@ fn history(steps: &str) -> RunHistory {
             }),
             "read" => HistoryEvent::Read {
                 partition,
-                offsets: Offset(0)..Offset(1),
+                offsets: Offset(0)..Offset(number("to=").unwrap_or(1).into()),
                 delivery_count: number("delivery="),
             },
             "accept" | "release" | "reject" => acknowledgement(&words),
@@ -44,47 +46,62 @@ fn history(steps: &str) -> RunHistory {
                 partition,
                 offsets: Offset(number("from=").unwrap_or(0).into())..Offset(3),
             },
-            "slow" => HistoryEvent::CoordinatorSlowed,
-            "expire" => HistoryEvent::LocksExpired,
             "commit" => HistoryEvent::Commit(InputCommit {
                 group: format!("group {:?}", number("group=")),
-                offsets: [(partition, Offset(1))].into(),
+                offsets: [(partition, Offset(number("to=").unwrap_or(1).into()))].into(),
                 transactional_id,
+                metadata: match number("version=") {
+                    None => GroupMetadata::Sent,
+                    Some(3..) => GroupMetadata::Omitted,
+                    Some(_) => GroupMetadata::Unsupported,
+                },
+                in_flight: Vec::from_iter(number("during=").map(|index| index as usize)),
             }),
             "end" | "abort" => HistoryEvent::EndTransaction {
                 transactional_id: "billing".into(),
                 is_commit: words[0] == "end",
             },
-            "kill" => HistoryEvent::ProgramKilled,
-            "init" => HistoryEvent::InitTransactions("billing".into()),
-            "exit" | "finish" => HistoryEvent::ProgramExited {
-                how: format!("with status {}", u8::from(words[0] == "exit")),
-                is_success: words[0] == "finish",
-            },
-            "join" => HistoryEvent::MemberJoined,
-            "sigterm" => HistoryEvent::ProgramTerminated,
-            "evict" => HistoryEvent::MemberEvicted,
-            "kill-broker" => HistoryEvent::BrokerKilled(BrokerId(1)),
-            other => panic!("unknown step {other}"),
+            other => plain_event(other),
         };
         let outcome = match *words.last().unwrap() {
             "lost" => RequestOutcome::ResponseLost,
             "failed" => RequestOutcome::Failed(ErrorCode::NotLeaderOrFollower),
+            "refused" => RequestOutcome::Failed(ErrorCode::RecordListTooLarge),
             "unanswered" => RequestOutcome::NoResponse,
             "discarded" => RequestOutcome::Discarded,
             _ => RequestOutcome::Succeeded,
         };
         let entry = HistoryEntry {
             at: Duration::ZERO,
-            process,
+            process: process - u32::from(words.contains(&"zombie")),
             event,
             outcome,
             rule: None,
         };
-        process += u32::from(entry.is_program_end());
+        process += u32::from(entry.is_program_end() || words[0] == "pause");
         entry
     };
     with_groups(steps.split(',').map(entry).collect())
+}
+
+fn plain_event(step: &str) -> HistoryEvent {
+    match step {
+        "slow" => HistoryEvent::CoordinatorSlowed,
+        "expire" => HistoryEvent::LocksExpired,
+        "kill" => HistoryEvent::ProgramKilled,
+        "init" => HistoryEvent::InitTransactions("billing".into()),
+        "exit" | "finish" => HistoryEvent::ProgramExited {
+            how: format!("with status {}", u8::from(step == "exit")),
+            is_success: step == "finish",
+        },
+        "join" => HistoryEvent::MemberJoined,
+        "rejoin" => HistoryEvent::Rejoin(ApiKey::JoinGroup),
+        "sigterm" => HistoryEvent::ProgramTerminated,
+        "pause" => HistoryEvent::ProgramPaused,
+        "evict" => HistoryEvent::MemberEvicted,
+        "kill-broker" => HistoryEvent::BrokerKilled(BrokerId(1)),
+        other => panic!("unknown step {other}"),
+    }
 }
 
 /// Each process has named the groups that it commits for.
@@ -95,6 +112,7 @@ fn with_groups(entries: Vec<HistoryEntry>) -> RunHistory {
     RunHistory {
         groups: groups.collect(),
         entries,
+        libraries: [ClientLibrary::KafkaPython].into(),
         ..RunHistory::default()
     }
 }
@@ -116,7 +134,7 @@ fn acknowledgement(words: &[&str]) -> HistoryEvent {
 
 fn attempts(history: &RunHistory) -> Vec<WriteAttempt<'_>> {
     let attempts = history.from(0).filter_map(|(index, entry)| {
-        let write = entry.write()?;
+        let write = entry.write().filter(|write| write.broker == BrokerId(1))?;
         Some(WriteAttempt {
             index,
             write,
@@ -126,26 +144,38 @@ fn attempts(history: &RunHistory) -> Vec<WriteAttempt<'_>> {
     attempts.collect()
 }
 
+fn with_record<T>(steps: &str, examine: impl FnOnce(&RecordHistory<'_>) -> T) -> T {
+    let (input, history) = (
+        &records("o1")[0],
+        history(steps.trim_start_matches("observed:")),
+    );
+    let acknowledged = [0, 1].map(|offset| {
+        let writes = history.from(0).filter(|(_, entry)| {
+            let broker = entry.write().map(|write| write.broker);
+            broker == Some(BrokerId(offset + 1)) && entry.outcome == RequestOutcome::Succeeded
+        });
+        let place = (input.partition.clone(), Offset(offset.into()));
+        (place, writes.map(|(index, _)| index).collect::<Vec<_>>())
+    });
+    examine(&RecordHistory {
+        history: &history,
+        name: "o1",
+        input: steps.contains("read").then_some(input),
+        attempts: &attempts(&history),
+        is_observed: steps.starts_with("observed:"),
+        acknowledged: &acknowledged.into(),
+    })
+}
+
 /// Checks that the cause and the fix contain the expected words, or that there is no diagnosis if none are expected.
 fn assert_diagnoses(
     cases: &[(&str, &str)],
     diagnose: impl Fn(&RecordHistory<'_>) -> Option<RecordDiagnosis>,
 ) {
-    let input = &records("o1")[0];
     for (steps, expected) in cases {
-        let history = history(steps.trim_start_matches("observed:"));
-        let found = diagnose(&RecordHistory {
-            history: &history,
-            name: "o1",
-            input: steps.contains("read").then_some(input),
-            attempts: &attempts(&history),
-            is_observed: steps.starts_with("observed:"),
-        });
-        let text = found.map(|found| {
-            let fix = found
-                .fix
-                .map(|fix| fix.text(klar_model::ClientLibrary::KafkaPython));
-            format!("{} {}", found.cause, fix.unwrap_or_default())
+        let text = with_record(steps, |record| {
+            diagnose(record)
+                .map(|found| format!("{} {}", found.cause, found.fix.text(record.history)))
         });
         assert_eq!(text.is_some(), !expected.is_empty(), "{steps}: {text:?}");
         assert!(
@@ -172,7 +202,7 @@ fn losses() {
         ),
         (
             "read, commit group=1 failed, kill, commit group=2",
-            "and so skipped its input. Resume from the committed offsets",
+            "and so skipped its input. To resume from the committed offsets",
         ),
         (
             "read, write failed, commit",
@@ -180,7 +210,7 @@ fn losses() {
         ),
         (
             "read, commit, write failed",
-            "committed all the same. Commit offsets only after",
+            "committed all the same. Commit a record's offset only after",
         ),
         (
             "write unanswered, exit",
@@ -213,6 +243,135 @@ fn losses() {
         ("read, write txn at=0, commit txn, end", ""),
     ];
     assert_diagnoses(&cases, |record| record.diagnose_loss());
+}
+
+#[test]
+fn only_a_commit_of_later_finished_work_gets_the_advice_for_a_pool() {
+    let pool = "was killed. Records finish out of order, so commit each partition only up to its lowest unfinished offset.";
+    let early = "was killed. Commit a record's offset only after its output is acknowledged. If the client commits";
+    #[rustfmt::skip]
+    let cases = [
+        ("read to=3, write failed, later, commit to=2, write failed, kill", pool),
+        ("read to=3, later, commit to=2, kill", pool),
+        ("read to=3, kill, read to=3, later, commit to=2, kill", pool),
+        ("read to=2, later, commit to=2, kill", "unfinished offset. If the client commits automatically"),
+        ("read to=3, commit to=2, later, write failed, kill", early),
+        ("read to=3, write failed, later, commit to=2 during=2, kill", early),
+        ("read to=3, commit, write failed, later, commit to=2, kill", early),
+        ("read to=3, kill, read to=3, commit, kill", early),
+        ("read to=3, write refused, later, commit to=2", "Check the result of every send"),
+        ("read, commit txn, end, kill", "was killed. Send a record's offset to the same transaction"),
+    ];
+    assert_diagnoses(&cases, |record| record.diagnose_loss());
+}
+
+#[test]
+fn duplicates_in_transactions() {
+    #[rustfmt::skip]
+    let cases = [
+        ("read, write txn at=0, join, rejoin, read, commit txn, end, write txn at=1", "committed. Do not leave a transaction open"),
+        ("read, join, rejoin, write txn at=0, commit txn version=0, end, read, write txn at=1", "has no field for the member"),
+        ("read, write txn at=0, evict, commit txn version=3, end, read, write txn at=1", "refuse it. Pass the consumer's group metadata"),
+        ("read, pause, read, write txn at=0, write txn zombie at=1, commit txn zombie version=3, end zombie", "Pass the consumer's"),
+        ("read, pause, read, write at=0, write zombie at=1", "Two instances"),
+        ("read, write txn at=0, join, commit txn, end, rejoin, read, write txn at=1", "although it had committed"),
+        ("read, write txn at=0, commit txn to=0, end, kill, read, write txn at=1", "did not include its offset"),
+    ];
+    let copies = records("o1 o1");
+    assert_diagnoses(&cases, |record| {
+        record.diagnose_duplicate(&[&copies[0], &copies[1]])
+    });
+}
+
+#[test]
+fn a_timeline_shows_the_offsets_and_the_end_of_each_transaction() {
+    let steps =
+        "commit txn, end, commit txn version=0, write txn, end failed, abort, write txn, end";
+    let expected = [
+        "TxnOffsetCommit topic-0 at 1, no group member: ok",
+        "Produce topic-0 to broker 1, 0 records, acks=all: ok",
+        "EndTxn commit: NOT_LEADER_OR_FOLLOWER",
+        "EndTxn abort: ok",
+    ];
+    assert_eq!(
+        history(steps).timeline(&[3]),
+        expected.map(|line| format!(" 0.000 s  {line}"))
+    );
+
+    let long = history(&["read"; 30].join(",")).timeline(&Vec::from_iter(0..30));
+    assert_eq!((long.len(), long[10].trim()), (21, "…    10 more lines"));
+}
+
+/// The steps include every fault that a scenario leaves in the history.
+#[test]
+fn every_violation_has_a_cause_and_a_fix_that_guesses_no_setting() {
+    use ViolationKind::*;
+    let faults = "kill,exit,finish,sigterm,pause,join,evict,slow,expire,kill-broker,skip,abort,write failed,write lost";
+    let work = [
+        "read",
+        "read delivery=1",
+        "commit",
+        "write at=0",
+        "write txn at=0, commit txn, end",
+        "accept",
+    ];
+    let copies = records("o1 o1");
+    let check = |record: &RecordHistory<'_>| {
+        let known = [
+            record.diagnose_loss(),
+            record.diagnose_duplicate(&[&copies[0], &copies[1]]),
+            record.diagnose_reordering(record),
+        ];
+        let unknown =
+            [Lost, Duplicated, Reordered, Unexpected].map(|kind| record.unexplained(kind, true));
+        let totals = [
+            ValueChange::Lower,
+            ValueChange::Higher,
+            ValueChange::Unknown,
+        ];
+        let totals = totals.map(|change| diagnose_last_value(record.history, change));
+        let all = known.into_iter().flatten().chain(unknown).chain(totals);
+        let all = all
+            .chain([record.unexplained(Lost, false)])
+            .map(|found| (found.cause, found.fix));
+
+        for (cause, fix) in all.chain([unexplained_stall(record.history)]) {
+            let fix = fix.text(record.history);
+            assert!(cause.ends_with('.') && fix.ends_with('.'), "{cause} {fix}");
+            assert!(
+                !fix.contains("auto_commit") || fix.contains("If the client commits automatically"),
+                "{fix}"
+            );
+            assert!(!fix.contains("exactly_once_v2"), "{fix}");
+        }
+    };
+
+    for fault in faults.split(',') {
+        for (first, second) in work
+            .iter()
+            .flat_map(|first| work.map(|second| (first, second)))
+        {
+            with_record(&format!("{first}, {second}, {fault}"), check);
+            with_record(
+                &format!("observed: {first}, {second}, {fault}, {first}"),
+                check,
+            );
+            with_record(
+                &format!("{first}, {second}, {fault}, {first}, write at=1"),
+                check,
+            );
+        }
+    }
+}
+
+#[test]
+fn advice_to_use_transactions_fits_the_library() {
+    let (fix, mut history) = (CheckFix::UseTransactions("Use them"), history("read"));
+    assert_eq!(fix.text(&history), "Use them.");
+    history.libraries = [ClientLibrary::KafkaGo].into();
+    assert!(fix.text(&history).contains("has no transactions"));
+    history.is_kafka_streams = true;
+    assert!(fix.text(&history).contains("exactly_once_v2"));
 }
 
 #[test]
@@ -349,15 +508,17 @@ fn reordering() {
         let history = history(steps);
         let all = attempts(&history);
         let (earlier, later) = ([all[0], all[2]], [all[1]]);
+        let acknowledged = &AcknowledgedWrites::new();
         let trail = |attempts| RecordHistory {
             history: &history,
             name: "o1",
             input: None,
             attempts,
             is_observed: false,
+            acknowledged,
         };
         let found = trail(&earlier).diagnose_reordering(&trail(&later));
-        assert_eq!(found.and_then(|found| found.fix), expected, "{steps}");
+        assert_eq!(found.map(|found| found.fix), expected, "{steps}");
     }
 }
 

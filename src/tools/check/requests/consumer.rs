@@ -16,8 +16,11 @@ use klar_protocol::records::batches;
 use klar_protocol::{ApiKey, ErrorCode};
 
 use super::{ProgramRequest, RequestTracker, insert_name};
-use crate::history::{HistoryEvent, InputCommit, RequestOutcome};
+use crate::history::{GroupMetadata, HistoryEvent, InputCommit, RequestOutcome};
 use crate::partitions::{NamedPartition, PartitionOffsets};
+
+/// The first version of TxnOffsetCommit that can name the group member (KIP-447).
+const GROUP_METADATA_VERSION: i16 = 3;
 
 /// The request with which a member joins its group.
 #[derive(Debug, Clone)]
@@ -38,6 +41,20 @@ impl ProgramRequest<'_> {
                     .then(|| (heartbeat.group_id.clone(), GroupJoin::Consumer(heartbeat)))
             }
             _ => None,
+        }
+    }
+
+    /// Whether a member asks for partitions with this request, or confirms a change of them.
+    fn is_part_of_rebalance(&self) -> bool {
+        match self.format.api {
+            ApiKey::JoinGroup => true,
+            ApiKey::ConsumerGroupHeartbeat => {
+                self.body()
+                    .is_some_and(|heartbeat: ConsumerGroupHeartbeatRequest| {
+                        heartbeat.topic_partitions.is_some()
+                    })
+            }
+            _ => false,
         }
     }
 
@@ -81,14 +98,19 @@ impl RequestTracker {
                 }
             };
         }
-        let (group, transactional_id) = if request.format.api == ApiKey::OffsetCommit {
+        let (group, transactional_id, metadata) = if request.format.api == ApiKey::OffsetCommit {
             let commit: OffsetCommitRequest = request.body()?;
             read_offsets!(commit);
-            (commit.group_id, None)
+            (commit.group_id, None, GroupMetadata::Sent)
         } else {
             let commit: TxnOffsetCommitRequest = request.body()?;
             read_offsets!(commit);
-            (commit.group_id, Some(commit.transactional_id))
+            let metadata = match request.format.version {
+                ..GROUP_METADATA_VERSION => GroupMetadata::Unsupported,
+                _ if commit.member_id.is_empty() => GroupMetadata::Omitted,
+                _ => GroupMetadata::Sent,
+            };
+            (commit.group_id, Some(commit.transactional_id), metadata)
         };
         if offsets.is_empty() {
             return None;
@@ -106,18 +128,25 @@ impl RequestTracker {
                 .committed_topics
                 .insert((group.clone(), partition.topic.clone()));
         }
-        self.bytes += request.captured.request.len();
+        let in_flight: Vec<usize> = self.in_flight.values().cloned().flatten().collect();
+        self.bytes += request.captured.request.len() + size_of_val(in_flight.as_slice());
         self.has_transactional_offsets |= transactional_id.is_some();
         self.transactional_ids.extend(transactional_id.clone());
         Some(vec![HistoryEvent::Commit(InputCommit {
             group,
             offsets,
             transactional_id,
+            metadata,
+            in_flight,
         })])
     }
 
     /// Follows the current process through its joins and fetches.
     pub(super) fn follow_consumer(&mut self, at: Duration, request: &ProgramRequest<'_>) {
+        if self.process.has_read && request.is_part_of_rebalance() {
+            let rejoin = HistoryEvent::Rejoin(request.format.api);
+            self.push(at, self.process.number, rejoin, RequestOutcome::Succeeded);
+        }
         if let Some((group, join)) = request.group_join() {
             (self.has_joined_group, self.last_activity) = (true, at);
             self.bytes += request.captured.request.len();
