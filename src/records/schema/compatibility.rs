@@ -4,7 +4,7 @@ use klar_model::CompatibilityLevel;
 
 use crate::limits::MAX_REASONS;
 use crate::reasons::{NewSchema, ReasonList, SchemaIncompatibility};
-use crate::{ParsedSchema, SchemaModel, avro, json, protobuf};
+use crate::{ErrorType, ParsedSchema, SchemaModel, avro, json, protobuf};
 
 /// A schema with what messages call it, such as `version 2` or `the new schema`.
 #[derive(Debug, Clone, Copy)]
@@ -96,7 +96,8 @@ fn compare(
                 "{} is {expected}, and cannot read the {found} of {}.",
                 reader.label, writer.label
             );
-            reasons.add("", reason, "Keep the format, or use another subject.");
+            let remedy = "Keep the format, or use another subject.";
+            reasons.add(ErrorType::SchemaTypeChanged, "", reason, remedy);
         }
     }
     reasons.finish()

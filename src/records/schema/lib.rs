@@ -6,6 +6,7 @@
 mod avro;
 mod columns;
 mod compatibility;
+mod error_type;
 mod json;
 mod json_text;
 mod limits;
@@ -23,6 +24,7 @@ pub use columns::{CellType, SchemaColumn};
 pub use compatibility::{
     CompatibilityPolicy, LabelledSchema, check_compatibility, check_reader, check_with_policy,
 };
+pub use error_type::ErrorType;
 pub use json::{JsonSchema, JsonViolation};
 pub use json_text::tokens as json_tokens;
 pub use limits::MAX_REASONS;

@@ -1,5 +1,8 @@
 //! Collects the reasons why one schema cannot read the records of another, and bounds the comparison's work.
 
+use std::collections::BTreeSet;
+
+use crate::error_type::{EnclosingTypes, ErrorType};
 use crate::limits::{MAX_COMPARISON_STEPS, MAX_MESSAGE_CHARS, MAX_REASONS};
 use crate::shortened;
 
@@ -12,6 +15,14 @@ pub struct SchemaIncompatibility {
     pub reason: String,
     /// A sentence on what would make them compatible; it may be empty.
     pub remedy: String,
+    error_types: BTreeSet<ErrorType>,
+}
+
+impl SchemaIncompatibility {
+    /// What Confluent's registry calls this incompatibility. There is at least one name.
+    pub fn error_types(&self) -> impl Iterator<Item = ErrorType> {
+        self.error_types.iter().copied()
+    }
 }
 
 /// Which of two schemas is new. A remedy can change only that one.
@@ -25,6 +36,8 @@ pub struct ReasonList<'a> {
     /// The labels of the two schemas.
     pub reader: &'a str,
     pub writer: &'a str,
+    /// The types around those that are being compared.
+    pub enclosing: EnclosingTypes,
     new: NewSchema,
     found: Vec<SchemaIncompatibility>,
     steps: usize,
@@ -35,6 +48,7 @@ impl<'a> ReasonList<'a> {
         ReasonList {
             reader,
             writer,
+            enclosing: EnclosingTypes::default(),
             new,
             found: Vec::new(),
             steps: 0,
@@ -49,17 +63,23 @@ impl<'a> ReasonList<'a> {
         }
     }
 
-    pub fn add(&mut self, field: &str, mut reason: String, remedy: &str) {
+    pub fn add(&mut self, error_type: ErrorType, field: &str, mut reason: String, remedy: &str) {
         if let Some(first) = reason.get_mut(..1) {
             first.make_ascii_uppercase();
         }
-        let found = SchemaIncompatibility {
+        let added = SchemaIncompatibility {
             field: field.to_owned(),
             reason: shortened(&reason, MAX_MESSAGE_CHARS),
             remedy: shortened(remedy, MAX_MESSAGE_CHARS),
+            error_types: self.enclosing.around(error_type),
         };
-        if self.found.len() < MAX_REASONS && !self.found.contains(&found) {
-            self.found.push(found);
+
+        let same = (self.found.iter_mut())
+            .find(|known| known.field == added.field && known.reason == added.reason);
+        if let Some(same) = same {
+            same.error_types.extend(added.error_types);
+        } else if self.found.len() < MAX_REASONS {
+            self.found.push(added);
         }
     }
 
@@ -76,7 +96,9 @@ impl<'a> ReasonList<'a> {
                 "{} and {} are too complex to compare.",
                 self.reader, self.writer
             );
+            self.enclosing = EnclosingTypes::default();
             self.add(
+                ErrorType::ComparisonTooComplex,
                 "",
                 reason,
                 "Simplify the schema, or set the subject's level to NONE.",

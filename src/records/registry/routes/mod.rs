@@ -197,6 +197,7 @@ impl SchemaRegistry {
             parameters: &parameters,
             query,
             body: &request.body,
+            is_own_client: request.application.is_none(),
             records: Vec::new(),
         };
         let error = match handler(&mut context) {

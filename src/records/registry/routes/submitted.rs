@@ -7,7 +7,9 @@ use klar_model::{
     MAX_SCHEMA_BYTES, MAX_SCHEMA_REFERENCES, ReferenceError, SchemaReference, SchemaSource,
     SchemaType,
 };
-use klar_schema::{LabelledSchema, MAX_REASONS, ParsedSchema, check_with_policy};
+use klar_schema::{
+    LabelledSchema, MAX_REASONS, ParsedSchema, SchemaIncompatibility, check_with_policy,
+};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
@@ -344,10 +346,11 @@ impl SubmittedSchema {
                 Ok(ref schema) => {
                     let old = [LabelledSchema { label, schema }];
                     let found = check_with_policy(level, self.config.policy(), new, &old);
-                    reasons.extend(found.into_iter().map(|one| {
-                        let reason = format!("{} {}", one.reason, one.remedy);
-                        reason.trim_end().to_owned()
-                    }));
+                    reasons.extend(
+                        found
+                            .iter()
+                            .flat_map(|reason| self.messages(reason, context.is_own_client)),
+                    );
                 }
                 Err(error) => reasons.push(format!("Cannot parse {label}. {}", error.message())),
             }
@@ -357,5 +360,25 @@ impl SubmittedSchema {
             }
         }
         reasons
+    }
+
+    /// klar's own client gets the plain sentences. Others get them once for each `errorType`, in Confluent's notation.
+    fn messages(&self, found: &SchemaIncompatibility, is_own_client: bool) -> Vec<String> {
+        let sentences = format!("{} {}", found.reason, found.remedy);
+        let sentences = sentences.trim_end();
+        if is_own_client {
+            return vec![sentences.to_owned()];
+        }
+
+        // Test suites match the quotes too, and Confluent's depend on the format. It escapes nothing.
+        let quote = match self.parsed.schema_type() {
+            SchemaType::Avro => '\'',
+            SchemaType::Protobuf | SchemaType::Json => '"',
+        };
+        let messages = found.error_types().map(|error_type| {
+            let name = error_type.name();
+            format!("{{errorType:{quote}{name}{quote}, description:{quote}{sentences}{quote}}}")
+        });
+        messages.collect()
     }
 }

@@ -204,7 +204,7 @@ fn a_setting_without_an_effect_is_refused() {
 fn the_default_context_and_the_cluster_have_routes() {
     let mut registry = LoggedRegistry {
         registry: SchemaRegistry::new("abc").emptied(),
-        log: Vec::new(),
+        ..LoggedRegistry::default()
     };
     registry.register("a", &order(0));
     registry.expect(&[
@@ -242,4 +242,49 @@ fn a_version_is_replaced_unless_a_schema_refers_to_it() {
     assert_eq!(registry.register("new", &imported("long", 8)), 8);
     registry.expect(&[("GET /subjects/new/versions/1/schema", json!("long"))]);
     registry.check_replay();
+}
+
+#[test]
+fn applications_get_error_types_and_klar_gets_plain_sentences() {
+    for (schema_type, old, new, start) in [
+        (
+            "AVRO",
+            r#""long""#,
+            r#""int""#,
+            "{errorType:'TYPE_MISMATCH', description:'The value is long",
+        ),
+        (
+            "PROTOBUF",
+            "message A {}",
+            "message B {}",
+            r#"{errorType:"MESSAGE_REMOVED", description:"Version 1 has"#,
+        ),
+        (
+            "JSON",
+            r#"{"type":"number"}"#,
+            r#"{"type":"integer"}"#,
+            r#"{errorType:"TYPE_NARROWED", description:"The value is"#,
+        ),
+    ] {
+        let mut registry = LoggedRegistry::default();
+        let [old, new] = [old, new].map(|text| json!({"schemaType": schema_type, "schema": text}));
+        assert_eq!(registry.register("a", &old), 1);
+        let refusal = |registry: &mut LoggedRegistry| {
+            let response = registry.send("POST /subjects/a/versions", new.to_string().as_bytes());
+            let error: Value = serde_json::from_str(&response.body).unwrap();
+            error["message"].as_str().unwrap().to_owned()
+        };
+
+        let verdict = registry.call("POST /compatibility/subjects/a/versions?verbose=true", &new);
+        let message = verdict["messages"][0].as_str().unwrap();
+        assert!(message.starts_with(start), "{message}");
+        assert!(refusal(&mut registry).ends_with(message));
+
+        registry.is_own_client = true;
+        let plain = refusal(&mut registry);
+        assert!(
+            !plain.contains("errorType") && plain.ends_with('.'),
+            "{plain}"
+        );
+    }
 }

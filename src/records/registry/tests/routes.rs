@@ -350,7 +350,7 @@ fn a_verdict_lists_up_to_fifty_sentences() {
     assert_eq!(messages.len(), 50);
     let first = messages[0].as_str().unwrap();
     assert!(
-        first.starts_with("The new schema needs the field f0 "),
+        first.contains("The new schema needs the field f0 "),
         "{first}"
     );
 }

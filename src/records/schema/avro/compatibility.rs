@@ -9,14 +9,15 @@ use apache_avro::Schema;
 use apache_avro::schema::{EnumSchema, RecordSchema, UuidSchema};
 
 use super::{AvroSchema, fixed_of};
+use crate::error_type::{EnclosingTypes, ErrorType};
 use crate::reasons::{ReasonList, field_path, listed, place};
 
 struct AvroComparison<'a, 'r> {
     reader: &'a AvroSchema,
     writer: &'a AvroSchema,
     reasons: &'a mut ReasonList<'r>,
-    /// The types that are still to be compared: the reader's, the writer's, and their path.
-    pending: VecDeque<(&'a Schema, &'a Schema, String)>,
+    /// The types that are still to be compared: the reader's, the writer's, their path and the types around them.
+    pending: VecDeque<(&'a Schema, &'a Schema, String, EnclosingTypes)>,
     /// The full names of the pairs of records that have been compared. This ends recursion.
     compared: BTreeSet<(&'a str, &'a str)>,
 }
@@ -26,13 +27,15 @@ pub fn check(reader: &AvroSchema, writer: &AvroSchema, reasons: &mut ReasonList<
         reader,
         writer,
         reasons,
-        pending: VecDeque::from([(&reader.root, &writer.root, String::new())]),
+        pending: VecDeque::new(),
         compared: BTreeSet::new(),
     };
-    while let Some((expected, written, path)) = comparison.pending.pop_front() {
+    comparison.queue(&reader.root, &writer.root, String::new());
+    while let Some((expected, written, path, enclosing)) = comparison.pending.pop_front() {
         if !comparison.reasons.spend(1) {
             break;
         }
+        comparison.reasons.enclosing = enclosing;
         comparison.compare(
             reader.definition(expected),
             writer.definition(written),
@@ -42,7 +45,21 @@ pub fn check(reader: &AvroSchema, writer: &AvroSchema, reasons: &mut ReasonList<
 }
 
 impl<'a> AvroComparison<'a, '_> {
+    fn queue(&mut self, expected: &'a Schema, written: &'a Schema, path: String) {
+        let enclosing = self.reasons.enclosing.clone();
+        self.pending.push_back((expected, written, path, enclosing));
+    }
+
     fn compare(&mut self, expected: &'a Schema, written: &'a Schema, path: &str) {
+        // Of a reader's union, Java reports only that no branch fits, however deep the cause lies.
+        let is_union = matches!(expected, Schema::Union(_));
+        if is_union {
+            self.reasons.enclosing = self
+                .reasons
+                .enclosing
+                .replacing(ErrorType::MissingUnionBranch);
+        }
+
         let (reader_schema, writer_schema) = (self.reader, self.writer);
         let readable: Vec<_> = branches(expected)
             .iter()
@@ -63,7 +80,13 @@ impl<'a> AvroComparison<'a, '_> {
             let same_name = matching.clone().find(|one| one.name() == branch.name());
             match same_name.or_else(|| matching.next()) {
                 Some(found) => self.compare_contents(found, branch, path),
-                None => self.report_mismatch(expected, written, branch, path),
+                None => {
+                    self.report_mismatch(expected, written, branch, path);
+                    // Java also compares the contents of a type that was renamed.
+                    if !is_union {
+                        self.compare_contents(expected, branch, path);
+                    }
+                }
             }
         }
     }
@@ -82,8 +105,15 @@ impl<'a> AvroComparison<'a, '_> {
         let verb = if is_union { "can be" } else { "is" };
         let reason =
             format!("{place} {verb} {found} in {writer}, but {reader} reads only {wanted}.");
+        let is_renamed = stored_type(expected) == stored_type(branch);
+        let error_type = if is_renamed {
+            ErrorType::NameMismatch
+        } else {
+            ErrorType::TypeMismatch
+        };
+
         let remedy = match branch.name() {
-            Some(name) if stored_type(expected) == stored_type(branch) => {
+            Some(name) if is_renamed => {
                 let alias = format!("Keep the name, or add \"aliases\": [\"{name}\"] to the type.");
                 self.reasons.remedy(&alias, "Keep the name.").to_owned()
             }
@@ -96,18 +126,16 @@ impl<'a> AvroComparison<'a, '_> {
             }
             _ => "Keep the type, or use a new field with a default value.".to_owned(),
         };
-        self.reasons.add(path, reason, &remedy);
+        self.reasons.add(error_type, path, reason, &remedy);
     }
 
     fn compare_contents(&mut self, expected: &'a Schema, written: &'a Schema, path: &str) {
         match (expected, written) {
             (Schema::Array(expected), Schema::Array(written)) => {
-                self.pending
-                    .push_back((&expected.items, &written.items, field_path(path, "[]")));
+                self.queue(&expected.items, &written.items, field_path(path, "[]"));
             }
             (Schema::Map(expected), Schema::Map(written)) => {
-                self.pending
-                    .push_back((&expected.types, &written.types, field_path(path, "*")));
+                self.queue(&expected.types, &written.types, field_path(path, "*"));
             }
             (Schema::Record(expected), Schema::Record(written)) => {
                 self.compare_records(expected, written, path)
@@ -124,7 +152,8 @@ impl<'a> AvroComparison<'a, '_> {
                     let reason = format!(
                         "{place} has {found} bytes in {writer}, but {reader} reads {wanted}."
                     );
-                    self.reasons.add(path, reason, "Keep the size.");
+                    self.reasons
+                        .add(ErrorType::FixedSizeMismatch, path, reason, "Keep the size.");
                 }
             }
         }
@@ -155,7 +184,7 @@ impl<'a> AvroComparison<'a, '_> {
             let path = field_path(path, &field.name);
             let mut names = std::iter::once(&field.name).chain(&field.aliases);
             match names.find_map(|name| by_name.get(name)) {
-                Some(found) => self.pending.push_back((&field.schema, &found.schema, path)),
+                Some(found) => self.queue(&field.schema, &found.schema, path),
                 None if field.default.is_some() => {}
                 None => {
                     let reason = format!(
@@ -165,7 +194,14 @@ impl<'a> AvroComparison<'a, '_> {
                         "Give it a default value.",
                         "Keep the field. Only a field with a default value can be removed.",
                     );
-                    self.reasons.add(&path, reason, remedy);
+                    // Java compares an enum that has a default symbol with the writer's whole record.
+                    let error_type = match self.reader.definition(&field.schema) {
+                        Schema::Enum(EnumSchema {
+                            default: Some(_), ..
+                        }) => ErrorType::TypeMismatch,
+                        _ => ErrorType::ReaderFieldMissingDefaultValue,
+                    };
+                    self.reasons.add(error_type, &path, reason, remedy);
                 }
             }
         }
@@ -190,7 +226,8 @@ impl<'a> AvroComparison<'a, '_> {
             "Keep the symbols, or give the enum a default symbol.",
             "Give the enum a default symbol in one version, and add symbols in a later one.",
         );
-        self.reasons.add(path, reason, remedy);
+        self.reasons
+            .add(ErrorType::MissingEnumSymbols, path, reason, remedy);
     }
 }
 

@@ -9,6 +9,7 @@ use prost_reflect::{
 
 use super::lenient::declared_syntax;
 use super::printer::real_oneof;
+use crate::error_type::{EnclosingTypes, ErrorType};
 use crate::reasons::{ReasonList, field_path, listed};
 
 struct ProtoComparison<'a, 'r> {
@@ -37,6 +38,13 @@ pub fn check(reader: &FileDescriptor, writer: &FileDescriptor, reasons: &mut Rea
         {
             break;
         }
+
+        // A change in an imported message also counts as a change of the field that leads to it.
+        let mut enclosing = EnclosingTypes::default();
+        if expected.parent_file() != *reader || written.parent_file() != *writer {
+            enclosing = enclosing.adding(ErrorType::FieldNamedTypeChanged);
+        }
+        comparison.reasons.enclosing = enclosing;
         comparison.compare_messages(&expected, &written);
     }
 }
@@ -85,6 +93,7 @@ impl ProtoComparison<'_, '_> {
                 });
             let reason = format!("{reader} has {wanted}, but {writer} has {found}.");
             self.reasons.add(
+                ErrorType::PackageChanged,
                 "",
                 reason,
                 "Keep the package: it is part of every message's name.",
@@ -114,7 +123,8 @@ impl ProtoComparison<'_, '_> {
                         "Keep the message.",
                         "Use a BACKWARD level, which allows new messages.",
                     );
-                    self.reasons.add(name, reason, remedy);
+                    self.reasons
+                        .add(ErrorType::MessageRemoved, name, reason, remedy);
                 }
             }
         }
@@ -136,7 +146,8 @@ impl ProtoComparison<'_, '_> {
                 let remedy = self
                     .reasons
                     .remedy("Make it optional.", "Keep the field required.");
-                self.reasons.add(&path, reason, remedy);
+                self.reasons
+                    .add(ErrorType::RequiredFieldAdded, &path, reason, remedy);
             }
             if let Some(found) = found {
                 self.compare_fields(&field, &found, &path);
@@ -148,7 +159,8 @@ impl ProtoComparison<'_, '_> {
                 let reason =
                     format!("{writer} requires the field {path}, but {reader} does not have it.");
                 let remedy = self.reasons.remedy("Keep the field.", "Make it optional.");
-                self.reasons.add(&path, reason, remedy);
+                self.reasons
+                    .add(ErrorType::RequiredFieldRemoved, &path, reason, remedy);
             }
         }
         for oneof in expected.oneofs().filter(|oneof| !oneof.is_synthetic()) {
@@ -168,23 +180,24 @@ impl ProtoComparison<'_, '_> {
         );
         let labels =
             (is_number.then(|| written_label(expected).zip(written_label(written)))).flatten();
-        if !self.compare_types(expected, written) {
+        let mismatches = self.compare_types(expected, written);
+        if !mismatches.is_empty() {
             let ReasonList { reader, writer, .. } = *self.reasons;
             let (number, wanted, found) =
                 (expected.number(), describe(expected), describe(written));
             let reason = format!(
                 "the field {path} (number {number}) is {found} in {writer}, but {reader} reads it as {wanted}."
             );
-            self.reasons.add(
-                path,
-                reason,
-                "Keep the type, or give the field a new number.",
-            );
+            let remedy = "Keep the type, or give the field a new number.";
+            for error_type in mismatches {
+                self.reasons.add(error_type, path, reason.clone(), remedy);
+            }
         } else if let Some((wanted, found)) = labels.filter(|(wanted, found)| wanted != found) {
             let ReasonList { reader, writer, .. } = *self.reasons;
             let reason =
                 format!("the field {path} is {found} in {writer}, but {wanted} in {reader}.");
             self.reasons.add(
+                ErrorType::FieldNumericLabelChanged,
                 path,
                 reason,
                 "Keep the label, or give the field a new number.",
@@ -192,25 +205,42 @@ impl ProtoComparison<'_, '_> {
         }
     }
 
-    /// Whether the types match. The contents of messages are compared later.
-    fn compare_types(&mut self, expected: &FieldDescriptor, written: &FieldDescriptor) -> bool {
-        let (Kind::Message(wanted), Kind::Message(found)) = (expected.kind(), written.kind())
-        else {
-            return encoding(&expected.kind()) == encoding(&written.kind());
+    /// How the types differ; those of a map can in both key and value. The contents of messages are compared later.
+    fn compare_types(
+        &mut self,
+        expected: &FieldDescriptor,
+        written: &FieldDescriptor,
+    ) -> Vec<ErrorType> {
+        let (wanted, found) = match (expected.kind(), written.kind()) {
+            (Kind::Message(wanted), Kind::Message(found))
+                if expected.is_map() == written.is_map() =>
+            {
+                (wanted, found)
+            }
+            (Kind::Message(_), _) | (_, Kind::Message(_)) => {
+                return vec![ErrorType::FieldKindChanged];
+            }
+            (wanted, found) if encoding(&wanted) == encoding(&found) => return Vec::new(),
+            _ => return vec![ErrorType::FieldScalarKindChanged],
         };
-        if expected.is_map() && written.is_map() {
+
+        if expected.is_map() {
             let parts = |entry: &MessageDescriptor| {
                 [entry.map_entry_key_field(), entry.map_entry_value_field()]
             };
-            let mut pairs = parts(&wanted).into_iter().zip(parts(&found));
-            return pairs.all(|(expected, written)| self.compare_types(&expected, &written));
+            let pairs = parts(&wanted).into_iter().zip(parts(&found));
+            return pairs
+                .flat_map(|(expected, written)| self.compare_types(&expected, &written))
+                .collect();
         }
-        let has_same_name =
-            local_name(&wanted) == local_name(&found) && expected.is_map() == written.is_map();
-        if has_same_name {
-            self.queue(wanted, found);
+
+        if local_name(&wanted) != local_name(&found) {
+            return vec![ErrorType::FieldNamedTypeChanged];
         }
-        has_same_name && expected.is_group() == written.is_group()
+        self.queue(wanted, found);
+        Vec::from_iter(
+            (expected.is_group() != written.is_group()).then_some(ErrorType::FieldKindChanged),
+        )
     }
 
     fn compare_oneof(
@@ -237,7 +267,11 @@ impl ProtoComparison<'_, '_> {
                 "Move at most one existing field, and only into a new oneof.",
                 "Keep the fields in the oneof.",
             );
-            self.reasons.add(&path, reason, remedy);
+            let error_type = match moved.len() {
+                1 => ErrorType::FieldMovedToExistingOneof,
+                _ => ErrorType::MultipleFieldsMovedToOneof,
+            };
+            self.reasons.add(error_type, &path, reason, remedy);
         }
         self.reasons.spend(written.oneofs().len());
         let numbers: BTreeSet<u32> = oneof.fields().map(|field| field.number()).collect();
@@ -254,8 +288,12 @@ impl ProtoComparison<'_, '_> {
                     "Keep the field in the oneof.",
                     "Add the field outside the oneof, or use a BACKWARD level.",
                 );
-                self.reasons
-                    .add(&field_path(message, field), reason, remedy);
+                self.reasons.add(
+                    ErrorType::OneofFieldRemoved,
+                    &field_path(message, field),
+                    reason,
+                    remedy,
+                );
             }
         }
     }

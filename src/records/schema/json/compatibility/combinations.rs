@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use super::forms::SchemaForm::{self, AllOf, AnyOf, OneOf};
 use super::forms::SchemaPart;
 use super::{JsonComparison, SchemaPair, may_fit};
+use crate::error_type::ErrorType;
 use crate::reasons::{ReasonList, place};
 
 /// Equal for members that are written in the same way.
@@ -71,10 +72,13 @@ impl<'a> JsonComparison<'a, '_> {
         let mut candidates: Vec<_> = members.into_iter().map(with).collect();
         candidates.retain(|(expected, written)| is_one_enough && may_fit(*expected, *written));
         match candidates[..] {
-            [] => self.report_forms(pair),
-            [(expected, written)] => self.queue(expected, written, &pair.path),
+            [] => self.report_forms(ErrorType::TypeChanged, pair),
+            [(expected, written)] => {
+                let enclosing = pair.enclosing.replacing(ErrorType::TypeChanged);
+                self.queue_within(enclosing, expected, written, &pair.path);
+            }
             _ if (candidates.iter()).any(|(expected, written)| self.fits(*expected, *written)) => {}
-            _ => self.report_members(pair),
+            _ => self.report_members(ErrorType::TypeChanged, pair),
         }
     }
 
@@ -103,14 +107,19 @@ impl<'a> JsonComparison<'a, '_> {
             || (written.len() == 1 && (expected.len() == 1 || wanted == OneOf))
             || (expected.len() == 1 && found == AllOf);
         if !is_same_kind {
-            return self.report_forms(pair);
+            return self.report_forms(ErrorType::CombinedTypeChanged, pair);
         }
+
         let is_reader_shorter = expected.len() < written.len();
-        if (is_reader_shorter && found != AllOf)
-            || (expected.len() > written.len() && wanted == AllOf)
-        {
-            return self.report_members(pair);
+        if is_reader_shorter && found != AllOf {
+            self.report_members(ErrorType::SumTypeNarrowed, pair);
+        } else if expected.len() > written.len() && wanted == AllOf {
+            self.report_members(ErrorType::ProductTypeExtended, pair);
         }
+        if self.has_trial_failed {
+            return;
+        }
+
         let (shorter, longer) = if is_reader_shorter {
             (expected, written)
         } else {
@@ -125,7 +134,10 @@ impl<'a> JsonComparison<'a, '_> {
         if let Some(partners) = lists.forced_partners() {
             for (short, long) in partners.into_iter().enumerate() {
                 let (expected, written) = lists.pair(short, long);
-                self.queue(expected, written, &pair.path);
+                let enclosing = pair
+                    .enclosing
+                    .replacing(ErrorType::CombinedTypeSubschemasChanged);
+                self.queue_within(enclosing, expected, written, &pair.path);
             }
             return;
         }
@@ -145,7 +157,7 @@ impl<'a> JsonComparison<'a, '_> {
             .into_iter()
             .all(|short| self.find_partner(&lists, short, &mut owners))
         {
-            self.report_members(pair);
+            self.report_members(ErrorType::CombinedTypeSubschemasChanged, pair);
         }
     }
 
@@ -190,7 +202,7 @@ impl<'a> JsonComparison<'a, '_> {
         false
     }
 
-    fn report_members(&mut self, pair: &SchemaPair<'a>) {
+    fn report_members(&mut self, error_type: ErrorType, pair: &SchemaPair<'a>) {
         let ReasonList { reader, writer, .. } = *self.reasons;
         let (place, wanted, found) = (
             place(&pair.path),
@@ -204,6 +216,6 @@ impl<'a> JsonComparison<'a, '_> {
             "Keep every alternative, and add no restriction.",
             "Keep every restriction, and do not add or widen an alternative.",
         ];
-        self.report(&pair.path, reason, remedies);
+        self.report(error_type, &pair.path, reason, remedies);
     }
 }

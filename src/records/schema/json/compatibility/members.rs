@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::forms::{SchemaForm, SchemaPart};
 use super::{JsonComparison, SchemaPair};
+use crate::error_type::ErrorType::{self, *};
 use crate::limits::MAX_PATTERN_BYTES;
 use crate::reasons::{ReasonList, field_path, place};
 
@@ -20,6 +21,20 @@ enum UnlistedMember<'a> {
 }
 
 use UnlistedMember::{Allowed, Described, Forbidden};
+
+/// What it is called if only one side lists a member, by what the other side says about unlisted members.
+struct MemberErrorTypes {
+    added_to_open: ErrorType,
+    removed_from_closed: ErrorType,
+    /// For an added and for a removed member that does not fit a subschema.
+    not_covered: Option<[ErrorType; 2]>,
+}
+
+const ITEM_ERROR_TYPES: MemberErrorTypes = MemberErrorTypes {
+    added_to_open: ItemAddedToOpen,
+    removed_from_closed: ItemRemovedFromClosed,
+    not_covered: Some([ItemAddedNotCovered, ItemRemovedNotCovered]),
+};
 
 /// By `additionalProperties`, `additionalItems` or `items`.
 fn additional<'a>(part: SchemaPart<'a>, keyword: &str) -> UnlistedMember<'a> {
@@ -101,7 +116,13 @@ impl<'a> JsonComparison<'a, '_> {
                 [None, _] => self.unlisted_property(pair.expected, name),
                 _ => Allowed,
             };
-            if is_needed && members[0].is_some_and(|expected| !expected.has_default()) {
+            let lacks_default = members[0].is_some_and(|expected| !expected.has_default());
+            if is_needed && lacks_default {
+                let error_type = match (members[1], unlisted) {
+                    (Some(_), _) => RequiredAttributeAdded,
+                    (None, Allowed) => RequiredPropertyAddedToOpen,
+                    (None, _) => RequiredPropertyAddedToUnopen,
+                };
                 let reason = format!(
                     "{reader} requires the field {path}, but records of {writer} may lack it."
                 );
@@ -109,7 +130,7 @@ impl<'a> JsonComparison<'a, '_> {
                     "Make it optional, or give it a default value.",
                     "Keep the field required.",
                 ];
-                self.report(&path, reason, remedies);
+                self.report(error_type, &path, reason, remedies);
             }
             if !self.is_lenient
                 || matches!(
@@ -117,13 +138,34 @@ impl<'a> JsonComparison<'a, '_> {
                     ([Some(_), Some(_)], _) | (_, Described(_))
                 )
             {
-                self.compare_member(members, unlisted, &path);
+                let error_types = self.property_error_types(is_needed, lacks_default);
+                self.compare_member(members, unlisted, &error_types, &path);
             }
         }
         self.compare_dependencies(pair);
         let keyword = "additionalProperties";
-        self.compare_unlisted(pair, keyword, sides.map(|side| additional(side, keyword)));
-        self.compare_unevaluated(pair, "unevaluatedProperties");
+        let error_types = [AdditionalPropertiesRemoved, AdditionalPropertiesNarrowed];
+        self.compare_unlisted(
+            pair,
+            keyword,
+            error_types,
+            sides.map(|side| additional(side, keyword)),
+        );
+        let error_types = [UnevaluatedPropertiesRemoved, UnevaluatedPropertiesNarrowed];
+        self.compare_unevaluated(pair, "unevaluatedProperties", error_types);
+    }
+
+    fn property_error_types(&self, is_required: bool, lacks_default: bool) -> MemberErrorTypes {
+        MemberErrorTypes {
+            added_to_open: match (is_required, lacks_default) {
+                (true, true) => RequiredPropertyAddedToOpen,
+                (true, false) => RequiredPropertyWithDefaultAddedToOpen,
+                (false, _) => OptionalPropertyAddedToOpen,
+            },
+            removed_from_closed: PropertyRemovedFromClosed,
+            not_covered: (!self.is_lenient)
+                .then_some([PropertyAddedNotCovered, PropertyRemovedNotCovered]),
+        }
     }
 
     fn unlisted_property(&mut self, object: SchemaPart<'a>, name: &str) -> UnlistedMember<'a> {
@@ -156,13 +198,21 @@ impl<'a> JsonComparison<'a, '_> {
         &mut self,
         members: [Option<SchemaPart<'a>>; 2],
         unlisted: UnlistedMember<'a>,
+        error_types: &MemberErrorTypes,
         path: &str,
     ) {
         let ReasonList { reader, writer, .. } = *self.reasons;
         match (members, unlisted) {
-            ([Some(expected), Some(written)], _)
-            | ([Some(expected), None], Described(written))
-            | ([None, Some(written)], Described(expected)) => self.queue(expected, written, path),
+            ([Some(expected), Some(written)], _) => self.queue(expected, written, path),
+            ([Some(expected), None], Described(written))
+            | ([None, Some(written)], Described(expected)) => {
+                let enclosing = match (error_types.not_covered, members[0]) {
+                    (Some([added, _]), Some(_)) => self.reasons.enclosing.adding(added),
+                    (Some([_, removed]), None) => self.reasons.enclosing.adding(removed),
+                    (None, _) => self.reasons.enclosing.clone(),
+                };
+                self.queue_within(enclosing, expected, written, path);
+            }
             ([Some(expected), None], Allowed) if expected.form != SchemaForm::Anything => {
                 let reason = format!(
                     "{writer} allows anything that it does not list, so its records may have a field {path} that does \
@@ -174,13 +224,19 @@ impl<'a> JsonComparison<'a, '_> {
                     "A property can be added only to an object that had \"additionalProperties\": false. \
                      Use the level FORWARD, the compatibilityPolicy LENIENT, or a new subject."
                 };
-                self.report(path, reason, [close, "Keep the field."]);
+                self.report(
+                    error_types.added_to_open,
+                    path,
+                    reason,
+                    [close, "Keep the field."],
+                );
             }
             ([None, Some(written)], Forbidden) if written.form != SchemaForm::Nothing => {
                 let reason = format!(
                     "records of {writer} can have the field {path}, but {reader} does not list it."
                 );
                 self.report(
+                    error_types.removed_from_closed,
                     path,
                     reason,
                     [
@@ -193,11 +249,13 @@ impl<'a> JsonComparison<'a, '_> {
         }
     }
 
-    /// Compares what the reader and the writer say with `keyword` about the members that they do not list.
+    /// Compares what the reader and the writer say with `keyword` about the members that they do not list. The error
+    /// types are for a reader that forbids them, and for one that restricts them.
     fn compare_unlisted(
         &mut self,
         pair: &SchemaPair<'a>,
         keyword: &str,
+        [removed, narrowed]: [ErrorType; 2],
         sides: [UnlistedMember<'a>; 2],
     ) {
         let is_object = pair.expected.form == SchemaForm::Object;
@@ -214,7 +272,9 @@ impl<'a> JsonComparison<'a, '_> {
                 let reason = format!(
                     "{reader} restricts {place} with \"{keyword}\" in a way that {writer} does not."
                 );
+                let is_closed = matches!(sides[0], Forbidden);
                 self.report(
+                    if is_closed { removed } else { narrowed },
                     &pair.path,
                     reason,
                     [
@@ -226,14 +286,19 @@ impl<'a> JsonComparison<'a, '_> {
         }
     }
 
-    fn compare_unevaluated(&mut self, pair: &SchemaPair<'a>, keyword: &str) {
+    fn compare_unevaluated(
+        &mut self,
+        pair: &SchemaPair<'a>,
+        keyword: &str,
+        error_types: [ErrorType; 2],
+    ) {
         let sides = [pair.expected, pair.written];
         // Adding the keyword counts as a restriction, even if it allows everything.
         let sides = match sides.map(|side| side.child(keyword)) {
-            [Some(_), None] => [Forbidden, Allowed],
+            [Some(added), None] if added.form != SchemaForm::Nothing => [Described(added), Allowed],
             _ => sides.map(|side| unevaluated(side, keyword)),
         };
-        self.compare_unlisted(pair, keyword, sides);
+        self.compare_unlisted(pair, keyword, error_types, sides);
     }
 
     fn compare_dependencies(&mut self, pair: &SchemaPair<'a>) {
@@ -246,19 +311,29 @@ impl<'a> JsonComparison<'a, '_> {
             let mut written = KEYWORDS
                 .into_iter()
                 .filter_map(|one| pair.written.keyword(one)?.get(name));
-            match (
-                expected,
-                written.find(|one| one.is_array() == expected.is_array()),
-            ) {
+            let written = written.find(|one| one.is_array() == expected.is_array());
+            match (expected, written) {
                 (Value::Array(expected), None) if expected.is_empty() => {}
                 (Value::Array(expected), Some(Value::Array(written)))
                     if names(expected).is_subset(&names(written)) => {}
                 (Value::Array(_), _) | (_, None) => {
+                    let error_type = match (expected.as_array(), written.and_then(Value::as_array))
+                    {
+                        (None, _) => DependencySchemaAdded,
+                        (_, None) => DependencyArrayAdded,
+                        (Some(expected), Some(written))
+                            if names(expected).is_superset(&names(written)) =>
+                        {
+                            DependencyArrayExtended
+                        }
+                        _ => DependencyArrayChanged,
+                    };
                     let path = field_path(&pair.path, name);
                     let reason = format!(
                         "the field {path} has a dependency in {reader} that it lacks in {writer}."
                     );
                     self.report(
+                        error_type,
                         &path,
                         reason,
                         ["Do not add a dependency.", "Keep the dependency."],
@@ -281,7 +356,9 @@ impl<'a> JsonComparison<'a, '_> {
             (Some(expected), Some(written)) => {
                 self.queue(expected, written, &field_path(&pair.path, "[]"))
             }
-            (Some(_), None) => self.compare_unlisted(pair, "items", [Forbidden, Allowed]),
+            (Some(_), None) => {
+                self.compare_unlisted(pair, "items", [SchemaAdded; 2], [Forbidden, Allowed])
+            }
             (None, _) => {}
         }
         let (shorter, rest) = if expected.first.len() < written.first.len() {
@@ -302,6 +379,7 @@ impl<'a> JsonComparison<'a, '_> {
             self.compare_member(
                 members,
                 unlisted,
+                &ITEM_ERROR_TYPES,
                 &field_path(&pair.path, &format!("[{position}]")),
             );
         }
@@ -310,7 +388,9 @@ impl<'a> JsonComparison<'a, '_> {
         } else {
             "additionalItems"
         };
-        self.compare_unlisted(pair, keyword, [expected.rest, written.rest]);
-        self.compare_unevaluated(pair, "unevaluatedItems");
+        let error_types = [AdditionalItemsRemoved, AdditionalItemsNarrowed];
+        self.compare_unlisted(pair, keyword, error_types, [expected.rest, written.rest]);
+        let error_types = [UnevaluatedItemsRemoved, UnevaluatedItemsNarrowed];
+        self.compare_unevaluated(pair, "unevaluatedItems", error_types);
     }
 }

@@ -15,6 +15,7 @@ use regex::Regex;
 
 use self::forms::{PartKey, SchemaForm, SchemaPart};
 use super::JsonSchema;
+use crate::error_type::{EnclosingTypes, ErrorType};
 use crate::limits::MAX_CHOICE_DEPTH;
 use crate::reasons::{ReasonList, place};
 
@@ -23,6 +24,7 @@ struct SchemaPair<'a> {
     expected: SchemaPart<'a>,
     written: SchemaPart<'a>,
     path: String,
+    enclosing: EnclosingTypes,
 }
 
 type PairKey = (PartKey, PartKey);
@@ -101,6 +103,16 @@ fn may_fit(expected: SchemaPart<'_>, written: SchemaPart<'_>) -> bool {
 
 impl<'a> JsonComparison<'a, '_> {
     fn queue(&mut self, expected: SchemaPart<'a>, written: SchemaPart<'a>, path: &str) {
+        self.queue_within(self.reasons.enclosing.clone(), expected, written, path);
+    }
+
+    fn queue_within(
+        &mut self,
+        enclosing: EnclosingTypes,
+        expected: SchemaPart<'a>,
+        written: SchemaPart<'a>,
+        path: &str,
+    ) {
         let (expected, written) = (expected.resolved(), written.resolved());
         let key = (expected.key(), written.key());
         if self.reasons.spend(1) && self.assumed.insert(key) {
@@ -110,6 +122,7 @@ impl<'a> JsonComparison<'a, '_> {
                 expected,
                 written,
                 path,
+                enclosing,
             });
         }
     }
@@ -123,17 +136,27 @@ impl<'a> JsonComparison<'a, '_> {
             {
                 return;
             }
+            // A trial runs in the middle of another pair, and reports nothing.
+            if self.trial_depth == 0 {
+                self.reasons.enclosing = pair.enclosing.clone();
+            }
             self.compare(&pair);
         }
     }
 
     /// The remedies are for a new reader and for a new writer.
-    fn report(&mut self, path: &str, reason: String, [for_reader, for_writer]: [&str; 2]) {
+    fn report(
+        &mut self,
+        error_type: ErrorType,
+        path: &str,
+        reason: String,
+        [for_reader, for_writer]: [&str; 2],
+    ) {
         if self.trial_depth > 0 {
             self.has_trial_failed = true;
         } else {
             let remedy = self.reasons.remedy(for_reader, for_writer);
-            self.reasons.add(path, reason, remedy);
+            self.reasons.add(error_type, path, reason, remedy);
         }
     }
 
@@ -178,10 +201,12 @@ impl<'a> JsonComparison<'a, '_> {
             (true, false) | (false, true) => return self.compare_with_members(pair),
             (false, false) => {}
         }
-        if expected.form.family() != written.form.family()
-            || (expected.form, written.form) == (SchemaForm::Integer, SchemaForm::Number)
-        {
-            return self.report_forms(pair);
+        if expected.form.family() != written.form.family() {
+            return self.report_forms(ErrorType::TypeChanged, pair);
+        }
+
+        if (expected.form, written.form) == (SchemaForm::Integer, SchemaForm::Number) {
+            self.report_forms(ErrorType::TypeNarrowed, pair);
         }
         self.compare_restrictions(pair);
         match expected.form {
@@ -192,7 +217,7 @@ impl<'a> JsonComparison<'a, '_> {
         }
     }
 
-    fn report_forms(&mut self, pair: &SchemaPair<'a>) {
+    fn report_forms(&mut self, error_type: ErrorType, pair: &SchemaPair<'a>) {
         let ReasonList { reader, writer, .. } = *self.reasons;
         let (place, wanted, found) = (
             place(&pair.path),
@@ -201,7 +226,7 @@ impl<'a> JsonComparison<'a, '_> {
         );
         let reason = format!("{place} is {found} in {writer}, but {reader} accepts only {wanted}.");
         let remedies = ["Keep the type, or allow both with anyOf.", "Keep the type."];
-        self.report(&pair.path, reason, remedies);
+        self.report(error_type, &pair.path, reason, remedies);
     }
 
     fn compare_negations(&mut self, pair: &SchemaPair<'a>) {
@@ -217,6 +242,7 @@ impl<'a> JsonComparison<'a, '_> {
             let reason =
                 format!("the \"not\" of {place} excludes values in {reader} that {writer} allows.");
             self.report(
+                ErrorType::NotTypeExtended,
                 &pair.path,
                 reason,
                 ["Do not exclude more.", "Keep excluding them."],

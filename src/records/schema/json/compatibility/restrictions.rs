@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::forms::{SchemaForm, SchemaPart};
 use super::{JsonComparison, SchemaPair};
+use crate::error_type::ErrorType::{self, *};
 use crate::reasons::{ReasonList, listed, place};
 
 /// Whether the reader's value of a keyword is compatible with another value of the writer.
@@ -21,23 +22,25 @@ const DIVISOR: KeywordRule = |expected, written| {
         || (expected.trunc() < written.trunc() && written.trunc() % expected.trunc() == 0.0)
 };
 
-const RULES: [(SchemaForm, &str, KeywordRule); 16] = [
-    (SchemaForm::Number, "minimum", LOWER),
-    (SchemaForm::Number, "maximum", UPPER),
-    (SchemaForm::Number, "exclusiveMinimum", LOWER),
-    (SchemaForm::Number, "exclusiveMaximum", UPPER),
-    (SchemaForm::Number, "multipleOf", DIVISOR),
-    (SchemaForm::String, "minLength", LOWER),
-    (SchemaForm::String, "maxLength", UPPER),
-    (SchemaForm::String, "pattern", EQUAL),
-    (SchemaForm::Array, "minItems", LOWER),
-    (SchemaForm::Array, "maxItems", UPPER),
-    (SchemaForm::Array, "minContains", LOWER),
-    (SchemaForm::Array, "maxContains", UPPER),
-    (SchemaForm::Array, "uniqueItems", EQUAL),
-    (SchemaForm::Object, "minProperties", LOWER),
-    (SchemaForm::Object, "maxProperties", UPPER),
-    (SchemaForm::Const, "const", EQUAL),
+/// The last two columns are for a writer without the keyword, and for one whose value breaks the rule.
+#[rustfmt::skip]
+const RULES: [(SchemaForm, &str, KeywordRule, ErrorType, ErrorType); 16] = [
+    (SchemaForm::Number, "minimum", LOWER, MinimumAdded, MinimumIncreased),
+    (SchemaForm::Number, "maximum", UPPER, MaximumAdded, MaximumDecreased),
+    (SchemaForm::Number, "exclusiveMinimum", LOWER, ExclusiveMinimumAdded, ExclusiveMinimumIncreased),
+    (SchemaForm::Number, "exclusiveMaximum", UPPER, ExclusiveMaximumAdded, ExclusiveMaximumDecreased),
+    (SchemaForm::Number, "multipleOf", DIVISOR, MultipleOfAdded, MultipleOfChanged),
+    (SchemaForm::String, "minLength", LOWER, MinLengthAdded, MinLengthIncreased),
+    (SchemaForm::String, "maxLength", UPPER, MaxLengthAdded, MaxLengthDecreased),
+    (SchemaForm::String, "pattern", EQUAL, PatternAdded, PatternChanged),
+    (SchemaForm::Array, "minItems", LOWER, MinItemsAdded, MinItemsIncreased),
+    (SchemaForm::Array, "maxItems", UPPER, MaxItemsAdded, MaxItemsDecreased),
+    (SchemaForm::Array, "minContains", LOWER, MinContainsAdded, MinContainsIncreased),
+    (SchemaForm::Array, "maxContains", UPPER, MaxContainsAdded, MaxContainsDecreased),
+    (SchemaForm::Array, "uniqueItems", EQUAL, UniqueItemsAdded, UniqueItemsAdded),
+    (SchemaForm::Object, "minProperties", LOWER, MinPropertiesAdded, MinPropertiesIncreased),
+    (SchemaForm::Object, "maxProperties", UPPER, MaxPropertiesAdded, MaxPropertiesDecreased),
+    (SchemaForm::Const, "const", EQUAL, EnumArrayChanged, EnumArrayChanged),
 ];
 
 fn restriction(part: SchemaPart<'_>, keyword: &str) -> Option<Value> {
@@ -56,7 +59,7 @@ impl<'a> JsonComparison<'a, '_> {
     pub(super) fn compare_restrictions(&mut self, pair: &SchemaPair<'a>) {
         let ReasonList { reader, writer, .. } = *self.reasons;
         let (place, form) = (place(&pair.path), pair.expected.form.family());
-        for (_, keyword, rule) in RULES.into_iter().filter(|rule| rule.0 == form) {
+        for (_, keyword, rule, added, changed) in RULES.into_iter().filter(|rule| rule.0 == form) {
             let Some(expected) = restriction(pair.expected, keyword) else {
                 continue;
             };
@@ -67,6 +70,13 @@ impl<'a> JsonComparison<'a, '_> {
             if written.as_ref() == Some(&expected) || numbers.is_some_and(|(a, b)| rule(a, b)) {
                 continue;
             }
+
+            let is_multiple = numbers.is_some_and(|(a, b)| a.trunc() % b.trunc() == 0.0);
+            let error_type = match written {
+                None => added,
+                Some(_) if changed == MultipleOfChanged && is_multiple => MultipleOfExpanded,
+                Some(_) => changed,
+            };
             let found = written.map_or(format!("no {keyword}"), |one| format!("{keyword} {one}"));
             let reason =
                 format!("{place} has {keyword} {expected} in {reader}, but {found} in {writer}.");
@@ -74,7 +84,7 @@ impl<'a> JsonComparison<'a, '_> {
                 "Do not add or tighten the restriction.",
                 "Keep the restriction.",
             ];
-            self.report(&pair.path, reason, remedies);
+            self.report(error_type, &pair.path, reason, remedies);
         }
         if form == SchemaForm::Enum {
             let texts = |part: SchemaPart<'a>| part.list("enum").iter().map(Value::to_string);
@@ -83,10 +93,17 @@ impl<'a> JsonComparison<'a, '_> {
                 .filter(|one| !allowed.contains(one))
                 .collect();
             if !unknown.is_empty() {
+                let possible: BTreeSet<String> = texts(pair.written).collect();
+                let error_type = if allowed.is_subset(&possible) {
+                    EnumArrayNarrowed
+                } else {
+                    EnumArrayChanged
+                };
                 let unknown = listed(&unknown);
                 let reason =
                     format!("{place} can be {unknown} in {writer}, which {reader} does not allow.");
                 self.report(
+                    error_type,
                     &pair.path,
                     reason,
                     ["Keep allowing these values.", "Do not allow more values."],
