@@ -29,6 +29,7 @@ pub fn ignored_options_notice(options: &GlobalOptions) -> Option<Failure> {
         ("--secure", options.secure),
         ("--secure-only", options.secure_only),
         ("--durability", options.durability != DurabilityChoice::Os),
+        ("--strict", options.strict),
         ("--set", !options.settings.is_empty()),
         ("--registry", options.registry.is_some()),
         ("--start", options.start.is_some()),

@@ -98,7 +98,7 @@ struct CliArguments {
     #[arg(long, value_name = "FILE", conflicts_with = "replay")]
     config: Option<PathBuf>,
     /// Replay a recording saved from klar's window; starts no broker
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["data_dir", "ephemeral", "brokers", "port", "listen", "advertise", "durability", "settings", "registry", "plain_registry", "start", "racks", "secure", "secure_only", "saved"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["data_dir", "ephemeral", "brokers", "port", "listen", "advertise", "durability", "settings", "registry", "plain_registry", "start", "racks", "strict", "secure", "secure_only", "saved"])]
     replay: Option<PathBuf>,
     /// Show the reason for a failed start in a window; the desktop entry passes this
     #[cfg(feature = "window")]
@@ -164,6 +164,7 @@ const START_OPTIONS: &[&str] = &[
     "plain_registry",
     "start",
     "racks",
+    "strict",
     "secure",
     "secure_only",
 ];
@@ -193,6 +194,10 @@ const CHECK_OPTIONS: &[(&str, &str)] = &[
     (
         "registry",
         "Run a schema registry, whose URL is in SCHEMA_REGISTRY_URL and in place of {registry} [default port: 8081, or the next free one]",
+    ),
+    (
+        "strict",
+        "Give the brokers Apache Kafka's timeouts, delays and temporary errors; the check takes longer",
     ),
 ];
 

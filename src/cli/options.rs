@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use klar_broker::security_configs::is_secret_config;
-use klar_broker::{RACKS_SETTING, parse_racks};
+use klar_broker::{RACKS_SETTING, STRICT_SETTING, parse_racks};
 use klar_cluster::{ClusterConfig, ExternalListener, MAX_BROKERS, StartExtras};
 use klar_model::{Command, Durability, StartFrom, UserPassword};
 use klar_start_file::StartFile;
@@ -53,6 +53,9 @@ pub struct GlobalOptions {
     /// When records are written and synced to disk
     #[arg(long, value_enum, global = true, default_value = "os")]
     pub durability: DurabilityChoice,
+    /// Respond as Apache Kafka does: with its timeouts and delays, and with the temporary errors that klar otherwise waits out
+    #[arg(long, global = true)]
+    pub strict: bool,
     /// A broker configuration by Kafka's name; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE", global = true, value_parser = parse_setting)]
     pub settings: Vec<(String, String)>,
@@ -115,6 +118,12 @@ impl GlobalOptions {
         Ok(Some(Command::ApplyStart { from }))
     }
 
+    /// The setting that `--strict` stands for, if it is given. It overrides every other source of settings.
+    pub fn strict_setting(&self) -> Option<(String, String)> {
+        self.strict
+            .then(|| (STRICT_SETTING.to_owned(), "true".to_owned()))
+    }
+
     /// The cluster to start. The start file adds brokers and settings. Applying it would override a conflicting
     /// `--set`, so a conflict is an error.
     pub fn start_request(&self) -> Result<StartRequest, String> {
@@ -148,6 +157,7 @@ impl GlobalOptions {
         let settings = environment.settings.into_iter().chain(file.settings);
         let racks = self.racks.clone();
         let settings = settings.chain(racks.map(|list| (RACKS_SETTING.to_owned(), list)));
+        let settings = settings.chain(self.settings.iter().cloned());
         let data_dir = if self.ephemeral {
             None
         } else {
@@ -163,7 +173,7 @@ impl GlobalOptions {
                 DurabilityChoice::Batch => Durability::Batch,
                 DurabilityChoice::Memory => Durability::Memory,
             },
-            settings: settings.chain(self.settings.iter().cloned()).collect(),
+            settings: settings.chain(self.strict_setting()).collect(),
             stay_after_crash: false,
         };
         let extras = StartExtras {

@@ -51,6 +51,7 @@ pub(crate) fn dispatch_request(broker: &mut Broker, now: Time, id: ConnectionId,
     let mut peer = local;
     // Only loopback requests have no connection.
     let mut principal = KafkaPrincipal::Internal;
+    let mut is_strict = false;
     if let Some(connection) = broker.connections.get_mut(id) {
         let (api, version) = (header.api_key, header.api_version);
         connection.on_request(now, api, version, header.client_id.as_deref());
@@ -59,10 +60,12 @@ pub(crate) fn dispatch_request(broker: &mut Broker, now: Time, id: ConnectionId,
         }
         (local, peer) = (connection.info.local, connection.info.peer);
         principal = connection.principal.clone();
+        is_strict = broker.node.settings.is_strict && !connection.is_from_broker();
     }
     let origin = (config.listener_for(local), peer.ip().to_canonical());
     let mut context = RequestContext::new(now, id, origin, &header, route);
     context.principal = principal;
+    context.is_strict = is_strict;
     context.body = kept.map(|frame| frame.slice(reader.position()..));
     meter_request(broker, &context, &header, &reader);
     let result = if header.is_version_supported() {

@@ -179,7 +179,9 @@ impl Broker {
     /// Removes a closed connection, whichever side closed it.
     pub fn on_disconnected(&mut self, now: Time, id: ConnectionId) {
         remove_connection(self, now, id, "");
-        if let Some(controller) = self.control.controller_mut() {
+        if !self.node.settings.is_strict
+            && let Some(controller) = self.control.controller_mut()
+        {
             controller.sessions.on_disconnected(now, id);
         }
         self.change_count += 1;
@@ -195,7 +197,9 @@ impl Broker {
     /// Handles a connection to a peer that could not be made or was lost, together with its request in flight.
     pub fn on_peer_lost(&mut self, now: Time, peer: BrokerId, channel: PeerChannel, _why: &str) {
         let lost = self.node.peers.cancel_peer_request(peer, channel);
-        if let Some(controller) = self.control.controller_mut() {
+        if !self.node.settings.is_strict
+            && let Some(controller) = self.control.controller_mut()
+        {
             controller.sessions.on_broker_unreachable(now, peer);
         }
         match (channel, lost) {

@@ -105,6 +105,8 @@ pub(crate) struct RequestContext {
     /// The deadline for waiting for a coordinator, for an election, or for this broker to join the cluster. `None` means
     /// that it must get a response now.
     pub wait_deadline: Cell<Option<Time>>,
+    /// Whether `klar.strict` is on, and the request is a client's own and not a broker's.
+    pub is_strict: bool,
     failed: Cell<bool>,
     /// The last error in its response; none if the response was built elsewhere.
     last_error: Cell<ErrorCode>,
@@ -197,6 +199,11 @@ pub(crate) enum RequestError {
 pub(crate) type HandlerResult = Result<Disposition, RequestError>;
 
 impl RequestContext {
+    /// Whether the request may wait for a temporary error to pass, which Apache Kafka would return at once.
+    pub fn may_wait(&self) -> bool {
+        !self.is_strict && self.wait_deadline.get().is_some()
+    }
+
     /// The context of a request that has just arrived on a connection.
     pub fn new(
         now: Time,
@@ -217,6 +224,7 @@ impl RequestContext {
             version: header.api_version,
             correlation_id: header.correlation_id,
             wait_deadline: Cell::new(Some(now.plus_ms(COORDINATOR_WAIT_MS))),
+            is_strict: false,
             failed: Cell::new(false),
             last_error: Cell::new(ErrorCode::None),
             body: None,

@@ -14,6 +14,7 @@ use crate::control::ControlPlane;
 use crate::delivery_facts::DeliveryFact;
 use crate::member_connections::report_disconnected_members;
 use crate::parked::{MetadataCommitWait, ParkedRequest, ParkedRequests, PropagationWait};
+use crate::principal::KafkaPrincipal;
 use crate::request::{Disposition, HandlerResult, RequestContext};
 use crate::state::Broker;
 
@@ -38,12 +39,15 @@ pub(crate) fn finish_request(broker: &mut Broker, context: &RequestContext, resu
     }
     let committed = std::mem::take(&mut broker.wrote_metadata)
         || broker.control.reads_uncommitted_metadata(context.route);
+    // klar's own clients still wait on a strict cluster, so that what a test has set up is known to every broker.
+    let awaits_all_brokers = !broker.control.is_standalone
+        && (!broker.node.settings.is_strict || context.principal == KafkaPrincipal::Internal);
     match result {
         Ok(Disposition::AfterPropagation {
             parts,
             timeout_parts,
             timeout_ms,
-        }) if committed && !broker.control.is_standalone => {
+        }) if committed && awaits_all_brokers => {
             respond_after_propagation(
                 &mut broker.control,
                 &mut broker.parked,

@@ -31,6 +31,9 @@ use crate::request::RequestContext;
 const VERSION: i16 = 5;
 /// Milliseconds before a coordinator is asked again.
 const RETRY_MS: i64 = 20;
+/// How long a strict broker asks again while the previous transaction completes: Apache Kafka's default for
+/// `add.partitions.to.txn.retry.backoff.max.ms`.
+const STRICT_RETRIES_MS: i64 = 100;
 /// The limit on transactions in one request.
 const MAX_TXNS_PER_REQUEST: usize = 1_000;
 /// The limit on the total size of waiting requests. A request that does not fit is rejected at once, and its client
@@ -85,6 +88,8 @@ struct PendingVerification {
     /// The error to return if the coordinator never responds.
     last_error: ErrorCode,
     deadline: Time,
+    /// On a strict broker, until when CONCURRENT_TRANSACTIONS is retried. No other error is.
+    strict_retry_deadline: Option<Time>,
     /// The size of the waiting request.
     held_bytes: usize,
 }
@@ -153,6 +158,13 @@ impl VerifiedPartitions {
 
 impl PendingVerification {
     fn schedule_retry(&mut self, now: Time, last_error: ErrorCode) {
+        let is_completing = last_error == ErrorCode::ConcurrentTransactions
+            && self.txn_producer.support == TxnClientSupport::LeaderAdds;
+        let gives_up = |deadline: Time| !is_completing || deadline <= now;
+        if self.strict_retry_deadline.is_some_and(gives_up) {
+            return self.deny_unverified(last_error);
+        }
+
         self.last_error = last_error;
         self.phase = VerificationPhase::Due(now.plus_ms(RETRY_MS));
     }
@@ -347,6 +359,9 @@ impl TxnVerifications {
             phase: VerificationPhase::Due(context.now),
             last_error: ErrorCode::CoordinatorNotAvailable,
             deadline: context.wait_deadline.get().unwrap_or(context.now),
+            strict_retry_deadline: context
+                .is_strict
+                .then(|| context.now.plus_ms(STRICT_RETRIES_MS)),
             held_bytes: 0,
         };
         self.by_connection.insert(connection, pending);
@@ -523,6 +538,7 @@ mod tests {
             phase: VerificationPhase::Due(Time(0)),
             last_error: ErrorCode::CoordinatorNotAvailable,
             deadline: Time(9),
+            strict_retry_deadline: None,
             held_bytes: 0,
         }
     }

@@ -33,7 +33,7 @@ pub(super) fn handle(
     let (id, group) = (&request.transactional_id, &request.group_id);
     let topic = broker.node.image.topic_by_name(GROUPS_INTERNAL_TOPIC.name);
     let added = match topic.map(|topic| topic.partitions.len()) {
-        None if context.wait_deadline.get().is_some() => None,
+        None if context.may_wait() => None,
         None => Some((Err(ErrorCode::CoordinatorNotAvailable), vec![])),
         Some(count) => {
             let index = partition_for_group(group, i32::try_from(count).unwrap_or(i32::MAX));

@@ -48,9 +48,10 @@ pub(super) fn handle(
     {
         activity.on_group_lookup(group);
     }
+    let topics_before = broker.node.image.topic_count();
     let mut found = Vec::with_capacity(keys.len());
     for key in keys {
-        match find_coordinator_for_key(broker, context, request.key_type, key) {
+        match find_coordinator_for_key(broker, context, request.key_type, key, topics_before) {
             Some(coordinator) => found.push(coordinator),
             None => return Ok(Disposition::RetryLater),
         }
@@ -77,6 +78,7 @@ fn find_coordinator_for_key(
     context: &RequestContext,
     key_type: i8,
     key: String,
+    topics_before: usize,
 ) -> Option<Coordinator> {
     let error_result = |error: ErrorCode, why: &str| Coordinator {
         key: key.clone(),
@@ -100,7 +102,10 @@ fn find_coordinator_for_key(
         },
     };
     ensure_internal_topic(broker, context.now, Some(context), &topic);
+    // A lone broker creates the topic within this request, which Apache Kafka cannot.
+    let is_hidden = context.is_strict && broker.node.image.topic_count() > topics_before;
     let leader = broker.node.coordinator_for_key(topic.name, &hashed);
+    let leader = leader.filter(|_| !is_hidden);
     let mut brokers = advertised_endpoints(&broker.node, &broker.connections, context).into_iter();
     let endpoint = brokers.find(|broker| Some(broker.id) == leader && !broker.fenced);
     match endpoint {
@@ -116,7 +121,7 @@ fn find_coordinator_for_key(
                 "NONE".to_owned()
             }),
         }),
-        None if context.wait_deadline.get().is_some() => None,
+        None if context.may_wait() => None,
         None => Some(error_result(
             ErrorCode::CoordinatorNotAvailable,
             NOT_AVAILABLE_MESSAGE,

@@ -15,7 +15,7 @@ use klar_protocol::{ErrorCode, WireReader};
 use klar_state::txn::{InitProducerParams, TxnError, TxnProducer};
 
 use crate::control_steps::producer_ids::{
-    NONE, respond, respond_with_new_producer_id, wait_for_producer_id,
+    NONE, refill_producer_ids, respond, respond_with_new_producer_id, wait_for_producer_id,
 };
 use crate::coordinator_steps::transactions::update_txn_shard;
 use crate::coordinator_steps::waits::respond_once_committed;
@@ -38,6 +38,10 @@ pub(super) fn handle(
     match &request.transactional_id {
         _ if only_id_or_epoch => respond(context, Err(ErrorCode::InvalidRequest)),
         Some(id) => init_transactional_producer(broker, context, id, &request),
+        None if context.is_strict && broker.control.peek_producer_id().is_none() => {
+            refill_producer_ids(broker, context.now);
+            respond(context, Err(ErrorCode::CoordinatorLoadInProgress))
+        }
         None if broker.control.must_request_producer_ids() => {
             wait_for_producer_id(&mut broker.control, &mut broker.parked, context)
         }

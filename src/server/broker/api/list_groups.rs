@@ -19,7 +19,7 @@ pub(super) fn handle(
     let request = ListGroupsRequest::decode(reader, context.version)?;
     check_entry_count(request.states_filter.len() + request.types_filter.len())?;
     if broker.groups.is_loading_groups() {
-        if context.wait_deadline.get().is_some() {
+        if context.may_wait() {
             return Ok(Disposition::RetryLater);
         }
         let response = ListGroupsResponse {

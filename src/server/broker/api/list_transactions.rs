@@ -24,7 +24,7 @@ pub(super) fn handle(
 ) -> HandlerResult {
     let request = ListTransactionsRequest::decode(reader, context.version)?;
     check_entry_count(request.state_filters.len() + request.producer_id_filters.len())?;
-    if broker.transactions.is_loading_transactions() && context.wait_deadline.get().is_some() {
+    if broker.transactions.is_loading_transactions() && context.may_wait() {
         return Ok(Disposition::RetryLater);
     }
     let pattern = request.transactional_id_pattern.as_deref();

@@ -7,10 +7,11 @@
 //!
 //! A broker that has just started responds once it has caught up with the metadata, or after a second.
 //!
-//! Differs from Apache Kafka: a topic created by this request exists at once, without LEADER_NOT_AVAILABLE first,
-//! unless the request asks for more than 128 of them; it creates none while the cluster has 10,000 topics, and never an
-//! internal one. A topic that is named several times is answered once. A response to an external client that would name
-//! a leader which has just died waits up to a second for its successor, and still lists that broker (`control/election_wait`).
+//! Differs from Apache Kafka: without `klar.strict`, a topic that this request creates is listed at once or gets
+//! LEADER_NOT_AVAILABLE, where Kafka responds with UNKNOWN_TOPIC_OR_PARTITION. A request creates at most 128 topics,
+//! none while the cluster has 10,000 topics, and never an internal one. A topic that is named several times is answered
+//! once. Without `klar.strict`, a response to an external client that would name a leader which has just died waits up
+//! to a second for its successor, and still lists that broker (`control/election_wait`).
 
 use std::collections::BTreeSet;
 
@@ -79,8 +80,8 @@ pub(super) fn handle(
     record_advertised_endpoints(&mut broker.connections, context, &brokers);
     let brokers = brokers.into_iter();
     let lost_leaders = &broker.control.lost_leaders;
-    let is_external = is_from_external_client(broker, context);
-    let stays_listed = |id| is_external && lost_leaders.was_just_lost(context.now, id);
+    let gets_help = gets_failover_help(broker, context);
+    let stays_listed = |id| gets_help && lost_leaders.was_just_lost(context.now, id);
     let mut response = MetadataResponse {
         brokers: brokers
             .filter(|broker| !broker.fenced || stays_listed(broker.id))
@@ -137,7 +138,7 @@ fn election_wait_deadline(
 ) -> Option<Time> {
     let (image, lost_leaders) = (&broker.node.image, &broker.control.lost_leaders);
     let limit = context.wait_deadline.get()?;
-    if !is_from_external_client(broker, context) || !lost_leaders.expects_election(context.now) {
+    if !gets_failover_help(broker, context) || !lost_leaders.expects_election(context.now) {
         return None;
     }
     let find = |topic: &MetadataRequestTopic| match &topic.name {
@@ -157,9 +158,9 @@ fn election_wait_deadline(
 }
 
 /// The window and the lessons show what klar's own clients see during a failover, so those get no help.
-fn is_from_external_client(broker: &Broker, context: &RequestContext) -> bool {
+fn gets_failover_help(broker: &Broker, context: &RequestContext) -> bool {
     let connection = broker.connections.get(context.connection);
-    connection.is_some_and(|connection| connection.is_external_client())
+    !context.is_strict && connection.is_some_and(|connection| connection.is_external_client())
 }
 
 fn is_by_id(topic: &MetadataRequestTopic) -> bool {
@@ -326,6 +327,11 @@ fn topic_metadata_or_auto_create(
     }
     let error = auto_create_topic(broker, context, &name, may_create).err();
     match (error, broker.node.image.topic_by_name(&name)) {
+        // Apache Kafka responds before the topic exists. It is not missing for long, so that is not recorded.
+        (None | Some(ErrorCode::LeaderNotAvailable), _) if context.is_strict => {
+            let error = ErrorCode::UnknownTopicOrPartition;
+            topic_error(context, Some(name), TopicId::ZERO, error)
+        }
         (None, Some(image)) => topic_metadata(&broker.node, image),
         (error, _) => {
             let error = error.unwrap_or(ErrorCode::UnknownTopicOrPartition);

@@ -1,6 +1,7 @@
 //! The request handlers, one file per Kafka API. Each decodes the request, decides, and encodes the response.
 //!
-//! Every file's header ends with its differences from Apache Kafka.
+//! Every file's header ends with its differences from Apache Kafka. The headers describe a broker without `klar.strict`,
+//! which ends the waits for a coordinator and some of the differences (`RequestContext::is_strict`).
 
 mod acls;
 mod add_offsets_to_txn;

@@ -174,10 +174,9 @@ impl ControlPlane {
         random: &mut SmallRng,
         recovered: RecoveredControlState,
     ) -> ControlPlane {
-        let number = |name| settings.number(&MetadataImage::default(), name);
         // The logs hold everything that was acknowledged after a clean shutdown, or if each ack waited for a sync.
         let logs_complete = recovered.clean_shutdown || config.durability == Durability::Batch;
-        let quorum = quorum_config(config, number);
+        let quorum = quorum_config(config, settings);
         ControlPlane {
             metadata_log: recovered.metadata_log,
             snapshot_policy: SnapshotPolicy::new(settings),
@@ -261,13 +260,15 @@ impl ControlPlane {
     }
 }
 
-fn quorum_config(config: &BrokerConfig, number: impl Fn(&'static str) -> i64) -> QuorumConfig {
+fn quorum_config(config: &BrokerConfig, settings: &BrokerSettings) -> QuorumConfig {
+    let number = |name: &str| settings.number(&MetadataImage::default(), name);
     let voters = config.voters.iter().copied().collect();
     QuorumConfig {
         election_timeout_ms: number("controller.quorum.election.timeout.ms"),
         election_backoff_max_ms: number("controller.quorum.election.backoff.max.ms"),
         fetch_timeout_ms: number("controller.quorum.fetch.timeout.ms"),
         request_timeout_ms: number("controller.quorum.request.timeout.ms"),
+        counts_lost_connections: !settings.is_strict,
         ..QuorumConfig::new(config.id, &config.cluster_id, voters)
     }
 }

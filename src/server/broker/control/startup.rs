@@ -74,7 +74,8 @@ impl ControlPlane {
             return false;
         }
         startup.deadline.get_or_insert(now.plus_ms(CATCH_UP_MS));
-        let is_enabled = node.config_flag("auto.leader.rebalance.enable");
+        let is_enabled =
+            node.config_flag("auto.leader.rebalance.enable") && !node.settings.is_strict;
         if is_late || !is_enabled || preferred_leaders_lead(image) {
             self.startup = None;
             return false;

@@ -46,15 +46,15 @@ pub(crate) fn update_txn_shard<T>(
         return Some((Err(ErrorCode::CoordinatorNotAvailable), vec![]));
     }
     let (mut result, mut gate) = try_update_txn_shard(broker, context, index, &update);
-    if matches!(result, Err(TxnError::NeedsProducerId)) && refill_producer_ids(broker, context.now)
+    if matches!(result, Err(TxnError::NeedsProducerId))
+        && refill_producer_ids(broker, context.now)
+        && !context.is_strict
     {
         (result, gate) = try_update_txn_shard(broker, context, index, &update);
     }
     let waits = match &result {
         Err(TxnError::ConcurrentTransactions) => may_wait_for_txn_completion(context),
-        Err(TxnError::NeedsProducerId | TxnError::Recovering) => {
-            context.wait_deadline.get().is_some()
-        }
+        Err(TxnError::NeedsProducerId | TxnError::Recovering) => context.may_wait(),
         _ => false,
     };
     match (waits, gate) {

@@ -30,6 +30,7 @@ pub(crate) fn group_config(node: &BrokerNode) -> Arc<GroupConfig> {
         consumer_heartbeat_interval_ms: int("group.consumer.heartbeat.interval.ms")
             .min(int("group.consumer.max.heartbeat.interval.ms"))
             .max(int("group.consumer.min.heartbeat.interval.ms")),
+        consumer_assignment_interval_ms: int("group.consumer.assignment.interval.ms"),
         consumer_max_size: size("group.consumer.max.size"),
         assignors: group_assignors(node),
         migration: migration_policy(node),
@@ -42,12 +43,19 @@ pub(crate) fn group_config(node: &BrokerNode) -> Arc<GroupConfig> {
                 .map(|group| (group.clone(), share_timeouts(node, group)))
                 .collect(),
         },
+        is_strict: node.settings.is_strict,
     })
 }
 
 fn share_timeouts(node: &BrokerNode, group: &str) -> ShareGroupTimeouts {
     let settings = node.settings.share_group(&node.image, group);
+    let own_interval_ms =
+        node.settings
+            .group_number(&node.image, group, "share.assignment.interval.ms");
+    let interval_ms =
+        own_interval_ms.unwrap_or_else(|| node.config_number("group.share.assignment.interval.ms"));
     ShareGroupTimeouts {
+        assignment_interval_ms: i32::try_from(interval_ms).unwrap_or(i32::MAX),
         session_timeout_ms: settings.session_timeout_ms,
         heartbeat_interval_ms: settings.heartbeat_interval_ms,
     }
@@ -72,6 +80,7 @@ fn group_timeout_overrides(node: &BrokerNode) -> BTreeMap<String, GroupTimeoutOv
         let times = GroupTimeoutOverrides {
             session_timeout_ms: own("consumer.session.timeout.ms"),
             heartbeat_interval_ms: own("consumer.heartbeat.interval.ms"),
+            assignment_interval_ms: own("consumer.assignment.interval.ms"),
         };
         (group.clone(), times)
     });

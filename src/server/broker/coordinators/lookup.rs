@@ -109,9 +109,12 @@ pub(crate) fn local_shard_index<S: ShardState>(
     context: &RequestContext,
     name: &str,
 ) -> Result<i32, ShardLookupError> {
-    let wait_or = |error: GroupError| match context.wait_deadline.get() {
-        Some(_) => ShardLookupError::RetryLater,
-        None => error.into(),
+    let wait_or = |error: GroupError| {
+        if context.may_wait() {
+            ShardLookupError::RetryLater
+        } else {
+            error.into()
+        }
     };
     let Some(topic) = node.image.topic_by_name(S::TOPIC) else {
         return Err(wait_or(GroupError::NotCoordinator));

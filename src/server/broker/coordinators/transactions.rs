@@ -402,6 +402,11 @@ pub(crate) fn transaction_config(node: &BrokerNode) -> Arc<TransactionConfig> {
         id_expiration_ms: node.config_number("transactional.id.expiration.ms"),
         expiry_check_ms: node
             .config_number("transaction.remove.expired.transaction.cleanup.interval.ms"),
+        timeout_check_ms: if node.settings.is_strict {
+            node.config_number("transaction.abort.timed.out.transaction.cleanup.interval.ms")
+        } else {
+            1
+        },
         two_phase_commit: node.config_flag("transaction.two.phase.commit.enable"),
     })
 }
@@ -419,5 +424,5 @@ pub(crate) fn may_wait_for_txn_completion(context: &RequestContext) -> bool {
     context
         .wait_deadline
         .set(timeout.map(|before| before.min(until)));
-    timeout.is_some()
+    context.may_wait()
 }

@@ -19,6 +19,8 @@ pub struct GroupConfig {
     pub offsets_retention_check_ms: i64,
     pub consumer_session_timeout_ms: i32,
     pub consumer_heartbeat_interval_ms: i32,
+    /// The least time between two target assignments on a strict coordinator (KIP-1263).
+    pub consumer_assignment_interval_ms: i32,
     /// Members of one group of the new protocol.
     pub consumer_max_size: usize,
     /// The assignors that members may choose from. The first is the default.
@@ -27,6 +29,8 @@ pub struct GroupConfig {
     /// Per-group overrides.
     pub overrides: BTreeMap<String, GroupTimeoutOverrides>,
     pub share: ShareMembershipConfig,
+    /// Whether `klar.strict` is on.
+    pub is_strict: bool,
 }
 
 /// One consumer-protocol group's timeouts; `None` is the broker's value.
@@ -34,6 +38,7 @@ pub struct GroupConfig {
 pub struct GroupTimeoutOverrides {
     pub session_timeout_ms: Option<i32>,
     pub heartbeat_interval_ms: Option<i32>,
+    pub assignment_interval_ms: Option<i32>,
 }
 
 /// Whether a group that has members may change from one protocol to the other.
@@ -96,5 +101,11 @@ impl GroupConfig {
             .get(group)
             .and_then(|own| own.heartbeat_interval_ms);
         own.unwrap_or(self.consumer_heartbeat_interval_ms)
+    }
+
+    pub(super) fn assignment_interval_ms(&self, group: &str) -> i32 {
+        let own = self.overrides.get(group);
+        let own = own.and_then(|own| own.assignment_interval_ms);
+        own.unwrap_or(self.consumer_assignment_interval_ms)
     }
 }

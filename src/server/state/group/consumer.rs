@@ -66,6 +66,8 @@ pub struct ConsumerGroup {
     pub(super) deadlines: BTreeMap<String, MemberDeadlines>,
     /// The shard's `topics_version` when the subscribed topics were last checked.
     pub(super) checked_topics_version: u64,
+    /// When this coordinator last computed the target assignment.
+    pub(super) assigned_at: Option<Time>,
     /// The last reported state, when it began, and why the epoch last grew.
     pub(super) reported_state: ConsumerGroupState,
     pub(super) since_ms: i64,

@@ -12,6 +12,7 @@ use klar_model::{AclOperation, AclResourceType};
 use super::assignor::{AssignorMember, ServerAssignor};
 use super::consumer::{ConsumerGroup, ConsumerMember};
 use super::consumer_record::{ConsumerPart, GroupEpoch, ResolvedPattern};
+use super::deadline_after;
 use super::output::{GroupCaller, GroupContext, GroupNotice};
 use super::partitions::PartitionSet;
 use super::topic_pattern::TopicPattern;
@@ -96,6 +97,17 @@ impl ConsumerGroup {
         }
     }
 
+    /// Whether a strict coordinator leaves the target assignment to a later heartbeat. Apache Kafka keeps an interval
+    /// between assignments, and resolves a regular expression only after it has responded.
+    pub(super) fn is_assignment_delayed(&self, context: &GroupContext) -> bool {
+        let interval_ms = context.config.assignment_interval_ms(context.name);
+        let is_recent = |at| context.now < deadline_after(at, interval_ms);
+        let mut patterns = self.stored.patterns.values();
+        context.config.is_strict
+            && (self.assigned_at.is_some_and(is_recent)
+                || patterns.any(|pattern| pattern.at_ms == context.now.as_ms()))
+    }
+
     /// Computes the target assignment, unless this epoch has one.
     pub(super) fn update_target_assignment(
         &mut self,
@@ -112,6 +124,7 @@ impl ConsumerGroup {
             self.write(context, ConsumerPart::Target { id, partitions });
         }
         self.write(context, ConsumerPart::TargetEpoch(Some(epoch)));
+        self.assigned_at = Some(context.now);
     }
 
     /// Emits an event if the group's state has changed.

@@ -126,7 +126,7 @@ impl GroupShard {
             }
             _ => return Err(GroupError::GroupNotFound),
         };
-        let resolved = group.resolve_member(caller, request, owned.as_ref())?;
+        let resolved = group.resolve_member(&self.config, caller, request, owned.as_ref())?;
         group.check_member_count(&self.config, &resolved)?;
         let info = resolved.updated_info(caller, request);
         group.check_pattern(info.pattern.as_deref())?;
@@ -165,9 +165,13 @@ impl ConsumerGroup {
         info: ConsumerMemberInfo,
         owned: Option<&PartitionSet>,
     ) -> CurrentAssignment {
+        // A classic member would rejoin in a loop until the assignment is there.
+        let is_classic = info.classic.is_some();
         let reason = self.update_member(context, resolved, info);
         self.maybe_bump_epoch(context, caller, reason);
-        self.update_target_assignment(context, caller.topics);
+        if is_classic || !self.is_assignment_delayed(context) {
+            self.update_target_assignment(context, caller.topics);
+        }
         let current = self.reconcile_member(context, caller, &resolved.id, owned);
         self.report_state(context);
         current
@@ -363,6 +367,7 @@ impl ConsumerGroup {
     /// Finds or creates the member that a request is from.
     fn resolve_member(
         &self,
+        config: &GroupConfig,
         caller: &GroupCaller,
         request: &ConsumerGroupHeartbeatRequest,
         owned: Option<&PartitionSet>,
@@ -389,7 +394,7 @@ impl ConsumerGroup {
                 {
                     return Ok(ResolvedMember::for_restarted_static(id, other, member));
                 }
-                Some((other, _)) if joins && *other != id => {
+                Some((other, _)) if joins && (*other != id || config.is_strict) => {
                     return Err(GroupError::UnreleasedInstance);
                 }
                 Some((other, _)) if *other != id => return Err(GroupError::FencedInstance),

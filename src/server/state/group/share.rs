@@ -38,6 +38,8 @@ pub struct ShareGroup {
     pub(super) session_deadlines: BTreeMap<String, Time>,
     /// The shard's version of the topics when the group last compared its assignment with them.
     pub(super) checked_topics_version: u64,
+    /// When this coordinator last computed the target assignment.
+    pub(super) assigned_at: Option<Time>,
     /// The partitions, initializing or initialized, whose state this coordinator has not seen to exist yet.
     pub(super) unconfirmed: PartitionSet,
     pub(super) next_confirmation: Time,
@@ -53,6 +55,7 @@ impl Default for ShareGroup {
             topics_hash: 0,
             session_deadlines: BTreeMap::new(),
             checked_topics_version: 0,
+            assigned_at: None,
             unconfirmed: PartitionSet::default(),
             next_confirmation: Time::default(),
         }

@@ -33,6 +33,8 @@ const INITIALIZING_HEARTBEAT_INTERVAL_MS: i32 = 100;
 pub struct ShareGroupTimeouts {
     pub session_timeout_ms: i32,
     pub heartbeat_interval_ms: i32,
+    /// The least time between two target assignments on a strict coordinator (KIP-1263).
+    pub assignment_interval_ms: i32,
 }
 
 /// The settings by which a coordinator runs share groups.
@@ -162,12 +164,13 @@ impl ShareGroup {
         let member = self.members.get(id).ok_or(GroupError::UnknownMember)?;
         let timeouts = context.config.share.timeouts_of(context.name);
         let mut heartbeat_interval_ms = timeouts.heartbeat_interval_ms;
-        if !self.partitions.initializing.is_empty() {
+        let is_strict = context.config.is_strict;
+        if !is_strict && !self.partitions.initializing.is_empty() {
             heartbeat_interval_ms = heartbeat_interval_ms.min(INITIALIZING_HEARTBEAT_INTERVAL_MS);
         }
         // A member that reports its previous epoch has lost the response with its assignment.
         let sends_assignment = request.subscribed_topic_names.is_some()
-            || request.member_epoch != member.current.epoch
+            || (!is_strict && request.member_epoch != member.current.epoch)
             || member.current.partitions != member.target;
         let result = ConsumerHeartbeatResult {
             member_id: id.clone(),
@@ -259,7 +262,11 @@ impl ShareGroup {
                 topics_hash,
             })));
         }
-        if epoch != self.target_epoch {
+        let timeouts = context.config.share.timeouts_of(context.name);
+        let is_recent = |at| context.now < deadline_after(at, timeouts.assignment_interval_ms);
+        let is_delayed = context.config.is_strict && self.assigned_at.is_some_and(is_recent);
+        if epoch != self.target_epoch && !is_delayed {
+            self.assigned_at = Some(context.now);
             parts.extend(changed_targets(self, topics, &assignable));
             parts.push(ShareGroupPart::TargetEpoch(Some(epoch)));
         }

@@ -1,7 +1,7 @@
 //! Broker configurations that Apache Kafka 4.4 takes and that have no effect here, each with the reason.
 //!
 //! They are checked, kept and described as Kafka does, so that a configuration written for Kafka starts klar. Those that
-//! ask for protection stop the start instead (`security_configs`).
+//! ask for protection stop the start instead (`security_configs`). Those whose reason names `klar.strict` take effect with it.
 
 use super::configs::ConfigConstraint::{Any, AtLeast, Between, Ratio, Subset};
 use super::configs::ConfigType::{
@@ -26,6 +26,7 @@ const TLS: &str = "It tunes Java's TLS, which klar does not use.";
 const TOKENS: &str = "klar has no delegation tokens.";
 const ADDING: &str =
     "klar holds a request to add partitions until the previous transaction completes.";
+const ASSIGNING: &str = "Without klar.strict, klar computes assignments without delay.";
 const TUNING: &str = "It tunes a component that klar does not have.";
 
 /// Configurations that are internal, unknown or dynamic-only in Kafka. They are described only if they are set.
@@ -52,6 +53,7 @@ const INTERNAL: &[&str] = &[
     "internal.metadata.log.segment.bytes",
     "internal.metadata.max.batch.size.in.bytes",
     klar_model::REMOVE_EXITED_MEMBERS,
+    super::STRICT_SETTING,
     "log.initial.task.delay.ms",
     "producer.id.expiration.check.interval.ms",
     "remote.log.index.file.cache.ttl.ms",
@@ -142,23 +144,23 @@ pub const IGNORED_CONFIGS: &[BrokerConfigDef] = &[
     read_only("fetch.purgatory.purge.interval.requests", Int, Any, Some("1000"), TUNING),
     dynamic("follower.fetch.last.tiered.offset.enable", Boolean, Any, Some("false"), TIERED),
     dynamic("follower.replication.throttled.rate", Long, AtLeast(0), Some("9223372036854775807"), THROTTLES),
-    dynamic("group.consumer.assignment.interval.ms", Int, AtLeast(0), Some("1000"), "klar computes assignments without delay."),
-    dynamic("group.consumer.assignor.offload.enable", Boolean, Any, Some("true"), "klar computes assignments without delay."),
-    read_only("group.consumer.max.assignment.interval.ms", Int, AtLeast(0), Some("15000"), "klar computes assignments without delay."),
-    read_only("group.consumer.min.assignment.interval.ms", Int, AtLeast(0), Some("0"), "klar computes assignments without delay."),
+    dynamic("group.consumer.assignment.interval.ms", Int, AtLeast(0), Some("1000"), ASSIGNING),
+    dynamic("group.consumer.assignor.offload.enable", Boolean, Any, Some("true"), ASSIGNING),
+    read_only("group.consumer.max.assignment.interval.ms", Int, AtLeast(0), Some("15000"), ASSIGNING),
+    read_only("group.consumer.min.assignment.interval.ms", Int, AtLeast(0), Some("0"), ASSIGNING),
     read_only("group.consumer.regex.refresh.interval.ms", Int, AtLeast(10_000), Some("600000"), TUNING),
     read_only("group.coordinator.append.linger.ms", Int, AtLeast(-1), Some("-1"), TUNING),
     read_only("group.coordinator.background.threads", Int, AtLeast(1), Some("2"), THREADS),
     dynamic("group.coordinator.cached.buffer.max.bytes", Int, AtLeast(524_288), Some("1048588"), TUNING),
     read_only("group.coordinator.rebalance.protocols", List, Subset(&["consumer", "classic", "share", "streams"]), Some("classic,consumer,streams"), "Classic, consumer and share groups are always enabled."),
     read_only("group.coordinator.threads", Int, AtLeast(1), Some("4"), THREADS),
-    dynamic("group.share.assignment.interval.ms", Int, AtLeast(0), Some("1000"), "klar computes assignments without delay."),
-    dynamic("group.share.assignor.offload.enable", Boolean, Any, Some("true"), "klar computes assignments without delay."),
+    dynamic("group.share.assignment.interval.ms", Int, AtLeast(0), Some("1000"), ASSIGNING),
+    dynamic("group.share.assignor.offload.enable", Boolean, Any, Some("true"), ASSIGNING),
     read_only("group.share.assignors", List, Any, Some("simple"), "Share groups always use the simple assignor."),
     read_only("group.share.dlq.manager.class.name", Text, Any, Some("org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager"), PLUGINS),
     read_only("group.share.initialize.retry.interval.ms", Int, AtLeast(1), Some("30000"), "klar tries again with the next heartbeat."),
-    read_only("group.share.max.assignment.interval.ms", Int, AtLeast(0), Some("15000"), "klar computes assignments without delay."),
-    read_only("group.share.min.assignment.interval.ms", Int, AtLeast(0), Some("0"), "klar computes assignments without delay."),
+    read_only("group.share.max.assignment.interval.ms", Int, AtLeast(0), Some("15000"), ASSIGNING),
+    read_only("group.share.min.assignment.interval.ms", Int, AtLeast(0), Some("0"), ASSIGNING),
     read_only("group.share.persister.class.name", Text, Any, Some("org.apache.kafka.server.share.persister.DefaultStatePersister"), PLUGINS),
     read_only("group.streams.acceptable.recovery.lag", Long, AtLeast(0), Some("10000"), STREAMS),
     dynamic("group.streams.assignment.interval.ms", Int, AtLeast(0), Some("1000"), STREAMS),
@@ -331,7 +333,7 @@ pub const IGNORED_CONFIGS: &[BrokerConfigDef] = &[
     per_broker("ssl.secure.random.implementation", Text, Any, None, TLS),
     per_broker("ssl.trustmanager.algorithm", Text, Any, Some("PKIX"), TLS),
     read_only("telemetry.max.bytes", Int, AtLeast(1), Some("1048576"), METRICS),
-    read_only("transaction.abort.timed.out.transaction.cleanup.interval.ms", Int, AtLeast(1), Some("10000"), "klar aborts a transaction as soon as its timeout is over."),
+    read_only("transaction.abort.timed.out.transaction.cleanup.interval.ms", Int, AtLeast(1), Some("10000"), "Without klar.strict, klar aborts a transaction as soon as its timeout is over."),
     read_only("transaction.state.log.load.buffer.size", Int, AtLeast(1), Some("5242880"), TUNING),
     read_only("unclean.leader.election.interval.ms", Long, AtLeast(1), Some("300000"), TUNING),
     read_only("unstable.api.versions.enable", Boolean, Any, Some("false"), "klar supports only stable versions."),

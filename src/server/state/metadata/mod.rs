@@ -24,6 +24,7 @@ mod scram_credential;
 pub mod security_configs;
 mod settings;
 mod share_settings;
+mod strict;
 
 pub use acls::{AclBindingFilter, AclIndex, StoredAcl};
 pub use authorizer::ClientAccess;
@@ -40,3 +41,4 @@ pub use settings::{
     BrokerSettings, ConfigSource, ConfigSynonym, EffectiveConfig, TopicSettings,
     ignored_with_reasons, is_broker_config,
 };
+pub use strict::STRICT_SETTING;

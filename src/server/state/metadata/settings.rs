@@ -21,6 +21,7 @@ use super::image::{MetadataImage, TopicImage};
 use super::racks::{RACKS_SETTING, resolve_racks};
 use super::record::ConfigResourceId;
 use super::security_configs::{JAAS_FILE_CONFIG, is_security_config, prefixed_config_def};
+use super::strict::{STRICT_SETTING, is_effective_if_strict, strict_default};
 
 /// Where a value comes from, with the numbers DescribeConfigs uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,6 +69,8 @@ pub struct BrokerSettings {
     statics: BTreeMap<String, String>,
     /// The authorizer that the broker starts with.
     pub authorizer: Option<AuthorizerSettings>,
+    /// Whether `klar.strict` is on.
+    pub is_strict: bool,
 }
 
 /// One topic's configurations as the numbers the broker works with.
@@ -119,10 +122,13 @@ impl BrokerSettings {
         }
         resolve_racks(broker, &mut statics)?;
         let authorizer = parse_authorizer_settings(&statics)?;
+        let strict = statics.get(STRICT_SETTING);
+        let is_strict = strict.is_some_and(|value| value.eq_ignore_ascii_case("true"));
         Ok(BrokerSettings {
             broker,
             statics,
             authorizer,
+            is_strict,
         })
     }
 
@@ -244,11 +250,12 @@ impl BrokerSettings {
                 })
             })
         });
-        let defaults = names.iter().filter_map(|(name, factor)| {
+        let defaults = names.iter().filter_map(move |(name, factor)| {
+            let strict = self.is_strict.then(|| strict_default(name)).flatten();
             Some(ConfigCandidate {
                 name,
                 factor: *factor,
-                value: broker_config_def(name)?.default?,
+                value: strict.or(broker_config_def(name)?.default)?,
                 source: ConfigSource::Default,
             })
         });
@@ -402,7 +409,8 @@ pub fn is_broker_config(name: &str) -> bool {
     prefixed_config_def(name).is_some() || AUTHORIZER_CONFIGS.contains(&name)
 }
 
-/// The names among these that klar accepts but ignores, each with the reason.
+/// The names among these that klar accepts but ignores, each with the reason. If `klar.strict` is among them, it
+/// counts as on.
 pub fn ignored_with_reasons<'a>(
     names: impl IntoIterator<Item = &'a str>,
 ) -> Vec<(&'a str, &'static str)> {
@@ -414,9 +422,11 @@ pub fn ignored_with_reasons<'a>(
         None => Some("neither Apache Kafka nor klar has a broker configuration of that name."),
     };
     let names = names.into_iter().collect::<std::collections::BTreeSet<_>>();
+    let is_strict = names.contains(STRICT_SETTING);
     let ignored = names.into_iter();
     ignored
         .filter_map(|name| Some((name, why(name)?)))
+        .filter(|(_, why)| !(is_strict && is_effective_if_strict(why)))
         .collect()
 }
 

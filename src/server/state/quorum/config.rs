@@ -33,6 +33,8 @@ pub struct QuorumConfig {
     pub fetch_timeout_ms: i64,
     /// How long Vote, BeginQuorumEpoch and EndQuorumEpoch may stay unanswered.
     pub request_timeout_ms: i64,
+    /// Whether lost connections show that the leader is dead. Apache Kafka waits for the fetch timeout.
+    pub counts_lost_connections: bool,
 }
 
 impl QuorumConfig {
@@ -46,6 +48,7 @@ impl QuorumConfig {
             election_backoff_max_ms: ELECTION_BACKOFF_MAX_MS,
             fetch_timeout_ms: FETCH_TIMEOUT_MS,
             request_timeout_ms: REQUEST_TIMEOUT_MS,
+            counts_lost_connections: true,
         }
     }
 

@@ -163,7 +163,7 @@ impl QuorumNode {
         let QuorumRole::Follower(follower) = &mut self.role else {
             return;
         };
-        if follower.leader == peer {
+        if follower.leader == peer && self.config.counts_lost_connections {
             follower.connection_losses = follower.connection_losses.saturating_add(1);
             if follower.is_leader_unreachable() {
                 follower.deadline = follower.deadline.min(soon);

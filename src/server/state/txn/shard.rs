@@ -27,6 +27,8 @@ pub struct TransactionConfig {
     pub id_expiration_ms: i64,
     /// The interval between checks for expired ids.
     pub expiry_check_ms: i64,
+    /// The interval between checks for transactions that have timed out; at least 1.
+    pub timeout_check_ms: i64,
     /// Whether producers may leave their transactions open for as long as they like (KIP-939).
     pub two_phase_commit: bool,
 }
@@ -149,7 +151,11 @@ impl TxnShard {
 
     /// When to call [`TxnShard::on_tick`] next.
     pub fn next_wakeup(&self) -> Option<Time> {
-        let deadline = self.deadlines.first().map(|(at, _)| Time::from_ms(*at));
+        let next_check = |at: i64| {
+            at.saturating_add(at.saturating_neg().rem_euclid(self.config.timeout_check_ms))
+        };
+        let deadline = self.deadlines.first();
+        let deadline = deadline.map(|(at, _)| Time::from_ms(next_check(*at)));
         [deadline, self.next_expiry_check]
             .into_iter()
             .flatten()
@@ -367,8 +373,9 @@ impl TxnShard {
             client_id: "",
             spare_producer_id,
         };
+        let last_check_ms = now.as_ms() - now.as_ms().rem_euclid(self.config.timeout_check_ms);
         while let Some((at, id)) = self.deadlines.first().cloned() {
-            if at > now.as_ms() {
+            if at > last_check_ms {
                 break;
             }
             let Ok(entry) = self.entry(&id) else {
@@ -389,7 +396,7 @@ impl TxnShard {
                 timeout_ms: before.timeout_ms,
             });
         }
-        self.last_tick = now;
+        self.last_tick = Time::from_ms(last_check_ms);
         if self.next_expiry_check.is_some_and(|at| at <= now) {
             self.next_expiry_check = Some(now.plus_ms(self.config.expiry_check_ms.max(1)));
             self.expire(output, now);

@@ -5,8 +5,8 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_broker::ignored_with_reasons;
 use klar_broker::security_configs::is_security_config;
+use klar_broker::{STRICT_SETTING, ignored_with_reasons};
 use klar_files::{FileRecord, RecordWriter};
 use klar_model::amounts::pluralize;
 use klar_model::{
@@ -290,7 +290,7 @@ fn settings(snapshot: &ClusterSnapshot) -> BTreeMap<String, String> {
 /// An export omits the settings that klar's own options determine, and the listener settings of this machine.
 fn is_exported_setting(name: &str) -> bool {
     let is_about_listeners = SETTINGS.contains(&name) || is_security_config(name);
-    ignored_with_reasons([name]).is_empty()
+    ignored_with_reasons([name, STRICT_SETTING]).is_empty()
         && !is_about_listeners
         && !AUTHORIZER_SETTINGS.contains(&name)
 }

@@ -29,6 +29,7 @@ pub(super) fn config() -> Arc<TransactionConfig> {
         max_timeout_ms: 900_000,
         id_expiration_ms: 1_000_000,
         expiry_check_ms: 1_000,
+        timeout_check_ms: 1,
         two_phase_commit: false,
     })
 }

@@ -235,6 +235,7 @@ fn a_groups_timeouts_override_the_brokers() {
     let own = GroupTimeoutOverrides {
         session_timeout_ms: Some(50_000),
         heartbeat_interval_ms: Some(6_000),
+        assignment_interval_ms: None,
     };
     let config = GroupConfig {
         overrides: [("g".to_owned(), own)].into(),

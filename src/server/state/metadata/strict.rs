@@ -1,0 +1,27 @@
+//! `klar.strict`: the settings whose default or effect it changes.
+//!
+//! A strict broker has none of the conveniences by which a program could work here, and fail or wait on Apache Kafka.
+//! docs/reference/differences.md lists them all; the code that provides one reads `BrokerSettings::is_strict`.
+
+/// The name of the setting. It is fixed at the start, and not stored.
+pub const STRICT_SETTING: &str = "klar.strict";
+
+/// Apache Kafka's defaults, where klar otherwise has shorter times.
+const STRICT_DEFAULTS: &[(&str, &str)] = &[
+    ("broker.heartbeat.interval.ms", "2000"),
+    ("broker.session.timeout.ms", "9000"),
+    ("controller.quorum.election.backoff.max.ms", "1000"),
+    ("controller.quorum.request.timeout.ms", "2000"),
+    ("group.initial.rebalance.delay.ms", "3000"),
+];
+
+/// A strict broker's default for a setting, if it is another than usual.
+pub(super) fn strict_default(name: &str) -> Option<&'static str> {
+    let found = STRICT_DEFAULTS.iter().find(|(known, _)| *known == name);
+    found.map(|(_, value)| *value)
+}
+
+/// Whether the reason for which a setting is ignored does not hold on a strict broker.
+pub(super) fn is_effective_if_strict(why_ignored: &str) -> bool {
+    why_ignored.contains(STRICT_SETTING)
+}
