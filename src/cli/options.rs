@@ -127,7 +127,7 @@ impl GlobalOptions {
     /// The cluster to start. The start file adds brokers and settings. Applying it would override a conflicting
     /// `--set`, so a conflict is an error.
     pub fn start_request(&self) -> Result<StartRequest, String> {
-        let file = match self.apply_start()? {
+        let mut file = match self.apply_start()? {
             Some(Command::ApplyStart { from }) => {
                 let file = StartFile::read(&from);
                 file.map_err(|failure| failure.sentence())?
@@ -154,6 +154,7 @@ impl GlobalOptions {
             let origin = |name: &String| (name.clone(), path.display().to_string());
             origins.extend(file.settings.keys().map(origin));
         }
+        file.settings.extend(file.resolved_paths);
         let settings = environment.settings.into_iter().chain(file.settings);
         let racks = self.racks.clone();
         let settings = settings.chain(racks.map(|list| (RACKS_SETTING.to_owned(), list)));

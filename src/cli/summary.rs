@@ -16,9 +16,10 @@ use super::status::faults;
 
 /// When the current test began, in milliseconds since the Unix epoch. Fixtures set it for every command.
 const TEST_START_VARIABLE: &str = "KLAR_TEST_START_MS";
-/// The most lines in the text, apart from refusals. The JSON has all.
+/// The most lines in the text, apart from refusals and problems. The JSON has all.
 const MAX_LINES: usize = 10;
-const MAX_REFUSAL_LINES: usize = 20;
+/// The most refusals in the text, and likewise problems.
+const MAX_CAUSE_LINES: usize = 20;
 /// A wait may have timed out because klar does not respond. A snapshot waits this long for a late broker.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -93,11 +94,11 @@ fn all_lines(snapshot: &ClusterSnapshot, test_start: Option<Time>) -> Vec<Summar
 /// The longest section gives up its last line, which is its oldest, until the text fits.
 fn shortened(lines: &[SummaryLine]) -> Vec<String> {
     let mut sections = Vec::from_iter(lines.chunk_by(|line, next| line.kind == next.kind));
-    let (refusals, mut others): (Vec<_>, Vec<_>) = sections
+    let (causes, mut others): (Vec<_>, Vec<_>) = sections
         .iter_mut()
-        .partition(|section| section[0].kind == "refusal");
-    for section in refusals {
-        *section = &section[..section.len().min(MAX_REFUSAL_LINES)];
+        .partition(|section| matches!(section[0].kind, "refusal" | "problem"));
+    for section in causes {
+        *section = &section[..section.len().min(MAX_CAUSE_LINES)];
     }
     for _ in MAX_LINES..others.iter().map(|section| section.len()).sum() {
         if let Some(longest) = others.iter_mut().max_by_key(|section| section.len()) {
@@ -119,13 +120,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_summary_keeps_every_kind_and_every_refusal() {
-        let sizes = [("topic", 30), ("group", 30), ("refusal", 7), ("broker", 2)];
+    fn a_long_summary_keeps_every_kind_and_every_refusal_and_problem() {
+        let sizes = [
+            ("topic", 30),
+            ("group", 30),
+            ("refusal", 7),
+            ("problem", 12),
+            ("broker", 2),
+        ];
         let lines = sizes.map(|(kind, size)| vec![SummaryLine::new(kind, kind); size]);
 
         let texts = shortened(&lines.concat());
         let kept = sizes.map(|(kind, _)| texts.iter().filter(|text| *text == kind).count());
-        assert_eq!(kept, [4, 4, 7, 2]);
-        assert!(texts[17].starts_with("… and 52 more"));
+        assert_eq!(kept, [4, 4, 7, 12, 2]);
+        assert!(texts[29].starts_with("… and 52 more"));
     }
 }

@@ -401,3 +401,37 @@ fn security_settings_cannot_change_while_klar_runs() {
         assert!(!(error + &klar.snapshot().to_string()).contains("a-secret"));
     }
 }
+
+#[test]
+fn a_start_files_keystore_is_beside_it_or_else_in_the_working_directory() {
+    let dir = fresh_dir();
+    let (project, tests) = (dir.path(), dir.path().join("tests"));
+    std::fs::create_dir(&tests).unwrap();
+    std::fs::copy(format!("{KEYS}/client.p12"), tests.join("keys.p12")).unwrap();
+    let serve = |location: &str| {
+        let text = format!(
+            "[settings]\nlisteners = 'PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:0'\n\
+             'ssl.keystore.password' = 'store-secret'\n'ssl.keystore.location' = '{location}'"
+        );
+        std::fs::write(tests.join("tls.toml"), text).unwrap();
+        let mut serve = command();
+        serve.args(["serve", "--start=tests/tls.toml"]);
+        serve.args(ONE_BROKER).current_dir(project);
+        serve
+    };
+
+    for location in ["keys.p12", "tests/keys.p12"] {
+        let klar = Klar::from_command(&mut serve(location));
+        assert_eq!(klar.ready.listeners["SSL"], address(&klar, 1));
+
+        // The setting cannot change while klar runs, so it must count as applied.
+        let respelled = tests.join("../tests/tls.toml");
+        klar.ctl_ok(&["apply", respelled.to_str().unwrap()]);
+        klar.ctl_ok(&["reset", "--yes"]);
+    }
+
+    let error = String::from_utf8(serve("none.p12").output().unwrap().stderr).unwrap();
+    let tried = klar_os::absolute(&tests).unwrap().join("none.p12");
+    let expected = format!("cannot read {}", tried.display());
+    assert!(error.contains(&expected), "{error}");
+}

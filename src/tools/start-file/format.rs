@@ -40,6 +40,8 @@ pub struct StartFile {
     pub brokers: Option<u32>,
     /// Broker configurations by Kafka's names.
     pub settings: BTreeMap<String, String>,
+    /// The values with which brokers start instead, for the settings that name a file by a relative path.
+    pub resolved_paths: BTreeMap<String, String>,
     pub registry: Option<StartRegistry>,
     pub security: StartSecurity,
     pub topics: Vec<StartTopic>,
@@ -281,6 +283,7 @@ impl RawStartFile {
         let mut file = StartFile {
             brokers,
             settings: to_string_map(self.settings),
+            resolved_paths: BTreeMap::new(),
             registry: None,
             security: StartSecurity::default(),
             topics: collect_unique("topic", topics.into_iter(), |topic| &topic.name)?,

@@ -5,7 +5,7 @@
 //! [`plan`] returns. `docs/reference/start-files.md` describes the keys.
 //!
 //! Reading order: `format`; the tables in `records`, `schemas`, `clients`, `security_tables`, `share_tables` and
-//! `injections`; then `plan` and `text`.
+//! `injections`; `setting_paths`; then `plan` and `text`.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
@@ -16,6 +16,7 @@ pub mod plan;
 mod records;
 mod schemas;
 mod security_tables;
+mod setting_paths;
 mod share_tables;
 mod text;
 mod values;
@@ -65,7 +66,10 @@ impl StartFile {
                 let shown = path.display();
                 let text = read_text(path).map_err(|why| bad(format!("{shown}: {why}")))?;
                 let dir = path.parent().unwrap_or(Path::new(""));
-                format::parse(&text, Some(dir)).map_err(|why| bad(format!("{shown}, {why}")))
+                let file = format::parse(&text, Some(dir));
+                let mut file = file.map_err(|why| bad(format!("{shown}, {why}")))?;
+                setting_paths::resolve(&mut file, dir);
+                Ok(file)
             }
         }
     }

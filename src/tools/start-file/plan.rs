@@ -83,7 +83,9 @@ pub fn settings(file: &StartFile, snapshot: &ClusterSnapshot, fixed: &[&str]) ->
         snapshot.brokers.iter().all(|broker| {
             let mut settings = broker.settings.iter();
             let existing = settings.find(|(known, ..)| known == name);
-            existing.is_none_or(|(_, value, _)| is_same_value(value, wanted))
+            existing.is_none_or(|(_, value, _)| {
+                is_same_value(value, wanted) || file.resolved_paths.get(name) == Some(value)
+            })
         })
     };
     let settings = file.settings.iter();

@@ -231,7 +231,7 @@ impl RawUser {
             (None, Some(file), Some(dir)) => open_regular(&dir.join(&file))
                 .map_err(|error| error.to_string())
                 .and_then(|opened| read_password(&name, opened))
-                .map_err(|why| format!("{file}: {why}")),
+                .map_err(|why| format!("{}: {why}", dir.join(&file).display())),
             (None, Some(_), None) => Err("only a start file on disk can name a file".to_owned()),
             _ => Err("write exactly one of password and password_file".to_owned()),
         };

@@ -498,6 +498,7 @@ fn file() -> impl Strategy<Value = StartFile> {
             StartFile {
                 brokers,
                 settings,
+                resolved_paths: BTreeMap::new(),
                 topics: topics
                     .map(
                         |(name, (partitions, replication_factor, settings))| StartTopic {

@@ -7,7 +7,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use klar_base::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicId};
 use klar_inject::TopicNameLookup;
-use klar_protocol::messages::fetch::{FetchRequest, FetchResponse};
+use klar_protocol::messages::fetch::{AbortedTransaction, FetchRequest, FetchResponse};
 use klar_protocol::messages::produce::{ProduceRequest, ProduceResponse};
 use klar_protocol::records::{BatchView, CompressionCodec, batches};
 use klar_state::quorum::{METADATA_TOPIC, METADATA_TOPIC_ID};
@@ -135,7 +135,8 @@ pub(crate) fn summarize_fetch(
                 if name == METADATA_TOPIC && !records.is_empty() {
                     content.secrets.push(range_in(frame, records));
                 }
-                row.row.records += record_count;
+                let aborted = data.aborted_transactions.as_deref().unwrap_or_default();
+                row.row.records += record_count - aborted_record_count(records, aborted);
                 let partition = PartitionIndex(data.partition_index);
                 row.add_partition(&name, partition, offsets, data.error_code);
                 partitions.insert((topic.topic.as_str(), topic.topic_id, partition));
@@ -158,6 +159,33 @@ pub(crate) fn summarize_fetch(
         row.add_topic(topic);
     }
     content
+}
+
+/// The records that the consumer drops. Only a `read_committed` consumer gets the list of aborted transactions.
+fn aborted_record_count(records: &[u8], aborted: &[AbortedTransaction]) -> u64 {
+    if aborted.is_empty() {
+        return 0;
+    }
+
+    let starts = aborted
+        .iter()
+        .map(|txn| (txn.producer_id, txn.first_offset));
+    let (mut unended, mut count) = (BTreeSet::from_iter(starts), 0);
+    for batch in batches(records).map_while(Result::ok) {
+        let header = batch.header();
+        let producer = header.producer_id.0;
+        let mut begun = unended.range((producer, i64::MIN)..=(producer, header.last_offset().0));
+        match begun.next().copied() {
+            Some(start) if header.is_control() => {
+                unended.remove(&start);
+            }
+            Some(_) if header.is_transactional() => {
+                count += u64::try_from(header.record_count).unwrap_or(0);
+            }
+            _ => {}
+        }
+    }
+    count
 }
 
 impl RecordContent {

@@ -28,7 +28,9 @@ impl ListenerProtection {
         let tls = protocol.has_tls();
         let tls = tls.then(|| TlsServer::from_settings(protocol, settings));
         let tls = tls.transpose()?;
-        let read = |path: &str| read_file(Path::new(path)).map_err(|error| error.to_string());
+        let read = |path: &str| {
+            read_file(Path::new(path)).map_err(|error| format!("cannot read {path}: {error}"))
+        };
         let secret = entropy::secret_bytes();
         let login = ListenerSecurity::from_settings(protocol, settings, &read, secret)?;
         let names = tls.as_ref().map(|tls| tls.certificate_names.clone());

@@ -43,6 +43,7 @@ pub use lasting::steps_of_problem;
 pub use monitor::*;
 use partitions::PartitionJudge;
 pub use progress::*;
+pub(crate) use refusals::REFUSED_REQUEST;
 
 #[derive(Debug, Clone, Default)]
 pub struct HealthReport {

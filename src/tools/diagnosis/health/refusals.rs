@@ -16,7 +16,7 @@ use crate::problems::search::{
 use crate::problems::{DiagnosedProblem, ProblemLink, ProblemSeverity};
 use crate::{AvailabilityCheck, PartitionAvailability};
 
-pub(super) const REFUSED_REQUEST: &str = "refused-request";
+pub(crate) const REFUSED_REQUEST: &str = "refused-request";
 /// An error that a retry can overcome counts from this many requests on.
 const MIN_RETRIES: u64 = 3;
 const LONGEST_FAILOVER_MS: i64 = MAX_RECONNECT_US as i64 / 1_000;

@@ -192,6 +192,7 @@ fn end(connection: &mut ConnectionSnapshot, at: Time, why: &str) {
 }
 
 fn ids(snapshot: &ClusterSnapshot) -> Vec<String> {
+    summary::assert_lists_every_problem(snapshot);
     find_problems(snapshot, NOW)
         .into_iter()
         .map(|problem| problem.id)

@@ -3,6 +3,7 @@
 //! It reads the health model's evidence, but waits for nothing and includes clients that have closed. A test runs all its
 //! clients in one process, so the lines name client ids and groups instead of applications.
 
+mod listed_problems;
 mod reading;
 mod refused;
 mod test_scope;
@@ -16,24 +17,11 @@ use klar_model::{ClusterSnapshot, ConnectionSnapshot, MAX_CLOSED_CONNECTIONS, on
 use serde::Serialize;
 
 use self::test_scope::TestScope;
-use crate::problems::search::ProblemSearch;
-use crate::problems::{self, DiagnosisScope};
 
 /// The most items of a list within a line.
 const MAX_NAMED: usize = 5;
 /// A broker that makes room keeps at least this many of the connections that closed last.
 const MIN_KEPT_CLOSED: usize = 16;
-
-/// The problems that other lines state, also for clients that have closed.
-const STATED_PROBLEMS: &[&str] = &[
-    problems::DENIED,
-    problems::EXPELLED_MEMBER,
-    problems::MISSING_TOPIC,
-    problems::MISSPELT_TOPIC,
-    problems::OPEN_TRANSACTION,
-    problems::REJECTED,
-    problems::STARTED_AT_END,
-];
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
@@ -73,7 +61,7 @@ pub fn summarize(snapshot: &ClusterSnapshot, test_start: Option<Time>) -> Vec<Su
         ("group", reading::group_lines(&evidence)),
         ("delivery", reading::delivery_lines(&evidence)),
         ("refusal", refused::lines(&evidence)),
-        ("problem", problem_lines(snapshot, test_start)),
+        ("problem", listed_problems::lines(&evidence)),
     ];
 
     let mut lines = Vec::new();
@@ -115,8 +103,12 @@ fn external_connections(snapshot: &ClusterSnapshot) -> Vec<ConnectionSnapshot> {
 impl SummaryEvidence<'_> {
     /// Whether this time is after the start of the test, or else after the reset.
     fn covers(&self, time: Time) -> bool {
+        Some(time) >= self.start()
+    }
+
+    fn start(&self) -> Option<Time> {
         let test_start = self.test.as_ref().map(|test| test.start);
-        Some(time) >= test_start.or(self.snapshot.last_reset)
+        test_start.or(self.snapshot.last_reset)
     }
 
     fn start_name(&self) -> &'static str {
@@ -224,23 +216,6 @@ impl SummaryEvidence<'_> {
 fn has_activity(connection: &ConnectionSnapshot) -> bool {
     let activity = &connection.contact.activity;
     !(activity.produced.is_empty() && activity.fetched.is_empty() && activity.refusals.is_empty())
-}
-
-fn problem_lines(snapshot: &ClusterSnapshot, test_start: Option<Time>) -> Vec<String> {
-    let search = ProblemSearch::new(snapshot, snapshot.time, DiagnosisScope::External);
-    let mut found = problems::detect(&search.without_settling());
-    found.retain(|problem| problem.is_counted() && !STATED_PROBLEMS.contains(&&*problem.kind));
-    if let Some(start) = test_start {
-        // A problem that still lasts has the time of the snapshot.
-        let start = snapshot.wall_time_at(start).min(snapshot.wall_time());
-        found.retain(|problem| problem.last_seen >= start);
-    }
-    problems::finish_list(&mut found);
-
-    let found = found.iter();
-    found
-        .map(|problem| format!("{}: {}", problem.title, problem.text))
-        .collect()
 }
 
 fn name_of(connection: &ConnectionSnapshot) -> &str {

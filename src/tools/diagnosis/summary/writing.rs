@@ -145,7 +145,8 @@ fn other_writes(
 
     // Offsets also count transaction markers, and a leader counts only the records that it has appended itself.
     let appended: u64 = logs.clone().map(|log| log.records_in).sum();
-    let total = if snapshot.transactions.is_empty() {
+    // The list of transactions lacks those of a coordinator that is down, but their topic stays.
+    let total = if snapshot.topic("__transaction_state").is_none() {
         logs.map(|log| log.log_end.0.max(0).unsigned_abs()).sum()
     } else {
         appended

@@ -128,8 +128,9 @@ impl RawSchema {
             (Some(_), Some(_)) => return Err("a schema has a file or a text, not both".into()),
             (Some(file), None) => {
                 let dir = dir.ok_or("only a start file on disk can name schema files")?;
-                let text = read_schema_text(&dir.join(file));
-                Some(text.map_err(|why| format!("{file}: {why}"))?)
+                let path = dir.join(file);
+                let text = read_schema_text(&path);
+                Some(text.map_err(|why| format!("{}: {why}", path.display()))?)
             }
             (None, None) if compatibility.is_none() || !self.references.is_empty() => {
                 return Err("a schema needs a file or a text".into());

@@ -1,13 +1,14 @@
 //! The row that a request gets, and its texts.
 
 use bytes::Bytes;
-use klar_base::ids::Offset;
+use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use klar_model::{
     InjectedFault, InjectionHit, InjectionRule, MAX_TRACED_PARTITIONS, RequestEnding, TracedRequest,
 };
 use klar_protocol::messages::{
     api_versions, fetch, find_coordinator, heartbeat, join_group, metadata, offset_commit,
 };
+use klar_protocol::records::BatchBuilder;
 use klar_protocol::{ApiKey, ErrorCode};
 use klar_traffic::{CapturedRequest, TrafficLog, result_text, rule_like, subject_text};
 
@@ -237,6 +238,49 @@ fn a_fetch_in_a_session_gets_its_partitions_from_the_response() {
     assert_eq!((row.records, row.partition_count), (60, 1));
     assert_eq!(row.topics, ["orders"]);
     assert_eq!(row.partitions[0].offsets, Some(Offset(10)..Offset(70)));
+}
+
+#[test]
+fn a_fetch_counts_neither_markers_nor_records_that_the_consumer_drops() {
+    // One producer writes three transactions, each of one record and a marker.
+    let batch = |offset: i64| {
+        let builder = BatchBuilder::new().base(Offset(offset), LeaderEpoch(0));
+        let mut builder = builder
+            .transactional()
+            .producer(ProducerId(7), ProducerEpoch(0), 0);
+        if offset % 2 == 1 {
+            builder = builder.control();
+        }
+        builder.push(0, Some(&[0; 4]), Some(&[0; 6]), &[]);
+        Bytes::from(builder.build().unwrap())
+    };
+
+    for (aborted_from, expected) in [(&[][..], 3), (&[2], 2), (&[4, 0], 1)] {
+        let aborted = aborted_from.iter().map(|first| fetch::AbortedTransaction {
+            producer_id: 7,
+            first_offset: *first,
+        });
+        let partition = fetch::PartitionData {
+            aborted_transactions: Some(aborted.collect()),
+            records: Some(Vec::from_iter((0..6).map(batch)).into()),
+            ..Default::default()
+        };
+        let response = fetch::FetchResponse {
+            responses: vec![fetch::FetchableTopicResponse {
+                topic_id: ORDERS_ID,
+                partitions: vec![partition],
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+
+        let (mut client, request) = (
+            TestConnection::new("shop", 1),
+            fetch::FetchRequest::default(),
+        );
+        let captured = client.exchange(ApiKey::Fetch, 16, &request, &response);
+        assert_eq!(row(&captured).records, expected, "{aborted_from:?}");
+    }
 }
 
 #[test]

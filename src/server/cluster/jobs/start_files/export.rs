@@ -256,6 +256,7 @@ fn describe(snapshot: &ClusterSnapshot, exported: &RecordsByPartition) -> StartF
     StartFile {
         brokers: u32::try_from(snapshot.brokers.len()).ok(),
         settings: settings(snapshot),
+        resolved_paths: BTreeMap::new(),
         registry: snapshot.registry.as_deref().map(describe_registry),
         security: security::exported(&snapshot.security),
         topics: topics.map(|topic| described_topic(topic)).collect(),

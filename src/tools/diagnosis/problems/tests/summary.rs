@@ -10,6 +10,15 @@ fn lines(snapshot: &ClusterSnapshot, kind: &str) -> String {
     Vec::from_iter(lines.map(|line| line.text)).join("\n")
 }
 
+/// The tests of all rules call it with their snapshots.
+pub(super) fn assert_lists_every_problem(snapshot: &ClusterSnapshot) {
+    let text = lines(snapshot, "problem");
+    for problem in find_problems(snapshot, snapshot.time) {
+        let line = format!("{}: {}", problem.title, problem.text);
+        assert!(text.contains(&line), "{}: {text}", problem.id);
+    }
+}
+
 /// A system whose only client lived for 50 ms.
 fn after_short_run(act: impl FnOnce(&mut ConnectionHistory)) -> ClusterSnapshot {
     let mut snapshot = system("payments");
@@ -103,6 +112,31 @@ fn a_problem_counts_before_it_has_settled() {
 
     assert!(!ids(&snapshot).contains(&"idle-member/billing".to_owned()));
     assert!(lines(&snapshot, "problem").contains("1 member without partitions"));
+}
+
+#[test]
+fn an_older_problem_is_listed_only_if_the_test_has_its_client_and_its_topic() {
+    let mut snapshot = retrying(40, ago(20), NOW);
+    let is_listed = |snapshot: &ClusterSnapshot, start: Time| {
+        let lines = summarize(snapshot, Some(start));
+        lines
+            .iter()
+            .any(|line| line.text.starts_with("billing is blocked"))
+    };
+    assert!(is_listed(&snapshot, ago(30)));
+    assert!(!is_listed(&snapshot, ago(2)));
+
+    Arc::make_mut(&mut snapshot.topics[0]).partitions[0].max_timestamp_ms = NOW.as_ms();
+    assert!(is_listed(&snapshot, ago(2)));
+}
+
+#[test]
+fn markers_are_no_writes_while_their_coordinator_is_down() {
+    let mut snapshot = after_short_run(|history| history.activity.produced = activity("payments"));
+    snapshot.topics.insert(0, topic("__transaction_state", 0));
+    Arc::make_mut(&mut snapshot.topics[1]).partitions[0].records_in = 5;
+
+    assert!(lines(&snapshot, "topic").contains("payments: rdkafka wrote 5 records."));
 }
 
 #[test]
