@@ -16,7 +16,7 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { name: linux-x86_64, runner: ubuntu-24.04, packages: archive deb appimage image python node java }
+          - { name: linux-x86_64, runner: ubuntu-24.04, packages: archive deb appimage image python node java go }
           - { name: linux-arm64, runner: ubuntu-24.04-arm, packages: archive deb appimage image python }
           - { name: windows-x86_64, runner: ubuntu-24.04, packages: windows }
     runs-on: ${{ matrix.runner }}
@@ -38,6 +38,12 @@ jobs:
         if: contains(matrix.packages, 'node')
         with:
           node-version: ^20.20
+      # Debian 12 has Go 1.19. This is the oldest that the Go fixture supports.
+      - uses: actions/setup-go@v6
+        if: contains(matrix.packages, 'go')
+        with:
+          go-version-file: src/fixtures/go/go.mod
+          cache: false
       - run: make dist ARGS='${{ matrix.packages }}'
       - uses: actions/upload-artifact@v6
         with:

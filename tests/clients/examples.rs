@@ -75,6 +75,10 @@ impl ExampleProject {
             .args([&project, &copy])
             .status();
         assert!(copied.unwrap().success());
+        if self.name == "go" {
+            let root = format!("=> {}", root.display());
+            edit(&copy.join("go.mod"), "=> ../../..", &root);
+        }
         for installed in ["node_modules", "venv"] {
             if home.join(installed).exists() {
                 symlink(home.join(installed), copy.join(installed)).unwrap();

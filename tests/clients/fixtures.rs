@@ -1,5 +1,5 @@
-//! The test fixtures for pytest, JUnit and Node. Each package is written and checked as by `make dist`: linted,
-//! type-checked, installed outside the checkout, and used by passing and failing tests with a real client.
+//! The test fixtures for pytest, JUnit, Node and Go. Each package is written and checked as by `make dist`: linted,
+//! type-checked, installed outside the checkout, and used by passing and failing tests.
 
 use std::fs;
 use std::path::Path;
@@ -20,6 +20,11 @@ fn java() {
 #[test]
 fn node() {
     write_and_check("node", "kafkajs");
+}
+
+#[test]
+fn go() {
+    write_and_check("go", "franz");
 }
 
 fn write_and_check(package: &str, client: &str) {

@@ -207,7 +207,7 @@ const CLIENTS: &[ClientPackage] = &[
             "../../../docs/examples/go/go.mod",
             "../../../docs/examples/go/go.sum",
         ],
-        install: "cp \"$ROOT\"/docs/examples/go/go.* . && go mod download",
+        install: "cd \"$ROOT/docs/examples/go\" && go mod download",
     },
     // The programs of docs/examples/check, built as its README says, so that `check.rs` can run the same commands.
     ClientPackage {

@@ -6,6 +6,7 @@ require (
 	github.com/testcontainers/testcontainers-go v0.40.0
 	github.com/testcontainers/testcontainers-go/modules/kafka v0.40.0
 	github.com/twmb/franz-go v1.22.2
+	klar.test/klartest v0.0.0
 )
 
 require (
@@ -69,3 +70,6 @@ require (
 	google.golang.org/protobuf v1.36.12 // indirect
 	gopkg.in/yaml.v3 v3.0.1 // indirect
 )
+
+// In your project, this is the folder that you unpacked.
+replace klar.test/klartest => ../../../src/fixtures/go
