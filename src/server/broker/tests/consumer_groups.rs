@@ -41,7 +41,7 @@ fn with_coordinator() -> (TestBroker, ConnectionId, TopicId) {
     (rig, connection, topic)
 }
 
-fn join(id: &str) -> ConsumerGroupHeartbeatRequest {
+pub fn join(id: &str) -> ConsumerGroupHeartbeatRequest {
     ConsumerGroupHeartbeatRequest {
         group_id: "g".to_owned(),
         member_id: id.to_owned(),

@@ -57,6 +57,7 @@ mod stalls;
 mod standalone;
 mod startup;
 mod state_snapshots;
+mod strict;
 mod topic_requests;
 mod topics;
 mod transactional_offsets;

@@ -13,6 +13,7 @@ use klar_protocol::messages::incremental_alter_configs::{
 };
 
 use crate::rig::{TestBroker, ask};
+use crate::strict::STRICT;
 
 const TOPIC: i8 = 2;
 pub const BROKER: i8 = 4;
@@ -193,6 +194,42 @@ fn every_broker_configuration_of_kafka_is_accepted_and_described() {
             !differs,
             "{name}: {config:?}"
         );
+    }
+}
+
+#[test]
+fn a_strict_broker_has_kafkas_defaults_unless_a_setting_is_given() {
+    let usual = describe(&mut TestBroker::new(), BROKER, "1");
+    let mut strict = TestBroker::with(Durability::Os, &[STRICT]);
+    let mut changed = describe(&mut strict, BROKER, "1");
+    changed.retain(|config| config.name != STRICT.0 && !usual.contains(config));
+    let changed = changed
+        .iter()
+        .map(|c| (c.name.as_str(), c.value.as_deref(), c.config_source));
+
+    // The limit on connections is no convenience.
+    let mut restored = kafka_configs("broker");
+    restored
+        .retain(|known| OTHER_DEFAULTS.contains(&known.name) && known.name != "max.connections");
+    let restored = restored.iter().map(|known| (known.name, known.default, 5));
+    assert_eq!(Vec::from_iter(changed), Vec::from_iter(restored));
+    assert_eq!(set(&mut strict, BROKER, "", STRICT.0, "false"), 42);
+
+    let delay = "group.initial.rebalance.delay.ms";
+    let mut given = TestBroker::with(Durability::Os, &[(delay, "0"), STRICT]);
+    let described = describe_one(&mut given, BROKER, "1", delay);
+    assert_eq!(described, format!("0 4 {delay}=0 4 {delay}=3000 5"));
+}
+
+#[test]
+fn the_intervals_that_a_strict_broker_keeps_are_not_reported_as_ignored() {
+    for name in [
+        "group.consumer.assignment.interval.ms",
+        "group.share.assignment.interval.ms",
+        "transaction.abort.timed.out.transaction.cleanup.interval.ms",
+    ] {
+        assert_eq!(klar_broker::ignored_with_reasons([name]).len(), 1);
+        assert_eq!(klar_broker::ignored_with_reasons([name, STRICT.0]), []);
     }
 }
 

@@ -70,7 +70,7 @@ pub fn share_broker(durability: Durability, settings: &[(&str, &str)]) -> (TestB
     (rig, topic)
 }
 
-fn heartbeat_request(member: &str, epoch: i32) -> ShareGroupHeartbeatRequest {
+pub fn heartbeat_request(member: &str, epoch: i32) -> ShareGroupHeartbeatRequest {
     ShareGroupHeartbeatRequest {
         group_id: "g".to_owned(),
         member_id: member.to_owned(),

@@ -3,6 +3,7 @@
 use klar_base::ids::BrokerId;
 
 use crate::cluster::TestCluster;
+use crate::strict::STRICT;
 
 const BROKERS: [BrokerId; 3] = [BrokerId(1), BrokerId(2), BrokerId(3)];
 const TOPICS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
@@ -71,11 +72,14 @@ fn the_last_start_counts_the_replicas_that_were_found_and_no_later_ones() {
 }
 
 #[test]
-fn leaders_stay_where_automatic_rebalancing_is_off() {
+fn leaders_stay_where_automatic_rebalancing_is_off_or_the_cluster_is_strict() {
     let off = [("auto.leader.rebalance.enable", "false")];
-    let mut cluster = restarted(&off, TestCluster::kill);
-    cluster.pass_ms(5_000);
-    assert!(topics_led_by_others(&mut cluster, BrokerId(1)) > 0);
+    let strict = [STRICT, ("controller.quorum.election.backoff.max.ms", "100")];
+    for settings in [&off[..], &strict] {
+        let mut cluster = restarted(settings, TestCluster::kill);
+        cluster.pass_ms(5_000);
+        assert!(topics_led_by_others(&mut cluster, BrokerId(1)) > 0);
+    }
 }
 
 #[test]

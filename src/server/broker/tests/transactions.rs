@@ -78,6 +78,10 @@ impl TestCluster {
     /// Writes a record in the transaction; the error.
     pub fn write_in_transaction(&mut self, by: Producer, topic: &str) -> i16 {
         let leader = self.leader(BrokerId(1), topic).unwrap();
+        self.write_in_transaction_at(leader, by, topic)
+    }
+
+    pub fn write_in_transaction_at(&mut self, leader: BrokerId, by: Producer, topic: &str) -> i16 {
         let client = self.connect(leader);
         let producer = (ProducerId(by.0), ProducerEpoch(by.1));
         let batch = BatchBuilder::new().transactional();
@@ -183,7 +187,7 @@ impl TestCluster {
         (answer.error_code, producer)
     }
 
-    fn described(&mut self, client: Client) -> Described {
+    pub fn described(&mut self, client: Client) -> Described {
         let request = DescribeTransactionsRequest {
             transactional_ids: vec!["x".to_owned()],
         };
