@@ -1,9 +1,12 @@
 //! The verdicts of `pairs.txt`, the wording of reasons, the levels, and the limits of a comparison.
 
+use std::collections::BTreeSet;
+
 use klar_model::SchemaType::{Avro, Json, Protobuf};
 use klar_model::{CompatibilityLevel, SchemaType};
 use klar_schema::{
-    LabelledSchema, ParsedSchema, SchemaIncompatibility, check_compatibility, check_reader,
+    ErrorType, LabelledSchema, ParsedSchema, SchemaIncompatibility, check_compatibility,
+    check_reader,
 };
 use serde_json::{Value, json};
 
@@ -21,6 +24,13 @@ pub fn check(
         labelled("the new schema", new),
         &[labelled("version 1", old)],
     )
+}
+
+/// The names of the reasons, sorted and without repetitions.
+pub fn error_types(reasons: &[SchemaIncompatibility]) -> String {
+    let error_types = reasons.iter().flat_map(|reason| reason.error_types());
+    let names: BTreeSet<_> = error_types.map(ErrorType::name).collect();
+    Vec::from_iter(names).join(" ")
 }
 
 /// The reasons under the level FULL, each as `field: reason remedy`.
@@ -141,6 +151,8 @@ fn each_level_checks_its_directions_and_versions() {
     assert_eq!(accepting(&[], &int).split(' ').count(), 7);
     let other_format = parse(Json, "{}").unwrap();
     assert_eq!(accepting(&[&int], &other_format), "NONE");
+    let reasons = check(CompatibilityLevel::Full, &int, &other_format);
+    assert_eq!(error_types(&reasons), "SCHEMA_TYPE_CHANGED");
 }
 
 #[test]
@@ -217,6 +229,11 @@ fn a_comparison_has_limits() {
         let link = |next| json!({"anyOf": [{"items": next}, {"items": next, "minItems": 1}]});
         definition_chain(100, json!({"type": last}), link)
     };
-    let reasons = sentences(Json, &choices("integer"), &choices("string"));
-    assert!(reasons[0].contains("too complex to compare"), "{reasons:?}");
+    let [old, new] = ["integer", "string"].map(|last| parse(Json, &choices(last)).unwrap());
+    let reasons = check(CompatibilityLevel::Full, &old, &new);
+    assert!(
+        reasons[0].reason.contains("too complex to compare"),
+        "{reasons:?}"
+    );
+    assert_eq!(error_types(&reasons[..1]), "COMPARISON_TOO_COMPLEX");
 }

@@ -1,13 +1,15 @@
 //! Agreement with Confluent's registry: which schemas it takes, which it counts as equal, and its verdicts.
 
-use klar_model::CompatibilityLevel::Backward;
+use std::collections::BTreeSet;
+
+use klar_model::CompatibilityLevel::{Backward, Forward};
 use klar_model::SchemaType::{self, Avro, Json, Protobuf};
 use klar_schema::{
-    CompatibilityPolicy, LabelledSchema, ParsedSchema, SchemaModel, check_with_policy,
+    CompatibilityPolicy, ErrorType, LabelledSchema, ParsedSchema, SchemaModel, check_with_policy,
 };
 use serde_json::{Value, json};
 
-use crate::compatibility::check;
+use crate::compatibility::{check, error_types};
 use crate::{assert_refused, parse, parse_with};
 
 /// Each case of a file: its format, whether it is accepted, and its text.
@@ -56,6 +58,31 @@ fn the_verdicts_are_the_same() {
             "{text}"
         );
     }
+}
+
+#[test]
+fn the_error_types_are_the_same_in_both_directions() {
+    let mut untested: BTreeSet<_> = ErrorType::ALL.iter().map(|kind| kind.name()).collect();
+    for line in include_str!("error_types.txt").lines().skip(3) {
+        let columns: Vec<&str> = line.split(" | ").collect();
+        let (format, names) = columns[0].split_once(' ').unwrap();
+        let schema_type = serde_json::from_value(json!(format)).unwrap();
+        let [writer, reader] = [1, 2].map(|at| parse(schema_type, columns[at]).expect(line));
+
+        for reasons in [
+            check(Backward, &writer, &reader),
+            check(Forward, &reader, &writer),
+        ] {
+            assert_eq!(error_types(&reasons), names, "{line}");
+        }
+        untested.retain(|name| !names.split(' ').any(|tested| tested == *name));
+    }
+
+    // These two are klar's own, and `compatibility.rs` tests them.
+    assert_eq!(
+        Vec::from_iter(untested),
+        ["COMPARISON_TOO_COMPLEX", "SCHEMA_TYPE_CHANGED"]
+    );
 }
 
 #[test]
@@ -112,9 +139,11 @@ fn a_referenced_message_may_move_to_another_package() {
     };
     let old = with("north", "int32");
     assert_eq!(check(Backward, &old, &with("south", "int32")), []);
+    let reasons = check(Backward, &old, &with("south", "string"));
+    assert_eq!(reasons[0].field, "Box.kg");
     assert_eq!(
-        check(Backward, &old, &with("south", "string"))[0].field,
-        "Box.kg"
+        error_types(&reasons),
+        "FIELD_NAMED_TYPE_CHANGED FIELD_SCALAR_KIND_CHANGED"
     );
 }
 
