@@ -68,6 +68,9 @@ programs! {
     python_at_least_once: AT_LEAST_ONCE, "python at_least_once.py";
     python_auto_commit: AT_LEAST_ONCE, "python auto_commit.py"
         => "crash-before-output", "lost", ["was committed before"];
+    python_worker_pool: AT_LEAST_ONCE, "python worker_pool.py";
+    python_commit_as_completed: AT_LEAST_ONCE, "python commit_as_completed.py"
+        => "slow-partition", "lost", ["lowest unfinished offset"];
     python_store: STORED, "python store.py";
     python_commit_before_processing: STORED, "python commit_before_processing.py"
         => "crash-after-commit", "lost", ["was committed before"];

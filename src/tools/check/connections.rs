@@ -1,12 +1,14 @@
-//! The program's connections, which show whether a kill or a pause has reached it.
+//! The program's connections and their processes, which show whether a kill or a pause has reached it.
 //!
 //! Behind a launcher such as Docker, the process that klar has started is not the one that talks to the brokers. Other
 //! clients may be connected too, so a connection counts only if it, or its client id, has worked on the input or output.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
-use klar_model::ConnectionSnapshot;
+use klar_model::{ClientProcess, ClusterSnapshot, ConnectionSnapshot};
+use klar_os::{has_exited, process_start};
 use klar_protocol::ApiKey;
 use klar_runtime::HoldPoint;
 use klar_traffic::CapturedRequest;
@@ -25,6 +27,8 @@ pub type PollCounts = BTreeMap<ConnectionKey, u64>;
 pub struct ProgramConnections {
     connections: BTreeMap<ConnectionKey, TrackedConnection>,
     working_client_ids: BTreeSet<String>,
+    /// The processes behind the connections that have worked, as far as the system reports them.
+    owners: BTreeMap<u32, Arc<ClientProcess>>,
     /// The command of `--drive` outlives a kill, and may use the same client id as the program.
     are_client_ids_shared: bool,
 }
@@ -34,6 +38,7 @@ struct TrackedConnection {
     has_worked: bool,
     /// A broker that is busy with a request may not notice that its client is gone.
     is_at_broker: bool,
+    is_fetching: bool,
     polls: u64,
 }
 
@@ -61,6 +66,7 @@ impl ProgramConnections {
             ApiKey::Fetch | ApiKey::Heartbeat | ApiKey::ConsumerGroupHeartbeat
         );
         connection.is_at_broker = point == HoldPoint::Arrived;
+        connection.is_fetching = connection.is_at_broker && request.format.api == ApiKey::Fetch;
         connection.polls += u64::from(is_poll && connection.is_at_broker);
         connection.has_worked |= is_work;
 
@@ -102,6 +108,30 @@ impl ProgramConnections {
         })
     }
 
+    /// A process that is older than klar is a daemon or a proxy. It may serve the next instance too, and so shows nothing.
+    fn note_owners(&mut self, snapshot: &ClusterSnapshot) {
+        let own_start = process_start(std::process::id());
+        let is_instance = |owner: &Arc<ClientProcess>| {
+            has_exited(owner.id) || own_start.is_some() && process_start(owner.id) > own_start
+        };
+
+        let all = (self.among(&snapshot.connections)).chain(self.among(&snapshot.gone));
+        let working = all.filter(|(.., tracked)| tracked.has_worked);
+        let owners = working.filter_map(|(shown, ..)| shown.contact.process.clone());
+        let mut owners: BTreeMap<_, _> = owners.map(|owner| (owner.id, owner)).collect();
+        owners.retain(|id, owner| !self.owners.contains_key(id) && is_instance(owner));
+        self.owners.append(&mut owners);
+    }
+
+    pub fn knows_owner(&self) -> bool {
+        !self.owners.is_empty()
+    }
+
+    fn running_owner(&self) -> Option<Arc<ClientProcess>> {
+        let mut owners = self.owners.values();
+        owners.find(|owner| !has_exited(owner.id)).cloned()
+    }
+
     /// Whether the program has run since these counts were taken. One poll may have been on its way, but a client sends
     /// the next only after it has read the response.
     pub fn has_polled_since(&self, counts: &PollCounts, open: &[ConnectionSnapshot]) -> bool {
@@ -117,29 +147,58 @@ fn key_of(captured: &CapturedRequest) -> ConnectionKey {
     (captured.broker, captured.address)
 }
 
-/// Waits until the program's connections are closed, and returns one that stays open.
+/// What shows that the program is still running.
+pub enum SurvivalSign {
+    Connection(Box<ConnectionSnapshot>),
+    /// It had closed all its connections, and has sent a request on a new one.
+    Reconnection(Arc<ClientProcess>),
+    Process(Arc<ClientProcess>),
+}
+
+/// Waits until the program's connections are closed and their processes have exited, and returns what stays.
 ///
 /// Only the pauses between snapshots count towards the limit. Each snapshot is a round trip to the brokers, so a slow
 /// machine stretches the wait.
-pub fn find_surviving_connection(
+pub fn find_survivor(
     run: &mut ScenarioRun<'_>,
     limit: Duration,
-) -> Result<Option<ConnectionSnapshot>, CheckError> {
+) -> Result<Option<SurvivalSign>, CheckError> {
     let (mut waited, mut waited_for_client) = (Duration::ZERO, Duration::ZERO);
+    let mut has_disconnected = false;
     loop {
         run.refresh_snapshot()?;
+        run.connections.note_owners(&run.snapshot);
+        let running = run.connections.running_owner();
+
+        // A broker keeps a waiting Fetch for up to 1 s after its client has gone, and that changes nothing.
         let open = run.connections.among(&run.snapshot.connections);
-        let Some((shown, _, tracked)) = open.min_by_key(|(.., tracked)| tracked.is_at_broker)
-        else {
-            return Ok(None);
+        let open = open.filter(|(shown, _, tracked)| {
+            let owner = shown.contact.process.as_ref();
+            !(tracked.is_fetching && owner.is_some_and(|owner| has_exited(owner.id)))
+        });
+        let open = open.min_by_key(|(.., tracked)| tracked.is_at_broker);
+        let is_at_broker = open.is_some_and(|(.., tracked)| tracked.is_at_broker);
+
+        // Before it is fenced, a program may connect again to shut down in good order.
+        let is_back = has_disconnected && run.program.is_fenced(run.program.process);
+        let sign = match (open.map(|(shown, ..)| shown), running) {
+            (None, None) => return Ok(None),
+            (Some(shown), Some(owner))
+                if is_back && shown.contact.process.as_ref() == Some(&owner) =>
+            {
+                return Ok(Some(SurvivalSign::Reconnection(owner)));
+            }
+            (Some(shown), _) => SurvivalSign::Connection(Box::new(shown.clone())),
+            (None, Some(owner)) => SurvivalSign::Process(owner),
         };
+        has_disconnected |= open.is_none();
 
         if waited_for_client >= limit || waited >= limit + run.context.plan.timeout {
-            return Ok(Some(shown.clone()));
+            return Ok(Some(sign));
         }
 
         waited += CLOSE_POLL_INTERVAL;
-        if !tracked.is_at_broker {
+        if !is_at_broker {
             waited_for_client += CLOSE_POLL_INTERVAL;
         }
         run.step_until(CLOSE_POLL_INTERVAL, |_| false)?;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use klar_base::word_lists::join_with_and;
 
 use crate::baseline::BaselineRun;
+use crate::partitions::NamedPartition;
 use crate::plan::{CheckPlan, DeliveryGuarantee};
 use crate::report::{ScenarioReport, ScenarioStatus, count_of};
 use crate::scenarios::{NO_FAULT, SCENARIOS};
@@ -15,6 +16,11 @@ use crate::violations::list_text;
 pub struct RunCoverage {
     /// `None` if the scenario does not kill the program.
     pub was_killed_during_work: Option<bool>,
+    /// Whether klar could not see the process that it was to kill.
+    pub is_kill_unconfirmed: bool,
+    /// The written partitions that have had a slow write so far, and those that still need one.
+    pub slowed: BTreeSet<NamedPartition>,
+    pub not_slowed: BTreeSet<NamedPartition>,
     pub is_only_counted: bool,
     /// Whether a producer that does not resume was started again, so that only losses count.
     pub ignores_duplicates: bool,
@@ -36,6 +42,12 @@ pub struct RunCoverage {
 impl RunCoverage {
     /// Adds the gaps of another run of the same scenario.
     pub fn merge(&mut self, other: RunCoverage) {
+        self.was_killed_during_work = self
+            .was_killed_during_work
+            .max(other.was_killed_during_work);
+        self.is_kill_unconfirmed |= other.is_kill_unconfirmed;
+        self.slowed.extend(other.slowed);
+        self.not_slowed = &(&self.not_slowed | &other.not_slowed) - &self.slowed;
         self.is_only_counted |= other.is_only_counted;
         self.ignores_duplicates |= other.ignores_duplicates;
         self.is_aggregated |= other.is_aggregated;
@@ -233,8 +245,31 @@ impl CheckCoverage<'_> {
         } else if self.any(|run| run.is_aggregated) {
             add(vec!["order of a key's updates"], "last values compared");
         }
+        gaps.extend(self.partitions_without_turn());
+        gaps.extend(self.unconfirmed_kills());
         gaps.extend(self.skipped_scenarios());
         gaps
+    }
+
+    fn partitions_without_turn(&self) -> Option<String> {
+        let passed = (self.reports.iter()).filter(|one| one.status == ScenarioStatus::Passed);
+        let count: usize = passed.map(|one| one.coverage.not_slowed.len()).sum();
+        (count > 0).then(|| {
+            format!(
+                "slow writes to {} (too many runs)",
+                count_of(count, "partition")
+            )
+        })
+    }
+
+    /// One run that has seen the process is enough, because a kill can be faster than the search for it.
+    fn unconfirmed_kills(&self) -> Option<String> {
+        let is_unknown = self.plan.kill_command.is_none()
+            && self.any(|run| run.is_kill_unconfirmed)
+            && !self.any(|run| run.was_killed_during_work.is_some() && !run.is_kill_unconfirmed);
+        is_unknown.then(|| {
+            "whether the kills ended the program, whose process klar cannot see (--kill)".into()
+        })
     }
 
     fn skipped_scenarios(&self) -> Option<String> {

@@ -1,21 +1,29 @@
 //! Runs one scenario from the reset to its report.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
+
+use klar_base::word_lists::join_with_and;
 
 use crate::baseline::BaselineRun;
 use crate::ending::{EndDetector, RunEnding};
 use crate::evidence::{remove_evidence, save_evidence};
+use crate::history::HistoryEntry;
 use crate::intermediate::create_discovered_topics;
 use crate::judgement::compare_output;
+use crate::partitions::NamedPartition;
 use crate::plan::CheckError;
 use crate::program::RunEnvironment;
 use crate::report::{ScenarioReport, ScenarioStatus};
 use crate::run::{CheckContext, FaultState, ScenarioRun};
 use crate::scenarios::{
-    CheckScenario, ScenarioPrecondition, ScenarioScript, ScriptStop, insert_poison,
+    CheckScenario, ScenarioPrecondition, ScenarioScript, ScriptStop, insert_poison, spread_output,
 };
 use crate::stall::report_stall;
 use crate::supervisor::{prepare_run, start_program, stop_program};
+
+/// How many runs `slow-partition` takes at most to give each output partition its turn.
+const MAX_PARTITION_RUNS: usize = 6;
 
 /// Runs the program through a scenario to its end.
 pub fn execute<'a>(
@@ -46,6 +54,9 @@ pub fn execute<'a>(
         .contains(&ScenarioPrecondition::MalformedInput)
     {
         insert_poison(&mut run)?;
+    }
+    if scenario.takes_partitions_in_turn() {
+        spread_output(&mut run)?;
     }
     run.begin()?;
     start_program(&mut run)?;
@@ -79,11 +90,12 @@ pub fn run_scenario(
     baseline: &BaselineRun,
 ) -> Result<ScenarioReport, CheckError> {
     let began = Instant::now();
-    let run_against = |target: Option<&String>| {
+    let run_against = |target: Option<&String>, slowed: &BTreeSet<NamedPartition>| {
         let attempt = |is_second_attempt| {
             let fault = FaultState {
                 target: target.cloned(),
                 is_second_attempt,
+                slowed: slowed.clone(),
                 ..FaultState::default()
             };
             run_once(context, scenario, baseline, fault, began)
@@ -103,16 +115,35 @@ pub fn run_scenario(
         }
         Ok::<_, CheckError>(report)
     };
+    let none = &BTreeSet::new();
+
+    if scenario.takes_partitions_in_turn() {
+        let mut all = run_against(None, none)?;
+        for _ in 1..MAX_PARTITION_RUNS {
+            if all.status != ScenarioStatus::Passed || all.coverage.not_slowed.is_empty() {
+                break;
+            }
+            let mut next = run_against(None, &all.coverage.slowed)?;
+            // A partitioner may choose other partitions in each run, so a run without a turn spoils nothing.
+            if next.status == ScenarioStatus::Failed {
+                std::mem::swap(&mut all, &mut next);
+            }
+            all.duration_ms = all.duration_ms.max(next.duration_ms);
+            all.coverage.merge(next.coverage);
+        }
+        return Ok(all);
+    }
+
     let is_at_write = scenario.needs.contains(&ScenarioPrecondition::Writes);
     let needs_replicas = scenario.needs.contains(&ScenarioPrecondition::Replicas);
     let mut targets = baseline.sent_records.keys().filter(|topic| {
         is_at_write && (!needs_replicas || baseline.replicated_topics.contains(*topic))
     });
-    let mut worst = run_against(targets.next())?;
+    let mut worst = run_against(targets.next(), none)?;
     while worst.status != ScenarioStatus::Failed
         && let Some(target) = targets.next()
     {
-        let mut report = run_against(Some(target))?;
+        let mut report = run_against(Some(target), none)?;
         if worst.status == ScenarioStatus::Passed || report.status == ScenarioStatus::Failed {
             std::mem::swap(&mut worst, &mut report);
         }
@@ -146,6 +177,9 @@ fn run_once(
     }
     let is_crash = scenario.needs.contains(&ScenarioPrecondition::Crash);
     report.coverage.was_killed_during_work = is_crash.then_some(run.fault.was_killed_during_work);
+    if scenario.takes_partitions_in_turn() {
+        describe_turns(&run, scenario, &mut report);
+    }
     if report.status == ScenarioStatus::Failed && run.tracker.history.has_skipped_first_batch() {
         let note = "The broker accepted a producer's second batch after it had rejected the first, as Kafka 4.4 does \
                     (KAFKA-15591). No program can prevent that loss. Run the scenario again.";
@@ -157,12 +191,44 @@ fn run_once(
     finish(run, report, began)
 }
 
+fn describe_turns(run: &ScenarioRun<'_>, scenario: &CheckScenario, report: &mut ScenarioReport) {
+    let (tracker, fault) = (&run.tracker, &run.fault);
+    if report.status == ScenarioStatus::Failed && !fault.grown_topics.is_empty() {
+        // A program that never wrote may have refused the further partition.
+        if tracker.sent_records.is_empty() {
+            *report = ScenarioReport::new(scenario, ScenarioStatus::NotExercised);
+            return;
+        }
+        report.add_note(&format!(
+            "This run added a partition to {}. With equal keys and partition counts, the writes of an input partition \
+             happen to stay in order.",
+            join_with_and(&fault.grown_topics)
+        ));
+    }
+
+    let coverage = &mut report.coverage;
+    // A program that waits for its slow writes is never killed.
+    coverage.was_killed_during_work.take_if(|was| !*was);
+    coverage.slowed.clone_from(&fault.slowed);
+    // A producer ends no transaction while one of its writes is slow, whatever the partition.
+    if !(tracker.has_transactional_offsets && tracker.transactional_ids.len() == 1) {
+        let writes = tracker
+            .history
+            .entries
+            .iter()
+            .filter_map(HistoryEntry::write);
+        let written: BTreeSet<_> = writes.map(|write| write.partition.clone()).collect();
+        coverage.not_slowed = &written - &fault.slowed;
+    }
+}
+
 pub fn finish(
     mut run: ScenarioRun<'_>,
     mut report: ScenarioReport,
     began: Instant,
 ) -> Result<ScenarioReport, CheckError> {
     report.input_records = Some(run.input.count()).filter(|count| *count > 0);
+    report.coverage.is_kill_unconfirmed = run.fault.is_kill_unconfirmed;
     report.coverage.unchecked_outputs = run.tracker.unchecked_outputs();
     report.coverage.unchecked_inputs = run.tracker.unchecked_inputs();
     if report.status == ScenarioStatus::Failed {

@@ -170,7 +170,7 @@ fn first_sent_records(
 }
 
 /// Identifies each record, or says why the expression has no value for it.
-fn identify(
+pub fn identify(
     run: &mut ScenarioRun<'_>,
     identity: RecordIdentity,
     topic: &str,

@@ -70,6 +70,8 @@ pub enum RequestBreakpoint {
     ReadOrRebalance,
     /// Before an EndTxn request that commits.
     TransactionCommit,
+    /// Before every write, and every request that makes input offsets count.
+    WriteOrCommit,
 }
 
 impl RequestBreakpoint {
@@ -90,7 +92,13 @@ pub struct FaultState {
     pub not_exercised_reason: Option<&'static str>,
     pub note: Option<String>,
     pub was_killed_during_work: bool,
+    /// Whether the program was killed, and klar could not see the process behind its connections.
+    pub is_kill_unconfirmed: bool,
     pub is_write_refused: bool,
+    /// The partitions that have had a slow write, in this run or an earlier one of its scenario.
+    pub slowed: BTreeSet<NamedPartition>,
+    /// The output topics that have a further partition in this run.
+    pub grown_topics: Vec<String>,
     /// Where the input has a malformed record.
     pub poison: Option<(NamedPartition, Offset)>,
 }
@@ -304,6 +312,16 @@ impl<'a> ScenarioRun<'a> {
         Some((request, entries.start))
     }
 
+    /// The entries in the history of each request at the breakpoint.
+    pub fn held_entries(&self) -> impl Iterator<Item = Range<usize>> {
+        self.held.iter().map(|(_, entries)| entries.clone())
+    }
+
+    /// Lets the request with these entries continue.
+    pub fn release_request(&mut self, entries: &Range<usize>) {
+        self.held.retain(|(_, held)| held != entries);
+    }
+
     /// Holds no further requests. Those that are held stay so.
     pub fn remove_breakpoint(&mut self) {
         self.breakpoint = None;
@@ -508,6 +526,7 @@ impl<'a> ScenarioRun<'a> {
             }
             RequestBreakpoint::Commit => is_before && is_commit && has_committed_enough,
             RequestBreakpoint::CommitResponse => is_after && is_commit && has_committed_enough,
+            RequestBreakpoint::WriteOrCommit => is_before && (is_write || is_commit),
             RequestBreakpoint::TransactionCommit => {
                 is_before && entry.is_transaction_commit() && has_sent_enough
             }

@@ -6,11 +6,13 @@ mod member;
 mod poison;
 mod script;
 mod shares;
+mod slow_partition;
 
 use klar_os::ProcessTree;
 
 pub(crate) use self::poison::insert_poison;
 pub(crate) use self::script::{ScenarioScript, ScriptStop};
+pub(crate) use self::slow_partition::spread_output;
 use crate::baseline::BaselineRun;
 use crate::plan::CheckPlan;
 
@@ -32,6 +34,8 @@ pub(crate) enum ScenarioPrecondition {
     Input,
     /// The input must have a malformed record, which klar inserts.
     MalformedInput,
+    /// Each output partition must get its turn, in as many runs as that takes.
+    PartitionTurns,
     /// The guarantee must cover a crash of the program.
     Crash,
     /// It must cover a stop or a pause, and the system must have signals for that.
@@ -167,6 +171,13 @@ pub const SCENARIOS: &[CheckScenario] = &[
         script: crashes::crash_before_output,
     },
     CheckScenario {
+        name: "slow-partition",
+        title: "one write slow, the others succeed",
+        description: "A write to each output partition in turn is slow while the others succeed, and the program is killed if a commit may have passed it.",
+        needs: &[Need::Crash, Need::Writes, Need::PartitionTurns],
+        script: slow_partition::slow_down_partitions,
+    },
+    CheckScenario {
         name: "crash-during-work",
         title: "program killed during its work",
         description: "The program is killed when a part of its output is stored, whether or not it has committed.",
@@ -244,6 +255,10 @@ impl CheckScenario {
         self.needs.contains(&Need::OptIn)
     }
 
+    pub(crate) fn takes_partitions_in_turn(&self) -> bool {
+        self.needs.contains(&Need::PartitionTurns)
+    }
+
     pub(crate) fn is_chosen(&self, plan: &CheckPlan) -> bool {
         let mut named = plan.only.iter().chain(&plan.also);
         named.any(|name| name == self.name) || plan.only.is_empty() && !self.is_on_request()
@@ -262,7 +277,7 @@ impl CheckScenario {
         let is_shared = !baseline.share_groups.is_empty();
         self.needs.iter().find_map(|need| {
             let (is_met, reason) = match need {
-                Need::OptIn => return None,
+                Need::OptIn | Need::PartitionTurns => return None,
                 Need::Input | Need::MalformedInput => {
                     (!plan.inputs.is_empty(), "the program has no --input")
                 }

@@ -12,7 +12,7 @@ use klar_model::{
     TransactionState,
 };
 
-use crate::connections::find_surviving_connection;
+use crate::connections::{SurvivalSign, find_survivor};
 use crate::history::HistoryEvent;
 use crate::identity::short_id;
 use crate::output::{observe, run_shell};
@@ -26,7 +26,7 @@ use crate::violations::list_text;
 /// How long after its first exit a program is started again. The delay doubles with each further exit.
 const FIRST_RESTART_DELAY: Duration = Duration::from_millis(100);
 const MAX_RESTART_DELAY: Duration = Duration::from_secs(2);
-/// How long connections may outlive a kill. A client that shuts down in good order waits longer for its last responses.
+/// How long connections and their processes may outlive a kill. A client that shuts down in good order waits longer for its last responses.
 const KILL_CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long they may outlive the command of `--kill`, or their run.
 const STOP_CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -147,6 +147,7 @@ pub fn kill_program(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
         None => KILL_CLOSE_TIMEOUT,
     };
     confirm_kill(run, limit)?;
+    run.fault.is_kill_unconfirmed = !run.connections.knows_owner();
     clean_up(run)
 }
 
@@ -163,7 +164,7 @@ pub fn stop_program(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
 /// Returns whether the program has ended with the process that klar started, and cleans up after it if so.
 pub fn confirm_exit(run: &mut ScenarioRun<'_>) -> Result<bool, CheckError> {
     run.fence_program();
-    let has_ended = find_surviving_connection(run, KILL_CLOSE_TIMEOUT)?.is_none();
+    let has_ended = find_survivor(run, KILL_CLOSE_TIMEOUT)?.is_none();
     if has_ended {
         stop_program(run)?;
     }
@@ -171,7 +172,7 @@ pub fn confirm_exit(run: &mut ScenarioRun<'_>) -> Result<bool, CheckError> {
 }
 
 fn confirm_kill(run: &mut ScenarioRun<'_>, limit: Duration) -> Result<(), CheckError> {
-    let Some(connection) = find_surviving_connection(run, limit)? else {
+    let Some(sign) = find_survivor(run, limit)? else {
         return Ok(());
     };
 
@@ -179,13 +180,23 @@ fn confirm_kill(run: &mut ScenarioRun<'_>, limit: Duration) -> Result<(), CheckE
         Some(_) => "The command of --kill must end it at once.",
         None => "If a launcher such as Docker or Gradle's daemon runs it, add --kill COMMAND.",
     };
-    let mut details = vec![format!(
-        "Client {} at {} was still connected to broker {} after {} s.",
-        short_id(&connection.client_id),
-        connection.peer,
-        connection.broker,
-        limit.as_secs()
-    )];
+    let seconds = limit.as_secs();
+    let mut details = vec![match sign {
+        SurvivalSign::Connection(connection) => format!(
+            "Client {} at {} was still connected to broker {} after {seconds} s.",
+            short_id(&connection.client_id),
+            connection.peer,
+            connection.broker,
+        ),
+        SurvivalSign::Reconnection(process) => format!(
+            "Process {} ({}) closed its connections, and then connected again.",
+            process.id, process.program
+        ),
+        SurvivalSign::Process(process) => format!(
+            "Process {} ({}) closed its connections, but was still running after {seconds} s.",
+            process.id, process.program
+        ),
+    }];
     details.append(&mut run.program.kill_report);
     Err(CheckError::CannotRun {
         message: format!(

@@ -2,6 +2,7 @@
 //!
 //! It sends one request at a time and one record in each, so a fault always strikes the same record.
 
+mod pool;
 mod retry_topic;
 
 use std::fs::{self, File};
@@ -90,6 +91,9 @@ pub enum ProgramBehaviour {
     CommitsBeforeWriting,
     /// A consumer that commits one record at its first start, and none at any other.
     CommitsOnlyOnce,
+    /// These two write from a pool of threads.
+    CommitsHighestFinished,
+    CommitsLowestUnfinished,
     /// These two are share consumers.
     AcceptsAfterWriting,
     AcceptsBeforeWriting,
@@ -146,6 +150,9 @@ fn run() {
         }
         ProgramBehaviour::RetriesLate | ProgramBehaviour::IgnoresRetryErrors => {
             retry_topic::consume(output, behaviour, start)
+        }
+        ProgramBehaviour::CommitsHighestFinished | ProgramBehaviour::CommitsLowestUnfinished => {
+            pool::consume(behaviour, start)
         }
         ProgramBehaviour::CopiesEveryPartition => copy_partitions(output),
         ProgramBehaviour::CommitsAfterStoring | ProgramBehaviour::CommitsBeforeStoring => {

@@ -69,6 +69,29 @@ fn a_graceful_stop_finds_a_commit_of_unfinished_work() {
 }
 
 #[test]
+fn a_slow_write_finds_a_pool_that_commits_its_highest_finished_offset() {
+    let output = check_only(
+        "slow-partition",
+        ProgramBehaviour::CommitsHighestFinished,
+        1,
+    );
+    let scenario = output.scenario("slow-partition", "failed");
+    let fix = only_violation(&scenario, "lost")["fix"].as_str().unwrap();
+    assert_contains(fix, &["only up to its lowest unfinished offset"]);
+}
+
+#[test]
+fn a_pool_that_commits_its_lowest_unfinished_offset_waits_for_a_slow_write() {
+    let output = check_only(
+        "slow-partition",
+        ProgramBehaviour::CommitsLowestUnfinished,
+        0,
+    );
+    let scenario = output.scenario("slow-partition", "passed");
+    assert_eq!(scenario["output_records"], 6);
+}
+
+#[test]
 fn a_new_member_finds_a_commit_of_unfinished_work() {
     let output = check_only("member-joins", ProgramBehaviour::CommitsAllOnRebalance, 1);
     output.assert_violation("member-joins", "lost", &KEYS[3..]);

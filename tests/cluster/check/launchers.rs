@@ -12,6 +12,9 @@ use super::*;
 
 const ROLE_VARIABLE: &str = "KLAR_TEST_ROLE";
 const LAUNCHER_VARIABLE: &str = "KLAR_TEST_LAUNCHER_PID";
+/// If this is set, the program closes its connections when its launcher ends, and begins again a little later.
+const RECONNECT_VARIABLE: &str = "KLAR_TEST_RECONNECT";
+const RECONNECT_DELAY: Duration = Duration::from_secs(2);
 const KILL: &str = r#"kill -9 "$(cat pid)" && rm -f pid"#;
 
 /// The application calls this first. As the launcher, it does not return.
@@ -31,7 +34,14 @@ pub fn assume_role() {
             let _ = fs::remove_file("pid");
             std::process::exit(status.unwrap().code().unwrap_or(1));
         }
+        Ok("survivor") => {
+            std::thread::sleep(RECONNECT_DELAY);
+            start_heartbeats();
+        }
         Ok(_) => {
+            if std::env::var_os(RECONNECT_VARIABLE).is_some() {
+                std::thread::spawn(restart_without_launcher);
+            }
             fs::write("pid", std::process::id().to_string()).unwrap();
             start_heartbeats();
         }
@@ -39,10 +49,27 @@ pub fn assume_role() {
     }
 }
 
+fn has_lost_launcher() -> bool {
+    std::env::var(LAUNCHER_VARIABLE).is_ok_and(|pid| pid != parent_id().to_string())
+}
+
+/// `exec` closes every connection, and keeps the process.
+fn restart_without_launcher() {
+    while !has_lost_launcher() {
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    let mut program = Command::new(std::env::current_exe().unwrap());
+    let error = program
+        .args(ARGUMENTS)
+        .env(ROLE_VARIABLE, "survivor")
+        .exec();
+    panic!("{error}");
+}
+
 /// The application calls this last. If klar is slow to see the launcher's exit, it lets the work finish, and must still
 /// find a survivor.
 pub fn outlive_launcher() {
-    while std::env::var(LAUNCHER_VARIABLE).is_ok_and(|pid| pid != parent_id().to_string()) {
+    while has_lost_launcher() {
         std::thread::park();
     }
 }
@@ -88,6 +115,21 @@ fn a_survivor_gets_no_verdict() {
         "was still connected to broker",
     ];
     assert_contains(&output.stderr, &parts);
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_survivor_that_reconnects_later_gets_no_verdict() {
+    let dir = CheckDirectory::new();
+    let mut klar = dir.command(&format!("{CONSUMER} --only crash-after-commit"));
+    klar.envs([(ROLE_VARIABLE, "launcher"), (RECONNECT_VARIABLE, "1")]);
+
+    let output = run_application(&mut klar, ProgramBehaviour::CommitsBeforeWriting);
+    let parts = [
+        "No verdict. The program survived its kill",
+        "add --kill COMMAND",
+    ];
+    assert_contains(&dir.expect(output, 2).stderr, &parts);
 }
 
 #[test]

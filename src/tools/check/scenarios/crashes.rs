@@ -12,11 +12,11 @@ use crate::supervisor::{
 };
 
 /// The default `auto.commit.interval.ms`.
-const AUTO_COMMIT_INTERVAL: Duration = Duration::from_secs(5);
+pub(super) const AUTO_COMMIT_INTERVAL: Duration = Duration::from_secs(5);
 /// Output is held this much longer than an automatic commit should need to overtake it.
 const HOLD_MARGIN: Duration = Duration::from_secs(2);
 /// A first commit that comes this long after the input may be that of a timer.
-const MIN_TIMER_DELAY: Duration = Duration::from_millis(500);
+pub(super) const MIN_TIMER_DELAY: Duration = Duration::from_millis(500);
 /// Input is released this long before the timer. A program that finishes within that time gets the shorter one next.
 const TIMER_LEAD: Duration = Duration::from_millis(250);
 const SHORT_TIMER_LEAD: Duration = Duration::from_millis(30);
@@ -28,8 +28,7 @@ const GRACE_PERIOD: Duration = Duration::from_secs(10);
 const ZOMBIE_TIME: Duration = Duration::from_secs(4);
 /// A consumer that is running sends two heartbeats within this time, by default.
 const TWO_HEARTBEATS: Duration = Duration::from_secs(11);
-const ONLY_LAUNCHER_STOPPED: &str =
-    "SIGTERM ended only the launcher: the program's connections stayed open.";
+const ONLY_LAUNCHER_STOPPED: &str = "SIGTERM ended only the launcher: the program kept running.";
 const ONLY_LAUNCHER_PAUSED: &str =
     "Only the launcher was paused: the program kept sending requests.";
 const TOO_FAST: &str =
@@ -59,7 +58,7 @@ impl ScenarioScript<'_, '_> {
     }
 
     /// Kills the program and starts it again. Returns whether its output was complete.
-    fn crash(&mut self) -> Result<bool, ScriptStop> {
+    pub(super) fn crash(&mut self) -> Result<bool, ScriptStop> {
         let commits = self.has(|baseline| baseline.committed_records > 0);
         let run = &mut *self.run;
         let held = run
