@@ -55,6 +55,7 @@ mod share_groups;
 mod start_files;
 #[path = "../../src/server/cluster/tests/steady.rs"]
 mod steady;
+mod strict;
 mod time_control;
 mod tls;
 mod traffic_commands;

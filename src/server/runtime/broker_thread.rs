@@ -9,8 +9,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::JoinHandle;
+use std::time::Duration;
 
-use klar_broker::{Broker, BrokerConfig, GuardedPartition, LiveResetRequest, ResetOffset};
+use klar_broker::{
+    Broker, BrokerConfig, BrokerSettings, GuardedPartition, LiveResetRequest, ResetOffset,
+};
 use klar_connection::TlsServer;
 use klar_model::{AuthorizerSettings, SnapshotFocus};
 use klar_storage::{Disk, MemoryDisk, MemoryFiles, SyncMarks, SyncTrackingDisk, UnsyncedFiles};
@@ -29,7 +32,8 @@ use super::identity_proof::ProofTime;
 use super::intercept::InterceptorLink;
 use super::kill::KillSwitch;
 use super::limits::{
-    CONTROLLED_SHUTDOWN_TIMEOUT, JOIN_TIMEOUT, RESPONSE_DRAIN_TIMEOUT, SYNC_DRAIN_TIMEOUT,
+    CONTROLLED_SHUTDOWN_TIMEOUT, JOIN_TIMEOUT, RESPONSE_DRAIN_TIMEOUT,
+    STRICT_CONTROLLED_SHUTDOWN_TIMEOUT, STRICT_JOIN_TIMEOUT, SYNC_DRAIN_TIMEOUT,
     SYNC_POLL_INTERVAL,
 };
 use super::peers::PeerDirectory;
@@ -362,12 +366,13 @@ async fn run_broker(
         }
     };
     let mut commands = channels.commands;
+    let (join_timeout, shutdown_timeout) = join_and_shutdown_timeouts(&start.config);
     driver.report(BrokerThreadEvent::Ready);
     driver.report_when_joined(start.expected_brokers);
     let cause = tokio::select! {
         exit = driver.wait_for_death() => return exit,
-        cause = run_until_stop(&driver, &mut commands) => cause,
-        () = report_join_timeout(&driver) => String::new(),
+        cause = run_until_stop(&driver, &mut commands, shutdown_timeout) => cause,
+        () = report_join_timeout(&driver, join_timeout) => String::new(),
         () = driver.run_timer() => String::new(),
         () = driver.watch_for_stalls() => String::new(),
         () = snapshots::publish(&driver) => String::new(),
@@ -413,9 +418,21 @@ fn open(
     Ok((driver, flushed, cleanings))
 }
 
+fn join_and_shutdown_timeouts(config: &BrokerConfig) -> (Duration, Duration) {
+    let settings = config
+        .settings
+        .iter()
+        .map(|(name, value)| (&**name, &**value));
+    if BrokerSettings::new(config.id, settings).is_ok_and(|settings| settings.is_strict) {
+        (STRICT_JOIN_TIMEOUT, STRICT_CONTROLLED_SHUTDOWN_TIMEOUT)
+    } else {
+        (JOIN_TIMEOUT, CONTROLLED_SHUTDOWN_TIMEOUT)
+    }
+}
+
 /// Reports a timeout if the broker has not joined its cluster in time, then waits forever.
-async fn report_join_timeout(driver: &BrokerDriver) {
-    tokio::time::sleep(JOIN_TIMEOUT).await;
+async fn report_join_timeout(driver: &BrokerDriver, join_timeout: Duration) {
+    tokio::time::sleep(join_timeout).await;
     driver.report_joined(false);
     std::future::pending().await
 }
@@ -424,6 +441,7 @@ async fn report_join_timeout(driver: &BrokerDriver) {
 async fn run_until_stop(
     driver: &BrokerDriver,
     commands: &mut Receiver<BrokerThreadCommand>,
+    shutdown_timeout: Duration,
 ) -> String {
     let (cause, others_keep_running) = handle_commands(driver, commands).await;
     if others_keep_running && driver.drive(Broker::begin_controlled_shutdown).is_ok() {
@@ -434,10 +452,7 @@ async fn run_until_stop(
                 (_, _) = handle_commands(driver, commands) => {}
             }
         };
-        if timeout(CONTROLLED_SHUTDOWN_TIMEOUT, handed_over)
-            .await
-            .is_err()
-        {
+        if timeout(shutdown_timeout, handed_over).await.is_err() {
             tracing::warn!("controlled shutdown timed out before all leaderships were handed over");
         }
     }
@@ -547,7 +562,7 @@ async fn stop(driver: &BrokerDriver, cause: String) -> BrokerExit {
     // Give the responses caused by stopping, and those being written, time to be sent.
     tokio::task::yield_now().await;
     while driver.writes_in_progress.get() > 0 && tokio::time::Instant::now() < deadline {
-        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+        tokio::time::sleep(Duration::from_millis(5)).await;
     }
     BrokerExit::Clean
 }

@@ -94,9 +94,13 @@ pub const SYNC_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// A broker that has not joined its cluster this long after its start reports that.
 pub const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The same with `klar.strict`, where a killed broker can register again only after its session of nine seconds.
+pub const STRICT_JOIN_TIMEOUT: Duration = Duration::from_secs(14);
 
 /// A broker that is stopped while others keep running gets this long to hand its leaderships over.
 pub const CONTROLLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
+/// The same with `klar.strict`, where the handover can take two heartbeats of two seconds.
+pub const STRICT_CONTROLLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(7);
 
 /// While nobody watches, a broker traces as much as a token bucket of this size allows. A request costs one token.
 pub const TRACE_BURST_TOKENS: f64 = 2_000.0;
