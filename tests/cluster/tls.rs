@@ -166,6 +166,22 @@ fn every_kind_of_keystore_serves_tls() {
     }
 }
 
+#[test]
+fn a_listener_advertises_its_host_name_if_the_certificate_lacks_the_address() {
+    let words = format!(
+        "listeners=BOTH://localhost:0,NAME://localhost:0 listener.security.protocol.map=BOTH:SSL,NAME:SSL \
+         inter.broker.listener.name=BOTH {BROKER_KEY} listener.name.name.ssl.keystore.key=@broker.key \
+         listener.name.name.ssl.keystore.certificate.chain=@broker-v1.pem"
+    );
+    let options = set_options("", &words);
+    let options = options.iter().map(String::as_str);
+    let klar = Klar::with(&options.chain(ONE_BROKER).collect::<Vec<_>>());
+
+    let snapshot = klar.snapshot();
+    assert_eq!(snapshot["listeners"][0]["advertised_host"], Value::Null);
+    assert_eq!(snapshot["listeners"][1]["advertised_host"], "localhost");
+}
+
 fn start_with_client_certificates() -> Klar {
     start(
         &format!("{BROKER_KEY} ssl.truststore.password=store-secret ssl.client.auth=required"),

@@ -170,7 +170,8 @@ impl ListenerPlan {
         // Parse this first: if `listeners` was derived from it, a mistake appears in both settings, but the user set
         // only this one.
         let advertised = configured_value.endpoints(ADVERTISED, &controllers)?;
-        let mut listeners = match configured_value.endpoints(LISTENERS, &controllers)? {
+        let endpoints = configured_value.endpoints(LISTENERS, &controllers)?;
+        let mut listeners = match endpoints.clone() {
             Some(listeners) => plan_listeners(&configured_value, listeners)?,
             None => vec![PlannedListener::from_options(config)],
         };
@@ -180,6 +181,7 @@ impl ListenerPlan {
         refuse_unsupported(&config.settings)?;
         protect_listeners(&configured_value, &config.settings, &mut listeners)?;
         choose_inter_broker_listener(&configured_value, &mut listeners)?;
+        advertise_certificate_names(endpoints.unwrap_or_default(), &mut listeners);
         if let Some(advertise) = advertise {
             listeners.push(PlannedListener::external(advertise));
             if listeners.iter().filter(|l| l.name == EXTERNAL).count() > 1 {
@@ -449,6 +451,25 @@ fn apply_advertised(
         });
     }
     Ok(())
+}
+
+/// Apache Kafka advertises a listener's host name, and klar otherwise its IP address. A client would reject that address
+/// if the certificate has only the name.
+fn advertise_certificate_names(
+    endpoints: Vec<ListenerEndpoint>,
+    listeners: &mut [PlannedListener],
+) {
+    for (endpoint, listener) in endpoints.into_iter().zip(listeners) {
+        let names = &listener.protection.requirements.certificate_names;
+        let has_only_name =
+            names.contains(&endpoint.host) && !names.contains(&listener.ip.to_string());
+        if has_only_name && listener.advertised.is_none() {
+            listener.advertised = Some(AdvertisedListener {
+                host: Some(endpoint.host),
+                first_port: None,
+            });
+        }
+    }
 }
 
 /// Gives each listener the TLS and login that its security protocol requires.
