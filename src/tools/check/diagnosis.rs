@@ -378,7 +378,10 @@ impl RecordHistory<'_> {
         let fix = match commit {
             Some(early) if early < index || has_stopped => self.fix_early_commit(commit),
             None if has_stopped && self.input.is_none() => self.fix_early_commit(None),
-            _ => FIX_SEND_ERRORS,
+            Some(_) => InWords(
+                "Check the result of every send before its input is committed, and retry or stop on an error.",
+            ),
+            None => FIX_SEND_ERRORS,
         };
         diagnosis(cause, fix, [index].into_iter().chain(commit))
     }

@@ -57,8 +57,9 @@ impl RecordHistory<'_> {
         }
 
         let cause = format!(
-            "The output of the later offset {later} was acknowledged first, and a commit passed {} while its output \
-             was not. Then {}.",
+            "The output of {} offset {later} was acknowledged first, and a commit passed {} while its output was not. \
+             Then {}.",
+            input.partition,
             self.name,
             interruption_text(self.entry(end))?.to_lowercase()
         );

@@ -6,7 +6,7 @@ use super::CheckFix::{self, InWords, WithSetting};
 use super::{
     RecordDiagnosis, RecordHistory, WriteAttempt, diagnosis, failure_text, interruption_text,
 };
-use crate::history::{HistoryEntry, RequestOutcome, TransactionEnd};
+use crate::history::{HistoryEntry, HistoryEvent, RequestOutcome, TransactionEnd};
 use crate::identity::IdentifiedRecord;
 
 pub(super) const FIX_IDEMPOTENCE: CheckFix =
@@ -33,6 +33,7 @@ impl RecordHistory<'_> {
             self.delivered_again(Some((first.index, second.index)))
         } else {
             self.open_during_rebalance(first, second)
+                .or_else(|| self.written_by_zombie(first, second))
                 .or_else(|| self.read_twice(first.index, second.index, Some(first)))
         };
         read_twice.or_else(|| self.sent_twice(first, second))
@@ -75,6 +76,29 @@ impl RecordHistory<'_> {
         })
     }
 
+    /// A paused instance and its successor have both written the record, without transactions.
+    fn written_by_zombie(
+        &self,
+        first: &WriteAttempt<'_>,
+        second: &WriteAttempt<'_>,
+    ) -> Option<RecordDiagnosis> {
+        let pause = self.find(0, |entry| {
+            matches!(entry.event, HistoryEvent::ProgramPaused)
+        })?;
+        let is_paused = |attempt: &WriteAttempt<'_>| {
+            self.entry(attempt.index).process == self.entry(pause).process
+        };
+        if is_paused(first) == is_paused(second) || first.write.transactional_id.is_some() {
+            return None;
+        }
+        let cause = "The program was paused and replaced, and both instances wrote it.";
+        diagnosis(
+            cause.into(),
+            FIX_TRANSACTION,
+            [pause, first.index, second.index],
+        )
+    }
+
     /// The program fetched the input again between two entries.
     fn read_twice(
         &self,
@@ -89,7 +113,12 @@ impl RecordHistory<'_> {
         let read = read.filter(|read| *read < before)?;
         let interruption = self.find(after, |entry| interruption_text(entry).is_some());
         let interruption = interruption.filter(|index| *index < read);
-        let evidence = [after, read].into_iter().chain(interruption);
+        // A commit that failed or never arrived is a part of the story too.
+        let attempted = (after..read).find(|index| self.entry(*index).commit().is_some());
+        let evidence = [after, read]
+            .into_iter()
+            .chain(interruption)
+            .chain(attempted);
         let evidence = evidence.chain(first.map(|_| before));
         if self.entry(read).process != self.entry(after).process
             && let Some(found) = self.in_new_group(after, "read the input again", evidence.clone())
@@ -155,11 +184,6 @@ impl RecordHistory<'_> {
                  consumers drop duplicates.",
             );
             return diagnosis(cause, fix, evidence.chain([end]));
-        }
-        if self.entry(first.index).process != self.entry(second.index).process {
-            let cause = "Two instances of the program wrote it, because one went on after it had been replaced.";
-            let is_plain = first.write.transactional_id.is_none();
-            return diagnosis(cause.into(), FIX_TRANSACTION, evidence).filter(|_| is_plain);
         }
         if let Some(TransactionEnd::Committed(end) | TransactionEnd::Unknown(end)) =
             self.history.transaction_end(first.index)

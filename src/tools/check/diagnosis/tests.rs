@@ -273,7 +273,7 @@ fn duplicates_in_transactions() {
         ("read, join, rejoin, write txn at=0, commit txn version=0, end, read, write txn at=1", "has no field for the member"),
         ("read, write txn at=0, evict, commit txn version=3, end, read, write txn at=1", "refuse it. Pass the consumer's group metadata"),
         ("read, pause, read, write txn at=0, write txn zombie at=1, commit txn zombie version=3, end zombie", "Pass the consumer's"),
-        ("read, pause, read, write at=0, write zombie at=1", "Two instances"),
+        ("read, pause, read, write at=0, write zombie at=1", "both instances wrote it"),
         ("read, write txn at=0, join, commit txn, end, rejoin, read, write txn at=1", "although it had committed"),
         ("read, write txn at=0, commit txn to=0, end, kill, read, write txn at=1", "did not include its offset"),
     ];
