@@ -69,7 +69,7 @@ programs! {
     python_auto_commit: AT_LEAST_ONCE, "python auto_commit.py"
         => "crash-before-output", "lost", ["was committed before"];
     python_worker_pool: AT_LEAST_ONCE, "python worker_pool.py";
-    python_commit_as_completed: AT_LEAST_ONCE, "python commit_as_completed.py"
+    python_highest_offset: AT_LEAST_ONCE, "python highest_offset.py"
         => "slow-partition", "lost", ["lowest unfinished offset"];
     python_store: STORED, "python store.py";
     python_commit_before_processing: STORED, "python commit_before_processing.py"

@@ -184,6 +184,8 @@ pub fn run(options: &GlobalOptions, arguments: &CheckArguments) -> ExitCode {
             &file,
             &cluster.facts.dir,
         )?;
+        plan.default_outputs.clone_from(&arguments.output);
+        (plan.default_outputs).retain(|name| file.topics.iter().all(|topic| topic.name != *name));
         Ok((interrupted, plan, cluster))
     };
     let (interrupted, plan, cluster) = match prepare() {
@@ -277,6 +279,7 @@ impl CheckArguments {
             command: self.command.clone(),
             start,
             added_topics: None,
+            default_outputs: Vec::new(),
             inputs: self.input.iter().map(|input| input.topic.clone()).collect(),
             output: match &self.observe {
                 Some(line) => OutputSource::Observer(line.clone()),

@@ -20,6 +20,10 @@ use crate::run::ScenarioRun;
 /// The pause between two snapshots while connections are closing.
 const CLOSE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// A new connection shows a survivor once this many snapshots have it. A request that a dying process left behind
+/// opens one too, but that closes at once.
+const RECONNECTION_SNAPSHOTS: u32 = 4;
+
 /// How many fetches and heartbeats have arrived on each connection.
 pub type PollCounts = BTreeMap<ConnectionKey, u64>;
 
@@ -151,20 +155,22 @@ fn key_of(captured: &CapturedRequest) -> ConnectionKey {
 pub enum SurvivalSign {
     Connection(Box<ConnectionSnapshot>),
     /// It had closed all its connections, and has sent a request on a new one.
-    Reconnection(Arc<ClientProcess>),
+    Reconnection(Box<ConnectionSnapshot>),
     Process(Arc<ClientProcess>),
 }
 
-/// Waits until the program's connections are closed and their processes have exited, and returns what stays.
+/// Waits until the program's connections are closed and their processes have exited, and returns what stays. If klar
+/// cannot see the processes, only a request can show a survivor, so it watches for one until `watch_time` is over.
 ///
 /// Only the pauses between snapshots count towards the limit. Each snapshot is a round trip to the brokers, so a slow
 /// machine stretches the wait.
 pub fn find_survivor(
     run: &mut ScenarioRun<'_>,
     limit: Duration,
+    watch_time: Duration,
 ) -> Result<Option<SurvivalSign>, CheckError> {
     let (mut waited, mut waited_for_client) = (Duration::ZERO, Duration::ZERO);
-    let mut has_disconnected = false;
+    let (mut has_disconnected, mut reconnected) = (false, 0);
     loop {
         run.refresh_snapshot()?;
         run.connections.note_owners(&run.snapshot);
@@ -181,20 +187,22 @@ pub fn find_survivor(
 
         // Before it is fenced, a program may connect again to shut down in good order.
         let is_back = has_disconnected && run.program.is_fenced(run.program.process);
-        let sign = match (open.map(|(shown, ..)| shown), running) {
-            (None, None) => return Ok(None),
-            (Some(shown), Some(owner))
-                if is_back && shown.contact.process.as_ref() == Some(&owner) =>
-            {
-                return Ok(Some(SurvivalSign::Reconnection(owner)));
-            }
-            (Some(shown), _) => SurvivalSign::Connection(Box::new(shown.clone())),
-            (None, Some(owner)) => SurvivalSign::Process(owner),
-        };
+        reconnected += u32::from(is_back && open.is_some());
         has_disconnected |= open.is_none();
 
+        let sign = match (open.map(|(shown, ..)| Box::new(shown.clone())), running) {
+            (Some(shown), _) if reconnected >= RECONNECTION_SNAPSHOTS => {
+                return Ok(Some(SurvivalSign::Reconnection(shown)));
+            }
+            (Some(shown), _) => Some(SurvivalSign::Connection(shown)),
+            (None, Some(owner)) => Some(SurvivalSign::Process(owner)),
+            (None, None) if run.connections.knows_owner() || waited >= watch_time => {
+                return Ok(None);
+            }
+            (None, None) => None,
+        };
         if waited_for_client >= limit || waited >= limit + run.context.plan.timeout {
-            return Ok(Some(sign));
+            return Ok(sign);
         }
 
         waited += CLOSE_POLL_INTERVAL;

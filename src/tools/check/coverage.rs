@@ -21,6 +21,8 @@ pub struct RunCoverage {
     /// The written partitions that have had a slow write so far, and those that still need one.
     pub slowed: BTreeSet<NamedPartition>,
     pub not_slowed: BTreeSet<NamedPartition>,
+    /// The outputs in which the records of each input partition all went to one broker, and so stayed in order.
+    pub aligned_outputs: BTreeSet<String>,
     pub is_only_counted: bool,
     /// Whether a producer that does not resume was started again, so that only losses count.
     pub ignores_duplicates: bool,
@@ -46,6 +48,7 @@ impl RunCoverage {
             .was_killed_during_work
             .max(other.was_killed_during_work);
         self.is_kill_unconfirmed |= other.is_kill_unconfirmed;
+        self.aligned_outputs.extend(other.aligned_outputs);
         self.slowed.extend(other.slowed);
         self.not_slowed = &(&self.not_slowed | &other.not_slowed) - &self.slowed;
         self.is_only_counted |= other.is_only_counted;
@@ -245,6 +248,9 @@ impl CheckCoverage<'_> {
         } else if self.any(|run| run.is_aggregated) {
             add(vec!["order of a key's updates"], "last values compared");
         }
+        gaps.extend(self.topics(|run| &run.aligned_outputs).map(|topics| {
+            format!("writes to {topics} that overtake each other (equal keys and partition counts kept them in order)")
+        }));
         gaps.extend(self.partitions_without_turn());
         gaps.extend(self.unconfirmed_kills());
         gaps.extend(self.skipped_scenarios());
@@ -256,7 +262,7 @@ impl CheckCoverage<'_> {
         let count: usize = passed.map(|one| one.coverage.not_slowed.len()).sum();
         (count > 0).then(|| {
             format!(
-                "slow writes to {} (too many runs)",
+                "slow writes to {} (they had no turn)",
                 count_of(count, "partition")
             )
         })
@@ -264,12 +270,9 @@ impl CheckCoverage<'_> {
 
     /// One run that has seen the process is enough, because a kill can be faster than the search for it.
     fn unconfirmed_kills(&self) -> Option<String> {
-        let is_unknown = self.plan.kill_command.is_none()
-            && self.any(|run| run.is_kill_unconfirmed)
+        let is_unknown = self.any(|run| run.is_kill_unconfirmed)
             && !self.any(|run| run.was_killed_during_work.is_some() && !run.is_kill_unconfirmed);
-        is_unknown.then(|| {
-            "whether the kills ended the program, whose process klar cannot see (--kill)".into()
-        })
+        is_unknown.then(|| "the exit of the killed process (klar cannot see it)".into())
     }
 
     fn skipped_scenarios(&self) -> Option<String> {

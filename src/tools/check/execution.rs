@@ -11,7 +11,6 @@ use crate::evidence::{remove_evidence, save_evidence};
 use crate::history::HistoryEntry;
 use crate::intermediate::create_discovered_topics;
 use crate::judgement::compare_output;
-use crate::partitions::NamedPartition;
 use crate::plan::CheckError;
 use crate::program::RunEnvironment;
 use crate::report::{ScenarioReport, ScenarioStatus};
@@ -90,20 +89,26 @@ pub fn run_scenario(
     baseline: &BaselineRun,
 ) -> Result<ScenarioReport, CheckError> {
     let began = Instant::now();
-    let run_against = |target: Option<&String>, slowed: &BTreeSet<NamedPartition>| {
+    let run_against = |target: Option<&String>| {
         let attempt = |is_second_attempt| {
             let fault = FaultState {
                 target: target.cloned(),
                 is_second_attempt,
-                slowed: slowed.clone(),
                 ..FaultState::default()
             };
             run_once(context, scenario, baseline, fault, began)
         };
         let mut report = attempt(false)?;
-        if report.status == ScenarioStatus::NotExercised && !report.coverage.has_more_ids {
+        let needs_second_attempt =
+            report.status == ScenarioStatus::NotExercised && !report.coverage.has_more_ids;
+        if needs_second_attempt {
             report = attempt(true)?;
         }
+
+        run_remaining_turns(&mut report, needs_second_attempt, |fault| {
+            run_once(context, scenario, baseline, fault, began)
+        })?;
+
         let is_inconclusive = report.coverage.is_only_counted
             || report.coverage.has_unexplained_values
             || report.coverage.has_more_ids;
@@ -115,23 +120,8 @@ pub fn run_scenario(
         }
         Ok::<_, CheckError>(report)
     };
-    let none = &BTreeSet::new();
-
     if scenario.takes_partitions_in_turn() {
-        let mut all = run_against(None, none)?;
-        for _ in 1..MAX_PARTITION_RUNS {
-            if all.status != ScenarioStatus::Passed || all.coverage.not_slowed.is_empty() {
-                break;
-            }
-            let mut next = run_against(None, &all.coverage.slowed)?;
-            // A partitioner may choose other partitions in each run, so a run without a turn spoils nothing.
-            if next.status == ScenarioStatus::Failed {
-                std::mem::swap(&mut all, &mut next);
-            }
-            all.duration_ms = all.duration_ms.max(next.duration_ms);
-            all.coverage.merge(next.coverage);
-        }
-        return Ok(all);
+        return run_against(None);
     }
 
     let is_at_write = scenario.needs.contains(&ScenarioPrecondition::Writes);
@@ -139,17 +129,47 @@ pub fn run_scenario(
     let mut targets = baseline.sent_records.keys().filter(|topic| {
         is_at_write && (!needs_replicas || baseline.replicated_topics.contains(*topic))
     });
-    let mut worst = run_against(targets.next(), none)?;
+    let mut worst = run_against(targets.next())?;
     while worst.status != ScenarioStatus::Failed
         && let Some(target) = targets.next()
     {
-        let mut report = run_against(Some(target), none)?;
+        let mut report = run_against(Some(target))?;
         if worst.status == ScenarioStatus::Passed || report.status == ScenarioStatus::Failed {
             std::mem::swap(&mut worst, &mut report);
         }
         worst.coverage.merge(report.coverage);
     }
     Ok(worst)
+}
+
+/// Repeats `slow-partition` for the partitions that have had no turn. A run that gives none ends that, and spoils nothing:
+/// a partitioner may choose other partitions in each run.
+fn run_remaining_turns(
+    report: &mut ScenarioReport,
+    is_second_attempt: bool,
+    run: impl Fn(FaultState) -> Result<ScenarioReport, CheckError>,
+) -> Result<(), CheckError> {
+    for _ in 1..MAX_PARTITION_RUNS {
+        if report.status != ScenarioStatus::Passed || report.coverage.not_slowed.is_empty() {
+            break;
+        }
+        let fault = FaultState {
+            is_second_attempt,
+            slowed: report.coverage.slowed.clone(),
+            ..FaultState::default()
+        };
+        let mut next = run(fault)?;
+        let had_turn = next.coverage.slowed.len() > report.coverage.slowed.len();
+        report.duration_ms = next.duration_ms;
+        if next.status == ScenarioStatus::Failed {
+            std::mem::swap(report, &mut next);
+        }
+        report.coverage.merge(next.coverage);
+        if !had_turn {
+            break;
+        }
+    }
+    Ok(())
 }
 
 fn run_once(
@@ -201,7 +221,7 @@ fn describe_turns(run: &ScenarioRun<'_>, scenario: &CheckScenario, report: &mut 
         }
         report.add_note(&format!(
             "This run added a partition to {}. With equal keys and partition counts, the writes of an input partition \
-             happen to stay in order.",
+             happen to stay in order. If production keeps them so, describe the topic with --start.",
             join_with_and(&fault.grown_topics)
         ));
     }
@@ -219,6 +239,9 @@ fn describe_turns(run: &ScenarioRun<'_>, scenario: &CheckScenario, report: &mut 
             .filter_map(HistoryEntry::write);
         let written: BTreeSet<_> = writes.map(|write| write.partition.clone()).collect();
         coverage.not_slowed = &written - &fault.slowed;
+        if report.status == ScenarioStatus::Passed {
+            coverage.aligned_outputs.clone_from(&fault.aligned_topics);
+        }
     }
 }
 

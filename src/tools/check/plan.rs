@@ -19,6 +19,8 @@ pub struct CheckPlan {
     pub start: StartFrom,
     /// A second start file, with the topics that the options describe.
     pub added_topics: Option<StartFrom>,
+    /// The outputs whose partition count klar has chosen, because the start file does not describe them.
+    pub default_outputs: Vec<String>,
     /// The topics that the program reads. A producer has none.
     pub inputs: Vec<String>,
     pub output: OutputSource,

@@ -99,6 +99,8 @@ pub struct FaultState {
     pub slowed: BTreeSet<NamedPartition>,
     /// The output topics that have a further partition in this run.
     pub grown_topics: Vec<String>,
+    /// Those that needed one, and had to stay as they are.
+    pub aligned_topics: BTreeSet<String>,
     /// Where the input has a malformed record.
     pub poison: Option<(NamedPartition, Offset)>,
 }

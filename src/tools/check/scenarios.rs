@@ -172,7 +172,7 @@ pub const SCENARIOS: &[CheckScenario] = &[
     },
     CheckScenario {
         name: "slow-partition",
-        title: "one write slow, the others succeed",
+        title: "one output partition slow",
         description: "A write to each output partition in turn is slow while the others succeed, and the program is killed if a commit may have passed it.",
         needs: &[Need::Crash, Need::Writes, Need::PartitionTurns],
         script: slow_partition::slow_down_partitions,

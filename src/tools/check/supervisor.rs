@@ -146,7 +146,7 @@ pub fn kill_program(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
         Some(_) => STOP_CLOSE_TIMEOUT,
         None => KILL_CLOSE_TIMEOUT,
     };
-    confirm_kill(run, limit)?;
+    confirm_kill(run, limit, KILL_CLOSE_TIMEOUT)?;
     run.fault.is_kill_unconfirmed = !run.connections.knows_owner();
     clean_up(run)
 }
@@ -156,7 +156,7 @@ pub fn kill_program(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
 pub fn stop_program(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
     run.program.kill();
     run.discard_held();
-    confirm_kill(run, STOP_CLOSE_TIMEOUT)?;
+    confirm_kill(run, STOP_CLOSE_TIMEOUT, Duration::ZERO)?;
     run.fence_program();
     clean_up(run)
 }
@@ -164,15 +164,19 @@ pub fn stop_program(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
 /// Returns whether the program has ended with the process that klar started, and cleans up after it if so.
 pub fn confirm_exit(run: &mut ScenarioRun<'_>) -> Result<bool, CheckError> {
     run.fence_program();
-    let has_ended = find_survivor(run, KILL_CLOSE_TIMEOUT)?.is_none();
+    let has_ended = find_survivor(run, KILL_CLOSE_TIMEOUT, KILL_CLOSE_TIMEOUT)?.is_none();
     if has_ended {
         stop_program(run)?;
     }
     Ok(has_ended)
 }
 
-fn confirm_kill(run: &mut ScenarioRun<'_>, limit: Duration) -> Result<(), CheckError> {
-    let Some(sign) = find_survivor(run, limit)? else {
+fn confirm_kill(
+    run: &mut ScenarioRun<'_>,
+    limit: Duration,
+    watch_time: Duration,
+) -> Result<(), CheckError> {
+    let Some(sign) = find_survivor(run, limit, watch_time)? else {
         return Ok(());
     };
 
@@ -188,9 +192,10 @@ fn confirm_kill(run: &mut ScenarioRun<'_>, limit: Duration) -> Result<(), CheckE
             connection.peer,
             connection.broker,
         ),
-        SurvivalSign::Reconnection(process) => format!(
-            "Process {} ({}) closed its connections, and then connected again.",
-            process.id, process.program
+        SurvivalSign::Reconnection(connection) => format!(
+            "Client {} closed its connections, and then connected again from {}.",
+            short_id(&connection.client_id),
+            connection.peer
         ),
         SurvivalSign::Process(process) => format!(
             "Process {} ({}) closed its connections, but was still running after {seconds} s.",

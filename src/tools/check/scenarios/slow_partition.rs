@@ -31,10 +31,9 @@ const PARTITION_ERROR: &str = "NOT_ENOUGH_REPLICAS";
 
 /// Gives an output a further partition if each input partition's records all go to one broker, as they do with the same
 /// keys, partitioner and partition count. One connection then keeps them in order, which hides the mistake until somebody
-/// changes one of the three. A single partition is a deliberate choice of that order, and stays.
+/// changes one of the three. A topic of the start file is the user's choice, and stays as it is.
 pub(crate) fn spread_output(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
-    // The second attempt is for a program that insists on its partition count.
-    let Some(baseline) = run.baseline.filter(|_| !run.fault.is_second_attempt) else {
+    let Some(baseline) = run.baseline else {
         return Ok(());
     };
 
@@ -46,6 +45,18 @@ pub(crate) fn spread_output(run: &mut ScenarioRun<'_>) -> Result<(), CheckError>
             .map_or(0, |one| one.partitions.len());
         let is_read = baseline.has_finished_topic.contains_key(name);
         if count < 2 || is_read || !follows_input_partitions(run, &expected.output) {
+            continue;
+        }
+
+        // The second attempt is for a program that insists on its partition count.
+        let is_default = run
+            .context
+            .plan
+            .default_outputs
+            .iter()
+            .any(|one| one == name);
+        if !is_default || run.fault.is_second_attempt {
+            run.fault.aligned_topics.insert(name.to_owned());
             continue;
         }
 
@@ -90,48 +101,96 @@ pub(super) fn slow_down_partitions(script: &mut ScenarioScript<'_, '_>) -> Resul
         return Ok(());
     };
     script.run.set_breakpoint(RequestBreakpoint::WriteOrCommit);
-    let mut unwritten = UnwrittenOutput::new(script.run, baseline)?;
-    let (mut turn, mut turns, mut committed) = (None::<SlowWrite>, 0, 0);
+    let mut turns = PartitionTurns {
+        baseline,
+        unwritten: UnwrittenOutput::new(script.run, baseline)?,
+        slow: None,
+        count: 0,
+        committed_records: 0,
+    };
 
     loop {
         let run = &mut *script.run;
-        let slow = turn.as_ref().map(|turn| &turn.entries);
+        let slow = turns.slow.as_ref().map(|slow| &slow.entries);
         let next = run.held_entries().find(|entries| Some(entries) != slow);
 
-        match (next, &mut turn) {
-            (Some(commit), turn) if writes(run, &commit).next().is_none() => {
-                let is_early = unwritten.is_passed_by(run, &commit);
-                run.release_request(&commit);
-                if is_early && takes_effect(run, commit.start)? {
-                    return kill(script);
-                }
-                let has_advanced = run.committed_records() > committed;
-                committed = run.committed_records();
-                if let Some(turn) = turn {
-                    turn.may_be_passed |= has_advanced && !unwritten.is_exact;
-                }
+        if let Some(request) = next {
+            if writes(run, &request).next().is_some() {
+                turns.on_write(run, request)?;
+            } else if turns.on_commit(run, &request)? {
+                break;
             }
-            (Some(write), None) if is_turn_of(run, &write, turns) => {
-                turn = Some(SlowWrite::begin(run, baseline, write)?);
-                turns += 1;
+        } else if let Some(slow) = turns.slow.take_if(|slow| slow.is_over(run)) {
+            if slow.may_be_overtaken {
+                break;
             }
-            (Some(write), turn) => {
-                let failing = turn.as_ref().and_then(|turn| turn.failing.as_ref());
-                unwritten.release(run, &write, failing)?;
-                if let Some(turn) = turn {
-                    // Such a program keeps its progress where klar cannot see it.
-                    turn.may_be_passed |= baseline.committed_records == 0;
-                }
-            }
-            (None, Some(current)) if !current.is_over(run) => run.step()?,
-            (None, Some(current)) if current.may_be_passed => return kill(script),
-            (None, Some(current)) => {
-                run.deadline += run.elapsed().saturating_sub(current.began);
-                unwritten.release(run, &current.entries, None)?;
-                turn = None;
-            }
-            (None, None) => script.poll()?,
+            run.deadline += run.elapsed().saturating_sub(slow.began);
+            turns.unwritten.release(run, &slow.entries, None)?;
+        } else if turns.slow.is_some() {
+            run.step()?;
+        } else {
+            script.poll()?;
         }
+    }
+
+    script.run.command(Command::RemoveInjection { id: None })?;
+    script.crash().map(drop)
+}
+
+/// The turns of one run.
+struct PartitionTurns<'a> {
+    baseline: &'a BaselineRun,
+    unwritten: UnwrittenOutput,
+    slow: Option<SlowWrite>,
+    count: usize,
+    /// How many input records the program's last commit covered.
+    committed_records: usize,
+}
+
+impl PartitionTurns<'_> {
+    fn on_write(
+        &mut self,
+        run: &mut ScenarioRun<'_>,
+        request: Range<usize>,
+    ) -> Result<(), CheckError> {
+        if let Some(slow) = &mut self.slow {
+            // A program without commits keeps its progress where klar cannot see it.
+            slow.may_be_overtaken |= self.baseline.committed_records == 0;
+            return self.unwritten.release(run, &request, slow.failing.as_ref());
+        }
+
+        let is_due = writes(run, &request).any(|one| !run.fault.slowed.contains(&one.partition))
+            || self.count < SINGLE_PARTITION_TURNS && output_partitions(run).len() == 1;
+        if !is_due {
+            return self.unwritten.release(run, &request, None);
+        }
+        self.slow = Some(SlowWrite::begin(run, self.baseline, request)?);
+        self.count += 1;
+        Ok(())
+    }
+
+    /// Lets a commit continue. Returns whether it has overtaken an output, and has taken effect.
+    fn on_commit(
+        &mut self,
+        run: &mut ScenarioRun<'_>,
+        request: &Range<usize>,
+    ) -> Result<bool, CheckError> {
+        let before = std::mem::replace(&mut self.committed_records, run.committed_records());
+        if let Some(slow) = &mut self.slow {
+            slow.may_be_overtaken |= self.committed_records > before && !self.unwritten.is_exact;
+        }
+
+        run.release_request(request);
+        if !self.unwritten.is_overtaken_by(run, request) {
+            return Ok(false);
+        }
+
+        // Writes stay at the breakpoint meanwhile, so none can make up for the commit.
+        let outcome = |run: &ScenarioRun<'_>| run.tracker.history.entries[request.start].outcome;
+        run.step_until(run.context.plan.timeout, |run| {
+            outcome(run) != RequestOutcome::Pending || !run.program.is_running()
+        })?;
+        Ok(outcome(run).is_work_done())
     }
 }
 
@@ -154,25 +213,6 @@ fn output_partitions(run: &ScenarioRun<'_>) -> Vec<NamedPartition> {
     partitions.collect()
 }
 
-fn is_turn_of(run: &ScenarioRun<'_>, request: &Range<usize>, turns: usize) -> bool {
-    writes(run, request).any(|write| !run.fault.slowed.contains(&write.partition))
-        || turns < SINGLE_PARTITION_TURNS && output_partitions(run).len() == 1
-}
-
-/// Waits for the outcome of a commit. Writes stay at the breakpoint meanwhile, so none can make up for it.
-fn takes_effect(run: &mut ScenarioRun<'_>, commit: usize) -> Result<bool, CheckError> {
-    let outcome = |run: &ScenarioRun<'_>| run.tracker.history.entries[commit].outcome;
-    run.step_until(run.context.plan.timeout, |run| {
-        outcome(run) != RequestOutcome::Pending || !run.program.is_running()
-    })?;
-    Ok(outcome(run).is_work_done())
-}
-
-fn kill(script: &mut ScenarioScript<'_, '_>) -> Result<(), ScriptStop> {
-    script.run.command(Command::RemoveInjection { id: None })?;
-    script.crash().map(drop)
-}
-
 /// The write whose turn it is.
 struct SlowWrite {
     /// Its request's entries in the history.
@@ -183,7 +223,7 @@ struct SlowWrite {
     /// The turn ends when the program has been quiet for this long.
     quiet_timeout: Duration,
     /// Whether the program has made progress that may or may not include this write. Only a kill can show that.
-    may_be_passed: bool,
+    may_be_overtaken: bool,
 }
 
 impl SlowWrite {
@@ -228,7 +268,7 @@ impl SlowWrite {
         Ok(SlowWrite {
             entries,
             // Ending the errors for a running producer could lose its first batch (KAFKA-15591).
-            may_be_passed: failing.is_some(),
+            may_be_overtaken: failing.is_some(),
             failing,
             began: run.elapsed(),
             quiet_timeout: REACTION_TIME + timer.max(baseline.longest_pause),
@@ -311,7 +351,7 @@ impl UnwrittenOutput {
         Ok(())
     }
 
-    fn is_passed_by(&self, run: &ScenarioRun<'_>, request: &Range<usize>) -> bool {
+    fn is_overtaken_by(&self, run: &ScenarioRun<'_>, request: &Range<usize>) -> bool {
         let has_any = |partition: &NamedPartition, offsets: Range<Offset>| {
             let places = (partition.clone(), offsets.start)..(partition.clone(), offsets.end);
             let mut topics = self.topics.values();

@@ -39,6 +39,11 @@ with consumer, ThreadPoolExecutor(4) as pool:
     while True:
         orders = consumer.consume(10, timeout=0.1)
         futures = [pool.submit(write_invoice, order) for order in orders]
+        highest: dict[int | None, int] = {}
         for future in as_completed(futures):
+            order = future.result()
+            offset = order.offset() or 0
             # MISTAKE: This also commits earlier orders that are still being written.
-            consumer.commit(message=future.result(), asynchronous=False)
+            if offset > highest.get(order.partition(), -1):
+                highest[order.partition()] = offset
+                consumer.commit(message=order, asynchronous=False)
