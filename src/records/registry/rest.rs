@@ -24,11 +24,17 @@ pub struct RestResponse {
     pub status: u16,
     /// JSON, except for the text of a Protobuf schema.
     pub body: String,
+    /// An error's message as klar shows it, without the notation that is meant for programs.
+    pub plain_message: Option<String>,
 }
 
 impl RestResponse {
     pub(crate) fn ok(body: String) -> RestResponse {
-        RestResponse { status: 200, body }
+        RestResponse {
+            status: 200,
+            body,
+            plain_message: None,
+        }
     }
 }
 
@@ -43,6 +49,8 @@ impl From<Value> for RestResponse {
 pub struct RestError {
     code: u32,
     message: String,
+    /// The message without Confluent's notation, if it has any.
+    plain_message: Option<String>,
 }
 
 /// The most characters of a message. It may quote a part of the request.
@@ -87,7 +95,28 @@ impl RestError {
         if let Some((end, _)) = message.char_indices().nth(MAX_MESSAGE_CHARS) {
             message.replace_range(end.., "…");
         }
-        RestError { code, message }
+        RestError {
+            code,
+            message,
+            plain_message: None,
+        }
+    }
+
+    /// The same error with another message for applications. klar itself still shows the present one.
+    pub(crate) fn for_applications(self, message: impl Display) -> RestError {
+        RestError {
+            plain_message: Some(self.message),
+            ..RestError::new(self.code, message)
+        }
+    }
+
+    /// The error as klar's own client gets it.
+    pub(crate) fn plain(self) -> RestError {
+        RestError {
+            code: self.code,
+            message: self.plain_message.unwrap_or(self.message),
+            plain_message: None,
+        }
     }
 
     pub(crate) fn code(&self) -> u32 {
@@ -100,11 +129,17 @@ impl RestError {
 }
 
 impl From<RestError> for RestResponse {
-    fn from(RestError { code, message }: RestError) -> RestResponse {
+    fn from(error: RestError) -> RestResponse {
+        let RestError {
+            code,
+            message,
+            plain_message,
+        } = error;
         let status = if code > 999 { code / 100 } else { code };
         RestResponse {
             status: u16::try_from(status).unwrap_or(500),
             body: json!({"error_code": code, "message": message}).to_string(),
+            plain_message: plain_message.or(Some(message)),
         }
     }
 }

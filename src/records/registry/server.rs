@@ -193,7 +193,7 @@ impl<H: AsyncFn(RestRequest) -> RestResponse + 'static> HttpServer<H> {
         let (head, body) = request.into_parts();
         let admission = self.admit(&head, standing).await;
         let is_turned_away = admission.is_err() && standing != ConnectionStanding::Admitted;
-        let RestResponse { status, body } = match admission {
+        let RestResponse { status, body, .. } = match admission {
             Ok(()) => match self.read_request(head, body, ends).await {
                 Ok(request) => (self.handler)(request).await,
                 Err(error) => error.into(),

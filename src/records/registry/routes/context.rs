@@ -25,8 +25,6 @@ pub struct RouteContext<'a> {
     pub parameters: &'a [String],
     pub query: &'a str,
     pub body: &'a [u8],
-    /// The request comes from klar's window or command line, which show an error's message as it is.
-    pub is_own_client: bool,
     /// The records to store. They are dropped if the handler fails.
     pub records: Vec<RegistryRecord>,
 }

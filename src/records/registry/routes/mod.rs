@@ -169,6 +169,7 @@ impl SchemaRegistry {
     pub fn decide(&mut self, request: &RestRequest) -> RegistryDecision {
         let (response, records) = match self.run_handler(request) {
             Ok(done) => done,
+            Err(error) if request.application.is_none() => (error.plain().into(), Vec::new()),
             Err(error) => (error.into(), Vec::new()),
         };
         let records = records.into_iter().map(RegistryRecord::encode).collect();
@@ -197,7 +198,6 @@ impl SchemaRegistry {
             parameters: &parameters,
             query,
             body: &request.body,
-            is_own_client: request.application.is_none(),
             records: Vec::new(),
         };
         let error = match handler(&mut context) {

@@ -163,11 +163,16 @@ fn assigned_id(
     schema.check_new()?;
     let reasons = schema.incompatibilities(context, metadata, state.versions(subject, false).rev());
     if !reasons.is_empty() {
-        let (level, reasons) = (state.level(Some(subject)).name(), reasons.join(" "));
-        let message = format!(
-            "The schema is incompatible with an earlier version of subject '{subject}' ({level}). {reasons}"
-        );
-        return Err(RestError::new(RestError::INCOMPATIBLE, message));
+        let level = state.level(Some(subject)).name();
+        let message = |reasons: Vec<String>| {
+            let reasons = reasons.join(" ");
+            format!(
+                "The schema is incompatible with an earlier version of subject '{subject}' ({level}). {reasons}"
+            )
+        };
+        let named = message(schema.messages(&reasons));
+        let plain = message(reasons.into_iter().map(|reason| reason.sentences).collect());
+        return Err(RestError::new(RestError::INCOMPATIBLE, plain).for_applications(named));
     }
     let mut ids = state.schemas.keys().copied();
     let id = ids.find(|id| has_id(context, schema, metadata, *id));
@@ -237,11 +242,10 @@ fn verdict(
     let schema =
         SubmittedSchema::read(context).and_then(|schema| schema.check_new().map(|()| schema));
     let reasons = match schema {
-        Ok(schema) => schema.incompatibilities(
-            context,
-            &schema.metadata.clone().unwrap_or_default(),
-            earlier,
-        ),
+        Ok(schema) => {
+            let metadata = schema.metadata.clone().unwrap_or_default();
+            schema.messages(&schema.incompatibilities(context, &metadata, earlier))
+        }
         Err(error) if is_verbose && error.code() == RestError::INVALID_SCHEMA => {
             vec![error.message().to_owned()]
         }

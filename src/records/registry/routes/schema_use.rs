@@ -37,7 +37,7 @@ pub fn schema_use(request: &RestRequest, response: &RestResponse) -> Option<Regi
         api: "registry".to_owned(),
         topic: topic.map(str::to_owned),
         error: format!("error {}", error["error_code"]),
-        explanation: shown(error["message"].as_str()?),
+        explanation: shown(response.plain_message.as_deref()?),
         kind: match response.status {
             404 => RefusalKind::NotRegistered,
             500.. => RefusalKind::Retriable,

@@ -7,9 +7,7 @@ use klar_model::{
     MAX_SCHEMA_BYTES, MAX_SCHEMA_REFERENCES, ReferenceError, SchemaReference, SchemaSource,
     SchemaType,
 };
-use klar_schema::{
-    LabelledSchema, MAX_REASONS, ParsedSchema, SchemaIncompatibility, check_with_policy,
-};
+use klar_schema::{ErrorType, LabelledSchema, MAX_REASONS, ParsedSchema, check_with_policy};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
@@ -323,7 +321,7 @@ impl SubmittedSchema {
         context: &mut RouteContext<'_>,
         metadata: &SchemaMetadata,
         earlier: impl Iterator<Item = (i32, StoredVersion)>,
-    ) -> Vec<String> {
+    ) -> Vec<RefusalReason> {
         let (state, level) = (
             context.state,
             self.config.compatibility_level.unwrap_or_default(),
@@ -346,13 +344,19 @@ impl SubmittedSchema {
                 Ok(ref schema) => {
                     let old = [LabelledSchema { label, schema }];
                     let found = check_with_policy(level, self.config.policy(), new, &old);
-                    reasons.extend(
-                        found
-                            .iter()
-                            .flat_map(|reason| self.messages(reason, context.is_own_client)),
-                    );
+                    reasons.extend(found.iter().map(|one| {
+                        RefusalReason {
+                            sentences: format!("{} {}", one.reason, one.remedy)
+                                .trim_end()
+                                .to_owned(),
+                            error_types: one.error_types().collect(),
+                        }
+                    }));
                 }
-                Err(error) => reasons.push(format!("Cannot parse {label}. {}", error.message())),
+                Err(error) => reasons.push(RefusalReason {
+                    sentences: format!("Cannot parse {label}. {}", error.message()),
+                    error_types: Vec::new(),
+                }),
             }
             if reasons.len() >= MAX_REASONS {
                 reasons.truncate(MAX_REASONS);
@@ -362,23 +366,35 @@ impl SubmittedSchema {
         reasons
     }
 
-    /// klar's own client gets the plain sentences. Others get them once for each `errorType`, in Confluent's notation.
-    fn messages(&self, found: &SchemaIncompatibility, is_own_client: bool) -> Vec<String> {
-        let sentences = format!("{} {}", found.reason, found.remedy);
-        let sentences = sentences.trim_end();
-        if is_own_client {
-            return vec![sentences.to_owned()];
-        }
-
+    /// The reasons in Confluent's notation, which has one entry for each `errorType`.
+    pub fn messages(&self, reasons: &[RefusalReason]) -> Vec<String> {
         // Test suites match the quotes too, and Confluent's depend on the format. It escapes nothing.
         let quote = match self.parsed.schema_type() {
             SchemaType::Avro => '\'',
             SchemaType::Protobuf | SchemaType::Json => '"',
         };
-        let messages = found.error_types().map(|error_type| {
-            let name = error_type.name();
-            format!("{{errorType:{quote}{name}{quote}, description:{quote}{sentences}{quote}}}")
-        });
-        messages.collect()
+
+        let mut messages = Vec::new();
+        for RefusalReason {
+            sentences,
+            error_types,
+        } in reasons
+        {
+            if error_types.is_empty() {
+                messages.push(sentences.clone());
+            }
+            messages.extend(error_types.iter().map(|error_type| {
+                let name = error_type.name();
+                format!("{{errorType:{quote}{name}{quote}, description:{quote}{sentences}{quote}}}")
+            }));
+        }
+        messages
     }
+}
+
+/// One reason why a schema may not follow an earlier version.
+pub struct RefusalReason {
+    pub sentences: String,
+    /// Empty if the earlier version cannot be parsed, so that nothing was compared.
+    error_types: Vec<ErrorType>,
 }

@@ -1,6 +1,8 @@
 //! References, metadata and settings, as the clients of Confluent's registry use them.
 
-use klar_registry::SchemaRegistry;
+use std::net::SocketAddr;
+
+use klar_registry::{RestRequest, SchemaRegistry, schema_use};
 use serde_json::{Value, json};
 
 use crate::fixture::LoggedRegistry;
@@ -204,7 +206,7 @@ fn a_setting_without_an_effect_is_refused() {
 fn the_default_context_and_the_cluster_have_routes() {
     let mut registry = LoggedRegistry {
         registry: SchemaRegistry::new("abc").emptied(),
-        ..LoggedRegistry::default()
+        log: Vec::new(),
     };
     registry.register("a", &order(0));
     registry.expect(&[
@@ -269,22 +271,27 @@ fn applications_get_error_types_and_klar_gets_plain_sentences() {
         let mut registry = LoggedRegistry::default();
         let [old, new] = [old, new].map(|text| json!({"schemaType": schema_type, "schema": text}));
         assert_eq!(registry.register("a", &old), 1);
-        let refusal = |registry: &mut LoggedRegistry| {
-            let response = registry.send("POST /subjects/a/versions", new.to_string().as_bytes());
-            let error: Value = serde_json::from_str(&response.body).unwrap();
-            error["message"].as_str().unwrap().to_owned()
-        };
 
         let verdict = registry.call("POST /compatibility/subjects/a/versions?verbose=true", &new);
-        let message = verdict["messages"][0].as_str().unwrap();
-        assert!(message.starts_with(start), "{message}");
-        assert!(refusal(&mut registry).ends_with(message));
+        let named = verdict["messages"][0].as_str().unwrap();
+        assert!(named.starts_with(start), "{named}");
 
-        registry.is_own_client = true;
-        let plain = refusal(&mut registry);
-        assert!(
-            !plain.contains("errorType") && plain.ends_with('.'),
-            "{plain}"
-        );
+        let address = SocketAddr::from(([127, 0, 0, 1], 0));
+        let [application, own] = [Some((address, address)), None].map(|application| {
+            let request = RestRequest {
+                method: "POST".to_owned(),
+                target: "/subjects/a/versions".to_owned(),
+                body: new.to_string().into(),
+                application,
+            };
+            let response = registry.registry.decide(&request).response;
+            let error: Value = serde_json::from_str(&response.body).unwrap();
+            let shown = schema_use(&request, &response).unwrap().refusal.explanation;
+            (error["message"].as_str().unwrap().to_owned(), shown)
+        });
+        let ((message, shown_as_problem), (plain, _)) = (application, own);
+        assert!(message.ends_with(named), "{message}");
+        assert!(!plain.contains("errorType"), "{plain}");
+        assert_eq!(shown_as_problem, plain);
     }
 }

@@ -1,7 +1,6 @@
 //! A registry with its log, without sockets. The fuzz target uses it too.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 
 use klar_registry::{EncodedRecord, RestRequest, RestResponse, SchemaRegistry};
 
@@ -9,20 +8,17 @@ use klar_registry::{EncodedRecord, RestRequest, RestResponse, SchemaRegistry};
 pub struct LoggedRegistry {
     pub registry: SchemaRegistry,
     pub log: Vec<EncodedRecord>,
-    /// Requests come from klar's own client, not from an application.
-    pub is_own_client: bool,
 }
 
 impl LoggedRegistry {
     /// `request` is a method and a target, such as `GET /subjects`.
     pub fn send(&mut self, request: &str, body: &[u8]) -> RestResponse {
         let (method, target) = request.split_once(' ').unwrap_or((request, ""));
-        let address = SocketAddr::from(([127, 0, 0, 1], 0));
         let decision = self.registry.decide(&RestRequest {
             method: method.to_owned(),
             target: target.to_owned(),
             body: body.to_vec().into(),
-            application: (!self.is_own_client).then_some((address, address)),
+            application: None,
         });
         let may_write = decision.response.status == 200 && method != "GET";
         assert!(may_write || decision.records.is_empty());

@@ -151,7 +151,7 @@ fn the_client_gets_the_registered_names_and_present_contents_of_references() {
         registry.register_chain(fields);
         let next = LoggedRegistry {
             registry: registry.registry.for_new_log(),
-            ..LoggedRegistry::default()
+            log: Vec::new(),
         };
         let (url, _stop) = serve_registry(registry, AllowedHosts::default(), HttpLimits::default());
         registry = next;
