@@ -118,10 +118,15 @@ impl GlobalOptions {
         Ok(Some(Command::ApplyStart { from }))
     }
 
-    /// The setting that `--strict` stands for, if it is given. It overrides every other source of settings.
-    pub fn strict_setting(&self) -> Option<(String, String)> {
-        self.strict
-            .then(|| (STRICT_SETTING.to_owned(), "true".to_owned()))
+    /// The setting that `--strict` stands for, if it is given. A start file that says otherwise could not be applied.
+    pub fn strict_setting(&self, file: &StartFile) -> Result<Option<(String, String)>, String> {
+        match file.settings.get(STRICT_SETTING) {
+            _ if !self.strict => Ok(None),
+            Some(value) if !value.trim().eq_ignore_ascii_case("true") => Err(format!(
+                "--strict conflicts with the start file, which sets {STRICT_SETTING} to {value}"
+            )),
+            _ => Ok(Some((STRICT_SETTING.to_owned(), "true".to_owned()))),
+        }
     }
 
     /// The cluster to start. The start file adds brokers and settings. Applying it would override a conflicting
@@ -147,6 +152,7 @@ impl GlobalOptions {
                 "--set {name}={value} conflicts with the start file, which sets {in_start_file}"
             ));
         }
+        let strict = self.strict_setting(&file)?;
         let environment = self.environment(&file)?;
         let one = environment.is_single_broker().then_some(1);
         let mut origins = environment.origins;
@@ -174,7 +180,7 @@ impl GlobalOptions {
                 DurabilityChoice::Batch => Durability::Batch,
                 DurabilityChoice::Memory => Durability::Memory,
             },
-            settings: settings.chain(self.strict_setting()).collect(),
+            settings: settings.chain(strict).collect(),
             stay_after_crash: false,
         };
         let extras = StartExtras {

@@ -361,7 +361,7 @@ fn has_display() -> bool {
 fn start_cluster(options: &GlobalOptions, file: &StartFile) -> Result<Cluster, CheckError> {
     let mut settings = file.settings.clone();
     settings.retain(|name, _| !LISTENER_SETTINGS.contains(&name.as_str()));
-    settings.extend(options.strict_setting());
+    settings.extend(options.strict_setting(file).map_err(CheckError::new)?);
     // A topic that the program creates should be replicated as it is in production.
     let replication = settings.entry("default.replication.factor".into());
     replication.or_insert_with(|| MIN_BROKERS.to_string());

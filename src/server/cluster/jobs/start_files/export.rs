@@ -135,7 +135,7 @@ fn add_omissions(
 ) -> String {
     let all_settings = snapshot.brokers.iter().flat_map(|broker| &broker.settings);
     let differing = all_settings.filter(|(name, _, is_default)| {
-        !is_default && is_exported_setting(name) && !file.settings.contains_key(name)
+        !is_default && is_exported_setting(snapshot, name) && !file.settings.contains_key(name)
     });
     let differing = BTreeSet::from_iter(differing.map(|(name, ..)| name.clone()));
 
@@ -282,16 +282,19 @@ fn settings(snapshot: &ClusterSnapshot) -> BTreeMap<String, String> {
         let mut others = snapshot.brokers.iter();
         others.all(|broker| broker.settings.contains(setting))
     });
-    let effective = on_all.filter(|(name, ..)| is_exported_setting(name));
+    let effective = on_all.filter(|(name, ..)| is_exported_setting(snapshot, name));
     effective
         .map(|(name, value, _)| (name.clone(), value.clone()))
         .collect()
 }
 
 /// An export omits the settings that klar's own options determine, and the listener settings of this machine.
-fn is_exported_setting(name: &str) -> bool {
+fn is_exported_setting(snapshot: &ClusterSnapshot, name: &str) -> bool {
+    let mut brokers = snapshot.brokers.iter();
+    let is_strict = brokers.any(|broker| broker.setting(STRICT_SETTING) == Some("true"));
+    let names = std::iter::once(name).chain(is_strict.then_some(STRICT_SETTING));
     let is_about_listeners = SETTINGS.contains(&name) || is_security_config(name);
-    ignored_with_reasons([name, STRICT_SETTING]).is_empty()
+    ignored_with_reasons(names).is_empty()
         && !is_about_listeners
         && !AUTHORIZER_SETTINGS.contains(&name)
 }
