@@ -38,7 +38,7 @@ jobs:
         if: contains(matrix.packages, 'node')
         with:
           node-version: ^20.20
-      # Debian 12 has Go 1.19. This is the oldest that the Go fixture supports.
+      # Debian 12 has Go 1.19, and the Go fixture needs 1.22.
       - uses: actions/setup-go@v6
         if: contains(matrix.packages, 'go')
         with:
