@@ -451,7 +451,9 @@ fn member_names(
         return (names, Some(dump));
     }
     // Records as klar writes them can have no other members: what is misspelled must not become part of the value.
-    if first.iter().any(|(name, _)| names::is_payload(name))
+    // If the sample ends in the first record's headers, its key and value may still follow.
+    let is_proof = |name: &str| names::is_payload(name) || (is_cut && name == "headers_base64");
+    if first.iter().any(|(name, _)| is_proof(name))
         && first.iter().all(|(name, _)| names::is_native_member(name))
     {
         names.retain(|name| names::is_native_member(name));

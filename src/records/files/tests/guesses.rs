@@ -21,6 +21,20 @@ fn header(name: &str, value: &str) -> (Vec<u8>, Option<Vec<u8>>) {
 }
 
 #[test]
+fn a_record_whose_headers_fill_the_sample_keeps_its_key_and_value() {
+    let (encoded, decoded) = ("eHh4".repeat(SAMPLE_BYTES), "xxx".repeat(SAMPLE_BYTES));
+    let line = format!(
+        r#"{{"headers_base64":[["aA==","{encoded}"]],"key_base64":"aw==","value_base64":"dg=="}}"#
+    );
+
+    let records = read_all("a.jsonl", &line);
+
+    assert_eq!(records[0].key.as_deref(), Some(&b"k"[..]));
+    assert_eq!(records[0].value.as_deref(), Some(&b"v"[..]));
+    assert!(records[0].headers == [header("h", &decoded)]);
+}
+
+#[test]
 fn topic_and_offset_are_kept_unless_the_file_is_a_dump() {
     for (name, text, expected) in [
         (
