@@ -22,8 +22,9 @@ use crate::partitions::NamedPartition;
 use crate::plan::CheckError;
 use crate::run::{RequestBreakpoint, ScenarioRun};
 
-/// The only partition of an output gets this many turns, because one slow write may happen to be the last of its batch.
-const SINGLE_PARTITION_TURNS: usize = 3;
+/// A run has this many turns if its input lasts, even with fewer partitions. One slow write may happen to be the last of
+/// its batch, which even a faulty program waits for.
+const MIN_TURNS: usize = 6;
 /// How long a program may keep working during a turn. Its client must not give up on the slow write.
 const MAX_BUSY_TIME: Duration = Duration::from_secs(3);
 /// A client retries this error, and keeps its leader.
@@ -106,6 +107,7 @@ pub(super) fn slow_down_partitions(script: &mut ScenarioScript<'_, '_>) -> Resul
         unwritten: UnwrittenOutput::new(script.run, baseline)?,
         slow: None,
         count: 0,
+        has_concurrent_writes: false,
         committed_records: 0,
     };
 
@@ -124,8 +126,7 @@ pub(super) fn slow_down_partitions(script: &mut ScenarioScript<'_, '_>) -> Resul
             if slow.may_be_overtaken {
                 break;
             }
-            run.deadline += run.elapsed().saturating_sub(slow.began);
-            turns.unwritten.release(run, &slow.entries, None)?;
+            turns.end_turn(run, &slow)?;
         } else if turns.slow.is_some() {
             run.step()?;
         } else {
@@ -143,6 +144,8 @@ struct PartitionTurns<'a> {
     unwritten: UnwrittenOutput,
     slow: Option<SlowWrite>,
     count: usize,
+    /// Whether a write has ever passed a slow one.
+    has_concurrent_writes: bool,
     /// How many input records the program's last commit covered.
     committed_records: usize,
 }
@@ -154,19 +157,33 @@ impl PartitionTurns<'_> {
         request: Range<usize>,
     ) -> Result<(), CheckError> {
         if let Some(slow) = &mut self.slow {
+            (slow.is_alone, self.has_concurrent_writes) = (false, true);
             // A program without commits keeps its progress where klar cannot see it.
             slow.may_be_overtaken |= self.baseline.committed_records == 0;
             return self.unwritten.release(run, &request, slow.failing.as_ref());
         }
 
-        let is_due = writes(run, &request).any(|one| !run.fault.slowed.contains(&one.partition))
-            || self.count < SINGLE_PARTITION_TURNS && output_partitions(run).len() == 1;
+        let has_had_turn = |partition: &NamedPartition| run.fault.slowed.contains(partition);
+        let is_due = writes(run, &request).any(|write| !has_had_turn(&write.partition))
+            || self.count < MIN_TURNS && output_partitions(run).iter().all(has_had_turn);
         if !is_due {
             return self.unwritten.release(run, &request, None);
         }
         self.slow = Some(SlowWrite::begin(run, self.baseline, request)?);
         self.count += 1;
         Ok(())
+    }
+
+    fn end_turn(&mut self, run: &mut ScenarioRun<'_>, slow: &SlowWrite) -> Result<(), CheckError> {
+        // The rest of its batch was written before the turn began, so its partition needs another.
+        if slow.is_alone && self.has_concurrent_writes && self.count < MIN_TURNS {
+            for partition in &slow.new_partitions {
+                run.fault.slowed.remove(partition);
+            }
+        }
+
+        run.deadline += run.elapsed().saturating_sub(slow.began);
+        self.unwritten.release(run, &slow.entries, None)
     }
 
     /// Lets a commit continue. Returns whether it has overtaken an output, and has taken effect.
@@ -219,6 +236,10 @@ struct SlowWrite {
     entries: Range<usize>,
     /// The partition whose writes fail, if the request could not be held.
     failing: Option<NamedPartition>,
+    /// The partitions for which this is the first turn.
+    new_partitions: Vec<NamedPartition>,
+    /// Whether no other write has passed it.
+    is_alone: bool,
     began: Duration,
     /// The turn ends when the program has been quiet for this long.
     quiet_timeout: Duration,
@@ -240,7 +261,7 @@ impl SlowWrite {
         } else if baseline.commit_after_read > MIN_TIMER_DELAY {
             interval.min(AUTO_COMMIT_INTERVAL)
         } else {
-            Duration::ZERO
+            baseline.commit_after_read
         };
 
         // A held request blocks its connection. If all partitions are behind that, an error must do instead.
@@ -260,16 +281,18 @@ impl SlowWrite {
             slow = vec![partition.clone()];
         }
 
-        for partition in slow {
+        for partition in &slow {
             run.log_step(&format!("Slowed down a write to {partition}."), true);
-            run.fault.slowed.insert(partition);
         }
+        slow.retain(|partition| run.fault.slowed.insert(partition.clone()));
         run.fault.has_struck = true;
         Ok(SlowWrite {
             entries,
             // Ending the errors for a running producer could lose its first batch (KAFKA-15591).
             may_be_overtaken: failing.is_some(),
             failing,
+            new_partitions: slow,
+            is_alone: true,
             began: run.elapsed(),
             quiet_timeout: REACTION_TIME + timer.max(baseline.longest_pause),
         })
