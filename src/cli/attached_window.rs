@@ -30,6 +30,7 @@ pub fn ignored_options_notice(options: &GlobalOptions) -> Option<Failure> {
         ("--secure-only", options.secure_only),
         ("--durability", options.durability != DurabilityChoice::Os),
         ("--strict", options.strict),
+        ("--plain-registry", options.plain_registry),
         ("--set", !options.settings.is_empty()),
         ("--registry", options.registry.is_some()),
         ("--start", options.start.is_some()),

@@ -18,7 +18,7 @@ use super::status::faults;
 const TEST_START_VARIABLE: &str = "KLAR_TEST_START_MS";
 /// The most lines in the text, apart from refusals and problems. The JSON has all.
 const MAX_LINES: usize = 10;
-/// The most refusals in the text, and likewise problems.
+/// The most refusals in the text, and likewise of each kind of problem.
 const MAX_CAUSE_LINES: usize = 20;
 /// A wait may have timed out because klar does not respond. A snapshot waits this long for a late broker.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -96,7 +96,7 @@ fn shortened(lines: &[SummaryLine]) -> Vec<String> {
     let mut sections = Vec::from_iter(lines.chunk_by(|line, next| line.kind == next.kind));
     let (causes, mut others): (Vec<_>, Vec<_>) = sections
         .iter_mut()
-        .partition(|section| matches!(section[0].kind, "refusal" | "problem"));
+        .partition(|section| matches!(section[0].kind, "refusal" | "problem" | "advice" | "ended"));
     for section in causes {
         *section = &section[..section.len().min(MAX_CAUSE_LINES)];
     }

@@ -19,8 +19,8 @@ const STATED_PROBLEMS: &[&str] = &[
     problems::STARTED_AT_END,
 ];
 
-/// The most severe first, and those that have ended last.
-pub(super) fn lines(evidence: &SummaryEvidence<'_>) -> Vec<String> {
+/// The errors and warnings, the advice, and the problems that have ended.
+pub(super) fn lines(evidence: &SummaryEvidence<'_>) -> [Vec<String>; 3] {
     let snapshot = evidence.snapshot;
     let report = HealthReport::of(snapshot, snapshot.time, DiagnosisScope::External);
     let mut current = report.problems_by_effect();
@@ -39,14 +39,23 @@ pub(super) fn lines(evidence: &SummaryEvidence<'_>) -> Vec<String> {
 
     let ended = report.ended.iter();
     let ended = ended.filter(|ended| current.iter().all(|problem| problem.id != ended.id));
-    let labelled = current.iter().map(|problem| {
-        let label = if problem.is_counted() { "" } else { "Advice: " };
-        (label, problem)
-    });
-    labelled
-        .chain(ended.map(|problem| ("Ended: ", problem)))
-        .filter(|(_, problem)| is_covered(evidence, problem))
-        .map(|(label, problem)| format!("{label}{}: {}", problem.title, problem.text))
+    let counted = current.iter().filter(|problem| problem.is_counted());
+    let advice = current.iter().filter(|problem| !problem.is_counted());
+    [
+        covered_lines(evidence, "", counted),
+        covered_lines(evidence, "Advice: ", advice),
+        covered_lines(evidence, "Ended: ", ended),
+    ]
+}
+
+fn covered_lines<'a>(
+    evidence: &SummaryEvidence<'_>,
+    label: &str,
+    listed: impl Iterator<Item = &'a DiagnosedProblem>,
+) -> Vec<String> {
+    listed
+        .filter(|problem| is_covered(evidence, problem))
+        .map(|problem| format!("{label}{}: {}", problem.title, problem.text))
         .collect()
 }
 

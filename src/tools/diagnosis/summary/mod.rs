@@ -53,6 +53,7 @@ pub fn summarize(snapshot: &ClusterSnapshot, test_start: Option<Time>) -> Vec<Su
         connections: connections.iter().collect(),
         test,
     };
+    let [problems, advice, ended] = listed_problems::lines(&evidence);
     let sections = [
         ("clients", vec![evidence.clients_line()]),
         ("topic", writing::topic_lines(&evidence)),
@@ -61,7 +62,9 @@ pub fn summarize(snapshot: &ClusterSnapshot, test_start: Option<Time>) -> Vec<Su
         ("group", reading::group_lines(&evidence)),
         ("delivery", reading::delivery_lines(&evidence)),
         ("refusal", refused::lines(&evidence)),
-        ("problem", listed_problems::lines(&evidence)),
+        ("problem", problems),
+        ("advice", advice),
+        ("ended", ended),
     ];
 
     let mut lines = Vec::new();

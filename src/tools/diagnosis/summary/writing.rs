@@ -11,6 +11,8 @@ use super::{MAX_NAMED, SummaryEvidence, grouped, name_list, name_of};
 use crate::problems::near_name::{is_misspelling, suggestion};
 use crate::problems::topics::was_auto_created;
 
+const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
+
 pub(super) fn topic_lines(evidence: &SummaryEvidence<'_>) -> Vec<String> {
     let snapshot = evidence.snapshot;
     let mut topics = Vec::from_iter(&snapshot.topics);
@@ -145,8 +147,14 @@ fn other_writes(
 
     // Offsets also count transaction markers, and a leader counts only the records that it has appended itself.
     let appended: u64 = logs.clone().map(|log| log.records_in).sum();
-    // The list of transactions lacks those of a coordinator that is down, but their topic stays.
-    let total = if snapshot.topic("__transaction_state").is_none() {
+    // The list of transactions lacks those of a coordinator that is down.
+    let has_all_coordinators = snapshot
+        .topic(TRANSACTION_STATE_TOPIC)
+        .is_none_or(|states| {
+            let mut logs = states.partitions.iter();
+            logs.all(|log| log.leader.is_some())
+        });
+    let total = if snapshot.transactions.is_empty() && has_all_coordinators {
         logs.map(|log| log.log_end.0.max(0).unsigned_abs()).sum()
     } else {
         appended

@@ -12,7 +12,7 @@ fn lines(snapshot: &ClusterSnapshot, kind: &str) -> String {
 
 /// The tests of all rules call it with their snapshots.
 pub(super) fn assert_lists_every_problem(snapshot: &ClusterSnapshot) {
-    let text = lines(snapshot, "problem");
+    let text = lines(snapshot, "problem") + &lines(snapshot, "advice");
     for problem in find_problems(snapshot, snapshot.time) {
         let line = format!("{}: {}", problem.title, problem.text);
         assert!(text.contains(&line), "{}: {text}", problem.id);
@@ -133,7 +133,9 @@ fn an_older_problem_is_listed_only_if_the_test_has_its_client_and_its_topic() {
 #[test]
 fn markers_are_no_writes_while_their_coordinator_is_down() {
     let mut snapshot = after_short_run(|history| history.activity.produced = activity("payments"));
-    snapshot.topics.insert(0, topic("__transaction_state", 0));
+    let mut states = topic("__transaction_state", 0);
+    Arc::make_mut(&mut states).partitions[0].leader = None;
+    snapshot.topics.insert(0, states);
     Arc::make_mut(&mut snapshot.topics[1]).partitions[0].records_in = 5;
 
     assert!(lines(&snapshot, "topic").contains("payments: rdkafka wrote 5 records."));
