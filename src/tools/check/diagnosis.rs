@@ -37,6 +37,11 @@ const FIX_COMMIT_AFTER_SEND: CheckFix = WithSetting(
     "Commit a record's offset only after its output is acknowledged. If the client commits automatically, change that",
     ClientSetting::ManualCommits,
 );
+const FIX_COMMIT_OWN_PARTITION: CheckFix = WithSetting(
+    "Commit a record's offset only after its output is acknowledged. A commit without explicit offsets covers all that was \
+     polled, in every partition. If the client commits automatically, change that",
+    ClientSetting::ManualCommits,
+);
 const FIX_COMMIT_AFTER_STORE: CheckFix = WithSetting(
     "Commit an offset only after all records before it are stored. If the client commits automatically, change that",
     ClientSetting::ManualCommits,
@@ -176,10 +181,14 @@ impl RecordHistory<'_> {
 
     /// The fix for a record that counted as done too early, by this commit if it is known.
     fn fix_early_commit(&self, commit: Option<usize>) -> CheckFix {
+        let request = commit.and_then(|commit| self.entry(commit).commit());
+
         if self.is_observed {
             FIX_COMMIT_AFTER_STORE
         } else if commit.is_some_and(|commit| self.entry(commit).transactional_id().is_some()) {
             FIX_OFFSETS_WITH_OUTPUT
+        } else if request.is_some_and(|request| request.offsets.len() > 1) {
+            FIX_COMMIT_OWN_PARTITION
         } else if self.is_consumer() {
             FIX_COMMIT_AFTER_SEND
         } else {

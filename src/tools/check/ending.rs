@@ -286,7 +286,7 @@ fn work_stage(run: &ScenarioRun<'_>) -> WorkStage {
         };
     }
     // A process that has not fetched yet may still read everything again.
-    if process.is_evicted || process.positions.is_empty() {
+    if process.is_evicted || (process.positions.is_empty() && !process.has_kept_positions) {
         return WorkStage::Working;
     }
     let is_read = |(partition, end): (&NamedPartition, &Offset)| {

@@ -100,6 +100,8 @@ pub struct ProcessProgress {
     pub last_transaction_request: Option<ApiKey>,
     /// The next offset that it fetches in each input partition, since it last joined its group.
     pub positions: PartitionOffsets,
+    /// Whether it has continued a fetch session since then. Such a Fetch leaves out the positions that are unchanged.
+    pub has_kept_positions: bool,
     /// Whether it has not noticed yet that klar removed it from its group.
     pub is_evicted: bool,
     /// Whether it has received any input.

@@ -2,6 +2,7 @@
 //!
 //! It sends one request at a time and one record in each, so a fault always strikes the same record.
 
+mod fetch_session;
 mod pool;
 mod retry_topic;
 
@@ -91,6 +92,8 @@ pub enum ProgramBehaviour {
     CommitsBeforeWriting,
     /// A consumer that commits one record at its first start, and none at any other.
     CommitsOnlyOnce,
+    /// A correct consumer whose fetches name no partition after it has joined again.
+    KeepsFetchSession,
     /// These two write from a pool of threads.
     CommitsHighestFinished,
     CommitsLowestUnfinished,
@@ -162,6 +165,9 @@ fn run() {
             if start == FAULTY_START =>
         {
             abandon_work(output, behaviour)
+        }
+        ProgramBehaviour::KeepsFetchSession if start == FAULTY_START => {
+            fetch_session::consume(output)
         }
         ProgramBehaviour::AcceptsAfterWriting | ProgramBehaviour::AcceptsBeforeWriting => {
             consume_shared(output, behaviour, start);

@@ -67,3 +67,11 @@ fn a_proven_failure_outlasts_later_errors() {
         ],
     );
 }
+
+#[test]
+fn a_consumer_that_keeps_its_fetch_session_after_a_rebalance_has_not_stalled() {
+    let options = format!("{CONSUMER} --only rebalance --json");
+    let output = CheckDirectory::new().check(&options, ProgramBehaviour::KeepsFetchSession, 0);
+
+    assert_eq!(output.scenario("rebalance", "passed")["output_records"], 6);
+}

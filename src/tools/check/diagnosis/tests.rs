@@ -48,7 +48,10 @@ fn history(steps: &str) -> RunHistory {
             },
             "commit" => HistoryEvent::Commit(InputCommit {
                 group: format!("group {:?}", number("group=")),
-                offsets: [(partition, Offset(number("to=").unwrap_or(1).into()))].into(),
+                offsets: (0..number("partitions=").unwrap_or(1))
+                    .map(|index| NamedPartition::new("topic", index.into()))
+                    .map(|partition| (partition, Offset(number("to=").unwrap_or(1).into())))
+                    .collect(),
                 transactional_id,
                 metadata: match number("version=") {
                     None => GroupMetadata::Sent,
@@ -256,6 +259,7 @@ fn only_a_commit_of_later_finished_work_gets_the_advice_for_a_pool() {
         ("read to=3, kill, read to=3, later, commit to=2, kill", pool),
         ("read to=2, later, commit to=2, kill", "unfinished offset. If the client commits automatically"),
         ("read to=3, commit to=2, later, write failed, kill", early),
+        ("read, commit partitions=2, kill", "covers all that was polled, in every partition"),
         ("read to=3, write failed, later, commit to=2 during=2, kill", early),
         ("read to=3, commit, write failed, later, commit to=2, kill", early),
         ("read to=3, kill, read to=3, commit, kill", early),

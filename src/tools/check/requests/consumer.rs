@@ -153,11 +153,13 @@ impl RequestTracker {
             self.process.joins.entry(group).or_insert(join);
             if std::mem::take(&mut self.process.is_evicted) {
                 self.process.positions.clear();
+                self.process.has_kept_positions = false;
             }
         }
         if request.format.api == ApiKey::Fetch
             && let Some(fetch) = request.body::<FetchRequest>()
         {
+            self.process.has_kept_positions |= self.process.has_read && fetch.session_epoch > 0;
             for topic in &fetch.topics {
                 let Some(name) = request.topic_among(&self.inputs, &topic.topic, topic.topic_id)
                 else {
