@@ -202,7 +202,9 @@ pub fn summary(report: &CheckReport) -> String {
             .map_or(String::new(), |caveat| format!(" {caveat}"));
         format!("{guarantee} delivery{order} held in {passed} {runs}.{caveat}")
     } else if violations().all(|one| one.kind == ViolationKind::Stalled) {
-        let cause = violations().next().map(|one| &one.cause);
+        let cause = violations()
+            .find(|one| one.is_explained)
+            .map(|one| &one.cause);
         let cause = cause.map_or(String::new(), |cause| format!(" {}", one_line(cause)));
         format!("The program stalled in {failed} of {total} {runs}.{cause}")
     } else {

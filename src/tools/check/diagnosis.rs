@@ -76,7 +76,7 @@ impl CheckFix {
                 format!("{advice}: processing.guarantee=exactly_once_v2.")
             }
             Self::UseTransactions(_) if library == ClientLibrary::KafkaGo => {
-                "kafka-go's Writer has no transactions, so use another library, or let the consumers drop duplicates.".to_owned()
+                "kafka-go's Writer has no transactions, so exactly-once delivery needs another library.".to_owned()
             }
             Self::UseTransactions(advice) => format!("{advice}."),
         }
@@ -177,6 +177,15 @@ impl RecordHistory<'_> {
     fn has_stored_attempt(&self) -> bool {
         let mut attempts = self.attempts.iter();
         attempts.any(|one| self.entry(one.index).outcome.is_work_done())
+    }
+
+    /// Whether its last write failed with an error that no client retries.
+    fn was_refused(&self) -> bool {
+        let outcome = self
+            .attempts
+            .last()
+            .map(|one| self.entry(one.index).outcome);
+        matches!(outcome, Some(RequestOutcome::Failed(error)) if !error.retriable())
     }
 
     /// The fix for a record that counted as done too early, by this commit if it is known.
@@ -369,11 +378,10 @@ impl RecordHistory<'_> {
         let (outcome, commit) = (self.entry(index).outcome, self.covering_commit());
         let failure = failure_text(outcome)?;
         // A client that is killed may still have been waiting or retrying, so it has not ignored an error.
-        let is_final = matches!(outcome, RequestOutcome::Failed(error) if !error.retriable());
         let end = self.find(index.max(commit.unwrap_or(0)), HistoryEntry::is_crash);
         let is_killed =
             end.is_some_and(|end| matches!(self.entry(end).event, HistoryEvent::ProgramKilled));
-        if is_killed && !is_final && !self.is_from_share_group() {
+        if is_killed && !self.was_refused() && !self.is_from_share_group() {
             return None;
         }
 

@@ -227,6 +227,7 @@ fn compare_last_values(
             .collect(),
         summary: format!("{}{others}.", last_value_text(first)),
         cause: diagnosis.cause,
+        is_explained: first.change != ValueChange::Unknown,
         fix: diagnosis.fix.text(history),
         requests: history.timeline(&diagnosis.evidence),
     });

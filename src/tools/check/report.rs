@@ -76,6 +76,9 @@ pub struct GuaranteeViolation {
     /// If the requests show no cause, this says what they do show, and the fix says what to look at.
     pub cause: String,
     pub fix: String,
+    /// Whether the requests fit a known cause.
+    #[serde(skip)]
+    pub is_explained: bool,
     /// The requests and faults that show the cause, one line each.
     pub requests: Vec<String>,
 }

@@ -82,13 +82,16 @@ pub fn report_stall(
         }
     }
     let history = &run.tracker.history;
-    let (cause, fix) = stall_cause(run).unwrap_or_else(|| unexplained_stall(history));
+    let known = stall_cause(run);
+    let is_explained = known.is_some();
+    let (cause, fix) = known.unwrap_or_else(|| unexplained_stall(history));
     let stall = GuaranteeViolation {
         kind: ViolationKind::Stalled,
         count,
         ids,
         summary,
         cause,
+        is_explained,
         fix: fix.text(history),
         requests,
     };

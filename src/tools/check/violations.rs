@@ -146,6 +146,7 @@ impl<'a> ViolationFinder<'a> {
                 summary.trim_end_matches('.')
             );
         }
+        let is_explained = diagnosis.is_some();
         let diagnosis = diagnosis.unwrap_or_else(|| {
             let is_unique = self.difference.counts(&listed[index].id).0 <= 1;
             self.with_history(listed[index], |record| record.unexplained(kind, is_unique))
@@ -156,6 +157,7 @@ impl<'a> ViolationFinder<'a> {
             ids,
             summary,
             cause: diagnosis.cause,
+            is_explained,
             fix: diagnosis.fix.text(self.history),
             requests: self.history.timeline(&diagnosis.evidence),
         })

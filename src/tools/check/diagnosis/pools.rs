@@ -51,6 +51,7 @@ impl RecordHistory<'_> {
         if later <= input.offset
             || request.transactional_id.is_some()
             || self.has_stored_attempt()
+            || self.was_refused()
             || !self.commits_finished_work(process)
         {
             return None;

@@ -264,6 +264,8 @@ fn only_a_commit_of_later_finished_work_gets_the_advice_for_a_pool() {
         ("read to=3, commit, write failed, later, commit to=2, kill", early),
         ("read to=3, kill, read to=3, commit, kill", early),
         ("read to=3, write refused, later, commit to=2", "Check the result of every send"),
+        ("read to=3, write refused, later, commit to=2, kill", "Check the result of every send"),
+        ("read to=3, write refused, later, commit to=2, exit", "all the same. Commit a record's offset only after"),
         ("read, commit txn, end, kill", "was killed. Send a record's offset to the same transaction"),
     ];
     assert_diagnoses(&cases, |record| record.diagnose_loss());

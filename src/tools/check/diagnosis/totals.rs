@@ -15,7 +15,11 @@ pub fn diagnose_last_value(history: &RunHistory, change: ValueChange) -> RecordD
     let (cause, fix) = match (change, &interruption) {
         (ValueChange::Lower, Some((_, interruption))) => (
             format!("{interruption}, and the value lacks some of the input."),
-            InWords("Keep the state where it survives a restart, and commit input only once it is there."),
+            InWords(if history.entries.iter().any(HistoryEntry::is_program_end) {
+                "Keep the state where it survives a restart, and commit input only once it is there."
+            } else {
+                "Keep the state with its partition, and restore it when partitions are assigned."
+            }),
         ),
         (ValueChange::Lower, None) => (
             "The value lacks some of the input, although the program was not interrupted.".to_owned(),
