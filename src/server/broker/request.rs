@@ -105,7 +105,7 @@ pub(crate) struct RequestContext {
     /// The deadline for waiting for a coordinator, for an election, or for this broker to join the cluster. `None` means
     /// that it must get a response now.
     pub wait_deadline: Cell<Option<Time>>,
-    /// Whether `klar.strict` is on, and the request is a client's own and not a broker's.
+    /// Whether `klar.strict` is on, and the request is not from a broker.
     pub is_strict: bool,
     failed: Cell<bool>,
     /// The last error in its response; none if the response was built elsewhere.

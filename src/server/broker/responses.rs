@@ -40,8 +40,9 @@ pub(crate) fn finish_request(broker: &mut Broker, context: &RequestContext, resu
     let committed = std::mem::take(&mut broker.wrote_metadata)
         || broker.control.reads_uncommitted_metadata(context.route);
     // klar's own clients still wait on a strict cluster, so that what a test has set up is known to every broker.
-    let awaits_all_brokers = !broker.control.is_standalone
-        && (!broker.node.settings.is_strict || context.principal == KafkaPrincipal::Internal);
+    let is_own_request = context.principal == KafkaPrincipal::Internal;
+    let awaits_all_brokers =
+        !broker.control.is_standalone && (!broker.node.settings.is_strict || is_own_request);
     match result {
         Ok(Disposition::AfterPropagation {
             parts,

@@ -31,9 +31,6 @@ use crate::request::RequestContext;
 const VERSION: i16 = 5;
 /// Milliseconds before a coordinator is asked again.
 const RETRY_MS: i64 = 20;
-/// How long a strict broker asks again while the previous transaction completes: Apache Kafka's default for
-/// `add.partitions.to.txn.retry.backoff.max.ms`.
-const STRICT_RETRIES_MS: i64 = 100;
 /// The limit on transactions in one request.
 const MAX_TXNS_PER_REQUEST: usize = 1_000;
 /// The limit on the total size of waiting requests. A request that does not fit is rejected at once, and its client
@@ -359,9 +356,11 @@ impl TxnVerifications {
             phase: VerificationPhase::Due(context.now),
             last_error: ErrorCode::CoordinatorNotAvailable,
             deadline: context.wait_deadline.get().unwrap_or(context.now),
-            strict_retry_deadline: context
-                .is_strict
-                .then(|| context.now.plus_ms(STRICT_RETRIES_MS)),
+            strict_retry_deadline: context.is_strict.then(|| {
+                context
+                    .now
+                    .plus_ms(node.config_number("add.partitions.to.txn.retry.backoff.max.ms"))
+            }),
             held_bytes: 0,
         };
         self.by_connection.insert(connection, pending);

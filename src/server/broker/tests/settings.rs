@@ -231,6 +231,8 @@ fn the_intervals_that_a_strict_broker_keeps_are_not_reported_as_ignored() {
         assert_eq!(klar_broker::ignored_with_reasons([name]).len(), 1);
         assert_eq!(klar_broker::ignored_with_reasons([name, STRICT.0]), []);
     }
+    let unread = ["group.share.assignor.offload.enable", STRICT.0];
+    assert_eq!(klar_broker::ignored_with_reasons(unread).len(), 1);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Broker configurations that Apache Kafka 4.4 takes and that have no effect here, each with the reason.
 //!
 //! They are checked, kept and described as Kafka does, so that a configuration written for Kafka starts klar. Those that
-//! ask for protection stop the start instead (`security_configs`). Those whose reason names `klar.strict` take effect with it.
+//! ask for protection stop the start instead (`security_configs`). Some take effect with `klar.strict` (`strict`).
 
 use super::configs::ConfigConstraint::{Any, AtLeast, Between, Ratio, Subset};
 use super::configs::ConfigType::{
@@ -24,8 +24,6 @@ const THROTTLES: &str = "klar does not throttle replication.";
 const TIERED: &str = "klar has no remote storage.";
 const TLS: &str = "It tunes Java's TLS, which klar does not use.";
 const TOKENS: &str = "klar has no delegation tokens.";
-const ADDING: &str =
-    "klar holds a request to add partitions until the previous transaction completes.";
 const ASSIGNING: &str = "Without klar.strict, klar computes assignments without delay.";
 const TUNING: &str = "It tunes a component that klar does not have.";
 
@@ -111,8 +109,8 @@ pub fn why_ignored(name: &str) -> Option<&'static str> {
 /// The configurations that have no effect, by name. `doc` says why.
 #[rustfmt::skip]
 pub const IGNORED_CONFIGS: &[BrokerConfigDef] = &[
-    read_only("add.partitions.to.txn.retry.backoff.max.ms", Int, AtLeast(0), Some("100"), ADDING),
-    read_only("add.partitions.to.txn.retry.backoff.ms", Int, AtLeast(1), Some("20"), ADDING),
+    read_only("add.partitions.to.txn.retry.backoff.max.ms", Int, AtLeast(0), Some("100"), "Without klar.strict, klar holds a request to add partitions until the previous transaction completes."),
+    read_only("add.partitions.to.txn.retry.backoff.ms", Int, AtLeast(1), Some("20"), "klar retries after a fixed time."),
     read_only("alter.config.policy.class.name", Class, Any, None, PLUGINS),
     read_only("alter.log.dirs.replication.quota.window.num", Int, AtLeast(1), Some("11"), THROTTLES),
     read_only("alter.log.dirs.replication.quota.window.size.seconds", Int, AtLeast(1), Some("1"), THROTTLES),
@@ -145,7 +143,7 @@ pub const IGNORED_CONFIGS: &[BrokerConfigDef] = &[
     dynamic("follower.fetch.last.tiered.offset.enable", Boolean, Any, Some("false"), TIERED),
     dynamic("follower.replication.throttled.rate", Long, AtLeast(0), Some("9223372036854775807"), THROTTLES),
     dynamic("group.consumer.assignment.interval.ms", Int, AtLeast(0), Some("1000"), ASSIGNING),
-    dynamic("group.consumer.assignor.offload.enable", Boolean, Any, Some("true"), ASSIGNING),
+    dynamic("group.consumer.assignor.offload.enable", Boolean, Any, Some("true"), THREADS),
     read_only("group.consumer.max.assignment.interval.ms", Int, AtLeast(0), Some("15000"), ASSIGNING),
     read_only("group.consumer.min.assignment.interval.ms", Int, AtLeast(0), Some("0"), ASSIGNING),
     read_only("group.consumer.regex.refresh.interval.ms", Int, AtLeast(10_000), Some("600000"), TUNING),
@@ -155,7 +153,7 @@ pub const IGNORED_CONFIGS: &[BrokerConfigDef] = &[
     read_only("group.coordinator.rebalance.protocols", List, Subset(&["consumer", "classic", "share", "streams"]), Some("classic,consumer,streams"), "Classic, consumer and share groups are always enabled."),
     read_only("group.coordinator.threads", Int, AtLeast(1), Some("4"), THREADS),
     dynamic("group.share.assignment.interval.ms", Int, AtLeast(0), Some("1000"), ASSIGNING),
-    dynamic("group.share.assignor.offload.enable", Boolean, Any, Some("true"), ASSIGNING),
+    dynamic("group.share.assignor.offload.enable", Boolean, Any, Some("true"), THREADS),
     read_only("group.share.assignors", List, Any, Some("simple"), "Share groups always use the simple assignor."),
     read_only("group.share.dlq.manager.class.name", Text, Any, Some("org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager"), PLUGINS),
     read_only("group.share.initialize.retry.interval.ms", Int, AtLeast(1), Some("30000"), "klar tries again with the next heartbeat."),

@@ -21,7 +21,7 @@ use super::image::{MetadataImage, TopicImage};
 use super::racks::{RACKS_SETTING, resolve_racks};
 use super::record::ConfigResourceId;
 use super::security_configs::{JAAS_FILE_CONFIG, is_security_config, prefixed_config_def};
-use super::strict::{STRICT_SETTING, is_effective_if_strict, strict_default};
+use super::strict::{EFFECTIVE_IF_STRICT, STRICT_SETTING, strict_default};
 
 /// Where a value comes from, with the numbers DescribeConfigs uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -426,7 +426,7 @@ pub fn ignored_with_reasons<'a>(
     let ignored = names.into_iter();
     ignored
         .filter_map(|name| Some((name, why(name)?)))
-        .filter(|(_, why)| !(is_strict && is_effective_if_strict(why)))
+        .filter(|(name, _)| !(is_strict && EFFECTIVE_IF_STRICT.contains(name)))
         .collect()
 }
 

@@ -15,13 +15,20 @@ const STRICT_DEFAULTS: &[(&str, &str)] = &[
     ("group.initial.rebalance.delay.ms", "3000"),
 ];
 
+/// The settings that only a strict broker reads.
+pub(super) const EFFECTIVE_IF_STRICT: &[&str] = &[
+    "add.partitions.to.txn.retry.backoff.max.ms",
+    "group.consumer.assignment.interval.ms",
+    "group.consumer.max.assignment.interval.ms",
+    "group.consumer.min.assignment.interval.ms",
+    "group.share.assignment.interval.ms",
+    "group.share.max.assignment.interval.ms",
+    "group.share.min.assignment.interval.ms",
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms",
+];
+
 /// A strict broker's default for a setting, if it is another than usual.
 pub(super) fn strict_default(name: &str) -> Option<&'static str> {
     let found = STRICT_DEFAULTS.iter().find(|(known, _)| *known == name);
     found.map(|(_, value)| *value)
-}
-
-/// Whether the reason for which a setting is ignored does not hold on a strict broker.
-pub(super) fn is_effective_if_strict(why_ignored: &str) -> bool {
-    why_ignored.contains(STRICT_SETTING)
 }
