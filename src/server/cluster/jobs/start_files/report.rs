@@ -105,7 +105,10 @@ impl StartFileReport {
         Err(Failure {
             name: first.name.clone(),
             what: format!("{subject}: {}{others}", first.what.trim_end_matches('.')),
-            what_to_do: format!("{what_to_do}. {already}."),
+            what_to_do: match what_to_do {
+                "" => format!("{already}."),
+                _ => format!("{what_to_do}. {already}."),
+            },
         })
     }
 }
