@@ -48,7 +48,7 @@ fn the_same_schemas_are_new_and_all_of_them_load() {
 #[test]
 fn the_verdicts_are_the_same() {
     let cases = cases(include_str!("confluent_verdicts.txt"));
-    assert_eq!(cases.len(), 14);
+    assert_eq!(cases.len(), 15);
     for (schema_type, is_accepted, text) in cases {
         let (old, new) = text.split_once('\n').unwrap();
         let [old, new] = [old, new].map(|one| parse(schema_type, one).expect(text));

@@ -162,6 +162,11 @@ impl<'a> SchemaPart<'a> {
             | "minContains"
             | "maxContains" => self.is_modern(),
             "format" | "dependencies" => !self.is_modern(),
+            // In the newer drafts, only its members make a schema an object.
+            "properties" => {
+                let members = self.value.get(keyword).and_then(Value::as_object);
+                !(self.is_modern() && members.is_some_and(|members| members.is_empty()))
+            }
             "const" | "contains" | "propertyNames" => draft != Draft::Draft4,
             "if" | "then" | "else" => !matches!(draft, Draft::Draft4 | Draft::Draft6),
             _ => true,
