@@ -38,11 +38,11 @@ pub use admin::{GroupChange, RawClient, RawRequest, SecurityRequest};
 pub use cluster_view::{ClusterView, PartitionView, TopicView};
 pub use config::{BrokerAddress, ClientConfig};
 pub use connections::{ClientAction, LinkId};
+pub use consumer::budget;
 pub use consumer::{
     Consumer, ConsumerConfig, ConsumerEvent, FetchProgress, FetchedRecords, OffsetQuery,
     OffsetSpec, VisitCounts,
 };
-pub use consumer::{aborted, budget};
 pub use error::ClientError;
 pub use error::failure_name;
 pub use group::{

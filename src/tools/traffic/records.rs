@@ -9,6 +9,7 @@ use klar_base::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicId}
 use klar_inject::TopicNameLookup;
 use klar_protocol::messages::fetch::{AbortedTransaction, FetchRequest, FetchResponse};
 use klar_protocol::messages::produce::{ProduceRequest, ProduceResponse};
+use klar_protocol::records::aborted::{AbortedBatchFilter, sort_by_first_offset};
 use klar_protocol::records::{BatchView, CompressionCodec, batches};
 use klar_state::quorum::{METADATA_TOPIC, METADATA_TOPIC_ID};
 
@@ -167,25 +168,13 @@ fn aborted_record_count(records: &[u8], aborted: &[AbortedTransaction]) -> u64 {
         return 0;
     }
 
-    let starts = aborted
-        .iter()
-        .map(|txn| (txn.producer_id, txn.first_offset));
-    let (mut unended, mut count) = (BTreeSet::from_iter(starts), 0);
-    for batch in batches(records).map_while(Result::ok) {
-        let header = batch.header();
-        let producer = header.producer_id.0;
-        let mut begun = unended.range((producer, i64::MIN)..=(producer, header.last_offset().0));
-        match begun.next().copied() {
-            Some(start) if header.is_control() => {
-                unended.remove(&start);
-            }
-            Some(_) if header.is_transactional() => {
-                count += u64::try_from(header.record_count).unwrap_or(0);
-            }
-            _ => {}
-        }
-    }
-    count
+    let aborted = sort_by_first_offset(aborted.to_vec());
+    let mut filter = AbortedBatchFilter::new(&aborted);
+    let dropped = batches(records).map_while(Result::ok);
+    let dropped = dropped.filter(|batch| filter.is_aborted(batch.header()));
+    dropped
+        .map(|batch| u64::try_from(batch.header().record_count).unwrap_or(0))
+        .sum()
 }
 
 impl RecordContent {

@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klar_base::ids::{Offset, PartitionIndex};
+use klar_protocol::records::aborted::{AbortedBatchFilter, FetchedAbortedTxn};
 use klar_protocol::records::{BatchError, MAX_DECOMPRESSED_BYTES, RecordView, batches};
-
-use super::aborted::{AbortedBatchFilter, FetchedAbortedTxn};
 
 /// Fetched batches of one partition. They may begin before the requested offset.
 #[derive(Debug, Clone, PartialEq)]

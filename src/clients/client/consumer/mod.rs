@@ -7,7 +7,6 @@
 //! transactions are returned like any other. With read_committed, the consumer returns nothing aborted and nothing at
 //! or after the last stable offset.
 
-pub mod aborted;
 pub mod budget;
 #[cfg(test)]
 pub(crate) mod budget_tests;

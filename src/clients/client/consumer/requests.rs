@@ -11,12 +11,12 @@ use klar_protocol::messages::fetch::{
 use klar_protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
-use klar_protocol::records::{BatchError, batches};
+use klar_protocol::records::{BatchError, aborted, batches};
 use klar_protocol::{ApiKey, ErrorCode, WireWriter};
 
 use super::{
     Consumer, ConsumerEvent, ConsumerRequest, FetchedRecords, LookupOrigin, OffsetLookup,
-    OffsetSpec, PartitionKey, UNKNOWN_TOPIC_TIMEOUT_MS, aborted, budget,
+    OffsetSpec, PartitionKey, UNKNOWN_TOPIC_TIMEOUT_MS, budget,
 };
 use crate::connections::{ClientRequestId, ClientResponse};
 use crate::{ClientError, TopicView};

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_client::{ClientError, aborted};
+use klar_client::ClientError;
 use klar_model::{
     DetailLevel, Isolation, LANE_CELLS, MAX_SNAPSHOT_CELLS, PartitionSnapshot, RecordAddress,
     RecordLane, RecordLookup, TransactionOutcome, TransactionSpan,
@@ -15,7 +15,7 @@ use klar_model::{
 use klar_protocol::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData,
 };
-use klar_protocol::records::{BatchView, batches};
+use klar_protocol::records::{BatchView, aborted, batches};
 use klar_protocol::{DecodeError, ErrorCode};
 use klar_state::contents::{LaneContents, record_detail};
 

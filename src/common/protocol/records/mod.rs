@@ -5,6 +5,7 @@
 //! and no input causes a panic. Duplicate record headers and header keys that are not UTF-8 are preserved. Formats 0
 //! and 1 are rejected.
 
+pub mod aborted;
 mod build;
 mod codec;
 mod decompressor;

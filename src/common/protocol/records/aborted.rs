@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use klar_base::ids::{Offset, ProducerId};
-use klar_protocol::messages::fetch::AbortedTransaction;
-use klar_protocol::records::BatchHeader;
+
+use super::BatchHeader;
+use crate::messages::fetch::AbortedTransaction;
 
 /// An aborted transaction with records at or after the offset that was fetched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
