@@ -257,10 +257,10 @@ impl EnvironmentConfig {
 
     /// Logs which variables are used and which are ignored. The cluster itself logs the settings that it accepts
     /// without effect.
-    pub fn log(&self) {
+    pub fn log(&self, is_strict: bool) {
         let origins = self.origins.iter();
         let effective =
-            origins.filter(|(name, _)| ignored_with_reasons([name.as_str()]).is_empty());
+            origins.filter(|(name, _)| ignored_with_reasons([name.as_str()], is_strict).is_empty());
         let mut used: Vec<&str> = effective.map(|(_, variable)| variable.as_str()).collect();
         used.sort_unstable();
         used.dedup();

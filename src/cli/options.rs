@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use klar_broker::security_configs::is_secret_config;
-use klar_broker::{RACKS_SETTING, STRICT_SETTING, parse_racks};
+use klar_broker::{RACKS_SETTING, STRICT_SETTING, asks_for_strict, parse_racks};
 use klar_cluster::{ClusterConfig, ExternalListener, MAX_BROKERS, StartExtras};
 use klar_model::{Command, Durability, StartFrom, UserPassword};
 use klar_start_file::StartFile;
@@ -122,7 +122,7 @@ impl GlobalOptions {
     pub fn strict_setting(&self, file: &StartFile) -> Result<Option<(String, String)>, String> {
         match file.settings.get(STRICT_SETTING) {
             _ if !self.strict => Ok(None),
-            Some(value) if !value.trim().eq_ignore_ascii_case("true") => Err(format!(
+            Some(value) if !asks_for_strict(&file.settings) => Err(format!(
                 "--strict conflicts with the start file, which sets {STRICT_SETTING} to {value}"
             )),
             _ => Ok(Some((STRICT_SETTING.to_owned(), "true".to_owned()))),
@@ -227,7 +227,10 @@ impl GlobalOptions {
                 "--listen and --port apply only to listeners that no setting configures"
             );
         }
-        environment.log();
+
+        let settings = environment.settings.iter().chain(&file.settings);
+        let settings = settings.chain(self.settings.iter().map(|(name, value)| (name, value)));
+        environment.log(self.strict || asks_for_strict(settings));
         Ok(environment)
     }
 }

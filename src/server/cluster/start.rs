@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use klar_base::ids::{BrokerId, Time, TopicId};
 use klar_broker::security_configs::{AUTHORIZER_CLASS_NAME, is_removed_authorizer};
-use klar_broker::{BrokerSettings, STRICT_SETTING, ignored_with_reasons};
+use klar_broker::{BrokerSettings, asks_for_strict, ignored_with_reasons};
 use klar_model::{Durability, EventKind, STANDARD_AUTHORIZER, SnapshotFocus, one_line, shell_word};
 use klar_runtime::{
     BindError, BrokerExit, BrokerReport, ClusterClock, ListenSockets, connections_allowed,
@@ -106,14 +106,14 @@ impl Drop for LockedDataDir {
 
 /// Warns about each setting that klar accepts but ignores or replaces.
 fn warn_ignored_settings(settings: &[(String, String)], plan: &ListenerPlan, extras: &StartExtras) {
-    let strict = settings.iter().rfind(|(name, _)| name == STRICT_SETTING);
-    let is_strict = strict.is_some_and(|(_, value)| value.trim().eq_ignore_ascii_case("true"));
+    let is_strict = asks_for_strict(settings.iter().map(|(name, value)| (name, value)));
     let names = settings.iter().map(|(name, _)| name.as_str());
-    let names = names.filter(|name| is_strict || *name != STRICT_SETTING);
     let unused = names
         .clone()
         .filter_map(|name| Some((name, why_unused(name, &plan.listeners)?)));
-    let reasons: BTreeMap<_, _> = unused.chain(ignored_with_reasons(names)).collect();
+    let reasons: BTreeMap<_, _> = unused
+        .chain(ignored_with_reasons(names, is_strict))
+        .collect();
     for (name, why) in reasons {
         let message = extras.with_origin(name, format!("{name} has no effect: {why}"));
         tracing::warn!("{}", one_line(&message));

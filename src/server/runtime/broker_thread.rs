@@ -12,7 +12,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use klar_broker::{
-    Broker, BrokerConfig, BrokerSettings, GuardedPartition, LiveResetRequest, ResetOffset,
+    Broker, BrokerConfig, GuardedPartition, LiveResetRequest, ResetOffset, asks_for_strict,
 };
 use klar_connection::TlsServer;
 use klar_model::{AuthorizerSettings, SnapshotFocus};
@@ -419,11 +419,7 @@ fn open(
 }
 
 fn join_and_shutdown_timeouts(config: &BrokerConfig) -> (Duration, Duration) {
-    let settings = config
-        .settings
-        .iter()
-        .map(|(name, value)| (&**name, &**value));
-    if BrokerSettings::new(config.id, settings).is_ok_and(|settings| settings.is_strict) {
+    if asks_for_strict(config.settings.iter().map(|(name, value)| (name, value))) {
         (STRICT_JOIN_TIMEOUT, STRICT_CONTROLLED_SHUTDOWN_TIMEOUT)
     } else {
         (JOIN_TIMEOUT, CONTROLLED_SHUTDOWN_TIMEOUT)

@@ -265,7 +265,7 @@ fn only_the_standard_authorizer_can_be_configured() {
         allows_everyone_if_no_acl: true,
     };
     assert_eq!(parse(&set).unwrap().authorizer, Some(expected));
-    assert_eq!(ignored_with_reasons(set.map(|(name, _)| name)), []);
+    assert_eq!(ignored_with_reasons(set.map(|(name, _)| name), false), []);
 }
 
 #[test]

@@ -127,7 +127,7 @@ fn bad_racks_and_other_selectors_are_refused() {
             "{refused}"
         );
     }
-    assert_eq!(ignored_with_reasons([RACKS_SETTING, SELECTOR]), []);
+    assert_eq!(ignored_with_reasons([RACKS_SETTING, SELECTOR], false), []);
 }
 
 #[test]

@@ -228,11 +228,11 @@ fn the_intervals_that_a_strict_broker_keeps_are_not_reported_as_ignored() {
         "group.share.assignment.interval.ms",
         "transaction.abort.timed.out.transaction.cleanup.interval.ms",
     ] {
-        assert_eq!(klar_broker::ignored_with_reasons([name]).len(), 1);
-        assert_eq!(klar_broker::ignored_with_reasons([name, STRICT.0]), []);
+        assert_eq!(klar_broker::ignored_with_reasons([name], false).len(), 1);
+        assert_eq!(klar_broker::ignored_with_reasons([name], true), []);
     }
-    let unread = ["group.share.assignor.offload.enable", STRICT.0];
-    assert_eq!(klar_broker::ignored_with_reasons(unread).len(), 1);
+    let unread = ["group.share.assignor.offload.enable"];
+    assert_eq!(klar_broker::ignored_with_reasons(unread, true).len(), 1);
 }
 
 #[test]

@@ -41,4 +41,4 @@ pub use settings::{
     BrokerSettings, ConfigSource, ConfigSynonym, EffectiveConfig, TopicSettings,
     ignored_with_reasons, is_broker_config,
 };
-pub use strict::STRICT_SETTING;
+pub use strict::{STRICT_SETTING, asks_for_strict};

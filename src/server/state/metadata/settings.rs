@@ -21,7 +21,7 @@ use super::image::{MetadataImage, TopicImage};
 use super::racks::{RACKS_SETTING, resolve_racks};
 use super::record::ConfigResourceId;
 use super::security_configs::{JAAS_FILE_CONFIG, is_security_config, prefixed_config_def};
-use super::strict::{EFFECTIVE_IF_STRICT, STRICT_SETTING, strict_default};
+use super::strict::{EFFECTIVE_IF_STRICT, asks_for_strict, strict_default};
 
 /// Where a value comes from, with the numbers DescribeConfigs uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -122,8 +122,7 @@ impl BrokerSettings {
         }
         resolve_racks(broker, &mut statics)?;
         let authorizer = parse_authorizer_settings(&statics)?;
-        let strict = statics.get(STRICT_SETTING);
-        let is_strict = strict.is_some_and(|value| value.eq_ignore_ascii_case("true"));
+        let is_strict = asks_for_strict(&statics);
         Ok(BrokerSettings {
             broker,
             statics,
@@ -409,10 +408,10 @@ pub fn is_broker_config(name: &str) -> bool {
     prefixed_config_def(name).is_some() || AUTHORIZER_CONFIGS.contains(&name)
 }
 
-/// The names among these that klar accepts but ignores, each with the reason. If `klar.strict` is among them, it
-/// counts as on.
+/// The names among these that klar accepts but ignores, each with the reason.
 pub fn ignored_with_reasons<'a>(
     names: impl IntoIterator<Item = &'a str>,
+    is_strict: bool,
 ) -> Vec<(&'a str, &'static str)> {
     let why = |name: &str| match prefixed_config_def(name) {
         Some(row) if row.name == name || is_security_config(name) => why_ignored(row.name),
@@ -422,7 +421,6 @@ pub fn ignored_with_reasons<'a>(
         None => Some("neither Apache Kafka nor klar has a broker configuration of that name."),
     };
     let names = names.into_iter().collect::<std::collections::BTreeSet<_>>();
-    let is_strict = names.contains(STRICT_SETTING);
     let ignored = names.into_iter();
     ignored
         .filter_map(|name| Some((name, why(name)?)))
@@ -526,7 +524,7 @@ mod tests {
         assert_eq!(bad.expect_err("too few").name, "num.partitions");
         let kept = settings(&[("no.such", "1"), ("num.partitions", "2")]);
         assert!(kept.custom_names().eq(["no.such"]));
-        let told = ignored_with_reasons(["no.such", "num.partitions"]);
+        let told = ignored_with_reasons(["no.such", "num.partitions"], false);
         assert_eq!(told.len(), 1);
         assert_eq!(told[0].0, "no.such");
     }

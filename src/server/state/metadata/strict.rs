@@ -27,6 +27,16 @@ pub(super) const EFFECTIVE_IF_STRICT: &[&str] = &[
     "transaction.abort.timed.out.transaction.cleanup.interval.ms",
 ];
 
+/// Whether these settings turn strict mode on. A later value overrides an earlier one.
+pub fn asks_for_strict<'a>(settings: impl IntoIterator<Item = (&'a String, &'a String)>) -> bool {
+    let given = settings
+        .into_iter()
+        .filter(|(name, _)| *name == STRICT_SETTING);
+    given
+        .last()
+        .is_some_and(|(_, value)| value.trim().eq_ignore_ascii_case("true"))
+}
+
 /// A strict broker's default for a setting, if it is another than usual.
 pub(super) fn strict_default(name: &str) -> Option<&'static str> {
     let found = STRICT_DEFAULTS.iter().find(|(known, _)| *known == name);

@@ -292,9 +292,8 @@ fn settings(snapshot: &ClusterSnapshot) -> BTreeMap<String, String> {
 fn is_exported_setting(snapshot: &ClusterSnapshot, name: &str) -> bool {
     let mut brokers = snapshot.brokers.iter();
     let is_strict = brokers.any(|broker| broker.setting(STRICT_SETTING) == Some("true"));
-    let names = std::iter::once(name).chain(is_strict.then_some(STRICT_SETTING));
     let is_about_listeners = SETTINGS.contains(&name) || is_security_config(name);
-    ignored_with_reasons(names).is_empty()
+    ignored_with_reasons([name], is_strict).is_empty()
         && !is_about_listeners
         && !AUTHORIZER_SETTINGS.contains(&name)
 }
