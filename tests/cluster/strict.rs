@@ -26,7 +26,7 @@ fn klars_own_clients_work_and_the_option_outlasts_a_reset_but_not_a_restart() {
     klar.ctl_ok(&["produce", "new", "--value", "first"]);
     assert!(klar.ctl_ok(&["consume", "new"]).contains("first"));
 
-    klar.ctl_ok(&["reset", "--yes"]);
+    klar.ctl_ok(&["reset", "--empty", "--yes"]);
     assert!(has_kafkas_session_timeout(&klar));
 
     assert!(klar.terminate().success());
