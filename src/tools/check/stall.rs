@@ -1,12 +1,14 @@
 //! Reports a run that did not end within its timeout.
 
+use std::time::Duration;
+
 use klar_model::TransactionState;
 use klar_protocol::ApiKey;
 
 use crate::baseline::BaselineRun;
 use crate::diagnosis::{CheckFix, diagnose_skip, unexplained_stall};
 use crate::evidence::last_requests;
-use crate::history::HistoryEvent;
+use crate::history::{HistoryEntry, HistoryEvent, RunHistory};
 use crate::identity::short_id;
 use crate::judgement::compare_output;
 use crate::output::read_output;
@@ -21,6 +23,8 @@ use crate::violations::{MAX_LISTED_IDS, list_text};
 /// malformed record this often, or has sent its output this many times over.
 const LOOP_RESTARTS: usize = 4;
 const LOOP_FACTOR: usize = 10;
+/// A restart may take this many times as long as the run's first start, before its silence counts as a stall.
+const START_FACTOR: u32 = 2;
 
 /// A program that is only slow gets no verdict.
 pub fn report_stall(
@@ -35,7 +39,9 @@ pub fn report_stall(
         .map(|counts| counts.values().sum::<usize>());
     let is_looping =
         restarts.max(run.poison_deliveries()) >= LOOP_RESTARTS || sent > expected * LOOP_FACTOR;
-    let mut summary = if quiet >= timeout / 2 {
+    let is_starting = may_still_be_starting(&run.tracker.history, run.program.process, quiet);
+
+    let mut summary = if quiet >= timeout / 2 && !is_starting {
         let seconds = quiet.as_secs();
         format!(
             "The program stopped making progress: it read, wrote and committed nothing in the last {seconds} s."
@@ -46,9 +52,14 @@ pub fn report_stall(
             timeout.as_secs_f64()
         )
     } else {
+        let state = if is_starting {
+            "it starts slowly, and may still have been starting again"
+        } else {
+            "it was still working"
+        };
         return Err(CheckError::CannotRun {
             message: format!(
-                "The program did not finish {} within {} s, but it was still working. Raise --timeout.",
+                "The program did not finish {} within {} s, but {state}. Raise --timeout.",
                 scenario.name,
                 timeout.as_secs_f64()
             ),
@@ -100,6 +111,16 @@ pub fn report_stall(
     Ok(report)
 }
 
+/// Whether a process has not begun its work, and has not been silent much longer than the run's first one needed to begin.
+fn may_still_be_starting(history: &RunHistory, process: u32, quiet: Duration) -> bool {
+    let is_work = |entry: &&HistoryEntry| entry.read().is_some() || entry.write().is_some();
+    let mut work = history.entries.iter().filter(is_work);
+
+    let first = work.clone().next();
+    first.is_some_and(|first| quiet < first.at * START_FACTOR)
+        && work.all(|entry| entry.process != process)
+}
+
 /// The cause of a stall and its fix, if the requests show them.
 fn stall_cause(run: &ScenarioRun<'_>) -> Option<(String, CheckFix)> {
     let (process, history) = (&run.tracker.process, &run.tracker.history);
@@ -131,4 +152,39 @@ fn stall_cause(run: &ScenarioRun<'_>) -> Option<(String, CheckFix)> {
         );
         (cause, CheckFix::InWords("Let the program exit if that call takes too long."))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_base::ids::Offset;
+
+    use super::*;
+    use crate::history::RequestOutcome;
+    use crate::partitions::NamedPartition;
+
+    #[test]
+    fn a_restart_that_is_as_slow_as_the_first_start_is_no_stall() {
+        let read = HistoryEntry {
+            at: Duration::from_secs(48),
+            process: 1,
+            event: HistoryEvent::Read {
+                partition: NamedPartition::new("orders", 0),
+                offsets: Offset(0)..Offset(1),
+                delivery_count: None,
+            },
+            outcome: RequestOutcome::Succeeded,
+            rule: None,
+        };
+        let history = RunHistory {
+            entries: vec![read],
+            ..RunHistory::default()
+        };
+        let is_starting = |process, seconds| {
+            may_still_be_starting(&history, process, Duration::from_secs(seconds))
+        };
+
+        assert!(is_starting(2, 60));
+        assert!(!is_starting(2, 100));
+        assert!(!is_starting(1, 60));
+    }
 }
