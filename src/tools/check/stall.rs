@@ -32,47 +32,7 @@ pub fn report_stall(
     scenario: &CheckScenario,
     baseline: &BaselineRun,
 ) -> Result<ScenarioReport, CheckError> {
-    let timeout = run.context.plan.timeout;
-    let quiet = run.elapsed().saturating_sub(run.tracker.last_activity);
-    let restarts = run.program.process as usize - 1;
-    let [sent, expected] = [&run.tracker.sent_records, &baseline.sent_records]
-        .map(|counts| counts.values().sum::<usize>());
-    let is_looping =
-        restarts.max(run.poison_deliveries()) >= LOOP_RESTARTS || sent > expected * LOOP_FACTOR;
-    let is_starting = may_still_be_starting(&run.tracker.history, run.program.process, quiet);
-
-    let mut summary = if quiet >= timeout / 2 && !is_starting {
-        let seconds = quiet.as_secs();
-        format!(
-            "The program stopped making progress: it read, wrote and committed nothing in the last {seconds} s."
-        )
-    } else if is_looping {
-        format!(
-            "The program kept repeating its work for {} s.",
-            timeout.as_secs_f64()
-        )
-    } else {
-        let state = if is_starting {
-            "it starts slowly, and may still have been starting again"
-        } else {
-            "it was still working"
-        };
-        return Err(CheckError::CannotRun {
-            message: format!(
-                "The program did not finish {} within {} s, but {state}. Raise --timeout.",
-                scenario.name,
-                timeout.as_secs_f64()
-            ),
-            details: last_requests(run)?,
-        });
-    };
-    if restarts > 0 {
-        summary += &format!(" It was restarted {}.", count_of(restarts, "time"));
-    }
-    let mut transactions = run.snapshot.transactions.iter();
-    if let Some(open) = transactions.find(|one| one.state == TransactionState::Ongoing) {
-        summary += &format!(" Its transaction {} is still open.", short_id(&open.id));
-    }
+    let mut summary = describe_stall(run, scenario, baseline)?;
     let requests = last_requests(run)?;
     let mut report = ScenarioReport::new(scenario, ScenarioStatus::Failed);
     let (mut count, mut ids) = (0, Vec::new());
@@ -109,6 +69,57 @@ pub fn report_stall(
     report.violations.insert(0, stall);
     (report.status, report.note) = (ScenarioStatus::Failed, None);
     Ok(report)
+}
+
+/// Says in what way the program is stuck. It is an error if it may only be slow.
+fn describe_stall(
+    run: &mut ScenarioRun<'_>,
+    scenario: &CheckScenario,
+    baseline: &BaselineRun,
+) -> Result<String, CheckError> {
+    let timeout = run.context.plan.timeout;
+    let quiet = run.elapsed().saturating_sub(run.tracker.last_activity);
+    let restarts = run.program.process as usize - 1;
+    let [sent, expected] = [&run.tracker.sent_records, &baseline.sent_records]
+        .map(|counts| counts.values().sum::<usize>());
+    let is_looping =
+        restarts.max(run.poison_deliveries()) >= LOOP_RESTARTS || sent > expected * LOOP_FACTOR;
+    let is_starting = may_still_be_starting(&run.tracker.history, run.program.process, quiet);
+
+    let mut summary = if quiet >= timeout / 2 && !is_starting {
+        let seconds = quiet.as_secs();
+        format!(
+            "The program stopped making progress: it read, wrote and committed nothing in the last {seconds} s."
+        )
+    } else if is_looping {
+        format!(
+            "The program kept repeating its work for {} s.",
+            timeout.as_secs_f64()
+        )
+    } else {
+        let state = if is_starting {
+            "it starts slowly, and may still have been starting again"
+        } else {
+            "it was still working"
+        };
+        return Err(CheckError::CannotRun {
+            message: format!(
+                "The program did not finish {} within {} s, but {state}. Raise --timeout.",
+                scenario.name,
+                timeout.as_secs_f64()
+            ),
+            details: last_requests(run)?,
+        });
+    };
+
+    if restarts > 0 {
+        summary += &format!(" It was restarted {}.", count_of(restarts, "time"));
+    }
+    let mut transactions = run.snapshot.transactions.iter();
+    if let Some(open) = transactions.find(|one| one.state == TransactionState::Ongoing) {
+        summary += &format!(" Its transaction {} is still open.", short_id(&open.id));
+    }
+    Ok(summary)
 }
 
 /// Whether a process has not begun its work, and has not been silent much longer than the run's first one needed to begin.
