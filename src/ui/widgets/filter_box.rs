@@ -301,6 +301,7 @@ pub fn coloured_filter(text: &str, theme: &ColorTheme) -> LayoutJob {
             job.text.push_str(piece);
             job.sections.push(LayoutSection {
                 leading_space: 0.0,
+                wrap_indent: 0.0,
                 byte_range: ByteIndex(start)..ByteIndex(job.text.len()),
                 format: TextFormat::simple(theme::mono(), color),
             });

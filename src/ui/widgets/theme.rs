@@ -558,7 +558,6 @@ fn visuals(theme: &ColorTheme) -> Visuals {
     visuals.faint_bg_color = theme.panel;
     visuals.extreme_bg_color = theme.window;
     visuals.text_edit_bg_color = Some(theme.window);
-    visuals.code_bg_color = theme.card;
     visuals.warn_fg_color = theme.warning;
     visuals.error_fg_color = theme.bad;
     visuals.window_corner_radius = CornerRadius::same(radius::CARD);

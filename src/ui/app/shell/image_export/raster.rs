@@ -58,11 +58,12 @@ impl MeshRasterizer {
         let Some(texture) = self.textures.get_mut(&id) else {
             return;
         };
-        let (width, rows) = (image.size[0], image.size[1]);
+        let (width, rows) = (image.width(), image.height());
         for row in 0..rows {
-            let to = (y + row) * texture.size[0] + x;
+            let to = (y + row) * texture.width() + x;
             let from = row * width;
-            texture.pixels[to..to + width].copy_from_slice(&image.pixels[from..from + width]);
+            texture.pixels_mut()[to..to + width]
+                .copy_from_slice(&image.pixels()[from..from + width]);
         }
     }
 }
@@ -208,13 +209,13 @@ fn span(v: &[Vertex; 3], y: f32, left: usize, right: usize) -> (usize, usize) {
 
 /// The texture at `uv`, between its texels when it is not a flat fill.
 fn sample(texture: &ColorImage, uv: Pos2) -> RgbaPixel {
-    let [width, height] = texture.size;
+    let [width, height] = texture.resolution();
     let x = (uv.x * width as f32 - 0.5).clamp(0.0, width as f32 - 1.0);
     let y = (uv.y * height as f32 - 0.5).clamp(0.0, height as f32 - 1.0);
     let (x0, y0) = (x as usize, y as usize);
     let (fx, fy) = (x - x0 as f32, y - y0 as f32);
     let (x1, y1) = ((x0 + 1).min(width - 1), (y0 + 1).min(height - 1));
-    let at = |x: usize, y: usize| texture.pixels[y * width + x].to_array();
+    let at = |x: usize, y: usize| texture.pixels()[y * width + x].to_array();
     let corners = [at(x0, y0), at(x1, y0), at(x0, y1), at(x1, y1)];
     if corners.iter().all(|corner| *corner == corners[0]) || (fx < 1e-3 && fy < 1e-3) {
         return corners[0];
