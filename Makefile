@@ -159,7 +159,7 @@ image: build-packages
 	dist/image/assemble "$(TARGET_DIR)/image"
 	dist/image/archive "$(TARGET_DIR)/image" "$(TARGET_DIR)/klar-image.tar"
 
-# KLAR_BIN=target/quick/klar packs a program that is there instead of building the release.
+# KLAR_BIN=target/quick/klar packs a program that is there instead of building one.
 dist: build-packages
 	dist/run $(ARGS)
 
