@@ -45,6 +45,9 @@ jobs:
           go-version-file: src/fixtures/go/go.mod
           cache: false
       - run: make dist ARGS='${{ matrix.packages }}'
+      # Both Linux jobs write and check the wheel without klar. A release can have only one file of that name.
+      - run: rm target/dist/klar_kafka-*-any.whl
+        if: matrix.name == 'linux-arm64'
       - uses: actions/upload-artifact@v6
         with:
           name: ${{ matrix.name }}
@@ -81,7 +84,10 @@ jobs:
     steps:
       - uses: actions/download-artifact@v7
         with:
-          merge-multiple: true
+          path: artifacts
+      # With `merge-multiple`, files of the same name would overwrite each other unnoticed. `ln` fails instead.
+      - name: Collect the packages
+        run: find artifacts -type f -exec ln --target-directory=. {} +
       - env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
