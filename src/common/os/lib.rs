@@ -1,11 +1,13 @@
 //! Everything that differs between operating systems: files, ports, signals, child processes, the console, the mouse
-//! pointer, the keyring, the owners of TCP connections, and the socket of `klar ctl`.
+//! pointer, the keyring, App Nap, the owners of TCP connections, and the socket of `klar ctl`.
 //!
 //! `unix` and `windows` offer the same functions with the same guarantees. The Unix functions document them, and the
 //! Windows ones document only what differs. No other crate uses an operating system's interfaces directly.
 //!
 //! Windows can neither truncate nor delete a memory-mapped file, so klar reads files there instead of mapping them.
 
+#[cfg(feature = "window")]
+mod app_nap;
 #[cfg(feature = "window")]
 mod keyring;
 mod program_names;
@@ -19,6 +21,8 @@ mod user_files;
 #[cfg(windows)]
 mod windows;
 
+#[cfg(feature = "window")]
+pub use app_nap::disable_app_nap;
 #[cfg(feature = "window")]
 pub use keyring::DesktopKeyring;
 pub use program_names::ProgramName;

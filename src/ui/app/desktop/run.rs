@@ -183,6 +183,8 @@ pub fn run_with_quit_handler(
     options: WindowOptions,
     on_quit: &dyn Fn(),
 ) -> Result<(), WindowOpenError> {
+    klar_os::disable_app_nap();
+
     let saved = SavedClusters::load_beside(options.settings.as_deref());
     let mut app = App::new(source, options.settings);
     app.state_mut().data_dir = options.data_dir;
