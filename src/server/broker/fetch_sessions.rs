@@ -18,6 +18,8 @@ use crate::principal::KafkaPrincipal;
 const MAX_CACHED_PARTITIONS: usize = 200_000;
 /// Milliseconds after which an unused session may make room for a new one.
 const EVICT_UNUSED_MS: i64 = 120_000;
+/// How often a follower's session reads its idle partitions anyway, so that it also learns of a log that has failed silently.
+const SWEEP_INTERVAL_MS: i64 = 60_000;
 
 /// How a request names a topic: by id since Fetch 13.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,8 +72,16 @@ pub struct FetchContext {
     pub session_id: i32,
     /// Whether the response includes every partition, changed or not.
     pub is_full: bool,
-    /// Set if the request reads only the busy partitions: when its session must read all of them again.
-    pub next_sweep: Option<Time>,
+    /// Whether the request reads only the busy partitions.
+    pub is_partial: bool,
+}
+
+/// How far back the list of busy partitions reaches (`replicas/busy`).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct BusyGenerations {
+    /// The list has every partition that was marked in this generation or later.
+    pub oldest_complete: u64,
+    pub current: u64,
 }
 
 /// The session part of a Fetch request.
@@ -82,8 +92,8 @@ pub struct FetchSessionRequest {
     pub session_epoch: i32,
     /// Topics are named by id (version 13 on).
     pub by_id: bool,
-    /// Set if the request may skip idle partitions: for how long after its session has last read all of them.
-    pub sweep_interval_ms: Option<i32>,
+    /// Set if the request may skip idle partitions.
+    pub busy_generations: Option<BusyGenerations>,
 }
 
 /// All sessions of one broker.
@@ -103,6 +113,8 @@ struct CachedFetchSession {
     last_used: Time,
     /// When a request last read all partitions.
     last_sweep: Time,
+    /// The generation of busy partitions in which a response last covered every change.
+    read_generation: Option<u64>,
     next_position: u64,
     positions: BTreeMap<(FetchTopicRef, i32), u64>,
     /// The partitions in read order. One that has just returned records moves to the end.
@@ -132,7 +144,7 @@ impl FetchSessionCache {
     }
 
     /// Resolves a request to its session and all its partitions, in read order. `fresh_id` is used if a session is
-    /// created. If the context has a `next_sweep`, the partitions come from [`FetchSessionCache::busy_partitions`] instead.
+    /// created. If the context is partial, the partitions come from [`FetchSessionCache::busy_partitions`] instead.
     pub fn new_fetch_context(
         &mut self,
         now: Time,
@@ -153,7 +165,7 @@ impl FetchSessionCache {
             let context = FetchContext {
                 session_id,
                 is_full: true,
-                next_sweep: None,
+                is_partial: false,
             };
             return Ok((context, wanted));
         }
@@ -185,7 +197,7 @@ impl FetchSessionCache {
             }
         }
         let after = session.entries.len();
-        let (next_sweep, wanted) = session.sweep_if_due(now, request.sweep_interval_ms);
+        let swept = session.sweep_if_due(now, request.busy_generations);
         self.partitions = self.partitions - before + after;
         let session_id = request.session_id;
         let is_full = after == 0;
@@ -196,9 +208,18 @@ impl FetchSessionCache {
         let context = FetchContext {
             session_id,
             is_full,
-            next_sweep,
+            is_partial: swept.is_none(),
         };
-        Ok((context, wanted))
+        Ok((context, swept.unwrap_or_default()))
+    }
+
+    /// Call it once per response, with the generations in which its partitions were read.
+    pub fn on_fetch_response(&mut self, context: FetchContext, generations: BusyGenerations) {
+        if let Some(session) = self.sessions.get_mut(&context.session_id)
+            && (!context.is_partial || session.has_missed_no_mark(generations))
+        {
+            session.read_generation = Some(generations.current);
+        }
     }
 
     /// Those of `busy` that a session has, in read order.
@@ -283,6 +304,7 @@ impl FetchSessionCache {
             by_id: request.by_id,
             last_used: now,
             last_sweep: now,
+            read_generation: None,
             next_position: 0,
             positions: BTreeMap::new(),
             entries: BTreeMap::new(),
@@ -328,18 +350,24 @@ impl FetchSessionCache {
 }
 
 impl CachedFetchSession {
-    /// Returns either when the next sweep is due, or all partitions.
+    /// Returns all partitions, unless the busy ones are enough.
     fn sweep_if_due(
         &mut self,
         now: Time,
-        interval_ms: Option<i32>,
-    ) -> (Option<Time>, Vec<RequestedPartition>) {
-        let due = interval_ms.map(|ms| self.last_sweep.plus_ms(ms.into()));
-        if due.is_some_and(|due| now < due) && !self.entries.is_empty() {
-            return (due, Vec::new());
+        generations: Option<BusyGenerations>,
+    ) -> Option<Vec<RequestedPartition>> {
+        let may_skip = generations.is_some_and(|generations| self.has_missed_no_mark(generations));
+        if may_skip && now < self.last_sweep.plus_ms(SWEEP_INTERVAL_MS) && !self.entries.is_empty()
+        {
+            return None;
         }
+
         self.last_sweep = now;
-        (None, self.all_partitions())
+        Some(self.all_partitions())
+    }
+
+    fn has_missed_no_mark(&self, generations: BusyGenerations) -> bool {
+        self.read_generation >= Some(generations.oldest_complete)
     }
 
     fn all_partitions(&self) -> Vec<RequestedPartition> {
@@ -432,7 +460,7 @@ mod tests {
             session_id,
             session_epoch,
             by_id: false,
-            sweep_interval_ms: None,
+            busy_generations: None,
         }
     }
 
@@ -440,27 +468,36 @@ mod tests {
     fn between_sweeps_a_follower_reads_only_busy_partitions() {
         let topic = TopicId([1; 16]);
         let mut sessions = FetchSessionCache::new(1);
-        let mut fetch = |ms, epoch, wanted| {
+        let mut fetch = |ms, epoch, (oldest_complete, current), wanted| {
+            let generations = BusyGenerations {
+                oldest_complete,
+                current,
+            };
             let request = FetchSessionRequest {
                 by_id: true,
-                sweep_interval_ms: Some(500),
+                busy_generations: Some(generations),
                 ..session_request(7, epoch)
             };
             let begun = sessions.new_fetch_context(Time::from_ms(ms), request, wanted, &[], 7);
             let (context, mut read) = begun.unwrap();
-            if context.next_sweep.is_some() {
+            if context.is_partial {
                 read = sessions.busy_partitions(context, [(topic, 2), (topic, 9)].into_iter());
             }
+            sessions.on_fetch_response(context, generations);
             read.iter().map(|one| one.partition).collect::<Vec<_>>()
         };
         let all = (0..4).map(|index| RequestedPartition {
             topic: FetchTopicRef::Id(topic),
             ..requested(index, 0)
         });
-        assert_eq!(fetch(0, 0, all.collect()), [0, 1, 2, 3]);
-        assert_eq!(fetch(499, 1, Vec::new()), [2]);
-        assert_eq!(fetch(500, 2, Vec::new()), [0, 1, 2, 3]);
-        assert_eq!(fetch(501, 3, Vec::new()), [2]);
+        assert_eq!(fetch(0, 0, (0, 0), all.collect()), [0, 1, 2, 3]);
+        assert_eq!(fetch(1_000, 1, (0, 1), Vec::new()), [2]);
+        assert_eq!(fetch(2_000, 2, (1, 2), Vec::new()), [2]);
+
+        // Marks were dropped while the follower was away.
+        assert_eq!(fetch(4_000, 3, (3, 4), Vec::new()), [0, 1, 2, 3]);
+        assert_eq!(fetch(63_999, 4, (3, 5), Vec::new()), [2]);
+        assert_eq!(fetch(64_000, 5, (3, 5), Vec::new()), [0, 1, 2, 3]);
     }
 
     fn summary(high_watermark: i64, has_records: bool) -> PartitionResultSummary {

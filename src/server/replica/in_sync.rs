@@ -99,6 +99,14 @@ impl FollowerProgress {
         self.leader_end_at_last_fetch = leader_end;
     }
 
+    /// Records a fetch that did not name a new position. Only a follower that has everything is caught up by that.
+    pub fn on_idle_fetch(&mut self, fetched_at: Time, leader_end: Offset) {
+        if self.log_end == Some(leader_end) && fetched_at > self.last_fetch {
+            self.caught_up = self.caught_up.max(Some(fetched_at));
+            self.last_fetch = fetched_at;
+        }
+    }
+
     /// Updates its broker's registration. A newer incarnation must report its position again.
     pub fn set_registration(&mut self, registration: Option<ReplicaRegistration>) {
         let newest = registration.map_or(BrokerEpoch::NONE, |r| r.broker_epoch);

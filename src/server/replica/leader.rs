@@ -160,6 +160,16 @@ impl PartitionLeader {
         leader
     }
 
+    /// Counts the fetches that skipped this partition while it was idle. `last_fetch` says when a follower last fetched from
+    /// this broker. Call it before [`PartitionLeader::on_append`], from which on a follower's lag matters.
+    pub fn on_idle_fetches(&mut self, last_fetch: impl Fn(BrokerId) -> Option<Time>) {
+        for follower in &mut self.followers {
+            if let Some(fetched_at) = last_fetch(follower.id) {
+                follower.on_idle_fetch(fetched_at, self.log_end);
+            }
+        }
+    }
+
     /// The log grew to `log_end`.
     pub fn on_append(&mut self, now: Time, log_end: Offset) -> bool {
         self.log_end = self.log_end.max(log_end);

@@ -47,7 +47,6 @@ use crate::parked::ParkedRequest;
 use crate::parked::fetch::{DelayedFetch, FetchReadLimits, FetchingFollower};
 use crate::partition_key::PartitionKey;
 use crate::replicas::ReplicaManager;
-use crate::replicas::busy::MAX_SWEEP_INTERVAL_MS;
 use crate::replicas::partition::{HostedPartition, PartitionRole};
 use crate::replicas::roles::find_partition_mut;
 use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_entry_count};
@@ -130,7 +129,7 @@ pub(super) fn handle(
     }
 
     let (node, replicas) = (&mut broker.node, &mut broker.replicas);
-    let immediate = (partitions.is_empty() && fetch_context.next_sweep.is_none())
+    let immediate = (partitions.is_empty() && !fetch_context.is_partial)
         || request.max_wait_ms <= 0
         || results
             .iter()
@@ -143,9 +142,8 @@ pub(super) fn handle(
     if immediate || counted >= limits.min_bytes {
         return build_fetch_response(broker, context, fetch_context, &partitions, results);
     }
-    let timeout = context.now.plus_ms(i64::from(request.max_wait_ms));
-    let deadline = fetch_context.next_sweep.or(Some(timeout));
-    if fetch_context.next_sweep.is_some() {
+    let deadline = Some(context.now.plus_ms(i64::from(request.max_wait_ms)));
+    if fetch_context.is_partial {
         replicas.busy.partial_fetches.insert(context.connection);
     }
     let waiting = ParkedRequest::Fetch(Box::new(DelayedFetch {
@@ -170,10 +168,18 @@ fn begin_fetch(
     let by_id = context.version >= FIRST_VERSION_WITH_TOPIC_IDS;
     let (named, forgotten) = parse_fetch_partitions(&broker.node, &broker.replicas, request, by_id);
     let mut session = session_request(request, context, by_id);
-    if fetching_follower(context.version, request).is_some() {
-        broker.replicas.busy.expire_idle_partitions(context.now);
+    if let Some(follower) = fetching_follower(context.version, request) {
+        let busy = &mut broker.replicas.busy;
+        busy.expire_idle_partitions(context.now);
+        if broker.node.image.broker(follower.id).is_some() {
+            busy.last_fetches.insert(follower.id, context.now);
+        }
+
+        // A partition that becomes busy completes a fetch that has skipped it, whatever its size.
+        let may_skip = by_id && request.min_bytes <= 1;
+        session.busy_generations = may_skip.then_some(busy.generations);
     }
-    if session.sweep_interval_ms.is_some() && request.session_epoch > 0 {
+    if session.busy_generations.is_some() && request.session_epoch > 0 {
         // The follower's position in these has changed. An unknown one gets its error from a sweep.
         for requested in &named {
             let id = resolve_fetch_topic(&broker.node, &broker.replicas, &requested.topic);
@@ -182,7 +188,7 @@ fn begin_fetch(
                     .replicas
                     .mark_busy_if_known((id, requested.partition))
             }) {
-                session.sweep_interval_ms = None;
+                session.busy_generations = None;
             }
         }
     }
@@ -190,7 +196,7 @@ fn begin_fetch(
     let sessions = &mut broker.sessions;
     let (fetch_context, mut partitions) =
         sessions.new_fetch_context(context.now, session, named, &forgotten, fresh_id)?;
-    if fetch_context.next_sweep.is_some() {
+    if fetch_context.is_partial {
         partitions = sessions.busy_partitions(fetch_context, broker.replicas.busy.busy_keys());
     }
     Ok((fetch_context, partitions))
@@ -202,11 +208,8 @@ fn session_request(
     by_id: bool,
 ) -> fetch_sessions::FetchSessionRequest {
     let has_sessions = context.version >= FIRST_VERSION_WITH_SESSIONS;
-    // A partition that becomes busy completes a fetch that has skipped it, whatever its size.
-    let may_skip =
-        by_id && request.min_bytes <= 1 && fetching_follower(context.version, request).is_some();
     fetch_sessions::FetchSessionRequest {
-        sweep_interval_ms: may_skip.then_some(request.max_wait_ms.min(MAX_SWEEP_INTERVAL_MS)),
+        busy_generations: None,
         principal: context.principal.clone(),
         session_id: request.session_id,
         session_epoch: if has_sessions {

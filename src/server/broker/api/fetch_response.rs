@@ -48,6 +48,10 @@ pub(super) fn build_fetch_response(
         let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
         return Ok(Disposition::Reply(parts));
     }
+    let generations = broker.replicas.busy.generations;
+    broker
+        .sessions
+        .on_fetch_response(fetch_context, generations);
     track_reads(broker, context, wanted, &results);
     let mut positions: BTreeMap<FetchTopicRef, usize> = BTreeMap::new();
     let leaders = results

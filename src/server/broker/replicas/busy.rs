@@ -1,31 +1,32 @@
 //! The led partitions about which followers may have something to learn, so that their fetches can skip the idle ones.
 //!
-//! A partition is busy after an append, a DeleteRecords, a change of its high watermark or metadata, and after a follower's
-//! fetch has found records or an error in it. A follower's session still reads all of its partitions every
-//! [`MAX_SWEEP_INTERVAL_MS`]. A partition stays busy for longer than that, so one that is skipped had nothing for the follower
-//! in the last sweep, and has no new records. Followers learn of retention and of a deleted topic from the next sweep.
+//! A partition is busy after an append, a change of its log start, high watermark or metadata, and after a follower's fetch has
+//! found records or an error in it. Marks are made in generations, and dropped two generations later. A session that may have
+//! missed a dropped mark sweeps: it reads all of its partitions once. Followers learn of a deleted topic from the metadata.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_base::ids::{ConnectionId, Time};
+use klar_base::ids::{BrokerId, ConnectionId, Time};
 
 use super::ReplicaManager;
 use super::partition::PartitionRole;
+use crate::fetch_sessions::BusyGenerations;
 use crate::partition_key::PartitionKey;
 
-/// Kafka's default `replica.fetch.wait.max.ms`, at which the followers of an idle cluster fetch anyway.
-pub(crate) const MAX_SWEEP_INTERVAL_MS: i32 = 500;
-/// A partition stays busy for at least this long.
-const BUSY_MS: i64 = 2 * MAX_SWEEP_INTERVAL_MS as i64;
+/// Twice the default `replica.fetch.wait.max.ms`, so that a healthy follower gets a response in every generation.
+const GENERATION_MS: i64 = 1_000;
 
-/// It has at most one entry for each partition and each connection.
+/// It has at most one entry for each partition, each connection and each broker.
 #[derive(Debug, Default)]
 pub(crate) struct BusyPartitions {
-    /// Whether each was marked since `last_expiry`.
+    /// Whether each was marked in the current generation.
     marked: BTreeMap<PartitionKey, bool>,
-    last_expiry: Time,
+    pub generations: BusyGenerations,
+    generation_start: Time,
     /// The delayed fetches that skip idle partitions, and so do not watch them.
     pub partial_fetches: BTreeSet<ConnectionId>,
+    /// When each follower last fetched. That counts as a fetch of the idle partitions, too.
+    pub last_fetches: BTreeMap<BrokerId, Time>,
 }
 
 impl BusyPartitions {
@@ -35,9 +36,24 @@ impl BusyPartitions {
 
     /// Forgets the partitions that have become idle.
     pub fn expire_idle_partitions(&mut self, now: Time) {
-        if now >= self.last_expiry.plus_ms(BUSY_MS) {
-            self.last_expiry = now;
-            self.marked.retain(|_, is_marked| std::mem::take(is_marked));
+        if now < self.generation_start.plus_ms(GENERATION_MS) {
+            return;
+        }
+
+        let before = self.marked.len();
+        self.marked.retain(|_, is_marked| std::mem::take(is_marked));
+        if self.marked.len() < before {
+            self.generations.oldest_complete = self.generations.current;
+        }
+
+        self.generations.current += 1;
+        self.generation_start = now;
+    }
+
+    /// Subtracts `by_us` from every follower's lag in the idle partitions.
+    pub fn postpone_idle_followers(&mut self, now: Time, by_us: u64) {
+        for fetched_at in self.last_fetches.values_mut() {
+            *fetched_at = fetched_at.plus_us(by_us).min(now);
         }
     }
 }

@@ -187,7 +187,7 @@ impl ReplicaManager {
         let Some(log) = partition.log.as_mut() else {
             return 0;
         };
-        let wall_time = node.wall_time(now);
+        let (wall_time, log_start) = (node.wall_time(now), log.log_start());
         let result = log.apply_retention_with_budget(
             &mut *node.disk,
             wall_time,
@@ -200,6 +200,9 @@ impl ReplicaManager {
             node.emit_event(EventKind::StorageFailed { path, cause });
             0
         });
+        if log.log_start() > log_start {
+            self.mark_busy_if_followed(key);
+        }
         if bytes > 0 {
             self.snapshot_changes.mark_topic_changed(key.0);
             self.flushes.mark_dirty(now, key);

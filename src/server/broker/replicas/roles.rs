@@ -48,6 +48,8 @@ impl ReplicaManager {
             self.drop_last_run_entry(key);
             self.remove_reassigned_replica(node, key, &image);
         }
+        // A new leader does not know its followers' positions, even if the epoch is the same.
+        self.mark_busy_if_followed(key);
         self.touch_partition(key);
         self.snapshot_changes.mark_topic_changed(key.0);
         self.snapshot_changes.list_changed = true;
@@ -291,6 +293,7 @@ impl ReplicaManager {
 
     /// Extends the time that followers have to catch up, in all partitions that this broker leads.
     pub(crate) fn postpone_follower_deadlines(&mut self, now: Time, by_us: u64) {
+        self.busy.postpone_idle_followers(now, by_us);
         let topics = self.topics.values_mut();
         for partition in topics.flat_map(|topic| &mut topic.partitions) {
             if let PartitionRole::Leader(leader) = &mut partition.role {
@@ -345,6 +348,7 @@ impl ReplicaManager {
         let log_end = partition.log.as_ref().map(Log::log_end).unwrap_or_default();
         if let PartitionRole::Leader(leader) = &mut partition.role {
             partition.held_back_bytes += bytes;
+            leader.on_idle_fetches(|id| self.busy.last_fetches.get(&id).copied());
             let moved = leader.on_append(now, log_end);
             let followed = leader.followers().next().is_some();
             let for_followers = true;

@@ -142,16 +142,17 @@ impl ReplicaManager {
 
     /// Tries again to open the log of a partition that has none.
     pub(super) fn reopen_partition(&mut self, node: &mut BrokerNode, now: Time, key: PartitionKey) {
+        let elsewhere =
+            |partition: &HostedPartition| matches!(partition.role, PartitionRole::NotHosted);
+        if self.partition(key).is_none_or(elsewhere) {
+            return;
+        }
+
         let index = PartitionIndex(key.1);
         let (Some(dir), Some(topic)) = (node.partition_dir(key.0, index), self.topics.get(&key.0))
         else {
             return;
         };
-        let elsewhere =
-            |partition: &HostedPartition| matches!(partition.role, PartitionRole::NotHosted);
-        if topic.partition(key.1).is_none_or(elsewhere) {
-            return;
-        }
         let (name, config) = (topic.name.to_string(), Arc::clone(&topic.log_config));
         let opening = topic.partition(key.1).and_then(|p| p.reopening.clone());
         let key_name = checkpoint_log_name(&name, index, key.0);
