@@ -749,7 +749,7 @@ fn every_invariant_that_the_source_names_is_documented() {
     let page = fs::read_to_string(root().join("docs/internals/invariants.md")).unwrap();
     // As in "(D1, E3)" and in `fn e3_an_unclean_election…`.
     let named =
-        Regex::new(r"\b([DHEKPTC][1-9]|S[1-4]|V[12])\b|\bfn ([dhekptc][1-9]|s[1-4]|v[12])_")
+        Regex::new(r"\b([DHEKPTC][1-9]|S[1-4]|[RV][12])\b|\bfn ([dhekptc][1-9]|s[1-4]|v[12])_")
             .unwrap();
     let mut broken = BTreeSet::new();
     for (path, text) in all_sources() {

@@ -130,11 +130,13 @@ pub struct ReportedCommit {
 pub(crate) struct DeliveryJournal {
     facts: Vec<(Time, DeliveryFact)>,
     has_lost_facts: bool,
+    pub recorded_count: u64,
 }
 
 impl DeliveryJournal {
     /// Returns false if there was no room.
     pub fn record(&mut self, now: Time, fact: DeliveryFact) -> bool {
+        self.recorded_count += 1;
         let has_room = self.facts.len() < MAX_UNREPORTED_FACTS;
         if has_room {
             self.facts.push((now, fact));

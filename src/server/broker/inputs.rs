@@ -22,6 +22,7 @@ use crate::parked::ParkedRequest;
 use crate::peer_responses::{receive_peer_frame, route_peer_failure};
 use crate::principal::KafkaPrincipal;
 use crate::responses::{close_connection, remove_connection};
+use crate::rest::{count_rested_time, stay_awake};
 use crate::settle::after_input;
 use crate::state::Broker;
 use crate::syncs::finish_sync;
@@ -116,6 +117,7 @@ impl Broker {
     /// poll or a write that waits for a sync, of a later one. Until then the connection's next frame must wait, unless
     /// [`Broker::can_pipeline`] allows it.
     pub fn on_frame(&mut self, now: Time, id: ConnectionId, frame: Bytes) {
+        count_rested_time(self, now);
         if self.parked.is_parked(id) && !self.can_pipeline(now, id, &frame) {
             let why = "a second request arrived before the first response was sent";
             close_connection(self, now, id, why.to_owned());
@@ -178,6 +180,15 @@ impl Broker {
 
     /// Removes a closed connection, whichever side closed it.
     pub fn on_disconnected(&mut self, now: Time, id: ConnectionId) {
+        count_rested_time(self, now);
+        if self
+            .connections
+            .get(id)
+            .is_some_and(|connection| connection.is_from_broker())
+        {
+            stay_awake(self, now);
+        }
+
         remove_connection(self, now, id, "");
         if !self.node.settings.is_strict
             && let Some(controller) = self.control.controller_mut()
@@ -190,12 +201,14 @@ impl Broker {
 
     /// Handles a peer's response on a channel: a frame without its length prefix.
     pub fn on_peer_frame(&mut self, now: Time, from: BrokerId, channel: PeerChannel, frame: Bytes) {
+        count_rested_time(self, now);
         receive_peer_frame(self, now, from, channel, frame);
         after_input(self, now);
     }
 
     /// Handles a connection to a peer that could not be made or was lost, together with its request in flight.
     pub fn on_peer_lost(&mut self, now: Time, peer: BrokerId, channel: PeerChannel, _why: &str) {
+        stay_awake(self, now);
         let lost = self.node.peers.cancel_peer_request(peer, channel);
         if !self.node.settings.is_strict
             && let Some(controller) = self.control.controller_mut()
@@ -226,6 +239,7 @@ impl Broker {
                 Err(cause)
             }
         });
+        count_rested_time(self, now);
         finish_sync(self, now, token, &result);
         after_input(self, now);
     }
@@ -252,6 +266,7 @@ impl Broker {
     /// Writes a group's offsets, and begins to move its members to them. A [`BrokerEffect::GroupReset`] with this token
     /// follows, from this call or a later one.
     pub fn reset_group(&mut self, now: Time, token: u64, request: &LiveResetRequest) {
+        stay_awake(self, now);
         if let Err(error) = begin_live_reset(self, now, token, request) {
             let result = Err(error);
             self.node
@@ -265,6 +280,7 @@ impl Broker {
     /// Reports what a group has been sent since its reset with this id. Call it every few seconds, for as long as the
     /// commits of these partitions are to be guarded.
     pub fn guard_reset(&mut self, now: Time, group: &str, id: i64, guarded: &[GuardedPartition]) {
+        stay_awake(self, now);
         guard_live_reset(self, now, (group, id), guarded);
         after_input(self, now);
     }
@@ -320,6 +336,7 @@ impl Broker {
     /// Begins a controlled shutdown, in which the controller moves this broker's leaderships to others. Finish it with
     /// [`Broker::shut_down_cleanly`] once [`Broker::may_shut_down`] is true, or when it takes too long.
     pub fn begin_controlled_shutdown(&mut self, now: Time) {
+        stay_awake(self, now);
         self.control.registration.stopping = true;
         self.control.registration.due = now;
         self.control.registration.may_stop |= self.control.registration.is_unregistered;

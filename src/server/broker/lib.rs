@@ -7,14 +7,14 @@
 //! The modules form layers, and none imports from a layer with a higher number:
 //!
 //! 1. Shared types: `config`, `effect`, `request` (the request context and its routing), `principal`, `partition_key`,
-//!    `event_rate`, `delivery_facts`.
+//!    `event_rate`, `delivery_facts`, `rest_agreement`.
 //! 2. What every part may use: `node` (settings, the applied metadata, the disk) with `peers` and `loopback`.
 //! 3. The parts, which own their state and their methods: `control/` (quorum and controller), `replicas/` (partitions and their
 //!    logs), `coordinators/` (groups and transactions), `txn_verification`, `connections`, `read_tracker`, `fetch_sessions`, `authorizer`, `timers`,
 //!    `fetch_watch`, `share_partitions/` and `share_sessions` (a leader's side of share groups),
 //!    `parked/` (requests that wait), `quotas/` and `snapshot/` (snapshots for the window).
 //! 4. `state`: the [`Broker`] that holds the parts.
-//! 5. Functions that coordinate several parts: `responses`, `delivery_tracking`, `member_connections`, `control_steps/`,
+//! 5. Functions that coordinate several parts: `responses`, `rest`, `delivery_tracking`, `member_connections`, `control_steps/`,
 //!    `coordinator_steps/`, the ACL checks in `authorization/`, and the handlers in `api/`.
 //! 6. Routing: `dispatch` (frames), `peer_responses`, `syncs`, `disk_checks`, and `settle` (the work that follows every
 //!    input).
@@ -67,6 +67,8 @@ mod read_tracker;
 mod replicas;
 mod request;
 mod responses;
+mod rest;
+mod rest_agreement;
 mod settle;
 mod share_partitions;
 mod share_sessions;
@@ -97,5 +99,6 @@ pub use klar_state::metadata::{
 };
 pub use node::FATAL_STOP_PREFIX;
 pub use partition_key::PartitionKey;
+pub use rest_agreement::{MAX_REST_MS, RestAgreement, RestStatus};
 pub use snapshot::BrokerStateSnapshot;
 pub use state::Broker;

@@ -212,6 +212,12 @@ impl PeerRequests {
         })
     }
 
+    /// Whether all requests in flight are long polls for records or metadata.
+    pub fn has_only_fetches(&self) -> bool {
+        let mut requests = self.in_flight.values();
+        requests.all(|request| request.purpose.api() == ApiKey::Fetch)
+    }
+
     /// When the next request times out.
     pub fn next_peer_deadline(&self) -> Option<Time> {
         self.in_flight

@@ -27,11 +27,13 @@ use crate::dispatch::{
 use crate::peer_responses::process_loopback;
 use crate::replicas::ReplicaManager;
 use crate::responses::send_propagated_responses;
+use crate::rest::{count_rested_time, wake_on_activity};
 use crate::state::Broker;
 use crate::syncs::begin_due_syncs;
 
 /// Runs the work that an input made due.
 pub(crate) fn after_input(broker: &mut Broker, now: Time) {
+    count_rested_time(broker, now);
     run_pending_work(broker, now);
     while process_loopback(broker, now) {
         run_pending_work(broker, now);
@@ -39,6 +41,7 @@ pub(crate) fn after_input(broker: &mut Broker, now: Time) {
     record_high_watermarks(broker, now);
     report_disk_change(broker, now);
     broker.quotas.throttle_responses(&mut broker.node, now);
+    wake_on_activity(broker, now);
     if cfg!(debug_assertions) {
         check_cheap_invariants(&broker.control, &broker.replicas);
     }

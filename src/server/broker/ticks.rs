@@ -25,6 +25,7 @@ use crate::peer_responses::expire_peer_requests;
 use crate::replicas::maintenance::MAINTENANCE_INTERVAL_MS;
 use crate::replicas::{PendingWakeups, ReplicaManager};
 use crate::responses::{close_connection, expire_propagation_wait, remove_connection};
+use crate::rest::{begin_rest_if_quiet, count_rested_time, stay_awake};
 use crate::settle::after_input;
 use crate::state::Broker;
 use crate::timers::IDLE_CHECK_INTERVAL_MS;
@@ -32,6 +33,7 @@ use crate::timers::IDLE_CHECK_INTERVAL_MS;
 impl Broker {
     /// Runs the timed work that is due. Call it at [`Broker::next_wakeup`]; calling it earlier does no harm.
     pub fn on_tick(&mut self, now: Time) {
+        count_rested_time(self, now);
         expire_parked_requests(self, now);
         with_quorum(self, now, |quorum, log| quorum.on_tick(now, log));
         expire_peer_requests(self, now);
@@ -68,6 +70,11 @@ impl Broker {
     /// Postpones the deadlines between brokers after they could not run for `stalled_us`, so that the stall counts
     /// against no broker or election. Call it before the first input after the stall.
     pub fn on_stall(&mut self, now: Time, stalled_us: u64) {
+        // The rest already counts this time.
+        if self.timers.rest.is_some() {
+            return count_rested_time(self, now);
+        }
+
         self.control.postpone_control_deadlines(now, stalled_us);
         self.transactions
             .recovery
@@ -85,6 +92,18 @@ impl Broker {
     pub fn on_long_stall(&mut self, stalled_us: u64) {
         self.groups.postpone_group_deadlines(stalled_us);
         self.shares.postpone_share_locks(stalled_us);
+    }
+
+    /// Rests until `end` if this broker is quiet, or ends its rest. Call it after each report to the cluster's
+    /// [`RestAgreement`](crate::RestAgreement), with the result.
+    pub fn follow_rest(&mut self, now: Time, end: Option<Time>) {
+        let was_resting = self.timers.rest.is_some();
+        count_rested_time(self, now);
+        self.timers.rest.take_if(|rest| Some(rest.end) != end);
+
+        if !was_resting && let Some(end) = end {
+            begin_rest_if_quiet(self, now, end);
+        }
     }
 
     /// Declares whether `now` is slowed or paused. While it is, no Metadata response waits for an election.
@@ -110,11 +129,9 @@ impl Broker {
             self.txn_verifications.next_verification_wakeup(),
             self.share_coordinator.shards.next_shard_wakeup(),
             self.share_persister.next_persister_wakeup(),
-            self.control.quorum.next_wakeup(),
-            self.node.peers.next_peer_deadline(),
-            self.control.controller_wakeup(),
             self.control.startup_deadline(),
-            controller_requests_wakeup(self),
+            self.control.next_imbalance_check(),
+            next_wakeup_between_brokers(self),
             self.replicas.next_replication_wakeup(&self.node),
             self.control.forwards_wakeup(),
             maintenance,
@@ -146,6 +163,8 @@ impl Broker {
     /// progress have finished or timed out ([`Broker::stop_background_io`]). Effects drained afterwards must still be
     /// executed.
     pub fn shut_down_cleanly(&mut self, now: Time) {
+        stay_awake(self, now);
+
         // The other voters learn at once that this broker does not lead any more.
         with_quorum(self, now, |quorum, log| quorum.resign(now, log));
         self.replicas.flushes.cancel_scheduled_syncs();
@@ -204,6 +223,22 @@ impl Broker {
         self.replicas.pending_wakeups = PendingWakeups::default();
         self.change_count += 1;
     }
+}
+
+/// The next of the timers that a rest suspends, or the end of the rest.
+fn next_wakeup_between_brokers(broker: &Broker) -> Option<Time> {
+    if let Some(rest) = broker.timers.rest {
+        return Some(rest.end);
+    }
+
+    let wakeups = [
+        broker.parked.next_peer_fetch_deadline(),
+        broker.control.quorum.next_wakeup(),
+        broker.node.peers.next_peer_deadline(),
+        broker.control.next_session_expiry(),
+        controller_requests_wakeup(broker),
+    ];
+    wakeups.into_iter().flatten().min()
 }
 
 /// Handles the parked requests whose deadline has passed.

@@ -1,6 +1,6 @@
 //! When the broker's periodic work is due next. `ticks` does the work.
 
-use klar_base::ids::Time;
+use klar_base::ids::{Offset, Time};
 
 use crate::replicas::maintenance::MAINTENANCE_INTERVAL_MS;
 
@@ -14,6 +14,26 @@ pub(crate) struct BrokerTimers {
     pub recovery_points: Time,
     /// The total of appended bytes when the recovery points were last written.
     pub bytes_at_last_checkpoint: u64,
+    /// The earliest time for a rest.
+    pub quiet_from: Time,
+    /// The counts after the last input.
+    pub activity: ActivityCounts,
+    pub rest: Option<CurrentRest>,
+}
+
+/// Numbers that change whenever a broker has done something that ends a rest.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct ActivityCounts {
+    pub partition_changes: u64,
+    pub delivery_facts: u64,
+    pub metadata: Offset,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct CurrentRest {
+    /// The timers between brokers have been postponed by the rest up to this time.
+    pub counted_until: Time,
+    pub end: Time,
 }
 
 impl BrokerTimers {
@@ -25,6 +45,9 @@ impl BrokerTimers {
             idle_check: now.plus_ms(IDLE_CHECK_INTERVAL_MS),
             recovery_points: now.plus_ms(checkpoint_ms),
             bytes_at_last_checkpoint: 0,
+            quiet_from: now,
+            activity: ActivityCounts::default(),
+            rest: None,
         }
     }
 }

@@ -11,6 +11,7 @@ mod exited_members;
 mod health;
 mod propagation;
 mod record_timelines;
+mod results;
 mod shutdown;
 mod snapshots;
 mod updates;
@@ -189,6 +190,8 @@ impl ClusterLoop {
         self.begin_iteration();
         self.collect_events();
         loop {
+            self.brokers
+                .allow_rest_if_healthy(self.iteration_time, self.focus.counters);
             let due = self.next_due();
             let timer = tokio::time::sleep_until(due.unwrap_or_else(Instant::now));
             tokio::select! {
@@ -335,6 +338,8 @@ impl ClusterLoop {
     }
 
     fn run_command(&mut self, id: CommandId, command: Command) {
+        self.brokers.wake_brokers(self.iteration_time);
+
         let result = match route(command) {
             RoutedCommand::Client(command) => return self.run_on_clients(id, command),
             RoutedCommand::Search(slot, request) => {
@@ -481,53 +486,6 @@ impl ClusterLoop {
         let (now, wall_offset) = self.clock.now_with_wall_offset();
         self.iteration_time = now;
         self.commands.set_wall_offset(wall_offset);
-    }
-
-    /// Logs the events of the supervisor and of the injection rules. They carry the iteration's start time, because other
-    /// brokers may notice an action before it is complete.
-    fn collect_events(&mut self) {
-        let now = self.iteration_time;
-        if self.injections.poll(now) {
-            self.publisher.mark_changed();
-        }
-        let mut events = self.brokers.take_events();
-        events.extend(self.injections.take_events().map(|kind| (None, kind)));
-        for (broker, kind) in events {
-            match broker {
-                Some(broker) => tracing::info!("broker {broker}: {}", kind.sentence()),
-                None => tracing::info!("cluster: {}", kind.sentence()),
-            }
-            self.record_event(broker, now, kind);
-        }
-    }
-
-    fn collect_results(&mut self) {
-        if self.commands.take_changed() {
-            self.publisher.mark_changed();
-        }
-        let about_brokers = self.brokers.take_results();
-        for result in about_brokers
-            .into_iter()
-            .chain(self.commands.take_results())
-        {
-            if let Some(result) = self.propagation.pass(result) {
-                self.complete_command(result);
-            }
-        }
-    }
-
-    fn complete_command(&mut self, result: CommandResult) {
-        self.report_member_removal(&result);
-        if let Some(broker) = self.removing.remove(&result.id)
-            && result.result.is_ok()
-        {
-            self.brokers.remove(broker);
-            self.commands.set_bootstrap(self.brokers.addresses());
-        }
-        if let Some(outcome) = self.waiters.complete(self.explain_by_disk(result)) {
-            self.event_log.push_outcome(outcome);
-        }
-        self.publisher.mark_changed();
     }
 
     fn run_with_reply(&mut self, command: Command, reply: CommandReply, is_step: bool) {

@@ -37,7 +37,7 @@ use super::limits::{
     SYNC_POLL_INTERVAL,
 };
 use super::peers::PeerDirectory;
-use super::stalls::{StallBoard, StallWatch};
+use super::rests::RestBoard;
 use super::{
     BrokerExit, BrokerReport, BrokerThreadEvent, ListenSockets, ReportSender, crash_message,
     listener, snapshots,
@@ -65,7 +65,7 @@ pub struct BrokerThreadConfig {
     pub peer_directory: watch::Receiver<Arc<PeerDirectory>>,
     /// How time passes in the cluster.
     pub time_scales: watch::Receiver<TimeScale>,
-    pub stalls: Arc<StallBoard>,
+    pub rests: RestBoard,
     pub interceptor: InterceptorLink,
     pub listeners: ListenSockets,
     /// When the sockets began to listen.
@@ -410,7 +410,7 @@ fn open(
     let peer_directory = start.peer_directory.clone();
     let (cleaner, cleanings) = CleanerQueue::new();
     let threads = (flush, cleaner);
-    let time = (clock, StallWatch::new(Arc::clone(&start.stalls)));
+    let time = (clock, start.rests.clone());
     let cluster = (reports, start.interceptor.clone());
     let driver = BrokerDriver::new(broker, time, threads, cluster, peer_directory, kill_switch);
     // Executes the effects of opening and arms the timer.

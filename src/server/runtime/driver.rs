@@ -15,6 +15,7 @@ use klar_base::ids::{ConnectionId, Time};
 use klar_broker::effect::BrokerEffect;
 use klar_broker::{
     AppliedReset, Broker, ConnectionInfo, EventRateLimiter, LiveResetError, LiveResetRequest,
+    RestStatus,
 };
 use klar_model::EventKind;
 use tokio::sync::Notify;
@@ -30,6 +31,7 @@ use super::intercept::{
 };
 use super::kill::KillSwitch;
 use super::peers::{PeerConnections, PeerDirectory, PeerEvent};
+use super::rests::RestBoard;
 use super::slot::{ConnectionSlot, SlotResponse};
 use super::snapshots::SnapshotScheduler;
 use super::stalls::StallWatch;
@@ -52,6 +54,8 @@ pub struct BrokerDriver {
     pub(super) interceptor: Rc<RequestInterceptor>,
     timer: WakeupTimer,
     stalls: StallWatch,
+    rests: RestBoard,
+    reported_rest_status: Cell<RestStatus>,
     crash: CrashSignal,
     /// Limits the events about refused connections.
     refusals: RefCell<EventRateLimiter>,
@@ -88,7 +92,7 @@ struct CrashSignal {
 impl BrokerDriver {
     pub fn new(
         broker: Broker,
-        (clock, stalls): (ClusterClock, StallWatch),
+        (clock, rests): (ClusterClock, RestBoard),
         (flush, cleaner): (FlushThread, CleanerQueue),
         (reports, interceptor): (ReportSender, InterceptorLink),
         peer_directory: watch::Receiver<Arc<PeerDirectory>>,
@@ -119,7 +123,9 @@ impl BrokerDriver {
                 frames,
                 interceptor: RequestInterceptor::new(interceptor),
                 timer: WakeupTimer::default(),
-                stalls,
+                stalls: StallWatch::new(Arc::clone(&rests.stalls)),
+                rests,
+                reported_rest_status: Cell::new(RestStatus::Busy),
                 crash: CrashSignal::default(),
                 refusals: RefCell::default(),
                 next_connection: Cell::new(1),
@@ -150,6 +156,7 @@ impl BrokerDriver {
                 broker.on_long_stall(stalled_us);
             }
             let result = call(&mut broker, now);
+            self.agree_on_rest(&mut broker, now);
             if broker.is_delivery_report_due() && !self.reports.is_backed_up() {
                 self.reports.send_deliveries(&mut broker, now, false);
             }
@@ -183,6 +190,24 @@ impl BrokerDriver {
                 self.crash.happened.notify_one();
                 Err(BrokerDown)
             }
+        }
+    }
+
+    fn agree_on_rest(&self, broker: &mut Broker, now: Time) {
+        let mut status = broker.rest_status(now);
+        if status != RestStatus::Busy && self.interceptor.needs_broker_traffic() {
+            status = RestStatus::Busy;
+        }
+
+        // Under load, the threads do not touch the shared agreement.
+        if (self.reported_rest_status.replace(status), status)
+            != (RestStatus::Busy, RestStatus::Busy)
+        {
+            let id = broker.id();
+            let end = self
+                .rests
+                .update(now, |agreement| agreement.report(now, id, status));
+            broker.follow_rest(now, end);
         }
     }
 
@@ -376,17 +401,31 @@ impl BrokerDriver {
     }
 
     async fn wake_while_watched(self: Rc<Self>) {
+        let mut agreement = self.rests.subscribe();
         while let Some(due) = self.stalls.next_wakeup() {
-            self.clock.sleep_until(due).await;
+            tokio::select! {
+                () = self.clock.sleep_until(due) => {}
+                // The call lets the broker follow the agreement. After a crash that does not matter.
+                Ok(()) = agreement.changed() => { let _ = self.drive(|_, _| ()); }
+            }
+
             let now = self.clock.now();
             if let Some(overload) = self.stalls.on_wakeup(now) {
                 self.emit_event(now, overload);
+            }
+
+            // The rest cannot end while it is borrowed, so its end finds the longer interval and shortens it.
+            let current = agreement.borrow();
+            if current.rest_end().is_some() {
+                self.stalls.rest(now);
             }
         }
     }
 
     /// Blocks the thread on purpose: unlike a stall, that time counts against its broker.
     pub fn pause(&self, block: impl FnOnce()) {
+        // The command has ended the rest, which would otherwise cover the pause.
+        let _ = self.drive(|_, _| ());
         self.stalls.stop(self.clock.now());
         block();
         self.stalls.start(self.clock.now());

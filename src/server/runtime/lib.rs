@@ -13,7 +13,7 @@
 //! - Requests are traced or held, and injected faults are executed, between a connection and its broker (`intercept`).
 //! - A kill stops all output and resets every socket (`kill`). A dead broker's ports stay reserved (`listener`).
 //! - All clocks of a cluster follow one time scale, which can be slowed and paused (`clock`). Time in which a broker's thread
-//!   could not run is measured (`stalls`), and every broker extends its timeouts by it.
+//!   could not run is measured (`stalls`), and every broker extends its timeouts by it. Quiet brokers rest together (`rests`).
 //!
 //! Reading order: `broker_thread`, `driver`, `transport`, `connection`, `handshake`, `intercept`, `peers`, `flush`, `snapshots`.
 
@@ -35,6 +35,7 @@ mod listener;
 mod open_files;
 mod peers;
 mod response;
+mod rests;
 mod slot;
 mod snapshots;
 mod stalls;
@@ -60,7 +61,7 @@ pub use limits::SNAPSHOT_INTERVAL;
 pub use listener::{BindError, BoundPortRange, ListenSockets, ReservedPort, bind_port_range};
 pub use open_files::{connections_allowed, raise_limit};
 pub use peers::{HoldPolicy, PeerDirectory};
-pub use stalls::StallBoard;
+pub use rests::RestBoard;
 use tokio::sync::mpsc;
 
 /// A message from a broker's thread to the cluster.

@@ -19,6 +19,8 @@ use klar_model::EventKind;
 /// How often a thread shows that it runs. With [`TOLERATED_US`] it is the most that one stall can cost a broker, and a
 /// heartbeat that meets several stalls must still arrive within `broker.session.timeout.ms`.
 const INTERVAL_US: u64 = 50_000;
+/// The interval during a rest, when only long stalls matter.
+const RESTING_INTERVAL_US: u64 = LONG_STALL_US;
 /// A thread that wakes no later than this is on time.
 const TOLERATED_US: u64 = 20_000;
 /// One part in this many of the other threads' stalls still counts, so that a dead broker is detected however often
@@ -96,6 +98,16 @@ impl StallBoard {
             slots: (0..threads).map(slot).collect(),
             overload_reported: AtomicBool::new(false),
         })
+    }
+
+    /// Expects every thread within the usual interval again, so that one that cannot wake up counts as stalled.
+    pub fn on_rest_ended(&self, now: Time) {
+        let latest_us = now.plus_us(INTERVAL_US).0;
+        let earlier = |due_us: i64| (due_us != UNUSED).then_some(due_us.min(latest_us));
+        for slot in &self.slots {
+            // This fails only for an unused slot.
+            let _ = slot.due_us.fetch_update(SeqCst, SeqCst, earlier);
+        }
     }
 }
 
@@ -212,6 +224,14 @@ impl StallWatch {
         })
     }
 
+    /// Lets this thread sleep longer. Call it after [`StallWatch::on_wakeup`] while the cluster rests.
+    pub fn rest(&self, now: Time) {
+        if let Some(own) = self.own_slot.get() {
+            let due_us = now.plus_us(RESTING_INTERVAL_US).0;
+            self.board.slots[own].due_us.store(due_us, SeqCst);
+        }
+    }
+
     /// The time in long stalls of this thread that its broker has not been given yet, in microseconds.
     pub fn take_long_stall_us(&self, now: Time) -> Option<u64> {
         let current_us = if_long(now.since_us(self.next_wakeup()?));
@@ -301,6 +321,16 @@ mod tests {
         assert_eq!(run_until(&running, at(5_000)), 0);
         paused.start(at(5_000));
         assert_eq!(paused.take_stalled_us(at(5_010)), None);
+    }
+
+    #[test]
+    fn a_resting_thread_is_stalled_only_if_it_does_not_wake_up() {
+        let [running, starved] = two_threads();
+        starved.rest(at(0));
+        assert_eq!(run_until(&running, at(500)), 0);
+
+        running.board.on_rest_ended(at(500));
+        assert_eq!(run_until(&running, at(1_550)), 950);
     }
 
     #[test]

@@ -36,6 +36,9 @@ impl SimWorld {
         let called = catch_unwind(AssertUnwindSafe(|| {
             broker.set_wall_offset(now, self.wall_clock.offset_at(now));
             call(broker, now);
+            let agreement = &mut self.rests.agreement;
+            agreement.report(now, id, broker.rest_status(now));
+            broker.follow_rest(now, agreement.rest_end());
             broker.check_invariants();
             (broker.take_effects(), broker.next_wakeup())
         }));
@@ -134,6 +137,10 @@ impl SimWorld {
     fn on_broker_event(&mut self, from: BrokerId, kind: &EventKind) {
         if let Some(name) = counter_name(kind) {
             self.counters.count(name);
+        }
+        if self.rests.is_needless_failover(kind) {
+            let what = format!("R1: after a rest and without a fault: {}", kind.sentence());
+            self.report_violation("R1", what);
         }
         match kind {
             EventKind::ReplicaRenewed {

@@ -102,6 +102,7 @@ impl SimWorld {
 
     /// `killed` is the broker, if it can still report its last deliveries.
     pub(super) fn on_broker_down(&mut self, id: BrokerId, down_ms: i64, killed: Option<Broker>) {
+        self.rests.on_broker_down();
         if let Some(checker) = &mut self.deliveries {
             checker.on_broker_down(id, killed, self.now);
         }
@@ -122,6 +123,7 @@ impl SimWorld {
         if self.phase != SimPhase::Faults {
             return;
         }
+        self.wake_for_fault();
         let fault = self.schedule.faults[number].fault.clone();
         self.counters.count(&format!("fault: {}", fault.kind()));
         let line = || format!("fault {number}: {fault:?}");

@@ -10,7 +10,7 @@
 //! clocks; running many seeds at once is up to the caller. `planted_bugs` lists the bugs that it must catch.
 //!
 //! Reading order: `schedule`, `plan`, `world` (the loop), `node` (one simulated broker), `connections`, `faults`, `bit_rot`,
-//! `wall_clock`, `clients`, `txn_producer`, `history`, `checker`, `compaction_model`, `txn_checker`, `share_consumer`, `share_checker`,
+//! `wall_clock`, `rests`, `clients`, `txn_producer`, `history`, `checker`, `compaction_model`, `txn_checker`, `share_consumer`, `share_checker`,
 //! then `invariants`, `isr_invariants` and `txn_invariants` (what holds between brokers), `delivery_checker` and `shrink`.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
@@ -51,6 +51,7 @@ mod produce_sniffer;
 mod producer;
 mod profiles;
 mod report;
+mod rests;
 mod rng;
 mod schedule;
 mod share_checker;
@@ -81,7 +82,7 @@ pub use profiles::{PROFILES, SimProfile};
 pub use report::{COVERAGE_COUNTERS, SimCounters, SimReport, SimViolation};
 pub use schedule::{
     ScheduleError, ScheduledFault, SimClockJump, SimConsumerPlan, SimDiskError, SimDiskOperation,
-    SimFault, SimProducerPlan, SimSchedule, SimTopicPlan, SimTxnProducerPlan,
+    SimFault, SimProducerPlan, SimQuietPeriod, SimSchedule, SimTopicPlan, SimTxnProducerPlan,
 };
 pub use shrink::shrink;
 pub use trace::TraceOptions;

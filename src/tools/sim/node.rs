@@ -146,6 +146,13 @@ impl SimNode {
         !self.active.is_empty() || self.disk.is_limited()
     }
 
+    /// Whether no fault is at work here that could cause a failover.
+    pub fn is_undisturbed(&self, now: Time) -> bool {
+        let is_running = self.broker.is_some() && self.paused_until < Some(now);
+        let has_good_disk = !self.has_disk_faults() && !self.sync_failed && self.slow_sync_us == 0;
+        self.incarnation == 0 || is_running && has_good_disk
+    }
+
     /// The broker's next wakeup, delayed by any pause.
     pub fn next_wakeup(&self) -> Option<Time> {
         self.wake

@@ -19,6 +19,7 @@ use super::plan_members;
 use super::plan_share_groups;
 use super::plan_transactions;
 use super::profiles::{SimFaultKind, SimProfile};
+use super::rests;
 use super::rng::stream;
 use super::schedule::{
     ScheduledFault, SimConsumerPlan, SimDiskError, SimDiskOperation, SimFault, SimProducerPlan,
@@ -79,6 +80,9 @@ pub fn plan(seed: u64, profile: &SimProfile) -> SimSchedule {
         schedule.faults.sort_by_key(|planned| planned.at_ms);
     }
     full_disk::plan(&mut schedule, profile, FIRST_FAULT_MS);
+    if profile.name == rests::PROFILE {
+        rests::plan(&mut schedule, FIRST_FAULT_MS);
+    }
     wall_clock::plan_jumps(&mut schedule);
     schedule
 }

@@ -13,7 +13,7 @@ use super::clients::{WorkloadContext, client_config};
 use super::history::{SendOutcome, SentRecord, SimPartitionId};
 use super::payload;
 use super::rng::between;
-use super::schedule::SimProducerPlan;
+use super::schedule::{SimProducerPlan, SimQuietPeriod};
 
 /// The most records written in one burst.
 const BURST: u32 = 4;
@@ -33,6 +33,7 @@ pub(super) struct SimProducer {
     written: u64,
     next: Option<Time>,
     until: Time,
+    pub quiet_periods: Vec<SimQuietPeriod>,
     partitions: Vec<(SimPartitionId, String, PartitionIndex)>,
     /// The history index of each record in flight.
     pending: BTreeMap<SendId, usize>,
@@ -70,6 +71,7 @@ impl SimProducer {
             written: 0,
             next: None,
             until,
+            quiet_periods: Vec::new(),
             partitions: Vec::new(),
             pending: BTreeMap::new(),
         }
@@ -128,6 +130,11 @@ impl SimProducer {
                 2 * 1_000_000 * u64::from(1 + BURST) / 2 / u64::from(self.plan.records_per_s);
             let pause_us = self.rng.random_range(0..=pause_us);
             let next = Time(context.now.0 + pause_us.cast_signed());
+            let quiet = self
+                .quiet_periods
+                .iter()
+                .find(|period| period.contains(next));
+            let next = quiet.map_or(next, SimQuietPeriod::end);
             self.next = (next < self.until).then_some(next);
         }
         any

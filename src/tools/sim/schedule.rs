@@ -49,6 +49,17 @@ pub struct SimSchedule {
     /// In the order of their times.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clock_jumps: Vec<SimClockJump>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub quiet_periods: Vec<SimQuietPeriod>,
+}
+
+/// A time in which the producers write nothing, so that the brokers can rest. Times are milliseconds from the start.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SimQuietPeriod {
+    pub from_ms: i64,
+    pub until_ms: i64,
+    /// Whether faults strike in it without the command that wakes the brokers first, as a panic or a hang does.
+    pub has_unannounced_faults: bool,
 }
 
 /// The wall clock is set. It is not set right again when the faults are healed.
@@ -363,6 +374,7 @@ impl SimSchedule {
             late_ends: 0,
             faults: Vec::new(),
             clock_jumps: Vec::new(),
+            quiet_periods: Vec::new(),
         }
     }
 

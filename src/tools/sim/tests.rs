@@ -31,6 +31,19 @@ fn a_few_seeds_of_everything_are_fine() {
 }
 
 #[test]
+fn brokers_rest_and_survive_the_faults_that_wake_them() {
+    let mut counters = SimCounters::default();
+    for seed in 1..=6 {
+        let report = run(&plan(seed, profile("rests")), TraceOptions::default());
+        assert!(report.passed(), "seed {seed}: {:?}", report.violations);
+        counters.merge(&report.counters);
+    }
+
+    assert!(counters.get("rest begun") >= 6, "{counters:?}");
+    assert!(counters.get("fault during a rest") > 0, "{counters:?}");
+}
+
+#[test]
 fn runs_pass_while_the_wall_clock_jumps_both_ways() {
     for name in ["transactions", "shares"] {
         let mut schedule = plan(1, profile(name));

@@ -27,6 +27,7 @@ use super::node::SimNode;
 use super::produce_sniffer::ProduceSniffer;
 use super::producer::SimProducer;
 use super::report::{SimCounters, SimReport, SimViolation};
+use super::rests::SimRests;
 use super::rng::{RngStreams, stream};
 use super::schedule::SimSchedule;
 use super::share_checker;
@@ -64,6 +65,8 @@ pub(super) enum SimEvent {
     CloseLateCommit(BrokerId, ConnectionId),
     /// The coordinators learn how far the group has read since the live reset with this token.
     GuardReset(u64),
+    /// A broker notices that a rest has begun or ended.
+    RestChanged(BrokerId),
     Heal,
     /// The run has taken too long.
     Deadline,
@@ -104,6 +107,7 @@ pub(super) struct SimWorld {
     pub phase: SimPhase,
     pub violations: Vec<SimViolation>,
     pub resets: SimResets,
+    pub rests: SimRests,
     pub sniffer: ProduceSniffer,
     pub invariants: ClusterInvariants,
     pub deliveries: Option<DeliveryChecker>,
@@ -146,6 +150,7 @@ impl SimWorld {
             phase: SimPhase::Faults,
             violations: Vec::new(),
             resets: SimResets::default(),
+            rests: SimRests::new(schedule),
             sniffer: ProduceSniffer::default(),
             invariants: ClusterInvariants::new(schedule),
             deliveries: DeliveryChecker::new(schedule),
@@ -228,7 +233,11 @@ impl SimWorld {
         let mut role = match self.schedule.writers.get(number) {
             Some(plan) => {
                 let rng = stream(self.rng.workload.random(), u64::from(name));
-                SimWorkload::Producer(Box::new(SimProducer::new(plan, name, brokers, rng, until)))
+                let mut producer = SimProducer::new(plan, name, brokers, rng, until);
+                producer
+                    .quiet_periods
+                    .clone_from(&self.schedule.quiet_periods);
+                SimWorkload::Producer(Box::new(producer))
             }
             None if number - writers < self.schedule.readers.len() => {
                 let plan = &self.schedule.readers[number - writers];
@@ -356,6 +365,7 @@ impl SimWorld {
             self.run_client(number);
         }
         self.resume_ready_connections();
+        self.announce_rests();
         if self.trace.events().is_multiple_of(CHECK_EVERY) {
             self.check_invariants(false);
             self.check_deliveries(false);
@@ -388,6 +398,7 @@ impl SimWorld {
             SimEvent::CloseLateCommit(at, id) => {
                 self.drive(at, |broker, now| broker.on_disconnected(now, id))
             }
+            SimEvent::RestChanged(id) => self.drive(id, |_, _| {}),
             SimEvent::Heal => self.heal(),
             SimEvent::Deadline => self.report_stuck(),
         }
@@ -401,7 +412,7 @@ impl SimWorld {
                 ConnectionOwner::Peer { broker, .. } => broker,
                 ConnectionOwner::Client { .. } => return None,
             },
-            SimEvent::Sync(id, ..) | SimEvent::Clean(id, _) => *id,
+            SimEvent::Sync(id, ..) | SimEvent::Clean(id, _) | SimEvent::RestChanged(id) => *id,
             _ => return None,
         };
         self.nodes

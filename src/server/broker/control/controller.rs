@@ -85,13 +85,8 @@ impl ControlPlane {
         self.controller.as_mut()
     }
 
-    /// When `drive_controller` has something to do.
-    pub(crate) fn controller_wakeup(&self) -> Option<Time> {
-        let controller = self.controller.as_ref()?;
-        self.next_session_expiry()
-            .into_iter()
-            .chain([controller.next_imbalance_check])
-            .min()
+    pub(crate) fn next_imbalance_check(&self) -> Option<Time> {
+        Some(self.controller.as_ref()?.next_imbalance_check)
     }
 
     pub(crate) fn is_applied_on_all_live_brokers(&self, node: &BrokerNode, end: Offset) -> bool {

@@ -36,6 +36,7 @@ use rand::rngs::SmallRng;
 use snapshots::{SnapshotDownload, SnapshotPolicy};
 
 use crate::config::BrokerConfig;
+use crate::effect::PeerChannel;
 use crate::node::BrokerNode;
 use crate::peers::ForwardedRequest;
 
@@ -227,6 +228,21 @@ impl ControlPlane {
         if let Some(startup) = &mut self.startup {
             startup.deadline = startup.deadline.map(|deadline| deadline.plus_us(by_us));
         }
+    }
+
+    /// Whether all brokers are live under a known controller, and no change of the metadata is in progress.
+    pub fn is_control_settled(&self, node: &BrokerNode) -> bool {
+        let follows_controller = self.quorum.leader().is_some_and(|leader| {
+            self.is_controller() || !node.peers.is_channel_free(leader, PeerChannel::Metadata)
+        });
+
+        follows_controller
+            && node.is_joined(node.image.brokers().count())
+            && self.applied >= self.metadata_log.log().log_end()
+            && self.startup.is_none()
+            && self.forwards.is_empty()
+            && !self.wants_producer_ids
+            && !self.registration.stopping
     }
 
     /// The inputs of the controller's decisions.

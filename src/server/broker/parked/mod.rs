@@ -22,6 +22,7 @@ use produce::{DelayedProduce, PipelinedProduce, UnverifiedProduce};
 use share::DelayedShareRequest;
 
 use crate::coordinators::waits::{CommitBarrier, CoordinatorResponse};
+use crate::principal::KafkaPrincipal;
 use crate::request::RequestContext;
 
 /// A parked request, by what it waits for.
@@ -59,6 +60,19 @@ pub(super) enum ParkedRequest {
     Muted(Bytes),
 }
 
+impl ParkedRequest {
+    /// Whether it is another broker's long poll. A client that poses as a follower takes no part in rests.
+    fn is_peer_fetch(&self) -> bool {
+        match self {
+            ParkedRequest::Fetch(wait) => {
+                wait.is_from_follower() && wait.context.principal == KafkaPrincipal::Internal
+            }
+            ParkedRequest::MetadataFetch(_) => true,
+            _ => false,
+        }
+    }
+}
+
 /// A response that is sent once its metadata is committed.
 #[derive(Debug)]
 pub(super) struct MetadataCommitWait {
@@ -84,6 +98,8 @@ pub(super) struct PropagationWait {
 pub(super) struct ParkedRequests {
     requests: BTreeMap<ConnectionId, (Option<Time>, ParkedRequest)>,
     deadlines: BTreeSet<(Time, ConnectionId)>,
+    /// The deadlines of other brokers' fetches are kept apart, because they move during a rest.
+    peer_fetch_deadlines: BTreeSet<(Time, ConnectionId)>,
     /// The requests that were handled after a connection's parked one, oldest first. No queue is empty.
     pipelines: BTreeMap<ConnectionId, VecDeque<PipelinedProduce>>,
 }
@@ -96,10 +112,28 @@ impl ParkedRequests {
         deadline: Option<Time>,
         request: ParkedRequest,
     ) {
+        if let Some(deadline) = deadline {
+            self.deadlines_for(&request).insert((deadline, connection));
+        }
         let before = self.requests.insert(connection, (deadline, request));
         assert!(before.is_none(), "a connection has one parked request");
-        if let Some(deadline) = deadline {
-            self.deadlines.insert((deadline, connection));
+    }
+
+    fn deadlines_for(&mut self, request: &ParkedRequest) -> &mut BTreeSet<(Time, ConnectionId)> {
+        if request.is_peer_fetch() {
+            &mut self.peer_fetch_deadlines
+        } else {
+            &mut self.deadlines
+        }
+    }
+
+    pub fn move_peer_fetch_deadlines(&mut self, moved: impl Fn(Time) -> Time) {
+        for (deadline, connection) in std::mem::take(&mut self.peer_fetch_deadlines) {
+            let deadline = moved(deadline);
+            self.peer_fetch_deadlines.insert((deadline, connection));
+            if let Some((parked_until, _)) = self.requests.get_mut(&connection) {
+                *parked_until = Some(deadline);
+            }
         }
     }
 
@@ -107,7 +141,7 @@ impl ParkedRequests {
     pub fn unpark(&mut self, connection: ConnectionId) -> Option<ParkedRequest> {
         let (deadline, request) = self.requests.remove(&connection)?;
         if let Some(deadline) = deadline {
-            self.deadlines.remove(&(deadline, connection));
+            self.deadlines_for(&request).remove(&(deadline, connection));
         }
         Some(request)
     }
@@ -210,10 +244,16 @@ impl ParkedRequests {
 
     /// The connections whose deadline has passed.
     pub fn expired(&self, now: Time) -> Vec<ConnectionId> {
-        let due = self.deadlines.iter().take_while(|(at, _)| *at <= now);
+        let deadlines = self.deadlines.union(&self.peer_fetch_deadlines);
+        let due = deadlines.take_while(|(at, _)| *at <= now);
         due.map(|(_, connection)| *connection).collect()
     }
 
+    pub fn next_peer_fetch_deadline(&self) -> Option<Time> {
+        self.peer_fetch_deadlines.first().map(|(at, _)| *at)
+    }
+
+    /// The next deadline of all other requests.
     pub fn next_deadline(&self) -> Option<Time> {
         self.deadlines.first().map(|(at, _)| *at)
     }
@@ -221,7 +261,10 @@ impl ParkedRequests {
     /// Asserts that the requests and their deadlines agree.
     pub fn check_parked_invariants(&self) {
         let timed = self.requests.values().filter(|(at, _)| at.is_some());
-        assert_eq!(timed.count(), self.deadlines.len());
+        assert_eq!(
+            timed.count(),
+            self.deadlines.len() + self.peer_fetch_deadlines.len()
+        );
         let mut pipelined = self.pipelines.keys();
         assert!(pipelined.all(|id| self.delayed_produce(*id).is_some()));
     }

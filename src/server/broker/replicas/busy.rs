@@ -61,6 +61,7 @@ impl BusyPartitions {
 impl ReplicaManager {
     /// Makes followers' fetches read a partition, and wakes those that have skipped it.
     pub(crate) fn mark_partition_busy(&mut self, key: PartitionKey) {
+        self.partition_changes += 1;
         if self.busy.marked.insert(key, true).is_none() {
             let skipping = &mut self.busy.partial_fetches;
             self.pending_wakeups.fetches.append(skipping);

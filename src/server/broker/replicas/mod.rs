@@ -59,6 +59,8 @@ pub(super) struct ReplicaManager {
     pub pending_wakeups: PendingWakeups,
     pub snapshot_changes: SnapshotChanges,
     pub busy: BusyPartitions,
+    /// Counts the appends and the other changes that followers must learn of.
+    pub partition_changes: u64,
     /// Statistics of opening the logs.
     pub open_stats: LogOpenStats,
     /// How the last run left the logs that are not open yet.
@@ -159,6 +161,7 @@ impl ReplicaManager {
             pending_wakeups: PendingWakeups::default(),
             snapshot_changes: SnapshotChanges::default(),
             busy: BusyPartitions::default(),
+            partition_changes: 0,
             open_stats: LogOpenStats::default(),
             last_run,
             strays_checked: false,
@@ -201,6 +204,14 @@ impl ReplicaManager {
         let fetcher = self.fetchers.get(&leader).into_iter();
         let keys = fetcher.flat_map(ReplicaFetcher::partitions);
         keys.map(|(topic, index)| (topic, index.0))
+    }
+
+    /// Whether no follower lags, no fetch is to be retried, and the controller has nothing to decide.
+    pub fn is_replication_settled(&self, node: &BrokerNode) -> bool {
+        self.next_replication_wakeup(node).is_none()
+            && self.proposals.is_empty()
+            && self.local_proposals.is_empty()
+            && self.lost.is_empty()
     }
 
     /// Asserts the invariants. `is_parked` says whether a connection has a parked request.

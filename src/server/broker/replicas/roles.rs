@@ -343,6 +343,7 @@ impl ReplicaManager {
         let Some(partition) = find_partition_mut(&mut self.topics, key) else {
             return;
         };
+        self.partition_changes += 1;
         partition.counters.records_in += records;
         partition.counters.bytes_in += bytes as u64;
         let log_end = partition.log.as_ref().map(Log::log_end).unwrap_or_default();

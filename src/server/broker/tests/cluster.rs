@@ -65,6 +65,10 @@ pub struct TestCluster {
     pub failing_syncs: Option<(BrokerId, &'static str)>,
     /// Milliseconds that every sync takes.
     pub sync_ms: i64,
+    /// The brokers rest only if a test allows it.
+    pub rests: klar_broker::RestAgreement,
+    /// A broker whose thread does not run, and whose connections stay open.
+    pub hung: Option<BrokerId>,
     nodes: BTreeMap<BrokerId, TestNode>,
     events: BTreeMap<(Time, u64), ScheduledEvent>,
     /// The connection on the receiving broker, by sender, receiver and channel.
@@ -92,6 +96,8 @@ impl TestCluster {
             resets: Vec::new(),
             failing_syncs: None,
             sync_ms: 1,
+            rests: Default::default(),
+            hung: None,
             nodes: BTreeMap::new(),
             events: BTreeMap::new(),
             peer_connections: BTreeMap::new(),
@@ -250,11 +256,25 @@ impl TestCluster {
     }
 
     pub fn with(&mut self, id: BrokerId, act: impl FnOnce(&mut Broker, Time)) {
-        let now = self.now;
-        if let Some(broker) = self.nodes.get_mut(&id).unwrap().broker.as_mut() {
+        let (now, rest_end) = (self.now, self.rests.rest_end());
+        if self.hung != Some(id)
+            && let Some(broker) = self.nodes.get_mut(&id).unwrap().broker.as_mut()
+        {
             act(broker, now);
+            self.rests.report(now, id, broker.rest_status(now));
+            broker.follow_rest(now, self.rests.rest_end());
             broker.check_invariants();
             self.execute_effects(id);
+        }
+
+        if self.rests.rest_end() != rest_end {
+            self.announce_rest();
+        }
+    }
+
+    fn announce_rest(&mut self) {
+        for id in self.nodes.keys().copied().collect::<Vec<_>>() {
+            self.with(id, |_, _| {});
         }
     }
 
@@ -405,7 +425,7 @@ impl TestCluster {
         let event = self.events.first_key_value().map(|((at, _), _)| *at);
         let running = self.nodes.iter().filter_map(|(id, node)| {
             let at = node.broker.as_ref()?.next_wakeup()?;
-            Some((at, *id))
+            (self.hung != Some(*id)).then_some((at, *id))
         });
         let wakeup = running.min();
         let next = event.into_iter().chain(wakeup.map(|(at, _)| at)).min();

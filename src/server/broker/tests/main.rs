@@ -45,6 +45,7 @@ mod quotas;
 mod racks;
 mod read_history;
 mod reads;
+mod rests;
 mod retention;
 mod sasl;
 mod security_settings;

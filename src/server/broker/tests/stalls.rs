@@ -18,7 +18,7 @@ fn healthy() -> (TestCluster, BrokerId) {
     (cluster, leader)
 }
 
-fn failover_events(cluster: &TestCluster) -> Vec<&EventKind> {
+pub fn failover_events(cluster: &TestCluster) -> Vec<&EventKind> {
     use EventKind::{BrokerFenced, ControllerChanged, IsrChanged, LeaderElected};
     let events = cluster.emitted.iter().map(|(_, kind)| kind);
     let is_failover = |kind: &&EventKind| {

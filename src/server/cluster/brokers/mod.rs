@@ -15,6 +15,7 @@ pub mod offline_logs;
 pub mod ports;
 mod power_loss;
 mod rack_override;
+mod rests;
 mod retention_now;
 mod several;
 mod shared_config;
@@ -43,7 +44,7 @@ use klar_model::{
 };
 use klar_runtime::{
     BrokerExit, BrokerReport, BrokerThread, BrokerThreadCommand, BrokerThreadConfig,
-    BrokerThreadEvent, ListenSockets, PeerDirectory, ReservedPort, StallBoard, TimeScale,
+    BrokerThreadEvent, ListenSockets, PeerDirectory, ReservedPort, RestBoard, TimeScale,
 };
 use klar_storage::{BrokerDir, RealDisk, SavedPorts, StorageError};
 use member::{BrokerView, ManagedBroker, bootstrap, connect_address};
@@ -70,7 +71,7 @@ pub struct BrokerSupervisor {
     links: LinkTable,
     splits: Vec<NetworkSplit>,
     time_control: TimeControl,
-    stalls: Arc<StallBoard>,
+    rests: RestBoard,
     reports: mpsc::Sender<BrokerReport>,
     last_run: u64,
     pending_commands: Vec<PendingBrokerCommand>,
@@ -100,7 +101,7 @@ impl BrokerSupervisor {
             links: LinkTable::default(),
             splits: Vec::new(),
             time_control: TimeControl::new(),
-            stalls: StallBoard::new(MAX_BROKERS as usize),
+            rests: RestBoard::new(MAX_BROKERS as usize),
             reports,
             last_run: 0,
             pending_commands: Vec::new(),
@@ -168,7 +169,7 @@ impl BrokerSupervisor {
             run: self.last_run,
             peer_directory: self.neighbours.subscribe(),
             time_scales: self.time_control.subscribe(),
-            stalls: Arc::clone(&self.stalls),
+            rests: self.rests.clone(),
             interceptor: config.interceptor.clone(),
             listeners,
             opened_at: member

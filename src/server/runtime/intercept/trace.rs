@@ -158,6 +158,12 @@ impl RequestInterceptor {
         self.is_any_rule_armed.get()
     }
 
+    /// Whether a rule or a user may be waiting for the next request between brokers, so that they must not rest.
+    pub fn needs_broker_traffic(&self) -> bool {
+        let traces = self.traces.as_ref();
+        self.is_any_rule_armed() || traces.is_some_and(|traces| traces.interest().includes_brokers)
+    }
+
     fn trace_reason(&self, origin: RequestOrigin, is_armed: bool) -> Option<TraceReason> {
         let traces = self.traces.as_ref()?;
         let interest = traces.interest();

@@ -366,7 +366,7 @@ fn real_broker() -> (BrokerThread, mpsc::Receiver<BrokerReport>, ReservedPort) {
         run: 7,
         peer_directory: watch::channel(Arc::default()).1,
         time_scales: watch::channel(TimeScale::real_time()).1,
-        stalls: crate::StallBoard::new(1),
+        rests: crate::RestBoard::new(1),
         interceptor: crate::InterceptorLink::default(),
         listeners,
         opened_at: port.opened_at(),

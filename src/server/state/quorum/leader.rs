@@ -31,10 +31,10 @@ impl LeaderRoleState {
         }
     }
 
-    /// When a replica last fetched, or the epoch's start if it has not.
-    fn last_fetch_of(&self, replica: BrokerId) -> Time {
+    /// Since when a replica's silence counts; the epoch's start if it has never fetched.
+    fn silent_since(&self, replica: BrokerId) -> Time {
         let progress = self.progress.get(&replica);
-        progress.map_or(self.since, |progress| progress.last_fetch)
+        progress.map_or(self.since, |progress| progress.silent_since)
     }
 }
 
@@ -153,6 +153,7 @@ impl QuorumNode {
             end,
             high_watermark,
             last_fetch: now,
+            silent_since: now,
             caught_up,
             leader_end_at_last_fetch: log_end,
         };
@@ -169,7 +170,7 @@ impl QuorumNode {
         };
         let voters = &self.config.voters;
         let silent = |progress: &QuorumReplicaProgress| {
-            progress.last_fetch.plus_ms(OBSERVER_SESSION_MS) <= now
+            progress.silent_since.plus_ms(OBSERVER_SESSION_MS) <= now
         };
         leader_state
             .progress
@@ -241,7 +242,7 @@ impl QuorumNode {
         let mut fetch_times: Vec<Time> = self
             .peers()
             .iter()
-            .map(|voter| leader_state.last_fetch_of(*voter))
+            .map(|voter| leader_state.silent_since(*voter))
             .collect();
         fetch_times.sort();
         fetch_times.reverse();
@@ -254,7 +255,7 @@ impl QuorumNode {
         let fetched = leader_state
             .progress
             .get(&voter)
-            .map(|progress| progress.last_fetch);
+            .map(|progress| progress.silent_since);
         let silent = fetched.map(|at| at.plus_ms(self.config.fetch_timeout_ms));
         let again = leader_state.begin_sent_at.get(&voter);
         let again = again.map(|at| at.plus_ms(self.config.fetch_timeout_ms / 2));

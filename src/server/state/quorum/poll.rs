@@ -64,9 +64,9 @@ impl QuorumNode {
             QuorumRole::Resigned(resigned) => postpone(&mut resigned.deadline),
             QuorumRole::Leader(leader_state) => {
                 let progress = leader_state.progress.values_mut();
-                let fetches = progress.map(|progress| &mut progress.last_fetch);
-                for last_fetch in fetches.chain([&mut leader_state.since]) {
-                    *last_fetch = last_fetch.plus_us(by_us).min(now);
+                let fetches = progress.map(|progress| &mut progress.silent_since);
+                for since in fetches.chain([&mut leader_state.since]) {
+                    *since = since.plus_us(by_us).min(now);
                 }
             }
         }

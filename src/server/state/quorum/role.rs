@@ -89,6 +89,8 @@ pub(super) struct QuorumReplicaProgress {
     /// What it knows to be committed, if it says.
     pub high_watermark: Option<Offset>,
     pub last_fetch: Time,
+    /// Its last fetch, postponed by the time that counts against nobody.
+    pub silent_since: Time,
     /// When it last had everything the leader had.
     pub caught_up: Option<Time>,
     /// The leader's log end at its last fetch.

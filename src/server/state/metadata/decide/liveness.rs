@@ -203,10 +203,8 @@ impl BrokerSessions {
                 .saturating_sub(self.timeout_ms.saturating_mul(1_000)),
         );
         Some(BrokerSilence {
-            since: session
-                .disconnected_at
-                .or(session.last_contact)
-                .unwrap_or(began),
+            // The last contact may be earlier, by a rest or a stall in which no heartbeat was expected.
+            since: session.disconnected_at.unwrap_or(began),
             disconnected_at: session.disconnected_at,
             timeout_ms: self.timeout_ms,
         })

@@ -1,0 +1,103 @@
+//! Decides when the brokers of a cluster rest: they then send each other no heartbeats, and let their fetches wait.
+//!
+//! All drivers of a cluster share one [`RestAgreement`]. A rest begins when every broker has reported that it is quiet, and ends
+//! for all when one is busy, when a command arrives, or after [`MAX_REST_MS`]. The next one needs a new report from every
+//! broker. So a broker that hangs keeps the others awake, and they fence it.
+
+use std::collections::BTreeSet;
+
+use klar_base::ids::{BrokerId, Time};
+
+/// How long the brokers stay awake after a change or a command. Followers learn of the last high watermark within this time.
+pub(crate) const QUIET_MS: i64 = 2_000;
+/// The length of a rest that nothing interrupts. docs/reference/differences.md repeats both numbers.
+pub const MAX_REST_MS: i64 = 5_000;
+
+/// Whether a broker could rest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RestStatus {
+    Busy,
+    Quiet,
+    Resting,
+}
+
+/// The brokers' reports, and the rest that follows from them. By default there is none.
+#[derive(Debug, Default)]
+pub struct RestAgreement {
+    /// The number of brokers; `None` while a fault or a user needs them awake.
+    brokers: Option<usize>,
+    quiet: BTreeSet<BrokerId>,
+    awake_until: Time,
+    rest_end: Option<Time>,
+}
+
+impl RestAgreement {
+    /// When the current rest ends. Pass it to [`Broker::follow_rest`](crate::Broker::follow_rest) whenever it changes.
+    pub fn rest_end(&self) -> Option<Time> {
+        self.rest_end
+    }
+
+    /// Allows a cluster of so many brokers to rest, or forbids it with `None`.
+    pub fn allow(&mut self, now: Time, brokers: Option<usize>) {
+        if std::mem::replace(&mut self.brokers, brokers) != brokers {
+            self.wake(now);
+        }
+    }
+
+    /// Keeps the brokers awake for a while. Call it before a command is executed.
+    pub fn wake(&mut self, now: Time) {
+        self.awake_until = now.plus_ms(QUIET_MS);
+        self.rest_end = None;
+        self.quiet.clear();
+    }
+
+    /// Takes a broker's status after an input. Only [`RestStatus::Busy`] need not be repeated.
+    pub fn report(&mut self, now: Time, broker: BrokerId, status: RestStatus) {
+        if self
+            .rest_end
+            .is_some_and(|end| end <= now || status == RestStatus::Busy)
+        {
+            self.rest_end = None;
+            self.quiet.clear();
+        }
+
+        match status {
+            RestStatus::Busy => self.quiet.remove(&broker),
+            RestStatus::Quiet => self.quiet.insert(broker),
+            // It may not have noticed yet that its rest is over.
+            RestStatus::Resting => return,
+        };
+
+        if now >= self.awake_until && self.brokers == Some(self.quiet.len()) {
+            self.rest_end.get_or_insert(now.plus_ms(MAX_REST_MS));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RestStatus::{Busy, Quiet, Resting};
+    use super::*;
+
+    #[test]
+    fn each_rest_needs_a_new_report_from_every_broker() {
+        let mut agreement = RestAgreement::default();
+        agreement.allow(Time::from_ms(0), Some(2));
+
+        for (ms, broker, status, end_ms) in [
+            (1_000, 1, Quiet, None),
+            (1_999, 2, Quiet, None),
+            (2_000, 2, Quiet, Some(7_000)),
+            (2_001, 1, Quiet, Some(7_000)),
+            (3_000, 1, Busy, None),
+            (3_001, 2, Resting, None),
+            (5_000, 1, Quiet, None),
+            (5_001, 2, Quiet, Some(10_001)),
+            (10_001, 1, Quiet, None),
+            (60_000, 1, Quiet, None),
+        ] {
+            agreement.report(Time::from_ms(ms), BrokerId(broker), status);
+            assert_eq!(agreement.rest_end(), end_ms.map(Time::from_ms), "{ms} ms");
+        }
+    }
+}
