@@ -56,6 +56,8 @@ pub enum DeliveryFact {
         committed: Option<Offset>,
     },
     Committed(Box<ReportedCommit>),
+    /// A group was deleted or has expired.
+    GroupDeleted(Arc<str>),
     /// A marker has ended a producer's transaction in this partition of `__consumer_offsets`.
     CommitsDecided {
         transaction: (ProducerId, i32),

@@ -80,7 +80,7 @@ pub(crate) fn record_assignment(
     }
 }
 
-/// Records the commits and assignments of an operation whose records were written.
+/// Records the commits, deletions and assignments of an operation whose records were written.
 pub(crate) fn record_group_output(
     broker: &mut Broker,
     now: Time,
@@ -120,6 +120,8 @@ pub(crate) fn record_group_output(
         broker.node.deliveries.record(now, fact);
     }
 
+    record_deleted_groups(broker, now, offsets_partition, output);
+
     for (to, reply) in &output.replies {
         if let GroupReply::Synced(Ok(synced)) = reply {
             let mut partitions = Vec::new();
@@ -134,6 +136,25 @@ pub(crate) fn record_group_output(
             }
             record_assignment(broker, now, *to, partitions);
         }
+    }
+}
+
+fn record_deleted_groups(
+    broker: &mut Broker,
+    now: Time,
+    offsets_partition: i32,
+    output: &GroupOutput,
+) {
+    let Some(shard) = broker.groups.shards.active_mut(offsets_partition) else {
+        return;
+    };
+
+    // A tombstone alone proves nothing, because a group that changes its protocol writes one too.
+    let changed = output.records.iter().map(GroupRecord::group);
+    let deleted = changed.filter(|group| !shard.groups().contains_key(*group));
+    for group in BTreeSet::from_iter(deleted) {
+        let fact = DeliveryFact::GroupDeleted(group.into());
+        broker.node.deliveries.record(now, fact);
     }
 }
 

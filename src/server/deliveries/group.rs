@@ -3,36 +3,39 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use klar_base::ids::{LeaderEpoch, Time};
+use klar_base::ids::Time;
 use klar_broker::PartitionKey;
 use klar_model::{GroupDeliveries, GroupSnapshot};
 
 use crate::claims::ClaimKind;
 use crate::connection::ClientConnection;
+use crate::partition::FOLD_DELAY_MS;
 
 /// Beyond this, any client could be the group's.
 const MAX_GROUP_CLIENTS: usize = 256;
+/// A group that was not deleted is forgotten once no coordinator has listed it for this long.
+const MAX_UNLISTED_MS: i64 = 600_000;
+/// A snapshot that lists a group this long after its deletion shows that the deletion was lost.
+const MAX_SNAPSHOT_AGE_MS: i64 = 5_000;
 
 #[derive(Debug, Default)]
 pub struct GroupLedger {
     /// Its snapshot at the last refresh. A group whose consumers neither join nor commit has none.
     pub snapshot: Option<Arc<GroupSnapshot>>,
-    /// The leader epoch and the number of earlier stops of the running coordinator that listed it last.
-    pub coordinator_term: Option<(LeaderEpoch, u32)>,
-    /// Since when no snapshot has listed it because its coordinator is changing.
-    pub moving_since: Option<Time>,
+    /// The latest time at which a coordinator certainly had it, even if no snapshot has listed it.
+    last_coordinated: Option<Time>,
+    deleted: Option<Time>,
+    unlisted_since: Option<Time>,
     pub partitions: BTreeSet<PartitionKey>,
     pub published: Option<Arc<GroupDeliveries>>,
     /// Whether a read has ever fallen under one of its claims.
     pub has_fetched: bool,
     /// It has committed without a member, so its consumers may have read before anything named the group.
     pub is_self_assigned: bool,
-    /// A coordinator has had it, even if that died before a snapshot listed the group.
-    pub was_assigned: bool,
     clients: Vec<Arc<ClientConnection>>,
     has_forgotten_clients: bool,
     pub first_claim: Option<Time>,
-    pub last_claim: Time,
+    last_claim: Time,
 }
 
 impl GroupLedger {
@@ -45,7 +48,10 @@ impl GroupLedger {
     ) -> bool {
         self.first_claim = Some(self.first_claim.map_or(time, |first| first.min(time)));
         self.last_claim = self.last_claim.max(time);
-        self.was_assigned |= matches!(kind, ClaimKind::Assigned(_));
+        if matches!(kind, ClaimKind::Assigned(_)) {
+            self.on_coordinated(time);
+        }
+
         let was_self_assigned = self.is_self_assigned;
         self.is_self_assigned |= *kind == ClaimKind::Committed && !connection.client().is_own;
 
@@ -70,7 +76,41 @@ impl GroupLedger {
         self.clients.push(Arc::clone(connection));
     }
 
-    pub fn has_open_connection(&self) -> bool {
+    pub fn on_coordinated(&mut self, time: Time) {
+        self.last_coordinated = self.last_coordinated.max(Some(time));
+        self.unlisted_since = None;
+    }
+
+    pub fn on_deleted(&mut self, time: Time) {
+        self.deleted = self.deleted.max(Some(time));
+    }
+
+    pub fn on_refresh(&mut self, now: Time, is_listed: bool) {
+        if is_listed {
+            self.on_coordinated(now.plus_ms(-MAX_SNAPSHOT_AGE_MS));
+        } else {
+            self.unlisted_since.get_or_insert(now);
+        }
+    }
+
+    /// Whether a coordinator has had it since its last deletion. Its absence from a snapshot proves nothing, because a
+    /// coordinator also unloads its groups when it moves or its disk fails.
+    pub fn may_exist(&self) -> bool {
+        self.last_coordinated > self.deleted
+    }
+
+    /// Whether its history can be dropped. A group that has no snapshot lasts as long as its clients are connected.
+    pub fn has_ended(&self, now: Time) -> bool {
+        let Some(unlisted_since) = self.unlisted_since else {
+            return false;
+        };
+
+        let is_awaited = self.may_exist() && unlisted_since.plus_ms(MAX_UNLISTED_MS) > now;
+        let is_recent = self.snapshot.is_none() && self.last_claim.plus_ms(FOLD_DELAY_MS) > now;
+        !is_awaited && !is_recent && !self.has_open_connection()
+    }
+
+    fn has_open_connection(&self) -> bool {
         let mut clients = self.clients.iter();
         clients.any(|client| client.origin.is_some() && client.closed().is_none())
     }

@@ -91,6 +91,8 @@ pub struct GroupPartition {
     pub consumer_of_deleted_topic: Option<Arc<DeliveryClient>>,
     /// What was sent before this offset is unknown, because the ledger did not follow the group.
     pub unknown_below: Offset,
+    /// What was sent before this offset is unknown if the group turns out to be one whose deletion was lost.
+    removed_groups_end: Offset,
     /// The committed offset according to the facts; the outer `None` until there is one.
     pub last_commit: Option<Option<Offset>>,
     /// The committed offset in the group's snapshot.
@@ -113,6 +115,13 @@ pub struct GroupPartition {
 }
 
 impl GroupPartition {
+    pub fn new(removed_groups_end: Offset) -> GroupPartition {
+        GroupPartition {
+            removed_groups_end,
+            ..GroupPartition::default()
+        }
+    }
+
     pub fn claim(
         &mut self,
         time: Time,
@@ -140,7 +149,10 @@ impl GroupPartition {
         if self.last_commit.is_none() {
             self.last_commit = Some(committed);
             self.is_new = committed.is_none() && self.last_start.is_none();
-            self.unknown_below = self.unknown_below.max(committed.unwrap_or_default());
+            if let Some(committed) = committed {
+                let unobserved = committed.max(self.removed_groups_end);
+                self.unknown_below = self.unknown_below.max(unobserved);
+            }
         }
     }
 

@@ -46,8 +46,10 @@ pub struct DeliveryLedger {
     undecided_commits: BTreeMap<(ProducerId, i32), Vec<UndecidedCommit>>,
     group_partitions: usize,
     reads: usize,
-    /// A group's partition was refused at the limit, so one that is added later may have a past.
-    has_refused_partitions: bool,
+    /// The groups whose history was dropped although they were not deleted.
+    forgotten_groups: BTreeSet<Arc<str>>,
+    /// A group's partition or a forgotten group's name was refused at its limit, so one that is added later may have a past.
+    has_untracked_groups: bool,
     has_lost_facts: bool,
     /// The groups whose part of the snapshot is out of date.
     changed_groups: BTreeSet<Arc<str>>,
@@ -159,8 +161,9 @@ impl DeliveryLedger {
     /// Call after a reset of the cluster, so that the next test's topics do not count as recreated, and begin without doubts.
     pub fn on_cluster_reset(&mut self) {
         self.deleted_topics.clear();
+        self.forgotten_groups.clear();
         self.was_reset = true;
-        (self.has_lost_facts, self.has_refused_partitions) = (false, false);
+        (self.has_lost_facts, self.has_untracked_groups) = (false, false);
     }
 
     fn on_facts_lost(&mut self) {
@@ -212,9 +215,7 @@ impl DeliveryLedger {
                 connection,
                 membership,
                 partitions,
-            } => {
-                self.on_assigned((broker, connection), time, &membership, partitions);
-            }
+            } => self.on_assigned((broker, connection), time, &membership, partitions),
             DeliveryFact::LookedUp {
                 connection,
                 group,
@@ -229,6 +230,7 @@ impl DeliveryLedger {
                 }
             }
             DeliveryFact::Committed(commit) => self.on_committed(broker, time, *commit, max_times),
+            DeliveryFact::GroupDeleted(group) => self.on_group_deleted(time, &group),
             DeliveryFact::CommitsDecided {
                 transaction,
                 is_committed,
@@ -238,6 +240,13 @@ impl DeliveryLedger {
                     self.apply_commit(time, &commit, connection, max_times);
                 }
             }
+        }
+    }
+
+    fn on_group_deleted(&mut self, time: Time, name: &str) {
+        self.forgotten_groups.remove(name);
+        if let Some(group) = self.groups.get_mut(name) {
+            group.on_deleted(time);
         }
     }
 
@@ -389,6 +398,11 @@ impl DeliveryLedger {
         if commit.writer == OffsetWriter::LiveReset {
             entry.followed_reset = commit.offset.map(|target| FollowedReset::new(time, target));
         }
+        if commit.offset.is_some()
+            && let Some(ledger) = self.groups.get_mut(group)
+        {
+            ledger.on_coordinated(time);
+        }
 
         // A member's claim comes from its assignment. Any other commit may be that of a consumer that assigns itself.
         if let Some(connection) =
@@ -408,12 +422,12 @@ impl DeliveryLedger {
         let partition = stale_partition_mut(&mut self.partitions, key, time);
         if !partition.groups.contains_key(group) {
             if self.group_partitions >= MAX_GROUP_PARTITIONS {
-                self.has_refused_partitions = true;
+                self.has_untracked_groups = true;
                 return None;
             }
 
-            let mut entry = GroupPartition::default();
-            if self.has_refused_partitions {
+            let mut entry = GroupPartition::new(partition.removed_groups_end);
+            if self.has_untracked_groups || self.forgotten_groups.contains(group) {
                 entry.unknown_below = partition.log.end;
             }
             partition.groups.insert(Arc::clone(group), entry);

@@ -35,6 +35,8 @@ pub struct PartitionLedger {
     pub last_fact: Time,
     pub log: LogHistory,
     pub groups: BTreeMap<Arc<str>, GroupPartition>,
+    /// The groups whose history was dropped may have been sent the offsets below this.
+    pub removed_groups_end: Offset,
     /// Whether the next refresh has something to do.
     pub is_stale: bool,
     reads: BTreeMap<ConnectionKey, ConnectionRead>,

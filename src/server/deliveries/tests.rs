@@ -1,5 +1,6 @@
 //! The states that the ledger gives to short stories of one partition.
 
+mod group_lifetime;
 mod resets;
 
 use std::net::SocketAddr;
@@ -155,6 +156,11 @@ impl PartitionStory {
             offset: Some(Offset(offset)),
             transaction: None,
         })));
+    }
+
+    fn delete_group(&mut self, group: &'static str) {
+        self.groups.remove(group);
+        self.report(DeliveryFact::GroupDeleted(group.into()));
     }
 
     fn group_snapshot(&self, group: &str, committed: Option<i64>) -> Arc<GroupSnapshot> {
@@ -509,7 +515,7 @@ fn a_group_outlives_a_change_of_its_coordinator_but_not_its_deletion() {
     story.groups = groups;
     assert_eq!(story.states("billing"), [(Fetched, 10)]);
 
-    story.groups.clear();
+    story.delete_group("billing");
     story.refresh();
     assert_eq!(story.ledger.snapshot().group("billing"), None);
 }

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex, Time, TopicId};
+use klar_base::ids::{PartitionIndex, Time, TopicId};
 use klar_broker::PartitionKey;
 use klar_model::{DeliverySnapshot, GroupDeliveries, GroupSnapshot, GroupType, TopicSnapshot};
 
-use super::{DeliveryLedger, GroupConsumers, ReportingBroker, mark_stale};
+use super::{DeliveryLedger, GroupConsumers, mark_stale};
 use crate::claims::ClaimKind;
 use crate::connection::ClientConnection;
 use crate::group_partition::GroupPartition;
@@ -15,8 +15,8 @@ use crate::partition::{FOLD_DELAY_MS, PartitionLedger};
 
 /// Beyond this, a deleted topic's successor does not count as recreated.
 const MAX_DELETED_TOPICS: usize = 256;
-/// A group that no new coordinator has listed by then was deleted meanwhile.
-const MAX_COORDINATOR_CHANGE_MS: i64 = 600_000;
+/// Beyond this, any group that appears may be a forgotten one.
+const MAX_FORGOTTEN_GROUPS: usize = 1_024;
 
 /// The cluster at one moment. Each broker's report must have been passed on before its snapshot was taken into this.
 #[derive(Debug, Clone, Copy)]
@@ -175,32 +175,11 @@ impl DeliveryLedger {
                 .is_ok()
         };
         for (name, group) in &mut self.groups {
-            let Some(last) = &group.snapshot else {
-                continue;
-            };
-            // Only the coordinator that listed a group shows that it was deleted. Another may not have loaded it yet.
-            let term = coordinator_term(view, &self.brokers, last);
-            if is_listed(name) {
-                (group.coordinator_term, group.moving_since) = (term, None);
-            } else if term.is_none() || term != group.coordinator_term {
-                group.moving_since = Some(view.now);
-            }
+            group.on_refresh(view.now, is_listed(name));
         }
 
-        // A group that has no snapshot lasts as long as its clients are connected.
-        let ended = self.groups.iter().filter(|(name, group)| {
-            let is_moving = (group.moving_since)
-                .is_some_and(|since| since.plus_ms(MAX_COORDINATOR_CHANGE_MS) > view.now);
-            let was_never_listed = group.was_assigned && group.coordinator_term.is_none();
-            let kept_ms = if was_never_listed {
-                MAX_COORDINATOR_CHANGE_MS
-            } else {
-                FOLD_DELAY_MS
-            };
-            let is_recent =
-                group.snapshot.is_none() && group.last_claim.plus_ms(kept_ms) > view.now;
-            !is_listed(name) && !is_recent && !is_moving && !group.has_open_connection()
-        });
+        let groups = self.groups.iter();
+        let ended = groups.filter(|(_, group)| group.has_ended(view.now));
         for name in Vec::from_iter(ended.map(|(name, _)| Arc::clone(name))) {
             self.remove_group(&name);
         }
@@ -276,15 +255,22 @@ impl DeliveryLedger {
     }
 
     fn remove_group(&mut self, name: &Arc<str>) {
-        for key in self
-            .groups
-            .remove(name)
-            .into_iter()
-            .flat_map(|group| group.partitions)
-        {
+        let Some(group) = self.groups.remove(name) else {
+            return;
+        };
+        if group.may_exist() {
+            if self.forgotten_groups.len() < MAX_FORGOTTEN_GROUPS {
+                self.forgotten_groups.insert(Arc::clone(name));
+            } else {
+                self.has_untracked_groups = true;
+            }
+        }
+
+        for key in group.partitions {
             if let Some(partition) = self.partitions.get_mut(&key)
                 && partition.groups.remove(name).is_some()
             {
+                partition.removed_groups_end = partition.removed_groups_end.max(partition.log.end);
                 self.group_partitions -= 1;
             }
         }
@@ -354,20 +340,6 @@ impl DeliveryLedger {
             partitions: partitions.into_iter().cloned().collect(),
         })
     }
-}
-
-/// `None` unless the group's coordinator runs and leads its partition of `__consumer_offsets`.
-fn coordinator_term(
-    view: &LedgerView<'_>,
-    brokers: &BTreeMap<BrokerId, ReportingBroker>,
-    group: &GroupSnapshot,
-) -> Option<(LeaderEpoch, u32)> {
-    let by_name = |topic: &Arc<TopicSnapshot>| topic.name.as_str().cmp("__consumer_offsets");
-    let topic = &view.topics[view.topics.binary_search_by(by_name).ok()?];
-    let log = topic.partition(group.offsets_partition)?;
-    let broker = brokers.get(&group.coordinator)?;
-    let is_current = log.leader == Some(group.coordinator) && broker.reported_until.is_some();
-    is_current.then_some((log.leader_epoch, broker.stops))
 }
 
 /// Whether a group that the ledger sees for the first time has had members of which no broker has reported.

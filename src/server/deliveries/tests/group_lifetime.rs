@@ -1,0 +1,85 @@
+//! When a group's history is dropped, and what is known if the group comes back.
+
+use super::*;
+
+const KEPT: [(DeliveryState, u64); 3] = [(Committed, 4), (Fetched, 3), (Waiting, 3)];
+
+impl PartitionStory {
+    /// The group has fetched 7 of 10 records and committed 4. Its only connection is closed and folded.
+    fn with_idle_group() -> PartitionStory {
+        let mut story = PartitionStory::with_records(10);
+        story.join(10, "billing");
+        story.fetch(10, 0..7);
+        story.commit(Some(10), "billing", 4);
+        story.leave(10, "billing");
+        assert_eq!(story.states("billing"), KEPT);
+        story
+    }
+
+    fn unload_groups_for(&mut self, duration_ms: i64) {
+        let groups = std::mem::take(&mut self.groups);
+        self.refresh();
+        self.now = self.now.plus_ms(duration_ms);
+        self.refresh();
+        self.groups = groups;
+    }
+}
+
+#[test]
+fn a_group_outlives_a_reload_in_the_same_leader_epoch() {
+    let mut story = PartitionStory::with_idle_group();
+    story.unload_groups_for(60_000);
+
+    assert_eq!(story.states("billing"), KEPT);
+}
+
+#[test]
+fn the_past_of_a_forgotten_group_is_unknown() {
+    for committed in [None, Some(4)] {
+        let mut story = PartitionStory::with_idle_group();
+        story.unload_groups_for(600_000);
+        assert_eq!(story.ledger.snapshot().group("billing"), None);
+
+        story.groups.insert("billing", committed);
+        story.join(20, "billing");
+        story.write(2);
+        assert_eq!(story.states("billing"), [(Unknown, 10), (Waiting, 2)]);
+    }
+}
+
+#[test]
+fn a_deleted_group_begins_anew_although_an_older_snapshot_listed_it() {
+    let mut story = PartitionStory::with_idle_group();
+    story.report(DeliveryFact::GroupDeleted("billing".into()));
+    story.refresh();
+    story.groups.clear();
+    story.refresh();
+    story.join(20, "billing");
+
+    assert_eq!(story.states("billing"), [(Waiting, 10)]);
+}
+
+#[test]
+fn the_past_of_a_group_whose_deletion_was_lost_is_unknown() {
+    let mut story = PartitionStory::with_idle_group();
+    story.delete_group("billing");
+    story.refresh();
+    story.write(2);
+    story.groups.insert("billing", Some(4));
+
+    assert_eq!(story.states("billing"), [(Unknown, 10), (Waiting, 2)]);
+}
+
+#[test]
+fn a_deletion_does_not_end_the_next_group_with_that_name() {
+    let mut story = PartitionStory::with_records(10);
+    story.commit(None, "billing", 0);
+    story.delete_group("billing");
+    story.join(10, "billing");
+    story.fetch(10, 0..7);
+    story.commit(Some(10), "billing", 4);
+    story.leave(10, "billing");
+    story.unload_groups_for(60_000);
+
+    assert_eq!(story.states("billing"), KEPT);
+}
