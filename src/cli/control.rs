@@ -235,7 +235,7 @@ fn to_command(ctl: CtlCommand) -> Result<Command, CtlError> {
         | CtlCommand::Reconnect(_)
         | CtlCommand::Isolate { .. }
         | CtlCommand::Stop { .. } => unreachable!("handled before a command is built"),
-        CtlCommand::Run { json } => serde_json::from_str(&json)
+        CtlCommand::Run { json } => serde_json::from_slice(json.as_bytes())
             .map_err(|error| CtlError::Usage(format!("not a command: {error}")))?,
         CtlCommand::Cut { from, to } => cut_command(&from, to)?,
         CtlCommand::Slow { a, b, delay_ms } => Command::SlowLink { a, b, delay_ms },

@@ -242,8 +242,9 @@ async fn handle_connection(
         return Ok(());
     }
     let mut client = lines.into_inner().into_inner();
-    let parsed = serde_json::from_str(&line)
-        .or_else(|_| serde_json::from_str(&line).map(SocketRequest::Public));
+    // Parsing from bytes shares the compiled deserializer of all commands with attached windows.
+    let parsed = serde_json::from_slice(line.as_bytes())
+        .or_else(|_| serde_json::from_slice(line.as_bytes()).map(SocketRequest::Public));
     let (response, stopping) = match parsed {
         Ok(control_request) => {
             let stopping = matches!(
