@@ -236,6 +236,8 @@ pub fn run_with_quit_handler(
 /// How long updates wait for their frame under software rendering, where a frame costs tens of milliseconds on cores
 /// that the brokers need. Input is still handled at once.
 const REPAINT_DELAY_WITHOUT_GPU: Duration = Duration::from_millis(200);
+/// egui draws two frames for a request without any delay.
+const REPAINT_DELAY_WITH_GPU: Duration = Duration::from_millis(1);
 /// The names of OpenGL software renderers, in lower case.
 const CPU_RENDERERS: [&str; 4] = ["llvmpipe", "softpipe", "swrast", "swiftshader"];
 
@@ -252,7 +254,7 @@ fn repaint_delay_for(renderer: &str) -> Duration {
     if CPU_RENDERERS.iter().any(|name| renderer.contains(name)) {
         REPAINT_DELAY_WITHOUT_GPU
     } else {
-        Duration::ZERO
+        REPAINT_DELAY_WITH_GPU
     }
 }
 
@@ -371,11 +373,11 @@ mod tests {
 
     #[test]
     fn updates_are_delayed_only_with_software_rendering() {
-        assert!(repaint_delay_for("llvmpipe (LLVM 15.0.6, 256 bits)") > Duration::ZERO);
-        assert!(repaint_delay_for("Google SwiftShader") > Duration::ZERO);
+        assert!(repaint_delay_for("llvmpipe (LLVM 15.0.6, 256 bits)") > REPAINT_DELAY_WITH_GPU);
+        assert!(repaint_delay_for("Google SwiftShader") > REPAINT_DELAY_WITH_GPU);
         assert_eq!(
             repaint_delay_for("Mesa Intel(R) UHD Graphics 620"),
-            Duration::ZERO
+            REPAINT_DELAY_WITH_GPU
         );
     }
 
