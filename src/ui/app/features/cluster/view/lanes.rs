@@ -31,9 +31,9 @@ const MAX_FLAGGED_GROUPS: usize = 12;
 const FLAG_SIZE: egui::Vec2 = vec2(5.0, 3.0);
 /// Records that a replica has beyond its leader take at most this part of a lane: one third.
 const MAX_AHEAD_DIVISOR: i64 = 3;
-/// Requested ranges begin at multiples of this, so that a few new records ask for nothing new.
+/// Requested ranges begin and end at multiples of this, so that a few new records ask for nothing new.
 const REQUEST_STEP: i64 = 32;
-/// Requested ranges reach this many offsets past the log end.
+/// Requested ranges reach at least this many offsets past the log end.
 const REQUEST_AHEAD: i64 = 64;
 /// A saved image is drawn from the snapshots that the window requested, and its lanes may be longer than the window's.
 const MIN_REQUESTED_RECORDS: i64 = 16;
@@ -248,7 +248,7 @@ pub fn lane_request<'a>(
             from = from.min(stale_end - count);
         }
         let from = from.max(p.log_start.0).max(0);
-        let upto = end + REQUEST_AHEAD;
+        let upto = (end.div_euclid(REQUEST_STEP) + 1) * REQUEST_STEP + REQUEST_AHEAD;
         (
             p.index,
             Offset(from),
