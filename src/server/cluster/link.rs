@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use klar_base::ids::{BrokerId, TopicId};
 use klar_client::BrokerAddress;
@@ -224,8 +225,13 @@ pub enum CheckRequest {
     Status(Arc<CheckStatus>),
 }
 
-/// A request from an attached window.
+/// The window in the cluster's own process. Attached viewers count from 1.
+pub const OWN_WINDOW: u64 = 0;
+
+/// A request from a window.
 pub enum ViewerRequest {
+    /// Like [`ClusterRequest::NextSnapshot`], but steady traffic waits until the latest snapshot is this old.
+    PacedSnapshot(Duration),
     Focus(SnapshotFocus),
     /// Runs a command whose outcome only this viewer gets.
     Run(Box<Command>, CommandReply),

@@ -15,6 +15,7 @@ pub mod recording;
 pub mod remote;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use klar_base::ids::Time;
 use klar_client::RecordTemplate;
@@ -26,6 +27,19 @@ use rand::rngs::SmallRng;
 pub trait SnapshotSource {
     /// The newest snapshot. It is cheap enough to call every frame.
     fn latest(&self) -> Arc<ClusterSnapshot>;
+
+    /// The newest snapshot, for a reader that requests the next one with `request_paced`.
+    #[doc(hidden)]
+    fn peek_latest(&self) -> Arc<ClusterSnapshot> {
+        self.latest()
+    }
+
+    /// Requests the next snapshot. Unless it has a new event, outcome or focus, it may wait until the newest one is
+    /// `interval` old. Returns false if the queue is full, so that the caller must try again.
+    #[doc(hidden)]
+    fn request_paced(&self, _interval: Duration) -> bool {
+        true
+    }
 
     /// Sets the details that snapshots must contain from now on.
     fn set_focus(&self, focus: SnapshotFocus);

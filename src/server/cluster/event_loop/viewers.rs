@@ -13,10 +13,8 @@ use klar_model::{
 use tokio::sync::oneshot;
 
 use super::ClusterLoop;
+pub use crate::link::OWN_WINDOW;
 use crate::link::ViewerRequest;
-
-/// The window in the cluster's own process. Attached viewers count from 1.
-pub const OWN_WINDOW: u64 = 0;
 
 /// Each list has at most one entry per viewer, and the newest choice comes first.
 #[derive(Default)]
@@ -35,6 +33,7 @@ impl ClusterLoop {
 
     pub(super) fn on_viewer_request(&mut self, viewer: u64, request: ViewerRequest) {
         match request {
+            ViewerRequest::PacedSnapshot(interval) => return self.publisher.defer_read(interval),
             ViewerRequest::Focus(focus) => self.viewers.set_focus(viewer, focus),
             ViewerRequest::Run(command, reply) => {
                 let command = self.viewers.combine(viewer, *command);
@@ -47,6 +46,9 @@ impl ClusterLoop {
             }
         }
         self.focus = self.viewers.combined_focus();
+        if self.publisher.has_deferred_read() {
+            self.publisher.on_read(self.brokers.running());
+        }
         self.brokers.request_snapshots(Some(&self.focus), None);
         self.publisher.set_counters_watched(self.focus.counters);
         // No running broker reports the logs of dead brokers, so the change must be published from here.

@@ -5,6 +5,9 @@
 //!
 //! A published snapshot includes a response from every broker that was queried after the previous one was read. That
 //! way a busy broker does not appear to lag behind the others.
+//!
+//! A window that needs few snapshots defers its read. The brokers are queried only when that is due, so the snapshot is
+//! fresh when it arrives. An event, an outcome or another reader ends the wait.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,10 +15,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use klar_base::ids::BrokerId;
-use klar_model::ClusterSnapshot;
+use klar_model::{ClusterSnapshot, CommandId};
 use klar_runtime::SNAPSHOT_INTERVAL;
 use tokio::sync::watch;
 use tokio::time::Instant;
+
+use super::merge::EventLog;
 
 /// How long a snapshot waits for unresponsive brokers, before their previous state is used.
 const BROKER_TIMEOUT: Duration = Duration::from_millis(200);
@@ -31,6 +36,10 @@ pub struct SnapshotPublisher {
     /// Set when the snapshot is read, and cleared when the next one is published.
     snapshot_requested: Arc<AtomicBool>,
     is_wanted: bool,
+    /// When the latest snapshot will count as read. Never set while the next one is wanted.
+    deferred_read: Option<Instant>,
+    published_event: u64,
+    published_outcome: Option<CommandId>,
     changed: bool,
     has_client_polls: bool,
     /// When idle traffic was last reported since the latest snapshot.
@@ -56,6 +65,9 @@ impl SnapshotPublisher {
             snapshots,
             snapshot_requested,
             is_wanted: false,
+            deferred_read: None,
+            published_event: 0,
+            published_outcome: None,
             changed: true,
             has_client_polls: false,
             last_idle_traffic: None,
@@ -71,8 +83,30 @@ impl SnapshotPublisher {
     /// Records that the latest snapshot was read, and that these brokers were queried for the next one.
     pub fn on_read(&mut self, queried: impl Iterator<Item = BrokerId>) {
         self.is_wanted = true;
+        self.deferred_read = None;
         self.pending_brokers = queried.collect();
         self.deadline = Some(Instant::now() + BROKER_TIMEOUT);
+    }
+
+    /// Records a read that counts only once the latest snapshot is `interval` old. It replaces an earlier one.
+    pub fn defer_read(&mut self, interval: Duration) {
+        if !self.is_wanted {
+            let due = self.last_published.map(|published| published + interval);
+            self.deferred_read = Some(due.unwrap_or_else(Instant::now));
+        }
+    }
+
+    pub fn has_deferred_read(&self) -> bool {
+        self.deferred_read.is_some()
+    }
+
+    /// Whether to query the brokers and call [`Self::on_read`] for the deferred read.
+    pub fn is_read_due(&self, now: Instant, log: &EventLog) -> bool {
+        self.deferred_read.is_some_and(|due| {
+            due <= now
+                || log.last_event_number != self.published_event
+                || log.outcomes.back().map(|outcome| outcome.id) != self.published_outcome
+        })
     }
 
     /// Records that a broker has responded or has stopped.
@@ -107,10 +141,10 @@ impl SnapshotPublisher {
         self.wake = Some(wake);
     }
 
-    /// When the next snapshot is due. `None` if none is wanted or nothing has changed.
+    /// When the deferred read is due, or else the next snapshot. `None` if none is wanted or nothing has changed.
     pub fn due(&self) -> Option<Instant> {
         if !self.is_wanted {
-            return None;
+            return self.deferred_read;
         }
         let earliest = self.earliest_publish()?;
         let deadline = self.deadline.filter(|_| !self.pending_brokers.is_empty());
@@ -144,6 +178,8 @@ impl SnapshotPublisher {
 
     /// Publishes a snapshot and wakes the window.
     pub fn publish(&mut self, snapshot: Arc<ClusterSnapshot>) {
+        self.published_event = snapshot.event_number;
+        self.published_outcome = snapshot.outcomes.last().map(|outcome| outcome.id);
         self.snapshots.send_replace(snapshot);
         self.is_wanted = false;
         self.needs_settled_snapshot = std::mem::take(&mut self.changed);
@@ -159,6 +195,8 @@ impl SnapshotPublisher {
 
 #[cfg(test)]
 mod tests {
+    use klar_model::{CommandOutcome, CommandSuccess};
+
     use super::*;
 
     fn publisher() -> SnapshotPublisher {
@@ -219,6 +257,42 @@ mod tests {
         show.publish(Arc::default());
         show.mark_changed();
         assert_eq!(show.due(), None);
+    }
+
+    #[test]
+    fn a_deferred_read_delays_traffic_but_no_event_or_outcome() {
+        let mut publisher = publisher();
+        publisher.publish(Arc::default());
+        publisher.defer_read(IDLE_INTERVAL);
+        publisher.mark_changed();
+        let published = publisher.last_published.unwrap();
+        assert_eq!(publisher.due(), Some(published + IDLE_INTERVAL));
+
+        let mut log = EventLog::default();
+        assert!(!publisher.is_read_due(published, &log));
+        assert!(publisher.is_read_due(published + IDLE_INTERVAL, &log));
+
+        log.last_event_number = 1;
+        assert!(publisher.is_read_due(published, &log));
+
+        log.last_event_number = 0;
+        log.push_outcome(CommandOutcome {
+            id: CommandId(1),
+            result: Ok(CommandSuccess::default()),
+        });
+        assert!(publisher.is_read_due(published, &log));
+    }
+
+    #[test]
+    fn a_deferred_read_does_not_slow_another_reader() {
+        let mut publisher = publisher();
+        publisher.defer_read(IDLE_INTERVAL);
+        assert!(!publisher.has_deferred_read());
+
+        publisher.publish(Arc::default());
+        publisher.defer_read(IDLE_INTERVAL);
+        publisher.on_read(std::iter::empty());
+        assert!(!publisher.has_deferred_read());
     }
 
     fn is_due(publisher: &SnapshotPublisher) -> bool {

@@ -4,11 +4,14 @@
 //! snapshot requests the next one, so an idle window costs the brokers nothing.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use klar_model::{ClusterSnapshot, Command, CommandId, SnapshotFocus};
 use klar_source::{SnapshotSource, SourceCapabilities};
+use tokio::sync::mpsc::error::TrySendError;
 
 use crate::ClusterLink;
+use crate::link::{ClusterRequest, OWN_WINDOW, ViewerRequest};
 
 /// A window's view of the cluster in this process.
 #[derive(Debug, Clone)]
@@ -25,6 +28,16 @@ impl LiveSource {
 impl SnapshotSource for LiveSource {
     fn latest(&self) -> Arc<ClusterSnapshot> {
         self.link.latest()
+    }
+
+    fn peek_latest(&self) -> Arc<ClusterSnapshot> {
+        self.link.peek()
+    }
+
+    fn request_paced(&self, interval: Duration) -> bool {
+        let request = ClusterRequest::Viewer(OWN_WINDOW, ViewerRequest::PacedSnapshot(interval));
+        let sent = self.link.requests().try_send(request);
+        !matches!(sent, Err(TrySendError::Full(_)))
     }
 
     fn set_focus(&self, focus: SnapshotFocus) {
