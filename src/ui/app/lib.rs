@@ -64,6 +64,7 @@ use self::features::traffic::state::TrafficViewState;
 use self::features::transfers;
 pub use self::shell::clusters::MainWindow;
 pub use self::shell::clusters::saved::{ClusterConnectionConfig, SavedClusters};
+use self::shell::pacing::WindowPacer;
 use self::shell::playback::SnapshotPlayer;
 use self::shell::reopening::{LocationKeeper, sync_zoom};
 use self::shell::{actions, dialogs, views};
@@ -98,6 +99,8 @@ pub struct App {
     sent_focus: SnapshotFocus,
     sent_visible_rows: VisibleRows,
     clock: WindowClock,
+    /// `None` if every frame requests the next snapshot.
+    pacer: Option<WindowPacer>,
     /// The zone of local times; `None` is the machine's.
     local_zone: Option<TimeZone>,
     /// The view the window opened with. Kept until a snapshot shows whether the cluster is empty.
@@ -146,6 +149,7 @@ impl App {
                 received_at: Instant::now(),
                 opened_at: Instant::now(),
             },
+            pacer: None,
             local_zone: None,
             initial_view: None,
         }
@@ -274,8 +278,9 @@ impl App {
     }
 
     /// The newest snapshot, as the window shows it.
-    fn latest_snapshot(&mut self) -> Arc<ClusterSnapshot> {
-        let snapshot = self.schemas_topic.mark(self.source.latest());
+    fn latest_snapshot(&mut self, ctx: &egui::Context) -> Arc<ClusterSnapshot> {
+        let snapshot = self.read_source(ctx);
+        let snapshot = self.schemas_topic.mark(snapshot);
         let run = self
             .state
             .features
@@ -286,9 +291,10 @@ impl App {
     }
 
     fn draw_cluster(&mut self, ui: &mut egui::Ui) {
-        let snapshot = self.latest_snapshot();
+        let snapshot = self.latest_snapshot(ui.ctx());
         let now = self.now(&snapshot);
         let wall = self.wall_time(snapshot.time);
+        let rate_time = self.rate_time(wall);
         self.observe(ui.ctx(), now, wall, &snapshot);
         self.choose_initial_view(&snapshot);
         if self.is_live {
@@ -321,7 +327,7 @@ impl App {
             visible_rows: &mut visible_rows,
             now: past.map_or(now, |past| past.now),
             wall,
-            rate_time: past.map_or(wall, |past| past.recorded_wall_time),
+            rate_time: past.map_or(rate_time, |past| past.recorded_wall_time),
             abilities: past.map_or(self.source.abilities(), |past| past.source.abilities()),
             is_dark: ctx.theme() == egui::Theme::Dark,
             ctx: &ctx,
@@ -398,7 +404,8 @@ impl App {
             self.state.playback = self.state.playback.or(first.map(PlaybackPosition::at));
             return;
         }
-        self.history.observe_live(now, wall, snapshot);
+        let rate_time = self.rate_time(wall);
+        self.history.observe_live(now, rate_time, snapshot);
         self.request_animations.observe(wall, snapshot);
         let has_question = self.state.features.get::<WhatIfState>().is_active();
         if self.state.playback.is_none() && !has_question {

@@ -15,6 +15,7 @@ mod inspector_fold;
 pub mod lesson_return;
 mod nav;
 mod notices;
+pub(crate) mod pacing;
 pub mod playback;
 mod presenter;
 pub mod reopening;

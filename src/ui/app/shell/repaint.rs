@@ -1,5 +1,6 @@
-//! Decides when the window needs another frame although no snapshot and no input has arrived.
+//! Requests the next snapshot, and the frames that the window needs although no snapshot and no input has arrived.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use klar_base::wall_clock::WallTime;
@@ -8,6 +9,7 @@ use klar_query::replicas::has_session_countdown;
 use klar_query::source_profile::SourceProfile;
 use klar_widgets::share_diagram;
 
+use super::pacing::{ANIMATION_INTERVAL, ShownContent, WindowActivity, WindowPacer};
 use crate::context::state::ViewKey;
 use crate::features::cluster::what_if::state::WhatIfState;
 use crate::features::lessons::state::LessonController;
@@ -23,16 +25,76 @@ const CLOCK_FRAME_MS: u64 = 1_000;
 /// Repaint interval while clients only poll. Their next snapshot normally comes just before, and replaces that frame.
 const POLL_FRAME_MS: u64 = 1_100;
 
-/// Repaint interval while requests are animated.
-const ANIMATION_FRAME_MS: u64 = 33;
-
 /// Repaint interval while a lesson is executing a step.
 const LESSON_FRAME_MS: u64 = 100;
 
 /// Repaint interval while the lock of a record runs down at full speed.
 const LOCK_FRAME_MS: u64 = 100;
 
+/// Lanes request only a few offsets past the log end. At more records a second, a paced snapshot could lack the newest.
+const MAX_PACED_LANE_RATE: f64 = 50.0;
+
 impl App {
+    /// Requests only as many snapshots as the open view needs. Call before the first frame.
+    pub fn pace_snapshots(&mut self) {
+        self.pacer = Some(WindowPacer::default());
+    }
+
+    /// Returns the newest snapshot and requests the next one. Call once per frame.
+    pub(crate) fn read_source(&mut self, ctx: &egui::Context) -> Arc<ClusterSnapshot> {
+        if self.pacer.is_none() {
+            return self.source.latest();
+        }
+
+        let snapshot = self.source.peek_latest();
+        let wall = self.wall_time(snapshot.time);
+        let activity = WindowActivity {
+            content: self.shown_content(wall, &snapshot),
+            is_watched: ctx.input(|input| input.focused || input.pointer.has_pointer()),
+            has_input: ctx.input(|input| !input.raw.events.is_empty()),
+        };
+
+        if let Some(pacer) = &mut self.pacer {
+            pacer.observe(wall, &snapshot, activity);
+            if !pacer.request_next(|interval| self.source.request_paced(interval)) {
+                ctx.request_repaint_after(Duration::from_millis(SLOW_REPAINT_MS));
+            }
+        }
+        snapshot
+    }
+
+    fn shown_content(&self, wall: WallTime, snapshot: &ClusterSnapshot) -> ShownContent {
+        let state = &self.state;
+        let has_lanes = !self.sent_focus.lanes.is_empty();
+        let needs_every_change = state.presenter.is_on
+            || state.lesson.is_visible
+            || state.features.get::<WhatIfState>().is_active()
+            || snapshot.pace.paused
+            || snapshot.pace.slowdown > 1
+            || has_session_countdown(snapshot)
+            || has_lanes && self.history.rates(wall, snapshot).records_in > MAX_PACED_LANE_RATE;
+
+        match state.location.view {
+            _ if needs_every_change => ShownContent::EveryChange,
+            _ if has_lanes || !snapshot.consumer_output.is_empty() => ShownContent::Records,
+            ViewKey::Cluster | ViewKey::Topics | ViewKey::Traffic => ShownContent::Records,
+            ViewKey::Start
+            | ViewKey::Flow
+            | ViewKey::Groups
+            | ViewKey::Clients
+            | ViewKey::Storage
+            | ViewKey::Timeline
+            | ViewKey::Schemas
+            | ViewKey::Security => ShownContent::Numbers,
+        }
+    }
+
+    /// The time against which the newest snapshot's rates are measured.
+    pub(crate) fn rate_time(&self, wall: WallTime) -> WallTime {
+        let pacer = self.pacer.as_ref();
+        pacer.map_or(wall, |pacer| pacer.rate_time(wall))
+    }
+
     /// Requests another frame only while something on screen changes with time alone.
     pub(crate) fn schedule_repaint(&self, ctx: &egui::Context, wall: WallTime) {
         if self.state.playback.is_some() != self.past.current().is_some() {
@@ -45,31 +107,13 @@ impl App {
         if matches!(self.clock, WindowClock::Frozen) {
             return;
         }
-        let snapshot = self.source.latest();
-        let wires_shown = self.state.location.view == ViewKey::Cluster
-            && self.state.location.open_broker.is_none();
-        let flights = self
-            .past
-            .current()
-            .map_or(&self.request_animations, |past| &past.request_animations);
-        if self
-            .state
-            .playback
-            .is_some_and(|position| position.is_playing)
-        {
-            ctx.request_repaint_after(Duration::from_millis(ANIMATION_FRAME_MS));
-        }
-        if wires_shown && flights.is_animating() {
-            let pause = if self.state.preferences.reduce_motion {
-                SLOW_REPAINT_MS
-            } else {
-                ANIMATION_FRAME_MS
-            };
-            ctx.request_repaint_after(Duration::from_millis(pause));
-        }
+        let snapshot = self.source.peek_latest();
+        let (pacer, rate_time) = (self.pacer.as_ref(), self.rate_time(wall));
+        self.schedule_animation_repaint(ctx);
+
         let time_advances = self.is_live && !snapshot.pace.paused && !self.state.is_detached();
         if has_session_countdown(&snapshot) && time_advances {
-            ctx.request_repaint_after(Duration::from_millis(ANIMATION_FRAME_MS));
+            ctx.request_repaint_after(ANIMATION_INTERVAL);
         }
         if self.is_experiment_busy() {
             ctx.request_repaint_after(Duration::from_millis(LESSON_FRAME_MS));
@@ -85,9 +129,12 @@ impl App {
                 .topic_stats()
                 .iter()
                 .any(|tally| tally.has_countdown);
-        let settles = self.is_live && self.history.is_settling(wall, &snapshot);
-        if settles
-            || self.notices.has_expiring_notice()
+        if self.is_live && self.history.is_settling(rate_time, &snapshot) {
+            // While records flow, the next snapshot comes first and replaces this frame.
+            let interval = pacer.map_or(Duration::ZERO, WindowPacer::snapshot_interval);
+            ctx.request_repaint_after(interval + Duration::from_millis(SLOW_REPAINT_MS));
+        }
+        if self.notices.has_expiring_notice()
             || has_expiring_line(&self.state)
             || self.state.undo.is_some()
             || self.settings.has_pending_write()
@@ -99,10 +146,35 @@ impl App {
         let has_pointer = ctx.input(|input| input.pointer.has_pointer());
         // A remote cluster's lock counts down, and its rates fade between snapshots.
         let shows_clock = has_pointer || SourceProfile::of(&snapshot).guards_writes;
-        if self.is_live && self.history.rates(wall, &snapshot).requests > 0.0 {
+        if self.is_live && self.history.rates(rate_time, &snapshot).requests > 0.0 {
             ctx.request_repaint_after(Duration::from_millis(POLL_FRAME_MS));
         } else if shows_clock && time_advances {
             ctx.request_repaint_after(Duration::from_millis(CLOCK_FRAME_MS));
+        }
+    }
+
+    fn schedule_animation_repaint(&self, ctx: &egui::Context) {
+        let wires_shown = self.state.location.view == ViewKey::Cluster
+            && self.state.location.open_broker.is_none();
+        let flights = self
+            .past
+            .current()
+            .map_or(&self.request_animations, |past| &past.request_animations);
+        if self
+            .state
+            .playback
+            .is_some_and(|position| position.is_playing)
+        {
+            ctx.request_repaint_after(ANIMATION_INTERVAL);
+        }
+        if wires_shown && flights.is_animating() {
+            let pause = if self.state.preferences.reduce_motion {
+                Duration::from_millis(SLOW_REPAINT_MS)
+            } else {
+                let pacer = self.pacer.as_ref();
+                pacer.map_or(ANIMATION_INTERVAL, WindowPacer::animation_interval)
+            };
+            ctx.request_repaint_after(pause);
         }
     }
 

@@ -60,7 +60,8 @@ impl Desktop {
             // The receiver is gone once the test is over.
             let _ = ask.send(request.delay);
         });
-        let app = App::new(Box::new(LiveSource::new(cluster.link.clone())), None);
+        let mut app = App::new(Box::new(LiveSource::new(cluster.link.clone())), None);
+        app.pace_snapshots();
         app.repaint_on_updates(&ctx, Duration::ZERO);
         Desktop {
             source: LiveSource::new(cluster.link.clone()),

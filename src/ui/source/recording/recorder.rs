@@ -19,7 +19,7 @@ const SPARSE_US: u64 = 250_000;
 /// All snapshots are kept for this long before a notable event, in microseconds.
 const BEFORE_US: u64 = 1_000_000;
 /// All snapshots are kept for this long after a notable event, in microseconds.
-const AFTER_US: u64 = 3_000_000;
+pub const DENSE_AFTER_EVENT_US: u64 = 3_000_000;
 /// The most snapshots that are not yet kept or dropped.
 const MAX_PENDING: usize = 64;
 /// A snapshot that was seen this late indicates a gap in the recording. In microseconds.
@@ -130,14 +130,12 @@ impl SnapshotRecorder {
             *self = SnapshotRecorder::with_limits(self.max_age_us, self.max_bytes);
         }
         let known = self.newest.as_ref().unwrap_or(snapshot).event_number;
-        let new = snapshot.events.iter().rev();
-        let mut new = new.take_while(|event| event.number > known);
         let late_us = if late_us < LATE_US { 0 } else { late_us };
         self.pending.push_back(PendingSnapshot {
             snapshot: Arc::clone(snapshot),
             seen: WallTime(wall.0.saturating_sub_unsigned(late_us)),
             unseen_before: std::mem::replace(&mut self.unseen, late_us > 0),
-            has_notable_event: new.any(|event| is_notable(event)),
+            has_notable_event: has_notable_event_after(snapshot, known),
         });
         self.newest = Some(Arc::clone(snapshot));
     }
@@ -150,7 +148,7 @@ impl SnapshotRecorder {
         if one.has_notable_event {
             self.last_notable = Some(one.seen);
         }
-        let is_after = |notable_at: WallTime| one.seen.since_us(notable_at) <= AFTER_US;
+        let is_after = |notable_at: WallTime| one.seen.since_us(notable_at) <= DENSE_AFTER_EVENT_US;
         let near = self.last_notable.is_some_and(is_after)
             || self.pending.iter().any(|next| next.has_notable_event);
         let apart = |from: WallTime, to: WallTime| to.since_us(from) >= SPARSE_US;
@@ -189,6 +187,13 @@ impl SnapshotRecorder {
             }
         }
     }
+}
+
+/// Whether the snapshot has a fault, an election or another notable event after the one numbered `known`.
+pub fn has_notable_event_after(snapshot: &ClusterSnapshot, known: u64) -> bool {
+    let newest_first = snapshot.events.iter().rev();
+    let mut new = newest_first.take_while(|event| event.number > known);
+    new.any(|event| is_notable(event))
 }
 
 /// Whether all snapshots around this event should be kept.

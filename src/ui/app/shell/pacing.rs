@@ -1,0 +1,248 @@
+//! Decides how many snapshots and frames the window needs, from what it shows and whether somebody is watching.
+//!
+//! The intervals apply to steady traffic only: the cluster publishes events and outcomes at once. A hidden window draws no
+//! frames, and so requests no snapshots. This module has no clock; the time is passed in.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use klar_base::wall_clock::WallTime;
+use klar_model::{ClusterSnapshot, CommandId};
+use klar_source::recording::{DENSE_AFTER_EVENT_US, has_notable_event_after};
+
+/// The snapshot interval for records in a window that is being watched.
+const WATCHED_RECORDS_INTERVAL: Duration = Duration::from_millis(100);
+const BACKGROUND_RECORDS_INTERVAL: Duration = Duration::from_millis(250);
+/// The throughput curve has a point this often.
+const NUMBERS_INTERVAL: Duration = Duration::from_millis(500);
+
+pub const ANIMATION_INTERVAL: Duration = Duration::from_millis(33);
+const BACKGROUND_ANIMATION_INTERVAL: Duration = Duration::from_millis(66);
+
+/// How long the window takes every snapshot after input or the outcome of a command.
+const FULL_PACE_AFTER_ACTION_US: u64 = 1_000_000;
+/// If no snapshot follows within this time, the traffic has stopped.
+const MAX_SNAPSHOT_GAP_US: u64 = 750_000;
+
+/// The fastest-changing thing on screen.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ShownContent {
+    Numbers,
+    /// Single records or requests.
+    Records,
+    /// Something that must not skip a snapshot, such as a lesson.
+    EveryChange,
+}
+
+/// What the window is doing in one frame.
+#[derive(Debug, Clone, Copy)]
+pub struct WindowActivity {
+    pub content: ShownContent,
+    /// The window has the focus or the pointer.
+    pub is_watched: bool,
+    pub has_input: bool,
+}
+
+/// The pace of one cluster's snapshots and frames.
+#[derive(Debug, Default)]
+pub struct WindowPacer {
+    snapshot: Weak<ClusterSnapshot>,
+    received_at: WallTime,
+    last_event: u64,
+    last_outcome: Option<CommandId>,
+    full_pace_until: WallTime,
+    snapshot_interval: Duration,
+    is_watched: bool,
+    /// Whether the source has accepted a request with the current interval since the newest snapshot.
+    is_requested: bool,
+}
+
+impl WindowPacer {
+    /// Call at the start of every frame, with the newest snapshot.
+    pub fn observe(
+        &mut self,
+        wall: WallTime,
+        snapshot: &Arc<ClusterSnapshot>,
+        activity: WindowActivity,
+    ) {
+        if self.snapshot.as_ptr() != Arc::as_ptr(snapshot) {
+            self.on_new_snapshot(wall, snapshot);
+        }
+        if activity.has_input {
+            self.extend_full_pace(wall.plus_us(FULL_PACE_AFTER_ACTION_US));
+        }
+
+        let interval = match activity.content {
+            _ if wall < self.full_pace_until => Duration::ZERO,
+            ShownContent::EveryChange => Duration::ZERO,
+            ShownContent::Records if activity.is_watched => WATCHED_RECORDS_INTERVAL,
+            ShownContent::Records => BACKGROUND_RECORDS_INTERVAL,
+            ShownContent::Numbers => NUMBERS_INTERVAL,
+        };
+        self.is_requested &= interval == self.snapshot_interval;
+        self.snapshot_interval = interval;
+        self.is_watched = activity.is_watched;
+    }
+
+    fn on_new_snapshot(&mut self, wall: WallTime, snapshot: &Arc<ClusterSnapshot>) {
+        let outcome = snapshot.outcomes.last().map(|outcome| outcome.id);
+        if outcome != self.last_outcome {
+            self.extend_full_pace(wall.plus_us(FULL_PACE_AFTER_ACTION_US));
+        }
+        if has_notable_event_after(snapshot, self.last_event) {
+            self.extend_full_pace(wall.plus_us(DENSE_AFTER_EVENT_US));
+        }
+
+        self.snapshot = Arc::downgrade(snapshot);
+        self.received_at = wall;
+        self.last_event = snapshot.event_number;
+        self.last_outcome = outcome;
+        self.is_requested = false;
+    }
+
+    fn extend_full_pace(&mut self, until: WallTime) {
+        self.full_pace_until = self.full_pace_until.max(until);
+    }
+
+    /// Calls `request` with the snapshot interval, unless the source has that request already. Returns false if the source
+    /// refuses it.
+    pub fn request_next(&mut self, request: impl FnOnce(Duration) -> bool) -> bool {
+        self.is_requested = self.is_requested || request(self.snapshot_interval);
+        self.is_requested
+    }
+
+    /// Zero stands for every snapshot that the source can publish.
+    pub fn snapshot_interval(&self) -> Duration {
+        self.snapshot_interval
+    }
+
+    pub fn animation_interval(&self) -> Duration {
+        if self.is_watched || self.snapshot_interval.is_zero() {
+            ANIMATION_INTERVAL
+        } else {
+            BACKGROUND_ANIMATION_INTERVAL
+        }
+    }
+
+    /// The time against which rates are measured. It stands still while the next snapshot is expected, because a steady
+    /// rate would otherwise sag between two snapshots.
+    pub fn rate_time(&self, wall: WallTime) -> WallTime {
+        if wall.since_us(self.received_at) < MAX_SNAPSHOT_GAP_US {
+            self.received_at
+        } else {
+            wall
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_base::ids::Time;
+    use klar_model::{ClusterEvent, CommandOutcome, CommandSuccess, EventKind};
+
+    use super::*;
+
+    const BACKGROUND: WindowActivity = WindowActivity {
+        content: ShownContent::Numbers,
+        is_watched: false,
+        has_input: false,
+    };
+    const CLICK: WindowActivity = WindowActivity {
+        has_input: true,
+        ..BACKGROUND
+    };
+
+    fn ms(ms: i64) -> WallTime {
+        WallTime::from_ms(ms)
+    }
+
+    fn intervals_ms(pacer: &WindowPacer) -> [u128; 2] {
+        [pacer.snapshot_interval(), pacer.animation_interval()].map(|interval| interval.as_millis())
+    }
+
+    #[test]
+    fn the_pace_follows_the_content_and_the_focus() {
+        for (content, is_watched, expected) in [
+            (ShownContent::Numbers, true, [500, 33]),
+            (ShownContent::Records, true, [100, 33]),
+            (ShownContent::Records, false, [250, 66]),
+            (ShownContent::EveryChange, false, [0, 33]),
+        ] {
+            let activity = WindowActivity {
+                content,
+                is_watched,
+                has_input: false,
+            };
+            let mut pacer = WindowPacer::default();
+            pacer.observe(ms(0), &Arc::default(), activity);
+            assert_eq!(intervals_ms(&pacer), expected, "{activity:?}");
+        }
+    }
+
+    #[test]
+    fn input_outcomes_and_faults_bring_the_full_pace_for_a_while() {
+        let outcome = ClusterSnapshot {
+            outcomes: vec![CommandOutcome {
+                id: CommandId(1),
+                result: Ok(CommandSuccess::default()),
+            }],
+            ..ClusterSnapshot::default()
+        };
+        let fault = ClusterSnapshot {
+            event_number: 1,
+            events: vec![Arc::new(ClusterEvent {
+                number: 1,
+                time: Time(0),
+                broker: None,
+                kind: EventKind::BrokerKilled {
+                    cause: String::new(),
+                },
+            })],
+            ..ClusterSnapshot::default()
+        };
+
+        for (snapshot, activity, end_ms) in [
+            (ClusterSnapshot::default(), CLICK, 1_000),
+            (outcome, BACKGROUND, 1_000),
+            (fault.clone(), BACKGROUND, 3_000),
+            (fault, CLICK, 3_000),
+        ] {
+            let mut pacer = WindowPacer::default();
+            pacer.observe(ms(0), &Arc::new(snapshot.clone()), activity);
+            pacer.observe(ms(end_ms - 1), &Arc::new(snapshot.clone()), BACKGROUND);
+            assert_eq!(intervals_ms(&pacer), [0, 33]);
+
+            pacer.observe(ms(end_ms), &Arc::new(snapshot), BACKGROUND);
+            assert_eq!(intervals_ms(&pacer), [500, 66]);
+        }
+    }
+
+    #[test]
+    fn a_request_is_repeated_only_after_a_refusal_a_snapshot_or_a_new_interval() {
+        let [first, second] = [(); 2].map(|()| Arc::new(ClusterSnapshot::default()));
+        let mut pacer = WindowPacer::default();
+        for (snapshot, activity, is_accepted, expected) in [
+            (&first, BACKGROUND, false, Some(NUMBERS_INTERVAL)),
+            (&first, BACKGROUND, true, Some(NUMBERS_INTERVAL)),
+            (&first, BACKGROUND, true, None),
+            (&second, BACKGROUND, true, Some(NUMBERS_INTERVAL)),
+            (&second, CLICK, true, Some(Duration::ZERO)),
+        ] {
+            let mut requested = None;
+            pacer.observe(ms(0), snapshot, activity);
+            pacer.request_next(|interval| {
+                requested = Some(interval);
+                is_accepted
+            });
+            assert_eq!(requested, expected);
+        }
+    }
+
+    #[test]
+    fn rates_fall_only_once_a_snapshot_is_overdue() {
+        let mut pacer = WindowPacer::default();
+        pacer.observe(ms(1_000), &Arc::default(), BACKGROUND);
+        assert_eq!(pacer.rate_time(ms(1_600)), ms(1_000));
+        assert_eq!(pacer.rate_time(ms(1_750)), ms(1_750));
+    }
+}
