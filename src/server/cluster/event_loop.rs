@@ -191,7 +191,7 @@ impl ClusterLoop {
         self.collect_events();
         loop {
             self.brokers
-                .allow_rest_if_healthy(self.iteration_time, self.focus.counters);
+                .allow_rest_if_healthy(self.iteration_time, self.publisher.are_counters_read());
             let due = self.next_due();
             let timer = tokio::time::sleep_until(due.unwrap_or_else(Instant::now));
             tokio::select! {

@@ -137,6 +137,11 @@ impl SnapshotPublisher {
         self.counters_watched = watched;
     }
 
+    /// A hidden window keeps its focus, but reads no snapshots.
+    pub fn are_counters_read(&self) -> bool {
+        self.counters_watched && (self.is_wanted || self.has_deferred_read())
+    }
+
     pub fn on_update(&mut self, wake: Box<dyn Fn() + Send + Sync>) {
         self.wake = Some(wake);
     }
