@@ -33,7 +33,7 @@ help:
 	@echo 'make clients  install foreign Kafka clients and run them all against klar (ARGS=franz for one of them)'
 	@echo 'make compare  the same requests to klar and Apache Kafka, answers compared field by field (MINUTES=3)'
 	@echo 'make failover what is acked while brokers die for ten minutes (SECONDS=600)'
-	@echo 'make failover-time  how long Java, librdkafka and franz-go wait when a leader is killed (ROUNDS=9)'
+	@echo 'make failover-time  how long Java, librdkafka and franz-go wait when a leader is killed (ROUNDS=9; REST=60 idles before each kill)'
 	@echo 'make soak     groups of foreign clients while brokers and members die, for an hour (SECONDS=3600)'
 	@echo 'make slow-motion a failover at 1/100 of its speed, step by step, for a minute'
 	@echo 'make resets   time and memory of a hundred resets in a row (ROUNDS=1000)'
@@ -117,7 +117,8 @@ failover: build-packages
 	  failover::for_the_given_time -- --ignored --exact --nocapture
 
 failover-time: build-packages
-	KLAR_FAILOVER_ROUNDS=$(or $(ROUNDS),9) cargo test --release --locked --no-default-features --test clients \
+	KLAR_FAILOVER_ROUNDS=$(or $(ROUNDS),9) KLAR_FAILOVER_REST_SECONDS=$(or $(REST),0) \
+	  cargo test --release --locked --no-default-features --test clients \
 	  failover_time::with_default_settings -- --ignored --exact --nocapture
 
 soak: build-packages

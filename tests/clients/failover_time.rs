@@ -3,8 +3,12 @@
 //! Java, librdkafka and franz-go each write 20 records a second to every partition of a topic in which each broker leads
 //! one. A round kills the controller once and another broker once. The time runs from the kill to the acknowledgement
 //! of the first record sent after it.
+//!
+//! With `REST=60`, the cluster gets no write and no command for that many seconds before each kill. The producers stay
+//! connected, and send again within 50 ms of the kill command's return, as they do without a rest.
 
 use std::collections::BTreeMap;
+use std::io::Write;
 use std::process::{Child, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
@@ -30,6 +34,8 @@ type WaitSamples = BTreeMap<(&'static str, String), Vec<u64>>;
 fn with_default_settings() {
     let rounds = std::env::var("KLAR_FAILOVER_ROUNDS").expect("KLAR_FAILOVER_ROUNDS");
     let rounds: usize = rounds.parse().expect("rounds");
+    let rest = std::env::var("KLAR_FAILOVER_REST_SECONDS");
+    let rest = Duration::from_secs(rest.map_or(0, |text| text.parse().expect("REST in seconds")));
     let settings = ["leader.imbalance.check.interval.seconds=1"];
     let klar = ClusterUnderTest::start(TOPIC, BROKERS, &settings);
     ClientDriver::for_client("franz").create(&klar, TOPIC, BROKERS);
@@ -42,7 +48,7 @@ fn with_default_settings() {
         wait_for_preferred_leaders(&klar);
         // The growing extra time keeps the kills out of step with the clients' timers.
         std::thread::sleep(SETTLE_TIME + Duration::from_millis(kill as u64 * 370 % 1_000));
-        measure_kill(&klar, &producers, kill % 2 == 0, &mut samples);
+        measure_kill(&klar, &producers, kill % 2 == 0, rest, &mut samples);
     }
     for ((killed, what), mut all) in samples {
         all.sort_unstable();
@@ -56,6 +62,7 @@ fn measure_kill(
     klar: &ClusterUnderTest,
     producers: &[SteadyProducer],
     kill_controller: bool,
+    rest: Duration,
     samples: &mut WaitSamples,
 ) {
     let snapshot = klar.snapshot();
@@ -63,8 +70,15 @@ fn measure_kill(
     let partitions = partitions_of(&snapshot, TOPIC);
     let partition = partitions.iter().position(is_victim).expect("all lead");
     let victim = &partitions[partition]["leader"];
+
+    // The victim is chosen before the rest, because a snapshot could wake the brokers.
+    if !rest.is_zero() {
+        send_to_all(producers, "pause\n");
+        std::thread::sleep(rest);
+    }
     klar.ctl_ok(&["kill", &victim.to_string()]);
     let down_us = now_us();
+    send_to_all(producers, "resume\n");
     let acks = producers.iter().map(|one| one.acks_until_resumed(down_us));
     let acks: Vec<_> = acks.collect();
 
@@ -92,6 +106,13 @@ fn measure_kill(
         add(what, longest.expect("it has resumed"));
     }
     klar.ctl_ok(&["restart", &victim.to_string()]);
+}
+
+fn send_to_all(producers: &[SteadyProducer], line: &str) {
+    for producer in producers {
+        let mut stdin = producer.process.stdin.as_ref().expect("stdin is piped");
+        stdin.write_all(line.as_bytes()).expect("the producer runs");
+    }
 }
 
 fn last_event_us(snapshot: &Value, kind: &str) -> u64 {

@@ -10,13 +10,18 @@ import org.apache.kafka.common.serialization.StringSerializer;
 
 public class Steady {
     static final long INTERVAL_MS = 50;
+    static volatile boolean paused;
 
     static long nowMicros() {
         return ChronoUnit.MICROS.between(Instant.EPOCH, Instant.now());
     }
 
+    /** Until then, the lines `pause` and `resume` stop and restart the steady producer. */
     static void exitWhenInputEnds() {
-        new Scanner(System.in).hasNextLine();
+        var input = new Scanner(System.in);
+        while (input.hasNextLine()) {
+            paused = input.nextLine().equals("pause");
+        }
         System.exit(0);
     }
 
@@ -25,7 +30,7 @@ public class Steady {
         var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer());
         new Thread(Steady::exitWhenInputEnds).start();
         while (true) {
-            for (int partition = 0; partition < Integer.parseInt(arguments[2]); partition++) {
+            for (int partition = 0; !paused && partition < Integer.parseInt(arguments[2]); partition++) {
                 String sent = partition + " " + nowMicros();
                 producer.send(
                         new ProducerRecord<>(arguments[1], partition, null, "steady"),

@@ -1,5 +1,6 @@
 """A steady producer by librdkafka with its default settings. See ../README.md."""
 
+import os
 import select
 import sys
 import time
@@ -21,8 +22,14 @@ def report(sent_us, error, message):
 if __name__ == "__main__":
     bootstrap, topic, partitions, *settings = sys.argv[1:]
     producer = Producer({"bootstrap.servers": bootstrap} | dict(setting.split("=") for setting in settings))
-    while not select.select([sys.stdin], [], [], 0)[0]:
-        for partition in range(int(partitions)):
+    paused = False
+    while True:
+        if select.select([sys.stdin], [], [], 0)[0]:
+            # A buffered read could hide a second line from select.
+            if not (commands := os.read(sys.stdin.fileno(), 4096)):
+                break
+            paused = commands.endswith(b"pause\n")
+        for partition in range(0 if paused else int(partitions)):
             producer.produce(topic, "steady", partition=partition, on_delivery=partial(report, now_us()))
         until = time.monotonic() + INTERVAL_S
         while (left := until - time.monotonic()) > 0:

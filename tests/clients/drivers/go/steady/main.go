@@ -2,12 +2,13 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"fmt"
-	"io"
 	"os"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -22,11 +23,17 @@ func main() {
 	if err != nil {
 		panic(err)
 	}
+	var paused atomic.Bool
 	go func() {
-		_, _ = io.Copy(io.Discard, os.Stdin)
+		for input := bufio.NewScanner(os.Stdin); input.Scan(); {
+			paused.Store(input.Text() == "pause")
+		}
 		os.Exit(0)
 	}()
 	for range time.Tick(interval) {
+		if paused.Load() {
+			continue
+		}
 		for partition := range int32(partitions) {
 			sent := time.Now().UnixMicro()
 			record := &kgo.Record{Topic: topic, Partition: partition, Value: []byte("steady")}
