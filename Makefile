@@ -19,10 +19,12 @@ LINTS := $(if $(DENY_WARNINGS),-Dwarnings,--cap-lints=warn)
 TEST_BUILD = RUSTC_WORKSPACE_WRAPPER=$$(cargo clippy --version >/dev/null 2>&1 && echo clippy-driver) CLIPPY_ARGS=$(LINTS) \
   CARGO_INCREMENTAL=$(or $(CARGO_INCREMENTAL),0) CARGO_PROFILE_DEV_DEBUG=$(or $(CARGO_PROFILE_DEV_DEBUG),false)
 
-.PHONY: help run test test-build check check-targets pictures sim plant clients compare failover failover-time soak slow-motion resets bench frames fuzz manual looks screenshots dist licences cargo build-packages
+.PHONY: help run install uninstall test test-build check check-targets pictures sim plant clients compare failover failover-time soak slow-motion resets bench frames fuzz manual looks screenshots dist licences cargo build-packages
 
 help:
-	@echo 'make run      build klar and open the window (without a display: serve)'
+	@echo 'make run      build an unoptimised klar and open the window (without a display: serve)'
+	@echo 'make install  build the faster release, and install it with its desktop entry (PREFIX=~/.local)'
+	@echo 'make uninstall  remove it again, and keep records and settings'
 	@echo 'make test     formatting, clippy, tidy rules and every test'
 	@echo 'make check    type-check the headless build, planted bugs, benchmarks and fuzz targets, and package the crates'
 	@echo 'make check-targets  type-check klar and its tests for Windows and macOS'
@@ -59,7 +61,20 @@ run: build-packages
 	@$(if $(HAS_DISPLAY),.ci/packages $(WINDOW_PACKAGES),true)
 	cargo build --locked --config .cargo/run.toml --target-dir "$(TARGET_DIR)"
 	@cd "$(TARGET_DIR)" && mkdir -p quick && rm -f quick/klar && cp debug/klar quick/
+	@echo 'Built the unoptimised klar. For daily use, `make install` builds the release, which needs much less CPU.' >&2
 	"$(TARGET_DIR)/quick/klar" $(ARGS)
+
+# KLAR_BIN names an existing program, and skips the build.
+BUILD_RELEASE = $(if $(KLAR_BIN),,cargo build --release --locked --bin klar --target-dir "$(TARGET_DIR)")
+RELEASE_PROGRAM = $(or $(KLAR_BIN),$(TARGET_DIR)/release/klar)
+
+install: $(if $(KLAR_BIN),,build-packages)
+	@$(if $(HAS_DISPLAY),.ci/packages $(WINDOW_PACKAGES),true)
+	$(BUILD_RELEASE)
+	@dist/install "$(RELEASE_PROGRAM)"
+
+uninstall:
+	@dist/install --remove
 
 test: build-packages
 	@cargo fmt --version >/dev/null 2>&1 && cargo clippy --version >/dev/null 2>&1 || rustup component add rustfmt clippy \

@@ -25,6 +25,7 @@ mod groups;
 #[path = "../../src/records/registry/tests/http_call.rs"]
 mod http_call;
 mod image_logins;
+mod install;
 mod interception;
 mod interrupted;
 mod key_placement;
