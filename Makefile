@@ -39,7 +39,7 @@ help:
 	@echo 'make soak     groups of foreign clients while brokers and members die, for an hour (SECONDS=3600)'
 	@echo 'make slow-motion a failover at 1/100 of its speed, step by step, for a minute'
 	@echo 'make resets   time and memory of a hundred resets in a row (ROUNDS=1000)'
-	@echo 'make bench    speed as ratios against an ideal sink'
+	@echo 'make bench    speed as ratios against an ideal sink (ARGS=footprint: the cost of leaving klar running)'
 	@echo 'make frames   what a frame of the window costs, in milliseconds'
 	@echo 'make fuzz     every fuzz target (SECONDS=600 each)'
 	@echo 'make dist     every package to download, checked, in target/dist (ARGS=deb for one of them)'
@@ -149,8 +149,9 @@ resets: build-packages
 	  embedded::resets_in_a_row -- --ignored --exact --nocapture
 
 bench: build-packages
-	cargo build --release --locked --no-default-features --bin klar
-	KLAR_BIN="$(TARGET_DIR)/release/klar" cargo run --release --locked --manifest-path tests/bench/Cargo.toml -- $(ARGS)
+	@.ci/packages xvfb=Xvfb openbox xdotool $(WINDOW_PACKAGES) || echo 'warning: the benchmark of the window will fail.' >&2
+	$(BUILD_RELEASE)
+	KLAR_BIN="$(RELEASE_PROGRAM)" cargo run --release --locked --manifest-path tests/bench/Cargo.toml -- $(ARGS)
 
 frames: build-packages
 	cargo test --release --locked -p klar-app --test window frame_cost -- --include-ignored --nocapture --test-threads 1

@@ -9,6 +9,7 @@ use crate::attached;
 use crate::compaction;
 use crate::cpu;
 use crate::filter;
+use crate::footprint;
 use crate::groups;
 use crate::load::{self, LoadTarget};
 use crate::raw::RawConnection;
@@ -106,7 +107,14 @@ const BENCHMARKS: &[(&str, BenchFunction)] = &[
     ("ack latency", latency),
     ("replicated ack latency", replicated::latency),
     ("start and idle", start_and_idle),
-    ("three brokers start and idle", replicated::start_and_idle),
+    ("footprint: three brokers start", footprint::start),
+    ("footprint: a small idle cluster", |bench| {
+        footprint::idle(bench, &footprint::SMALL_CLUSTER)
+    }),
+    ("footprint: a large idle cluster", |bench| {
+        footprint::idle(bench, &footprint::LARGE_CLUSTER)
+    }),
+    ("footprint: the demo in a window", footprint::demo),
     ("memory per connection", connection_memory),
     ("10,000 partitions", many_partitions),
     ("10,000 connections", many_connections),

@@ -5,13 +5,15 @@
 use std::io;
 use std::path::Path;
 use std::process::{Child, Command};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::benchmarks::{
     BenchConfig, BenchGoal, BenchResult, TOPIC, error_text, median, print_pair,
 };
+use crate::footprint::IDLE_PARTITIONS;
 use crate::raw::RawConnection;
 use crate::server::BenchServer;
+use crate::usage::{ProcessUsage, SETTLE_TIME};
 use crate::{filter, replicated};
 
 const RECORDS: u64 = 2_000_000;
@@ -26,12 +28,6 @@ const SEARCHES: [(&str, &str, f64); 3] = [
     ),
     ("text search", ORDER_ID, 0.25),
 ];
-
-/// The group adds the 50 of `__consumer_offsets`.
-const IDLE_PARTITIONS: i32 = 26;
-/// The group's first rebalance ends within this time.
-const SETTLING: Duration = Duration::from_secs(7);
-const IDLE_ROUND: Duration = Duration::from_secs(20);
 
 pub fn searches(bench: &BenchConfig) -> BenchResult {
     let dir = bench.dir.join("server");
@@ -107,13 +103,9 @@ fn measure_idle_cluster(bench: &BenchConfig, server: &BenchServer) -> io::Result
         .args(["-q", "-b", &server.bootstrap, "-G", "idle", TOPIC])
         .spawn()
         .map_err(|error| io::Error::other(format!("cannot run kcat: {error}")))?;
-    std::thread::sleep(SETTLING);
+    std::thread::sleep(SETTLE_TIME);
 
-    let rounds = (0..bench.rounds).map(|_| {
-        let (begun, before) = (Instant::now(), server.cpu()?);
-        std::thread::sleep(IDLE_ROUND);
-        Ok((server.cpu()? - before).div_duration_f64(begun.elapsed()) * 100.0)
-    });
+    let rounds = (0..bench.rounds).map(|_| Ok(ProcessUsage::measure(server.pid())?.core_percent));
     let percents: io::Result<Vec<f64>> = rounds.collect();
 
     if let Some(status) = consumer.try_wait()? {

@@ -104,6 +104,22 @@ pub fn produce(target: &LoadTarget, count: u64, size: usize) -> Result<Duration,
     produce_with(target, count, size, &[])
 }
 
+/// Sends one record with a new producer, and returns when it was acknowledged.
+pub fn first_ack(target: &LoadTarget) -> Result<Instant, String> {
+    let settings = [
+        ("bootstrap.servers", target.bootstrap),
+        ("acks", target.acks),
+    ];
+    let client = RdKafkaClient::producer(&settings)?;
+    let topic = client.topic(target.topic);
+    send(&client, topic, 0, &[], b"first", ptr::null_mut())?;
+    wait_acked(&client, 1)?;
+
+    let acked_at = Instant::now();
+    unsafe { c::rd_kafka_topic_destroy(topic) };
+    Ok(acked_at)
+}
+
 /// Like [`produce`], with further settings of the producer.
 pub fn produce_with(
     target: &LoadTarget,

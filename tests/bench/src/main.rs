@@ -6,6 +6,7 @@
 //!     make bench ARGS="produce latency"  only measures whose name contains one of these words
 //!     make bench ARGS="compaction --updates 1000000"  a tenth of the updates that compaction is measured with
 //!     make bench ARGS="share --share-records 100000"  fewer records for share groups
+//!     make bench ARGS=footprint KLAR_BIN=target/quick/klar  what an existing program costs while it is left running
 //!
 //! It fails when something does not work, never because something is slow.
 
@@ -15,7 +16,9 @@ mod attached;
 mod benchmarks;
 mod compaction;
 mod cpu;
+mod demo_window;
 mod filter;
+mod footprint;
 mod groups;
 mod load;
 mod raw;
@@ -26,6 +29,7 @@ mod sink;
 mod tls;
 mod tracing;
 mod transactions;
+mod usage;
 
 use std::path::PathBuf;
 

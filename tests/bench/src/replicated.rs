@@ -1,16 +1,14 @@
 //! Benchmarks three brokers against an ideal chain of three sinks: every record is stored three times before it is
 //! acknowledged.
 
-use std::time::{Duration, Instant};
-
 use crate::apache::ApacheCluster;
 use crate::benchmarks::{
     BenchConfig, BenchGoal, BenchResult, RecordLoad, TOPIC, ThroughputRounds, ack_latency,
-    error_text, median, print_pair, produce, produce_rounds, warm_free_memory,
+    error_text, produce, produce_rounds, warm_free_memory,
 };
-use crate::load::{self, LoadTarget};
+use crate::load::LoadTarget;
 use crate::raw::RawConnection;
-use crate::server::{BenchServer, ServerKind, ServerSpec};
+use crate::server::{ServerKind, ServerSpec};
 use crate::sink;
 
 pub const KLAR: ServerSpec = ServerSpec {
@@ -26,11 +24,6 @@ const SYNCED_CHAIN: ServerSpec = ServerSpec {
     kind: ServerKind::SyncedIdeal,
     brokers: 3,
 };
-
-/// How long a cluster that has just become ready needs to go idle.
-const SETTLING: Duration = Duration::from_secs(2);
-/// How long the idle cluster is measured.
-const IDLE_ROUND: Duration = Duration::from_secs(10);
 
 /// Produces with acks=all. The goals apply to the chain that syncs; the other shows what the disk costs.
 pub fn throughput(bench: &BenchConfig, name: &str, records: RecordLoad) -> BenchResult {
@@ -87,42 +80,4 @@ pub fn against_apache(bench: &BenchConfig, loads: [(&str, RecordLoad); 2]) -> Be
 
 pub fn latency(bench: &BenchConfig) -> BenchResult {
     ack_latency(bench, [KLAR, SYNCED_CHAIN], "3 replicas: ack")
-}
-
-/// How soon three brokers serve, and what they cost with a topic nobody uses.
-pub fn start_and_idle(bench: &BenchConfig) -> BenchResult {
-    let (mut ready, mut acked) = (Vec::new(), Vec::new());
-    let (mut resident, mut cpu) = (Vec::new(), Vec::new());
-    for _ in 0..bench.rounds {
-        let begun = Instant::now();
-        let server =
-            BenchServer::start_fresh(KLAR, &bench.dir.join("server")).map_err(error_text)?;
-        ready.push(server.ready_after.as_secs_f64() * 1000.0);
-        server.make_topic(TOPIC).map_err(error_text)?;
-        load::produce(&server.target(TOPIC), 1, 1)?;
-        acked.push(begun.elapsed().as_secs_f64() * 1000.0);
-        std::thread::sleep(SETTLING);
-        let before = server.cpu().map_err(error_text)?;
-        std::thread::sleep(IDLE_ROUND);
-        let used = server.cpu().map_err(error_text)? - before;
-        cpu.push(used.as_secs_f64() / IDLE_ROUND.as_secs_f64() * 100.0);
-        resident.push(server.resident_all().map_err(error_text)? as f64 / (1 << 20) as f64);
-        server.discard();
-    }
-    let rows = [
-        ("start to ready line", "ms", ready, BenchGoal::AtMost(250.0)),
-        ("start to first acks=all", "ms", acked, BenchGoal::Nothing),
-        ("resident, idle", "MiB", resident, BenchGoal::AtMost(60.0)),
-        ("idle", "% of a core", cpu, BenchGoal::AtMost(1.0)),
-    ];
-    for (name, unit, taken, wanted) in rows {
-        print_pair(
-            &format!("3 brokers: {name}"),
-            unit,
-            median(taken),
-            None,
-            wanted,
-        );
-    }
-    Ok(())
 }

@@ -227,7 +227,7 @@ impl Drop for BenchServer {
     }
 }
 
-fn log_file(kind: ServerKind) -> io::Result<fs::File> {
+pub fn log_file(kind: ServerKind) -> io::Result<fs::File> {
     let path = std::env::temp_dir().join(format!("klar-bench-{kind:?}.log").to_lowercase());
     fs::File::create(path)
 }

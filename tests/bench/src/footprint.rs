@@ -1,0 +1,133 @@
+//! What it costs to start klar and to leave it running: idle brokers, and the cars demo with the window in several
+//! states. The goals are those of a release build.
+
+use std::io;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use crate::benchmarks::{
+    BenchConfig, BenchGoal, BenchResult, TOPIC, error_text, median, print_pair,
+};
+use crate::demo_window::DemoWindow;
+use crate::raw::RawConnection;
+use crate::server::BenchServer;
+use crate::usage::{ProcessUsage, SETTLE_TIME};
+use crate::{load, replicated};
+
+pub const IDLE_PARTITIONS: i32 = 26;
+/// A start is short and varies much, so each round has several.
+const STARTS_PER_ROUND: usize = 5;
+/// With the first row's settle time, this lets the groups form and the notice about the start file disappear.
+const DEMO_WARM_UP_TIME: Duration = Duration::from_secs(4);
+/// The window finishes its transitions in this time. The demo keeps writing, so its brokers never rest.
+const WINDOW_SETTLE_TIME: Duration = Duration::from_secs(2);
+
+type WindowStep = fn(&DemoWindow) -> io::Result<()>;
+
+/// Each row's name, the step that leads there from the row before, and its goal in percent of a core.
+const WINDOW_STATES: [(&str, WindowStep, Option<f64>); 4] = [
+    ("in Groups", |window| window.show("4", "groups"), Some(5.0)),
+    (
+        "in Cluster",
+        |window| window.show("2", "cluster"),
+        Some(15.0),
+    ),
+    ("in Cluster, no focus", DemoWindow::unfocus, None),
+    ("minimised", DemoWindow::minimise, Some(2.0)),
+];
+
+fn print_median(name: &str, unit: &str, rounds: Vec<f64>, limit: Option<f64>) {
+    let goal = limit.map_or(BenchGoal::Nothing, BenchGoal::AtMost);
+    print_pair(name, unit, median(rounds), None, goal);
+}
+
+/// The time to the first acknowledgement includes creating the topic and starting a librdkafka producer.
+pub fn start(bench: &BenchConfig) -> BenchResult {
+    let (mut ready, mut acked) = (Vec::new(), Vec::new());
+    for _ in 0..bench.rounds * STARTS_PER_ROUND {
+        let begun = Instant::now();
+        let server = bench.fresh(replicated::KLAR)?;
+        let acked_at = load::first_ack(&server.target(TOPIC))?;
+        acked.push((acked_at - begun).as_secs_f64() * 1000.0);
+        ready.push(server.ready_after.as_secs_f64() * 1000.0);
+        server.discard();
+    }
+
+    print_median("3 brokers: start to ready line", "ms", ready, Some(250.0));
+    print_median("3 brokers: start to first acks=all", "ms", acked, None);
+    Ok(())
+}
+
+/// Three brokers with empty topics of three replicas and no client, and their goals.
+pub struct IdleCluster {
+    name: &'static str,
+    partitions_per_topic: &'static [i32],
+    max_core_percent: Option<f64>,
+    max_wakeups_per_second: Option<f64>,
+    max_resident_mib: Option<f64>,
+}
+
+pub const SMALL_CLUSTER: IdleCluster = IdleCluster {
+    name: "idle, 26 partitions",
+    partitions_per_topic: &[IDLE_PARTITIONS],
+    max_core_percent: Some(0.2),
+    max_wakeups_per_second: Some(20.0),
+    max_resident_mib: Some(60.0),
+};
+
+pub const LARGE_CLUSTER: IdleCluster = IdleCluster {
+    name: "idle, 10,000 partitions",
+    partitions_per_topic: &[1_000; 10],
+    max_core_percent: Some(1.0),
+    max_wakeups_per_second: None,
+    max_resident_mib: None,
+};
+
+pub fn idle(bench: &BenchConfig, cluster: &IdleCluster) -> BenchResult {
+    let (mut cpu, mut wakeups, mut resident) = (Vec::new(), Vec::new(), Vec::new());
+    for _ in 0..bench.rounds {
+        let server = start_idle(bench, cluster).map_err(error_text)?;
+        sleep(SETTLE_TIME);
+
+        let usage = ProcessUsage::measure(server.pid()).map_err(error_text)?;
+        cpu.push(usage.core_percent);
+        wakeups.push(usage.wakeups_per_second);
+        resident.push(server.resident_all().map_err(error_text)? as f64 / (1 << 20) as f64);
+        server.discard();
+    }
+
+    let name = cluster.name;
+    print_median(name, "% of a core", cpu, cluster.max_core_percent);
+    print_median(name, "wake-ups/s", wakeups, cluster.max_wakeups_per_second);
+    print_median(name, "MiB resident", resident, cluster.max_resident_mib);
+    Ok(())
+}
+
+fn start_idle(bench: &BenchConfig, cluster: &IdleCluster) -> io::Result<BenchServer> {
+    let server = BenchServer::start_fresh(replicated::KLAR, &bench.dir.join("server"))?;
+    let mut connection = RawConnection::open(&server.bootstrap)?;
+    for (number, partitions) in cluster.partitions_per_topic.iter().enumerate() {
+        connection.create_topic(&format!("idle-{number}"), *partitions, 3)?;
+    }
+    Ok(server)
+}
+
+pub fn demo(bench: &BenchConfig) -> BenchResult {
+    let mut percents = WINDOW_STATES.map(|_| Vec::new());
+    for _ in 0..bench.rounds {
+        let window = DemoWindow::open(&bench.dir.join("home")).map_err(error_text)?;
+        sleep(DEMO_WARM_UP_TIME);
+
+        for ((_, step, _), rounds) in WINDOW_STATES.iter().zip(&mut percents) {
+            step(&window).map_err(error_text)?;
+            sleep(WINDOW_SETTLE_TIME);
+            let usage = ProcessUsage::measure(window.pid()).map_err(error_text)?;
+            rounds.push(usage.core_percent);
+        }
+    }
+
+    for ((name, _, limit), rounds) in WINDOW_STATES.into_iter().zip(percents) {
+        print_median(&format!("demo {name}"), "% of a core", rounds, limit);
+    }
+    Ok(())
+}
