@@ -21,8 +21,8 @@ use klar_widgets::theme;
 use crate::harness::SIZES;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The number of inter-broker requests in about five idle seconds.
-const IDLE_REQUESTS: u64 = 60;
+/// Twice this time covers the brokers' idle traffic before a rest, and the round of requests after it.
+const IDLE_TIME: Duration = Duration::from_secs(5);
 
 /// A desktop with one window.
 struct Desktop {
@@ -126,7 +126,7 @@ impl Desktop {
 
     /// Draws the requested frames until the snapshot passes the test.
     fn wait_until(&mut self, what: &str, test: impl Fn(&ClusterSnapshot) -> bool) {
-        self.run_until(what, |desktop| test(&desktop.source.latest()));
+        self.run_until(what, |desktop| test(&desktop.source.peek_latest()));
     }
 
     /// The number of inter-broker requests so far, as reported to `klar ctl`.
@@ -141,17 +141,18 @@ impl Desktop {
             .unwrap()
     }
 
-    /// Waits until the brokers have sent each other this many requests in a row without a frame. A frame restarts the
-    /// count, because a busy machine can cause a real change, such as an election.
+    /// Waits until the brokers have sent each other requests for so long without a frame. A frame restarts the
+    /// wait, because a busy machine can cause a real change, such as an election.
     #[track_caller]
-    fn wait_until_idle(&mut self, requests: u64) {
-        let (mut frames, mut idle_since) = (self.frames, self.inter_broker_requests());
+    fn wait_until_idle(&mut self, time: Duration) {
+        let (mut frames, mut sent_before) = (self.frames, self.inter_broker_requests());
+        let mut idle_since = Instant::now();
         self.run_until("requests that draw no frame", |desktop| {
             let sent = desktop.inter_broker_requests();
             if desktop.frames > frames {
-                (frames, idle_since) = (desktop.frames, sent);
+                (frames, sent_before, idle_since) = (desktop.frames, sent, Instant::now());
             }
-            sent >= idle_since + requests
+            sent > sent_before && idle_since.elapsed() >= time
         });
     }
 
@@ -185,7 +186,7 @@ fn inter_broker_requests_draw_no_frame_but_changes_do() {
     desktop.wait_until("the cluster", |p| p.controller.is_some());
     desktop.source.send(create).unwrap();
     desktop.wait_until("the topic", in_sync);
-    desktop.wait_until_idle(2 * IDLE_REQUESTS);
+    desktop.wait_until_idle(2 * IDLE_TIME);
 
     // While the user is active, the clock keeps running.
     desktop.pointer = Some(egui::Event::PointerMoved(egui::pos2(20.0, 500.0)));
@@ -194,7 +195,7 @@ fn inter_broker_requests_draw_no_frame_but_changes_do() {
     desktop.run_until("the clock is drawn", |now| now.frames > frames);
     desktop.pointer = Some(egui::Event::PointerGone);
     desktop.draw();
-    desktop.wait_until_idle(IDLE_REQUESTS);
+    desktop.wait_until_idle(IDLE_TIME);
 
     let one = ProduceOne {
         topic: "orders".into(),
@@ -205,7 +206,7 @@ fn inter_broker_requests_draw_no_frame_but_changes_do() {
     desktop.source.send(Command::Produce(one)).unwrap();
     desktop.wait_until("a record", |snapshot| log_end(snapshot) == 1);
     desktop.run_until("a record is drawn", |now| now.frames > frames);
-    desktop.wait_until_idle(IDLE_REQUESTS);
+    desktop.wait_until_idle(IDLE_TIME);
 
     let (frames, broker) = (desktop.frames, BrokerId(2));
     desktop.source.send(Command::KillBroker { broker }).unwrap();
@@ -218,6 +219,6 @@ fn inter_broker_requests_draw_no_frame_but_changes_do() {
         let mut leaders = partitions.map(|partition| partition.leader);
         leaders.all(|leader| leader.is_some_and(|leader| leader != broker))
     });
-    desktop.wait_until_idle(IDLE_REQUESTS);
+    desktop.wait_until_idle(IDLE_TIME);
     desktop.close();
 }
