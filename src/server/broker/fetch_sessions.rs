@@ -73,7 +73,7 @@ pub struct FetchContext {
     /// Whether the response includes every partition, changed or not.
     pub is_full: bool,
     /// Whether the request reads only the busy partitions.
-    pub is_partial: bool,
+    pub skips_idle_partitions: bool,
 }
 
 /// How far back the list of busy partitions reaches (`replicas/busy`).
@@ -144,7 +144,7 @@ impl FetchSessionCache {
     }
 
     /// Resolves a request to its session and all its partitions, in read order. `fresh_id` is used if a session is
-    /// created. If the context is partial, the partitions come from [`FetchSessionCache::busy_partitions`] instead.
+    /// created. If the context skips idle ones, the partitions come from [`FetchSessionCache::busy_partitions`] instead.
     pub fn new_fetch_context(
         &mut self,
         now: Time,
@@ -165,7 +165,7 @@ impl FetchSessionCache {
             let context = FetchContext {
                 session_id,
                 is_full: true,
-                is_partial: false,
+                skips_idle_partitions: false,
             };
             return Ok((context, wanted));
         }
@@ -208,7 +208,7 @@ impl FetchSessionCache {
         let context = FetchContext {
             session_id,
             is_full,
-            is_partial: swept.is_none(),
+            skips_idle_partitions: swept.is_none(),
         };
         Ok((context, swept.unwrap_or_default()))
     }
@@ -216,7 +216,7 @@ impl FetchSessionCache {
     /// Call it once per response, with the generations in which its partitions were read.
     pub fn on_fetch_response(&mut self, context: FetchContext, generations: BusyGenerations) {
         if let Some(session) = self.sessions.get_mut(&context.session_id)
-            && (!context.is_partial || session.has_missed_no_mark(generations))
+            && (!context.skips_idle_partitions || session.has_missed_no_mark(generations))
         {
             session.read_generation = Some(generations.current);
         }
@@ -480,7 +480,7 @@ mod tests {
             };
             let begun = sessions.new_fetch_context(Time::from_ms(ms), request, wanted, &[], 7);
             let (context, mut read) = begun.unwrap();
-            if context.is_partial {
+            if context.skips_idle_partitions {
                 read = sessions.busy_partitions(context, [(topic, 2), (topic, 9)].into_iter());
             }
             sessions.on_fetch_response(context, generations);

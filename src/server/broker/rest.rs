@@ -82,7 +82,7 @@ pub(crate) fn wake_on_activity(broker: &mut Broker, now: Time) {
         partition_changes: broker.replicas.partition_changes,
         // The ledger judges a delivery once all replicas have sent a later report, which needs a change at each of them.
         delivery_facts: broker.node.deliveries.recorded_count,
-        metadata: broker.control.applied,
+        applied_metadata: broker.control.applied,
     };
     let has_changed = std::mem::replace(&mut broker.timers.activity, counts) != counts;
 

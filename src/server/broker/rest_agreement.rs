@@ -38,7 +38,7 @@ impl RestAgreement {
     }
 
     /// Allows a cluster of so many brokers to rest, or forbids it with `None`.
-    pub fn allow(&mut self, now: Time, brokers: Option<usize>) {
+    pub fn set_required_brokers(&mut self, now: Time, brokers: Option<usize>) {
         if std::mem::replace(&mut self.brokers, brokers) != brokers {
             self.wake(now);
         }
@@ -82,7 +82,7 @@ mod tests {
     #[test]
     fn each_rest_needs_a_new_report_from_every_broker() {
         let mut agreement = RestAgreement::default();
-        agreement.allow(Time::from_ms(0), Some(2));
+        agreement.set_required_brokers(Time::from_ms(0), Some(2));
 
         for (ms, broker, status, end_ms) in [
             (1_000, 1, Quiet, None),

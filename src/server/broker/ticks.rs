@@ -62,7 +62,10 @@ impl Broker {
             write_recovery_points(self);
         }
         after_input(self, now);
-        if self.node.effects.len() > before {
+
+        // A finished sync or an expired offset has no effect, and during a rest no heartbeat brings it into a snapshot.
+        let lacks_heartbeats = self.timers.rest.is_some() && !self.control.is_standalone;
+        if self.node.effects.len() > before || lacks_heartbeats {
             self.change_count += 1;
         }
     }
@@ -70,21 +73,22 @@ impl Broker {
     /// Postpones the deadlines between brokers after they could not run for `stalled_us`, so that the stall counts
     /// against no broker or election. Call it before the first input after the stall.
     pub fn on_stall(&mut self, now: Time, stalled_us: u64) {
-        // The rest already counts this time.
+        self.transactions
+            .recovery
+            .postpone_recovery_deadline(stalled_us);
+        self.txn_verifications
+            .postpone_verification_deadlines(stalled_us);
+        self.share_persister
+            .postpone_persister_deadlines(stalled_us);
+
+        // A rest postpones the other deadlines by this time anyway.
         if self.timers.rest.is_some() {
             return count_rested_time(self, now);
         }
 
         self.control.postpone_control_deadlines(now, stalled_us);
-        self.transactions
-            .recovery
-            .postpone_recovery_deadline(stalled_us);
         self.node.peers.postpone_peer_deadlines(stalled_us);
         self.replicas.postpone_follower_deadlines(now, stalled_us);
-        self.txn_verifications
-            .postpone_verification_deadlines(stalled_us);
-        self.share_persister
-            .postpone_persister_deadlines(stalled_us);
     }
 
     /// Postpones the sessions, rebalances and share locks of clients after this broker could not run for so long at once

@@ -26,7 +26,7 @@ pub(crate) struct BrokerTimers {
 pub(crate) struct ActivityCounts {
     pub partition_changes: u64,
     pub delivery_facts: u64,
-    pub metadata: Offset,
+    pub applied_metadata: Offset,
 }
 
 #[derive(Debug, Clone, Copy)]

@@ -33,7 +33,6 @@ struct PartitionStory {
     topic: TopicId,
     epoch: LeaderEpoch,
     epoch_starts: Vec<(LeaderEpoch, Offset)>,
-    coordinator_epoch: LeaderEpoch,
     log: Range<i64>,
     groups: std::collections::BTreeMap<&'static str, Option<i64>>,
     members: Vec<(&'static str, u64)>,
@@ -235,7 +234,6 @@ impl PartitionStory {
             id: TopicId([0xff; 16]),
             partitions: vec![PartitionSnapshot {
                 leader: Some(BROKER),
-                leader_epoch: self.coordinator_epoch,
                 ..PartitionSnapshot::default()
             }],
             ..TopicSnapshot::default()
@@ -510,7 +508,6 @@ fn a_group_outlives_a_change_of_its_coordinator_but_not_its_deletion() {
         groups,
     });
     let groups = std::mem::take(&mut story.groups);
-    story.coordinator_epoch = LeaderEpoch(1);
     story.refresh();
     story.groups = groups;
     assert_eq!(story.states("billing"), [(Fetched, 10)]);

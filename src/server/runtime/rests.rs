@@ -19,7 +19,7 @@ pub struct RestBoard {
 }
 
 impl RestBoard {
-    /// A board for at most so many brokers. They do not rest before [`RestAgreement::allow`].
+    /// A board for at most so many brokers. They do not rest before [`RestAgreement::set_required_brokers`].
     pub fn new(max_brokers: usize) -> RestBoard {
         RestBoard {
             agreement: watch::Sender::new(RestAgreement::default()),

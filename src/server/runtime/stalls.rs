@@ -1,7 +1,7 @@
 //! Measures the time in which the brokers' threads could not run: a suspended process, a sleeping or overloaded
 //! machine.
 //!
-//! Each thread wakes at a fixed interval and publishes when it is due next. A thread that is overdue is stalled. Every
+//! Each thread wakes at short intervals and publishes when it is due next. A thread that is overdue is stalled. Every
 //! broker learns of every thread's stalls, because a starved broker looks dead to the others. A broker that was killed
 //! or paused on purpose is not watched, so its silence counts in full. All times are the cluster's, so slow motion is
 //! no stall, and a system clock that jumps ahead after the machine slept is one.
@@ -19,7 +19,7 @@ use klar_model::EventKind;
 /// How often a thread shows that it runs. With [`TOLERATED_US`] it is the most that one stall can cost a broker, and a
 /// heartbeat that meets several stalls must still arrive within `broker.session.timeout.ms`.
 const INTERVAL_US: u64 = 50_000;
-/// The interval during a rest, when only long stalls matter.
+/// The interval during a rest, when only long stalls matter. What it hides of one is no more than ordinary load.
 const RESTING_INTERVAL_US: u64 = LONG_STALL_US;
 /// A thread that wakes no later than this is on time.
 const TOLERATED_US: u64 = 20_000;

@@ -108,7 +108,7 @@ impl SimWorld {
         let rests = &mut self.rests;
         rests
             .agreement
-            .allow(self.now, has_good_links.then(|| started.count()));
+            .set_required_brokers(self.now, has_good_links.then(|| started.count()));
 
         let end = rests.agreement.rest_end();
         if std::mem::replace(&mut rests.announced_end, end) == end {

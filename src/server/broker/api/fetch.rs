@@ -129,7 +129,7 @@ pub(super) fn handle(
     }
 
     let (node, replicas) = (&mut broker.node, &mut broker.replicas);
-    let immediate = (partitions.is_empty() && !fetch_context.is_partial)
+    let immediate = (partitions.is_empty() && !fetch_context.skips_idle_partitions)
         || request.max_wait_ms <= 0
         || results
             .iter()
@@ -143,7 +143,7 @@ pub(super) fn handle(
         return build_fetch_response(broker, context, fetch_context, &partitions, results);
     }
     let deadline = Some(context.now.plus_ms(i64::from(request.max_wait_ms)));
-    if fetch_context.is_partial {
+    if fetch_context.skips_idle_partitions {
         replicas.busy.partial_fetches.insert(context.connection);
     }
     let waiting = ParkedRequest::Fetch(Box::new(DelayedFetch {
@@ -196,7 +196,7 @@ fn begin_fetch(
     let sessions = &mut broker.sessions;
     let (fetch_context, mut partitions) =
         sessions.new_fetch_context(context.now, session, named, &forgotten, fresh_id)?;
-    if fetch_context.is_partial {
+    if fetch_context.skips_idle_partitions {
         partitions = sessions.busy_partitions(fetch_context, broker.replicas.busy.busy_keys());
     }
     Ok((fetch_context, partitions))

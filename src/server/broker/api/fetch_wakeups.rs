@@ -127,7 +127,7 @@ pub(crate) fn complete_fetch(broker: &mut Broker, now: Time, id: ConnectionId) {
     };
     broker.replicas.unwatch_fetch_partitions(id, &wait.watched);
     wait.context.now = now;
-    if wait.fetch_context.is_partial {
+    if wait.fetch_context.skips_idle_partitions {
         // What woke it may be a partition that it has skipped.
         let busy = broker.replicas.busy.busy_keys();
         wait.partitions = broker.sessions.busy_partitions(wait.fetch_context, busy);

@@ -50,6 +50,12 @@ impl BusyPartitions {
         self.generation_start = now;
     }
 
+    /// Makes the next fetch of every follower read all of its partitions.
+    pub fn require_sweeps(&mut self) {
+        self.generations.current += 1;
+        self.generations.oldest_complete = self.generations.current;
+    }
+
     /// Subtracts `by_us` from every follower's lag in the idle partitions.
     pub fn postpone_idle_followers(&mut self, now: Time, by_us: u64) {
         for fetched_at in self.last_fetches.values_mut() {

@@ -41,6 +41,7 @@ impl ReplicaManager {
             return;
         };
         self.ensure_partition_slots(key, &image);
+        // A leader that steps down must wake the fetches that have skipped the partition.
         self.mark_busy_if_followed(key);
         if image.replicas.contains(&node.config.id) {
             self.become_leader_or_follower(node, now, key, &image)
@@ -268,6 +269,9 @@ impl ReplicaManager {
 
     /// Passes changed broker registrations to the leaders, which use them to judge their followers.
     pub(crate) fn notify_leaders_of_registrations(&mut self, node: &BrokerNode, now: Time) {
+        // A follower that has registered again must report all of its positions again.
+        self.busy.require_sweeps();
+
         let mut moved = Vec::new();
         for (id, topic) in &mut self.topics {
             for (index, partition) in (0..).zip(&mut topic.partitions) {

@@ -20,7 +20,7 @@ fn idle_cluster(idle_ms: i64, may_rest: bool) -> TestCluster {
 
     cluster
         .rests
-        .allow(cluster.now, may_rest.then_some(BROKERS.len()));
+        .set_required_brokers(cluster.now, may_rest.then_some(BROKERS.len()));
     cluster.pass_ms(idle_ms);
     cluster.wait_for("a rest", |cluster| {
         cluster.rests.rest_end().is_some() == may_rest

@@ -16,7 +16,8 @@ impl BrokerSupervisor {
         let may_rest = is_healthy && self.time_control.is_real_time() && !is_watched;
 
         let brokers = may_rest.then_some(self.members.len());
-        self.rests
-            .update(now, |agreement| agreement.allow(now, brokers));
+        self.rests.update(now, |agreement| {
+            agreement.set_required_brokers(now, brokers)
+        });
     }
 }

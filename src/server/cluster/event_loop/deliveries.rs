@@ -14,8 +14,8 @@ use tokio::time::Instant;
 use crate::client_processes::ClientProcesses;
 
 /// After a refresh, the window's snapshots do without another for this many times as long as it took.
-const REST_FACTOR: u32 = 9;
-/// A quicker refresh needs no rest.
+const THROTTLE_FACTOR: u32 = 9;
+/// A quicker refresh is not throttled.
 const MIN_COSTLY_REFRESH: Duration = Duration::from_millis(3);
 
 #[derive(Default)]
@@ -66,7 +66,7 @@ impl DeliveryRefresher {
 
             let took = began.elapsed();
             self.throttled_until =
-                (took >= MIN_COSTLY_REFRESH).then(|| began + took * (REST_FACTOR + 1));
+                (took >= MIN_COSTLY_REFRESH).then(|| began + took * (THROTTLE_FACTOR + 1));
         }
         snapshot.deliveries = Arc::clone(self.ledger.snapshot());
     }

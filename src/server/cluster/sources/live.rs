@@ -1,7 +1,7 @@
 //! The embedded cluster as a source of snapshots.
 //!
 //! No call blocks: snapshots are read from a watch channel, and everything else goes through a bounded queue. Reading a
-//! snapshot requests the next one, so an idle window costs the brokers nothing.
+//! snapshot with `latest` requests the next one, so an idle window costs the brokers nothing.
 
 use std::sync::Arc;
 use std::time::Duration;

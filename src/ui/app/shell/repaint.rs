@@ -154,9 +154,9 @@ impl App {
     }
 
     fn schedule_animation_repaint(&self, ctx: &egui::Context) {
-        let wires_shown = self.state.location.view == ViewKey::Cluster
+        let are_links_shown = self.state.location.view == ViewKey::Cluster
             && self.state.location.open_broker.is_none();
-        let flights = self
+        let animations = self
             .past
             .current()
             .map_or(&self.request_animations, |past| &past.request_animations);
@@ -167,7 +167,7 @@ impl App {
         {
             ctx.request_repaint_after(ANIMATION_INTERVAL);
         }
-        if wires_shown && flights.is_animating() {
+        if are_links_shown && animations.is_animating() {
             let pause = if self.state.preferences.reduce_motion {
                 Duration::from_millis(SLOW_REPAINT_MS)
             } else {
@@ -178,7 +178,7 @@ impl App {
         }
     }
 
-    /// Whether a lesson or a question is executing a step. A lesson rests while the past is shown.
+    /// Whether a lesson or a question is executing a step. A lesson pauses while the past is shown.
     fn is_experiment_busy(&self) -> bool {
         let features = &self.state.features;
         features.get::<LessonController>().is_busy() && self.state.playback.is_none()

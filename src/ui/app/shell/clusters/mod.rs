@@ -418,7 +418,7 @@ fn move_window_state(from: &mut App, to: &mut App) {
 
 /// It has no servers if every listener is secured.
 fn own_access(own: &App) -> ClusterAccess {
-    let snapshot = own.source.latest();
+    let snapshot = own.source.peek_latest();
     let bootstrap = plaintext_bootstrap(&snapshot).unwrap_or_default();
     let mut access = ClusterAccess::plain(parse_addresses(&bootstrap).unwrap_or_default());
     access.registry = RegistryAccess::of_own_cluster(&snapshot);
