@@ -16,7 +16,7 @@ const MAX_GROUP_CLIENTS: usize = 256;
 /// A group that was not deleted is forgotten once no coordinator has listed it for this long.
 const MAX_UNLISTED_MS: i64 = 600_000;
 /// A snapshot that lists a group this long after its deletion shows that the deletion was lost.
-const MAX_SNAPSHOT_AGE_MS: i64 = 5_000;
+pub const MAX_SNAPSHOT_AGE_MS: i64 = 5_000;
 
 #[derive(Debug, Default)]
 pub struct GroupLedger {
@@ -97,6 +97,10 @@ impl GroupLedger {
     /// coordinator also unloads its groups when it moves or its disk fails.
     pub fn may_exist(&self) -> bool {
         self.last_coordinated > self.deleted
+    }
+
+    pub fn was_deleted_by(&self, time: Time) -> bool {
+        !self.may_exist() && self.deleted.is_some_and(|deleted| deleted <= time)
     }
 
     /// Whether its history can be dropped. A group that has no snapshot lasts as long as its clients are connected.

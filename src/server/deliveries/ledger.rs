@@ -222,6 +222,7 @@ impl DeliveryLedger {
                 key,
                 committed,
             } => {
+                self.remove_deleted_group(&group, time);
                 if let Some(connection) = self.use_connection((broker, connection), key) {
                     if let Some(entry) = self.entry(&group, key, time) {
                         entry.on_existing_offset(committed);
@@ -313,6 +314,8 @@ impl DeliveryLedger {
         GroupMembership { group, member }: &GroupMembership,
         partitions: Vec<PartitionKey>,
     ) {
+        self.remove_deleted_group(group, time);
+
         let assigned = BTreeSet::from_iter(partitions);
         let known = self
             .groups
@@ -374,6 +377,10 @@ impl DeliveryLedger {
         max_times: usize,
     ) {
         let (group, key) = (&commit.group, commit.key);
+        if commit.offset.is_some() {
+            self.remove_deleted_group(group, time);
+        }
+
         let is_known = self
             .partitions
             .get(&key)

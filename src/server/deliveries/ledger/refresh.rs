@@ -10,6 +10,7 @@ use klar_model::{DeliverySnapshot, GroupDeliveries, GroupSnapshot, GroupType, To
 use super::{DeliveryLedger, GroupConsumers, mark_stale};
 use crate::claims::ClaimKind;
 use crate::connection::ClientConnection;
+use crate::group::MAX_SNAPSHOT_AGE_MS;
 use crate::group_partition::GroupPartition;
 use crate::partition::{FOLD_DELAY_MS, PartitionLedger};
 
@@ -158,6 +159,7 @@ impl DeliveryLedger {
 
     fn follow_groups(&mut self, view: &LedgerView<'_>, has_new_partitions: bool) {
         for group in view.groups {
+            self.remove_deleted_group(&group.group, view.now.plus_ms(-MAX_SNAPSHOT_AGE_MS));
             let known = self
                 .groups
                 .get(group.group.as_str())
@@ -251,6 +253,18 @@ impl DeliveryLedger {
                     }
                 }
             }
+        }
+    }
+
+    /// Call it when a group's name is in use at this time. A new group inherits nothing from a deleted one, even if no
+    /// snapshot was taken between the two.
+    pub(super) fn remove_deleted_group(&mut self, name: &str, time: Time) {
+        if self
+            .groups
+            .get(name)
+            .is_some_and(|group| group.was_deleted_by(time))
+        {
+            self.remove_group(&name.into());
         }
     }
 

@@ -60,6 +60,16 @@ fn a_deleted_group_begins_anew_although_an_older_snapshot_listed_it() {
 }
 
 #[test]
+fn a_group_that_is_created_again_between_two_snapshots_begins_anew() {
+    let mut story = PartitionStory::with_idle_group();
+    story.delete_group("billing");
+    story.join(20, "billing");
+    story.fetch(20, 0..5);
+
+    assert_eq!(story.states("billing"), [(Fetched, 5), (Waiting, 5)]);
+}
+
+#[test]
 fn the_past_of_a_group_whose_deletion_was_lost_is_unknown() {
     let mut story = PartitionStory::with_idle_group();
     story.delete_group("billing");
