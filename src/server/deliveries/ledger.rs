@@ -111,7 +111,7 @@ impl DeliveryLedger {
             self.on_fact(broker, time, fact, max_times);
         }
         if report.has_lost_facts {
-            self.on_facts_lost();
+            self.on_facts_lost(report.until);
         }
     }
 
@@ -124,7 +124,7 @@ impl DeliveryLedger {
             self.on_closed(now, &open);
         }
         if has_lost_facts {
-            self.on_facts_lost();
+            self.on_facts_lost(now);
         }
     }
 
@@ -166,10 +166,10 @@ impl DeliveryLedger {
         (self.has_lost_facts, self.has_untracked_groups) = (false, false);
     }
 
-    fn on_facts_lost(&mut self) {
+    fn on_facts_lost(&mut self, time: Time) {
         self.has_lost_facts = true;
         for partition in self.partitions.values_mut() {
-            partition.log.on_facts_lost();
+            partition.log.on_facts_lost(time);
             partition.is_stale = true;
         }
     }

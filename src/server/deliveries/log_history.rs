@@ -31,8 +31,9 @@ pub struct LogHistory {
     pub has_lost_facts: bool,
     /// Brokers have lost facts about the offsets below this.
     lost_below: Offset,
-    /// Facts were lost, and no leader has said since how far the log reaches.
-    is_loss_pending: bool,
+    /// When facts were lost, if no leader has said since how far the log reaches.
+    pending_loss: Option<Time>,
+    last_marker: Time,
     pub hidden: HiddenOffsets,
     /// The offsets that were sent to a consumer and then got other records.
     pub overwritten: OffsetSet,
@@ -73,11 +74,17 @@ struct RecentMarker {
 }
 
 impl LogHistory {
-    /// Returns whether anything has changed.
-    pub fn on_snapshot(&mut self, log: &PartitionSnapshot) -> bool {
+    /// Returns whether anything has changed. `leader_reported` is the time of the live leader's last report, and so of what
+    /// the snapshot says about the log.
+    pub fn on_snapshot(&mut self, log: &PartitionSnapshot, leader_reported: Option<Time>) -> bool {
         let bounds = |known: &LogHistory| {
             let offsets = (known.start, known.high_watermark, known.last_stable);
-            (offsets, known.is_compacted, known.is_loss_pending)
+            (
+                offsets,
+                known.is_compacted,
+                known.pending_loss,
+                known.hidden.forgotten_below,
+            )
         };
         let before = bounds(self);
 
@@ -88,9 +95,13 @@ impl LogHistory {
         self.is_compacted |= log.cleaning.as_ref().is_some_and(|cleaning| {
             cleaning.first_dirty > log.log_start || cleaning.progress.is_some()
         });
-        if self.is_loss_pending {
+        if self.pending_loss.is_some() {
             self.lost_below = self.end;
-            self.is_loss_pending = !log.has_live_leader();
+            self.pending_loss
+                .take_if(|lost| leader_reported >= Some(*lost));
+        }
+        if leader_reported >= Some(self.last_marker) {
+            self.drop_unreplicated_markers(log);
         }
 
         let overwritten = self.overwritten.ranges().to_vec();
@@ -98,6 +109,14 @@ impl LogHistory {
         self.drop_replaced_epochs(&log.epochs)
             || before != bounds(self)
             || overwritten != self.overwritten.ranges()
+    }
+
+    /// A marker that a new leader lacks aborts nothing. Until that leader writes, only its log end shows this.
+    fn drop_unreplicated_markers(&mut self, log: &PartitionSnapshot) {
+        let mut since_election = self.epochs.range(log.leader_epoch..);
+        if since_election.all(|(_, offsets)| offsets.first_write.is_none()) {
+            self.hidden.truncate(log.log_end);
+        }
     }
 
     /// Finds what earlier leaders have sent that differs from the present log, even if the facts about its writes are lost.
@@ -112,8 +131,8 @@ impl LogHistory {
         }
     }
 
-    pub fn on_facts_lost(&mut self) {
-        self.is_loss_pending = true;
+    pub fn on_facts_lost(&mut self, time: Time) {
+        self.pending_loss = self.pending_loss.max(Some(time));
         // Their markers may be among the lost facts, and a later one would then decide on them.
         self.undecided.clear();
     }
@@ -172,6 +191,7 @@ impl LogHistory {
                 producer,
                 is_committed,
             } => {
+                self.last_marker = self.last_marker.max(time);
                 self.deferred_markers
                     .insert(offsets.start, (time, producer, is_committed));
                 self.hidden.insert(offsets);
@@ -355,5 +375,64 @@ impl LogHistory {
             is_committed,
             open_us,
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn new_leaders_log(end: i64) -> PartitionSnapshot {
+        PartitionSnapshot {
+            leader_epoch: LeaderEpoch(1),
+            log_end: Offset(end),
+            ..PartitionSnapshot::default()
+        }
+    }
+
+    /// The leader of epoch 0 has written five records and aborted them.
+    fn aborted_transaction() -> LogHistory {
+        let (mut history, producer) = (LogHistory::default(), ProducerId(1));
+        let records = AppendedContent::Records {
+            writer: None,
+            transaction: Some(producer),
+        };
+        let marker = AppendedContent::Marker {
+            producer,
+            is_committed: false,
+        };
+
+        for (start, end, content) in [(0, 5, records), (5, 6, marker)] {
+            let appended = AppendedOffsets {
+                offsets: Offset(start)..Offset(end),
+                leader_epoch: LeaderEpoch(0),
+                content,
+            };
+            history.on_appended(Time(10), appended, None, 1);
+        }
+        history
+    }
+
+    #[test]
+    fn only_a_later_report_of_the_leader_limits_a_loss_of_facts() {
+        let mut history = aborted_transaction();
+        history.on_facts_lost(Time(20));
+
+        for (reported, end) in [(19, 7), (21, 9), (22, 12)] {
+            history.on_snapshot(&new_leaders_log(end), Some(Time(reported)));
+        }
+        assert_eq!(history.observed_from(), Offset(9));
+    }
+
+    #[test]
+    fn a_marker_that_the_new_leader_lacks_aborts_nothing() {
+        for (reported, end, records) in [(11, 6, 0), (9, 5, 0), (11, 5, 5)] {
+            let mut history = aborted_transaction();
+            history.on_snapshot(&new_leaders_log(end), Some(Time(reported)));
+            assert_eq!(
+                history.hidden.count_records(&(Offset(0)..Offset(5))),
+                records
+            );
+        }
     }
 }

@@ -81,7 +81,9 @@ impl DeliveryLedger {
                 partition.name = Some((topic.name.clone(), log.index));
             }
             partition.log.has_lost_facts = self.has_lost_facts;
-            if partition.log.on_snapshot(log) || partition.is_stale {
+            let leader = log.leader.filter(|_| log.has_live_leader());
+            let leader_reported = leader.and_then(|id| self.brokers.get(&id)?.reported_until);
+            if partition.log.on_snapshot(log, leader_reported) || partition.is_stale {
                 // Only a replica can have sent its records.
                 let replicas = log.replicas.iter();
                 let reported = replicas
