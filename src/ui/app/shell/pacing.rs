@@ -17,7 +17,7 @@ const BACKGROUND_RECORDS_INTERVAL: Duration = Duration::from_millis(250);
 const NUMBERS_INTERVAL: Duration = Duration::from_millis(500);
 
 pub const ANIMATION_INTERVAL: Duration = Duration::from_millis(33);
-const BACKGROUND_ANIMATION_INTERVAL: Duration = Duration::from_millis(66);
+const BACKGROUND_ANIMATION_INTERVAL: Duration = Duration::from_millis(125);
 
 /// How long the window takes every snapshot after input or the outcome of a command.
 const FULL_PACE_AFTER_ACTION_US: u64 = 1_000_000;
@@ -165,7 +165,7 @@ mod tests {
         for (content, is_watched, expected) in [
             (ShownContent::Numbers, true, [500, 33]),
             (ShownContent::Records, true, [100, 33]),
-            (ShownContent::Records, false, [250, 66]),
+            (ShownContent::Records, false, [250, 125]),
             (ShownContent::EveryChange, false, [0, 33]),
         ] {
             let activity = WindowActivity {
@@ -213,7 +213,7 @@ mod tests {
             assert_eq!(intervals_ms(&pacer), [0, 33]);
 
             pacer.observe(ms(end_ms), &Arc::new(snapshot), BACKGROUND);
-            assert_eq!(intervals_ms(&pacer), [500, 66]);
+            assert_eq!(intervals_ms(&pacer), [500, 125]);
         }
     }
 
