@@ -15,7 +15,9 @@ use std::process::Command;
 use regex::Regex;
 
 /// The folders of `src/` that hold the crates.
-const GROUPS: &[&str] = &["common", "server", "clients", "records", "tools", "ui"];
+const GROUPS: &[&str] = &[
+    "common", "server", "clients", "records", "inspect", "tools", "ui",
+];
 
 /// Lines of code a file may have: blank lines, comments and tests are not counted.
 const MAX_CODE_LINES: usize = 500;

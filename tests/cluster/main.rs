@@ -54,7 +54,7 @@ mod security_commands;
 mod serve;
 mod share_groups;
 mod start_files;
-#[path = "../../src/server/cluster/tests/steady.rs"]
+#[path = "../../src/cluster/tests/steady.rs"]
 mod steady;
 mod strict;
 mod time_control;

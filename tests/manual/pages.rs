@@ -87,7 +87,7 @@ pub fn files_below(folder: &Path, extension: &str) -> Vec<PathBuf> {
 
 /// Fails with the mistakes that `find_mistakes` reports in any lesson, or in any page for users.
 pub fn check_all(rule: &str, find_mistakes: impl Fn(&PageText) -> Vec<String>) {
-    let mut paths = files_below(&root().join("src/ui/lessons/files"), "toml");
+    let mut paths = files_below(&root().join("src/inspect/lessons/files"), "toml");
     for part in ["getting-started", "guides", "reference"] {
         paths.extend(files_below(&root().join("docs").join(part), "md"));
     }

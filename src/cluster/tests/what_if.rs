@@ -15,7 +15,7 @@ use klar_testing::{eventually, eventually_ok};
 
 const CARS: WhatIfDemo = WhatIfDemo {
     name: "Connected cars",
-    start_file: include_str!("../../../ui/query/assets/scenes/connected-cars.toml"),
+    start_file: include_str!("../../ui/query/assets/scenes/connected-cars.toml"),
     huge_key: "ana",
 };
 

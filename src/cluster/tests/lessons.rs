@@ -213,7 +213,7 @@ pub(crate) fn config_for(file: &str) -> ClusterConfig {
 }
 
 fn dir() -> std::path::PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../ui/lessons/files")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../inspect/lessons/files")
 }
 
 pub(crate) fn read(file: &str) -> Lesson {

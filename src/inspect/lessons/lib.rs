@@ -2,7 +2,7 @@
 //! last step is a task that the learner does by hand.
 //!
 //! A lesson is a file with its texts, its actions, the conditions it waits for and what is on its stage. The built-in
-//! ones are in `src/ui/lessons/files/`. A [`LessonRun`] takes a user through one. It reads snapshots and returns
+//! ones are in `src/inspect/lessons/files/`. A [`LessonRun`] takes a user through one. It reads snapshots and returns
 //! commands, so the window and headless tests run the same file. It waits for conditions, never for a fixed time. It sends
 //! only commands that it can undo, and undoes them when the user leaves.
 

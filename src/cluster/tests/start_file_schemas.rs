@@ -12,7 +12,7 @@ use crate::http_call::{call, fetch, register};
 
 const EXAMPLE: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
-    "/../../../docs/examples/schemas/shop.toml"
+    "/../../docs/examples/schemas/shop.toml"
 );
 
 /// `size` changes its type, which only the level NONE allows, and `box` refers to its first version.

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::http_call::call;
 
-const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/access/keys");
+const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/access/keys");
 const PLAIN_USERS: &str =
     "org.apache.kafka.common.security.plain.PlainLoginModule required user_ana=\"ana's:secret\";";
 

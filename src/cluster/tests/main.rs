@@ -8,7 +8,7 @@ mod check_support;
 mod consumer_output;
 mod embedded;
 mod health_memory;
-#[path = "../../../records/registry/tests/http_call.rs"]
+#[path = "../../records/registry/tests/http_call.rs"]
 mod http_call;
 mod incidents;
 mod injection_rules;
