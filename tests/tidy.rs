@@ -40,8 +40,8 @@ const KAFKA_NAMES: &[&str] = &["ReplicaManager", "TransactionManager"];
 /// Sibling modules that must not import each other, although that would close no cycle.
 const INDEPENDENT_MODULES: &[(&str, &[&str])] = &[
     ("base", &["ids", "plants"]),
-    ("state", &["contents", "group", "quorum", "txn"]),
-    ("state", &["contents", "metadata", "quorum", "txn"]),
+    ("state", &["group", "quorum", "txn"]),
+    ("state", &["metadata", "quorum", "txn"]),
 ];
 
 /// Parts of the paths of the window's files that hold plain values, so that they can be tested without drawing.

@@ -8,13 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
 
+use klar_base::METADATA_TOPIC;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_storage::{RealDisk, UnsyncedFiles, read_log_extent};
 use tokio::sync::mpsc;
 
 use super::offline_logs::{BackgroundResult, parse_partition_dir};
 
-const METADATA_TOPIC: &str = "__cluster_metadata";
 const STACK_BYTES: usize = 256 * 1024;
 
 pub type PartitionName = (String, PartitionIndex);

@@ -10,6 +10,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use klar_base::wall_clock::WallTime;
 use klar_client::{Consumer, ConsumerConfig};
+use klar_contents::{LaneContents, record_detail};
 use klar_model::{
     BrokerState, ClusterSnapshot, Command, CommandSuccess, Failure, MAX_TRAFFIC_ROWS,
     PREVIEWED_CELLS, RecordAddress, RecordLookup, RequestSelection, TrafficCommand, TrafficFilter,
@@ -20,7 +21,6 @@ use klar_source::recording::{
     FailedTest, MAX_SAVED_PARTITIONS, MAX_SAVED_REQUEST_DETAILS, RecordingAppendix,
     SnapshotRecorder,
 };
-use klar_state::contents::{LaneContents, record_detail};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 

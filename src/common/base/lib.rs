@@ -19,3 +19,6 @@ pub mod word_lists;
 
 /// The maximum number of brokers in a cluster.
 pub const MAX_BROKERS: u32 = 10;
+
+/// The topic that holds the cluster's metadata log.
+pub const METADATA_TOPIC: &str = "__cluster_metadata";

@@ -9,7 +9,8 @@
 //!
 //! Read `snapshot`, `command` and `event` first. `clients`, `cluster`, `records`, `security`, `injection` and `traffic`
 //! have the parts of snapshots and commands for one subject each. `text` and `doctor` are not data; they are here because
-//! the sentences of events and the diagnosis of clients are released as methods of these types.
+//! the sentences of events and the diagnosis of clients are released as methods of these types. `configs` has the
+//! tables of topic and broker configurations, which brokers, clients and forms all check against.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
@@ -20,6 +21,7 @@ mod close_reason;
 mod cluster;
 mod command;
 mod command_table;
+pub mod configs;
 mod doctor;
 mod event;
 mod failure_kind;

@@ -11,6 +11,7 @@
 
 pub mod apis;
 mod codec;
+pub mod consumer_protocol;
 pub mod errors;
 pub mod fields;
 pub mod messages;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use klar_auth::ListenerSecurity;
 use klar_base::ids::BrokerId;
 use klar_model::Durability;
-use klar_state::metadata::configs::InvalidConfigValue;
+use klar_model::configs::InvalidConfigValue;
 use klar_storage::StorageError;
 
 /// A broker's startup configuration.

@@ -5,8 +5,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use klar_base::ids::{ConnectionId, LeaderEpoch, Offset, Time};
+use klar_protocol::consumer_protocol::assigned_partitions;
 use klar_protocol::records::BatchHeader;
-use klar_state::group::{GroupOutput, GroupRecord, GroupReply, assigned_partitions};
+use klar_state::group::{GroupOutput, GroupRecord, GroupReply};
 use klar_state::metadata::decide::is_internal;
 
 use crate::delivery_facts::{AppendedContent, AppendedOffsets, DeliveryFact, ReportedCommit};

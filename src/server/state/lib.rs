@@ -15,12 +15,9 @@
 //!   undone, except by a higher state epoch. The members of share groups are in `group`.
 //! - `txn`: the transaction coordinator. A transaction has one outcome, and is aborted when it times out. A transactional id
 //!   expires only when it has no open transaction. The partitions' side of transactions is in `klar-storage`.
-//! - `contents`: turns record batches into what snapshots show. The same batches give the same result, whether a broker read
-//!   them from its log or a survey fetched them. The caller decides how much to read.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
-pub mod contents;
 pub mod group;
 pub mod metadata;
 pub mod quorum;

@@ -5,13 +5,14 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
 
 use bytes::Bytes;
+use klar_base::METADATA_TOPIC;
 use klar_base::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicId};
 use klar_inject::TopicNameLookup;
 use klar_protocol::messages::fetch::{AbortedTransaction, FetchRequest, FetchResponse};
 use klar_protocol::messages::produce::{ProduceRequest, ProduceResponse};
 use klar_protocol::records::aborted::{AbortedBatchFilter, sort_by_first_offset};
 use klar_protocol::records::{BatchView, CompressionCodec, batches};
-use klar_state::quorum::{METADATA_TOPIC, METADATA_TOPIC_ID};
+use klar_state::quorum::METADATA_TOPIC_ID;
 
 use crate::row::RowBuilder;
 use crate::stored::RecordsField;

@@ -6,9 +6,9 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use klar_model::configs::{ConfigType, broker_config_def};
 use klar_protocol::fields::{DecodedField, DecodedValue, FrameDirection};
 use klar_protocol::{ApiKey, ErrorCode};
-use klar_state::metadata::configs::{ConfigType, broker_config_def};
 
 use crate::frame::{MessageFormat, RequestStart};
 use crate::tree::{self, FrameTree};

@@ -5,7 +5,7 @@
 use klar_base::typed_amounts::{
     AmountUnit, MILLISECOND_NS, parse_plain_duration_ns, sum_of_amounts,
 };
-use klar_state::metadata::configs::{ConfigConstraint, ConfigType, topic_config_def};
+use klar_model::configs::{ConfigConstraint, ConfigType, topic_config_def};
 
 use crate::share_groups::setting_choices;
 

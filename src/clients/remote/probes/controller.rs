@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use klar_base::METADATA_TOPIC;
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
 use klar_model::{QuorumReplica, QuorumSnapshot};
 use klar_protocol::messages::describe_quorum::{
@@ -11,7 +12,6 @@ use klar_protocol::messages::describe_quorum::{
 use klar_protocol::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
-use klar_state::quorum::METADATA_TOPIC;
 
 use super::topics::replication_factor;
 use super::{

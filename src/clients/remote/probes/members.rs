@@ -6,13 +6,13 @@ use klar_model::{
     one_line,
 };
 use klar_protocol::ErrorCode;
+use klar_protocol::consumer_protocol::{assigned_partitions, subscribed_topics};
 use klar_protocol::messages::consumer_group_describe::{
     Assignment, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, Member,
 };
 use klar_protocol::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroupMember,
 };
-use klar_state::group::{assigned_partitions, subscribed};
 
 use super::groups::record_group_code;
 use super::{ProbeDecodeResult, ProbeDecoder, ProbeEncodeResult, ProbeEncoder};
@@ -147,7 +147,7 @@ fn classic_member(member: DescribedGroupMember, consumes: bool) -> GroupMember {
         client_id: member.client_id,
         host: member.client_host,
         protocol: GroupType::Classic,
-        subscribed: subscribed(&member.member_metadata)
+        subscribed: subscribed_topics(&member.member_metadata)
             .filter(|_| consumes)
             .unwrap_or_default(),
         assigned: sorted_assignment(topics),

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_client::ClientError;
+use klar_contents::{LaneContents, record_detail};
 use klar_model::{
     DetailLevel, Isolation, LANE_CELLS, MAX_SNAPSHOT_CELLS, PartitionSnapshot, RecordAddress,
     RecordLane, RecordLookup, TransactionOutcome, TransactionSpan,
@@ -17,7 +18,6 @@ use klar_protocol::messages::fetch::{
 };
 use klar_protocol::records::{BatchView, aborted, batches};
 use klar_protocol::{DecodeError, ErrorCode};
-use klar_state::contents::{LaneContents, record_detail};
 
 use super::{
     ProbeDecodeResult, ProbeDecoder, ProbeEncodeResult, ProbeEncoder, ProbeSubject, valid_offset,

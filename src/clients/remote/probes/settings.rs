@@ -6,12 +6,12 @@ use std::sync::Arc;
 use klar_client::admin_requests::{
     BROKER_RESOURCE, DEFAULT_CONFIG, SOURCE_TOPIC, TOPIC_RESOURCE, describe_configs,
 };
+use klar_model::configs::topic_config_def;
 use klar_model::{ConfigValue, MAX_VISIBLE_ROWS, intern, one_line};
 use klar_protocol::DecodeError;
 use klar_protocol::messages::describe_configs::{
     DescribeConfigsResourceResult, DescribeConfigsResponse, DescribeConfigsResult,
 };
-use klar_state::metadata::configs::topic_config_def;
 
 use super::{ProbeDecodeResult, ProbeDecoder, ProbeEncodeResult, ProbeEncoder};
 use crate::model::{RemoteClusterModel, non_empty, update};

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use klar_base::ids::{PartitionIndex, Time};
 use klar_client::{CompressionCodec, failure_name};
 use klar_model::amounts::{count, pluralize};
+use klar_model::configs::BROKER_CONFIGS;
 use klar_model::{ClusterSnapshot, ColumnUse, Compression, ImportColumn};
 use klar_protocol::ErrorCode;
 use klar_protocol::records::{BatchBuilder, BatchHeader};
-use klar_state::metadata::configs::BROKER_CONFIGS;
 
 use crate::{FileRecord, RecordFormatError};
 

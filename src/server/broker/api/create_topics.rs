@@ -10,12 +10,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::BrokerId;
+use klar_model::configs::TopicConfigDef;
 use klar_protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest,
     CreateTopicsResponse,
 };
 use klar_protocol::{ErrorCode, WireReader};
-use klar_state::metadata::configs::TopicConfigDef;
 use klar_state::metadata::decide::{ControllerError, NewTopic, create_topic};
 use klar_state::metadata::{EffectiveConfig, MetadataRecord};
 

@@ -6,17 +6,17 @@
 
 use std::collections::BTreeSet;
 
+use klar_model::configs::ignored::{IGNORED_CONFIGS, is_internal};
+use klar_model::configs::{
+    BROKER_CONFIGS, BrokerConfigDef, ConfigType, ConfigUpdateMode, broker_config_def,
+};
 use klar_protocol::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
     DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
 };
 use klar_protocol::{ErrorCode, WireReader};
-use klar_state::metadata::configs::{
-    BROKER_CONFIGS, BrokerConfigDef, ConfigType, ConfigUpdateMode, broker_config_def,
-};
 use klar_state::metadata::decide::{ControllerError, check_topic_name};
 use klar_state::metadata::group_configs::{CLIENT_METRICS_CONFIGS, GROUP_CONFIGS};
-use klar_state::metadata::ignored_configs::{IGNORED_CONFIGS, is_internal};
 use klar_state::metadata::{ConfigResourceId, ConfigSource, ConfigSynonym, EffectiveConfig};
 
 use super::configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};

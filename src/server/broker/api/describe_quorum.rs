@@ -6,13 +6,14 @@
 //!
 //! Differs from Apache Kafka: directory ids are zero; endpoints are those of registered brokers.
 
+use klar_base::METADATA_TOPIC;
 use klar_base::ids::{Offset, Time};
 use klar_protocol::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumResponse, Listener, Node as QuorumNode, PartitionData,
     PartitionResult, ReplicaState, TopicData, TopicResult,
 };
 use klar_protocol::{ErrorCode, WireReader};
-use klar_state::quorum::{METADATA_TOPIC, QuorumReplicaView, QuorumView};
+use klar_state::quorum::{QuorumReplicaView, QuorumView};
 
 use crate::node::BrokerNode;
 use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};

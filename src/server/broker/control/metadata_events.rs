@@ -164,7 +164,7 @@ impl BrokerNode {
             return;
         }
         let effective = |overrides: &std::collections::BTreeMap<String, String>| {
-            let row = klar_state::metadata::configs::topic_config_def(name)?;
+            let row = klar_model::configs::topic_config_def(name)?;
             self.settings
                 .topic_config(&self.image, overrides, row)
                 .value

@@ -21,8 +21,6 @@ use super::KnownBrokers;
 use super::metadata_snapshots::MetadataSnapshots;
 use crate::config::BrokerOpenError;
 
-/// The topic's name in Kafka.
-pub(crate) const METADATA_TOPIC_NAME: &str = "__cluster_metadata";
 /// The log's directory, next to those of the partitions.
 pub(crate) const METADATA_LOG_DIR: &str = "__cluster_metadata-0";
 

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use klar_base::METADATA_TOPIC;
 use klar_base::ids::{BrokerId, ConnectionId, LeaderEpoch, Time};
 use klar_model::EventKind;
 use klar_protocol::ErrorCode;
@@ -218,7 +219,7 @@ fn on_metadata_fetch_response(
             // If the truncation failed, the quorum notices that from the log end.
             match cut {
                 Ok(_) => broker.node.emit_event(EventKind::LogTruncated {
-                    topic: crate::control::metadata_log::METADATA_TOPIC_NAME.to_owned(),
+                    topic: METADATA_TOPIC.to_owned(),
                     partition: klar_base::ids::PartitionIndex(0),
                     from: log_end,
                     to: at,
@@ -247,11 +248,9 @@ pub(crate) fn report_metadata_log_events(broker: &mut Broker, now: Time) {
         if matches!(note, LogNotice::Rolled { .. }) {
             broker.replicas.flushes.sync_early(now);
         }
-        broker.node.emit_event(log_note_event(
-            crate::control::metadata_log::METADATA_TOPIC_NAME,
-            0,
-            note,
-        ));
+        broker
+            .node
+            .emit_event(log_note_event(METADATA_TOPIC, 0, note));
     }
 }
 

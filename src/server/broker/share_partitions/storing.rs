@@ -7,8 +7,8 @@
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, Time};
+use klar_model::configs::parse_reset_duration_ms;
 use klar_protocol::ErrorCode;
-use klar_state::metadata::parse_reset_duration_ms;
 use klar_state::share_partition::{SharePartition, ShareWriteToken};
 use klar_state::share_state::StoredShareState;
 use klar_storage::TimestampSearchBudget;

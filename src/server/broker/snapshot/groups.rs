@@ -8,9 +8,10 @@ use klar_model::{
     AwaitedMember, GroupMember, GroupOffset, GroupSnapshot, GroupType, MemberReconciliation,
     PendingOffset, TopicPartitions,
 };
+use klar_protocol::consumer_protocol::{assigned_partitions, subscribed_topics};
 use klar_state::group::{
     ClassicGroup, ClassicMember, CommittedOffset, ConsumerGroup, ConsumerMember, GroupEntry,
-    GroupKind, GroupShard, PartitionSet, assigned_partitions, subscribed,
+    GroupKind, GroupShard, PartitionSet,
 };
 use klar_state::metadata::MetadataImage;
 
@@ -199,7 +200,7 @@ fn snapshot_classic_members(classic: &ClassicGroup) -> Vec<GroupMember> {
         let protocol = classic.protocol().and_then(|name| member.metadata(name));
         let subscription =
             protocol.or_else(|| member.protocols.first().map(|(_, metadata)| metadata));
-        subscription.and_then(subscribed).unwrap_or_default()
+        subscription.and_then(subscribed_topics).unwrap_or_default()
     };
     let is_consumer_protocol = classic.protocol_type() == Some("consumer");
     let to_member = |(id, member): (&String, &ClassicMember)| GroupMember {

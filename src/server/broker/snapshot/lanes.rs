@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, ProducerId};
+use klar_contents::{LaneContents, transaction_outcome};
 use klar_model::{
     LANE_CELLS, LaneFocus, MAX_SNAPSHOT_CELLS, RecordLane, TransactionOutcome, TransactionSpan,
 };
 use klar_protocol::records::batches;
-use klar_state::contents::{LaneContents, transaction_outcome};
 use klar_storage::{AbortedTransaction, Disk, Log, ReadError};
 
 use super::{LogGeneration, SnapshotCache};

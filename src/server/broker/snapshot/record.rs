@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, Time, TopicId};
+use klar_contents::record_detail;
 use klar_model::{BatchDetail, RecordAddress, RecordLookup};
 use klar_protocol::records::BatchView;
-use klar_state::contents::record_detail;
 use klar_storage::{Disk, Log};
 
 use super::{LogGeneration, SnapshotCache};

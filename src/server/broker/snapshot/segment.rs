@@ -6,9 +6,9 @@
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, Time};
+use klar_contents::batch_detail;
 use klar_model::{BatchDetail, SEGMENT_BATCHES, SegmentDetail, SegmentFocus};
 use klar_protocol::records::{BatchView, CompressionCodec, batches};
-use klar_state::contents::batch_detail;
 use klar_storage::{Disk, Log};
 
 use super::record::set_batch_location;

@@ -7,9 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, Time};
-use klar_protocol::WireReader;
-use klar_protocol::messages::consumer_protocol_assignment::ConsumerProtocolAssignment;
-use klar_protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
+use klar_protocol::consumer_protocol::subscribed_topics;
 
 use super::output::{GroupContext, GroupNotice, GroupOutput, GroupReply};
 use super::record::{ClassicRecord, GroupRecord, MemberRecord};
@@ -18,8 +16,6 @@ use super::{GroupError, deadline_after};
 
 /// The protocol type whose member metadata says which topics are subscribed to.
 pub(super) const CONSUMER: &str = "consumer";
-/// The newest known version of that metadata. A newer one is parsed as this version.
-pub(super) const MAX_SUBSCRIPTION_VERSION: i16 = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ClassicState {
@@ -188,7 +184,7 @@ impl ClassicGroup {
         let protocol = self.protocol.as_deref()?;
         let mut topics = BTreeSet::new();
         for member in self.members.values() {
-            topics.extend(subscription(member.metadata(protocol)?)?);
+            topics.extend(subscribed_topics(member.metadata(protocol)?)?);
         }
         Some(topics)
     }
@@ -389,39 +385,4 @@ pub(super) fn protocols_bytes(protocols: &[(String, Bytes)]) -> usize {
         .iter()
         .map(|(name, metadata)| name.len() + metadata.len())
         .sum()
-}
-
-/// The topics in a consumer's subscription metadata. Every version begins with the fields of version 0, and NestJS
-/// sends only those although it declares version 1.
-pub fn subscription(metadata: &Bytes) -> Option<Vec<String>> {
-    let (_version, fields) = metadata.split_first_chunk::<2>()?;
-    let mut reader = WireReader::new(metadata.slice_ref(fields));
-    let subscription = ConsumerProtocolSubscription::decode(&mut reader, 0).ok()?;
-    Some(subscription.topics)
-}
-
-/// Parses a consumer's subscription metadata.
-pub(super) fn read_subscription(metadata: &Bytes) -> Option<ConsumerProtocolSubscription> {
-    let (version, rest) = metadata.split_first_chunk::<2>()?;
-    let version = i16::from_be_bytes(*version).min(MAX_SUBSCRIPTION_VERSION);
-    let mut reader = WireReader::new(Bytes::copy_from_slice(rest));
-    ConsumerProtocolSubscription::decode(&mut reader, version.max(0)).ok()
-}
-
-/// The partitions in a consumer's assignment; empty if it cannot be parsed.
-pub fn assigned_partitions(assignment: &Bytes) -> Vec<(String, Vec<i32>)> {
-    let read = read_assignment(assignment).unwrap_or_default();
-    let topics = read.assigned_partitions.into_iter();
-    topics.map(|t| (t.topic, t.partitions)).collect()
-}
-
-/// Parses a consumer's assignment, where no bytes mean no partitions. `None` if it is malformed.
-pub(super) fn read_assignment(assignment: &Bytes) -> Option<ConsumerProtocolAssignment> {
-    if assignment.is_empty() {
-        return Some(ConsumerProtocolAssignment::default());
-    }
-    let (version, rest) = assignment.split_first_chunk::<2>()?;
-    let version = i16::from_be_bytes(*version).clamp(0, MAX_SUBSCRIPTION_VERSION);
-    let mut reader = WireReader::new(Bytes::copy_from_slice(rest));
-    ConsumerProtocolAssignment::decode(&mut reader, version).ok()
 }

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use klar_protocol::WireWriter;
+use klar_protocol::consumer_protocol::{MAX_SUBSCRIPTION_VERSION, read_subscription};
 use klar_protocol::messages::consumer_protocol_assignment::{
     ConsumerProtocolAssignment, TopicPartition,
 };
@@ -15,7 +16,7 @@ use klar_protocol::messages::consumer_protocol_subscription::ConsumerProtocolSub
 use klar_protocol::messages::heartbeat::HeartbeatRequest;
 use klar_protocol::messages::sync_group::SyncGroupRequest;
 
-use super::classic::{CONSUMER, MAX_SUBSCRIPTION_VERSION, read_subscription};
+use super::classic::CONSUMER;
 use super::classic_join::{JoinAttempt, JoinError, JoinGroupResult};
 use super::classic_leave::LeavingMember;
 use super::classic_sync::SyncGroupResult;

@@ -8,11 +8,10 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
 use klar_base::ids::{Time, TopicId};
+use klar_protocol::consumer_protocol::{read_assignment, read_subscription};
 use klar_protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
 
-use super::classic::{
-    CONSUMER, ClassicGroup, ClassicMember, ClassicState, read_assignment, read_subscription,
-};
+use super::classic::{CONSUMER, ClassicGroup, ClassicMember, ClassicState};
 use super::config::GroupConfig;
 use super::consumer::{ConsumerGroup, ConsumerMember, FIRST_EPOCH};
 use super::consumer_classic::encode_assignment;

@@ -52,9 +52,7 @@ mod timers;
 mod topic_pattern;
 
 pub use assignor::ServerAssignor;
-pub use classic::{
-    ClassicGroup, ClassicMember, ClassicState, assigned_partitions, subscription as subscribed,
-};
+pub use classic::{ClassicGroup, ClassicMember, ClassicState};
 pub use classic_join::{JoinGroupResult, JoinedMember};
 pub use classic_leave::LeavingMember;
 pub use classic_sync::SyncGroupResult;

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use klar_model::configs::{ConfigConstraint, ConfigType, InvalidConfigValue, check_value};
 use klar_model::{
     AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType, AuthorizerSettings,
     DenialCause, STANDARD_AUTHORIZER, WILDCARD_PRINCIPAL, acl_host_matches,
 };
 
 use super::acls::{AclIndex, StoredAcl};
-use super::configs::{ConfigConstraint, ConfigType, InvalidConfigValue, check_value};
 use super::security_configs::{AUTHORIZER_CLASS_NAME, is_removed_authorizer};
 
 const SUPER_USERS: &str = "super.users";

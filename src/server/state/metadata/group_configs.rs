@@ -4,9 +4,9 @@
 //! of share groups (`share_settings`). Those about the delay of assignments and about streams groups are only checked, kept
 //! and described as Kafka does. Client metrics subscriptions have no effect in Kafka either, unless a plugin receives the metrics.
 
-use super::configs::ConfigConstraint::{self, Any, AtLeast, OneOf};
-use super::configs::ConfigType::{self, Boolean, Int, List, Long, String as Text};
-use super::configs::{BrokerConfigDef, broker_config_def};
+use klar_model::configs::ConfigConstraint::{self, Any, AtLeast, OneOf};
+use klar_model::configs::ConfigType::{self, Boolean, Int, List, Long, String as Text};
+use klar_model::configs::{BrokerConfigDef, broker_config_def};
 
 /// One configuration of groups.
 #[derive(Debug)]

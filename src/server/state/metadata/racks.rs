@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::BrokerId;
-
-use super::configs::InvalidConfigValue;
+use klar_model::configs::InvalidConfigValue;
 
 /// klar's own setting behind `--racks`: a list of racks that the brokers take in turn.
 pub const RACKS_SETTING: &str = "klar.racks";

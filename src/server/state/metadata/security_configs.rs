@@ -1,6 +1,6 @@
 //! Rules for the broker configurations that secure listeners: their prefixes, and what klar refuses to ignore.
 
-use super::configs::{BrokerConfigDef, ConfigType, broker_config_def};
+use klar_model::configs::{BrokerConfigDef, ConfigType, broker_config_def};
 
 /// The JAAS file. Kafka takes it as a property of the JVM, klar as a setting.
 pub const JAAS_FILE_CONFIG: &str = "java.security.auth.login.config";

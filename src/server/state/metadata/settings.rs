@@ -8,15 +8,15 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::BrokerId;
 use klar_model::AuthorizerSettings;
-use klar_protocol::records::{CompressionCodec, TargetCompression};
-
-use super::authorizer::{AUTHORIZER_CONFIGS, parse_authorizer_settings};
-use super::configs::{
+use klar_model::configs::ignored::{is_internal, why_ignored};
+use klar_model::configs::{
     BROKER_CONFIGS, BrokerConfigDef, ConfigType, InvalidConfigValue, TOPIC_CONFIGS, TopicConfigDef,
     broker_config_def, check_value, list_elements, topic_config_def,
 };
+use klar_protocol::records::{CompressionCodec, TargetCompression};
+
+use super::authorizer::{AUTHORIZER_CONFIGS, parse_authorizer_settings};
 use super::group_configs::{GroupConfigDef, GroupConfigFallback, group_config_def};
-use super::ignored_configs::{is_internal, why_ignored};
 use super::image::{MetadataImage, TopicImage};
 use super::racks::{RACKS_SETTING, resolve_racks};
 use super::record::ConfigResourceId;

@@ -1,8 +1,8 @@
 //! Resolves the settings of a share group from its own configurations and the broker's.
 
+use klar_model::configs::parse_reset_duration_ms;
 use klar_model::{Isolation, ShareGroupSettings};
 
-use super::config_syntax::parse_reset_duration_ms;
 use super::image::MetadataImage;
 use super::record::ConfigResourceId;
 use super::settings::BrokerSettings;

@@ -3,8 +3,7 @@
 //! A strict broker has none of the conveniences by which a program could work here, and fail or wait on Apache Kafka.
 //! docs/reference/differences.md lists them all; the code that provides one reads `BrokerSettings::is_strict`.
 
-/// The name of the setting. It is fixed at the start, and not stored.
-pub const STRICT_SETTING: &str = "klar.strict";
+pub use klar_model::configs::STRICT_SETTING;
 
 /// Apache Kafka's defaults, where klar otherwise has shorter times.
 const STRICT_DEFAULTS: &[(&str, &str)] = &[

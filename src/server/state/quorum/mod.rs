@@ -60,7 +60,7 @@ pub use log_view::LogView;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use requests::ElectionResponse;
-pub use requests::{METADATA_TOPIC, METADATA_TOPIC_ID};
+pub use requests::METADATA_TOPIC_ID;
 pub use role::QuorumRoleName;
 use role::{ElectionRound, FollowerRoleState, LeaderRoleState, QuorumRole, UnattachedState};
 pub use snapshots::{

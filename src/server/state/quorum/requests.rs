@@ -3,14 +3,13 @@
 //! Each names exactly one partition, `__cluster_metadata-0`; anything else is INVALID_REQUEST. Directory ids are zero:
 //! a broker has one directory and voters are identified by id alone.
 
+use klar_base::METADATA_TOPIC;
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, TopicId};
 use klar_protocol::messages::begin_quorum_epoch::{self, BeginQuorumEpochRequest};
 use klar_protocol::messages::end_quorum_epoch::{self, EndQuorumEpochRequest};
 use klar_protocol::messages::vote::{self, VoteRequest, VoteResponse};
 use klar_protocol::{ErrorCode, messages};
 
-/// The metadata topic's name.
-pub const METADATA_TOPIC: &str = "__cluster_metadata";
 /// The metadata topic's id, the same in every cluster.
 pub const METADATA_TOPIC_ID: TopicId = TopicId([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 

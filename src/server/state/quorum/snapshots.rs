@@ -5,6 +5,7 @@
 //! same leader in the same epoch, and continues with the log from the snapshot's end. The owner handles the snapshot's
 //! contents.
 
+use klar_base::METADATA_TOPIC;
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
 use klar_base::plants::{PlantedBug, is_planted};
 use klar_protocol::messages::fetch_snapshot::{
@@ -15,7 +16,7 @@ use klar_protocol::{ErrorCode, RecordRanges};
 
 use super::channels::SentQuorumRequest;
 use super::follower::REFUSED_BACKOFF_MS;
-use super::requests::{METADATA_TOPIC, broker, broker_field, top_level_error};
+use super::requests::{broker, broker_field, top_level_error};
 use super::role::QuorumRole;
 use super::{FollowerStep, LogView, QuorumChannel, QuorumFetchRequest, QuorumNode};
 

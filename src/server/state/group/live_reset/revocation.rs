@@ -10,13 +10,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klar_base::ids::{Time, TopicId};
+use klar_protocol::consumer_protocol::{read_assignment, read_subscription};
 use klar_protocol::encode_versioned;
 use klar_protocol::messages::sync_group::SyncGroupRequest;
 
 use super::removal::RemovedMember;
 use super::{GuardStage, LiveReset, REBALANCE_REASON};
 use crate::group::GroupError;
-use crate::group::classic::{ClassicGroup, ClassicState, read_assignment, read_subscription};
+use crate::group::classic::{ClassicGroup, ClassicState};
 use crate::group::consumer::ConsumerGroup;
 use crate::group::consumer_reconcile::{TargetAssignment, reconcile};
 use crate::group::consumer_record::{

@@ -6,11 +6,11 @@
 
 use std::collections::BTreeSet;
 
+use klar_protocol::consumer_protocol::read_subscription;
 use klar_protocol::messages::join_group::JoinGroupRequest;
 use klar_protocol::messages::sync_group::SyncGroupRequest;
 
 use crate::group::GroupError;
-use crate::group::classic::read_subscription;
 use crate::group::classic_leave::LeavingMember;
 use crate::group::kind::GroupKind;
 use crate::group::output::{GroupCaller, GroupOutput, GroupReply};

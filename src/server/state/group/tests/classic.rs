@@ -372,7 +372,7 @@ fn a_stall_of_the_coordinator_extends_sessions_and_a_rebalance() {
 fn a_subscription_of_version_1_with_only_the_fields_of_version_0_has_its_topics() {
     let metadata = bytes::Bytes::from_static(b"\0\x01\0\0\0\x01\0\x03sum\0\0\0\0");
     assert_eq!(
-        crate::group::subscribed(&metadata),
+        klar_protocol::consumer_protocol::subscribed_topics(&metadata),
         Some(vec!["sum".to_owned()])
     );
 }

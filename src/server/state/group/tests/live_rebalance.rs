@@ -1,6 +1,7 @@
 //! Live resets that move a classic group through two rebalances. The group has `t-0` and `t-1`, and `t-0` is moved.
 
 use klar_base::ids::{Offset, ProducerEpoch};
+use klar_protocol::consumer_protocol::assigned_partitions;
 use klar_protocol::encode_versioned;
 use klar_protocol::messages::consumer_protocol_assignment::{
     ConsumerProtocolAssignment, TopicPartition,

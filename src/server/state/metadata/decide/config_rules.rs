@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::BrokerId;
-
-use super::{ControllerError, DecisionContext};
-use crate::metadata::ConfigResourceId;
-use crate::metadata::configs::{
+use klar_model::configs::ignored::why_ignored;
+use klar_model::configs::{
     ConfigConstraint, ConfigType, ConfigUpdateMode, InvalidConfigValue, broker_config_def,
     check_value, topic_config_def,
 };
+
+use super::{ControllerError, DecisionContext};
+use crate::metadata::ConfigResourceId;
 use crate::metadata::group_configs::{
     CLIENT_METRICS_CONFIGS, GROUP_CONFIGS, GroupConfigDef, GroupConfigFallback, group_config_def,
 };
-use crate::metadata::ignored_configs::why_ignored;
 use crate::metadata::security_configs::{is_security_config, prefixed_config_def};
 
 /// How many configurations one resource may have. A broker accepts any name, as Kafka's does.
@@ -275,7 +275,7 @@ fn check_metrics(configs: &BTreeMap<String, String>) -> Result<(), ControllerErr
         let selector = pattern.split_once('=').map(|(selector, _)| selector.trim());
         selector.is_some_and(|selector| SELECTORS.contains(&selector))
     };
-    let mut patterns = crate::metadata::configs::list_elements(matches);
+    let mut patterns = klar_model::configs::list_elements(matches);
     match patterns.find(|pattern| !is_pattern(pattern)) {
         Some(bad) => Err(ControllerError::InvalidConfig(format!(
             "Illegal client matching pattern: {bad}"

@@ -6,13 +6,13 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{PartitionIndex, TopicId};
+use klar_model::configs::{ConfigType, broker_config_def, list_elements, topic_config_def};
 
 use super::config_rules::{
     ELECTION_CONFIGS, ValueRules, check_config, check_config_set, check_topic, value_rules,
 };
 use super::elections::reconcile_partitions;
 use super::{ControllerError, DecisionContext, check_topic_name};
-use crate::metadata::configs::{ConfigType, broker_config_def, list_elements, topic_config_def};
 use crate::metadata::group_configs::group_config_def;
 use crate::metadata::{ConfigResourceId, MetadataRecord, PartitionChange, TopicImage};
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klar_base::METADATA_TOPIC;
 use klar_base::ids::{BrokerId, PartitionIndex, TopicId};
 
 use super::configs::check_topic_configs;
@@ -15,8 +16,6 @@ pub const MAX_PARTITIONS: usize = 100_000;
 const MAX_PARTITIONS_PER_TOPIC: i32 = 10_000;
 /// Bytes of a topic name: with the partition number it must fit into a directory name.
 const MAX_NAME_LEN: usize = 249;
-/// Name of the log the controller itself keeps.
-const METADATA_TOPIC: &str = "__cluster_metadata";
 /// Topics the brokers themselves write.
 const INTERNAL_TOPICS: &[&str] = &[
     "__consumer_offsets",

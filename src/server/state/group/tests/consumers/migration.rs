@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use klar_protocol::WireWriter;
+use klar_protocol::consumer_protocol::{assigned_partitions, read_subscription};
 use klar_protocol::messages::consumer_protocol_assignment::{
     ConsumerProtocolAssignment, TopicPartition,
 };
@@ -13,7 +14,6 @@ use klar_protocol::messages::join_group::{JoinGroupRequest, JoinGroupRequestProt
 use klar_protocol::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 
 use super::*;
-use crate::group::classic::read_subscription;
 use crate::group::record::ClassicRecord;
 
 /// A consumer of the classic protocol as real ones behave: eager, or one that keeps what it is not asked for.

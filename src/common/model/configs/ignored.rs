@@ -1,13 +1,11 @@
 //! Broker configurations that Apache Kafka 4.4 takes and that have no effect here, each with the reason.
 //!
 //! They are checked, kept and described as Kafka does, so that a configuration written for Kafka starts klar. Those that
-//! ask for protection stop the start instead (`security_configs`). Some take effect with `klar.strict` (`strict`).
+//! ask for protection stop the start instead (`security_configs` in `klar-state`). Some take effect with `klar.strict`.
 
-use super::configs::ConfigConstraint::{Any, AtLeast, Between, Ratio, Subset};
-use super::configs::ConfigType::{
-    Boolean, Class, Double, Int, List, Long, Password, Short, String as Text,
-};
-use super::configs::{BrokerConfigDef, dynamic, per_broker, read_only};
+use super::ConfigConstraint::{Any, AtLeast, Between, Ratio, Subset};
+use super::ConfigType::{Boolean, Class, Double, Int, List, Long, Password, Short, String as Text};
+use super::{BrokerConfigDef, dynamic, per_broker, read_only};
 
 const KERBEROS: &str = "klar has no Kerberos.";
 const LOGIN: &str = "It is for a broker's own login, and klar's brokers need none.";
@@ -50,7 +48,7 @@ const INTERNAL: &[&str] = &[
     "internal.metadata.delete.delay.millis",
     "internal.metadata.log.segment.bytes",
     "internal.metadata.max.batch.size.in.bytes",
-    klar_model::REMOVE_EXITED_MEMBERS,
+    crate::REMOVE_EXITED_MEMBERS,
     super::STRICT_SETTING,
     "log.initial.task.delay.ms",
     "producer.id.expiration.check.interval.ms",

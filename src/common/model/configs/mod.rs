@@ -1,13 +1,19 @@
 //! The tables of topic and broker configurations: Kafka's names, types, defaults, limits, in one row each.
 //!
-//! Defaults are Kafka's unless the row says why not. `ignored_configs` holds the broker configurations without any
+//! Defaults are Kafka's unless the row says why not. `ignored` holds the broker configurations without any
 //! effect here.
+
+pub mod ignored;
+mod syntax;
 
 use std::fmt;
 
-pub use super::config_syntax::{InvalidConfigValue, list_elements};
-use super::config_syntax::{check_replicas, is_reset};
-use super::ignored_configs::IGNORED_CONFIGS;
+use ignored::IGNORED_CONFIGS;
+pub use syntax::{InvalidConfigValue, list_elements, parse_reset_duration_ms};
+use syntax::{check_replicas, is_reset};
+
+/// The setting that turns klar's conveniences off. It is fixed at the start, and not stored.
+pub const STRICT_SETTING: &str = "klar.strict";
 
 /// A configuration's type, with the numbers DescribeConfigs uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -116,7 +122,7 @@ const fn topic_only(
     TopicConfigDef { default, ..row }
 }
 
-pub(super) const fn dynamic(
+const fn dynamic(
     name: &'static str,
     kind: ConfigType,
     allowed: ConfigConstraint,
@@ -133,7 +139,7 @@ pub(super) const fn dynamic(
     }
 }
 
-pub(super) const fn per_broker(
+const fn per_broker(
     name: &'static str,
     kind: ConfigType,
     allowed: ConfigConstraint,
@@ -147,7 +153,7 @@ pub(super) const fn per_broker(
     }
 }
 
-pub(super) const fn read_only(
+const fn read_only(
     name: &'static str,
     kind: ConfigType,
     allowed: ConfigConstraint,
@@ -316,8 +322,8 @@ pub const BROKER_CONFIGS: &[BrokerConfigDef] = &[
     read_only("group.share.record.lock.duration.ms", Int, Between(1_000, 3_600_000), Some("30000"), "How long a member of a share group has to acknowledge a record before it is available again."),
     read_only("group.share.session.timeout.ms", Int, AtLeast(1), Some("45000"), "Session timeout for members of share groups."),
     read_only("inter.broker.listener.name", Text, Any, None, "The listener for traffic between brokers. If unset, the one named PLAINTEXT."),
-    dynamic(klar_model::REMOVE_EXITED_MEMBERS, Boolean, Any, Some("false"), "Whether a member of a consumer group is removed as soon as its local process has exited. Apache Kafka has no such configuration, and waits for the session timeout."),
-    read_only(super::STRICT_SETTING, Boolean, Any, Some("false"), "Whether brokers have Apache Kafka's timeouts and delays, and return the temporary errors that klar otherwise waits out. Apache Kafka has no such setting."),
+    dynamic(crate::REMOVE_EXITED_MEMBERS, Boolean, Any, Some("false"), "Whether a member of a consumer group is removed as soon as its local process has exited. Apache Kafka has no such configuration, and waits for the session timeout."),
+    read_only(STRICT_SETTING, Boolean, Any, Some("false"), "Whether brokers have Apache Kafka's timeouts and delays, and return the temporary errors that klar otherwise waits out. Apache Kafka has no such setting."),
     read_only("leader.imbalance.check.interval.seconds", Long, AtLeast(1), Some("300"), "How often to check for partitions that are not led by their preferred leader."),
     read_only("leader.imbalance.per.broker.percentage", Int, Between(0, 100), Some("10"), "The percentage of a broker's preferred partitions that others may lead before leadership is moved back."),
     read_only("listener.security.protocol.map", Text, Any, Some("SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT"), "The security protocol of each listener."),
