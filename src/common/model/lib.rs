@@ -20,7 +20,6 @@ mod clients;
 mod close_reason;
 mod cluster;
 mod command;
-mod command_table;
 pub mod configs;
 mod doctor;
 mod event;
@@ -73,7 +72,6 @@ pub use cluster::remote::*;
 #[doc(hidden)]
 pub use cluster::splits::*;
 pub use command::*;
-pub use command_table::{CommandEffect, CommandProperty};
 pub use doctor::*;
 pub use event::category::EventCategory;
 pub use event::severity::EventSeverity;

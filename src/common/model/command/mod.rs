@@ -1,11 +1,14 @@
 //! The commands that the window and `klar ctl` can send. Every command's outcome appears in a later snapshot.
 
+mod table;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use serde::{Deserialize, Serialize};
 
+pub use self::table::{CommandEffect, CommandProperty};
 use super::{
     ConsumerPlan, EndTransaction, ExportDecoding, ExportPlan, ImportPlan, InjectionRule,
     IsolatedPlan, Isolation, OneTransaction, RecordSubjects, RegistryCommand, ResolvedSchema,

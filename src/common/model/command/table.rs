@@ -2,7 +2,7 @@
 //!
 //! The table has no wildcard, so a new command does not compile until it has a row.
 
-use super::{AcknowledgeType, Command, RegistryCommand, SecurityCommand, ShareCommand};
+use crate::{AcknowledgeType, Command, RegistryCommand, SecurityCommand, ShareCommand};
 
 /// What a command needs of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,7 +45,7 @@ impl Command {
 #[expect(clippy::too_many_lines, reason = "a table: one arm per command")]
 fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
     use {Command::*, CommandEffect::*, CommandProperty::*};
-    use {super::BrokerAction as B, super::ConsumerRequest as C, RegistryCommand as R, SecurityCommand as A, ShareCommand as S};
+    use {crate::BrokerAction as B, crate::ConsumerRequest as C, RegistryCommand as R, SecurityCommand as A, ShareCommand as S};
 
     match command {
         CreateTopic { .. } => (Writes, &[]),
@@ -63,8 +63,8 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
         ReassignPartitions { .. } => (LocalOnly, &[Destructive]),
 
         CommitOffsets { .. } | DeleteOffsets { .. } => (Writes, &[Destructive, LessonScoped]),
-        ResetGroup { mode: super::GroupResetMode::Live | super::GroupResetMode::RemoveMembers, .. } => (LocalOnly, &[Destructive]),
-        ResetGroup { mode: super::GroupResetMode::WhenStopped, .. } => (Writes, &[Destructive]),
+        ResetGroup { mode: crate::GroupResetMode::Live | crate::GroupResetMode::RemoveMembers, .. } => (LocalOnly, &[Destructive]),
+        ResetGroup { mode: crate::GroupResetMode::WhenStopped, .. } => (Writes, &[Destructive]),
         RemoveMember(_) => (LocalOnly, &[Destructive]),
         DismissGroupReset { .. } | SetIntended(_) => (Reads, &[Quiet]),
         DeleteGroup { .. } | AbortTransaction { .. } | AbortHanging { .. } => (Writes, &[Destructive]),
