@@ -13,53 +13,24 @@ mod attach;
 #[cfg(feature = "window")]
 mod attached_window;
 mod check;
-mod cluster_choice;
-mod consume;
-mod control;
+mod control_client;
 mod copy;
-mod decoding;
-mod doctor;
+mod ctl;
 mod environment;
-mod events;
-mod files;
-mod findings;
-mod flow;
-mod groups;
-mod health;
-mod help;
 mod initial_topics;
-mod injections;
 mod interrupt;
 mod listener_notices;
-mod live_reset;
-mod moves;
 mod options;
-mod partitioning;
 #[cfg(feature = "plants")]
 mod plant;
 mod print;
-mod produce;
-mod recording;
-mod registry;
-mod resend;
-mod security;
 mod serve;
-mod share_groups;
 mod shell_files;
 mod sim;
-mod start_files;
-mod status;
-mod stream;
-mod summary;
 mod time_options;
 mod tools;
-mod topics;
-mod traffic;
-mod traffic_text;
-mod transactions;
-mod transfer;
 mod usage_errors;
-mod wait;
+mod value_parsers;
 #[cfg(feature = "window")]
 mod window;
 
@@ -70,6 +41,7 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Command, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use ctl::{cluster_choice, help};
 use klar_storage::DumpError;
 use options::GlobalOptions;
 use print::EscapingWriter;
@@ -123,8 +95,8 @@ enum CliCommand {
     /// Open the window on a running klar, or list the running ones
     Attach(attach::AttachArguments),
     /// Control the klar that is running on a data directory
-    #[command(subcommand, arg = control::json_option())]
-    Ctl(control::CtlCommand),
+    #[command(subcommand, arg = ctl::json_option())]
+    Ctl(ctl::CtlCommand),
     /// Run a program through Kafka's failures, and report the records that it loses or duplicates
     Check(Box<check::CheckArguments>),
     /// Copy topics, or a slice of their records, from one cluster to another
@@ -373,9 +345,7 @@ pub fn main() -> ExitCode {
         Some(CliCommand::Ctl(ctl)) => {
             print::set_json(arguments.is_ctl_json);
             let names = &arguments.subcommand_names[1..];
-            cluster_choice::run(&arguments.options, names, |options| {
-                control::run(options, ctl)
-            })
+            cluster_choice::run(&arguments.options, names, |options| ctl::run(options, ctl))
         }
         Some(CliCommand::Attach(attach)) => attach::run(&arguments.options, &attach),
         Some(CliCommand::Check(check)) => check::run(&arguments.options, &check),
@@ -484,7 +454,7 @@ mod tests {
     #[test]
     fn the_brokers_argument_of_move_does_not_clash_with_the_brokers_option() {
         let line = ["klar", "ctl", "move", "a-b-0", "1,2,4"];
-        let Some(CliCommand::Ctl(control::CtlCommand::Move { partition, to })) =
+        let Some(CliCommand::Ctl(ctl::CtlCommand::Move { partition, to })) =
             CliArguments::parse_and_validate(line).unwrap().command
         else {
             panic!("another subcommand");

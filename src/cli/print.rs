@@ -9,7 +9,7 @@ use klar_model::{CommandSuccess, one_line, plain_json, plain_text};
 use serde::Serialize;
 use unicode_width::UnicodeWidthStr as _;
 
-use super::control::CtlError;
+use super::ctl::CtlError;
 
 /// A wider cell shifts the rest of its own line, and does not widen its column. Nothing is truncated.
 const MAX_COLUMN_WIDTH: usize = 64;

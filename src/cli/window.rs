@@ -18,11 +18,11 @@ use klar_os::leave_own_console;
 use klar_source::recorded::RecordedSource;
 use klar_source::recording::SnapshotRecording;
 
-use super::control::with_data_dir;
+use super::attached_window;
+use super::ctl::stream::is_running_on;
+use super::ctl::with_data_dir;
 use super::options::GlobalOptions;
-use super::serve::LaunchError;
-use super::stream::is_running_on;
-use super::{attached_window, serve};
+use super::serve::{self, LaunchError};
 
 const INTERRUPT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a start waits for another klar that is starting or stopping on its data directory.

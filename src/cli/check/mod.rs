@@ -28,10 +28,10 @@ use serde_json::json;
 
 use self::input_files::{InputArgument, describe_topics};
 use self::text::ProgressPrinter;
-use super::decoding::mark_mistake;
 use super::interrupt;
 use super::options::GlobalOptions;
 use super::print::{print_as_json, print_line};
+use super::value_parsers::mark_mistake;
 
 const EXIT_VIOLATED: u8 = 1;
 const EXIT_CANNOT_RUN: u8 = 2;

@@ -19,7 +19,7 @@ use klar_client::ClientError;
 use klar_connection::ClientConfigError;
 use klar_model::one_line;
 
-use super::control::CtlError;
+use super::ctl::CtlError;
 
 /// Why a tool fails.
 #[derive(Debug, thiserror::Error)]

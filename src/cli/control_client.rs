@@ -1,0 +1,103 @@
+//! The client of the control socket. Each request has its own connection, and nothing here prints.
+
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::path::Path;
+
+use klar_cluster::control::{ControlRequest, ReceivedControlResponse, socket_path};
+use klar_model::{ClusterSnapshot, Command, CommandSuccess};
+use klar_os::{LocalClient, connect};
+
+use super::ctl::CtlError;
+
+/// What every snapshot line begins with; the rest of the line is the snapshot and one brace.
+const SNAPSHOT_PREFIX: &str = "{\"snapshot\":";
+
+/// Parses from bytes, as recordings do, so that both share one compiled deserializer for each snapshot type.
+pub fn parse_response<T: serde::de::DeserializeOwned>(json: &str) -> Result<T, CtlError> {
+    serde_json::from_slice(json.as_bytes()).map_err(CtlError::InvalidResponse)
+}
+
+/// Fetches a snapshot from the running klar.
+pub fn fetch_snapshot(dir: &Path) -> Result<ClusterSnapshot, CtlError> {
+    parse_response(&snapshot_json(dir)?)
+}
+
+/// Fetches a snapshot exactly as the running klar wrote it, including fields that this version does not know.
+pub fn snapshot_json(dir: &Path) -> Result<String, CtlError> {
+    let (line, _) = round_trip(dir, &ControlRequest::Snapshot)?;
+    let line = line.trim_end();
+    match line
+        .strip_prefix(SNAPSHOT_PREFIX)
+        .and_then(|rest| rest.strip_suffix('}'))
+    {
+        Some(snapshot) => Ok(snapshot.to_owned()),
+        None => Err(parse_outcome(line)
+            .err()
+            .unwrap_or_else(|| CtlError::Usage("the running klar sent no snapshot".into()))),
+    }
+}
+
+/// Executes a command in the running klar and returns its outcome.
+pub fn execute(dir: &Path, command: Command) -> Result<CommandSuccess, CtlError> {
+    let (line, _) = round_trip(dir, &ControlRequest::Run { command })?;
+    parse_outcome(&line)
+}
+
+/// Stops the running klar, and waits until it has exited.
+pub fn stop(dir: &Path) -> Result<CommandSuccess, CtlError> {
+    let command = Command::Stop;
+    let (line, mut rest) = round_trip(dir, &ControlRequest::Run { command })?;
+    let done = parse_outcome(&line)?;
+    // The socket closes when the running klar exits.
+    let _ = rest.read_to_end(&mut Vec::new());
+    Ok(done)
+}
+
+pub fn parse_outcome(line: &str) -> Result<CommandSuccess, CtlError> {
+    match parse_response(line)? {
+        ReceivedControlResponse::Done(done) => Ok(done),
+        ReceivedControlResponse::Files(_) | ReceivedControlResponse::Text(_) => {
+            let why = "the running klar sent an unexpected response";
+            Err(CtlError::Usage(why.into()))
+        }
+        ReceivedControlResponse::Failed(failure) => Err(CtlError::Failed(failure)),
+    }
+}
+
+pub fn round_trip(
+    dir: &Path,
+    request: &ControlRequest,
+) -> Result<(String, BufReader<LocalClient>), CtlError> {
+    let mut response = send_request(dir, request)?;
+    Ok((next_line(&mut response)?, response))
+}
+
+/// Sends a request. The response is read line by line from the returned reader.
+pub fn send_request(
+    dir: &Path,
+    request: &impl serde::Serialize,
+) -> Result<BufReader<LocalClient>, CtlError> {
+    let stream = connect(&socket_path(dir));
+    let mut stream = stream.map_err(|cause| CtlError::NotRunning {
+        dir: dir.display().to_string(),
+        cause,
+    })?;
+    let mut text = serde_json::to_vec(request).map_err(CtlError::InvalidResponse)?;
+    text.push(b'\n');
+    stream.write_all(&text).map_err(CtlError::NoResponse)?;
+    Ok(BufReader::new(stream))
+}
+
+pub fn next_line(response: &mut BufReader<LocalClient>) -> Result<String, CtlError> {
+    let mut line = String::new();
+    response
+        .read_line(&mut line)
+        .map_err(CtlError::NoResponse)?;
+    if line.is_empty() {
+        Err(CtlError::NoResponse(
+            std::io::ErrorKind::UnexpectedEof.into(),
+        ))
+    } else {
+        Ok(line)
+    }
+}

@@ -1,0 +1,392 @@
+//! `klar ctl consume`: records of a topic on the terminal or in a file.
+
+use std::io::{self, ErrorKind, IsTerminal as _, Write};
+use std::path::{Path, PathBuf};
+
+use clap::{ArgGroup, Args, ValueEnum, value_parser};
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_cluster::control::{
+    ControlRequest, ExportRequest, ReceivedControlResponse, SocketRequest,
+};
+use klar_files::{NamedFileFormat, parse_file_format};
+use klar_model::{
+    Command, ExportDecoding, ExportEnd, ExportPlan, FileFormat, FormatChoice, Isolation,
+    MAX_LAST_RECORDS, ReadOmission, TopicFormats, one_line, plain_json,
+};
+use serde::Deserialize;
+use serde_json::json;
+
+use super::produce::parse_enum;
+use super::start_files::absolute;
+use super::{CtlError, transfer};
+use crate::cli::control_client::{next_line, parse_response, send_request};
+use crate::cli::print::{self, EscapingWriter};
+use crate::cli::time_options::parse_timestamp;
+use crate::cli::value_parsers::{explain_older_klar, parse_filter, parse_record_format};
+
+/// Spreadsheets expect this at the start of a file; it is removed from printed output.
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
+// The records that `consume` and `resend` read. Each defines the group `decoding`.
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("from").args(["from_offset", "from_time"])))]
+#[command(group(ArgGroup::new("until").args(["until_offset", "until_time"])))]
+#[command(group(ArgGroup::new("search").args(["find", "filter"]).multiple(true)))]
+pub struct RecordRangeArguments {
+    /// The topic to read
+    topic: String,
+    /// Only this partition
+    #[arg(long, value_name = "P", value_parser = parse_partition_index)]
+    partition: Option<PartitionIndex>,
+    /// Begin at this offset [default: the log start]
+    #[arg(long, value_name = "OFFSET")]
+    from_offset: Option<i64>,
+    /// Begin with the first record of this time or later, such as now, -10m, yesterday, 14:05, "2026-01-31 12:00" (all local), 2026-01-31T12:00:00Z, or seconds or milliseconds since the Unix epoch
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp, allow_hyphen_values = true)]
+    from_time: Option<i64>,
+    /// End before this offset [default: the high watermark]
+    #[arg(long, value_name = "OFFSET")]
+    until_offset: Option<i64>,
+    /// End before the first record of this time or later
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp, allow_hyphen_values = true)]
+    until_time: Option<i64>,
+    /// Only the newest N matching records, of all partitions together
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(..=MAX_LAST_RECORDS))]
+    pub last: Option<u64>,
+    /// Only the latest record of each key, by default read_committed; a tombstone removes its key, and filters apply afterwards
+    #[arg(long)]
+    pub latest_per_key: bool,
+    /// Only records that contain this text, ignoring case
+    #[arg(
+        long,
+        value_name = "TEXT",
+        default_value = "",
+        hide_default_value = true
+    )]
+    find: String,
+    /// Only records that match when they are decoded: an expression such as 'value.total > 100', a /regex/ or text
+    #[arg(long = "where", value_name = "EXPR", value_parser = parse_filter, allow_hyphen_values = true)]
+    filter: Option<String>,
+    /// How keys are decoded: auto, registry, json, text, short, integer, long, float, double, uuid, protobuf, bytes or FILE.proto[:MESSAGE] [default: auto]
+    #[arg(long, value_name = "FORMAT", value_parser = parse_record_format, requires = "decoding")]
+    key_format: Option<FormatChoice>,
+    /// How values are decoded; the formats are those of --key-format [default: auto]
+    #[arg(long, value_name = "FORMAT", value_parser = parse_record_format, requires = "decoding")]
+    value_format: Option<FormatChoice>,
+    /// Search only in this part of a record; may be repeated
+    #[arg(long = "in", value_name = "PART", value_enum, requires = "search")]
+    parts: Vec<RecordPart>,
+}
+
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("decoding").args(["decode", "filter"]).multiple(true)))]
+pub struct ConsumeArguments {
+    #[command(flatten)]
+    range: RecordRangeArguments,
+    /// Keep printing new records as they arrive, or only those with --last 0; to end after N records, use --limit rather than a pipe to head
+    #[arg(long, short, conflicts_with_all = ["until", "file"])]
+    follow: bool,
+    /// End after printing this many records
+    #[arg(long, value_name = "N", conflicts_with = "file")]
+    limit: Option<u64>,
+    /// Write keys and values decoded: as nested JSON, or in a table with a column for each field
+    #[arg(long)]
+    decode: bool,
+    /// read_committed leaves out aborted records and ends before the first open transaction
+    #[arg(long, value_name = "LEVEL", default_value = "read_uncommitted", value_parser = parse_isolation)]
+    #[arg(default_value_if("latest_per_key", "true", "read_committed"))]
+    isolation: Isolation,
+    /// csv, tsv, json, jsonl or lines (values only) [default: from the file's extension, or jsonl]
+    #[arg(long, value_parser = parse_file_format)]
+    format: Option<NamedFileFormat>,
+    /// Write to this file instead of printing
+    #[arg(long, value_name = "FILE")]
+    file: Option<PathBuf>,
+    /// Overwrite an existing file
+    #[arg(long, requires = "file")]
+    replace: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum RecordPart {
+    Key,
+    Value,
+    Headers,
+}
+
+impl RecordRangeArguments {
+    pub fn plan(&self) -> ExportPlan {
+        let end = |offset: Option<i64>, time: Option<i64>| match (offset, time) {
+            (Some(offset), _) => ExportEnd::Offset(Offset(offset)),
+            (None, Some(ms)) => ExportEnd::TimeMs(ms),
+            (None, None) => ExportEnd::Log,
+        };
+        let looks_in = |part: RecordPart| self.parts.contains(&part);
+        ExportPlan {
+            partition: self.partition,
+            from: end(self.from_offset, self.from_time),
+            until: end(self.until_offset, self.until_time),
+            in_key: looks_in(RecordPart::Key),
+            in_value: looks_in(RecordPart::Value),
+            in_headers: looks_in(RecordPart::Headers),
+            topic: self.topic.clone(),
+            filter: self.find.clone(),
+            ..ExportPlan::default()
+        }
+    }
+
+    pub fn decoding(&self, decode: bool) -> ExportDecoding {
+        ExportDecoding {
+            decode,
+            filter: self.filter.clone().unwrap_or_default(),
+            formats: TopicFormats {
+                key: self.key_format.clone().unwrap_or_default(),
+                value: self.value_format.clone().unwrap_or_default(),
+            },
+        }
+    }
+
+    pub fn warn_if_reversed(&self) {
+        // `--from-time 10m --until-time 1h` is an easy mistake, but scripts may rely on an empty range succeeding.
+        if let (Some(from), Some(until)) = (self.from_time, self.until_time)
+            && from > until
+        {
+            eprintln!("klar: --from-time is after --until-time, so the range is empty");
+        }
+    }
+}
+
+pub fn run(dir: &Path, arguments: ConsumeArguments) -> Result<(), CtlError> {
+    check_selection(&arguments)?;
+    check_format(&arguments)?;
+    let file = arguments.file.as_deref().map(absolute).transpose()?;
+    let (isolation, is_printed) = (arguments.isolation, file.is_none());
+    let is_json = arguments
+        .format
+        .is_none_or(|form| !matches!(form.format, FileFormat::Table | FileFormat::Lines));
+    let decoding = arguments.range.decoding(arguments.decode);
+    let (limit, follow) = (arguments.limit, arguments.follow);
+    let (last, latest_per_key) = (arguments.range.last, arguments.range.latest_per_key);
+    if follow || limit.is_some() || last.is_some() || latest_per_key {
+        let export = ExportRequest {
+            plan: plan(arguments, file.unwrap_or_default()),
+            isolation,
+            decoding,
+            limit,
+            follow,
+            last,
+            latest_per_key,
+            writes_file: !is_printed,
+            streams_omissions: true,
+        };
+        return run_export(dir, export, is_json);
+    }
+
+    // Without the new options the requests stay those that an earlier klar knows.
+    if decoding != ExportDecoding::default() {
+        let plan = Box::new(plan(arguments, file.unwrap_or_default()));
+        let command = Command::ExportDecoded {
+            plan,
+            isolation,
+            decoding,
+        };
+        let result = if is_printed {
+            print(
+                dir,
+                &SocketRequest::Public(ControlRequest::Run { command }),
+                is_json,
+            )
+        } else {
+            transfer::run(dir, command)
+        };
+        return result.map_err(|error| explain_older_klar(error, "--decode and --where"));
+    }
+    let plan = plan(arguments, file.unwrap_or_else(|| "klar ctl".into()));
+    match isolation {
+        _ if is_printed => print(
+            dir,
+            &SocketRequest::Public(ControlRequest::Read { plan, isolation }),
+            is_json,
+        ),
+        Isolation::ReadUncommitted => transfer::run(dir, Command::ExportRecords(plan)),
+        Isolation::ReadCommitted => {
+            let plan = Box::new(plan);
+            transfer::run(dir, Command::ExportIsolated { plan, isolation })
+        }
+    }
+}
+
+fn run_export(dir: &Path, export: ExportRequest, is_json: bool) -> Result<(), CtlError> {
+    if export.last.is_none() && !export.latest_per_key {
+        return print(dir, &SocketRequest::Consume { export }, is_json)
+            .map_err(|error| explain_older_klar(error, "--follow and --limit"));
+    }
+
+    let result = if export.writes_file {
+        let command = Command::ExportRecords(export.plan.clone());
+        transfer::run_request(dir, SocketRequest::ConsumeLatest { export }, &command)
+    } else {
+        print(dir, &SocketRequest::ConsumeLatest { export }, is_json)
+    };
+    result.map_err(|error| explain_older_klar(error, "--last and --latest-per-key"))
+}
+
+fn check_selection(arguments: &ConsumeArguments) -> Result<(), CtlError> {
+    if arguments.range.latest_per_key && arguments.follow {
+        let why = "--follow cannot take back a record that --latest-per-key has printed; use --last 0 --follow for the changes";
+        return Err(CtlError::Usage(why.into()));
+    }
+
+    arguments.range.warn_if_reversed();
+    Ok(())
+}
+
+fn check_format(arguments: &ConsumeArguments) -> Result<(), CtlError> {
+    let why = match arguments.format.map(|form| form.format) {
+        None | Some(FileFormat::JsonLines) => return Ok(()),
+        _ if print::is_json() && arguments.file.is_none() => {
+            "--json prints JSON lines; leave out --format"
+        }
+        Some(FileFormat::JsonArray) if arguments.follow => {
+            "--follow would never close a JSON array; use --format jsonl"
+        }
+        Some(FileFormat::Table) if arguments.follow && arguments.decode => {
+            "--follow cannot know the columns of a decoded table; use --format jsonl"
+        }
+        _ => return Ok(()),
+    };
+    Err(CtlError::Usage(why.into()))
+}
+
+/// Counts up to `limit` records of a topic, or of one partition from an offset on.
+pub fn count_records(
+    dir: &Path,
+    topic: &str,
+    from: Option<(PartitionIndex, Offset)>,
+    isolation: Isolation,
+    limit: u64,
+) -> Result<u64, CtlError> {
+    let plan = ExportPlan {
+        topic: topic.to_owned(),
+        partition: from.map(|(partition, _)| partition),
+        from: from.map_or(ExportEnd::Log, |(_, offset)| ExportEnd::Offset(offset)),
+        format: Some(FileFormat::Lines),
+        ..ExportPlan::default()
+    };
+    let export = ExportRequest {
+        limit: Some(limit),
+        ..ExportRequest::new(plan, isolation, ExportDecoding::default())
+    };
+    let mut response = send_request(dir, &SocketRequest::Consume { export })?;
+    let mut count = 0;
+    loop {
+        match parse_response(&next_line(&mut response)?)? {
+            ReceivedControlResponse::Text(text) => count += text.lines().count() as u64,
+            ReceivedControlResponse::Failed(failure) => return Err(CtlError::Failed(failure)),
+            ReceivedControlResponse::Done(_) | ReceivedControlResponse::Files(_) => {
+                return Ok(count);
+            }
+        }
+    }
+}
+
+fn plan(arguments: ConsumeArguments, file: PathBuf) -> ExportPlan {
+    ExportPlan {
+        file,
+        format: arguments.format.map(|form| form.format),
+        separator: arguments.format.and_then(|form| form.separator),
+        replace: arguments.replace,
+        ..arguments.range.plan()
+    }
+}
+
+/// A response that only a followed topic causes.
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum StreamedOmission {
+    LeftOut(ReadOmission),
+}
+
+/// Standard output has only records, so this goes to standard error, also as JSON.
+fn report(sentence: &str, left_out: &[ReadOmission]) {
+    if print::is_json() && !left_out.is_empty() {
+        let outcome = json!({"sentence": sentence, "left_out": left_out});
+        eprintln!("{}", plain_json(&outcome.to_string()));
+    } else {
+        eprintln!("{}", one_line(sentence));
+    }
+}
+
+/// Prints records as they come.
+fn print(dir: &Path, request: &SocketRequest, is_json: bool) -> Result<(), CtlError> {
+    let stdout = io::stdout().lock();
+    // Redirected output gets the exact bytes, without escaping.
+    let mut out: Box<dyn Write> = match (stdout.is_terminal(), is_json) {
+        (false, _) => Box::new(stdout),
+        (true, true) => Box::new(EscapingWriter::json(stdout)),
+        (true, false) => Box::new(EscapingWriter::new(stdout)),
+    };
+    let is_narrowed = match request {
+        SocketRequest::Consume { export } | SocketRequest::ConsumeLatest { export } => {
+            export.latest_per_key || export.decoding != ExportDecoding::default()
+        }
+        other => matches!(other, SocketRequest::Public(ControlRequest::Run { .. })),
+    };
+    let mut response = send_request(dir, request)?;
+    loop {
+        let line = next_line(&mut response)?;
+        if let Ok(StreamedOmission::LeftOut(omission)) = parse_response(&line) {
+            report(&omission.sentence, std::slice::from_ref(&omission));
+            continue;
+        }
+
+        match parse_response(&line)? {
+            ReceivedControlResponse::Text(text) => {
+                let text = text.trim_start_matches(BYTE_ORDER_MARK);
+                let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+                match written {
+                    // A closed pipe (`| head`) is not an error.
+                    Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(()),
+                    written => written.map_err(CtlError::Output)?,
+                }
+            }
+            ReceivedControlResponse::Done(done) => {
+                // Logs get the outcome if it may say more than the number of records.
+                if io::stderr().is_terminal() || is_narrowed || !done.left_out.is_empty() {
+                    report(&done.sentence, &done.left_out);
+                }
+                return Ok(());
+            }
+            ReceivedControlResponse::Failed(failure) => return Err(CtlError::Failed(failure)),
+            ReceivedControlResponse::Files(_) => {
+                return Err(CtlError::Usage("the running klar sent files".into()));
+            }
+        }
+    }
+}
+
+pub fn parse_partition_index(text: &str) -> Result<PartitionIndex, String> {
+    let index = text.parse().ok().filter(|index| *index >= 0);
+    let index = index.ok_or("partitions are numbered from 0")?;
+    Ok(PartitionIndex(index))
+}
+
+/// An `isolation.level`.
+pub fn parse_isolation(text: &str) -> Result<Isolation, String> {
+    parse_enum(text).map_err(|_| "write read_uncommitted or read_committed".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn isolation_levels_are_named_as_kafka_names_them() {
+        assert_eq!(
+            parse_isolation("read_committed"),
+            Ok(Isolation::ReadCommitted)
+        );
+        let refused = parse_isolation("committed").unwrap_err();
+        assert_eq!(refused, "write read_uncommitted or read_committed");
+    }
+}

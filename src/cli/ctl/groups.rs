@@ -1,0 +1,674 @@
+//! `klar ctl groups`: shows the running klar's consumer groups and resets their offsets. Share groups plan their resets
+//! here, too.
+
+mod deliveries;
+mod live_reset;
+mod members;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use clap::{Args, Subcommand};
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_diagnosis::deliveries::{LagSum, counts_text, described_lags, event_text};
+use klar_diagnosis::{ResetRow, ResetTo, reset_effect};
+use klar_model::{
+    ClusterSnapshot, Command, GroupLag, GroupOffset, GroupSnapshot, GroupType, NamedPartition,
+    ShareGroupSnapshot, TopicSnapshot,
+};
+use serde_json::{Value, json};
+
+use self::deliveries::deliveries_json;
+use self::live_reset::LiveResetOptions;
+use super::{CtlError, execute_and_print, parse_topic_partition, require_confirmation};
+use crate::cli::control_client::{execute, fetch_snapshot};
+use crate::cli::print::{
+    counted, is_json, labelled, print_as_json, print_line, print_section, print_table,
+};
+use crate::cli::time_options::parse_timestamp;
+
+pub const DRY_RUN: &str = "Nothing was changed: this was a dry run.";
+
+#[derive(Debug, Subcommand)]
+pub enum GroupsCommand {
+    /// Print each group's name, state, members, lag and coordinator
+    List,
+    /// Print a group's members, and each partition with committed offset, log end, lag, owner, the records still to receive and its deliveries
+    Describe { group: String },
+    /// Reset a group's committed offsets, and print them before and after
+    Reset {
+        #[command(flatten)]
+        arguments: ResetOffsetsArguments,
+        /// Print what would change without changing it
+        #[arg(long)]
+        dry_run: bool,
+        #[command(flatten)]
+        live: LiveResetOptions,
+    },
+    /// Delete a group with its offsets; refused while it has members
+    #[command(visible_alias = "remove")]
+    Delete {
+        /// The group's id
+        group: String,
+        /// Confirm that its committed offsets are deleted
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Delete a group's committed offsets of some partitions, such as `delete-offsets billing orders-0`
+    #[command(visible_alias = "remove-offsets")]
+    DeleteOffsets {
+        /// The group's id
+        group: String,
+        #[arg(value_name = "TOPIC-P", required = true, value_parser = parse_topic_partition)]
+        partitions: Vec<(String, PartitionIndex)>,
+        /// Confirm that they are deleted
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Remove a member now, so that its group does not wait for its session to expire
+    #[command(visible_alias = "delete-member")]
+    RemoveMember(members::RemoveMemberArguments),
+    /// Print or set whether a member is removed as soon as its local process has exited; the data directory remembers it
+    AutoRemove(members::AutoRemoveArguments),
+}
+
+#[derive(Debug, Args)]
+pub struct ResetOffsetsArguments {
+    /// The group's id
+    pub group: String,
+    #[command(flatten)]
+    to: ResetTargetArguments,
+    /// Only this topic
+    #[arg(long)]
+    topic: Option<String>,
+    /// Only this partition, such as orders-0; may be repeated
+    #[arg(long = "partition", value_name = "TOPIC-P", value_parser = parse_topic_partition)]
+    partitions: Vec<(String, PartitionIndex)>,
+}
+
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+struct ResetTargetArguments {
+    /// To the log start
+    #[arg(long)]
+    to_earliest: bool,
+    /// To the high watermark
+    #[arg(long)]
+    to_latest: bool,
+    /// To the first record with this timestamp or a later one, such as -10m, 14:05, or seconds or milliseconds since the Unix epoch
+    #[arg(long, visible_alias = "to-time", value_name = "TIME", value_parser = parse_timestamp, allow_hyphen_values = true)]
+    to_time_ms: Option<i64>,
+    /// By this many offsets, forwards or backwards: `--shift-by -100`
+    #[arg(long, value_name = "OFFSETS", allow_negative_numbers = true)]
+    shift_by: Option<i64>,
+    /// To this offset, or the nearest one in the log
+    #[arg(long, value_name = "OFFSET", allow_negative_numbers = true)]
+    to_offset: Option<i64>,
+    /// To the committed offsets of a consumer group, or the start offsets of a share group
+    #[arg(long, value_name = "GROUP")]
+    from_group: Option<String>,
+}
+
+/// Runs a `groups` subcommand and prints its result.
+pub fn run(dir: &Path, groups: GroupsCommand) -> Result<(), CtlError> {
+    match groups {
+        GroupsCommand::List => list(&fetch_snapshot(dir)?),
+        GroupsCommand::Describe { group } => {
+            let snapshot = fetch_snapshot(dir)?;
+            describe(&snapshot, find_group(&snapshot, &group)?)
+        }
+        GroupsCommand::Reset {
+            arguments,
+            dry_run,
+            live,
+        } => {
+            let (snapshot, group) = (fetch_snapshot(dir)?, &arguments.group);
+            refuse_share_group(&snapshot, group)?;
+            let rows = plan_reset(dir, &snapshot, &arguments)?;
+            if live.live {
+                return live_reset::run(dir, &snapshot, group, rows, dry_run, &live);
+            }
+
+            // A reset that is refused prints no table, which would read as if it had happened.
+            let outcome = commit(dir, group, &rows, dry_run)?;
+            print_reset(&snapshot, group, &rows, &outcome)
+        }
+        GroupsCommand::RemoveMember(arguments) => {
+            let snapshot = fetch_snapshot(dir)?;
+            members::remove(
+                dir,
+                &snapshot,
+                find_group(&snapshot, &arguments.group)?,
+                &arguments,
+            )
+        }
+        GroupsCommand::AutoRemove(arguments) => members::auto_remove(dir, &arguments),
+        GroupsCommand::Delete { group, yes } => {
+            let what = format!("this would delete group {group} and its committed offsets");
+            require_confirmation(&what, yes)?;
+            refuse_share_group(&fetch_snapshot(dir)?, &group)?;
+            execute_and_print(dir, Command::DeleteGroup { group })
+        }
+        GroupsCommand::DeleteOffsets {
+            group,
+            mut partitions,
+            yes,
+        } => {
+            let names = partitions
+                .iter()
+                .map(|(topic, index)| format!("{topic}-{index}"));
+            let names = names.collect::<Vec<_>>().join(", ");
+            let what =
+                format!("this would delete the committed offsets of group {group} for {names}");
+            require_confirmation(&what, yes)?;
+            refuse_share_group(&fetch_snapshot(dir)?, &group)?;
+            partitions.sort();
+            execute_and_print(dir, Command::DeleteOffsets { group, partitions })
+        }
+    }
+}
+
+fn refuse_share_group(snapshot: &ClusterSnapshot, name: &str) -> Result<(), CtlError> {
+    match snapshot.share_group(name) {
+        None => Ok(()),
+        Some(_) => Err(CtlError::Usage(format!(
+            "{name} is a share group; use `klar ctl share-groups`"
+        ))),
+    }
+}
+
+fn find_group<'a>(
+    snapshot: &'a ClusterSnapshot,
+    name: &str,
+) -> Result<&'a GroupSnapshot, CtlError> {
+    refuse_share_group(snapshot, name)?;
+    let group = snapshot.group(name).ok_or_else(|| no_such_group(name))?;
+    Ok(group)
+}
+
+fn no_such_group(name: &str) -> CtlError {
+    CtlError::NotFound("GROUP_ID_NOT_FOUND", format!("group {name} does not exist"))
+}
+
+/// Every partition that the group has committed, owns or subscribes to.
+fn group_partitions(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> BTreeSet<NamedPartition> {
+    let committed = group.offsets.iter().map(|o| (o.topic.clone(), o.partition));
+    let assigned = group.members.iter().flat_map(|member| member.owned());
+    let assigned = assigned.flat_map(|a| a.partitions.iter().map(|p| (a.topic.clone(), *p)));
+    let subscribed = group.members.iter().flat_map(|member| &member.subscribed);
+    let topics = subscribed.filter_map(|name| snapshot.topic(name));
+    let subscribed = topics.flat_map(|topic| topic_partitions(topic));
+    committed.chain(assigned).chain(subscribed).collect()
+}
+
+fn topic_partitions(topic: &TopicSnapshot) -> impl Iterator<Item = NamedPartition> {
+    let partitions = topic.partitions.iter();
+    partitions.map(|partition| (topic.name.clone(), partition.index))
+}
+
+fn protocol_name(protocol: GroupType) -> &'static str {
+    match protocol {
+        GroupType::Classic => "classic",
+        GroupType::Consumer => "consumer",
+    }
+}
+
+fn total_lag(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Option<i64> {
+    LagSum::of(&described_lags(snapshot, group)).number()
+}
+
+/// Prints the group's snapshot, with its `lag` and its `partitions` added.
+fn print_group_json(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Result<(), CtlError> {
+    let partition_json = |lag: &GroupLag<'_>| {
+        let known = snapshot
+            .deliveries
+            .partition(&group.group, lag.topic, lag.partition);
+        json!({
+            "topic": lag.topic, "partition": lag.partition, "committed": lag.committed, "end": lag.end,
+            "lag": lag.lag(), "member": lag.owner.map(|member| &member.id),
+            "deliveries": known.map(|known| deliveries_json(snapshot, known)),
+        })
+    };
+    let mut json = serde_json::to_value(group).map_err(CtlError::InvalidResponse)?;
+    json["lag"] = Value::from(total_lag(snapshot, group));
+    json["partitions"] = described_lags(snapshot, group)
+        .iter()
+        .map(partition_json)
+        .collect();
+    print_as_json(&json)
+}
+
+fn list(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
+    let mut groups = snapshot.groups.iter();
+    if is_json() {
+        return groups.try_for_each(|group| print_group_json(snapshot, group));
+    }
+    let rows = groups.map(|group| {
+        vec![
+            group.group.clone(),
+            protocol_name(group.kind).into(),
+            group.state.clone(),
+            counted(group.members.len(), "member"),
+            labelled("lag", or_dash(total_lag(snapshot, group))),
+            format!("broker {}", group.coordinator),
+        ]
+    });
+    let headings = ["group", "type", "state", "members", "lag", "coordinator"];
+    print_table(&headings, rows)
+}
+
+fn describe(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Result<(), CtlError> {
+    if is_json() {
+        return print_group_json(snapshot, group);
+    }
+    let (broker, index) = (group.coordinator, group.offsets_partition);
+    let row = vec![
+        group.group.clone(),
+        protocol_name(group.kind).into(),
+        group.state.clone(),
+        labelled("generation", group.generation),
+        or_dash(Some(&group.assignor).filter(|name| !name.is_empty())),
+        format!("broker {broker} (__consumer_offsets-{index})"),
+    ];
+    let headings = [
+        "group",
+        "type",
+        "state",
+        "generation",
+        "assignor",
+        "coordinator",
+    ];
+    print_table(&headings, [row])?;
+    let members = group.members.iter().map(|member| {
+        let owned: usize = member.owned().map(|a| a.partitions.len()).sum();
+        vec![
+            member.client_id.clone(),
+            member.id.clone(),
+            or_dash(member.instance.as_ref()),
+            member.host.clone(),
+            counted(owned, "partition"),
+            protocol_name(member.protocol).into(),
+        ]
+    });
+    let headings = ["client", "member", "instance", "host", "partitions", "type"];
+    print_section(Some("member"), &headings, members)?;
+    describe_partitions(snapshot, group)
+}
+
+fn describe_partitions(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Result<(), CtlError> {
+    let rows = described_lags(snapshot, group).into_iter().map(|lag| {
+        let known = snapshot
+            .deliveries
+            .partition(&group.group, lag.topic, lag.partition);
+        vec![
+            format!("{}-{}", lag.topic, lag.partition),
+            labelled("committed", or_dash(lag.committed)),
+            labelled("end", lag.end),
+            labelled("lag", or_dash(lag.lag())),
+            or_dash(lag.owner.map(|member| &member.client_id)),
+            to_receive_text(&lag),
+            or_dash(known.map(|known| counts_text(known.counts(), known.is_exact))),
+        ]
+    });
+    let headings = [
+        "partition",
+        "committed",
+        "end",
+        "lag",
+        "owner",
+        "records",
+        "deliveries",
+    ];
+    print_section(None, &headings, rows)?;
+
+    let delivered = snapshot.deliveries.group(&group.group);
+    let partitions = delivered.iter().flat_map(|group| &group.partitions);
+    let mut events = Vec::from_iter(partitions.flat_map(|known| {
+        (known.events.iter()).map(move |event| (event.time, event_text(known, event)))
+    }));
+    events.sort();
+    let rows = events.into_iter();
+    let rows = rows.map(|(time, text)| vec![snapshot.wall_time_at(time).to_iso(), text]);
+    print_section(Some("event"), &["time", "event"], rows)
+}
+
+/// Describes how many records a group will receive from a partition.
+fn to_receive_text(lag: &GroupLag<'_>) -> String {
+    let Some(up_to) = lag.to_receive() else {
+        let all = (lag.end - lag.log_start).max(0);
+        return format!("no committed offset: up to {all} if auto.offset.reset is earliest");
+    };
+    match lag.deleted() {
+        _ if lag.lag().is_none() => "the committed offset is beyond the end".to_owned(),
+        Some(1) => format!("receives up to {up_to}, 1 was deleted before it was committed"),
+        Some(deleted @ 2..) => {
+            format!("receives up to {up_to}, {deleted} were deleted before they were committed")
+        }
+        _ => format!("receives up to {up_to}"),
+    }
+}
+
+/// Computes the new offsets of a consumer group or a share group.
+pub fn plan_reset(
+    dir: &Path,
+    snapshot: &ClusterSnapshot,
+    arguments: &ResetOffsetsArguments,
+) -> Result<Vec<ResetRow>, CtlError> {
+    let rows = rows(snapshot, arguments)?;
+    let to = reset_target(dir, snapshot, arguments, &rows)?;
+    Ok(rows.into_iter().map(|row| row.to(&to)).collect())
+}
+
+pub fn reset_json(snapshot: &ClusterSnapshot, group: &str, rows: &[ResetRow]) -> Value {
+    Value::from_iter(rows.iter().map(|row| {
+        let (skipped, reread) = reset_effect(snapshot, group, row);
+        json!({
+            "topic": row.topic, "partition": row.partition, "before": row.now, "after": row.becomes,
+            "skipped": skipped, "reread": reread,
+        })
+    }))
+}
+
+pub fn print_reset(
+    snapshot: &ClusterSnapshot,
+    group: &str,
+    rows: &[ResetRow],
+    outcome: &str,
+) -> Result<(), CtlError> {
+    if is_json() {
+        let partitions = reset_json(snapshot, group, rows);
+        return print_as_json(&json!({"sentence": outcome, "partitions": partitions}));
+    }
+    let rows = rows.iter().map(|row| {
+        let change = match reset_effect(snapshot, group, row) {
+            (0, 0) => "-".to_owned(),
+            (0, again) => format!("re-read {again}"),
+            (skipped, 0) => format!("skip {skipped}"),
+            (skipped, again) => format!("skip {skipped}, re-read {again}"),
+        };
+        vec![
+            format!("{}-{}", row.topic, row.partition),
+            labelled("now", or_dash(row.now)),
+            labelled("becomes", or_dash(row.becomes)),
+            change,
+        ]
+    });
+    print_table(&["partition", "now", "becomes", "effect"], rows)?;
+    print_line(outcome)
+}
+
+/// Commits the offsets that move, unless this is a dry run. Returns the sentence that says so.
+fn commit(dir: &Path, group: &str, rows: &[ResetRow], dry_run: bool) -> Result<String, CtlError> {
+    let moved = rows.iter().filter(|row| row.moves());
+    let offsets: Vec<_> = moved
+        .filter_map(|row| Some((row.topic.clone(), row.partition, row.becomes?)))
+        .collect();
+    if offsets.is_empty() {
+        return Ok("Nothing changes.".to_owned());
+    }
+    if dry_run {
+        return Ok(DRY_RUN.to_owned());
+    }
+    let group = group.to_owned();
+    match execute(dir, Command::CommitOffsets { group, offsets }) {
+        Err(CtlError::Failed(mut failure)) if failure.name.starts_with("UNKNOWN_MEMBER_ID") => {
+            failure.what_to_do += " Or move the running group with --live.";
+            Err(CtlError::Failed(failure))
+        }
+        result => Ok(result?.sentence),
+    }
+}
+
+pub fn or_dash(number: Option<impl ToString>) -> String {
+    number.map_or("-".to_owned(), |number| number.to_string())
+}
+
+/// The chosen partitions with their current offsets. For a group that does not exist yet, these are the partitions of
+/// the named topic or of `--from-group`.
+fn rows(
+    snapshot: &ClusterSnapshot,
+    arguments: &ResetOffsetsArguments,
+) -> Result<Vec<ResetRow>, CtlError> {
+    let group = GroupPositions::of(snapshot, &arguments.group).unwrap_or_default();
+    let mut places = group.partitions;
+    if let Some(other) = &arguments.to.from_group {
+        places.extend(GroupPositions::of(snapshot, other)?.partitions);
+    }
+    if let Some(name) = &arguments.topic {
+        if let Some((topic, index)) = arguments.partitions.iter().find(|(topic, _)| topic != name) {
+            let why = format!("--partition {topic}-{index} is not a partition of --topic {name}");
+            return Err(CtlError::Usage(why));
+        }
+        let found = snapshot.topic(name);
+        let found = found.ok_or_else(|| {
+            CtlError::NotFound(
+                "UNKNOWN_TOPIC_OR_PARTITION",
+                format!("topic {name} does not exist"),
+            )
+        })?;
+        places.extend(topic_partitions(found));
+        places.retain(|(topic, _)| topic == name);
+    }
+    let chosen: BTreeSet<NamedPartition> = arguments.partitions.iter().cloned().collect();
+    if let Some((topic, index)) = chosen
+        .iter()
+        .find(|(t, p)| snapshot.partition(t, *p).is_none())
+    {
+        return Err(CtlError::NotFound(
+            "UNKNOWN_TOPIC_OR_PARTITION",
+            format!("partition {topic}-{index} does not exist"),
+        ));
+    }
+    if places.is_empty() && chosen.is_empty() {
+        let name = &arguments.group;
+        let what = format!("group {name} has no offsets to reset; name a topic with --topic");
+        return Err(CtlError::Usage(what));
+    }
+    if !chosen.is_empty() {
+        places.extend(chosen.iter().cloned());
+        places.retain(|place| chosen.contains(place));
+    }
+    let row = |place: NamedPartition| {
+        let partition = snapshot.partition(&place.0, place.1)?;
+        let now = group.offsets.get(&place).copied();
+        let (start, end) = (partition.log_start, partition.high_watermark);
+        Some(ResetRow::new(place, now, start, end))
+    };
+    Ok(places.into_iter().filter_map(row).collect())
+}
+
+fn reset_target(
+    dir: &Path,
+    snapshot: &ClusterSnapshot,
+    arguments: &ResetOffsetsArguments,
+    rows: &[ResetRow],
+) -> Result<ResetTo, CtlError> {
+    let to = &arguments.to;
+    Ok(match to {
+        ResetTargetArguments {
+            to_earliest: true, ..
+        } => ResetTo::Earliest,
+        ResetTargetArguments {
+            to_latest: true, ..
+        } => ResetTo::Latest,
+        ResetTargetArguments {
+            to_time_ms: Some(time_ms),
+            ..
+        } => {
+            let place = |row: &ResetRow| (row.topic.clone(), row.partition);
+            let command = Command::FindOffsets {
+                time_ms: *time_ms,
+                partitions: rows.iter().map(place).collect(),
+            };
+            let found = execute(dir, command)?.offsets.into_iter();
+            ResetTo::Time(found.map(|(t, p, offset)| ((t, p), offset)).collect())
+        }
+        ResetTargetArguments {
+            shift_by: Some(by), ..
+        } => ResetTo::Shift(*by),
+        ResetTargetArguments {
+            to_offset: Some(offset),
+            ..
+        } => ResetTo::Exact(Offset(*offset)),
+        ResetTargetArguments {
+            from_group: Some(other),
+            ..
+        } => ResetTo::As(GroupPositions::of(snapshot, other)?.offsets),
+        _ => return Err(CtlError::Usage("no reset target was given".into())),
+    })
+}
+
+/// The partitions that a group reads, and its committed offsets or start offsets.
+#[derive(Default)]
+struct GroupPositions {
+    partitions: BTreeSet<NamedPartition>,
+    offsets: BTreeMap<NamedPartition, Offset>,
+}
+
+impl GroupPositions {
+    fn of(snapshot: &ClusterSnapshot, name: &str) -> Result<GroupPositions, CtlError> {
+        if let Some(group) = snapshot.share_group(name) {
+            return Ok(GroupPositions::of_share_group(group));
+        }
+        let group = find_group(snapshot, name)?;
+        let one =
+            |offset: &GroupOffset| ((offset.topic.clone(), offset.partition), offset.committed);
+        Ok(GroupPositions {
+            partitions: group_partitions(snapshot, group),
+            offsets: group.offsets.iter().map(one).collect(),
+        })
+    }
+
+    fn of_share_group(group: &ShareGroupSnapshot) -> GroupPositions {
+        let mut positions = GroupPositions::default();
+        for partition in &group.partitions {
+            let place = (partition.topic.clone(), partition.partition);
+            let start = partition.start_offset.map(|start| (place.clone(), start));
+            positions.offsets.extend(start);
+            positions.partitions.insert(place);
+        }
+        positions
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use clap::Parser as _;
+    use klar_model::PartitionSnapshot;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[derive(Debug, clap::Parser)]
+    struct ResetCommandLine {
+        #[command(flatten)]
+        reset: ResetOffsetsArguments,
+    }
+
+    fn billing_group(members: &Value, offsets: &Value) -> GroupSnapshot {
+        let group = json!({
+            "group": "billing", "kind": "consumer", "state": "Reconciling", "assignor": "uniform", "generation": 2,
+            "coordinator": 1, "offsets_partition": 0, "orphaned": false, "since": 0, "protocol_type": "consumer", "cause": "",
+            "members": members, "offsets": offsets,
+        });
+        serde_json::from_value(group).unwrap()
+    }
+
+    #[test]
+    fn a_partition_belongs_to_its_member_until_it_is_revoked() {
+        let of = |index: i32| json!([{"topic": "t", "partitions": [index]}]);
+        let members = json!([{
+            "id": "m", "client_id": "c", "host": "/127.0.0.1", "protocol": "consumer", "subscribed": ["t"],
+            "session_timeout_ms": 0, "rebalance_timeout_ms": 0, "epoch": 1, "assigned": of(0),
+            "reconciliation": {"state": "UNREVOKED_PARTITIONS", "revoking": of(1), "target": of(0)},
+        }]);
+        let group = billing_group(&members, &json!([]));
+        let owned = [0, 1, 2].map(|index| group.owner("t", PartitionIndex(index)).is_some());
+        assert_eq!(owned, [true, true, false]);
+    }
+
+    #[test]
+    fn what_is_received_begins_at_the_log_start_and_says_what_was_deleted() {
+        let partition = PartitionSnapshot {
+            log_start: Offset(4_000),
+            high_watermark: Offset(5_000),
+            ..PartitionSnapshot::default()
+        };
+        for (committed, said) in [
+            (Some(4_200), "receives up to 800"),
+            (Some(5_001), "the committed offset is beyond the end"),
+            (
+                Some(1_000),
+                "receives up to 1000, 3000 were deleted before they were committed",
+            ),
+            (
+                None,
+                "no committed offset: up to 1000 if auto.offset.reset is earliest",
+            ),
+        ] {
+            let lag = GroupLag::new("t", &partition, committed.map(Offset));
+            assert_eq!(to_receive_text(&lag), said);
+        }
+    }
+
+    /// One topic of two partitions, of which a group has committed the second.
+    fn snapshot() -> ClusterSnapshot {
+        let partition = |index| PartitionSnapshot {
+            index: PartitionIndex(index),
+            high_watermark: Offset(9),
+            ..PartitionSnapshot::default()
+        };
+        let offsets = json!([
+            {"topic": "orders", "partition": 1, "committed": 5, "leader_epoch": 0, "metadata": "", "at": 0},
+        ]);
+        ClusterSnapshot {
+            topics: vec![Arc::new(TopicSnapshot {
+                name: "orders".to_owned(),
+                partitions: vec![partition(0), partition(1)],
+                ..TopicSnapshot::default()
+            })],
+            groups: vec![Arc::new(billing_group(&json!([]), &offsets))],
+            ..ClusterSnapshot::default()
+        }
+    }
+
+    /// The chosen partitions with their current offsets, or the error.
+    fn chosen(line: &str) -> Result<Vec<(i32, Option<i64>)>, String> {
+        let line =
+            ResetCommandLine::try_parse_from(["reset"].into_iter().chain(line.split(' '))).unwrap();
+        let rows = rows(&snapshot(), &line.reset).map_err(|error| error.to_string())?;
+        let one = |row: ResetRow| (row.partition.0, row.now.map(|now| now.0));
+        Ok(rows.into_iter().map(one).collect())
+    }
+
+    #[test]
+    fn a_reset_covers_the_partitions_of_the_group_or_the_named_ones() {
+        let (first, second) = ((0, None), (1, Some(5)));
+        for (line, rows) in [
+            ("billing --to-offset -1", Ok(vec![second])),
+            (
+                "billing --to-latest --topic orders",
+                Ok(vec![first, second]),
+            ),
+            ("billing --to-latest --partition orders-0", Ok(vec![first])),
+            ("new --from-group billing", Ok(vec![(1, None)])),
+            ("new --to-latest --topic orders", Ok(vec![first, (1, None)])),
+            (
+                "new --to-latest --topic pays",
+                Err("topic pays does not exist"),
+            ),
+            (
+                "billing --to-latest --partition orders-7",
+                Err("partition orders-7 does not exist"),
+            ),
+            (
+                "new --to-latest",
+                Err("group new has no offsets to reset; name a topic with --topic"),
+            ),
+        ] {
+            assert_eq!(chosen(line), rows.map_err(str::to_owned), "{line}");
+        }
+    }
+}

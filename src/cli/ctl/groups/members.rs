@@ -1,0 +1,139 @@
+//! `klar ctl groups remove-member` and `auto-remove`.
+
+use std::path::Path;
+
+use clap::{Args, ValueEnum};
+use klar_base::word_lists::comma_list_at_most;
+use klar_model::{ClusterSnapshot, Command, GroupMember, GroupSnapshot};
+use serde_json::json;
+
+use crate::cli::control_client::{execute, fetch_snapshot};
+use crate::cli::ctl::{CtlError, execute_and_print, require_confirmation};
+use crate::cli::print::{is_json, print_as_json, print_line};
+
+/// The most members that an error names.
+const MAX_NAMED_MEMBERS: usize = 8;
+
+#[derive(Debug, Args)]
+pub struct RemoveMemberArguments {
+    /// The group's id
+    pub group: String,
+    /// The member's id, or an instance id or client id that only it has
+    member: String,
+    /// Confirm that a member is removed whose process is not known to have exited
+    #[arg(long)]
+    yes: bool,
+}
+
+#[derive(Debug, Args)]
+pub struct AutoRemoveArguments {
+    /// Without it, the current state is printed
+    state: Option<SwitchState>,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum SwitchState {
+    On,
+    Off,
+}
+
+pub fn remove(
+    dir: &Path,
+    snapshot: &ClusterSnapshot,
+    group: &GroupSnapshot,
+    arguments: &RemoveMemberArguments,
+) -> Result<(), CtlError> {
+    let (name, id) = (
+        &group.group,
+        find_member(snapshot, group, &arguments.member)?,
+    );
+    if snapshot.exited_member(name, &id).is_none() {
+        let what = format!(
+            "this would remove member {id} from group {name}, and if it still runs, its next commit fails"
+        );
+        require_confirmation(&what, arguments.yes)?;
+    }
+    execute_and_print(dir, Command::remove_member(name, &id))
+}
+
+/// The id of the one member that `wanted` names.
+fn find_member(
+    snapshot: &ClusterSnapshot,
+    group: &GroupSnapshot,
+    wanted: &str,
+) -> Result<String, CtlError> {
+    let names: [fn(&GroupMember) -> Option<&String>; 3] = [
+        |member| Some(&member.id),
+        |member| member.instance.as_ref(),
+        |member| Some(&member.client_id),
+    ];
+    let matches = names.into_iter().map(|name_of| {
+        let members = group.members.iter();
+        Vec::from_iter(members.filter(|member| name_of(member).is_some_and(|name| name == wanted)))
+    });
+    let found = matches
+        .into_iter()
+        .find(|found| !found.is_empty())
+        .unwrap_or_default();
+
+    let name = &group.group;
+    let list = |members: &[&GroupMember]| {
+        let ids = members
+            .iter()
+            .map(|member| match snapshot.exited_member(name, &member.id) {
+                Some(_) => format!("{} (exited)", member.id),
+                None => member.id.clone(),
+            });
+        comma_list_at_most(&Vec::from_iter(ids), MAX_NAMED_MEMBERS)
+    };
+    let not_found = |what| Err(CtlError::NotFound("UNKNOWN_MEMBER_ID", what));
+    match found[..] {
+        [member] => Ok(member.id.clone()),
+        [] if group.members.is_empty() => not_found(format!("group {name} has no members")),
+        [] => not_found(format!(
+            "group {name} has no member {wanted}; it has {}",
+            list(&Vec::from_iter(&group.members))
+        )),
+        _ => Err(CtlError::Usage(format!(
+            "several members of group {name} have the client id {wanted}; name one of {}",
+            list(&found)
+        ))),
+    }
+}
+
+pub fn auto_remove(dir: &Path, arguments: &AutoRemoveArguments) -> Result<(), CtlError> {
+    let set = |is_on| execute(dir, Command::set_remove_exited_members(is_on));
+    let is_on = match arguments.state {
+        None => fetch_snapshot(dir)?.removes_exited_members(),
+        Some(SwitchState::On) => {
+            set(Some(true))?;
+            for exited in &fetch_snapshot(dir)?.exited_members {
+                match execute(dir, Command::remove_member(&exited.group, &exited.member)) {
+                    // Its session has just expired.
+                    Err(CtlError::Failed(failure))
+                        if failure.name.starts_with("UNKNOWN_MEMBER_ID") => {}
+                    result => drop(result?),
+                }
+            }
+            true
+        }
+        Some(SwitchState::Off) => {
+            // A stored `false` would override `--set` at every later start, so it is stored only if that is meant.
+            set(None)?;
+            if fetch_snapshot(dir)?.removes_exited_members() {
+                set(Some(false))?;
+            }
+            false
+        }
+    };
+
+    let sentence = if is_on {
+        "On: a member is removed as soon as its local process has exited."
+    } else {
+        "Off: a member whose process has exited stays until its session expires, as in Apache Kafka."
+    };
+    if is_json() {
+        return print_as_json(&json!({"sentence": sentence, "is_on": is_on}));
+    }
+    print_line(sentence)
+}

@@ -1,0 +1,617 @@
+//! `klar ctl produce`: one record, piped lines, or the records of a file.
+
+mod dry_run;
+mod many;
+mod piped;
+mod placement;
+
+use std::fs::File;
+use std::hash::{BuildHasher as _, Hasher as _, RandomState};
+use std::io::{self, IsTerminal as _};
+use std::path::{Path, PathBuf};
+
+use clap::builder::NonEmptyStringValueParser;
+use clap::{Args, ValueEnum};
+use klar_base::ids::PartitionIndex;
+use klar_cluster::control::{ControlRequest, SocketRequest};
+use klar_files::import::{SampledFile, TopicLimits};
+use klar_files::{
+    ColumnOptions, FileReadOptions, FormatSample, NamedFileFormat, RecordEncoders,
+    parse_file_format, parse_separator, parse_subject,
+};
+use klar_model::{
+    Acks, ColumnUse, Command, Compression, DateOrder, EndTransaction, FileFormat, FileReadSettings,
+    ImportPlan, KeyHashChoice, OneTransaction, PartitionBy, ProduceOne, ProducerSettings,
+    RecordPart, RecordSubjects, SubjectChoice, TRANSACTION_TIMEOUT_MS, one_line, shell_word,
+};
+use klar_os::make_private_dir;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use self::placement::ProducePlacement;
+use super::consume::parse_partition_index;
+use super::start_files::absolute;
+use super::{CtlError, parse_timeout_ms, transfer};
+use crate::cli::control_client::{execute, fetch_snapshot};
+use crate::cli::options::parse_setting;
+use crate::cli::time_options::parse_record_timestamp;
+use crate::cli::value_parsers::explain_older_klar;
+
+#[derive(Debug, Args)]
+pub struct ProduceArguments {
+    /// The topic. Without --key, --value and --file, each piped or typed line is a record
+    topic: String,
+    /// The record's key; without it the key is null. With --file -, the key of each line
+    #[arg(long, allow_hyphen_values = true)]
+    key: Option<String>,
+    /// The record's value; without it the record is a tombstone
+    #[arg(long, allow_hyphen_values = true)]
+    value: Option<String>,
+    /// The record's timestamp, such as "10 min ago", 14:05, or seconds or milliseconds since the Unix epoch
+    #[arg(long, value_name = "TIME", value_parser = parse_record_timestamp, allow_hyphen_values = true)]
+    timestamp: Option<i64>,
+    /// A header of the record; may be repeated
+    #[arg(long = "header", value_name = "KEY=VALUE", value_parser = parse_setting)]
+    headers: Vec<(String, String)>,
+    /// Send the record as User:NAME, to try out that user's ACLs and quotas
+    #[arg(long, value_name = "NAME")]
+    as_user: Option<String>,
+    #[command(flatten)]
+    subjects: SubjectArguments,
+    /// Write in a transaction with this transactional.id; a file is written completely or not at all
+    #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
+    transactional_id: Option<String>,
+    /// How the transaction ends
+    #[arg(
+        long,
+        value_enum,
+        default_value = "commit",
+        requires = "transactional_id"
+    )]
+    end: RecordTransactionEnd,
+    /// transaction.timeout.ms: after this time the coordinator aborts an open transaction
+    #[arg(long, value_name = "MS", default_value_t = TRANSACTION_TIMEOUT_MS, value_parser = parse_timeout_ms, requires = "transactional_id")]
+    transaction_timeout: i32,
+    /// Send made-up records whose fields vary, from the topic's schema or like --key and --value
+    #[arg(long, conflicts_with_all = ["file", "timestamp", "transactional_id"])]
+    example: bool,
+    /// Send N records. Placeholders in --key, --value and --header, such as `{int 1 9}`, are filled in
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..), conflicts_with_all = ["file", "timestamp", "transactional_id"])]
+    count: Option<u64>,
+    /// The number of distinct keys of --example; 0 sends null keys [default: 100]
+    #[arg(long, value_name = "N", requires = "example")]
+    keys: Option<u32>,
+    /// Send the records of this file instead; - is standard input
+    #[arg(long, value_name = "FILE")]
+    file: Option<PathBuf>,
+    #[command(flatten)]
+    reading: FileParsingArguments,
+    /// Send to this partition, whatever the file says
+    #[arg(long, value_name = "P", value_parser = parse_partition_index)]
+    partition: Option<PartitionIndex>,
+    /// How keys are placed: auto (as the topic's keys are), murmur2 (Java), crc32 (librdkafka), fnv1a (sarama) or fnv1a-reference [default: murmur2]
+    #[arg(long, value_name = "HASH", conflicts_with = "partition")]
+    partition_by: Option<KeyHashChoice>,
+    #[arg(skip)]
+    placement: ProducePlacement,
+    /// none, gzip, snappy, lz4 or zstd
+    #[arg(long, value_name = "CODEC", default_value = "none", value_parser = parse_enum::<Compression>)]
+    compression: Compression,
+    /// all, 1 or 0; with all, each record is written once and in order
+    #[arg(long, default_value = "all", value_parser = parse_acks)]
+    acks: Acks,
+    /// Skip the first N records of the file, to resume an import that ended early
+    #[arg(long, value_name = "N", default_value_t = 0, requires = "file")]
+    skip: u64,
+    /// Skip entries that are invalid or that the topic would reject, instead of writing nothing
+    #[arg(long, requires = "file")]
+    skip_wrong: bool,
+    /// Print how the file would be read and its first records, check all of it, and send nothing
+    #[arg(long, requires = "file")]
+    dry_run: bool,
+}
+
+/// The schemas that keys and values are encoded with.
+#[derive(Debug, Args)]
+struct SubjectArguments {
+    /// Encode JSON keys with this subject's schema: its latest version, unless one is given. Without a name, the subject is TOPIC-key
+    #[arg(long, value_name = "NAME[:VERSION]", num_args = 0..=1, default_missing_value = "")]
+    key_subject: Option<String>,
+    /// Encode JSON values, or the columns of a table, with this subject's schema. Without a name, the subject is TOPIC-value
+    #[arg(long, value_name = "NAME[:VERSION]", num_args = 0..=1, default_missing_value = "")]
+    value_subject: Option<String>,
+    /// The message of the keys' Protobuf schema [default: its first]
+    #[arg(long, value_name = "MESSAGE", requires = "key_subject")]
+    key_message: Option<String>,
+    /// The message of the values' Protobuf schema [default: its first]
+    #[arg(long, value_name = "MESSAGE", requires = "value_subject")]
+    value_message: Option<String>,
+}
+
+impl SubjectArguments {
+    fn subjects(&self, topic: &str) -> Result<RecordSubjects, CtlError> {
+        let choice = |part: RecordPart,
+                      subject: &Option<String>,
+                      message: &Option<String>|
+         -> Result<Option<SubjectChoice>, CtlError> {
+            let own = format!("{}:latest", part.subject_of(topic));
+            let text = subject
+                .as_ref()
+                .map(|text| if text.is_empty() { &own } else { text });
+            let parsed = text.map(|text| parse_subject(text, message.clone()));
+            parsed.transpose().map_err(CtlError::Usage)
+        };
+        Ok(RecordSubjects {
+            key: choice(RecordPart::Key, &self.key_subject, &self.key_message)?,
+            value: choice(RecordPart::Value, &self.value_subject, &self.value_message)?,
+        })
+    }
+}
+
+/// How the transaction of a record ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum RecordTransactionEnd {
+    Commit,
+    Abort,
+    /// it stays open until `transactions end` ends it or it times out
+    Open,
+    /// its producer dies as after `kill -9`, and the coordinator aborts it after its timeout
+    Crash,
+}
+
+/// How the file is parsed. Whatever is not given here is detected from its beginning.
+#[derive(Debug, Args)]
+struct FileParsingArguments {
+    /// csv, tsv, json, jsonl or lines (each line is a value) [default: detected]
+    #[arg(long, value_parser = parse_file_format, requires = "file")]
+    format: Option<NamedFileFormat>,
+    /// The file's encoding, such as utf-8 or windows-1252 [default: detected]
+    #[arg(long, requires = "file")]
+    encoding: Option<String>,
+    /// The field separator of a table, such as ";" or tab [default: detected]
+    #[arg(long, value_name = "CHAR", value_parser = parse_separator, requires = "file")]
+    separator: Option<char>,
+    /// Whether the table has a header row: yes or no [default: detected]
+    #[arg(long, value_name = "YES|NO", value_parser = parse_yes_or_no, requires = "file")]
+    header_row: Option<bool>,
+    /// The column that is the key
+    #[arg(long, value_name = "COLUMN", requires = "file")]
+    key_column: Option<String>,
+    /// The column that is the whole value; without one, the value is a JSON object of the columns
+    #[arg(long, value_name = "COLUMN", requires = "file")]
+    value_column: Option<String>,
+    /// The column that is the timestamp
+    #[arg(long, value_name = "COLUMN", requires = "file")]
+    time_column: Option<String>,
+    /// The column that is the partition
+    #[arg(long, value_name = "COLUMN", requires = "file")]
+    partition_column: Option<String>,
+    /// A column that becomes a header; may be repeated
+    #[arg(long = "header-column", value_name = "COLUMN", requires = "file")]
+    header_columns: Vec<String>,
+    /// A column that becomes text in the value; may be repeated
+    #[arg(long = "text-column", value_name = "COLUMN", requires = "file")]
+    text_columns: Vec<String>,
+    /// A column that becomes a number in the value; may be repeated
+    #[arg(long = "number-column", value_name = "COLUMN", requires = "file")]
+    number_columns: Vec<String>,
+    /// A column that is left out; may be repeated
+    #[arg(long = "ignore-column", value_name = "COLUMN", requires = "file")]
+    ignored_columns: Vec<String>,
+    /// What comes first in dates such as 01/02/2024: day-first or month-first [default: detected]
+    #[arg(long, value_name = "ORDER", value_parser = parse_enum::<DateOrder>, requires = "file")]
+    date_order: Option<DateOrder>,
+    /// The time zone of timestamps that have none, such as Europe/Berlin [default: UTC]
+    #[arg(long, value_name = "ZONE", requires = "file")]
+    time_zone: Option<String>,
+}
+
+pub fn run(dir: &Path, arguments: ProduceArguments) -> Result<(), CtlError> {
+    let subjects = arguments.subjects.subjects(&arguments.topic)?;
+    if arguments.example || arguments.count.is_some() {
+        return many::run(dir, arguments, subjects);
+    }
+    let has_settings = arguments.compression != Compression::None || arguments.acks != Acks::All;
+    if has_settings && (arguments.key.is_some() || arguments.value.is_some()) {
+        let why =
+            "--compression and --acks cannot be used with --key or --value, except with --count";
+        return Err(CtlError::Usage(why.into()));
+    }
+    if arguments.timestamp.is_some() {
+        let limits = TopicLimits::from_snapshot(&fetch_snapshot(dir)?, &arguments.topic);
+        if let Some(warning) = limits.timestamp_warning() {
+            eprintln!("klar: warning: {}", one_line(&warning));
+        }
+    }
+
+    let newer_options = match arguments.partition_by {
+        Some(_) => "--partition-by",
+        None if subjects != RecordSubjects::default() => "--key-subject and --value-subject",
+        None => return produce(dir, arguments, subjects),
+    };
+    produce(dir, arguments, subjects).map_err(|error| explain_older_klar(error, newer_options))
+}
+
+fn produce(
+    dir: &Path,
+    mut arguments: ProduceArguments,
+    subjects: RecordSubjects,
+) -> Result<(), CtlError> {
+    // This is checked by hand: with a conflict declared, clap would accept file options next to --key without a file.
+    let has_record = arguments.has_record_part();
+    match &arguments.file {
+        Some(file) if has_record && file.as_os_str() == "-" && arguments.value.is_none() => {
+            if arguments.has_file_option() {
+                let why = "with --key, --timestamp or --header, each line of standard input is a value, so options for files such as --format, --skip and --dry-run do not apply";
+                return Err(CtlError::Usage(why.into()));
+            }
+            arguments.place_key(dir, &subjects)?;
+            piped::run(dir, &arguments, &subjects)
+        }
+        Some(_) if has_record => {
+            let why = "--key, --value, --timestamp and --header are for one record, not for a file; to give each line the same key, use `--file - --key KEY < FILE`";
+            Err(CtlError::Usage(why.into()))
+        }
+        Some(_) if arguments.end != RecordTransactionEnd::Commit => {
+            let why = "--end is for one record: the transaction of a file commits, or aborts if the import fails";
+            Err(CtlError::Usage(why.into()))
+        }
+        Some(_) if arguments.as_user.is_some() => Err(CtlError::Usage(
+            "--as-user is for one record, not for a file".into(),
+        )),
+        None if arguments.reads_typed_lines() && io::stdin().is_terminal() => {
+            piped::run(dir, &arguments, &subjects)
+        }
+        None if arguments.key.is_none() && arguments.value.is_none() && piped::has_input() => {
+            piped::run(dir, &arguments, &subjects)
+        }
+        None => {
+            if arguments.value.is_none() && piped::is_redirected() {
+                eprintln!(
+                    "klar: warning: --key without --value writes a tombstone and ignores standard input; to send its lines with this key, use `--file - --key KEY`"
+                );
+            }
+            let value = arguments.value.clone().map(String::into_bytes);
+            arguments.place_key(dir, &subjects)?;
+            let done = execute(dir, arguments.record_command(value, subjects));
+            let result = done.and_then(|done| arguments.placement.print_success(&done));
+            match arguments.as_user {
+                Some(_) => result.map_err(|error| explain_older_klar(error, "--as-user")),
+                None => result,
+            }
+        }
+        Some(file) if file.as_os_str() == "-" => {
+            let received = SpooledStdin::new(dir).map_err(buffer_error)?;
+            import(dir, &received.file(), arguments, subjects)
+        }
+        Some(file) => import(dir, &absolute(file)?, arguments, subjects),
+    }
+}
+
+fn look_up_encoders(dir: &Path, subjects: &RecordSubjects) -> Result<RecordEncoders, CtlError> {
+    let look_up = |command| match execute(dir, command) {
+        Err(CtlError::Failed(failure)) => Ok(Err(failure)),
+        other => other.map(Ok),
+    };
+    let found = RecordEncoders::lookups(subjects).into_iter().map(look_up);
+    RecordEncoders::new(subjects, found.collect::<Result<_, _>>()?).map_err(CtlError::Failed)
+}
+
+fn buffer_error(error: io::Error) -> CtlError {
+    let dir = std::env::temp_dir();
+    CtlError::Usage(format!(
+        "cannot copy standard input to {}: {error}",
+        dir.display()
+    ))
+}
+
+impl ProduceArguments {
+    /// Decides where `--key` goes. The bytes of a key that a schema encodes are not known here.
+    fn place_key(&mut self, dir: &Path, subjects: &RecordSubjects) -> Result<(), CtlError> {
+        if let Some(key) = &self.key {
+            let bytes = subjects.key.is_none().then_some(key.as_bytes());
+            self.placement = ProducePlacement::decide(dir, self, bytes)?;
+        }
+        Ok(())
+    }
+
+    fn has_record_part(&self) -> bool {
+        self.key.is_some()
+            || self.value.is_some()
+            || self.timestamp.is_some()
+            || !self.headers.is_empty()
+    }
+
+    /// Options that describe one record still write it at once, so that a script on a terminal does not wait for input.
+    fn reads_typed_lines(&self) -> bool {
+        !self.has_record_part() && self.end == RecordTransactionEnd::Commit
+    }
+
+    /// Whether there is an option that plain lines would ignore.
+    fn has_file_option(&self) -> bool {
+        let options = self.reading.options();
+        options
+            .form
+            .is_some_and(|form| form.format != FileFormat::Lines)
+            || options.reading != FileReadSettings::default()
+            || !options.columns.is_empty()
+            || self.skip > 0
+            || self.skip_wrong
+            || self.dry_run
+    }
+
+    fn settings(&self) -> ProducerSettings {
+        ProducerSettings {
+            compression: self.compression,
+            acks: self.acks,
+            idempotence: self.acks == Acks::All,
+            partition: self
+                .partition
+                .or(self.placement.partition)
+                .map_or(PartitionBy::Automatic, PartitionBy::Fixed),
+        }
+    }
+
+    fn record_command(&self, value: Option<Vec<u8>>, subjects: RecordSubjects) -> Command {
+        let headers = self.headers.iter().cloned();
+        let headers = headers.map(|(key, value)| (key.into_bytes(), Some(value.into_bytes())));
+        let mut settings = self.settings();
+        settings.idempotence &= ProducerSettings::default().idempotence;
+        let record = ProduceOne {
+            topic: self.topic.clone(),
+            key: self.key.clone().map(String::into_bytes),
+            value,
+            headers: headers.collect(),
+            timestamp_ms: self.timestamp,
+            settings,
+        };
+        let command = match self.transactional_id.clone() {
+            None => Command::Produce(record),
+            Some(transactional_id) => Command::ProduceTransaction(Box::new(OneTransaction {
+                transactional_id,
+                timeout_ms: self.transaction_timeout,
+                end: match self.end {
+                    RecordTransactionEnd::Commit => Some(EndTransaction::Commit),
+                    RecordTransactionEnd::Abort => Some(EndTransaction::Abort),
+                    RecordTransactionEnd::Open => None,
+                    RecordTransactionEnd::Crash => Some(EndTransaction::Crash),
+                },
+                records: vec![record],
+            })),
+        };
+        klar_files::with_encoding(subjects, command)
+            .with_key_hash(self.placement.hash)
+            .with_user(self.as_user.as_deref())
+    }
+
+    fn import_plan(&self, file: &Path, reading: FileReadSettings) -> ImportPlan {
+        ImportPlan {
+            file: file.to_owned(),
+            topic: self.topic.clone(),
+            reading,
+            settings: self.settings(),
+            skip: self.skip,
+            skip_wrong: self.skip_wrong,
+        }
+    }
+
+    fn import_command(&self, plan: ImportPlan, subjects: RecordSubjects) -> Command {
+        let command = match self.transactional_id.clone() {
+            Some(transactional_id) => Command::ImportTransaction {
+                plan: Box::new(plan),
+                transactional_id,
+                timeout_ms: self.transaction_timeout,
+            },
+            None => Command::ImportRecords(plan),
+        };
+        klar_files::with_encoding(subjects, command).with_key_hash(self.placement.hash)
+    }
+}
+
+fn import(
+    dir: &Path,
+    file: &Path,
+    mut arguments: ProduceArguments,
+    subjects: RecordSubjects,
+) -> Result<(), CtlError> {
+    let sample = arguments.reading.sample(file)?;
+    if arguments.partition_by.is_some() && sample.partitions > 0 {
+        let column = sample
+            .column_used_as(ColumnUse::Partition)
+            .unwrap_or("partition");
+        return Err(CtlError::Usage(format!(
+            "the file names its records' partitions; to place them by key instead, add --ignore-column {}",
+            shell_word(column)
+        )));
+    }
+    let is_hashed =
+        |record: &klar_files::FileRecord| record.key.is_some() && record.partition.is_none();
+    if arguments.partition_by.is_some() || sample.records.iter().any(is_hashed) {
+        arguments.placement = ProducePlacement::decide(dir, &arguments, None)?;
+    }
+
+    let plan = arguments.import_plan(file, sample.reading.clone());
+    if arguments.dry_run {
+        return dry_run::run(dir, &plan, &sample, &subjects, &arguments.placement);
+    }
+    let command = arguments.import_command(plan, subjects);
+    let request = SocketRequest::Public(ControlRequest::Run {
+        command: command.clone(),
+    });
+    let done = transfer::await_outcome(dir, request, &command)?;
+    arguments.placement.print_success(&done)?;
+    // Notes say, for example, that the first line was taken as a header row. The outcome already lists what was skipped
+    // after the records.
+    for note in &sample.notes {
+        eprintln!("{}", one_line(note));
+    }
+    Ok(())
+}
+
+impl FileParsingArguments {
+    /// Parses the beginning of the file with these options.
+    fn sample(&self, file: &Path) -> Result<FormatSample, CtlError> {
+        let shown = file.file_name().unwrap_or_default().to_string_lossy();
+        let failed = |why: String| CtlError::Usage(format!("{shown}: {why}"));
+        let file = SampledFile::open(file)
+            .map_err(|error| CtlError::Usage(format!("{}: {error}", file.display())))?;
+        let sample = self
+            .options()
+            .sample(&shown, &file.beginning, file.is_whole);
+        let mut sample = sample.map_err(|wrong| failed(wrong.to_string()))?;
+        sample.name_header_option("--header-row no");
+        sample.name_time_option("--time-column");
+
+        if self.value_column.is_none()
+            && let Some(note) = sample.unwrapping_note()
+        {
+            let remedy = match (
+                sample.reading.format,
+                sample.column_used_as(ColumnUse::Value),
+            ) {
+                (Some(FileFormat::JsonLines), _) => {
+                    " To send each line as it is, use --format lines.".to_owned()
+                }
+                (_, Some(name)) => format!(
+                    " To keep an object, use --text-column {}.",
+                    shell_word(name)
+                ),
+                (_, None) => String::new(),
+            };
+            sample.notes.push(note + &remedy);
+        }
+        Ok(sample)
+    }
+
+    fn options(&self) -> FileReadOptions {
+        FileReadOptions {
+            form: self.format,
+            reading: FileReadSettings {
+                encoding: self.encoding.clone(),
+                separator: self.separator,
+                has_header: self.header_row,
+                date_order: self.date_order,
+                time_zone: self.time_zone.clone(),
+                ..FileReadSettings::default()
+            },
+            columns: ColumnOptions {
+                key: self.key_column.as_slice(),
+                value: self.value_column.as_slice(),
+                time: self.time_column.as_slice(),
+                partition: self.partition_column.as_slice(),
+                header: &self.header_columns,
+                text: &self.text_columns,
+                number: &self.number_columns,
+                ignore: &self.ignored_columns,
+            }
+            .uses(),
+        }
+    }
+}
+
+/// Standard input, copied to a temporary file so that the running klar can read it twice. The file is deleted on drop.
+struct SpooledStdin {
+    dir: PathBuf,
+}
+
+impl SpooledStdin {
+    /// Creates the file, which the klar that runs on `data_dir` may read.
+    fn empty(data_dir: &Path) -> io::Result<(SpooledStdin, File)> {
+        // Other users can write to the system's temporary directory, so the name must be unpredictable.
+        let unique = RandomState::new().build_hasher().finish();
+        let name = format!("klar-input-{}-{unique:016x}", std::process::id());
+        let dir = std::env::temp_dir().join(name);
+        make_private_dir(&dir)?;
+        let spool = SpooledStdin { dir };
+
+        let file = File::create_new(spool.file())?;
+        let socket = klar_cluster::control::socket_path(data_dir);
+        klar_os::share_with_listener(&spool.file(), &socket)?;
+        Ok((spool, file))
+    }
+
+    fn new(data_dir: &Path) -> io::Result<SpooledStdin> {
+        let (received, mut file) = SpooledStdin::empty(data_dir)?;
+        io::copy(&mut io::stdin().lock(), &mut file)?;
+        Ok(received)
+    }
+
+    fn file(&self) -> PathBuf {
+        self.dir.join(klar_cluster::control::STDIN_FILE_NAME)
+    }
+}
+
+impl Drop for SpooledStdin {
+    fn drop(&mut self) {
+        // If this fails, the system cleans its temporary directory eventually.
+        let _ = std::fs::remove_dir_all(&self.dir);
+    }
+}
+
+/// Parses an enum value by its name in klar's JSON.
+pub fn parse_enum<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+    let value = Value::String(text.to_lowercase().replace('-', "_"));
+    serde_json::from_value(value).map_err(|error| error.to_string().replace('_', "-"))
+}
+
+fn parse_acks(text: &str) -> Result<Acks, String> {
+    match text {
+        "all" | "-1" => Ok(Acks::All),
+        "1" => Ok(Acks::Leader),
+        "0" => Ok(Acks::None),
+        _ => Err("write all, 1 or 0".into()),
+    }
+}
+
+fn parse_yes_or_no(text: &str) -> Result<bool, String> {
+    match text {
+        "yes" => Ok(true),
+        "no" => Ok(false),
+        _ => Err("write yes or no".into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn typed_lines_are_read_unless_options_describe_one_record() {
+        for (line, expected) in [
+            ("t", true),
+            ("t --value-subject", true),
+            ("t --transactional-id=x", true),
+            ("t --key=k", false),
+            ("t --value=v", false),
+            ("t --header=a=b", false),
+            ("t --transactional-id=x --end=open", false),
+        ] {
+            let command = ProduceArguments::augment_args(clap::Command::new("produce"));
+            let matches = command
+                .no_binary_name(true)
+                .try_get_matches_from(line.split(' '));
+            let arguments: ProduceArguments =
+                clap::FromArgMatches::from_arg_matches(&matches.unwrap()).unwrap();
+            assert_eq!(arguments.reads_typed_lines(), expected, "{line}");
+        }
+    }
+
+    #[test]
+    fn enum_values_are_parsed_as_help_spells_them() {
+        assert_eq!(
+            parse_enum::<DateOrder>("day-first"),
+            Ok(DateOrder::DayFirst)
+        );
+        assert_eq!(parse_enum::<Compression>("LZ4"), Ok(Compression::Lz4));
+        assert!(
+            parse_enum::<Compression>("rar")
+                .unwrap_err()
+                .contains("snappy")
+        );
+        assert_eq!(
+            (parse_separator("tab"), parse_separator(";")),
+            (Ok('\t'), Ok(';'))
+        );
+        assert!(parse_separator("ab").is_err());
+    }
+}

@@ -1,0 +1,231 @@
+//! `klar ctl produce --example` and `--count`: records from templates, sent by one of the running klar's producers.
+
+use std::io::IsTerminal as _;
+use std::path::Path;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use klar_client::RecordTemplate;
+use klar_files::{
+    DEFAULT_DISTINCT_KEYS, RecordEncoders, is_template, key_template, value_template, with_encoding,
+};
+use klar_model::amounts::{self, pluralize};
+use klar_model::{
+    Command, CommandSuccess, Failure, MAX_PRODUCER_RATE, ProducerPlan, ProducerSnapshot,
+    RecordPart, RecordSubjects, SubjectChoice,
+};
+use klar_runtime::ClusterClock;
+
+use super::ProduceArguments;
+use super::placement::ProducePlacement;
+use crate::cli::control_client::{execute, fetch_snapshot};
+use crate::cli::ctl::CtlError;
+use crate::cli::ctl::transfer::{clear_progress, show_progress};
+use crate::cli::interrupt;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+pub fn run(
+    dir: &Path,
+    mut arguments: ProduceArguments,
+    mut subjects: RecordSubjects,
+) -> Result<(), CtlError> {
+    if arguments.example {
+        add_topic_subjects(dir, &arguments, &mut subjects)?;
+    } else if arguments.key.is_none() && arguments.value.is_none() {
+        return Err(CtlError::Usage(
+            "--count needs a template: give --value, or --example".into(),
+        ));
+    }
+    let encoders = super::look_up_encoders(dir, &subjects)?;
+    let (key, value) = templates(&arguments, &encoders)?;
+    let count = arguments.count.unwrap_or(1);
+
+    // The producer checks them too, but a mistake should not leave a new topic behind.
+    for (part, text) in [(RecordPart::Key, &key), (RecordPart::Value, &value)] {
+        let template = text
+            .as_deref()
+            .and_then(|text| RecordTemplate::parse(text).ok());
+        let checked = encoders.check_template(
+            part,
+            template.as_ref(),
+            Some(count),
+            ClusterClock::new().now(),
+        );
+        checked.map_err(CtlError::Failed)?;
+    }
+    if arguments.example && !value.as_deref().is_some_and(is_template) {
+        eprintln!("klar: warning: no field of the value can vary, so all values are the same");
+    }
+    create_missing_topic(dir, &arguments)?;
+
+    if key.is_some() {
+        arguments.placement = ProducePlacement::decide(dir, &arguments, None)?;
+    }
+    let plan = ProducerPlan {
+        name: format!("{}-gen", arguments.topic),
+        topic: arguments.topic.clone(),
+        key,
+        value,
+        headers: arguments.headers.clone(),
+        settings: arguments.settings(),
+        rate: MAX_PRODUCER_RATE,
+        count: Some(count),
+    };
+    let command = with_encoding(subjects, Command::StartProducer(plan))
+        .with_key_hash(arguments.placement.hash)
+        .with_user(arguments.as_user.as_deref());
+
+    let producer = run_producer(dir, command, count)?;
+    let sentence = format!(
+        "Wrote {} to {}",
+        pluralize(producer.acked, "record"),
+        arguments.topic
+    );
+    if producer.acked < count {
+        let stopped = || Failure::new("CANCELLED", "the producer was stopped", "");
+        let mut failure = producer.last_error.unwrap_or_else(stopped);
+        failure.what = format!(
+            "{}. {sentence}, of {}",
+            failure.what.trim_end_matches('.'),
+            amounts::count(count)
+        );
+        return Err(CtlError::Failed(failure));
+    }
+    arguments.placement.print_success(&CommandSuccess {
+        sentence: sentence + ".",
+        producer: Some(producer.id),
+        ..CommandSuccess::default()
+    })
+}
+
+/// A single record creates its topic, but klar's running producers do not.
+fn create_missing_topic(dir: &Path, arguments: &ProduceArguments) -> Result<(), CtlError> {
+    if fetch_snapshot(dir)?.topic(&arguments.topic).is_some() || arguments.as_user.is_some() {
+        return Ok(());
+    }
+
+    // As in Kafka, -1 stands for the broker's default.
+    execute(
+        dir,
+        Command::CreateTopic {
+            name: arguments.topic.clone(),
+            partitions: -1,
+            replication_factor: -1,
+            configs: Vec::new(),
+        },
+    )?;
+    eprintln!("Created the topic {}.", arguments.topic);
+    Ok(())
+}
+
+/// Uses `TOPIC-key` and `TOPIC-value` where they exist and no other subject is given.
+fn add_topic_subjects(
+    dir: &Path,
+    arguments: &ProduceArguments,
+    subjects: &mut RecordSubjects,
+) -> Result<(), CtlError> {
+    let (registry, topic) = (fetch_snapshot(dir)?.registry, &arguments.topic);
+    for (part, choice) in [
+        (RecordPart::Key, &mut subjects.key),
+        (RecordPart::Value, &mut subjects.value),
+    ] {
+        let subject = part.subject_of(topic);
+        if choice.is_none()
+            && registry
+                .as_ref()
+                .is_some_and(|all| all.subject(&subject).is_some())
+        {
+            *choice = Some(SubjectChoice {
+                subject,
+                version: None,
+                message: None,
+            });
+        }
+    }
+
+    if subjects.value.is_some() || arguments.value.is_some() {
+        return Ok(());
+    }
+    let why = match registry {
+        Some(_) => format!("there is no subject {topic}-value"),
+        None => "the schema registry is off".to_owned(),
+    };
+    Err(CtlError::Failed(Failure::new(
+        "NO_SCHEMA",
+        format!("{topic} has no schema to make examples from: {why}"),
+        "Register one, name another with --value-subject, or give an example with --value",
+    )))
+}
+
+/// The templates of the key and the value.
+fn templates(
+    arguments: &ProduceArguments,
+    encoders: &RecordEncoders,
+) -> Result<(Option<String>, Option<String>), CtlError> {
+    if !arguments.example {
+        return Ok((arguments.key.clone(), arguments.value.clone()));
+    }
+
+    let now = ClusterClock::new().now();
+    let [key, value] =
+        [&arguments.key, &arguments.value].map(|text| text.as_deref().unwrap_or_default());
+    let key = match arguments.keys {
+        Some(_) if is_template(key) => {
+            return Err(CtlError::Usage(
+                "--keys needs a --key without placeholders".into(),
+            ));
+        }
+        None if is_template(key) => Some(key.to_owned()),
+        Some(0) => None,
+        count => {
+            let count = count.unwrap_or(DEFAULT_DISTINCT_KEYS);
+            let template = key_template(key, count, encoders.for_part(RecordPart::Key), now);
+            Some(template.map_err(|why| CtlError::Usage(format!("--keys {count}: {why}")))?)
+        }
+    };
+    Ok((
+        key,
+        Some(value_template(
+            value,
+            encoders.for_part(RecordPart::Value),
+            now,
+        )),
+    ))
+}
+
+/// Starts the producer and waits for its end. Ctrl-C stops it, and so does its first failed record.
+fn run_producer(dir: &Path, command: Command, count: u64) -> Result<ProducerSnapshot, CtlError> {
+    let interrupted = interrupt::listen().map_err(CtlError::NoResponse)?;
+    let started = execute(dir, command)?;
+    let unknown = |what: &str| {
+        CtlError::Failed(Failure::new(
+            "OUTCOME_UNKNOWN",
+            what,
+            "Look at the topic's records",
+        ))
+    };
+    let id = started
+        .producer
+        .ok_or_else(|| unknown("klar did not name the producer that it started"))?;
+
+    let mut is_stopping = false;
+    loop {
+        let listed = fetch_snapshot(dir)?.producer(id).cloned();
+        let producer = listed.ok_or_else(|| unknown("klar no longer lists the producer"))?;
+        if !producer.running {
+            clear_progress();
+            return Ok(producer);
+        }
+
+        if !is_stopping && (producer.failed > 0 || interrupted.load(Ordering::Relaxed)) {
+            // It may have ended meanwhile.
+            let _ = execute(dir, Command::StopProducer { id });
+            is_stopping = true;
+        }
+        if std::io::stderr().is_terminal() {
+            show_progress(producer.acked, count, producer.acked);
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}

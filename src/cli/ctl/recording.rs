@@ -1,0 +1,125 @@
+//! `klar ctl recording`: saves what the running klar has recorded. This process writes the file.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use klar_base::typed_amounts::parse_duration_ns;
+use klar_cluster::control::{ReceivedControlResponse, SocketRequest};
+use klar_os::AtomicFile;
+use klar_source::recording::{FailedTest, MAGIC};
+
+use super::CtlError;
+use crate::cli::control_client::{next_line, parse_response, send_request};
+use crate::cli::print::{is_json, print_as_json, print_line};
+use crate::cli::value_parsers::explain_older_klar;
+
+#[derive(Debug, Subcommand)]
+pub enum RecordingCommand {
+    /// Write the last minutes, the last requests and the newest records to a file for `klar --replay`
+    Save {
+        /// The file; an earlier recording is replaced
+        file: PathBuf,
+        /// Replace the file even if it is not a recording
+        #[arg(long)]
+        replace: bool,
+        #[command(flatten)]
+        test: FailedTestArguments,
+    },
+}
+
+// The texts may quote a record, so they need not be UTF-8.
+#[derive(Debug, Args)]
+pub struct FailedTestArguments {
+    /// The name of the test that has just failed; the replay shows it and opens at the failure
+    #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
+    title: Option<OsString>,
+    /// The test's failure message, which may have several lines
+    #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
+    message: Option<OsString>,
+    /// How long the test took, such as 1500ms; the timeline is fitted to it, and earlier moments are saved too
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration_us)]
+    last: Option<i64>,
+}
+
+impl FailedTestArguments {
+    fn into_request(self) -> SocketRequest {
+        if self.title.is_none() && self.message.is_none() && self.last.is_none() {
+            return SocketRequest::Recording;
+        }
+
+        let text =
+            |given: Option<OsString>| given.unwrap_or_default().to_string_lossy().into_owned();
+        let now_us = jiff::Timestamp::now().as_microsecond();
+        let given = FailedTest {
+            title: text(self.title),
+            message: text(self.message),
+            began_us: self.last.map(|last_us| now_us.saturating_sub(last_us)),
+        };
+        SocketRequest::TestRecording {
+            test: given.sanitized(),
+        }
+    }
+}
+
+/// Accepts 0ms, which is what a fixture measures for a test that fails at once.
+fn parse_duration_us(text: &str) -> Result<i64, &'static str> {
+    let us = parse_duration_ns(text).and_then(|ns| i64::try_from(ns / 1_000).ok());
+    us.filter(|us| *us >= 0)
+        .ok_or("write a duration with its unit, such as 1500ms or 30s")
+}
+
+pub fn run(
+    dir: &Path,
+    RecordingCommand::Save {
+        file,
+        replace,
+        test,
+    }: RecordingCommand,
+) -> Result<(), CtlError> {
+    if !replace && has_other_content(&file) {
+        return Err(CtlError::Usage(format!(
+            "{} exists and is not a klar recording; use --replace to overwrite it",
+            file.display()
+        )));
+    }
+    let unwritable = |error| CtlError::Usage(format!("cannot write {}: {error}", file.display()));
+    let unexpected = || CtlError::Usage("the running klar sent an unexpected response".into());
+    let mut response = send_request(dir, &test.into_request())?;
+    let length: u64 = match parse_response(&next_line(&mut response)?)? {
+        ReceivedControlResponse::Text(length) => length.parse().map_err(|_| unexpected())?,
+        ReceivedControlResponse::Failed(failure) => {
+            let options = "--title, --message and --last";
+            return Err(explain_older_klar(CtlError::Failed(failure), options));
+        }
+        _ => return Err(unexpected()),
+    };
+    let mut output = AtomicFile::create(&file, true).map_err(unwritable)?;
+    io::copy(&mut response.by_ref().take(length), &mut output).map_err(unwritable)?;
+    // The result follows the last byte, so a truncated transfer fails here and leaves no file.
+    let ReceivedControlResponse::Done(mut done) = parse_response(&next_line(&mut response)?)?
+    else {
+        return Err(unexpected());
+    };
+    output.finish().map_err(unwritable)?;
+    done.sentence = format!("Saved {}. {}", file.display(), done.sentence);
+    if is_json() {
+        print_as_json(&done)
+    } else {
+        print_line(&done.sentence)
+    }
+}
+
+fn has_other_content(path: &Path) -> bool {
+    if !path
+        .metadata()
+        .is_ok_and(|file| file.is_file() && file.len() > 0)
+    {
+        return false;
+    }
+    let mut beginning = [0; MAGIC.len()];
+    let read = File::open(path).and_then(|mut file| file.read_exact(&mut beginning));
+    read.is_err() || beginning != *MAGIC
+}

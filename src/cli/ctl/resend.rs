@@ -1,0 +1,200 @@
+//! `klar ctl resend`: sends dead letters back to their origins, or any records to a topic.
+
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+
+use clap::{ArgGroup, Args};
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_cluster::control::{ControlRequest, SocketRequest};
+use klar_model::{
+    Command, CommandSuccess, Isolation, KeyHashChoice, RecordSelection, ResendRequest, one_line,
+};
+use serde_json::json;
+
+use super::consume::{RecordRangeArguments, parse_isolation, parse_partition_index};
+use super::{CtlError, confirm_on_terminal, transfer};
+use crate::cli::control_client::fetch_snapshot;
+use crate::cli::interrupt;
+use crate::cli::print::{self, comma_separated, counted, labelled};
+use crate::cli::value_parsers::explain_older_klar;
+
+/// How often Ctrl-C is checked while the question waits for its answer.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("target").args(["to_origin", "to"]).required(true)))]
+#[command(group(ArgGroup::new("decoding").arg("filter")))]
+pub struct ResendArguments {
+    /// Send each record to the topic and partition in its dead-letter headers
+    #[arg(long)]
+    to_origin: bool,
+    /// Send all records to this topic, which must exist
+    #[arg(long, value_name = "TOPIC")]
+    to: Option<String>,
+    /// How keys are placed: auto (as the target's keys are), murmur2 (Java), crc32 (librdkafka), fnv1a (sarama) or fnv1a-reference [default: murmur2 with --to; auto for a dead letter that names no partition]
+    #[arg(long, value_name = "HASH")]
+    partition_by: Option<KeyHashChoice>,
+    /// Keep the failure headers of dead letters, so that they can be sent back from the topic of --to later
+    #[arg(long)]
+    keep_headers: bool,
+    /// Do not ask on a terminal before a resend that has warnings
+    #[arg(long)]
+    yes: bool,
+    /// Check the records and list their targets, but send nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    range: RecordRangeArguments,
+    /// Send only the first N matching records
+    #[arg(long, value_name = "N", conflicts_with = "latest_per_key")]
+    limit: Option<u64>,
+    /// Read these offsets in place of --from-… and --until-…; an interrupted resend prints them
+    #[arg(long, value_name = "P:FROM-UNTIL", value_delimiter = ',', value_parser = parse_span)]
+    offsets: Option<Vec<(PartitionIndex, (Offset, Offset))>>,
+    /// read_uncommitted also sends the records of aborted and open transactions
+    #[arg(long, value_name = "LEVEL", default_value = "read_committed", value_parser = parse_isolation)]
+    isolation: Isolation,
+}
+
+pub fn run(dir: &Path, arguments: ResendArguments) -> Result<(), CtlError> {
+    let range = arguments.range;
+    range.warn_if_reversed();
+    let latest = range
+        .latest_per_key
+        .then_some(RecordSelection::LatestPerKey);
+    let request = ResendRequest {
+        keep_headers: arguments.keep_headers,
+        partition_by: arguments.partition_by,
+        spans: arguments.offsets,
+        decoding: range.decoding(false),
+        isolation: arguments.isolation,
+        selection: latest.unwrap_or_default(),
+        last: range.last,
+        limit: arguments.limit,
+        ..ResendRequest::preview(std::process::id().into(), range.plan(), arguments.to)
+    };
+
+    let snapshot = fetch_snapshot(dir)?;
+    let done = if arguments.dry_run {
+        run_preview(dir, &request)?
+    } else {
+        warn_and_send(dir, &request, arguments.yes)?
+    };
+    let preview = done.resend.unwrap_or_default();
+
+    if print::is_json() {
+        let targets = preview.targets.iter().map(|(topic, target)| {
+            json!({"topic": topic, "records": target.records, "partitions": target.partitions,
+                "groups": snapshot.groups_reading(topic), "failed_groups": target.failed_groups})
+        });
+        return print::print_as_json(&json!({
+            "sentence": done.sentence, "dry_run": arguments.dry_run, "records": preview.records,
+            "targets": Vec::from_iter(targets), "warnings": preview.warnings, "left_out": preview.left_out,
+        }));
+    }
+
+    print::print_line(&done.sentence)?;
+    let rows = preview.targets.iter().map(|(topic, target)| {
+        vec![
+            topic.clone(),
+            counted(target.records, "record"),
+            labelled("partitions", comma_separated(&target.partitions)),
+            labelled("failed in", comma_separated(&target.failed_groups)),
+            labelled("read by", comma_separated(snapshot.groups_reading(topic))),
+        ]
+    });
+    let headings = ["target", "records", "partitions", "failed in", "read by"];
+    print::print_section(None, &headings, rows)
+}
+
+fn run_job(dir: &Path, request: ResendRequest) -> Result<CommandSuccess, CtlError> {
+    let command = Command::Resend(Box::new(request));
+    let request = SocketRequest::Public(ControlRequest::Run {
+        command: command.clone(),
+    });
+    transfer::await_outcome(dir, request, &command)
+        .map_err(|error| explain_older_klar(error, "resend"))
+}
+
+fn run_preview(dir: &Path, request: &ResendRequest) -> Result<CommandSuccess, CtlError> {
+    let done = run_job(dir, request.clone())?;
+    if request.keep_headers
+        && !done
+            .resend
+            .as_ref()
+            .is_some_and(|preview| preview.keeps_headers)
+    {
+        let what = "the running klar is older than this program and does not support --keep-headers; restart it with this version";
+        return Err(CtlError::Usage(what.into()));
+    }
+    Ok(done)
+}
+
+/// Prints the warnings of a dry run, and then sends exactly the records that it found.
+fn warn_and_send(
+    dir: &Path,
+    request: &ResendRequest,
+    yes: bool,
+) -> Result<CommandSuccess, CtlError> {
+    let interrupted = interrupt::listen().map_err(CtlError::NoResponse)?;
+    let mut done = run_preview(dir, request)?;
+    let preview = done.resend.clone().unwrap_or_default();
+    for warning in &preview.sentences() {
+        eprintln!("klar: warning: {}", one_line(warning));
+    }
+
+    if preview.records > 0 {
+        confirm(yes || preview.warnings.is_empty(), &interrupted)?;
+        done = run_job(dir, request.confirmed(&preview))?;
+    }
+
+    // The warnings are printed already, and only the dry run knows what it has left out.
+    let warnings = done
+        .resend
+        .replace(preview)
+        .unwrap_or_default()
+        .sentences()
+        .join(" ");
+    let result = done
+        .sentence
+        .strip_suffix(&warnings)
+        .unwrap_or(&done.sentence);
+    done.sentence = result.trim_end().to_owned();
+    Ok(done)
+}
+
+/// Asks on another thread, because Ctrl-C is caught by now and would not end the question.
+fn confirm(yes: bool, interrupted: &AtomicBool) -> Result<(), CtlError> {
+    let (sender, answer) = mpsc::channel();
+    std::thread::spawn(move || {
+        sender.send(confirm_on_terminal("klar: Send the records?", yes).is_ok())
+    });
+
+    loop {
+        match answer.recv_timeout(POLL_INTERVAL) {
+            _ if interrupted.load(Ordering::Relaxed) => break,
+            Ok(true) => return Ok(()),
+            Err(RecvTimeoutError::Timeout) => {}
+            Ok(false) | Err(RecvTimeoutError::Disconnected) => break,
+        }
+    }
+    Err(CtlError::Usage("nothing was sent".into()))
+}
+
+fn parse_span(text: &str) -> Result<(PartitionIndex, (Offset, Offset)), String> {
+    let usage =
+        "write a partition, its first offset and the offset to end before, such as 0:120-500";
+    let (partition, offsets) = text.split_once(':').ok_or(usage)?;
+    let (from, until) = offsets.split_once('-').ok_or(usage)?;
+
+    let span = from.parse().ok().zip(until.parse().ok());
+    let (from, until) = span
+        .filter(|(from, until): &(i64, i64)| from <= until)
+        .ok_or(usage)?;
+    Ok((
+        parse_partition_index(partition)?,
+        (Offset(from), Offset(until)),
+    ))
+}

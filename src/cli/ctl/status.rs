@@ -1,0 +1,245 @@
+//! `klar ctl status`: the brokers, applications, faults, and the problems that the window counts. It succeeds whatever it finds.
+
+pub mod faults;
+
+use klar_base::ids::BrokerId;
+use klar_diagnosis::health::{HealthReport, StepOutcome, worst};
+use klar_diagnosis::problems::{DiagnosedProblem, DiagnosisScope, ProblemSubject};
+use klar_diagnosis::rack_risks;
+use klar_model::amounts::pluralize;
+use klar_model::{
+    BrokerSnapshot, BrokerState, ClusterSnapshot, SCHEMAS_TOPIC, TopicSnapshot, one_line,
+};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::CtlError;
+use crate::cli::print::{is_json, print_as_json, print_line, print_table};
+
+/// The most applications in the text. The JSON has all.
+const MAX_PRINTED_APPLICATIONS: usize = 20;
+
+#[derive(Serialize)]
+struct PrintedBrokerStatus {
+    id: BrokerId,
+    state: &'static str,
+    port: u16,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rack: Option<String>,
+    leaders: usize,
+}
+
+pub fn print(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
+    let health = HealthReport::of(snapshot, snapshot.time, DiagnosisScope::External);
+    let mut problems = health.problems.clone();
+    problems.retain(DiagnosedProblem::is_counted);
+
+    let own_topics = || snapshot.topics.iter().filter(|topic| is_own(topic));
+    let own_partitions = || own_topics().flat_map(|topic| &topic.partitions);
+    let brokers = snapshot.brokers.iter().map(|broker| PrintedBrokerStatus {
+        id: broker.id,
+        state: state_name(broker),
+        port: broker.port,
+        rack: snapshot.rack_of(broker.id).map(str::to_owned),
+        leaders: own_partitions()
+            .filter(|one| one.leader == Some(broker.id) && one.has_live_leader())
+            .count(),
+    });
+    let (topics, partitions) = (own_topics().count(), own_partitions().count());
+    let offline = own_partitions()
+        .filter(|one| !one.has_live_leader())
+        .count();
+    let groups = snapshot.groups.len() + snapshot.share_groups.len();
+    let rules = snapshot
+        .injections
+        .iter()
+        .filter(|one| one.is_armed)
+        .count();
+    let registry = snapshot.registry.as_ref().map(|on| &on.url);
+
+    if is_json() {
+        return print_as_json(&json!({
+            "bootstrap": snapshot.bootstrap,
+            "registry": registry,
+            "controller": snapshot.controller,
+            "brokers": Vec::from_iter(brokers),
+            "topics": topics,
+            "partitions": partitions,
+            "offline_partitions": offline,
+            "groups": groups,
+            "armed_rules": rules,
+            "faults": faults::list_for_json(snapshot),
+            "rack_risks": Vec::from_iter(rack_risks(snapshot).into_iter().map(|risk| risk.sentence)),
+            "progress": health.progress,
+            "problems": Vec::from_iter(problems.iter().map(problem_json)),
+        }));
+    }
+
+    print_line(&format!("Bootstrap: {}", snapshot.bootstrap))?;
+    if let Some(url) = registry {
+        print_line(&format!("Registry: {url}"))?;
+    }
+    let counts = [
+        (topics, "topic"),
+        (partitions, "partition"),
+        (groups, "group"),
+        (rules, "armed rule"),
+    ];
+    let counts = counts.map(|(count, noun)| pluralize(count as u64, noun));
+    print_line(&format!("{}\n", counts.join(", ")))?;
+    print_brokers(snapshot, brokers)?;
+    print_applications(&health)?;
+    print_problems(&outages(snapshot, offline), &problems)
+}
+
+fn print_brokers(
+    snapshot: &ClusterSnapshot,
+    brokers: impl Iterator<Item = PrintedBrokerStatus>,
+) -> Result<(), CtlError> {
+    let has_racks = !snapshot.racks().is_empty();
+    let rows = brokers.map(|broker| {
+        let role = if snapshot.controller == Some(broker.id) {
+            "controller"
+        } else {
+            "-"
+        };
+        let mut row = vec![
+            broker.id.to_string(),
+            broker.state.into(),
+            broker.port.to_string(),
+            broker.leaders.to_string(),
+            role.into(),
+        ];
+        row.extend(has_racks.then(|| broker.rack.unwrap_or_else(|| "-".into())));
+        row
+    });
+    let columns = ["broker", "state", "port", "leaders", "role", "rack"];
+    print_table(&columns[..columns.len() - usize::from(!has_racks)], rows)?;
+
+    let risks = rack_risks(snapshot);
+    risks
+        .iter()
+        .try_for_each(|risk| print_line(&format!("\n{}", risk.sentence)))
+}
+
+/// Prints each application with the topic on which it does worst, the worst application first.
+fn print_applications(health: &HealthReport) -> Result<(), CtlError> {
+    let graph = &health.graph;
+    let mut listed = Vec::from_iter(graph.applications.iter().filter_map(|application| {
+        let progress = worst(health.of_application(&application.id))?;
+        let is_listed = !application.is_stopped || progress.state.needs_attention();
+        is_listed.then_some((&application.name, progress))
+    }));
+    if listed.is_empty() {
+        return Ok(());
+    }
+    listed.sort_by_key(|(_, progress)| progress.state);
+
+    let rows = listed.iter().map(|(name, progress)| {
+        let mut steps = progress.steps.iter();
+        let failing =
+            steps.rfind(|step| matches!(step.outcome, StepOutcome::Blocked | StepOutcome::Slow));
+        let step = failing.map_or("-", |step| &step.title);
+        let topic = progress.topic.as_deref().unwrap_or("-");
+        [name, progress.state.name(), topic, step]
+            .map(str::to_owned)
+            .into()
+    });
+    print_line("")?;
+    print_table(
+        &["application", "state", "topic", "step"],
+        rows.take(MAX_PRINTED_APPLICATIONS),
+    )?;
+
+    match listed.len().saturating_sub(MAX_PRINTED_APPLICATIONS) {
+        0 => Ok(()),
+        more => print_line(&format!("and {more} more; --json lists all")),
+    }
+}
+
+fn is_own(topic: &TopicSnapshot) -> bool {
+    !topic.internal && topic.name != SCHEMAS_TOPIC
+}
+
+/// What is down or held right now. It counts as a problem only once it has outlasted a failover.
+fn outages(snapshot: &ClusterSnapshot, offline: usize) -> Vec<String> {
+    let mut lines = Vec::from_iter(faults::list(snapshot).into_iter().map(|fault| fault.text));
+    if snapshot.controller.is_none() {
+        lines.push("Controller: none".into());
+    }
+    if offline > 0 {
+        lines.push(format!("Offline partitions: {offline}"));
+    }
+    lines
+}
+
+/// The title, followed by the client, group and topic that it does not name yet.
+fn title_with_subject(title: &str, subject: &ProblemSubject) -> String {
+    let names = [
+        ("client", &subject.client_id),
+        ("group", &subject.group),
+        ("topic", &subject.topic),
+    ];
+    let missing = Vec::from_iter(names.into_iter().filter_map(|(kind, name)| {
+        let name = one_line(name.as_deref()?);
+        let is_named = name.is_empty() || title.starts_with(&format!("{name} "));
+        (!is_named).then(|| format!("{kind} {name}"))
+    }));
+    if missing.is_empty() {
+        return title.to_owned();
+    }
+    format!("{title} ({})", missing.join(", "))
+}
+
+fn print_problems(outages: &[String], problems: &[DiagnosedProblem]) -> Result<(), CtlError> {
+    if !outages.is_empty() {
+        print_line(&format!("\n{}", outages.join("\n")))?;
+    } else if problems.is_empty() {
+        print_line("\nNo problems.")?;
+    }
+    problems.iter().try_for_each(|one| {
+        let severity = one.severity.name();
+        let title = title_with_subject(&one.title, &one.subject);
+        print_line(format!("\n{severity}: {title}\n  {}\n  {}", one.text, one.fix).trim_end())
+    })
+}
+
+fn problem_json(problem: &DiagnosedProblem) -> Value {
+    json!({
+        "kind": problem.kind,
+        "severity": problem.severity,
+        "title": title_with_subject(&problem.title, &problem.subject),
+        "text": problem.text,
+        "fix": problem.fix,
+    })
+}
+
+fn state_name(broker: &BrokerSnapshot) -> &'static str {
+    match broker.state {
+        BrokerState::Running if broker.is_in_use() => "running",
+        BrokerState::Running => "fenced",
+        BrokerState::Starting => "starting",
+        BrokerState::Stopping => "stopping",
+        BrokerState::Paused => "paused",
+        BrokerState::Stopped => "stopped",
+        BrokerState::Killed => "killed",
+        BrokerState::Crashed { .. } => "crashed",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_title_names_its_subject_once() {
+        let subject = ProblemSubject {
+            client_id: Some("shop".into()),
+            topic: Some("a\nb".into()),
+            ..ProblemSubject::default()
+        };
+        let title = |text| title_with_subject(text, &subject);
+        assert_eq!(title("Retries"), r"Retries (client shop, topic a\nb)");
+        assert_eq!(title("shop is stuck"), r"shop is stuck (topic a\nb)");
+    }
+}

@@ -1,0 +1,65 @@
+//! `klar ctl stream`: connects standard input and output to the cluster, for a window that attaches through this command.
+
+use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use klar_cluster::control::socket_path;
+use klar_source::attached::protocol::{StreamGreeting, StreamRequest};
+
+use super::CtlError;
+use crate::cli::control_client::{next_line, send_request};
+
+const CHUNK_BYTES: usize = 8 * 1024;
+
+pub fn is_running_on(dir: &Path) -> bool {
+    klar_os::connect(&socket_path(dir)).is_ok()
+}
+
+/// Runs until standard input ends or the cluster stops.
+pub fn run(dir: &Path) -> Result<(), CtlError> {
+    let mut stdout = io::stdout().lock();
+    if stdout.is_terminal() {
+        let why = "the stream is binary and cannot go to a terminal; run it through `klar attach -- COMMAND`, without -t";
+        return Err(CtlError::Usage(why.into()));
+    }
+    let mut print = |bytes: &[u8]| {
+        let written = stdout.write_all(bytes).and_then(|()| stdout.flush());
+        written.map_err(CtlError::Output)
+    };
+    let mut snapshots = send_request(dir, &StreamRequest::Stream)?;
+    let greeting = next_line(&mut snapshots)?;
+    let viewer = match serde_json::from_str(&greeting).map_err(CtlError::InvalidResponse)? {
+        StreamGreeting::Attached { viewer, .. } => viewer,
+        StreamGreeting::Failed(failure) => {
+            print(greeting.as_bytes())?;
+            return Err(CtlError::Failed(failure));
+        }
+    };
+    let mut input = send_request(dir, &StreamRequest::StreamInput { viewer })?.into_inner();
+    print(greeting.as_bytes())?;
+    let lacks_input = Arc::new(AtomicBool::new(false));
+    let is_empty = Arc::clone(&lacks_input);
+    std::thread::spawn(move || {
+        let (mut chunk, mut has_read) = ([0; CHUNK_BYTES], false);
+        while let Ok(length @ 1..) = io::stdin().read(&mut chunk) {
+            has_read = true;
+            if input.write_all(&chunk[..length]).is_err() {
+                break;
+            }
+        }
+        // Dropping `input` then makes the cluster end the stream.
+        is_empty.store(!has_read, Ordering::Release);
+    });
+    while let Ok(chunk @ [_, ..]) = snapshots.fill_buf() {
+        let length = chunk.len();
+        print(chunk)?;
+        snapshots.consume(length);
+    }
+    if lacks_input.load(Ordering::Acquire) {
+        let why = "the stream needs its standard input; pass -i to `docker exec` or `kubectl exec`";
+        return Err(CtlError::Usage(why.into()));
+    }
+    Ok(())
+}

@@ -1,0 +1,283 @@
+//! `klar ctl topics`: lists, describes, creates, changes and deletes topics.
+
+mod partitioning;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use clap::Subcommand;
+use klar_model::amounts::pluralize;
+use klar_model::{ClusterSnapshot, Command, CommandSuccess, Failure, FailureKind, TopicSnapshot};
+use serde_json::{Value, json};
+
+use self::partitioning::PreviewArguments;
+use super::groups::or_dash;
+use super::{CtlError, confirm_on_terminal, execute_and_print, is_interactive};
+use crate::cli::control_client::fetch_snapshot;
+use crate::cli::options::parse_setting;
+use crate::cli::print::{
+    comma_separated, counted, is_json, labelled, print_as_json, print_section, print_success,
+    print_table,
+};
+
+const TOPIC_HEADINGS: &[&str] = &["topic", "partitions", "id", "records"];
+
+const MISSING_TOPIC_ADVICE: &str = "`klar ctl topics list` prints the topics";
+
+#[derive(Debug, Subcommand)]
+pub enum TopicsCommand {
+    /// Print each topic's name, partitions, id and records
+    List,
+    /// Print a topic's own configurations, and each partition with leader, replicas, ISR, offsets and size
+    Describe { name: String },
+    /// Create a topic
+    Create {
+        name: String,
+        /// Number of partitions
+        #[arg(long, default_value_t = 1)]
+        partitions: i32,
+        /// Replicas of each partition; -1 is the brokers' default.replication.factor
+        #[arg(long, default_value_t = -1, allow_negative_numbers = true)]
+        replication_factor: i16,
+        /// A topic configuration by Kafka's name; may be repeated
+        #[arg(long = "config", value_name = "KEY=VALUE", value_parser = parse_setting)]
+        configs: Vec<(String, String)>,
+        /// Succeed if the topic exists, and leave it as it is
+        #[arg(long)]
+        if_not_exists: bool,
+    },
+    /// Delete a topic
+    #[command(visible_alias = "remove")]
+    Delete {
+        name: String,
+        /// Delete after ten seconds; until then `undo-delete` cancels it
+        #[arg(long)]
+        undoable: bool,
+        /// Do not ask on a terminal
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Cancel a pending deletion
+    UndoDelete { name: String },
+    /// Delete all records of a topic and keep the topic
+    Empty {
+        name: String,
+        /// Do not ask on a terminal
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Apply retention now instead of at its next check, to one topic or to all
+    ApplyRetention { name: Option<String> },
+    /// Compact one topic, or all compacted topics, now and regardless of the dirty ratio
+    Compact { name: Option<String> },
+    /// Increase the number of partitions of a topic, or preview another partitioning
+    AddPartitions {
+        name: String,
+        total: i32,
+        #[command(flatten)]
+        preview: PreviewArguments,
+    },
+    /// Change a topic's configuration
+    Alter {
+        name: String,
+        /// A topic configuration by Kafka's name; may be repeated
+        #[arg(long = "config", value_name = "KEY=VALUE", value_parser = parse_setting)]
+        configs: Vec<(String, String)>,
+        /// Remove a configuration of the topic, so that the broker's applies; may be repeated
+        #[arg(long = "unset", value_name = "KEY")]
+        unset: Vec<String>,
+    },
+}
+
+pub fn run(dir: &Path, topics: TopicsCommand) -> Result<(), CtlError> {
+    let command = match topics {
+        TopicsCommand::List => return list(&fetch_snapshot(dir)?),
+        TopicsCommand::Describe { name } => {
+            return describe(find_topic(&fetch_snapshot(dir)?, &name)?);
+        }
+        TopicsCommand::Create {
+            name,
+            partitions,
+            replication_factor,
+            configs,
+            if_not_exists,
+        } => {
+            let sentence = format!("Topic {name} already exists, and was not changed.");
+            let command = Command::CreateTopic {
+                name,
+                partitions,
+                replication_factor,
+                configs,
+            };
+            return create(dir, command, if_not_exists.then_some(sentence));
+        }
+        TopicsCommand::Delete {
+            name,
+            undoable,
+            yes,
+        } => {
+            confirm(dir, "Delete", &name, yes)?;
+            Command::DeleteTopic {
+                name,
+                now: !undoable,
+            }
+        }
+        TopicsCommand::UndoDelete { name } => Command::UndoDelete { name },
+        TopicsCommand::Empty { name, yes } => {
+            confirm(dir, "Empty", &name, yes)?;
+            Command::EmptyTopic { name }
+        }
+        TopicsCommand::ApplyRetention { name } => Command::ApplyRetention { name },
+        TopicsCommand::Compact { name } => Command::CompactNow { name },
+        TopicsCommand::AddPartitions {
+            name,
+            total,
+            preview,
+        } if preview.dry_run => {
+            let snapshot = fetch_snapshot(dir)?;
+            return partitioning::run(dir, find_topic(&snapshot, &name)?, total, preview);
+        }
+        TopicsCommand::AddPartitions { name, total, .. } => Command::AddPartitions { name, total },
+        TopicsCommand::Alter {
+            name,
+            configs,
+            unset,
+        } => {
+            let set = configs.into_iter().map(|(key, value)| (key, Some(value)));
+            let unset = unset.into_iter().map(|key| (key, None));
+            Command::AlterTopic {
+                name,
+                configs: set.chain(unset).collect(),
+            }
+        }
+    };
+    let mut result = execute_and_print(dir, command);
+    if let Err(CtlError::Failed(failure)) = &mut result
+        && failure.is(FailureKind::UnknownTopicOrPartition)
+    {
+        failure.what_to_do = MISSING_TOPIC_ADVICE.into();
+    }
+    result
+}
+
+/// The controller decides whether the topic exists, so that concurrent callers all succeed.
+fn create(
+    dir: &Path,
+    command: Command,
+    sentence_if_exists: Option<String>,
+) -> Result<(), CtlError> {
+    match (execute_and_print(dir, command), sentence_if_exists) {
+        (Err(CtlError::Failed(failure)), Some(sentence))
+            if failure.is(FailureKind::TopicAlreadyExists) =>
+        {
+            print_success(&CommandSuccess {
+                sentence,
+                ..CommandSuccess::default()
+            })
+        }
+        (result, _) => result,
+    }
+}
+
+fn confirm(dir: &Path, action: &str, name: &str, yes: bool) -> Result<(), CtlError> {
+    if yes || !is_interactive() {
+        return Ok(());
+    }
+    let records = record_count(find_topic(&fetch_snapshot(dir)?, name)?);
+    let records = pluralize(records.unsigned_abs(), "record");
+    confirm_on_terminal(&format!("{action} topic {name} (≈{records})?"), yes)
+}
+
+fn find_topic<'a>(
+    snapshot: &'a ClusterSnapshot,
+    name: &str,
+) -> Result<&'a TopicSnapshot, CtlError> {
+    match snapshot.topic(name) {
+        Some(topic) => Ok(topic),
+        None => Err(CtlError::Failed(Failure::new(
+            FailureKind::UnknownTopicOrPartition.name(),
+            format!("Topic {name} does not exist"),
+            MISSING_TOPIC_ADVICE,
+        ))),
+    }
+}
+
+/// Counts offsets, so transaction markers and compacted records are included.
+fn record_count(topic: &TopicSnapshot) -> i64 {
+    let partitions = topic.partitions.iter();
+    partitions.map(|one| one.log_end - one.log_start).sum()
+}
+
+fn own_configs(topic: &TopicSnapshot) -> BTreeMap<String, String> {
+    let own = topic.configs.iter().filter(|config| config.set);
+    own.map(|config| (config.name.to_string(), config.value.clone()))
+        .collect()
+}
+
+fn topic_row(topic: &TopicSnapshot) -> Vec<String> {
+    vec![
+        topic.name.clone(),
+        counted(topic.partitions.len(), "partition"),
+        topic.id.to_string(),
+        format!("≈{}", counted(record_count(topic), "record")),
+    ]
+}
+
+fn topic_json(topic: &TopicSnapshot) -> Value {
+    let partitions = topic.partitions.iter().map(|one| {
+        let replicas = Vec::from_iter(one.replicas.iter().map(|replica| replica.broker));
+        json!({
+            "partition": one.index, "leader": one.leader, "replicas": replicas, "isr": one.isr,
+            "log_start": one.log_start, "high_watermark": one.high_watermark, "log_end": one.log_end,
+            "bytes": one.bytes,
+        })
+    });
+    json!({
+        "name": topic.name, "id": topic.id, "internal": topic.internal,
+        "replication_factor": topic.replication_factor, "records": record_count(topic),
+        "configs": own_configs(topic), "partitions": Vec::from_iter(partitions),
+    })
+}
+
+fn list(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
+    let mut topics = snapshot.topics.iter();
+    if is_json() {
+        return topics.try_for_each(|topic| print_as_json(&topic_json(topic)));
+    }
+    print_table(TOPIC_HEADINGS, topics.map(|topic| topic_row(topic)))
+}
+
+fn describe(topic: &TopicSnapshot) -> Result<(), CtlError> {
+    if is_json() {
+        return print_as_json(&topic_json(topic));
+    }
+    print_table(TOPIC_HEADINGS, [topic_row(topic)])?;
+    let configs = own_configs(topic).into_iter();
+    let configs = configs.map(|(name, value)| vec![format!("{name}={value}")]);
+    print_section(Some("config"), &["config"], configs)?;
+    let rows = topic.partitions.iter().map(|one| {
+        let replicas = one.replicas.iter().map(|replica| replica.broker);
+        vec![
+            format!("{}-{}", topic.name, one.index),
+            labelled("leader", or_dash(one.leader)),
+            labelled("replicas", comma_separated(replicas)),
+            labelled("isr", comma_separated(&one.isr)),
+            labelled("start", one.log_start),
+            labelled("end", one.high_watermark),
+            counted(one.bytes, "byte"),
+        ]
+    });
+    print_section(
+        None,
+        &[
+            "partition",
+            "leader",
+            "replicas",
+            "isr",
+            "start",
+            "end",
+            "bytes",
+        ],
+        rows,
+    )
+}

@@ -1,0 +1,134 @@
+//! Runs an import, export, resend or preview in the running klar, and shows its progress on a terminal. Ctrl-C cancels it.
+
+use std::io::{IsTerminal as _, Write as _};
+use std::path::Path;
+use std::sync::atomic::Ordering;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::{Duration, Instant};
+
+use klar_cluster::control::{ControlRequest, SocketRequest};
+use klar_model::amounts::pluralize;
+use klar_model::{Command, CommandSuccess, TransferSnapshot, TransferState};
+
+use super::CtlError;
+use crate::cli::control_client::{execute, fetch_snapshot, next_line, parse_outcome, send_request};
+use crate::cli::interrupt;
+use crate::cli::print::print_success;
+
+/// How often Ctrl-C is checked.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+pub const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Runs the command to completion and prints its outcome.
+pub fn run(dir: &Path, command: Command) -> Result<(), CtlError> {
+    let request = ControlRequest::Run {
+        command: command.clone(),
+    };
+    run_request(dir, SocketRequest::Public(request), &command)
+}
+
+/// Like [`run`], for a request that transfers the same topic and file as `command`.
+pub fn run_request(dir: &Path, request: SocketRequest, command: &Command) -> Result<(), CtlError> {
+    print_success(&await_outcome(dir, request, command)?)
+}
+
+pub fn await_outcome(
+    dir: &Path,
+    request: SocketRequest,
+    command: &Command,
+) -> Result<CommandSuccess, CtlError> {
+    let interrupted = interrupt::listen().map_err(CtlError::NoResponse)?;
+    let earlier = fetch_snapshot(dir)?.transfers;
+    let before = earlier.iter().map(|one| one.id).max().unwrap_or(0);
+    let (sender, ended) = mpsc::channel();
+    let mut response = send_request(dir, &request)?;
+    std::thread::spawn(move || {
+        // The receiver waits until the outcome arrives, so sending cannot fail.
+        let _ = sender.send(next_line(&mut response).and_then(|line| parse_outcome(&line)));
+    });
+    let is_terminal = std::io::stderr().is_terminal();
+    let (mut shown, mut is_cancelled) = (Instant::now(), false);
+    let outcome = loop {
+        match ended.recv_timeout(POLL_INTERVAL) {
+            Ok(outcome) => break outcome,
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => {
+                return Err(CtlError::Usage(
+                    "the thread that waited for the response has exited".into(),
+                ));
+            }
+        }
+        let cancels = interrupted.load(Ordering::Relaxed) && !is_cancelled;
+        let shows = is_terminal && shown.elapsed() >= PROGRESS_INTERVAL;
+        if !cancels && !shows {
+            continue;
+        }
+        shown = Instant::now();
+        // A stopping klar serves no snapshots, but still sends the transfer's outcome.
+        let now = fetch_snapshot(dir).unwrap_or_default().transfers;
+        let Some(transfer) = find(&now, command, before) else {
+            continue;
+        };
+        if cancels {
+            // It may have ended meanwhile.
+            let _ = execute(dir, Command::CancelTransfer { id: transfer.id });
+            is_cancelled = true;
+        }
+        if shows {
+            show_progress(transfer.done, transfer.of, transfer.records);
+        }
+    };
+    clear_progress();
+    outcome
+}
+
+/// The running transfer that this command started: the first matching one with an id above `before`.
+fn find(
+    transfers: &[TransferSnapshot],
+    command: &Command,
+    before: u64,
+) -> Option<TransferSnapshot> {
+    let mut token = None;
+    let (topic, file) = match command {
+        Command::ImportRecords(plan) => (&plan.topic, &plan.file),
+        Command::ImportTransaction { plan, .. } => (&plan.topic, &plan.file),
+        Command::ExportRecords(plan) => (&plan.topic, &plan.file),
+        Command::ExportIsolated { plan, .. } | Command::ExportDecoded { plan, .. } => {
+            (&plan.topic, &plan.file)
+        }
+        Command::Resend(request) => {
+            token = Some(request.token);
+            (&request.source.topic, &request.source.file)
+        }
+        Command::PreviewPartitioning(request) => {
+            let token = Some(request.sample.token);
+            return transfers
+                .iter()
+                .find(|one| one.preview_token == token)
+                .cloned();
+        }
+        Command::WithKeyHash(request) => return find(transfers, &request.records, before),
+        Command::Encode { records, .. } => return find(transfers, records, before),
+        _ => return None,
+    };
+    let file = file.display().to_string();
+    let is_ours = |one: &&TransferSnapshot| {
+        let is_running = one.state == TransferState::Running;
+        let has_token = one.resend.as_ref().map(|status| status.token) == token;
+        is_running && has_token && one.id > before && one.topic == *topic && one.file == file
+    };
+    transfers.iter().find(is_ours).cloned()
+}
+
+/// Overwrites the terminal's current line.
+pub fn show_progress(done: u64, of: u64, records: u64) {
+    let percent = done.min(of) * 100 / of.max(1);
+    eprint!("\r{percent} %, {}\u{1b}[K", pluralize(records, "record"));
+    let _ = std::io::stderr().flush();
+}
+
+pub fn clear_progress() {
+    if std::io::stderr().is_terminal() {
+        eprint!("\r\u{1b}[K");
+    }
+}
