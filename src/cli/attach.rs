@@ -9,7 +9,7 @@ use klar_model::one_line;
 
 #[cfg(feature = "window")]
 use super::attached_window::{attach_through, attach_to};
-use super::ctl::stream::is_running_on;
+use super::control_client::is_running_on;
 use super::options::GlobalOptions;
 use super::print::print_table;
 

@@ -1,13 +1,15 @@
-//! The client of the control socket. Each request has its own connection, and nothing here prints.
+//! The client of the control socket. Each request has its own connection. The server is `klar_cluster::control`.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use klar_cluster::control::{ControlRequest, ReceivedControlResponse, socket_path};
 use klar_model::{ClusterSnapshot, Command, CommandSuccess};
 use klar_os::{LocalClient, connect};
+use serde_json::json;
 
-use super::ctl::CtlError;
+use super::error::CtlError;
+use super::print::{is_json, print_as_json, print_line, print_success};
 
 /// What every snapshot line begins with; the rest of the line is the snapshot and one brace.
 const SNAPSHOT_PREFIX: &str = "{\"snapshot\":";
@@ -41,6 +43,16 @@ pub fn snapshot_json(dir: &Path) -> Result<String, CtlError> {
 pub fn execute(dir: &Path, command: Command) -> Result<CommandSuccess, CtlError> {
     let (line, _) = round_trip(dir, &ControlRequest::Run { command })?;
     parse_outcome(&line)
+}
+
+pub fn execute_and_print(dir: &Path, command: Command) -> Result<(), CtlError> {
+    let (line, _) = round_trip(dir, &ControlRequest::Run { command })?;
+    match parse_response(&line)? {
+        // `ctl run` can send an export without a file, whose response is text.
+        ReceivedControlResponse::Text(text) if is_json() => print_as_json(&json!({"text": text})),
+        ReceivedControlResponse::Text(text) => print_line(&text),
+        _ => print_success(&parse_outcome(&line)?),
+    }
 }
 
 /// Stops the running klar, and waits until it has exited.
@@ -100,4 +112,14 @@ pub fn next_line(response: &mut BufReader<LocalClient>) -> Result<String, CtlErr
     } else {
         Ok(line)
     }
+}
+
+pub fn is_running_on(dir: &Path) -> bool {
+    connect(&socket_path(dir)).is_ok()
+}
+
+/// Makes a path absolute, because the running klar may have another working directory.
+pub fn absolute(file: &Path) -> Result<PathBuf, CtlError> {
+    let path = std::path::absolute(file);
+    path.map_err(|error| CtlError::Usage(format!("{}: {error}", file.display())))
 }

@@ -20,14 +20,14 @@ use klar_model::{
     FieldChange, FieldRule, KeyHashChoice, MAX_LAST_RECORDS, RecordField, one_line,
 };
 
+use super::confirmation::is_affirmed;
 use super::control_client::fetch_snapshot;
-use super::ctl::produce::parse_enum;
-use super::ctl::{CtlError, is_affirmed};
+use super::error::CtlError;
 use super::interrupt;
 use super::options::GlobalOptions;
 use super::print::{print_json, print_line};
 use super::time_options::parse_time_option;
-use super::value_parsers::parse_filter;
+use super::value_parsers::{parse_enum, parse_filter};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);

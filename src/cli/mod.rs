@@ -2,6 +2,15 @@
 //! the tools of Kafka's container images.
 //!
 //! Results go to stdout and everything else to stderr. This module contains no Kafka logic.
+//!
+//! Read it in this order:
+//!
+//! 1. [`main`] parses the line and calls the subcommand's module. `options` has the global options.
+//! 2. `serve` starts a cluster, and `window` shows one.
+//! 3. `control_client` sends requests to a running klar, `print` writes the results, and `error` describes failures.
+//!    Like `confirmation` and `value_parsers`, they import no command.
+//! 4. `ctl` dispatches to one module per family of commands. `ctl/registry.rs` is a short one.
+//! 5. `attach`, `check`, `copy`, `sim` and `tools` can each be read alone.
 
 #![deny(clippy::print_stderr, clippy::print_stdout)]
 
@@ -13,10 +22,12 @@ mod attach;
 #[cfg(feature = "window")]
 mod attached_window;
 mod check;
+mod confirmation;
 mod control_client;
 mod copy;
 mod ctl;
 mod environment;
+mod error;
 mod initial_topics;
 mod interrupt;
 mod listener_notices;
@@ -45,7 +56,6 @@ use ctl::{cluster_choice, help};
 use klar_storage::DumpError;
 use options::GlobalOptions;
 use print::EscapingWriter;
-use tracing_subscriber::EnvFilter;
 
 /// `build.rs` sets the variable if it finds the commit.
 const VERSION: &str = match option_env!("KLAR_VERSION_WITH_COMMIT") {
@@ -339,7 +349,7 @@ pub fn main() -> ExitCode {
     }
     // The brokers' messages would bury the lines of a check.
     let is_check = matches!(arguments.command, Some(CliCommand::Check(_)));
-    write_logs_to_stderr(if is_check { "klar=error" } else { "klar=info" });
+    print::write_logs_to_stderr(if is_check { "klar=error" } else { "klar=info" });
     match arguments.command {
         Some(CliCommand::Serve(serve)) => serve::run_with(&arguments.options, &serve),
         Some(CliCommand::Ctl(ctl)) => {
@@ -406,23 +416,9 @@ fn dump(file: &std::path::Path) -> ExitCode {
     }
 }
 
-/// Logs go to stderr, filtered by `KLAR_LOG` (such as `debug` or `klar_runtime=trace`). By default only klar's own
-/// messages appear, not those of its libraries.
-fn write_logs_to_stderr(default_filter: &str) {
-    let filter =
-        EnvFilter::try_from_env("KLAR_LOG").unwrap_or_else(|_| EnvFilter::new(default_filter));
-    tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_writer(std::io::stderr)
-        // Reporting a failed write would panic if stderr is a closed pipe.
-        .log_internal_errors(false)
-        .with_target(false)
-        .with_ansi(print::uses_colours())
-        .init();
-}
-
 #[cfg(test)]
 mod tests {
+    use super::ctl::brokers::BrokerControlCommand::Move;
     use super::*;
 
     #[test]
@@ -454,7 +450,7 @@ mod tests {
     #[test]
     fn the_brokers_argument_of_move_does_not_clash_with_the_brokers_option() {
         let line = ["klar", "ctl", "move", "a-b-0", "1,2,4"];
-        let Some(CliCommand::Ctl(ctl::CtlCommand::Move { partition, to })) =
+        let Some(CliCommand::Ctl(ctl::CtlCommand::Brokers(Move { partition, to }))) =
             CliArguments::parse_and_validate(line).unwrap().command
         else {
             panic!("another subcommand");

@@ -1,4 +1,4 @@
-//! `klar`'s output on stdout. It contains names that users chose, so none of their characters may control the terminal.
+//! `klar`'s output and logs. The output contains names that users chose, so none of their characters may control the terminal.
 
 use std::borrow::Cow;
 use std::fmt::Display;
@@ -7,9 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use klar_model::{CommandSuccess, one_line, plain_json, plain_text};
 use serde::Serialize;
+use tracing_subscriber::EnvFilter;
 use unicode_width::UnicodeWidthStr as _;
 
-use super::ctl::CtlError;
+use super::error::CtlError;
 
 /// A wider cell shifts the rest of its own line, and does not widen its column. Nothing is truncated.
 const MAX_COLUMN_WIDTH: usize = 64;
@@ -33,6 +34,21 @@ pub fn shows_tables() -> bool {
 /// Whether stderr may be coloured (no-color.org).
 pub fn uses_colours() -> bool {
     klar_os::shows_colours() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
+}
+
+/// Logs go to stderr, filtered by `KLAR_LOG` (such as `debug` or `klar_runtime=trace`). By default only klar's own
+/// messages appear, not those of its libraries.
+pub fn write_logs_to_stderr(default_filter: &str) {
+    let filter =
+        EnvFilter::try_from_env("KLAR_LOG").unwrap_or_else(|_| EnvFilter::new(default_filter));
+    tracing_subscriber::fmt()
+        .with_env_filter(filter)
+        .with_writer(std::io::stderr)
+        // Reporting a failed write would panic if stderr is a closed pipe.
+        .log_internal_errors(false)
+        .with_target(false)
+        .with_ansi(uses_colours())
+        .init();
 }
 
 /// Prints the outcome of a command: its sentence, or all of it as JSON.

@@ -1,12 +1,13 @@
-//! What `consume`, `produce`, `copy` and `check` share about filters, formats and subjects.
+//! Parses the values that several commands take: filters, formats, brokers, partitions and durations.
 
 use std::path::Path;
 
+use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_decode::{FilterError, RecordFilter, SearchScope};
-use klar_model::{Failure, FailureKind, FormatChoice, one_line};
-
-use super::ctl::CtlError;
-use super::ctl::produce::parse_enum;
+use klar_model::{FormatChoice, one_line};
+use klar_start_file::parse_duration_ms;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 /// Parses the value of `--where`.
 pub fn parse_filter(text: &str) -> Result<String, String> {
@@ -40,18 +41,73 @@ pub fn parse_record_format(text: &str) -> Result<FormatChoice, String> {
     Ok(FormatChoice::ProtoFile { file, message })
 }
 
-/// Replaces the failure with which an earlier klar rejects the commands behind these options.
-pub fn explain_older_klar(error: CtlError, options: &str) -> CtlError {
-    match error {
-        CtlError::Failed(failure) if failure.is(FailureKind::NotUnderstood) => {
-            CtlError::Failed(Failure {
-                what: format!(
-                    "the running klar is older than this program and does not support {options}"
-                ),
-                what_to_do: "Restart it with this version".into(),
-                ..failure
-            })
+/// Parses an enum value by its name in klar's JSON.
+pub fn parse_enum<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+    let value = Value::String(text.to_lowercase().replace('-', "_"));
+    serde_json::from_value(value).map_err(|error| error.to_string().replace('_', "-"))
+}
+
+pub fn parse_partition_index(text: &str) -> Result<PartitionIndex, String> {
+    let index = text.parse().ok().filter(|index| *index >= 0);
+    let index = index.ok_or("partitions are numbered from 0")?;
+    Ok(PartitionIndex(index))
+}
+
+pub fn parse_broker_id(text: &str) -> Result<BrokerId, String> {
+    let number = text.trim().parse();
+    number
+        .map(BrokerId)
+        .map_err(|_| "not a broker id".to_owned())
+}
+
+/// Parses a topic partition: `orders-0`.
+pub fn parse_topic_partition(text: &str) -> Result<(String, PartitionIndex), String> {
+    let parts = text.rsplit_once('-').filter(|(topic, _)| !topic.is_empty());
+    let named = parts.and_then(|(topic, index)| Some((topic.to_owned(), index.parse().ok()?)));
+    let (topic, index) = named.ok_or("write topic and partition as in orders-0")?;
+    Ok((topic, PartitionIndex(index)))
+}
+
+/// Parses milliseconds, or a duration with its unit.
+pub fn parse_ms<T: TryFrom<i64>>(text: &str) -> Result<T, &'static str> {
+    let ms = duration_ms(text, 1).ok_or("write whole milliseconds, or a duration such as 2s")?;
+    T::try_from(ms).map_err(|_| "the duration is negative or too long")
+}
+
+/// As [`parse_ms`], but refuses 0.
+pub fn parse_timeout_ms(text: &str) -> Result<i32, &'static str> {
+    Some(parse_ms(text)?)
+        .filter(|ms| *ms > 0)
+        .ok_or("write a duration above 0")
+}
+
+/// Parses minutes, or a duration with its unit, into milliseconds.
+pub fn parse_minutes_as_ms(text: &str) -> Result<i64, &'static str> {
+    duration_ms(text, 60_000).ok_or("write whole minutes, or a duration such as 30s")
+}
+
+fn duration_ms(text: &str, default_unit_ms: i64) -> Option<i64> {
+    match text.parse::<i64>() {
+        Ok(number) => Some(number.saturating_mul(default_unit_ms)),
+        Err(_) if matches!(text, "0ms" | "0s" | "0m" | "0h") => Some(0),
+        Err(_) => parse_duration_ms(text).ok()?.try_into().ok(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bare_number_keeps_its_unit() {
+        assert_eq!(["5", "5s", "0s"].map(parse_ms), [5, 5_000, 0].map(Ok));
+        assert_eq!(
+            ["5", "5s"].map(parse_minutes_as_ms),
+            [300_000, 5_000].map(Ok)
+        );
+        for text in ["", "-1", "5x", "9999h"] {
+            assert!(parse_ms::<u32>(text).is_err(), "{text}");
         }
-        other => other,
+        assert!(parse_timeout_ms("0s").is_err());
     }
 }

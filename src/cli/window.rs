@@ -19,8 +19,8 @@ use klar_source::recorded::RecordedSource;
 use klar_source::recording::SnapshotRecording;
 
 use super::attached_window;
-use super::ctl::stream::is_running_on;
-use super::ctl::with_data_dir;
+use super::control_client::is_running_on;
+use super::error::with_data_dir;
 use super::options::GlobalOptions;
 use super::serve::{self, LaunchError};
 

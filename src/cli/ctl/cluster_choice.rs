@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use klar_cluster::discovery::{RunningCluster, running_clusters};
 use klar_model::one_line;
 
-use super::stream::is_running_on;
+use crate::cli::control_client::is_running_on;
 use crate::cli::options::GlobalOptions;
 
 /// Runs the `ctl` command with these names, such as `topics` and `list`, on the chosen cluster.

@@ -16,13 +16,14 @@ use klar_model::{
 use serde::Deserialize;
 use serde_json::json;
 
-use super::produce::parse_enum;
-use super::start_files::absolute;
-use super::{CtlError, transfer};
-use crate::cli::control_client::{next_line, parse_response, send_request};
+use super::transfer;
+use crate::cli::control_client::{absolute, next_line, parse_response, send_request};
+use crate::cli::error::{CtlError, explain_older_klar};
 use crate::cli::print::{self, EscapingWriter};
 use crate::cli::time_options::parse_timestamp;
-use crate::cli::value_parsers::{explain_older_klar, parse_filter, parse_record_format};
+use crate::cli::value_parsers::{
+    parse_enum, parse_filter, parse_partition_index, parse_record_format,
+};
 
 /// Spreadsheets expect this at the start of a file; it is removed from printed output.
 const BYTE_ORDER_MARK: char = '\u{feff}';
@@ -363,12 +364,6 @@ fn print(dir: &Path, request: &SocketRequest, is_json: bool) -> Result<(), CtlEr
             }
         }
     }
-}
-
-pub fn parse_partition_index(text: &str) -> Result<PartitionIndex, String> {
-    let index = text.parse().ok().filter(|index| *index >= 0);
-    let index = index.ok_or("partitions are numbered from 0")?;
-    Ok(PartitionIndex(index))
 }
 
 /// An `isolation.level`.

@@ -4,7 +4,7 @@ use klar_diagnosis::health::{ClientVerdict, HealthReport};
 use klar_diagnosis::problems::DiagnosisScope;
 use klar_model::{AddressContact, ApiUsage, ClusterSnapshot};
 
-use super::CtlError;
+use crate::cli::error::CtlError;
 use crate::cli::print::{
     counted, is_json, labelled, print_as_json, print_line, print_section, print_table,
     shows_tables, suffixed,

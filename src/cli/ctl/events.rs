@@ -5,8 +5,9 @@ use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_diagnosis::{EventFilter, EventSubject};
 use klar_model::{ClusterSnapshot, EventCategory, EventFormat};
 
-use super::{CtlError, parse_broker_id, parse_topic_partition};
+use crate::cli::error::CtlError;
 use crate::cli::print::{print_json, print_line, print_table, shows_tables};
+use crate::cli::value_parsers::{parse_broker_id, parse_topic_partition};
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("about").args(["broker", "topic", "partition"])))]

@@ -1,11 +1,16 @@
 //! `klar ctl files`: the files on disk of a broker that is not running.
 
+use std::path::Path;
+
 use clap::Args;
 use klar_base::ids::BrokerId;
+use klar_cluster::control::{ControlRequest, ReceivedControlResponse};
 use klar_model::{BrokerFile, BrokerFiles};
 
-use super::{CtlError, parse_broker_id};
-use crate::cli::print::{counted, print_as_json, print_line, print_table};
+use crate::cli::control_client::{parse_outcome, parse_response, round_trip};
+use crate::cli::error::CtlError;
+use crate::cli::print::{counted, is_json, print_as_json, print_line, print_success, print_table};
+use crate::cli::value_parsers::parse_broker_id;
 
 #[derive(Debug, Args)]
 pub struct FilesArguments {
@@ -13,9 +18,17 @@ pub struct FilesArguments {
     pub broker: BrokerId,
 }
 
+pub fn run(dir: &Path, broker: BrokerId) -> Result<(), CtlError> {
+    let (line, _) = round_trip(dir, &ControlRequest::Files { broker })?;
+    match parse_response(&line)? {
+        ReceivedControlResponse::Files(files) => print(&files),
+        _ => print_success(&parse_outcome(&line)?),
+    }
+}
+
 /// Prints the list: path, kind, offsets and bytes of each file.
-pub fn print(files: &BrokerFiles, json: bool) -> Result<(), CtlError> {
-    if json {
+fn print(files: &BrokerFiles) -> Result<(), CtlError> {
+    if is_json() {
         return print_as_json(files);
     }
     if let Some(trouble) = &files.trouble {

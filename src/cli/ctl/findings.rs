@@ -11,9 +11,9 @@ use klar_diagnosis::problems::{
 use klar_model::{ClusterSnapshot, RememberedStep, TrafficFinding, one_line};
 use serde::Serialize;
 
-use super::CtlError;
 use super::traffic::older_klar_error;
 use crate::cli::control_client::fetch_snapshot;
+use crate::cli::error::CtlError;
 use crate::cli::print::{print_as_json, print_line};
 
 /// A problem in the released form of a finding, with further fields.

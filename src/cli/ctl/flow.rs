@@ -12,7 +12,7 @@ use klar_model::amounts::{count, pluralize};
 use klar_model::{ClusterSnapshot, one_line};
 use serde_json::{Value, json};
 
-use super::CtlError;
+use crate::cli::error::CtlError;
 use crate::cli::print::{print_as_json, print_line, print_table, shows_tables};
 
 #[derive(Debug, Args)]

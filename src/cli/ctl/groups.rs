@@ -20,12 +20,14 @@ use serde_json::{Value, json};
 
 use self::deliveries::deliveries_json;
 use self::live_reset::LiveResetOptions;
-use super::{CtlError, execute_and_print, parse_topic_partition, require_confirmation};
-use crate::cli::control_client::{execute, fetch_snapshot};
+use crate::cli::confirmation::require_confirmation;
+use crate::cli::control_client::{execute, execute_and_print, fetch_snapshot};
+use crate::cli::error::CtlError;
 use crate::cli::print::{
     counted, is_json, labelled, print_as_json, print_line, print_section, print_table,
 };
 use crate::cli::time_options::parse_timestamp;
+use crate::cli::value_parsers::parse_topic_partition;
 
 pub const DRY_RUN: &str = "Nothing was changed: this was a dry run.";
 

@@ -4,7 +4,7 @@
 
 use klar_model::{BrokerSnapshot, BrokerState, ClusterSnapshot, Failure};
 
-use super::CtlError;
+use crate::cli::error::CtlError;
 use crate::cli::print::{is_json, print_as_json, print_line};
 
 pub fn check(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {

@@ -9,11 +9,11 @@ use klar_model::{
 };
 use klar_start_file::{parse_delay_ms, parse_duration_ms};
 
-use super::consume::parse_partition_index;
 use super::traffic::{explain_older_klar, older_klar_error};
-use super::{CtlError, execute_and_print, parse_broker_id};
-use crate::cli::control_client::fetch_snapshot;
+use crate::cli::control_client::{execute_and_print, fetch_snapshot};
+use crate::cli::error::CtlError;
 use crate::cli::print::{print_as_json, print_table, suffixed};
+use crate::cli::value_parsers::{parse_broker_id, parse_partition_index};
 
 const FAULT_HEADING: &str = "What happens (exactly one)";
 const SELECTOR_HEADING: &str = "To which requests";

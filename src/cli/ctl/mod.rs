@@ -1,6 +1,9 @@
-//! `klar ctl`: sends requests over a local socket to the klar that is running on a data directory.
+//! `klar ctl`: lists the commands, dispatches them to the klar that is running on a data directory, and reports errors.
+//!
+//! Each family of commands has a module with its arguments and its output, and none imports from this file. Three
+//! modules are no commands: `cluster_choice`, `help` and `transfer`.
 
-mod brokers;
+pub mod brokers;
 pub mod cluster_choice;
 mod consume;
 mod doctor;
@@ -8,13 +11,12 @@ mod events;
 mod files;
 mod findings;
 mod flow;
-mod grammar;
 mod groups;
 mod health;
 pub mod help;
 mod injections;
 mod moves;
-pub mod produce;
+mod produce;
 mod recording;
 mod registry;
 mod resend;
@@ -22,7 +24,7 @@ mod security;
 mod share_groups;
 mod start_files;
 mod status;
-pub mod stream;
+mod stream;
 mod summary;
 mod topics;
 mod traffic;
@@ -30,69 +32,119 @@ mod transactions;
 mod transfer;
 mod wait;
 
-use std::io::{IsTerminal as _, stderr, stdin};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use klar_base::ids::BrokerId;
-use klar_cluster::control::{ControlRequest, ReceivedControlResponse};
-use klar_model::{BrokerAction, Command, Failure, one_line, shell_word};
-use serde_json::json;
+use clap::{Arg, ArgAction, Subcommand};
+use klar_model::one_line;
 
-pub use self::grammar::*;
-use super::control_client::{self, fetch_snapshot, parse_response, round_trip, snapshot_json};
+use super::control_client::{execute_and_print, fetch_snapshot, snapshot_json};
+use super::error::{CtlError, with_data_dir};
 use super::options::GlobalOptions;
-use super::print::{is_json, print_as_json, print_json, print_line, print_success};
+use super::print::{is_json, print_as_json, print_json};
 
-const POWER_LOSS_WARNING: &str = "everything that is not synced to disk would be lost";
-
-/// Why a `klar ctl` command failed.
-#[derive(Debug, thiserror::Error)]
-pub enum CtlError {
-    #[error(
-        "no klar is running on {dir} ({cause}); start one, or name its directory with --data-dir"
-    )]
-    NotRunning { dir: String, cause: std::io::Error },
-    #[error("no response from the running klar: {0}")]
-    NoResponse(std::io::Error),
-    #[error("cannot print the response: {0}")]
-    Output(std::io::Error),
-    #[error("invalid response from the running klar: {0}")]
-    InvalidResponse(serde_json::Error),
-    #[error("{}: {}", .0.name, .0.sentence())]
-    Failed(Failure),
-    #[error("{0}")]
-    Usage(String),
-    /// Something does not exist. Only JSON output has Kafka's name for the error.
-    #[error("{1}")]
-    NotFound(&'static str, String),
-    /// An error with the lines of `ctl summary`.
-    #[error("{0}")]
-    WithSummary(Box<CtlError>, Vec<String>),
+#[derive(Debug, Subcommand)]
+pub enum CtlCommand {
+    /// Print everything the window shows, as JSON
+    Snapshot,
+    /// Serve a window on standard input and output, for `klar attach -- COMMAND`
+    Stream,
+    /// Fail if a broker has crashed, its disk is full or its directory was deleted
+    Health,
+    /// Print the brokers, the state of each application, the active faults and the current problems
+    Status,
+    /// Print who connected, wrote and read what since the last reset, and what was refused
+    Summary,
+    /// Wait for the start, leaders, an assignment, zero lag, records or a rule's hit
+    Wait(wait::WaitArguments),
+    /// Print what happened, oldest first, with the cause of each event
+    Events(events::EventsArguments),
+    /// Diagnose connections: the address each client dialed, the addresses Metadata returned, and which of them it
+    /// reached
+    Doctor {
+        /// Only clients with this client id
+        client_id: Option<String>,
+    },
+    #[command(flatten)]
+    Requests(RequestsCommand),
+    /// List the files of a broker that is not running: path, kind, offsets, bytes
+    Files(files::FilesArguments),
+    /// List, describe, create, change and delete topics
+    #[command(subcommand)]
+    Topics(topics::TopicsCommand),
+    /// List, describe and delete consumer groups, and reset their offsets
+    #[command(subcommand)]
+    Groups(groups::GroupsCommand),
+    /// List, describe, configure and delete share groups, and run share consumers
+    #[command(subcommand)]
+    ShareGroups(share_groups::ShareGroupsCommand),
+    /// List, describe and abort transactions, and run producers that write them
+    #[command(subcommand)]
+    Transactions(transactions::TransactionsCommand),
+    #[command(flatten)]
+    Access(security::AccessCommand),
+    /// Print the schema registry's address and subjects, or turn it on or off
+    Registry {
+        #[command(subcommand)]
+        switch: Option<registry::RegistrySwitchCommand>,
+    },
+    /// Create what a start file describes and the cluster lacks
+    Apply { file: PathBuf },
+    /// Write the cluster to a start file
+    Export(start_files::ExportArguments),
+    /// Reset the cluster to a start file, and delete everything else, injection rules included
+    Reset(start_files::ResetClusterArguments),
+    /// Send one record, piped lines, or the records of a file
+    Produce(Box<produce::ProduceArguments>),
+    /// Print records of a topic, or write them to a file
+    Consume(consume::ConsumeArguments),
+    /// Send dead letters back, or any records to another topic
+    Resend(Box<resend::ResendArguments>),
+    /// Save a recording that opens in the window
+    #[command(subcommand)]
+    Recording(recording::RecordingCommand),
+    /// Run a command given as JSON, as the window sends it
+    Run {
+        // The id `json` belongs to the global option.
+        #[arg(id = "command", value_name = "JSON")]
+        json: String,
+    },
+    #[command(flatten)]
+    Brokers(brokers::BrokerControlCommand),
 }
 
-impl CtlError {
-    fn json(&self) -> serde_json::Value {
-        let (name, message) = match self {
-            CtlError::Failed(failure) => {
-                // The name of a Kafka error ends with its code in parentheses.
-                let name = failure.name.split(" (").next().unwrap_or_default();
-                (name, failure.sentence())
-            }
-            CtlError::WithSummary(error, lines) => {
-                let mut printed = error.json();
-                printed["error"]["summary"] = json!(lines);
-                return printed;
-            }
-            CtlError::NotRunning { .. } => ("NOT_RUNNING", self.to_string()),
-            CtlError::NoResponse(_) => ("NO_RESPONSE", self.to_string()),
-            CtlError::Output(_) => ("OUTPUT_FAILED", self.to_string()),
-            CtlError::InvalidResponse(_) => ("INVALID_RESPONSE", self.to_string()),
-            CtlError::NotFound(name, _) => (*name, self.to_string()),
-            CtlError::Usage(_) => ("USAGE", self.to_string()),
-        };
-        json!({"error": {"name": name, "message": message}})
-    }
+/// The subcommands that show requests or make them fail.
+#[derive(Debug, Subcommand)]
+pub enum RequestsCommand {
+    /// Print which applications write and read which topics, with rates, lag and problems
+    Flow(flow::FlowArguments),
+    /// Print the requests that clients sent, one line each with its result, or one request in full
+    Traffic(traffic::TrafficArguments),
+    /// Print the problems of clients, such as a blocked consumer, with the evidence and the fix
+    Findings {
+        /// Print the problems that have ended instead, the latest first
+        #[arg(long)]
+        ended: bool,
+        /// Print the problems that are marked as intended instead
+        #[arg(long, conflicts_with = "ended")]
+        intended: bool,
+        /// Print a JSON object for each finding, with all its fields
+        #[arg(long)]
+        json: bool,
+    },
+    /// Make selected requests fail: with an error, a delay or a broken connection
+    Inject(Box<injections::InjectArguments>),
+    /// List the rules of `inject` with their hits, or remove them
+    Injections(injections::InjectionsArguments),
+}
+
+/// The global `--json`. A subcommand may declare `json` again with its own help; clap gives both the same value.
+pub fn json_option() -> Arg {
+    Arg::new("json")
+        .long("json")
+        .global(true)
+        .action(ArgAction::SetTrue)
+        .help("Print the result or the failure as JSON, one object per line")
 }
 
 /// Runs a `klar ctl` command and prints its result.
@@ -116,21 +168,6 @@ pub fn run(options: &GlobalOptions, ctl: CtlCommand) -> ExitCode {
             ExitCode::FAILURE
         }
     }
-}
-
-/// Adds the data directory to the commands that a message suggests, which would otherwise go to another cluster.
-pub fn with_data_dir(message: &str, dir: Option<&Path>) -> String {
-    const START: &str = "`klar ctl ";
-    let Some(dir) = dir else {
-        return message.to_owned();
-    };
-
-    let end = format!(" --data-dir {}`", shell_word(&dir.to_string_lossy()));
-    let mut parts = message.split(START);
-    let before = parts.next().unwrap_or_default().to_owned();
-    parts.fold(before, |text, part| {
-        text + START + &part.replacen('`', &end, 1)
-    })
 }
 
 fn dispatch(dir: &Path, ctl: CtlCommand) -> Result<(), CtlError> {
@@ -158,7 +195,7 @@ fn dispatch(dir: &Path, ctl: CtlCommand) -> Result<(), CtlError> {
             RequestsCommand::Inject(arguments) => injections::inject(dir, *arguments),
             RequestsCommand::Injections(arguments) => injections::list_or_remove(dir, &arguments),
         },
-        CtlCommand::Files(arguments) => list_files(dir, &arguments),
+        CtlCommand::Files(arguments) => files::run(dir, arguments.broker),
         CtlCommand::Topics(command) => topics::run(dir, command),
         CtlCommand::Groups(groups) => groups::run(dir, groups),
         CtlCommand::ShareGroups(command) => share_groups::run(dir, command),
@@ -172,199 +209,11 @@ fn dispatch(dir: &Path, ctl: CtlCommand) -> Result<(), CtlError> {
         CtlCommand::Recording(command) => recording::run(dir, command),
         CtlCommand::Consume(arguments) => consume::run(dir, arguments),
         CtlCommand::Resend(arguments) => resend::run(dir, *arguments),
-        CtlCommand::SpreadReplicas { dry_run } => moves::spread_replicas(dir, dry_run),
-        CtlCommand::Moves => moves::list(dir),
-        CtlCommand::Stop {
-            broker: None,
-            rack: None,
-        } => print_success(&control_client::stop(dir)?),
-        CtlCommand::Stop { broker, rack } => {
-            brokers::run(dir, &BrokerOrRack { broker, rack }, BrokerAction::Stop)
+        CtlCommand::Run { json } => {
+            let command = serde_json::from_slice(json.as_bytes())
+                .map_err(|error| CtlError::Usage(format!("not a command: {error}")))?;
+            execute_and_print(dir, command)
         }
-        CtlCommand::Kill(target) => brokers::run(dir, &target, BrokerAction::Kill),
-        CtlCommand::Restart(target) => brokers::run(dir, &target, BrokerAction::Restart),
-        CtlCommand::Pause(target) => brokers::run(dir, &target, BrokerAction::Pause),
-        CtlCommand::Resume(target) => brokers::run(dir, &target, BrokerAction::Resume),
-        CtlCommand::Reconnect(target) => brokers::run(dir, &target, BrokerAction::Reconnect),
-        CtlCommand::Isolate {
-            target,
-            from_clients,
-        } => brokers::isolate(dir, &target, from_clients),
-        CtlCommand::PullPlug { yes } => {
-            require_confirmation(POWER_LOSS_WARNING, yes)?;
-            execute_and_print(dir, Command::PullPlug)
-        }
-        CtlCommand::RemoveBroker { yes, broker } => {
-            let warning = format!("broker {broker} would be removed permanently");
-            require_confirmation(&warning, yes)?;
-            execute_and_print(dir, Command::RemoveBroker { broker })
-        }
-        other => execute_and_print(dir, to_command(other)?),
+        CtlCommand::Brokers(command) => brokers::run(dir, command),
     }
-}
-
-/// The cluster command for a subcommand.
-fn to_command(ctl: CtlCommand) -> Result<Command, CtlError> {
-    Ok(match ctl {
-        CtlCommand::Snapshot
-        | CtlCommand::Stream
-        | CtlCommand::Health
-        | CtlCommand::Status
-        | CtlCommand::Summary
-        | CtlCommand::Wait(_)
-        | CtlCommand::Events(_)
-        | CtlCommand::Doctor { .. }
-        | CtlCommand::Requests(_)
-        | CtlCommand::Files(_)
-        | CtlCommand::Topics(_)
-        | CtlCommand::Moves
-        | CtlCommand::PullPlug { .. }
-        | CtlCommand::RemoveBroker { .. }
-        | CtlCommand::Groups(_)
-        | CtlCommand::ShareGroups(_)
-        | CtlCommand::Transactions(_)
-        | CtlCommand::Access(_)
-        | CtlCommand::Registry { .. }
-        | CtlCommand::Apply { .. }
-        | CtlCommand::Export(_)
-        | CtlCommand::Reset(_)
-        | CtlCommand::Produce(_)
-        | CtlCommand::Consume(_)
-        | CtlCommand::Resend(_)
-        | CtlCommand::Recording(_)
-        | CtlCommand::SpreadReplicas { .. }
-        | CtlCommand::Kill(_)
-        | CtlCommand::Restart(_)
-        | CtlCommand::Pause(_)
-        | CtlCommand::Resume(_)
-        | CtlCommand::Reconnect(_)
-        | CtlCommand::Isolate { .. }
-        | CtlCommand::Stop { .. } => unreachable!("handled before a command is built"),
-        CtlCommand::Run { json } => serde_json::from_slice(json.as_bytes())
-            .map_err(|error| CtlError::Usage(format!("not a command: {error}")))?,
-        CtlCommand::Cut { from, to } => cut_command(&from, to)?,
-        CtlCommand::Slow { a, b, delay_ms } => Command::SlowLink { a, b, delay_ms },
-        CtlCommand::Speed { speed } => Command::SlowTime { times: speed.0 },
-        CtlCommand::Time { what } => what.command(),
-        CtlCommand::Replication { what } => what.command(),
-        CtlCommand::Heal { a, b } => a
-            .zip(b)
-            .map_or(Command::HealLinks, |(a, b)| Command::HealLink { a, b }),
-        CtlCommand::RebalanceLeaders => Command::RebalanceLeaders,
-        CtlCommand::AddBroker => Command::AddBroker,
-        CtlCommand::Elect {
-            partition: (topic, partition),
-            broker,
-            unclean,
-        } => Command::ElectLeader {
-            topic,
-            partition,
-            broker,
-            unclean,
-        },
-        CtlCommand::Move { partition, to } => Command::MoveReplicas {
-            topic: partition.0,
-            partition: partition.1,
-            brokers: to,
-        },
-        CtlCommand::CancelMove {
-            partition: (topic, partition),
-        } => Command::CancelMove { topic, partition },
-    })
-}
-
-impl TimeAction {
-    fn command(self) -> Command {
-        match self {
-            TimeAction::Pause => Command::PauseTime,
-            TimeAction::Resume => Command::ResumeTime,
-            TimeAction::Step => Command::Step,
-        }
-    }
-}
-
-impl ReplicationAction {
-    fn command(self) -> Command {
-        match self {
-            ReplicationAction::Freeze => Command::FreezeReplication,
-            ReplicationAction::Thaw => Command::ThawReplication,
-        }
-    }
-}
-
-/// Refuses a command that destroys something and was not confirmed.
-pub fn needs_confirmation(what: &str) -> CtlError {
-    CtlError::Usage(format!("{what}; confirm with --yes"))
-}
-
-/// Whether somebody can read a question and answer it.
-pub fn is_interactive() -> bool {
-    stdin().is_terminal() && stderr().is_terminal()
-}
-
-/// Asks on a terminal, unless `--yes` was given. A script proceeds without a question.
-pub fn confirm_on_terminal(question: &str, yes: bool) -> Result<(), CtlError> {
-    if yes || !is_interactive() || is_affirmed(question) {
-        return Ok(());
-    }
-    Err(CtlError::Usage("nothing was changed".into()))
-}
-
-/// Asks on a terminal, unless `--yes` was given. A script is refused without `--yes`.
-pub fn require_confirmation(what: &str, yes: bool) -> Result<(), CtlError> {
-    if !yes && !is_interactive() {
-        return Err(needs_confirmation(what));
-    }
-    confirm_on_terminal(&format!("klar: {what}. Continue?"), yes)
-}
-
-/// Asks a question on the terminal.
-pub fn is_affirmed(question: &str) -> bool {
-    eprint!("{} [y/N] ", one_line(question));
-    let answer = stdin().lines().next().and_then(Result::ok);
-    matches!(
-        answer.unwrap_or_default().trim().to_lowercase().as_str(),
-        "y" | "yes"
-    )
-}
-
-fn list_files(dir: &Path, arguments: &files::FilesArguments) -> Result<(), CtlError> {
-    let request = ControlRequest::Files {
-        broker: arguments.broker,
-    };
-    let (line, _) = round_trip(dir, &request)?;
-    print_response(&line)
-}
-
-pub fn execute_and_print(dir: &Path, command: Command) -> Result<(), CtlError> {
-    let (line, _) = round_trip(dir, &ControlRequest::Run { command })?;
-    print_response(&line)
-}
-
-fn print_response(line: &str) -> Result<(), CtlError> {
-    match parse_response(line)? {
-        ReceivedControlResponse::Files(found) => files::print(&found, is_json()),
-        ReceivedControlResponse::Text(text) if is_json() => print_as_json(&json!({"text": text})),
-        ReceivedControlResponse::Text(text) => print_line(&text),
-        ReceivedControlResponse::Done(done) => print_success(&done),
-        ReceivedControlResponse::Failed(failure) => Err(CtlError::Failed(failure)),
-    }
-}
-
-/// `A B` is both directions, `A>B` one.
-fn cut_command(from: &str, to: Option<i32>) -> Result<Command, CtlError> {
-    let number = |text: &str| text.trim().parse().ok().map(BrokerId);
-    let link = match (to, from.split_once('>')) {
-        (Some(to), None) => number(from).map(|from| (from, BrokerId(to), true)),
-        (None, Some((from, to))) => number(from).zip(number(to)).map(|(a, b)| (a, b, false)),
-        _ => None,
-    };
-    let (from, to, both_ways) = link.ok_or_else(|| {
-        CtlError::Usage("write `cut 1 2` for both directions or `cut \"1>2\"` for one".into())
-    })?;
-    Ok(Command::CutLink {
-        from,
-        to,
-        both_ways,
-    })
 }

@@ -6,8 +6,8 @@ use klar_diagnosis::ReplicaSpreadPlan;
 use klar_model::{Command, amounts};
 use serde_json::json;
 
-use super::{CtlError, execute_and_print};
-use crate::cli::control_client::{execute, fetch_snapshot};
+use crate::cli::control_client::{execute, execute_and_print, fetch_snapshot};
+use crate::cli::error::CtlError;
 use crate::cli::print::{
     comma_separated, is_json, print_as_json, print_line, print_table, shows_tables,
 };

@@ -25,17 +25,14 @@ use klar_model::{
     RecordPart, RecordSubjects, SubjectChoice, TRANSACTION_TIMEOUT_MS, one_line, shell_word,
 };
 use klar_os::make_private_dir;
-use serde::de::DeserializeOwned;
-use serde_json::Value;
 
 use self::placement::ProducePlacement;
-use super::consume::parse_partition_index;
-use super::start_files::absolute;
-use super::{CtlError, parse_timeout_ms, transfer};
-use crate::cli::control_client::{execute, fetch_snapshot};
+use super::transfer;
+use crate::cli::control_client::{absolute, execute, fetch_snapshot};
+use crate::cli::error::{CtlError, explain_older_klar};
 use crate::cli::options::parse_setting;
 use crate::cli::time_options::parse_record_timestamp;
-use crate::cli::value_parsers::explain_older_klar;
+use crate::cli::value_parsers::{parse_enum, parse_partition_index, parse_timeout_ms};
 
 #[derive(Debug, Args)]
 pub struct ProduceArguments {
@@ -546,12 +543,6 @@ impl Drop for SpooledStdin {
         // If this fails, the system cleans its temporary directory eventually.
         let _ = std::fs::remove_dir_all(&self.dir);
     }
-}
-
-/// Parses an enum value by its name in klar's JSON.
-pub fn parse_enum<T: DeserializeOwned>(text: &str) -> Result<T, String> {
-    let value = Value::String(text.to_lowercase().replace('-', "_"));
-    serde_json::from_value(value).map_err(|error| error.to_string().replace('_', "-"))
 }
 
 fn parse_acks(text: &str) -> Result<Acks, String> {

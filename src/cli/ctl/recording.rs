@@ -11,10 +11,9 @@ use klar_cluster::control::{ReceivedControlResponse, SocketRequest};
 use klar_os::AtomicFile;
 use klar_source::recording::{FailedTest, MAGIC};
 
-use super::CtlError;
 use crate::cli::control_client::{next_line, parse_response, send_request};
+use crate::cli::error::{CtlError, explain_older_klar};
 use crate::cli::print::{is_json, print_as_json, print_line};
-use crate::cli::value_parsers::explain_older_klar;
 
 #[derive(Debug, Subcommand)]
 pub enum RecordingCommand {

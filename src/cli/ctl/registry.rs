@@ -5,8 +5,8 @@ use std::path::Path;
 use clap::Subcommand;
 use klar_model::{Command, RegistryCommand};
 
-use super::{CtlError, execute_and_print};
-use crate::cli::control_client::fetch_snapshot;
+use crate::cli::control_client::{execute_and_print, fetch_snapshot};
+use crate::cli::error::CtlError;
 use crate::cli::print::{is_json, labelled, print_as_json, print_line, print_section};
 
 #[derive(Debug, Clone, Copy, Subcommand)]

@@ -13,12 +13,14 @@ use klar_model::{
 };
 use serde_json::json;
 
-use super::consume::{RecordRangeArguments, parse_isolation, parse_partition_index};
-use super::{CtlError, confirm_on_terminal, transfer};
+use super::consume::{RecordRangeArguments, parse_isolation};
+use super::transfer;
+use crate::cli::confirmation::confirm_on_terminal;
 use crate::cli::control_client::fetch_snapshot;
+use crate::cli::error::{CtlError, explain_older_klar};
 use crate::cli::interrupt;
 use crate::cli::print::{self, comma_separated, counted, labelled};
-use crate::cli::value_parsers::explain_older_klar;
+use crate::cli::value_parsers::parse_partition_index;
 
 /// How often Ctrl-C is checked while the question waits for its answer.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use klar_model::{Command, StartFrom};
 
-use super::{CtlError, execute_and_print, require_confirmation};
-use crate::cli::control_client::execute;
+use crate::cli::confirmation::require_confirmation;
+use crate::cli::control_client::{absolute, execute, execute_and_print};
+use crate::cli::error::CtlError;
 use crate::cli::print::{is_json, print_as_json, print_line};
 
 #[derive(Debug, Args)]
@@ -36,12 +37,6 @@ pub struct ResetClusterArguments {
 /// The file by its absolute path: the running klar may have another working directory.
 pub fn start_from_file(file: &Path) -> Result<StartFrom, CtlError> {
     Ok(StartFrom::File(absolute(file)?))
-}
-
-/// Makes a path absolute, because the running klar may have another working directory.
-pub fn absolute(file: &Path) -> Result<PathBuf, CtlError> {
-    let path = std::path::absolute(file);
-    path.map_err(|error| CtlError::Usage(format!("{}: {error}", file.display())))
 }
 
 pub fn apply(dir: &Path, file: &Path) -> Result<(), CtlError> {

@@ -13,7 +13,7 @@ use klar_model::{
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::CtlError;
+use crate::cli::error::CtlError;
 use crate::cli::print::{is_json, print_as_json, print_line, print_table};
 
 /// The most applications in the text. The JSON has all.

@@ -5,17 +5,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use klar_cluster::control::socket_path;
 use klar_source::attached::protocol::{StreamGreeting, StreamRequest};
 
-use super::CtlError;
 use crate::cli::control_client::{next_line, send_request};
+use crate::cli::error::CtlError;
 
 const CHUNK_BYTES: usize = 8 * 1024;
-
-pub fn is_running_on(dir: &Path) -> bool {
-    klar_os::connect(&socket_path(dir)).is_ok()
-}
 
 /// Runs until standard input ends or the cluster stops.
 pub fn run(dir: &Path) -> Result<(), CtlError> {

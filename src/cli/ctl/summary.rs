@@ -10,9 +10,9 @@ use klar_diagnosis::summary::{SummaryLine, summarize};
 use klar_model::ClusterSnapshot;
 use klar_model::amounts::pluralize;
 
-use super::CtlError;
 use super::status::faults;
 use crate::cli::control_client::fetch_snapshot;
+use crate::cli::error::CtlError;
 use crate::cli::print::{is_json, print_as_json, print_line};
 
 /// When the current test began, in milliseconds since the Unix epoch. Fixtures set it for every command.

@@ -12,8 +12,9 @@ use serde_json::{Value, json};
 
 use self::partitioning::PreviewArguments;
 use super::groups::or_dash;
-use super::{CtlError, confirm_on_terminal, execute_and_print, is_interactive};
-use crate::cli::control_client::fetch_snapshot;
+use crate::cli::confirmation::{confirm_on_terminal, is_interactive};
+use crate::cli::control_client::{execute_and_print, fetch_snapshot};
+use crate::cli::error::CtlError;
 use crate::cli::options::parse_setting;
 use crate::cli::print::{
     comma_separated, counted, is_json, labelled, print_as_json, print_section, print_success,

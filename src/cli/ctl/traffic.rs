@@ -19,10 +19,11 @@ use klar_model::{
 };
 
 use self::text::{RequestColumns, detail_lines};
-use super::{CtlError, parse_broker_id};
 use crate::cli::control_client::execute;
+use crate::cli::error::CtlError;
 use crate::cli::interrupt;
 use crate::cli::print::{print_as_json, print_line};
+use crate::cli::value_parsers::parse_broker_id;
 
 /// How long `--follow` waits after a page that had all new requests.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

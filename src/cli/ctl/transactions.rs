@@ -15,12 +15,12 @@ use klar_model::{
 };
 use serde::Serialize;
 
-use super::{
-    CtlError, execute_and_print, parse_minutes_as_ms, parse_ms, parse_timeout_ms,
-    parse_topic_partition,
-};
-use crate::cli::control_client::fetch_snapshot;
+use crate::cli::control_client::{execute_and_print, fetch_snapshot};
+use crate::cli::error::CtlError;
 use crate::cli::print::{print_as_json, print_line, print_table, shows_tables};
+use crate::cli::value_parsers::{
+    parse_minutes_as_ms, parse_ms, parse_timeout_ms, parse_topic_partition,
+};
 
 #[derive(Debug, Subcommand)]
 pub enum TransactionsCommand {

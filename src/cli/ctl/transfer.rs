@@ -10,8 +10,8 @@ use klar_cluster::control::{ControlRequest, SocketRequest};
 use klar_model::amounts::pluralize;
 use klar_model::{Command, CommandSuccess, TransferSnapshot, TransferState};
 
-use super::CtlError;
 use crate::cli::control_client::{execute, fetch_snapshot, next_line, parse_outcome, send_request};
+use crate::cli::error::CtlError;
 use crate::cli::interrupt;
 use crate::cli::print::print_success;
 

@@ -16,11 +16,10 @@ use klar_model::{
 };
 use klar_start_file::parse_duration_ms;
 
-use super::CtlError;
 use super::consume::count_records;
 use crate::cli::control_client::{fetch_snapshot, next_line, parse_outcome, send_request};
+use crate::cli::error::{CtlError, explain_older_klar};
 use crate::cli::print::print_success;
-use crate::cli::value_parsers::explain_older_klar;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// While a group works through a backlog, its next record is looked up only this often.

@@ -19,7 +19,7 @@ use klar_client::ClientError;
 use klar_connection::ClientConfigError;
 use klar_model::one_line;
 
-use super::ctl::CtlError;
+use super::error::CtlError;
 
 /// Why a tool fails.
 #[derive(Debug, thiserror::Error)]
@@ -46,7 +46,7 @@ pub fn run(line: &[OsString]) -> Option<ExitCode> {
         "nc" => netcat::run,
         _ => return None,
     };
-    super::write_logs_to_stderr("klar=info");
+    super::print::write_logs_to_stderr("klar=info");
     Some(tool(line))
 }
 

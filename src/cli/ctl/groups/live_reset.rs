@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::{DRY_RUN, print_reset, reset_json};
 use crate::cli::control_client::{execute, fetch_snapshot};
-use crate::cli::ctl::CtlError;
+use crate::cli::error::CtlError;
 use crate::cli::print::{is_json, print_as_json, print_line};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -7,8 +7,9 @@ use klar_base::word_lists::comma_list_at_most;
 use klar_model::{ClusterSnapshot, Command, GroupMember, GroupSnapshot};
 use serde_json::json;
 
-use crate::cli::control_client::{execute, fetch_snapshot};
-use crate::cli::ctl::{CtlError, execute_and_print, require_confirmation};
+use crate::cli::confirmation::require_confirmation;
+use crate::cli::control_client::{execute, execute_and_print, fetch_snapshot};
+use crate::cli::error::CtlError;
 use crate::cli::print::{is_json, print_as_json, print_line};
 
 /// The most members that an error names.

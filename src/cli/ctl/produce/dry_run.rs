@@ -18,8 +18,8 @@ use klar_runtime::ClusterClock;
 
 use super::placement::ProducePlacement;
 use crate::cli::control_client::fetch_snapshot;
-use crate::cli::ctl::CtlError;
 use crate::cli::ctl::transfer::{PROGRESS_INTERVAL, clear_progress, show_progress};
+use crate::cli::error::CtlError;
 use crate::cli::interrupt;
 use crate::cli::print::{is_json, print_as_json, print_line};
 

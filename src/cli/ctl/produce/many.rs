@@ -19,8 +19,8 @@ use klar_runtime::ClusterClock;
 use super::ProduceArguments;
 use super::placement::ProducePlacement;
 use crate::cli::control_client::{execute, fetch_snapshot};
-use crate::cli::ctl::CtlError;
 use crate::cli::ctl::transfer::{clear_progress, show_progress};
+use crate::cli::error::CtlError;
 use crate::cli::interrupt;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

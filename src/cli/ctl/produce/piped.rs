@@ -16,7 +16,7 @@ use klar_model::{CommandSuccess, Failure, FileFormat, FileReadSettings, RecordSu
 
 use super::{ProduceArguments, RecordTransactionEnd, SpooledStdin, buffer_error};
 use crate::cli::control_client::{execute, fetch_snapshot};
-use crate::cli::ctl::CtlError;
+use crate::cli::error::CtlError;
 
 const MAX_LINE_BYTES: usize = 16 * 1024 * 1024;
 const READ_BYTES: usize = 64 * 1024;

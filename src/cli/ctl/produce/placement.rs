@@ -7,9 +7,8 @@ use klar_model::{Command, CommandSuccess, HashVerdict, KeyHashChoice, KeyRoute, 
 
 use super::ProduceArguments;
 use crate::cli::control_client::execute;
-use crate::cli::ctl::CtlError;
+use crate::cli::error::{CtlError, explain_older_klar};
 use crate::cli::print::{is_json, print_as_json, print_success};
-use crate::cli::value_parsers::explain_older_klar;
 
 /// Where the records go that name no partition themselves.
 #[derive(Debug, Default)]

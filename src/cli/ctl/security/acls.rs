@@ -13,8 +13,9 @@ use klar_start_file::parse_acl_operation;
 
 use super::suggest::{self, SuggestArguments};
 use super::{change, print_list};
+use crate::cli::confirmation::confirm_on_terminal;
 use crate::cli::control_client::fetch_snapshot;
-use crate::cli::ctl::{CtlError, confirm_on_terminal};
+use crate::cli::error::CtlError;
 
 const RESOURCE_HEADING: &str = "Resource (exactly one; '*' is every one)";
 

@@ -13,8 +13,9 @@ use klar_model::{Command, FailureKind, SecurityCommand, UserPassword, one_line};
 use klar_start_file::read_password;
 use serde::Serialize;
 
-use super::{CtlError, confirm_on_terminal, execute_and_print};
-use crate::cli::control_client::fetch_snapshot;
+use crate::cli::confirmation::confirm_on_terminal;
+use crate::cli::control_client::{execute_and_print, fetch_snapshot};
+use crate::cli::error::CtlError;
 use crate::cli::print::{print_as_json, print_table};
 
 #[derive(Debug, Subcommand)]

@@ -10,8 +10,9 @@ use klar_model::{
 use serde::Serialize;
 
 use super::{change, print_list};
+use crate::cli::confirmation::confirm_on_terminal;
 use crate::cli::control_client::fetch_snapshot;
-use crate::cli::ctl::{CtlError, confirm_on_terminal};
+use crate::cli::error::CtlError;
 use crate::cli::options::parse_setting;
 
 #[derive(Debug, Subcommand)]

@@ -13,7 +13,7 @@ use klar_model::{
 };
 use klar_start_file::{acl_resource_key, acls_to_toml};
 
-use crate::cli::ctl::CtlError;
+use crate::cli::error::CtlError;
 use crate::cli::print::{print_as_json, print_line};
 
 /// How many principals or denied actions a message names; the rest are counted.

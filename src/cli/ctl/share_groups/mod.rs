@@ -14,10 +14,12 @@ use klar_model::{
 
 use self::notes::{dead_letter_note, print_notes, reset_note, start_note};
 use super::groups::{ResetOffsetsArguments, plan_reset, print_reset};
-use super::{CtlError, execute_and_print, parse_ms, require_confirmation};
-use crate::cli::control_client::{execute, fetch_snapshot};
+use crate::cli::confirmation::require_confirmation;
+use crate::cli::control_client::{execute, execute_and_print, fetch_snapshot};
+use crate::cli::error::CtlError;
 use crate::cli::options::parse_setting;
 use crate::cli::print::is_json;
+use crate::cli::value_parsers::parse_ms;
 
 #[derive(Debug, Subcommand)]
 pub enum ShareGroupsCommand {

@@ -10,8 +10,8 @@ use klar_model::{
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::cli::ctl::CtlError;
 use crate::cli::ctl::groups::or_dash;
+use crate::cli::error::CtlError;
 use crate::cli::print::{
     counted, labelled, print_as_json, print_section, print_table, shows_tables, suffixed,
 };

@@ -12,11 +12,12 @@ use klar_model::{
 };
 
 use crate::cli::ctl::groups::or_dash;
-use crate::cli::ctl::{CtlError, transfer};
+use crate::cli::ctl::transfer;
+use crate::cli::error::{CtlError, explain_older_klar};
 use crate::cli::print::{
     comma_separated, counted, is_json, labelled, print_as_json, print_line, print_section,
 };
-use crate::cli::value_parsers::{explain_older_klar, mark_mistake, parse_record_format};
+use crate::cli::value_parsers::{mark_mistake, parse_record_format};
 
 #[derive(Debug, clap::Args)]
 pub struct PreviewArguments {

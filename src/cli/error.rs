@@ -1,0 +1,86 @@
+//! The error of `klar ctl`, of the control socket's client and of printing, as text and as JSON.
+
+use std::path::Path;
+
+use klar_model::{Failure, FailureKind, shell_word};
+use serde_json::json;
+
+/// Why a `klar ctl` command failed.
+#[derive(Debug, thiserror::Error)]
+pub enum CtlError {
+    #[error(
+        "no klar is running on {dir} ({cause}); start one, or name its directory with --data-dir"
+    )]
+    NotRunning { dir: String, cause: std::io::Error },
+    #[error("no response from the running klar: {0}")]
+    NoResponse(std::io::Error),
+    #[error("cannot print the response: {0}")]
+    Output(std::io::Error),
+    #[error("invalid response from the running klar: {0}")]
+    InvalidResponse(serde_json::Error),
+    #[error("{}: {}", .0.name, .0.sentence())]
+    Failed(Failure),
+    #[error("{0}")]
+    Usage(String),
+    /// Something does not exist. Only JSON output has Kafka's name for the error.
+    #[error("{1}")]
+    NotFound(&'static str, String),
+    /// An error with the lines of `ctl summary`.
+    #[error("{0}")]
+    WithSummary(Box<CtlError>, Vec<String>),
+}
+
+impl CtlError {
+    pub fn json(&self) -> serde_json::Value {
+        let (name, message) = match self {
+            CtlError::Failed(failure) => {
+                // The name of a Kafka error ends with its code in parentheses.
+                let name = failure.name.split(" (").next().unwrap_or_default();
+                (name, failure.sentence())
+            }
+            CtlError::WithSummary(error, lines) => {
+                let mut printed = error.json();
+                printed["error"]["summary"] = json!(lines);
+                return printed;
+            }
+            CtlError::NotRunning { .. } => ("NOT_RUNNING", self.to_string()),
+            CtlError::NoResponse(_) => ("NO_RESPONSE", self.to_string()),
+            CtlError::Output(_) => ("OUTPUT_FAILED", self.to_string()),
+            CtlError::InvalidResponse(_) => ("INVALID_RESPONSE", self.to_string()),
+            CtlError::NotFound(name, _) => (*name, self.to_string()),
+            CtlError::Usage(_) => ("USAGE", self.to_string()),
+        };
+        json!({"error": {"name": name, "message": message}})
+    }
+}
+
+/// Adds the data directory to the commands that a message suggests, which would otherwise go to another cluster.
+pub fn with_data_dir(message: &str, dir: Option<&Path>) -> String {
+    const START: &str = "`klar ctl ";
+    let Some(dir) = dir else {
+        return message.to_owned();
+    };
+
+    let end = format!(" --data-dir {}`", shell_word(&dir.to_string_lossy()));
+    let mut parts = message.split(START);
+    let before = parts.next().unwrap_or_default().to_owned();
+    parts.fold(before, |text, part| {
+        text + START + &part.replacen('`', &end, 1)
+    })
+}
+
+/// Replaces the failure with which an earlier klar rejects the commands behind these options.
+pub fn explain_older_klar(error: CtlError, options: &str) -> CtlError {
+    match error {
+        CtlError::Failed(failure) if failure.is(FailureKind::NotUnderstood) => {
+            CtlError::Failed(Failure {
+                what: format!(
+                    "the running klar is older than this program and does not support {options}"
+                ),
+                what_to_do: "Restart it with this version".into(),
+                ..failure
+            })
+        }
+        other => other,
+    }
+}
