@@ -15,6 +15,8 @@ use super::error::CtlError;
 /// A wider cell shifts the rest of its own line, and does not widen its column. Nothing is truncated.
 const MAX_COLUMN_WIDTH: usize = 64;
 
+pub const DRY_RUN: &str = "Nothing was changed: this was a dry run.";
+
 static IS_JSON: AtomicBool = AtomicBool::new(false);
 
 pub fn set_json(is_json: bool) {
@@ -115,6 +117,14 @@ pub fn suffixed(value: impl Display, suffix: &str) -> String {
 pub fn counted(number: impl Display, noun: &str) -> String {
     let ending = if number.to_string() == "1" { "" } else { "s" };
     suffixed(number, &format!("{noun}{ending}"))
+}
+
+pub fn or_dash(number: Option<impl ToString>) -> String {
+    number.map_or("-".to_owned(), |number| number.to_string())
+}
+
+pub fn dash_if_empty(text: &str) -> &str {
+    if text.is_empty() { "-" } else { text }
 }
 
 pub fn comma_separated(items: impl IntoIterator<Item = impl Display>) -> String {

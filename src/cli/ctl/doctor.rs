@@ -6,8 +6,8 @@ use klar_model::{AddressContact, ApiUsage, ClusterSnapshot};
 
 use crate::cli::error::CtlError;
 use crate::cli::print::{
-    counted, is_json, labelled, print_as_json, print_line, print_section, print_table,
-    shows_tables, suffixed,
+    counted, dash_if_empty, is_json, labelled, print_as_json, print_line, print_section,
+    print_table, shows_tables, suffixed,
 };
 
 /// Prints the diagnosis of every client, or of those with the given client id, worst first.
@@ -39,11 +39,10 @@ fn print_diagnosis(
         diagnosis, label, ..
     }: &ClientVerdict,
 ) -> Result<(), CtlError> {
-    let or_dash = |text: &str| if text.is_empty() { "-" } else { text }.to_owned();
     let row = vec![
-        or_dash(&diagnosis.client_id),
+        dash_if_empty(&diagnosis.client_id).to_owned(),
         diagnosis.host.clone(),
-        or_dash(&diagnosis.software),
+        dash_if_empty(&diagnosis.software).to_owned(),
         label.clone(),
         suffixed(diagnosis.open, "open"),
         suffixed(diagnosis.gone, "ended"),
@@ -55,7 +54,7 @@ fn print_diagnosis(
         address.clone(),
         labelled("broker", broker),
         snapshot.wall_time_at(*since).to_iso(),
-        labelled("listener", or_dash(&diagnosis.listener)),
+        labelled("listener", dash_if_empty(&diagnosis.listener)),
     ];
     let headings = ["first dial", "broker", "time", "listener"];
     print_section(Some("first dial"), &headings, [row])?;

@@ -9,7 +9,9 @@ use klar_model::{BrokerFile, BrokerFiles};
 
 use crate::cli::control_client::{parse_outcome, parse_response, round_trip};
 use crate::cli::error::CtlError;
-use crate::cli::print::{counted, is_json, print_as_json, print_line, print_success, print_table};
+use crate::cli::print::{
+    counted, dash_if_empty, is_json, print_as_json, print_line, print_success, print_table,
+};
 use crate::cli::value_parsers::parse_broker_id;
 
 #[derive(Debug, Args)]
@@ -67,10 +69,7 @@ fn row(directory: &str, file: &BrokerFile) -> Vec<String> {
         directory => format!("{directory}/{}", file.name),
     };
     let offsets = file.format_offsets(|number| number.to_string());
-    let offsets = match offsets.as_str() {
-        "" => "-",
-        words => words,
-    };
+    let offsets = dash_if_empty(&offsets);
     let trouble = file.trouble.clone();
     let size = trouble.unwrap_or_else(|| counted(file.bytes, "byte"));
     vec![path, file.kind.label().into(), offsets.into(), size]

@@ -14,7 +14,7 @@ use serde::Serialize;
 use super::traffic::older_klar_error;
 use crate::cli::control_client::fetch_snapshot;
 use crate::cli::error::CtlError;
-use crate::cli::print::{print_as_json, print_line};
+use crate::cli::print::{dash_if_empty, print_as_json, print_line};
 
 /// A problem in the released form of a finding, with further fields.
 #[derive(Serialize)]
@@ -95,16 +95,11 @@ impl<'a> PrintedFinding<'a> {
             .map(|one| format!("{}-{} @ {}", one.topic, one.partition, one.offset))
             .collect();
         let requests: Vec<String> = finding.examples.iter().map(|id| id.0.to_string()).collect();
-        let client = if finding.client_id.is_empty() {
-            "-"
-        } else {
-            &finding.client_id
-        };
         let ended_at = self.ended_at.map(WallTime::to_iso).unwrap_or_default();
         let rows = [
             ("severity", self.severity.name()),
             ("ended", &ended_at),
-            ("client", client),
+            ("client", dash_if_empty(&finding.client_id)),
             ("topic", &self.topics.join(", ")),
             ("group", finding.group.as_deref().unwrap_or_default()),
             ("evidence", &finding.evidence),

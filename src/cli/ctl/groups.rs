@@ -24,12 +24,11 @@ use crate::cli::confirmation::require_confirmation;
 use crate::cli::control_client::{execute, execute_and_print, fetch_snapshot};
 use crate::cli::error::CtlError;
 use crate::cli::print::{
-    counted, is_json, labelled, print_as_json, print_line, print_section, print_table,
+    DRY_RUN, counted, is_json, labelled, or_dash, print_as_json, print_line, print_section,
+    print_table,
 };
 use crate::cli::time_options::parse_timestamp;
 use crate::cli::value_parsers::parse_topic_partition;
-
-pub const DRY_RUN: &str = "Nothing was changed: this was a dry run.";
 
 #[derive(Debug, Subcommand)]
 pub enum GroupsCommand {
@@ -419,10 +418,6 @@ fn commit(dir: &Path, group: &str, rows: &[ResetRow], dry_run: bool) -> Result<S
         }
         result => Ok(result?.sentence),
     }
-}
-
-pub fn or_dash(number: Option<impl ToString>) -> String {
-    number.map_or("-".to_owned(), |number| number.to_string())
 }
 
 /// The chosen partitions with their current offsets. For a group that does not exist yet, these are the partitions of

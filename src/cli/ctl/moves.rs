@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::cli::control_client::{execute, execute_and_print, fetch_snapshot};
 use crate::cli::error::CtlError;
 use crate::cli::print::{
-    comma_separated, is_json, print_as_json, print_line, print_table, shows_tables,
+    DRY_RUN, comma_separated, is_json, print_as_json, print_line, print_table, shows_tables,
 };
 
 pub fn list(dir: &Path) -> Result<(), CtlError> {
@@ -45,7 +45,7 @@ pub fn spread_replicas(dir: &Path, dry_run: bool) -> Result<(), CtlError> {
     if is_json() {
         let sentence = match (plan.moves.is_empty(), dry_run) {
             (true, _) => NO_MOVES.to_owned(),
-            (_, true) => "Nothing was changed: this was a dry run.".to_owned(),
+            (_, true) => DRY_RUN.to_owned(),
             _ => execute(dir, plan.command())?.sentence,
         };
         let moves = plan.moves.iter().map(|one| {

@@ -11,14 +11,13 @@ use klar_model::{ClusterSnapshot, Command, CommandSuccess, Failure, FailureKind,
 use serde_json::{Value, json};
 
 use self::partitioning::PreviewArguments;
-use super::groups::or_dash;
 use crate::cli::confirmation::{confirm_on_terminal, is_interactive};
 use crate::cli::control_client::{execute_and_print, fetch_snapshot};
 use crate::cli::error::CtlError;
 use crate::cli::options::parse_setting;
 use crate::cli::print::{
-    comma_separated, counted, is_json, labelled, print_as_json, print_section, print_success,
-    print_table,
+    comma_separated, counted, is_json, labelled, or_dash, print_as_json, print_section,
+    print_success, print_table,
 };
 
 const TOPIC_HEADINGS: &[&str] = &["topic", "partitions", "id", "records"];

@@ -11,10 +11,10 @@ use klar_model::{
 use klar_start_file::parse_duration_ms;
 use serde_json::json;
 
-use super::{DRY_RUN, print_reset, reset_json};
+use super::{print_reset, reset_json};
 use crate::cli::control_client::{execute, fetch_snapshot};
 use crate::cli::error::CtlError;
-use crate::cli::print::{is_json, print_as_json, print_line};
+use crate::cli::print::{DRY_RUN, is_json, print_as_json, print_line};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 

@@ -18,7 +18,7 @@ use crate::cli::confirmation::require_confirmation;
 use crate::cli::control_client::{execute, execute_and_print, fetch_snapshot};
 use crate::cli::error::CtlError;
 use crate::cli::options::parse_setting;
-use crate::cli::print::is_json;
+use crate::cli::print::{DRY_RUN, is_json};
 use crate::cli::value_parsers::parse_ms;
 
 #[derive(Debug, Subcommand)]
@@ -307,7 +307,7 @@ fn reset(
         )?;
         print(&done.sentence)
     } else if dry_run {
-        print("Nothing was changed: this was a dry run.")?;
+        print(DRY_RUN)?;
         print_notes(reset_note(&snapshot, &group));
         Ok(())
     } else {

@@ -10,10 +10,9 @@ use klar_model::{
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::cli::ctl::groups::or_dash;
 use crate::cli::error::CtlError;
 use crate::cli::print::{
-    counted, labelled, print_as_json, print_section, print_table, shows_tables, suffixed,
+    counted, labelled, or_dash, print_as_json, print_section, print_table, shows_tables, suffixed,
 };
 
 pub fn list(snapshot: &ClusterSnapshot, json: bool) -> Result<(), CtlError> {

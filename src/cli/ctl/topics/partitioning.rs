@@ -11,11 +11,10 @@ use klar_model::{
     PartitioningRequest, TopicSnapshot, share_text,
 };
 
-use crate::cli::ctl::groups::or_dash;
 use crate::cli::ctl::transfer;
 use crate::cli::error::{CtlError, explain_older_klar};
 use crate::cli::print::{
-    comma_separated, counted, is_json, labelled, print_as_json, print_line, print_section,
+    comma_separated, counted, is_json, labelled, or_dash, print_as_json, print_line, print_section,
 };
 use crate::cli::value_parsers::{mark_mistake, parse_record_format};
 

@@ -10,6 +10,8 @@ use klar_model::{
 use klar_traffic::{result_text, subject_text};
 use unicode_width::UnicodeWidthStr as _;
 
+use crate::cli::print::dash_if_empty;
+
 /// Each column's heading, its initial width, and whether it is aligned to the right.
 const COLUMNS: [(&str, usize, bool); 9] = [
     ("id", 5, true),
@@ -75,7 +77,7 @@ impl RequestColumns {
             milliseconds(request.stages.total_us()),
             result_with_injection(request),
         ];
-        cells.map(|cell| or_dash(&one_line(&cell)).to_owned())
+        cells.map(|cell| dash_if_empty(&one_line(&cell)).to_owned())
     }
 
     fn line(&self, cells: &[String]) -> String {
@@ -90,10 +92,6 @@ impl RequestColumns {
         });
         padded.collect::<Vec<_>>().join("  ").trim_end().to_owned()
     }
-}
-
-fn or_dash(text: &str) -> &str {
-    if text.is_empty() { "-" } else { text }
 }
 
 fn milliseconds(us: u64) -> String {
@@ -111,7 +109,7 @@ fn result_with_injection(request: &TracedRequest) -> String {
 /// A request with its explanation, and the fields of both frames.
 pub fn detail_lines(detail: &RequestDetail) -> Vec<String> {
     let request = &detail.summary;
-    let (client, address) = (or_dash(&request.client_id), &request.address);
+    let (client, address) = (dash_if_empty(&request.client_id), &request.address);
     let mut lines = vec![
         format!(
             "{} v{} to broker {}",
@@ -119,7 +117,7 @@ pub fn detail_lines(detail: &RequestDetail) -> Vec<String> {
         ),
         format!("client  {client} at {address}"),
         format!("time    {}", request.arrived_at().to_iso()),
-        format!("on      {}", or_dash(&subject_text(request))),
+        format!("on      {}", dash_if_empty(&subject_text(request))),
         format!("took    {}", stages_text(&request.stages)),
         format!("result  {}", result_with_injection(request)),
     ];
