@@ -9,76 +9,35 @@
 //! The simulator reaches a broker only through its public methods, its snapshots and its disk. It has no threads, sockets or
 //! clocks; running many seeds at once is up to the caller. `planted_bugs` lists the bugs that it must catch.
 //!
-//! Reading order: `schedule`, `plan`, `world` (the loop), `node` (one simulated broker), `connections`, `faults`, `bit_rot`,
-//! `wall_clock`, `rests`, `clients`, `txn_producer`, `history`, `checker`, `compaction_model`, `txn_checker`, `share_consumer`, `share_checker`,
-//! then `invariants`, `isr_invariants` and `txn_invariants` (what holds between brokers), `delivery_checker` and `shrink`.
+//! Reading order: `schedule`, `plan` (from a seed to a schedule), `world` (the loop, the nodes and the network), `faults`,
+//! `clients` (the workloads), `history` (what the clients observed), `checkers` and `shrink`.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
-mod admin_workload;
-mod bit_rot;
-mod checker;
+mod checkers;
 mod clients;
-mod compaction_model;
-mod connections;
-mod consumer;
-mod deliver;
-mod delivery_checker;
-mod drive;
-mod ending;
 mod faults;
-mod fetch_sniffer;
-mod full_disk;
-mod group_history;
 mod history;
-mod invariants;
-mod isr_invariants;
-mod leader_terms;
-mod live_resets;
-mod member;
-mod node;
-mod payload;
 mod plan;
-mod plan_cluster;
-mod plan_compaction;
-mod plan_members;
-mod plan_share_groups;
-mod plan_transactions;
 #[cfg(any(test, feature = "plants"))]
 mod planted_bugs;
-mod process;
-mod produce_sniffer;
-mod producer;
-mod profiles;
 mod report;
-mod rests;
 mod rng;
 mod schedule;
-mod share_checker;
-mod share_consumer;
-mod share_groups;
-mod share_history;
 mod shrink;
-mod topics;
 mod trace;
-mod transaction_history;
-mod transformer;
-mod txn_checker;
-mod txn_invariants;
-mod txn_producer;
-mod wall_clock;
 mod world;
 
 #[cfg(test)]
 mod tests;
 
-pub use checker::{AnomalyKind, HistoryAnomaly, LogGuarantees, check};
-pub use compaction_model::CompactionHistory;
+pub use checkers::log_checker::{AnomalyKind, HistoryAnomaly, LogGuarantees, check};
+pub use history::compaction::CompactionHistory;
 pub use history::{ClientHistory, ConsumerPoll, SendOutcome, SentRecord, SimPartitionId};
 pub use plan::plan;
+pub use plan::profiles::{PROFILES, SimProfile};
 #[cfg(any(test, feature = "plants"))]
 pub use planted_bugs::{CaughtBug, PLANTED_BUGS, PlantedBugCase as PlantRow};
-pub use profiles::{PROFILES, SimProfile};
 pub use report::{COVERAGE_COUNTERS, SimCounters, SimReport, SimViolation};
 pub use schedule::{
     ScheduleError, ScheduledFault, SimClockJump, SimConsumerPlan, SimDiskError, SimDiskOperation,

@@ -4,11 +4,11 @@
 
 use klar_base::plants::{PlantedBug, plant_bug};
 
-use super::plan::plan;
-use super::profiles::{PROFILES, SimProfile};
-use super::report::SimViolation;
-use super::trace::TraceOptions;
-use super::{SimSchedule, run};
+use crate::plan::plan;
+use crate::plan::profiles::{PROFILES, SimProfile};
+use crate::report::SimViolation;
+use crate::trace::TraceOptions;
+use crate::{SimSchedule, run};
 
 /// A planted bug and the runs that must catch it.
 #[derive(Debug, Clone, Copy)]

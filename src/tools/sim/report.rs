@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::checker::HistoryAnomaly;
+use crate::checkers::log_checker::HistoryAnomaly;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct SimReport {

@@ -1,6 +1,6 @@
 //! The schedule: everything that determines a run, as plain values that can be stored in a file.
 //!
-//! A schedule is made up front: by [`plan`](super::plan()), by hand, or by shrinking another one. A run depends on
+//! A schedule is made up front: by [`plan`](crate::plan()), by hand, or by shrinking another one. A run depends on
 //! nothing else.
 
 use klar_base::ids::{BrokerId, PartitionIndex};

@@ -3,7 +3,7 @@
 //! It removes faults first, in halves and then one by one, then clients, and then shortens the run. The result is small
 //! enough for a person to read.
 
-use super::schedule::{ScheduledFault, SimSchedule};
+use crate::schedule::{ScheduledFault, SimSchedule};
 
 /// Shrinks `schedule` as long as `fails` returns true, calling it at most `tries` times.
 pub fn shrink(
@@ -113,8 +113,8 @@ fn shorten_run(best: &mut SimSchedule, attempt: &mut ShrinkAttempt<'_>) {
 mod tests {
     use klar_base::ids::BrokerId;
 
-    use super::super::schedule::SimFault;
     use super::*;
+    use crate::schedule::SimFault;
 
     #[test]
     fn only_what_matters_is_left() {

@@ -1,0 +1,335 @@
+//! C6: the state of every record for every group agrees with the frames that the group was sent, or is unknown.
+//!
+//! The checker feeds a [`DeliveryLedger`] as a cluster does: each broker reports at moments of its own. At a few points
+//! and at the end, all brokers report at once, and the ledger is compared with `fetch_sniffer` and the leaders' files.
+//! It adds no events and has its own random stream, so it does not change a run.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use klar_base::ids::{BrokerId, ProducerId, Time};
+use klar_broker::{Broker, BrokerStateSnapshot};
+use klar_deliveries::{DeliveryLedger, LedgerView};
+use klar_model::{
+    DeliveryState, GroupSnapshot, PartitionDeliveries, PartitionSnapshot, SnapshotFocus,
+    TopicSnapshot,
+};
+use klar_protocol::records::batches;
+use rand::Rng as _;
+use rand::rngs::SmallRng;
+
+use crate::checkers::fetch_sniffer::{FetchSniffer, LogRecordId, SniffedDelivery};
+use crate::checkers::invariants::{ClusterInvariants, RECORD_BYTES, segments};
+use crate::checkers::txn_invariants::marker_is_commit;
+use crate::report::SimCounters;
+use crate::rng::stream;
+use crate::schedule::SimSchedule;
+use crate::world::START;
+use crate::world::node::{DATA_DIR, SimNode};
+
+const PURPOSE: u64 = 910;
+const MAX_REPORT_INTERVAL_MS: i64 = 600;
+const MAX_CHECK_INTERVAL_MS: i64 = 6_000;
+/// The share of records that may end as unknown in a run that lost neither facts nor records.
+const MAX_UNKNOWN_PERCENT: u64 = 5;
+/// A member that a live reset has removed may go on fetching on a new connection, which nothing ties to its group.
+const MAX_UNKNOWN_PERCENT_WITH_RESETS: u64 = 25;
+
+/// The records and markers of a log, each with whether it counts: markers and aborted records do not.
+type LogRecords = BTreeMap<LogRecordId, bool>;
+
+pub(crate) struct DeliveryChecker {
+    pub sniffer: FetchSniffer,
+    ledger: DeliveryLedger,
+    /// What each broker reported last, with whether it still runs.
+    snapshots: BTreeMap<BrokerId, (bool, BrokerStateSnapshot)>,
+    next_reports: BTreeMap<BrokerId, Time>,
+    next_check: Time,
+    rng: SmallRng,
+    has_lost_facts: bool,
+}
+
+impl DeliveryChecker {
+    /// `None` for a run without groups.
+    pub fn new(schedule: &SimSchedule) -> Option<DeliveryChecker> {
+        let sniffer = FetchSniffer::new(schedule);
+        (!sniffer.groups.is_empty()).then(|| DeliveryChecker {
+            sniffer,
+            ledger: DeliveryLedger::default(),
+            snapshots: BTreeMap::new(),
+            next_reports: BTreeMap::new(),
+            next_check: START.plus_ms(MAX_CHECK_INTERVAL_MS / 2),
+            rng: stream(schedule.seed, PURPOSE),
+            has_lost_facts: false,
+        })
+    }
+
+    /// Takes the reports that are due. Returns whether a check is due, and then all brokers have reported.
+    pub fn take_reports(
+        &mut self,
+        nodes: &mut BTreeMap<BrokerId, SimNode>,
+        now: Time,
+        is_end: bool,
+    ) -> bool {
+        let is_check_due = is_end || now >= self.next_check;
+        if is_check_due {
+            self.next_check = now.plus_ms(self.rng.random_range(1..MAX_CHECK_INTERVAL_MS));
+        }
+
+        let mut has_reported = false;
+        for (id, node) in nodes {
+            let next = self.next_reports.entry(*id).or_insert(now);
+            if let Some(broker) = &mut node.broker
+                && (is_check_due || now >= *next || broker.is_delivery_report_due())
+            {
+                *next = now.plus_ms(self.rng.random_range(1..MAX_REPORT_INTERVAL_MS));
+                self.ledger.on_report(*id, broker.take_delivery_report(now));
+                let snapshot = broker.build_snapshot(now, &SnapshotFocus::default());
+                self.snapshots.insert(*id, (true, snapshot));
+                has_reported = true;
+            }
+        }
+
+        if has_reported {
+            let (topics, groups) = (self.merge_topics(), self.merge_groups());
+            let (topics, groups) = (&topics, &groups);
+            self.ledger.refresh(&LedgerView {
+                now,
+                topics,
+                groups,
+            });
+        }
+        is_check_due && has_reported
+    }
+
+    /// A killed broker hands over a last report. Without `killed`, its unreported facts are lost.
+    pub fn on_broker_down(&mut self, id: BrokerId, killed: Option<Broker>, now: Time) {
+        let has_lost_facts = killed.is_none();
+        if let Some(mut broker) = killed {
+            self.ledger.on_report(id, broker.take_delivery_report(now));
+        }
+        self.ledger.on_broker_down(id, now, has_lost_facts);
+        self.has_lost_facts |= has_lost_facts;
+        if let Some((is_running, _)) = self.snapshots.get_mut(&id) {
+            *is_running = false;
+        }
+    }
+
+    /// The topics of the newest metadata. A partition comes from its leader, or else from the furthest replica.
+    fn merge_topics(&self) -> Vec<Arc<TopicSnapshot>> {
+        let snapshots = self.snapshots.values();
+        let newest = snapshots.max_by_key(|(is_running, snapshot)| (*is_running, snapshot.applied));
+        let merge = |topic: &TopicSnapshot, base: &PartitionSnapshot| {
+            let reported = self
+                .snapshots
+                .iter()
+                .filter_map(|(id, (is_running, snapshot))| {
+                    let same = snapshot.topics.iter().find(|other| other.id == topic.id)?;
+                    Some((
+                        base.leader == Some(*id),
+                        *is_running,
+                        same.partition(base.index)?,
+                    ))
+                });
+            let best = reported.max_by_key(|(leads, _, own)| (*leads, own.high_watermark));
+            let (leads, is_running, own) = best.expect("the base has reported it");
+            PartitionSnapshot {
+                leader: base.leader.filter(|_| leads && is_running),
+                ..own.clone()
+            }
+        };
+
+        let topics = newest.iter().flat_map(|(_, base)| base.topics.iter());
+        let topics = topics.map(|topic| TopicSnapshot {
+            partitions: topic.partitions.iter().map(|p| merge(topic, p)).collect(),
+            ..TopicSnapshot::clone(topic)
+        });
+        topics.map(Arc::new).collect()
+    }
+
+    /// Each group comes from a running coordinator, or else from a dead one.
+    fn merge_groups(&self) -> Vec<Arc<GroupSnapshot>> {
+        let mut snapshots: Vec<_> = self.snapshots.values().collect();
+        snapshots.sort_by_key(|(is_running, _)| *is_running);
+        let groups = snapshots.iter().flat_map(|(_, own)| own.groups.iter());
+        let by_name: BTreeMap<_, _> = groups.map(|group| (&group.group, group)).collect();
+        by_name.into_values().cloned().collect()
+    }
+
+    /// Checks every partition that has a running leader with an intact log.
+    pub fn check(
+        &self,
+        nodes: &BTreeMap<BrokerId, SimNode>,
+        invariants: &ClusterInvariants,
+        counters: &mut SimCounters,
+        is_end: bool,
+    ) -> Result<(), String> {
+        let (groups, nothing) = (self.merge_groups(), BTreeMap::new());
+        let (mut records, mut unknown) = (0, 0);
+        for topic in self.merge_topics().iter().filter(|topic| !topic.internal) {
+            for partition in &topic.partitions {
+                let Some(log) = self.read_leader_log(nodes, invariants, topic, partition) else {
+                    continue;
+                };
+                let in_log = log.values().filter(|counts| **counts).count() as u64;
+
+                for group in groups.iter().map(|group| &group.group) {
+                    let (name, index) = (&topic.name, partition.index);
+                    let key = (group.clone(), topic.id, index);
+                    let sent = self.sniffer.deliveries.get(&key);
+                    let Some(stated) = self.ledger.snapshot().partition(group, name, index) else {
+                        let missing = sent.map_or(0, |_| in_log);
+                        (records, unknown) = (records + missing, unknown + missing);
+                        continue;
+                    };
+
+                    check_ranges(stated, partition, &log)
+                        .and_then(|()| check_records(stated, &log, sent.unwrap_or(&nothing)))
+                        .map_err(|what| format!("{group} in {name}-{index}: {what}: {stated:?}"))?;
+                    let counts = stated.counts();
+                    counters.add("deliveries checked", in_log);
+                    counters.add("deliveries seen as skipped", counts.skipped);
+                    counters.add("deliveries seen as fetched again", counts.fetched_again);
+                    counters.add("deliveries seen as unknown", counts.unknown);
+                    // What a former leader sent of a compacted log is rightly unknown.
+                    if partition.cleaning.is_none() {
+                        (records, unknown) =
+                            (records + in_log, unknown + counts.unknown.min(in_log));
+                    }
+                }
+            }
+        }
+
+        if is_end {
+            return self.check_unknown_share(records, unknown, counters);
+        }
+        Ok(())
+    }
+
+    /// Keeps a ledger that calls everything unknown from passing.
+    fn check_unknown_share(
+        &self,
+        records: u64,
+        unknown: u64,
+        counters: &mut SimCounters,
+    ) -> Result<(), String> {
+        let losses = ["fault: power loss", "leader elected uncleanly"];
+        let has_losses = self.has_lost_facts || losses.iter().any(|name| counters.get(name) > 0);
+        let runs = if has_losses { "with" } else { "without" };
+        let name = format!("deliveries at the end of runs {runs} losses");
+        counters.add(&name, records);
+        counters.add(&format!("{name}, unknown"), unknown);
+
+        let max_percent = match counters.get("fault: live reset") {
+            0 => MAX_UNKNOWN_PERCENT,
+            _ => MAX_UNKNOWN_PERCENT_WITH_RESETS,
+        };
+        // Until a group has fetched, any other consumer could be its own.
+        let has_not_read =
+            counters.get("fault: live reset") > 0 && counters.get("group polls checked") == 0;
+        if !has_losses && !has_not_read && unknown * 100 > records * max_percent {
+            let stated = self.ledger.snapshot();
+            return Err(format!("{unknown} of {records} are unknown: {stated:?}"));
+        }
+        Ok(())
+    }
+
+    fn read_leader_log(
+        &self,
+        nodes: &BTreeMap<BrokerId, SimNode>,
+        invariants: &ClusterInvariants,
+        topic: &TopicSnapshot,
+        partition: &PartitionSnapshot,
+    ) -> Option<LogRecords> {
+        let leader = partition.leader.filter(|_| partition.has_live_leader())?;
+        let replica = (leader, (topic.name.clone(), partition.index));
+        if partition.trouble.is_some() || invariants.corrupted.contains(&replica) {
+            return None;
+        }
+
+        let (mut log, mut open) = (LogRecords::new(), BTreeMap::<ProducerId, Vec<_>>::new());
+        let (name, index) = replica.1;
+        let dir = format!("{DATA_DIR}/broker-{leader}/{name}-{index}");
+        for (_, file) in segments(&nodes[&leader].disk, Path::new(&dir)).ok()? {
+            for batch in batches(&file).map_while(Result::ok) {
+                let header = batch.header();
+                let mut records = batch.records(RECORD_BYTES).ok()?;
+                while let Some(record) = records.next_record().ok()? {
+                    let id = (record.offset, header.leader_epoch);
+                    log.insert(id, !header.is_control());
+                    if header.is_transactional() {
+                        open.entry(header.producer_id).or_default().push(id);
+                    }
+                }
+                if let Some(is_commit) = marker_is_commit(&batch) {
+                    let ended = open.remove(&header.producer_id).filter(|_| !is_commit);
+                    log.extend(ended.into_iter().flatten().map(|id| (id, false)));
+                }
+            }
+        }
+
+        log.retain(|(offset, _), _| {
+            (partition.log_start..partition.high_watermark).contains(offset)
+        });
+        Some(log)
+    }
+}
+
+/// The ranges cover the log without gaps, and exact counts are those of the log.
+fn check_ranges(
+    stated: &PartitionDeliveries,
+    partition: &PartitionSnapshot,
+    log: &LogRecords,
+) -> Result<(), String> {
+    let (mut next, end) = (partition.log_start, partition.high_watermark);
+    for range in &stated.ranges {
+        if range.offsets.start != next || range.offsets.is_empty() {
+            return Err(format!("no range begins at {next}"));
+        }
+        next = range.offsets.end;
+
+        let counted = log
+            .iter()
+            .filter(|(id, counts)| **counts && range.offsets.contains(&id.0));
+        let counted = counted.count() as u64;
+        if range.records < counted || stated.is_exact && range.records != counted {
+            return Err(format!("{:?} has {counted} records", range.offsets));
+        }
+    }
+
+    if next < end || next > end.max(partition.log_start) {
+        return Err(format!("the ranges end at {next}, and the log at {end}"));
+    }
+    Ok(())
+}
+
+/// Each record's state agrees with the frames.
+fn check_records(
+    stated: &PartitionDeliveries,
+    log: &LogRecords,
+    sent: &BTreeMap<LogRecordId, SniffedDelivery>,
+) -> Result<(), String> {
+    for (id @ (offset, _), counts) in log {
+        let (truth, state) = (
+            sent.get(id).copied().unwrap_or_default(),
+            stated.state_at(*offset),
+        );
+        let is_wrong = match state {
+            Some(DeliveryState::Skipped(_) | DeliveryState::Waiting) => truth.is_received,
+            Some(DeliveryState::Fetched | DeliveryState::Committed) => {
+                *counts && truth.times_sent == 0
+            }
+            Some(DeliveryState::Unknown) | None => false,
+        };
+        if is_wrong {
+            return Err(format!("offset {offset} is {state:?}, but {truth:?}"));
+        }
+
+        let mut again = stated.fetched_again.iter();
+        if *counts && truth.times_sent < 2 && again.any(|range| range.offsets.contains(offset)) {
+            return Err(format!("offset {offset} is fetched again, but {truth:?}"));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,216 @@
+//! Checks the brokers' transaction state at one instant against what producers know: T2, T3 and T5.
+//!
+//! T2: no last stable offset passes the first record of a transaction that is certainly open. T3: the markers of one
+//! transaction are of the same kind in all partitions, on every disk. T5: once everything is healed, no transaction
+//! stays open much longer than its timeout, unless an unclean election lost its marker.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
+use klar_model::{Durability, OpenTransaction, PartitionSnapshot, SnapshotFocus};
+use klar_protocol::records::{BatchView, ControlType, batches};
+
+use crate::checkers::invariants::{InvariantFailure, SimPartitionName, read_file};
+use crate::faults::wall_clock::SimWallClock;
+use crate::history::SimPartitionId;
+use crate::world::{START, SimPhase, SimWorld};
+
+/// The milliseconds that a coordinator may take to abort a timed-out transaction.
+const ABORT_MS: i64 = 5_000;
+/// The most bytes that a marker's record may decompress to.
+const MARKER_BYTES: usize = 1024;
+
+impl SimWorld {
+    /// Returns the first violation. With `files`, it checks the log files instead of the snapshots.
+    pub(crate) fn check_transactions(&mut self, files: bool) -> Option<InvariantFailure> {
+        if self.schedule.transactors.is_empty() {
+            return None;
+        }
+        if files {
+            return self.check_markers();
+        }
+
+        let jumped_ahead_ms = |since| self.wall_clock.jumped_ahead_ms(since, self.now);
+        let transactions = &self.history.transactions;
+        let first_open = transactions.first_open(self.now, self.history.era, jumped_ahead_ms);
+        let places = (0..).map(SimPartitionId).zip(&self.history.partitions);
+        let places = places.filter(|(place, _)| !self.history.is_exempt(*place));
+        let firsts: BTreeMap<SimPartitionName, Offset> = places
+            .filter_map(|(place, name)| Some((name.clone(), *first_open.get(&place)?)))
+            .collect();
+        let late = self.overdue_since();
+        let cut = self.history.transactions.last_unclean_election.clone();
+        let (clock, now) = (self.wall_clock.clone(), self.now);
+        self.find_in_led_partitions(|broker, topic, shown| {
+            let name = (topic.to_owned(), shown.index);
+            let stable = shown.last_stable;
+            let own = shown.open_transactions.iter().map(|open| open.first);
+            let first = own.chain(firsts.get(&name).copied()).min();
+            let first = first.map(|first| first.max(shown.log_start));
+            if stable > shown.high_watermark || first.is_some_and(|first| stable > first) {
+                let (high, index) = (shown.high_watermark, shown.index);
+                let what = format!(
+                    "{topic}-{index}: broker {broker} has {stable} as last stable offset, {high} as high watermark, and a transaction is open from {first:?} on"
+                );
+                return Some(("T2", what));
+            }
+            let open = shown.open_transactions.iter();
+            let mut open = open.filter(|open| !may_hang(&clock, now, open, cut.get(&name)));
+            let open = open.find(|open| {
+                let mut written = clock.times_showing(now, open.last_written_at());
+                late.is_some_and(|late| written.all(|at| at < late))
+            })?;
+            let (producer, index) = (open.producer_id, shown.index);
+            let what = format!("{topic}-{index}: the transaction of producer {producer} stays open");
+            Some(("T5", what))
+        })
+    }
+
+    /// The time such that any transaction last written before it must have ended by now.
+    fn overdue_since(&self) -> Option<Time> {
+        let longest_ms = self
+            .schedule
+            .transactors
+            .iter()
+            .map(|t| t.timeout_ms)
+            .max()?;
+        let over_ms = i64::from(longest_ms) + ABORT_MS;
+        let healed = START.plus_ms(self.schedule.length_ms);
+        let due = self.phase != SimPhase::Faults && self.now >= healed.plus_ms(over_ms);
+        (due && self.txn_state_is_intact()).then(|| self.now.plus_ms(-over_ms))
+    }
+
+    /// Whether no coordinator decision can have been lost. A forgotten transaction stays open, as with any Kafka, until
+    /// it is aborted by hand.
+    fn txn_state_is_intact(&self) -> bool {
+        let kept = self.history.era == 0 || self.schedule.durability == Durability::Batch;
+        kept && !self.history.groups.unclean && !self.history.transactions.unclean
+    }
+
+    /// Whether `read_committed` consumers can read every partition to its end, and all input in the first topic has
+    /// been transformed.
+    pub(crate) fn transactions_are_over(&mut self) -> bool {
+        if self.schedule.transactors.is_empty() || !self.txn_state_is_intact() {
+            return true;
+        }
+        let (mut ends, cut) = (
+            BTreeMap::new(),
+            self.history.transactions.last_unclean_election.clone(),
+        );
+        let (clock, now) = (self.wall_clock.clone(), self.now);
+        let open = self.find_in_led_partitions(|_, topic, shown| {
+            let name = (topic.to_owned(), shown.index);
+            let open = shown.open_transactions.iter();
+            let hanging = open.filter(|open| may_hang(&clock, now, open, cut.get(&name)));
+            // Records beyond the high watermark count, because the final consumers will get them.
+            let end = hanging
+                .map(|open| open.first)
+                .min()
+                .unwrap_or(shown.log_end);
+            ends.insert(name, end);
+            (shown.last_stable < end).then_some(())
+        });
+        open.is_none() && self.everything_is_transformed(&ends)
+    }
+
+    fn everything_is_transformed(&self, ends: &BTreeMap<SimPartitionName, Offset>) -> bool {
+        let Some(first) = self.schedule.topics.first() else {
+            return true;
+        };
+        let mut read: BTreeMap<u32, BTreeMap<PartitionIndex, Offset>> = BTreeMap::new();
+        for client in &self.clients {
+            if let crate::clients::SimWorkload::TxnProducer(txn_producer) = &client.role
+                && let Some((group, positions)) = txn_producer.input_positions()
+            {
+                read.entry(group).or_default().extend(positions);
+            }
+        }
+        let ends = ends.iter().filter(|((topic, _), _)| *topic == first.name);
+        let ends: Vec<_> = ends.map(|((_, index), end)| (*index, *end)).collect();
+        read.values().all(|positions| {
+            let through = |(index, end): &(PartitionIndex, Offset)| {
+                positions.get(index).is_some_and(|at| at >= end)
+            };
+            ends.iter().all(through)
+        })
+    }
+
+    /// Calls `check` with every partition as its leader reports it, and returns the first result.
+    fn find_in_led_partitions<T>(
+        &mut self,
+        mut check: impl FnMut(BrokerId, &str, &PartitionSnapshot) -> Option<T>,
+    ) -> Option<T> {
+        for (id, node) in &mut self.nodes {
+            let Some(broker) = node.broker.as_mut() else {
+                continue;
+            };
+            let topics = broker
+                .build_snapshot(self.now, &SnapshotFocus::default())
+                .topics;
+            for topic in topics.iter() {
+                let led = topic.partitions.iter();
+                let mut led = led.filter(|p| p.leader == Some(*id) && p.trouble.is_none());
+                let found = led.find_map(|partition| check(*id, &topic.name, partition));
+                if found.is_some() {
+                    return found;
+                }
+            }
+        }
+        None
+    }
+
+    /// T3, on every disk. With transaction version 2 an epoch has one transaction.
+    fn check_markers(&mut self) -> Option<InvariantFailure> {
+        if !self.txn_state_is_intact() {
+            return None;
+        }
+        let mut kinds: BTreeMap<(ProducerId, ProducerEpoch), (bool, PathBuf)> = BTreeMap::new();
+        for (id, node) in &self.nodes {
+            let segments = node.disk.paths().into_iter();
+            let segments = segments.filter(|path| path.extension().is_some_and(|e| e == "log"));
+            for path in segments {
+                let Ok(file) = read_file(&node.disk, &path) else {
+                    continue;
+                };
+                for batch in batches(&file).map_while(Result::ok) {
+                    let Some(committed) = marker_is_commit(&batch) else {
+                        continue;
+                    };
+                    let header = batch.header();
+                    let (producer, epoch) = (header.producer_id, header.producer_epoch);
+                    let first = kinds
+                        .entry((producer, epoch))
+                        .or_insert_with(|| (committed, path.clone()));
+                    if first.0 != committed {
+                        let (other, path) = (first.1.display(), path.display());
+                        let what = format!(
+                            "epoch {epoch} of producer {producer} has other markers in {path} of broker {id} than in {other}"
+                        );
+                        return Some(("T3", what));
+                    }
+                }
+            }
+        }
+        None
+    }
+}
+
+/// Whether an unclean election at this time may have lost a transaction's marker. It then stays open, as in Kafka.
+fn may_hang(clock: &SimWallClock, now: Time, open: &OpenTransaction, cut: Option<&Time>) -> bool {
+    let mut written = clock.times_showing(now, open.last_written_at());
+    cut.is_some_and(|cut| written.any(|at| at <= *cut))
+}
+
+/// For a transaction marker, whether it is a commit. `None` for any other batch.
+pub(crate) fn marker_is_commit(batch: &BatchView<'_>) -> Option<bool> {
+    if !batch.header().is_control() || !batch.header().has_producer() {
+        return None;
+    }
+    let mut records = batch.records(MARKER_BYTES).ok()?;
+    match records.next_record().ok()??.control_type()? {
+        ControlType::Commit => Some(true),
+        ControlType::Abort => Some(false),
+        _ => None,
+    }
+}

@@ -1,0 +1,299 @@
+//! Calls into brokers and executes their effects.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use klar_base::ids::{BrokerId, Time};
+use klar_broker::Broker;
+use klar_broker::effect::BrokerEffect;
+use klar_model::{Durability, EventKind};
+use klar_storage::CleanerRun;
+
+use crate::checkers::invariants::SimPartitionName;
+use crate::faults::full_disk::is_justified_stop;
+use crate::history::SimPartitionId;
+use crate::rng::between;
+use crate::world::connections::BrokerMessage;
+use crate::world::deliver::strip_length_prefix;
+use crate::world::produce_sniffer::ProduceSniffer;
+use crate::world::{SimEvent, SimWorld, SyncWork, panic_message};
+
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
+const STATE_TOPIC: &str = "__transaction_state";
+/// Milliseconds before a broker that stopped itself is restarted.
+const STOPPED_MS: i64 = 500;
+
+impl SimWorld {
+    /// Calls into a broker and executes its effects. A panic is a violation, unless a disk failure forced the broker to
+    /// stop.
+    pub(crate) fn drive(&mut self, id: BrokerId, call: impl FnOnce(&mut Broker, Time)) {
+        let now = self.now;
+        let Some(node) = self.nodes.get_mut(&id) else {
+            return;
+        };
+        let Some(broker) = node.broker.as_mut() else {
+            return;
+        };
+        let called = catch_unwind(AssertUnwindSafe(|| {
+            broker.set_wall_offset(now, self.wall_clock.offset_at(now));
+            call(broker, now);
+            let agreement = &mut self.rests.agreement;
+            agreement.report(now, id, broker.rest_status(now));
+            broker.follow_rest(now, agreement.rest_end());
+            broker.check_invariants();
+            (broker.take_effects(), broker.next_wakeup())
+        }));
+        if node.died_in_disk() {
+            // The broker died in a disk operation, so whatever it did afterwards is discarded.
+            self.kill_in_disk_operation(id);
+            return;
+        }
+        match called {
+            Ok((effects, wake)) => {
+                node.wake = wake;
+                for effect in effects {
+                    self.execute(id, effect);
+                }
+            }
+            Err(payload) => {
+                let what = panic_message(payload.as_ref());
+                if is_justified_stop(&what) {
+                    self.counters.count("stopped itself");
+                    self.trace.text(self.now, &format!("broker {id}: {what}"));
+                    node.broker = None;
+                    return self.on_broker_down(id, STOPPED_MS, None);
+                }
+                self.report_violation("panic", format!("broker {id} panicked: {what}"));
+            }
+        }
+    }
+
+    fn execute(&mut self, from: BrokerId, effect: BrokerEffect) {
+        match effect {
+            BrokerEffect::Reply { to, parts } => {
+                let frame = strip_length_prefix(parts);
+                self.check_late_commit(from, to, &frame);
+                if let Some(checker) = &mut self.deliveries {
+                    checker.sniffer.on_sent(to, &frame);
+                }
+                if let Some(answer) = self.sniffer.on_response(to, &frame, &mut self.counters) {
+                    self.trace.event(self.now, &[15, to.0], None, || {
+                        format!(
+                            "connection {to} {}",
+                            ProduceSniffer::describe_response(&answer)
+                        )
+                    });
+                }
+                self.send_to_caller(to, BrokerMessage::Response(frame));
+                self.ready.push_back(to);
+            }
+            BrokerEffect::NoReply { to } => self.ready.push_back(to),
+            BrokerEffect::Close { to, reason } => {
+                self.trace.text(
+                    self.now,
+                    &format!("broker {from} closes connection {to}: {reason}"),
+                );
+                if let Some(connection) = self.net.open.get_mut(&to) {
+                    connection.broker_open = false;
+                    connection.waiting.clear();
+                    self.send_to_caller(to, BrokerMessage::Closed("closed by the broker"));
+                }
+            }
+            BrokerEffect::Send { to, channel, frame } => {
+                let frame = strip_length_prefix(frame);
+                self.trace.event(
+                    self.now,
+                    &[7, from.0 as u64, to.0 as u64],
+                    Some(&frame),
+                    || {
+                        format!(
+                            "broker {from} asks broker {to} ({channel:?}): {}",
+                            ProduceSniffer::describe(&frame)
+                        )
+                    },
+                );
+                self.send_to_peer(from, to, channel, frame);
+            }
+            BrokerEffect::Disconnect { to, channel } => {
+                if let Some(id) = self.net.lanes.get(&(from, to, channel)).copied() {
+                    self.hang_up(id);
+                }
+            }
+            BrokerEffect::Flush { token, files } => {
+                let work = SyncWork {
+                    token,
+                    files: files.into(),
+                    failed: None,
+                };
+                self.queue_sync(from, work);
+            }
+            BrokerEffect::Clean { cleaning, .. } => self.queue_cleaning(from, cleaning),
+            BrokerEffect::Compacted { .. } => self.counters.count("compacted when asked"),
+            BrokerEffect::GroupReset { token, result } => self.on_reset_result(token, result),
+            BrokerEffect::MemberConnection(..) => {}
+            BrokerEffect::Event(kind) => self.on_broker_event(from, &kind),
+        }
+    }
+
+    fn on_broker_event(&mut self, from: BrokerId, kind: &EventKind) {
+        if let Some(name) = counter_name(kind) {
+            self.counters.count(name);
+        }
+        if self.rests.is_needless_failover(kind) {
+            let what = format!("R1: after a rest and without a fault: {}", kind.sentence());
+            self.report_violation("R1", what);
+        }
+        match kind {
+            EventKind::ReplicaRenewed {
+                topic,
+                partition,
+                aside: Some(_),
+                ..
+            } => {
+                self.invariants
+                    .corrupted
+                    .remove(&(from, (topic.clone(), *partition)));
+            }
+            EventKind::LeaderElected {
+                topic,
+                partition,
+                unclean: true,
+                ..
+            } => self.on_unclean_election((topic.clone(), *partition)),
+            EventKind::LeaderElected { topic, .. } if topic == OFFSETS_TOPIC => {
+                self.schedule_late_commits()
+            }
+            EventKind::LogTruncated {
+                topic, partition, ..
+            } => self.on_truncated(&(topic.clone(), *partition)),
+            _ => {}
+        }
+        self.trace
+            .text(self.now, &format!("broker {from}: {}", kind.sentence()));
+    }
+
+    /// Records that a follower of a compacted partition truncated records, which a power loss may have taken from its
+    /// leader. Its cleaner may have removed earlier values of their keys, so the replicas differ and no guarantee
+    /// holds.
+    fn on_truncated(&mut self, partition: &SimPartitionName) {
+        let lost_power = self.history.era > 0 && self.schedule.durability != Durability::Batch;
+        let mut places = (0..).map(SimPartitionId).zip(&self.history.partitions);
+        if let Some((place, _)) = places.find(|(_, name)| *name == partition)
+            && lost_power
+            && self.history.compaction.partitions.contains(&place)
+        {
+            self.history.unclean.insert(place);
+        }
+    }
+
+    /// Records an unclean election. If the topic also had bit rot, the elected replica may lack records, and no
+    /// guarantee holds.
+    fn on_unclean_election(&mut self, partition: SimPartitionName) {
+        let topic = partition.0.as_str();
+        let transactions = &mut self.history.transactions;
+        transactions.elected_uncleanly.insert(topic.to_owned());
+        let mut topics = (0..).zip(&self.schedule.topics);
+        if topics.any(|(at, plan)| plan.name == topic && self.schedule.may_lose_by_election(at)) {
+            transactions
+                .last_unclean_election
+                .insert(partition.clone(), self.now);
+        }
+        let mut corrupted = self.invariants.corrupted.iter();
+        if !corrupted.any(|(_, (name, _))| name == topic) {
+            return;
+        }
+        self.history.groups.unclean |= topic == OFFSETS_TOPIC;
+        self.history.transactions.unclean |= topic == STATE_TOPIC;
+        self.invariants.mark_lossy(topic);
+        for (number, (name, _)) in (0..).zip(&self.history.partitions) {
+            if name == topic {
+                self.history.unclean.insert(SimPartitionId(number));
+            }
+        }
+    }
+
+    /// Queues the next step of a sync.
+    pub(crate) fn queue_sync(&mut self, id: BrokerId, work: SyncWork) {
+        let took_us = between(&mut self.rng.disk, self.schedule.sync_us);
+        let node = &self.nodes[&id];
+        let at = Time(self.now.0 + (took_us + node.slow_sync_us).cast_signed());
+        self.schedule_at(at, SimEvent::Sync(id, node.incarnation, work));
+    }
+}
+
+/// The range of the duration of one cleaner step, in microseconds.
+const CLEANING_US: (u64, u64) = (100, 20_000);
+
+/// The most bytes that the cleaner reads in one step. It is small, so that much can happen between steps.
+const CLEANED_BYTES: u64 = 4_000;
+
+impl SimWorld {
+    /// Schedules the cleaner's next step.
+    fn queue_cleaning(&mut self, id: BrokerId, cleaning: Box<CleanerRun>) {
+        let took_us = between(&mut self.rng.disk, CLEANING_US);
+        let Some(node) = self.nodes.get_mut(&id) else {
+            return;
+        };
+        node.cleaning = Some(cleaning);
+        let incarnation = node.incarnation;
+        let at = Time(self.now.0 + took_us.cast_signed());
+        self.schedule_at(at, SimEvent::Clean(id, incarnation));
+    }
+
+    /// Runs the cleaner's next step.
+    pub(crate) fn clean(&mut self, id: BrokerId, incarnation: u32) {
+        let bytes = between(&mut self.rng.disk, (1, CLEANED_BYTES));
+        let Some(node) = self.nodes.get_mut(&id) else {
+            return;
+        };
+        let is_same_run = node.incarnation == incarnation && node.broker.is_some();
+        let Some(mut cleaning) = node.cleaning.take_if(|_| is_same_run) else {
+            return;
+        };
+        cleaning.step(&mut *node.failing_disk(), bytes, || true);
+        if node.died_in_disk() {
+            self.counters.count("died while compacting");
+            self.kill_in_disk_operation(id);
+            return;
+        }
+        let progress = u64::from(cleaning.progress());
+        self.trace
+            .event(self.now, &[16, id.0 as u64, progress], None, || {
+                format!("broker {id} compacts: {cleaning:?}")
+            });
+        self.drive(id, |broker, now| broker.on_cleaning_step(now, cleaning));
+    }
+}
+
+/// The counter name for an event, if it is counted.
+fn counter_name(kind: &EventKind) -> Option<&'static str> {
+    match kind {
+        EventKind::SegmentRolled { .. } => Some("segment rolled"),
+        EventKind::LogRecovered { cut_bytes, .. } if *cut_bytes > 0 => Some("torn tail recovered"),
+        EventKind::StorageFailed { .. } => Some("write failed"),
+        EventKind::StorageHealed { .. } => Some("write healed"),
+        EventKind::LogDamaged { .. } => Some("damage found"),
+        EventKind::ReplicaRenewed { aside: Some(_), .. } => Some("replica fetched again"),
+        EventKind::ReplicaRenewed { .. } => Some("replica cut to what was synced"),
+        EventKind::LogCompacted {
+            records_before,
+            records_after,
+            ..
+        } if records_after < records_before => Some("log compacted"),
+        EventKind::SegmentsDeleted { .. } => Some("segments deleted"),
+        EventKind::BrokerFenced { .. } => Some("broker fenced"),
+        EventKind::ControllerChanged { .. } => Some("controller elected"),
+        EventKind::LeaderElected { to: None, .. } => Some("partition without a leader"),
+        EventKind::LeaderElected { unclean: true, .. } => Some("leader elected uncleanly"),
+        EventKind::LeaderElected { .. } => Some("leader elected"),
+        EventKind::IsrChanged { from, to, .. } if to.len() < from.len() => Some("ISR shrank"),
+        EventKind::IsrChanged { from, to, .. } if to.len() > from.len() => Some("ISR grew"),
+        EventKind::LogTruncated { .. } => Some("divergent log truncated"),
+        EventKind::ReassignmentEnded { .. } => Some("moves ended"),
+        EventKind::GroupChanged { to, .. } if to == "Stable" => Some("group stable"),
+        EventKind::GroupChanged { to, .. } if to == "Empty" => Some("group empty"),
+        EventKind::SnapshotWritten { .. } => Some("snapshot written"),
+        EventKind::SnapshotDamaged { .. } => Some("snapshot damaged"),
+        EventKind::SnapshotFetched { .. } => Some("snapshot fetched"),
+        _ => None,
+    }
+}
