@@ -10,7 +10,6 @@ use rand::{Rng as _, SeedableRng as _};
 #[derive(Debug)]
 pub(super) struct RngStreams {
     pub workload: SmallRng,
-    pub net: SmallRng,
     pub disk: SmallRng,
     pub brokers: SmallRng,
 }
@@ -25,7 +24,6 @@ impl RngStreams {
     pub fn new(seed: u64) -> RngStreams {
         RngStreams {
             workload: stream(seed, 1),
-            net: stream(seed, 2),
             disk: stream(seed, 3),
             brokers: stream(seed, 4),
         }

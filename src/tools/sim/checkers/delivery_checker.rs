@@ -26,7 +26,7 @@ use crate::report::SimCounters;
 use crate::rng::stream;
 use crate::schedule::SimSchedule;
 use crate::world::START;
-use crate::world::node::{DATA_DIR, SimNode};
+use crate::world::node::{DATA_DIR, SimNodes};
 
 const PURPOSE: u64 = 910;
 const MAX_REPORT_INTERVAL_MS: i64 = 600;
@@ -66,12 +66,7 @@ impl DeliveryChecker {
     }
 
     /// Takes the reports that are due. Returns whether a check is due, and then all brokers have reported.
-    pub fn take_reports(
-        &mut self,
-        nodes: &mut BTreeMap<BrokerId, SimNode>,
-        now: Time,
-        is_end: bool,
-    ) -> bool {
+    pub fn take_reports(&mut self, nodes: &mut SimNodes, now: Time, is_end: bool) -> bool {
         let is_check_due = is_end || now >= self.next_check;
         if is_check_due {
             self.next_check = now.plus_ms(self.rng.random_range(1..MAX_CHECK_INTERVAL_MS));
@@ -160,7 +155,7 @@ impl DeliveryChecker {
     /// Checks every partition that has a running leader with an intact log.
     pub fn check(
         &self,
-        nodes: &BTreeMap<BrokerId, SimNode>,
+        nodes: &SimNodes,
         invariants: &ClusterInvariants,
         counters: &mut SimCounters,
         is_end: bool,
@@ -237,7 +232,7 @@ impl DeliveryChecker {
 
     fn read_leader_log(
         &self,
-        nodes: &BTreeMap<BrokerId, SimNode>,
+        nodes: &SimNodes,
         invariants: &ClusterInvariants,
         topic: &TopicSnapshot,
         partition: &PartitionSnapshot,

@@ -9,15 +9,18 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
 use klar_broker::BrokerStateSnapshot;
-use klar_model::{SnapshotFocus, TopicSnapshot};
+use klar_model::{EventKind, TopicSnapshot};
 use klar_protocol::records::batches;
 use klar_storage::{Disk, MemoryDisk};
 
 use crate::checkers::isr_invariants;
 use crate::checkers::leader_terms::LeaderTerms;
+use crate::history::{ClientHistory, SimPartitionId};
 use crate::schedule::SimSchedule;
-use crate::world::node::SimNode;
+use crate::world::node::SimNodes;
 
+pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
+const STATE_TOPIC: &str = "__transaction_state";
 /// The most bytes that a simulated batch decompresses to.
 pub(crate) const RECORD_BYTES: usize = 16 * 1024 * 1024;
 
@@ -84,15 +87,11 @@ impl ClusterInvariants {
     }
 
     /// Checks the snapshots of all running brokers and returns the first violation.
-    pub fn check_snapshots(
-        &mut self,
-        nodes: &mut BTreeMap<BrokerId, SimNode>,
-        now: Time,
-    ) -> Option<InvariantFailure> {
+    pub fn check_snapshots(&mut self, nodes: &mut SimNodes, now: Time) -> Option<InvariantFailure> {
         let mut claims: BTreeMap<SimPartitionName, Vec<LeaderClaim>> = BTreeMap::new();
         let single_broker = nodes.len() == 1;
         let snapshots = nodes.iter_mut().filter_map(|(id, node)| {
-            let snapshot = node_snapshot(node, now)?;
+            let snapshot = node.snapshot(now)?;
             Some((*id, node.incarnation, snapshot))
         });
         let snapshots: Vec<(BrokerId, u32, BrokerStateSnapshot)> = snapshots.collect();
@@ -200,17 +199,13 @@ impl ClusterInvariants {
     }
 
     /// Reads the files of every broker that is up: D5 in each, D4 between them.
-    pub fn check_files(
-        &self,
-        nodes: &mut BTreeMap<BrokerId, SimNode>,
-        now: Time,
-    ) -> Option<InvariantFailure> {
+    pub fn check_files(&self, nodes: &mut SimNodes, now: Time) -> Option<InvariantFailure> {
         let mut replicas: BTreeMap<SimPartitionName, Vec<ReplicaDigest>> = BTreeMap::new();
         // The ISR according to the newest running leader.
         let mut in_sync: BTreeMap<SimPartitionName, (LeaderEpoch, Vec<BrokerId>)> = BTreeMap::new();
         let mut compacted = BTreeSet::new();
         for (id, node) in nodes.iter_mut() {
-            let Some(snapshot) = node_snapshot(node, now) else {
+            let Some(snapshot) = node.snapshot(now) else {
                 continue;
             };
             let topics = snapshot.topics.iter().filter(|topic| is_compacted(topic));
@@ -278,11 +273,69 @@ impl ClusterInvariants {
         }
         None
     }
-}
 
-fn node_snapshot(node: &mut SimNode, now: Time) -> Option<BrokerStateSnapshot> {
-    let broker = node.broker.as_mut()?;
-    Some(broker.build_snapshot(now, &SnapshotFocus::default()))
+    /// Notes the guarantees that an event ends or restores, here and in the history.
+    pub fn on_broker_event(
+        &mut self,
+        now: Time,
+        from: BrokerId,
+        kind: &EventKind,
+        schedule: &SimSchedule,
+        history: &mut ClientHistory,
+    ) {
+        match kind {
+            EventKind::ReplicaRenewed {
+                topic,
+                partition,
+                aside: Some(_),
+                ..
+            } => {
+                self.corrupted.remove(&(from, (topic.clone(), *partition)));
+            }
+            EventKind::LeaderElected {
+                topic,
+                partition,
+                unclean: true,
+                ..
+            } => self.on_unclean_election(now, schedule, history, (topic.clone(), *partition)),
+            EventKind::LogTruncated {
+                topic, partition, ..
+            } => history.on_truncated(schedule.durability, &(topic.clone(), *partition)),
+            _ => {}
+        }
+    }
+
+    /// Records an unclean election. If the topic also had bit rot, the elected replica may lack records, and no
+    /// guarantee holds.
+    fn on_unclean_election(
+        &mut self,
+        now: Time,
+        schedule: &SimSchedule,
+        history: &mut ClientHistory,
+        partition: SimPartitionName,
+    ) {
+        let topic = partition.0.as_str();
+        let transactions = &mut history.transactions;
+        transactions.elected_uncleanly.insert(topic.to_owned());
+        let mut topics = (0..).zip(&schedule.topics);
+        if topics.any(|(at, plan)| plan.name == topic && schedule.may_lose_by_election(at)) {
+            transactions
+                .last_unclean_election
+                .insert(partition.clone(), now);
+        }
+        let mut corrupted = self.corrupted.iter();
+        if !corrupted.any(|(_, (name, _))| name == topic) {
+            return;
+        }
+        history.groups.unclean |= topic == OFFSETS_TOPIC;
+        history.transactions.unclean |= topic == STATE_TOPIC;
+        self.mark_lossy(topic);
+        for (number, (name, _)) in (0..).zip(&history.partitions) {
+            if name == topic {
+                history.unclean.insert(SimPartitionId(number));
+            }
+        }
+    }
 }
 
 /// The metadata log is checked like any partition. Its leaders are the controllers.

@@ -8,29 +8,51 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
-use klar_model::{Durability, OpenTransaction, PartitionSnapshot, SnapshotFocus};
+use klar_model::{Durability, OpenTransaction, PartitionSnapshot};
 use klar_protocol::records::{BatchView, ControlType, batches};
 
 use crate::checkers::invariants::{InvariantFailure, SimPartitionName, read_file};
+use crate::clients::{SimClient, SimWorkload};
 use crate::faults::wall_clock::SimWallClock;
-use crate::history::SimPartitionId;
-use crate::world::{START, SimPhase, SimWorld};
+use crate::history::{ClientHistory, SimPartitionId};
+use crate::schedule::SimSchedule;
+use crate::world::node::SimNodes;
+use crate::world::{START, SimPhase};
 
 /// The milliseconds that a coordinator may take to abort a timed-out transaction.
 const ABORT_MS: i64 = 5_000;
 /// The most bytes that a marker's record may decompress to.
 const MARKER_BYTES: usize = 1024;
 
-impl SimWorld {
-    /// Returns the first violation. With `files`, it checks the log files instead of the snapshots.
-    pub(crate) fn check_transactions(&mut self, files: bool) -> Option<InvariantFailure> {
-        if self.schedule.transactors.is_empty() {
-            return None;
-        }
-        if files {
-            return self.check_markers();
-        }
+pub(crate) struct TxnInvariants<'a> {
+    schedule: &'a SimSchedule,
+    history: &'a ClientHistory,
+    wall_clock: &'a SimWallClock,
+    now: Time,
+}
 
+impl<'a> TxnInvariants<'a> {
+    /// `None` for a run without transactions.
+    pub fn new(
+        schedule: &'a SimSchedule,
+        history: &'a ClientHistory,
+        wall_clock: &'a SimWallClock,
+        now: Time,
+    ) -> Option<Self> {
+        (!schedule.transactors.is_empty()).then_some(TxnInvariants {
+            schedule,
+            history,
+            wall_clock,
+            now,
+        })
+    }
+
+    /// T2 and T5, on every leader.
+    pub fn check_snapshots(
+        &self,
+        nodes: &mut SimNodes,
+        phase: SimPhase,
+    ) -> Option<InvariantFailure> {
         let jumped_ahead_ms = |since| self.wall_clock.jumped_ahead_ms(since, self.now);
         let transactions = &self.history.transactions;
         let first_open = transactions.first_open(self.now, self.history.era, jumped_ahead_ms);
@@ -39,10 +61,8 @@ impl SimWorld {
         let firsts: BTreeMap<SimPartitionName, Offset> = places
             .filter_map(|(place, name)| Some((name.clone(), *first_open.get(&place)?)))
             .collect();
-        let late = self.overdue_since();
-        let cut = self.history.transactions.last_unclean_election.clone();
-        let (clock, now) = (self.wall_clock.clone(), self.now);
-        self.find_in_led_partitions(|broker, topic, shown| {
+        let late = self.overdue_since(phase);
+        self.find_in_led_partitions(nodes, |broker, topic, shown| {
             let name = (topic.to_owned(), shown.index);
             let stable = shown.last_stable;
             let own = shown.open_transactions.iter().map(|open| open.first);
@@ -56,9 +76,9 @@ impl SimWorld {
                 return Some(("T2", what));
             }
             let open = shown.open_transactions.iter();
-            let mut open = open.filter(|open| !may_hang(&clock, now, open, cut.get(&name)));
+            let mut open = open.filter(|open| !self.may_hang(&name, open));
             let open = open.find(|open| {
-                let mut written = clock.times_showing(now, open.last_written_at());
+                let mut written = self.wall_clock.times_showing(self.now, open.last_written_at());
                 late.is_some_and(|late| written.all(|at| at < late))
             })?;
             let (producer, index) = (open.producer_id, shown.index);
@@ -68,7 +88,7 @@ impl SimWorld {
     }
 
     /// The time such that any transaction last written before it must have ended by now.
-    fn overdue_since(&self) -> Option<Time> {
+    fn overdue_since(&self, phase: SimPhase) -> Option<Time> {
         let longest_ms = self
             .schedule
             .transactors
@@ -77,7 +97,7 @@ impl SimWorld {
             .max()?;
         let over_ms = i64::from(longest_ms) + ABORT_MS;
         let healed = START.plus_ms(self.schedule.length_ms);
-        let due = self.phase != SimPhase::Faults && self.now >= healed.plus_ms(over_ms);
+        let due = phase != SimPhase::Faults && self.now >= healed.plus_ms(over_ms);
         (due && self.txn_state_is_intact()).then(|| self.now.plus_ms(-over_ms))
     }
 
@@ -90,19 +110,15 @@ impl SimWorld {
 
     /// Whether `read_committed` consumers can read every partition to its end, and all input in the first topic has
     /// been transformed.
-    pub(crate) fn transactions_are_over(&mut self) -> bool {
-        if self.schedule.transactors.is_empty() || !self.txn_state_is_intact() {
+    pub fn are_over(&self, nodes: &mut SimNodes, clients: &[SimClient]) -> bool {
+        if !self.txn_state_is_intact() {
             return true;
         }
-        let (mut ends, cut) = (
-            BTreeMap::new(),
-            self.history.transactions.last_unclean_election.clone(),
-        );
-        let (clock, now) = (self.wall_clock.clone(), self.now);
-        let open = self.find_in_led_partitions(|_, topic, shown| {
+        let mut ends = BTreeMap::new();
+        let open = self.find_in_led_partitions(nodes, |_, topic, shown| {
             let name = (topic.to_owned(), shown.index);
             let open = shown.open_transactions.iter();
-            let hanging = open.filter(|open| may_hang(&clock, now, open, cut.get(&name)));
+            let hanging = open.filter(|open| self.may_hang(&name, open));
             // Records beyond the high watermark count, because the final consumers will get them.
             let end = hanging
                 .map(|open| open.first)
@@ -111,16 +127,20 @@ impl SimWorld {
             ends.insert(name, end);
             (shown.last_stable < end).then_some(())
         });
-        open.is_none() && self.everything_is_transformed(&ends)
+        open.is_none() && self.everything_is_transformed(clients, &ends)
     }
 
-    fn everything_is_transformed(&self, ends: &BTreeMap<SimPartitionName, Offset>) -> bool {
+    fn everything_is_transformed(
+        &self,
+        clients: &[SimClient],
+        ends: &BTreeMap<SimPartitionName, Offset>,
+    ) -> bool {
         let Some(first) = self.schedule.topics.first() else {
             return true;
         };
         let mut read: BTreeMap<u32, BTreeMap<PartitionIndex, Offset>> = BTreeMap::new();
-        for client in &self.clients {
-            if let crate::clients::SimWorkload::TxnProducer(txn_producer) = &client.role
+        for client in clients {
+            if let SimWorkload::TxnProducer(txn_producer) = &client.role
                 && let Some((group, positions)) = txn_producer.input_positions()
             {
                 read.entry(group).or_default().extend(positions);
@@ -136,19 +156,26 @@ impl SimWorld {
         })
     }
 
+    /// Whether an unclean election may have lost a transaction's marker. It then stays open, as in Kafka.
+    fn may_hang(&self, name: &SimPartitionName, open: &OpenTransaction) -> bool {
+        let cut = self.history.transactions.last_unclean_election.get(name);
+        let mut written = self
+            .wall_clock
+            .times_showing(self.now, open.last_written_at());
+        cut.is_some_and(|cut| written.any(|at| at <= *cut))
+    }
+
     /// Calls `check` with every partition as its leader reports it, and returns the first result.
     fn find_in_led_partitions<T>(
-        &mut self,
+        &self,
+        nodes: &mut SimNodes,
         mut check: impl FnMut(BrokerId, &str, &PartitionSnapshot) -> Option<T>,
     ) -> Option<T> {
-        for (id, node) in &mut self.nodes {
-            let Some(broker) = node.broker.as_mut() else {
+        for (id, node) in nodes {
+            let Some(snapshot) = node.snapshot(self.now) else {
                 continue;
             };
-            let topics = broker
-                .build_snapshot(self.now, &SnapshotFocus::default())
-                .topics;
-            for topic in topics.iter() {
+            for topic in snapshot.topics.iter() {
                 let led = topic.partitions.iter();
                 let mut led = led.filter(|p| p.leader == Some(*id) && p.trouble.is_none());
                 let found = led.find_map(|partition| check(*id, &topic.name, partition));
@@ -161,12 +188,12 @@ impl SimWorld {
     }
 
     /// T3, on every disk. With transaction version 2 an epoch has one transaction.
-    fn check_markers(&mut self) -> Option<InvariantFailure> {
+    pub fn check_markers(&self, nodes: &SimNodes) -> Option<InvariantFailure> {
         if !self.txn_state_is_intact() {
             return None;
         }
         let mut kinds: BTreeMap<(ProducerId, ProducerEpoch), (bool, PathBuf)> = BTreeMap::new();
-        for (id, node) in &self.nodes {
+        for (id, node) in nodes {
             let segments = node.disk.paths().into_iter();
             let segments = segments.filter(|path| path.extension().is_some_and(|e| e == "log"));
             for path in segments {
@@ -194,12 +221,6 @@ impl SimWorld {
         }
         None
     }
-}
-
-/// Whether an unclean election at this time may have lost a transaction's marker. It then stays open, as in Kafka.
-fn may_hang(clock: &SimWallClock, now: Time, open: &OpenTransaction, cut: Option<&Time>) -> bool {
-    let mut written = clock.times_showing(now, open.last_written_at());
-    cut.is_some_and(|cut| written.any(|at| at <= *cut))
 }
 
 /// For a transaction marker, whether it is a commit. `None` for any other batch.

@@ -11,6 +11,9 @@ use klar_client::{AdminClient, AdminRequest, ClientError, GroupChange, Operation
 use klar_protocol::ErrorCode;
 
 use crate::clients::{WorkloadContext, client_config};
+use crate::plan::cluster::MAX_REPLICAS;
+use crate::plan::share_groups::{DEAD_LETTER_PARTITIONS, DEAD_LETTER_TOPIC, share_group_id};
+use crate::schedule::SimSchedule;
 
 /// The wait before a retry, in milliseconds.
 const RETRY_BACKOFF_MS: i64 = 100;
@@ -75,16 +78,6 @@ impl AdminWorkload {
         self.start(now, task, AdminCall::Request(request));
     }
 
-    pub fn configure_group(
-        &mut self,
-        now: Time,
-        group: String,
-        configs: Vec<(String, Option<String>)>,
-    ) {
-        let call = AdminCall::ChangeGroup(group, GroupChange::AlterConfigs(configs));
-        self.start(now, AdminTask::PrepareShareGroups, call);
-    }
-
     fn start(&mut self, now: Time, task: AdminTask, call: AdminCall) {
         let id = match call.clone() {
             AdminCall::Request(request) => self.admin.request(now, request),
@@ -146,6 +139,29 @@ impl AdminWorkload {
             self.start(now, *task, request.clone());
         }
         !due.is_empty()
+    }
+
+    /// Creates the dead-letter topic and configures the groups. The topics of the schedule wait for this. Metadata is
+    /// applied in order, so every broker that leads one of their partitions then knows the configurations.
+    pub fn prepare_share_groups(&mut self, now: Time, schedule: &SimSchedule) {
+        if schedule.has_dead_letters() {
+            let replicas = (schedule.brokers - schedule.late).min(MAX_REPLICAS);
+            let request = AdminRequest::CreateTopic {
+                name: DEAD_LETTER_TOPIC.to_owned(),
+                partitions: DEAD_LETTER_PARTITIONS,
+                replication_factor: i16::try_from(replicas).unwrap_or(1),
+                configs: vec![(
+                    "errors.deadletterqueue.group.enable".to_owned(),
+                    "true".to_owned(),
+                )],
+            };
+            self.submit(now, AdminTask::PrepareShareGroups, request);
+        }
+        for (number, group) in schedule.share_groups.iter().enumerate() {
+            let change = GroupChange::AlterConfigs(group.configs());
+            let call = AdminCall::ChangeGroup(share_group_id(number), change);
+            self.start(now, AdminTask::PrepareShareGroups, call);
+        }
     }
 }
 

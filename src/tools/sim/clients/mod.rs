@@ -15,6 +15,8 @@ use std::collections::BTreeMap;
 use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_base::wall_clock::WallTime;
 use klar_client::{BrokerAddress, ClientConfig, ClientMachine, LinkId};
+use rand::Rng as _;
+use rand::rngs::SmallRng;
 
 use self::admin_workload::AdminWorkload;
 use self::consumer::SimConsumer;
@@ -24,6 +26,9 @@ use self::share_consumer::SimShareConsumer;
 use self::txn_producer::SimTxnProducer;
 use crate::history::ClientHistory;
 use crate::report::SimCounters;
+use crate::rng::stream;
+use crate::schedule::SimSchedule;
+use crate::world::START;
 
 /// A broker's port is this plus its id.
 const FIRST_PORT: i32 = 9091;
@@ -54,6 +59,59 @@ pub(crate) struct WorkloadContext<'a> {
     pub wall_time: WallTime,
     pub history: &'a mut ClientHistory,
     pub counters: &'a mut SimCounters,
+}
+
+impl SimWorkload {
+    /// The schedule's clients are numbered producers first, then consumers, group members, transactional producers and
+    /// share consumers.
+    pub fn new(
+        schedule: &SimSchedule,
+        number: usize,
+        name: u32,
+        rng: &mut SmallRng,
+        history: &mut ClientHistory,
+    ) -> SimWorkload {
+        let (brokers, until) = (schedule.brokers, START.plus_ms(schedule.length_ms));
+        if let Some(plan) = schedule.writers.get(number) {
+            let rng = stream(rng.random(), u64::from(name));
+            let mut producer = SimProducer::new(plan, name, brokers, rng, until);
+            producer.quiet_periods.clone_from(&schedule.quiet_periods);
+            return SimWorkload::Producer(Box::new(producer));
+        }
+
+        let number = number - schedule.writers.len();
+        if let Some(plan) = schedule.readers.get(number) {
+            return SimWorkload::Consumer(Box::new(SimConsumer::new(plan, name, brokers, false)));
+        }
+
+        let number = number - schedule.readers.len();
+        let members = schedule.members.len();
+        if number < members {
+            return SimWorkload::Member(Box::new(SimGroupMember::new(schedule, number, name)));
+        }
+        let Some(plan) = schedule.transactors.get(number - members) else {
+            let number = number - members - schedule.transactors.len();
+            let consumer = SimShareConsumer::new(schedule, number, name, until);
+            return SimWorkload::ShareConsumer(Box::new(consumer));
+        };
+        let transactions = &mut history.transactions;
+        transactions.fence(plan.id, name);
+        transactions.groups.extend(plan.transforms);
+        transactions.source = schedule.topics.first().map(|topic| topic.name.clone());
+        SimWorkload::TxnProducer(Box::new(SimTxnProducer::new(schedule, plan, name, until)))
+    }
+
+    /// Stops consuming before the final read. A record acknowledged only by its leader may become readable after
+    /// the offset that the final consumer takes for the end.
+    pub fn stop_consuming(&mut self) {
+        match self {
+            SimWorkload::Consumer(reader) => reader.drop_all(),
+            SimWorkload::Member(member) => member.retire(),
+            SimWorkload::ShareConsumer(member) => member.retire(),
+            // They have nothing left to read.
+            SimWorkload::TxnProducer(_) | SimWorkload::Producer(_) | SimWorkload::Admin(_) => {}
+        }
+    }
 }
 
 impl SimClient {
@@ -99,6 +157,14 @@ impl SimClient {
             SimWorkload::Admin(admin) => admin.due(),
         };
         due.into_iter().chain(self.machine().next_wakeup()).min()
+    }
+
+    /// Records that the client, if it is a share consumer, may have missed a response.
+    pub fn note_interruption(&self, now: Time, history: &mut ClientHistory) {
+        if let SimWorkload::ShareConsumer(consumer) = &self.role {
+            let interruption = (consumer.group(), now);
+            history.shares.interruptions.push(interruption);
+        }
     }
 }
 

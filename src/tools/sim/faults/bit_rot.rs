@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use klar_base::ids::{BrokerId, Offset};
-use klar_model::{Durability, SnapshotFocus};
+use klar_base::ids::{BrokerId, Offset, Time};
+use klar_model::Durability;
 use klar_protocol::records::batches;
 use klar_storage::{Disk as _, MemoryDisk, recovery_points};
 use rand::Rng as _;
@@ -19,6 +19,7 @@ use crate::checkers::invariants::SimPartitionName;
 use crate::plan::cluster::MAX_REPLICAS;
 use crate::schedule::{ScheduledFault, SimFault, SimSchedule};
 use crate::world::SimWorld;
+use crate::world::node::{SimNode, SimNodes};
 
 /// Where the leader epoch lies in a batch: no checksum covers it.
 const EPOCH_BYTES: std::ops::Range<usize> = 12..16;
@@ -52,7 +53,7 @@ pub(crate) fn plan(rng: &mut SmallRng, schedule: &SimSchedule) -> Option<Schedul
 impl SimWorld {
     /// Kills a broker and flips bits on its disk before it restarts.
     pub(crate) fn inject_bit_rot(&mut self, broker: BrokerId, down_ms: i64) {
-        let spare = self.replicated_elsewhere(broker);
+        let spare = replicated_elsewhere(&mut self.nodes, self.queue.now, broker);
         if self.nodes[&broker].broker.is_none() {
             return;
         }
@@ -69,39 +70,10 @@ impl SimWorld {
             if let Some(place) = flip_random_bit(&mut self.rng.disk, &disk, &dir.join(name), end) {
                 self.counters.count("bit flipped");
                 self.trace
-                    .text(self.now, &format!("a bit flips in {place}"));
+                    .text(self.queue.now, &format!("a bit flips in {place}"));
                 self.invariants.corrupted.insert((broker, (topic, index)));
             }
         }
-    }
-
-    /// The partitions that are in sync on another live broker, according to all live brokers. A lagging broker may
-    /// believe in an ISR that has since shrunk to the broker whose disk is about to rot.
-    fn replicated_elsewhere(&mut self, except: BrokerId) -> Vec<SimPartitionName> {
-        let up = |(id, node): (&BrokerId, &crate::world::node::SimNode)| {
-            node.broker.is_some().then_some(*id)
-        };
-        let alive: BTreeSet<BrokerId> = self.nodes.iter().filter_map(up).collect();
-        let mut known: BTreeMap<SimPartitionName, BTreeSet<(i32, Vec<BrokerId>)>> = BTreeMap::new();
-        for broker in self.nodes.values_mut().filter_map(|s| s.broker.as_mut()) {
-            for topic in broker
-                .build_snapshot(self.now, &SnapshotFocus::default())
-                .topics
-                .iter()
-            {
-                for partition in &topic.partitions {
-                    let name = (topic.name.clone(), partition.index);
-                    let view = (partition.partition_epoch, partition.isr.clone());
-                    known.entry(name).or_default().insert(view);
-                }
-            }
-        }
-        let held = |views: &BTreeSet<(i32, Vec<BrokerId>)>| {
-            let mut isr = views.iter().flat_map(|(_, isr)| isr);
-            views.len() == 1 && isr.any(|member| *member != except && alive.contains(member))
-        };
-        known.retain(|_, views| held(views));
-        known.into_keys().collect()
     }
 }
 
@@ -137,4 +109,31 @@ fn flip_random_bit(
         return None;
     }
     Some(format!("{} at offset {offset}", path.display()))
+}
+
+/// The partitions that are in sync on another live broker, according to all live brokers. A lagging broker may
+/// believe in an ISR that has since shrunk to the broker whose disk is about to rot.
+fn replicated_elsewhere(
+    nodes: &mut SimNodes,
+    now: Time,
+    except: BrokerId,
+) -> Vec<SimPartitionName> {
+    let up = |(id, node): (&BrokerId, &SimNode)| node.broker.is_some().then_some(*id);
+    let alive: BTreeSet<BrokerId> = nodes.iter().filter_map(up).collect();
+    let mut known: BTreeMap<SimPartitionName, BTreeSet<(i32, Vec<BrokerId>)>> = BTreeMap::new();
+    for snapshot in nodes.values_mut().filter_map(|node| node.snapshot(now)) {
+        for topic in snapshot.topics.iter() {
+            for partition in &topic.partitions {
+                let name = (topic.name.clone(), partition.index);
+                let view = (partition.partition_epoch, partition.isr.clone());
+                known.entry(name).or_default().insert(view);
+            }
+        }
+    }
+    let held = |views: &BTreeSet<(i32, Vec<BrokerId>)>| {
+        let mut isr = views.iter().flat_map(|(_, isr)| isr);
+        views.len() == 1 && isr.any(|member| *member != except && alive.contains(member))
+    };
+    known.retain(|_, views| held(views));
+    known.into_keys().collect()
 }

@@ -15,8 +15,9 @@ use rand::seq::IndexedRandom as _;
 use crate::plan::profiles::{SimFaultKind, SimProfile};
 use crate::rng::stream;
 use crate::schedule::{ScheduledFault, SimFault, SimSchedule};
+use crate::world::SimWorld;
 use crate::world::node::DATA_DIR;
-use crate::world::{SimEvent, SimWorld};
+use crate::world::queue::SimEvent;
 
 const PURPOSE: u64 = 61;
 /// One in this many runs that may have disk faults gets full disks.
@@ -73,16 +74,6 @@ impl SimFault {
 }
 
 impl SimWorld {
-    /// Puts the disks on volumes if the schedule fills any. Call it before the brokers start.
-    pub(crate) fn add_volumes(&mut self) {
-        let mut faults = self.schedule.faults.iter();
-        if faults.any(|planned| planned.fault.fills_disk()) {
-            for node in self.nodes.values() {
-                node.disk.set_free_bytes(u64::MAX);
-            }
-        }
-    }
-
     /// Injects the [`SimFault::FillDisk`] with this number.
     pub(crate) fn fill_disk(&mut self, number: usize) {
         let SimFault::FillDisk {
@@ -100,7 +91,7 @@ impl SimWorld {
             self.counters.count("reserve used up");
         }
         disk.set_free_bytes(free_bytes);
-        self.schedule_after_ms(for_ms, SimEvent::FaultEnds(number));
+        self.queue.push_in_ms(for_ms, SimEvent::FaultEnds(number));
     }
 }
 

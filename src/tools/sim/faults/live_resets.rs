@@ -1,25 +1,14 @@
 //! Plans and runs live resets, and sends the late commits that klar's own consumer never would (C5).
-//!
-//! After a confirmed reset, every coordinator is asked for a while to commit offset 0 in the name of the earlier members.
-//! It must refuse that for a removed member, and must not write it for any other. `history::groups` checks where the
-//! members read on.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex};
+use klar_base::ids::{BrokerId, Offset};
 use klar_broker::{
     AppliedReset, GuardedPartition, LiveResetError, LiveResetRequest, ResetMethod, ResetOffset,
     SentSinceReset,
 };
-use klar_model::{GroupMember, GroupSnapshot, SnapshotFocus};
-use klar_protocol::messages::offset_commit::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-    OffsetCommitResponse,
-};
-use klar_protocol::request::RequestHeader;
-use klar_protocol::{ApiKey, WireReader, WireWriter, response};
+use klar_model::GroupSnapshot;
 use rand::Rng as _;
 
 use crate::history::SimPartitionId;
@@ -27,16 +16,14 @@ use crate::history::groups::SimGroupId;
 use crate::rng::stream;
 use crate::schedule::{ScheduledFault, SimFault, SimSchedule};
 use crate::world::deliver::connection_facts;
-use crate::world::{SimEvent, SimPhase, SimWorld};
+use crate::world::queue::{EventQueue, SimEvent};
+use crate::world::{SimPhase, SimWorld};
 
 /// The profile whose runs have live resets.
 pub(crate) const PROFILE: &str = "resets";
 const PURPOSE: u64 = 900;
-const COMMIT_VERSION: i16 = 9;
 /// When late commits are sent, counted from a confirmation or from the election of a coordinator.
 const LATE_COMMIT_DELAYS_MS: [i64; 6] = [0, 3, 10, 50, 450, 2_000];
-/// Late commits bypass the network, whose connections have lower ids.
-const FIRST_CONNECTION: u64 = 1 << 40;
 const COORDINATOR_DOWN_MS: i64 = 400;
 const GUARD_INTERVAL_MS: i64 = 200;
 /// Afterwards the coordinator has to end the reset by itself.
@@ -47,17 +34,25 @@ pub(crate) struct SimResets {
     /// A reset's token is its index.
     attempts: Vec<ResetAttempt>,
     last_confirmed: Option<u64>,
-    /// Each with whether it must be refused.
-    late_commits: BTreeMap<ConnectionId, bool>,
 }
 
 #[derive(Clone)]
-struct ResetAttempt {
-    group: SimGroupId,
-    before: Arc<GroupSnapshot>,
+pub(crate) struct ResetAttempt {
+    pub group: SimGroupId,
+    pub before: Arc<GroupSnapshot>,
     targets: BTreeMap<SimPartitionId, Offset>,
-    method: ResetMethod,
-    confirmed: Option<AppliedReset>,
+    pub method: ResetMethod,
+    pub confirmed: Option<AppliedReset>,
+}
+
+impl SimResets {
+    pub fn schedule_late_commits(&self, queue: &mut EventQueue) {
+        if let Some(token) = self.last_confirmed {
+            for ms in LATE_COMMIT_DELAYS_MS {
+                queue.push_in_ms(ms, SimEvent::LateCommits(token));
+            }
+        }
+    }
 }
 
 pub(crate) fn plan(schedule: &mut SimSchedule, mut at_ms: i64, last_ms: i64) {
@@ -88,12 +83,11 @@ pub(crate) fn plan(schedule: &mut SimSchedule, mut at_ms: i64, last_ms: i64) {
 impl SimWorld {
     /// The group as each broker has it that takes itself for the coordinator, including deposed ones.
     fn coordinator_views(&mut self, group: SimGroupId) -> Vec<Arc<GroupSnapshot>> {
-        let (now, name) = (self.now, format!("group-{}", group.0));
+        let (now, name) = (self.queue.now, format!("group-{}", group.0));
         let nodes = self.nodes.values_mut();
         let awake = nodes.filter(|node| node.paused_until.is_none_or(|until| until < now));
         let views = awake.filter_map(|node| {
-            let broker = node.broker.as_mut()?;
-            let groups = broker.build_snapshot(now, &SnapshotFocus::default()).groups;
+            let groups = node.snapshot(now)?.groups;
             groups.iter().find(|view| view.group == name).cloned()
         });
         views.collect()
@@ -154,7 +148,8 @@ impl SimWorld {
             broker.reset_group(now, token, &request)
         });
         if let Some(ms) = kill_after_ms {
-            self.schedule_after_ms(ms, SimEvent::KillCoordinator(coordinator));
+            self.queue
+                .push_in_ms(ms, SimEvent::KillCoordinator(coordinator));
         }
     }
 
@@ -171,7 +166,7 @@ impl SimWorld {
         result: Result<AppliedReset, LiveResetError>,
     ) {
         self.trace
-            .text(self.now, &format!("live reset {token}: {result:?}"));
+            .text(self.queue.now, &format!("live reset {token}: {result:?}"));
         let Ok(applied) = result else {
             return self.counters.count("live reset failed");
         };
@@ -182,8 +177,9 @@ impl SimWorld {
         groups.confirm_reset(attempt.group, token, applied.generation, &attempt.targets);
         attempt.confirmed = Some(applied);
         self.resets.last_confirmed = Some(token);
-        self.schedule_late_commits();
-        self.schedule_after_ms(GUARD_INTERVAL_MS, SimEvent::GuardReset(token));
+        self.resets.schedule_late_commits(&mut self.queue);
+        self.queue
+            .push_in_ms(GUARD_INTERVAL_MS, SimEvent::GuardReset(token));
     }
 
     /// Does what the cluster's job does with the deliveries, from the members' own polls.
@@ -212,115 +208,24 @@ impl SimWorld {
             });
         }
 
-        if self.now < applied.time.plus_ms(GUARDED_MS) {
-            self.schedule_after_ms(GUARD_INTERVAL_MS, SimEvent::GuardReset(token));
-        }
-    }
-
-    pub(crate) fn schedule_late_commits(&mut self) {
-        if let Some(token) = self.resets.last_confirmed {
-            for ms in LATE_COMMIT_DELAYS_MS {
-                self.schedule_after_ms(ms, SimEvent::LateCommits(token));
-            }
+        if self.queue.now < applied.time.plus_ms(GUARDED_MS) {
+            self.queue
+                .push_in_ms(GUARD_INTERVAL_MS, SimEvent::GuardReset(token));
         }
     }
 
     pub(crate) fn send_late_commits(&mut self, token: u64) {
-        let ResetAttempt {
-            group,
-            before,
-            method,
-            confirmed,
-            ..
-        } = self.resets.attempts[token as usize].clone();
-        let applied = confirmed.expect("late commits follow a confirmation");
-        let is_removal = method == ResetMethod::Removal;
-        let mut earlier = self.resets.attempts[..token as usize].iter();
-        let follows_rebalance =
-            earlier.any(|attempt| attempt.group == group && attempt.method != ResetMethod::Removal);
-        // A new coordinator counts the members' timeouts by the wall clock.
-        let is_fence_certain = is_removal && self.schedule.clock_jumps.is_empty();
-
+        let group = self.resets.attempts[token as usize].group;
         for view in self.coordinator_views(group) {
-            // As in Kafka, a member that keeps its epoch may commit the partitions of others.
-            let owner = before.owner(&self.schedule.topics[0].name, PartitionIndex(0));
-            let members = before
-                .members
-                .iter()
-                .filter(|member| is_removal || owner == Some(*member));
-            for member in members.filter(|member| member.epoch > 0) {
-                // A deposed coordinator that is still in an earlier reset acknowledges the commit, and drops it.
-                let is_unaware = view.members.iter().any(|known| known.id == member.id);
-                let must_fail = is_removal && !(is_unaware && follows_rebalance);
-                self.send_late_commit(&view, member, member.epoch, must_fail);
-
-                let timeout_ms = member.session_timeout_ms.max(member.rebalance_timeout_ms);
-                let is_in_time = self.now < applied.time.plus_ms(i64::from(timeout_ms) - 1);
-                let is_still_empty = view.generation == applied.generation - 1;
-                if is_fence_certain && is_in_time && is_still_empty {
-                    self.send_late_commit(&view, member, -1, true);
-                    if view.coordinator != before.coordinator {
-                        self.counters.count("reset fence tried after a failover");
-                    }
-                }
+            let attempts = &self.resets.attempts[..=token as usize];
+            let (now, checker) = (self.queue.now, &mut self.late_commits);
+            let commits = checker.prepare(now, attempts, &view, &self.schedule, &mut self.counters);
+            for (id, frame) in commits {
+                self.drive(view.coordinator, |broker, now| {
+                    broker.on_connected(now, id, connection_facts(view.coordinator, id));
+                    broker.on_frame(now, id, frame);
+                });
             }
         }
-    }
-
-    fn send_late_commit(
-        &mut self,
-        group: &GroupSnapshot,
-        member: &GroupMember,
-        epoch: i32,
-        must_fail: bool,
-    ) {
-        let header = RequestHeader {
-            api_key: ApiKey::OffsetCommit,
-            api_version: COMMIT_VERSION,
-            correlation_id: 0,
-            client_id: Some(member.client_id.clone()),
-        };
-        let request = OffsetCommitRequest {
-            group_id: group.group.clone(),
-            member_id: member.id.clone(),
-            generation_id_or_member_epoch: epoch,
-            topics: vec![OffsetCommitRequestTopic {
-                name: self.schedule.topics[0].name.clone(),
-                partitions: vec![OffsetCommitRequestPartition::default()],
-                ..OffsetCommitRequestTopic::default()
-            }],
-            ..OffsetCommitRequest::default()
-        };
-        let mut writer = WireWriter::new();
-        let encoded = header.encode(&mut writer);
-        let encoded = encoded.and(request.encode(&mut writer, COMMIT_VERSION));
-        encoded.expect("the simulator's names are short");
-
-        let id = ConnectionId(FIRST_CONNECTION + self.resets.late_commits.len() as u64);
-        self.resets.late_commits.insert(id, must_fail);
-        self.drive(group.coordinator, |broker, now| {
-            broker.on_connected(now, id, connection_facts(group.coordinator, id));
-            broker.on_frame(now, id, writer.finish_value());
-        });
-    }
-
-    /// Checks a response, if it is that of a late commit.
-    pub(crate) fn check_late_commit(&mut self, from: BrokerId, to: ConnectionId, frame: &Bytes) {
-        let Some(&must_fail) = self.resets.late_commits.get(&to) else {
-            return;
-        };
-
-        let mut reader = WireReader::new(frame.clone());
-        let response = response::decode_header(&mut reader, ApiKey::OffsetCommit, COMMIT_VERSION)
-            .and_then(|_| OffsetCommitResponse::decode(&mut reader, COMMIT_VERSION));
-        if response.expect("a broker encoded it").topics[0].partitions[0].error_code != 0 {
-            self.counters.count("late commits refused");
-        } else if !must_fail {
-            self.counters.count("late commits acknowledged");
-        } else if !self.history.groups.unclean {
-            let what = format!("C5: broker {from} accepted a commit of a removed member");
-            self.report_violation("C5", what);
-        }
-        self.schedule_after_ms(0, SimEvent::CloseLateCommit(from, to));
     }
 }

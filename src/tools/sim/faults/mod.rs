@@ -17,11 +17,12 @@ use rand::Rng as _;
 use self::full_disk::is_justified_stop;
 use crate::clients::producer::SimProducer;
 use crate::clients::share_consumer::MIN_FINAL_POLL_RECORDS;
-use crate::clients::{SimClient, SimWorkload};
+use crate::clients::{SimClient, SimWorkload, WorkloadContext};
 use crate::schedule::{SimFault, SimProducerPlan, SimSchedule};
-use crate::world::connections::BrokerMessage;
+use crate::world::connections::{BrokerMessage, CallerMessage};
 use crate::world::node::disk_fault;
-use crate::world::{SimEvent, SimPhase, SimWorld, SyncWork, panic_message};
+use crate::world::queue::{SimEvent, SyncWork};
+use crate::world::{SimPhase, SimWorld, panic_message};
 
 /// A broker that could not start on a failing disk tries again after this, milliseconds.
 const START_AGAIN_MS: i64 = 300;
@@ -35,7 +36,7 @@ pub(crate) const FINAL_REQUEST_TIMEOUT_MS: i64 = 2_000;
 impl SimWorld {
     /// Starts a broker on what its disk holds.
     pub(crate) fn start(&mut self, id: BrokerId) {
-        let (seed, now) = (self.rng.brokers.random(), self.now);
+        let (seed, now) = (self.rng.brokers.random(), self.queue.now);
         let Some(node) = self.nodes.get_mut(&id) else {
             return;
         };
@@ -50,6 +51,7 @@ impl SimWorld {
             .event(now, &[8, id.0 as u64, u64::from(incarnation)], None, || {
                 format!("broker {id} starts for the {incarnation}. time: {opened:?}")
             });
+        let restart = SimEvent::Restart(id, incarnation);
         match opened {
             Ok(Ok(())) => {
                 self.counters.count("starts");
@@ -67,7 +69,7 @@ impl SimWorld {
                 self.counters.count("start refused by a bad disk");
                 let line = format!("broker {id} does not start: {error}");
                 self.trace.text(now, &line);
-                self.schedule_after_ms(START_AGAIN_MS, SimEvent::Restart(id, incarnation));
+                self.queue.push_in_ms(START_AGAIN_MS, restart);
             }
             Ok(Err(error)) => {
                 self.report_violation("no start", format!("broker {id} does not start: {error}"));
@@ -77,8 +79,7 @@ impl SimWorld {
                 if is_justified_stop(&what) {
                     self.counters.count("stopped itself");
                     self.trace.text(now, &format!("broker {id}: {what}"));
-                    return self
-                        .schedule_after_ms(START_AGAIN_MS, SimEvent::Restart(id, incarnation));
+                    return self.queue.push_in_ms(START_AGAIN_MS, restart);
                 }
                 let what = format!("broker {id} panicked at its start: {what}");
                 self.report_violation("panic", what);
@@ -108,32 +109,32 @@ impl SimWorld {
 
     /// `killed` is the broker, if it can still report its last deliveries.
     pub(crate) fn on_broker_down(&mut self, id: BrokerId, down_ms: i64, killed: Option<Broker>) {
+        let now = self.queue.now;
         self.rests.on_broker_down();
         if let Some(checker) = &mut self.deliveries {
-            checker.on_broker_down(id, killed, self.now);
+            checker.on_broker_down(id, killed, now);
         }
         self.trace
-            .text(self.now, &format!("broker {id} is gone for {down_ms} ms"));
+            .text(now, &format!("broker {id} is gone for {down_ms} ms"));
         let Some(node) = self.nodes.get_mut(&id) else {
             return;
         };
         node.wake = None;
         node.paused_until = None;
         let incarnation = node.incarnation;
-        self.drop_connections_of(id);
-        self.schedule_after_ms(down_ms, SimEvent::Restart(id, incarnation));
+        self.net.drop_connections_of(&mut self.queue, id);
+        self.queue
+            .push_in_ms(down_ms, SimEvent::Restart(id, incarnation));
     }
 
     /// Injects a fault from the schedule.
     pub(crate) fn inject_fault(&mut self, number: usize) {
-        if self.phase != SimPhase::Faults {
-            return;
-        }
-        self.wake_for_fault();
+        let (now, counters) = (self.queue.now, &mut self.counters);
+        self.rests.wake_for_fault(now, &self.schedule, counters);
         let fault = self.schedule.faults[number].fault.clone();
         self.counters.count(&format!("fault: {}", fault.kind()));
         let line = || format!("fault {number}: {fault:?}");
-        self.trace.event(self.now, &[9, number as u64], None, line);
+        self.trace.event(now, &[9, number as u64], None, line);
         match fault {
             SimFault::Kill { broker, down_ms } => self.kill(broker, down_ms),
             SimFault::KillInDisk {
@@ -157,9 +158,9 @@ impl SimWorld {
                 for_ms,
             } => {
                 self.net.links.change(from, to, |w| *w = wire);
-                self.schedule_after_ms(for_ms, SimEvent::FaultEnds(number));
+                self.queue.push_in_ms(for_ms, SimEvent::FaultEnds(number));
             }
-            SimFault::Reset { broker } => self.reset_connections_to(broker),
+            SimFault::Reset { broker } => self.net.reset_connections_to(&mut self.queue, broker),
             SimFault::Disk {
                 broker,
                 verb,
@@ -172,7 +173,7 @@ impl SimWorld {
                 if let Some(node) = self.nodes.get_mut(&broker) {
                     node.add_disk_fault(number, fault);
                 }
-                self.schedule_after_ms(for_ms, SimEvent::FaultEnds(number));
+                self.queue.push_in_ms(for_ms, SimEvent::FaultEnds(number));
             }
             SimFault::FillDisk { .. } => self.fill_disk(number),
             SimFault::SlowSync {
@@ -183,7 +184,7 @@ impl SimWorld {
                 if let Some(node) = self.nodes.get_mut(&broker) {
                     node.slow_sync_us = by_us;
                 }
-                self.schedule_after_ms(for_ms, SimEvent::FaultEnds(number));
+                self.queue.push_in_ms(for_ms, SimEvent::FaultEnds(number));
             }
             SimFault::Client { number } => self.replace_client(number),
             SimFault::Member { member, leaves } => self.end_member(member, leaves),
@@ -207,7 +208,7 @@ impl SimWorld {
     }
 
     fn pause(&mut self, broker: BrokerId, for_ms: i64) {
-        let until = self.now.plus_ms(for_ms);
+        let until = self.queue.now.plus_ms(for_ms);
         if let Some(node) = self.nodes.get_mut(&broker) {
             // A shorter pause would let later events overtake those that wait for the longer one to end.
             node.paused_until = node.paused_until.max(Some(until));
@@ -217,13 +218,14 @@ impl SimWorld {
     /// Ends a temporary fault.
     pub(crate) fn end_fault(&mut self, number: usize) {
         let line = || format!("fault {number} is over");
-        self.trace.event(self.now, &[10, number as u64], None, line);
+        self.trace
+            .event(self.queue.now, &[10, number as u64], None, line);
         match self.schedule.faults[number].fault.clone() {
             SimFault::Wire { from, to, .. } => {
                 self.net
                     .links
                     .change(from, to, |wire| *wire = Default::default());
-                self.on_links_repaired();
+                self.net.on_links_repaired(&mut self.queue);
             }
             SimFault::Disk { broker, .. } => {
                 if let Some(node) = self.nodes.get_mut(&broker) {
@@ -246,9 +248,9 @@ impl SimWorld {
             SimEvent::Sync(of, ..) | SimEvent::Clean(of, _) => *of == id,
             _ => false,
         };
-        while let Some(next) = self.queue.iter().find(|(_, what)| of_broker(what)) {
+        while let Some(next) = self.queue.events.iter().find(|(_, what)| of_broker(what)) {
             let at = *next.0;
-            match self.queue.remove(&at) {
+            match self.queue.events.remove(&at) {
                 Some(SimEvent::Sync(_, incarnation, work)) => self.sync(id, incarnation, work),
                 Some(SimEvent::Clean(_, incarnation)) => self.clean(id, incarnation),
                 _ => {}
@@ -268,7 +270,7 @@ impl SimWorld {
         if self.schedule.durability != Durability::Batch {
             self.invariants.reset_high_watermarks();
         }
-        self.drop_all_in_flight();
+        self.net.drop_all_in_flight(&mut self.queue);
         for id in self.nodes.keys().copied().collect::<Vec<_>>() {
             let seed: u64 = self.rng.disk.random();
             if let Some(node) = self.nodes.get_mut(&id) {
@@ -283,15 +285,6 @@ impl SimWorld {
         }
     }
 
-    fn reset_connections_to(&mut self, broker: BrokerId) {
-        let open = self.net.open.iter();
-        let of_broker = open.filter(|(_, c)| c.to == broker && c.broker_open);
-        let ids: Vec<ConnectionId> = of_broker.map(|(id, _)| *id).collect();
-        for id in ids {
-            self.reset(id);
-        }
-    }
-
     /// Kills a client and starts a replacement.
     pub(crate) fn replace_client(&mut self, number: u32) {
         let number = number as usize;
@@ -299,13 +292,13 @@ impl SimWorld {
             return;
         }
         self.counters.count("client replaced");
-        self.note_interruption(number + 1);
+        self.clients[number + 1].note_interruption(self.queue.now, &mut self.history);
         let role = self.new_client(number);
         let client = &mut self.clients[number + 1];
         let links = std::mem::take(&mut client.links);
         *client = SimClient::new(role);
         for id in links.into_values() {
-            self.hang_up(id);
+            self.net.hang_up(&mut self.queue, id);
         }
         self.run_client(number + 1);
     }
@@ -318,7 +311,7 @@ impl SimWorld {
             self.counters.count("member died");
             return self.replace_client(u32::try_from(number).unwrap_or(0));
         }
-        let now = self.now;
+        let now = self.queue.now;
         if let Some(SimWorkload::Member(member)) =
             self.clients.get_mut(number + 1).map(|c| &mut c.role)
         {
@@ -330,6 +323,7 @@ impl SimWorld {
 
     /// Runs one step of a sync: syncs the next file, or reports completion to the broker.
     pub(crate) fn sync(&mut self, id: BrokerId, incarnation: u32, mut work: SyncWork) {
+        let now = self.queue.now;
         let Some(node) = self.nodes.get_mut(&id) else {
             return;
         };
@@ -338,7 +332,7 @@ impl SimWorld {
         }
         let Some(path) = work.files.pop_front() else {
             let token = work.token;
-            self.trace.event(self.now, &[11, token], None, || {
+            self.trace.event(now, &[11, token], None, || {
                 format!("broker {id}: sync {token} is over")
             });
             let result = work.failed.map_or(Ok(()), Err);
@@ -362,7 +356,7 @@ impl SimWorld {
             self.kill_in_disk_operation(id);
             return;
         }
-        self.trace.event(self.now, &[12, work.token], None, || {
+        self.trace.event(now, &[12, work.token], None, || {
             format!("broker {id} syncs {}: {:?}", path.display(), work.failed)
         });
         self.queue_sync(id, work);
@@ -370,19 +364,21 @@ impl SimWorld {
 
     /// Repairs all faults and starts a probe producer that writes to every partition.
     pub(crate) fn heal(&mut self) {
+        let now = self.queue.now;
         self.trace
-            .event(self.now, &[13], None, || "everything is healed".to_owned());
+            .event(now, &[13], None, || "everything is healed".to_owned());
         self.phase = SimPhase::Settling;
         let usual = SimSchedule::new(0, "");
-        (self.schedule.latency_us, self.schedule.sync_us) = (usual.latency_us, usual.sync_us);
+        (self.net.latency_us, self.schedule.sync_us) = (usual.latency_us, usual.sync_us);
+        self.net.late_ends_percent = 0;
         self.net.links.heal();
-        self.on_links_repaired();
+        self.net.on_links_repaired(&mut self.queue);
         for id in self.nodes.keys().copied().collect::<Vec<_>>() {
             let Some(node) = self.nodes.get_mut(&id) else {
                 continue;
             };
             node.heal();
-            if node.must_restart(self.now) {
+            if node.must_restart(now) {
                 // By design, a log whose sync or opening failed accepts no writes until it is reopened.
                 self.kill(id, 0);
             }
@@ -416,14 +412,14 @@ impl SimWorld {
         self.probe = self.last_client_id;
         let (name, brokers) = (self.last_client_id, self.schedule.brokers);
         let rng = crate::rng::stream(self.schedule.seed, u64::from(name));
-        let probe = SimProducer::new(&plan, name, brokers, rng, self.now);
+        let probe = SimProducer::new(&plan, name, brokers, rng, now);
         let mut role = SimWorkload::Producer(Box::new(probe));
-        self.add_topics_to(&mut role);
+        self.topics.add_to(now, &self.schedule, &mut role);
         self.clients.push(SimClient::new(role));
         let probe = self.clients.len() - 1;
-        let mut context = crate::clients::WorkloadContext {
-            now: self.now,
-            wall_time: self.wall_clock.offset_at(self.now).wall_time(self.now),
+        let mut context = WorkloadContext {
+            now,
+            wall_time: self.wall_clock.offset_at(now).wall_time(now),
             history: &mut self.history,
             counters: &mut self.counters,
         };
@@ -433,14 +429,16 @@ impl SimWorld {
         self.run_client(probe);
         let slowest = self.schedule.writers.iter().map(|w| w.delivery_timeout_ms);
         let slowest = slowest.max().unwrap_or(0).max(PROBE_MS);
-        self.schedule_after_ms(slowest + SETTLE_MS, SimEvent::Deadline);
+        self.queue
+            .push_in_ms(slowest + SETTLE_MS, SimEvent::Deadline);
     }
 
     /// Fails a peer connection that was not established in time.
     pub(crate) fn connect_timed_out(&mut self, id: ConnectionId) {
-        if !self.is_accepted(id) {
+        if !self.net.is_accepted(id) {
             self.deliver_to_caller(id, BrokerMessage::Closed("no connection in time"));
-            self.send_to_broker(id, crate::world::connections::CallerMessage::Close);
+            self.net
+                .send_to_broker(&mut self.queue, id, CallerMessage::Close);
         }
     }
 }

@@ -1,15 +1,21 @@
 //! Lets simulated brokers rest as a live cluster's do, plans the quiet periods for that, and checks that a rest alone never
 //! causes a failover (R1).
 
-use klar_base::ids::{BrokerId, Time};
+use klar_base::ids::Time;
 use klar_broker::{MAX_REST_MS, RestAgreement};
 use klar_model::EventKind;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
 
+use crate::checkers::invariants::InvariantFailure;
+use crate::report::SimCounters;
 use crate::rng::{between, stream};
 use crate::schedule::{SimQuietPeriod, SimSchedule};
-use crate::world::{START, SimEvent, SimWorld};
+use crate::trace::SimTrace;
+use crate::world::START;
+use crate::world::connections::SimNetwork;
+use crate::world::node::SimNodes;
+use crate::world::queue::{EventQueue, SimEvent};
 
 pub(crate) const PROFILE: &str = "rests";
 const PLAN_PURPOSE: u64 = 70;
@@ -72,67 +78,69 @@ impl SimRests {
         }
     }
 
-    /// Whether this event is a failover for which only a rest can be to blame.
-    pub fn is_needless_failover(&self, kind: &EventKind) -> bool {
-        self.has_rested
-            && matches!(
-                kind,
-                EventKind::BrokerUnheard { .. } | EventKind::ControllerChanged { .. }
-            )
+    /// Checks that this event is no failover for which only a rest can be to blame.
+    pub fn check_event(&self, kind: &EventKind) -> Option<InvariantFailure> {
+        let is_failover = matches!(
+            kind,
+            EventKind::BrokerUnheard { .. } | EventKind::ControllerChanged { .. }
+        );
+        let what = || format!("after a rest and without a fault: {}", kind.sentence());
+        (self.has_rested && is_failover).then(|| ("R1", what()))
     }
 
     pub fn on_broker_down(&mut self) {
         self.has_rested = false;
     }
-}
 
-impl SimWorld {
     /// Call it before a fault strikes.
-    pub(crate) fn wake_for_fault(&mut self) {
-        self.rests.has_rested = false;
-        if self.rests.agreement.rest_end().is_some() {
-            self.counters.count("fault during a rest");
+    pub fn wake_for_fault(
+        &mut self,
+        now: Time,
+        schedule: &SimSchedule,
+        counters: &mut SimCounters,
+    ) {
+        self.has_rested = false;
+        if self.agreement.rest_end().is_some() {
+            counters.count("fault during a rest");
         }
 
-        let mut periods = self.schedule.quiet_periods.iter();
-        if !periods.any(|period| period.has_unannounced_faults && period.contains(self.now)) {
-            self.rests.agreement.wake(self.now);
+        let mut periods = schedule.quiet_periods.iter();
+        if !periods.any(|period| period.has_unannounced_faults && period.contains(now)) {
+            self.agreement.wake(now);
         }
     }
 
     /// Does what the cluster and the brokers' threads do about rests. Call it after every event.
-    pub(crate) fn announce_rests(&mut self) {
+    pub fn announce(
+        &mut self,
+        nodes: &SimNodes,
+        net: &SimNetwork,
+        queue: &mut EventQueue,
+        trace: &mut SimTrace,
+        counters: &mut SimCounters,
+    ) {
+        let now = queue.now;
         // A broker that is down or paused does not report, which must be enough to end the rests.
-        let started = self.nodes.values().filter(|node| node.incarnation > 0);
-        let has_good_links = self.net.links.faulty().next().is_none();
-        let rests = &mut self.rests;
-        rests
-            .agreement
-            .set_required_brokers(self.now, has_good_links.then(|| started.count()));
+        let started = nodes.values().filter(|node| node.incarnation > 0);
+        let has_good_links = net.links.faulty().next().is_none();
+        self.agreement
+            .set_required_brokers(now, has_good_links.then(|| started.count()));
 
-        let end = rests.agreement.rest_end();
-        if std::mem::replace(&mut rests.announced_end, end) == end {
+        let end = self.agreement.rest_end();
+        if std::mem::replace(&mut self.announced_end, end) == end {
             return;
         }
         if end.is_some() {
-            self.counters.count("rest begun");
-            rests.has_rested = self
-                .nodes
-                .values()
-                .all(|node| node.is_undisturbed(self.now));
+            counters.count("rest begun");
+            self.has_rested = nodes.values().all(|node| node.is_undisturbed(now));
+            trace.text(now, "a rest begins");
+        } else {
+            trace.text(now, "the rest ends");
         }
-        self.trace.text(
-            self.now,
-            if end.is_some() {
-                "a rest begins"
-            } else {
-                "the rest ends"
-            },
-        );
 
-        for id in self.nodes.keys().copied().collect::<Vec<BrokerId>>() {
-            let delay_us = between(&mut self.rests.delays, NOTICE_DELAY_US);
-            self.schedule_at(self.now.plus_us(delay_us), SimEvent::RestChanged(id));
+        for id in nodes.keys().copied() {
+            let delay_us = between(&mut self.delays, NOTICE_DELAY_US);
+            queue.push_at(now.plus_us(delay_us), SimEvent::RestChanged(id));
         }
     }
 }

@@ -9,10 +9,11 @@ use klar_storage::MemoryDisk;
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 
-use crate::checkers::invariants::read_file;
+use crate::checkers::invariants::{InvariantFailure, read_file};
 use crate::rng::stream;
 use crate::schedule::{SimClockJump, SimSchedule};
 use crate::world::START;
+use crate::world::node::{SimNode, SimNodes};
 
 const PURPOSE: u64 = 40;
 const MAX_JUMPS: u32 = 4;
@@ -92,8 +93,13 @@ impl SimWallClock {
         })
     }
 
+    pub fn check_timestamps(&self, nodes: &SimNodes, now: Time) -> Option<InvariantFailure> {
+        let foreign = |node: &SimNode| self.find_foreign_timestamp(now, &node.disk);
+        nodes.values().find_map(foreign).map(|what| ("D7", what))
+    }
+
     /// Describes a batch on a disk whose timestamp the wall clock has never shown.
-    pub fn find_foreign_timestamp(&self, now: Time, disk: &MemoryDisk) -> Option<String> {
+    fn find_foreign_timestamp(&self, now: Time, disk: &MemoryDisk) -> Option<String> {
         let segments = disk.paths().into_iter();
         let mut segments = segments.filter(|path| path.extension().is_some_and(|e| e == "log"));
         segments.find_map(|path| {

@@ -12,6 +12,7 @@ pub(crate) mod transactions;
 use std::collections::BTreeSet;
 
 use klar_base::ids::{Offset, PartitionIndex};
+use klar_model::Durability;
 
 use self::compaction::CompactionHistory;
 use self::groups::GroupHistory;
@@ -118,5 +119,30 @@ impl ClientHistory {
             Some((topic, partition)) => format!("{topic}-{partition}"),
             None => format!("place {}", place.0),
         }
+    }
+
+    /// Records that a follower of a compacted partition truncated records, which a power loss may have taken from its
+    /// leader. Its cleaner may have removed earlier values of their keys, so the replicas differ and no guarantee
+    /// holds.
+    pub(crate) fn on_truncated(
+        &mut self,
+        durability: Durability,
+        partition: &(String, PartitionIndex),
+    ) {
+        let lost_power = self.era > 0 && durability != Durability::Batch;
+        let mut places = (0..).map(SimPartitionId).zip(&self.partitions);
+        if let Some((place, _)) = places.find(|(_, name)| *name == partition)
+            && lost_power
+            && self.compaction.partitions.contains(&place)
+        {
+            self.unclean.insert(place);
+        }
+    }
+
+    /// The partition of a producer's first record that was not acknowledged.
+    pub(crate) fn first_unacknowledged(&self, producer: u32) -> Option<SimPartitionId> {
+        let mut own = self.sent.iter().filter(|sent| sent.producer == producer);
+        let sent = own.find(|sent| !matches!(sent.outcome, Some((_, _, SendOutcome::Acked(_)))))?;
+        Some(sent.partition)
     }
 }

@@ -18,11 +18,7 @@ use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 
 use self::profiles::{SimFaultKind, SimProfile};
-use crate::faults::bit_rot;
-use crate::faults::full_disk;
-use crate::faults::live_resets;
-use crate::faults::rests;
-use crate::faults::wall_clock;
+use crate::faults::{bit_rot, full_disk, live_resets, rests, wall_clock};
 use crate::rng::stream;
 use crate::schedule::{
     ScheduledFault, SimConsumerPlan, SimDiskError, SimDiskOperation, SimFault, SimProducerPlan,

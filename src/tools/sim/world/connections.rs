@@ -11,14 +11,22 @@ use klar_base::links::{DeliveryOutcome, LinkEndpoint, LinkTable};
 use klar_broker::effect::PeerChannel;
 use klar_client::LinkId;
 use klar_protocol::ApiKey;
+use rand::Rng as _;
+use rand::rngs::SmallRng;
 
-use crate::rng::between;
-use crate::world::{SimEvent, SimPhase, SimWorld};
+use crate::report::SimCounters;
+use crate::rng::{between, stream};
+use crate::schedule::SimSchedule;
+use crate::world::queue::{EventQueue, SimEvent};
 
 /// How long a broker waits for a connection to another one, milliseconds.
 const CONNECT_TIMEOUT_MS: i64 = 1_000;
 /// The range of the delay of a duplicated request, in microseconds.
 const LATE_US: (u64, u64) = (20_000, 1_500_000);
+const PURPOSE: u64 = 2;
+/// The directions of a connection, as indexes into its arrays.
+const TO_BROKER: usize = 0;
+const TO_CALLER: usize = 1;
 
 /// Who opened a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,18 +66,20 @@ pub(crate) struct SimConnection {
     accepted: bool,
     /// Whether a message was lost, after which nothing more arrives.
     stalled: bool,
-    last_forward_arrival: Time,
-    last_return_arrival: Time,
-    held_forward: VecDeque<CallerMessage>,
-    held_back: VecDeque<BrokerMessage>,
+    last_arrivals: [Time; 2],
+    held: [Vec<SimEvent>; 2],
 }
 
 /// All connections and the links that they run over.
-#[derive(Default)]
 pub(crate) struct SimNetwork {
     pub links: LinkTable,
     pub open: BTreeMap<ConnectionId, SimConnection>,
     pub lanes: BTreeMap<(BrokerId, BrokerId, PeerChannel), ConnectionId>,
+    pub latency_us: (u64, u64),
+    /// The share of requests that [`SimNetwork::repeat_late`] duplicates.
+    pub late_ends_percent: u32,
+    pub counters: SimCounters,
+    rng: SmallRng,
     last_connection_id: u64,
 }
 
@@ -83,11 +93,29 @@ impl SimConnection {
     }
 }
 
-impl SimWorld {
+impl SimNetwork {
+    pub fn new(schedule: &SimSchedule) -> SimNetwork {
+        SimNetwork {
+            links: LinkTable::default(),
+            open: BTreeMap::new(),
+            lanes: BTreeMap::new(),
+            latency_us: schedule.latency_us,
+            late_ends_percent: schedule.late_ends,
+            counters: SimCounters::default(),
+            rng: stream(schedule.seed, PURPOSE),
+            last_connection_id: 0,
+        }
+    }
+
     /// Starts opening a connection. The result is delivered to the caller later.
-    pub(crate) fn connect(&mut self, caller: ConnectionOwner, to: BrokerId) -> ConnectionId {
-        self.net.last_connection_id += 1;
-        let id = ConnectionId(self.net.last_connection_id);
+    pub fn connect(
+        &mut self,
+        queue: &mut EventQueue,
+        caller: ConnectionOwner,
+        to: BrokerId,
+    ) -> ConnectionId {
+        self.last_connection_id += 1;
+        let id = ConnectionId(self.last_connection_id);
         let connection = SimConnection {
             caller,
             to,
@@ -98,41 +126,40 @@ impl SimWorld {
             outbox: Vec::new(),
             accepted: false,
             stalled: false,
-            last_forward_arrival: self.now,
-            last_return_arrival: self.now,
-            held_forward: VecDeque::new(),
-            held_back: VecDeque::new(),
+            last_arrivals: [queue.now; 2],
+            held: Default::default(),
         };
-        self.net.open.insert(id, connection);
-        self.send_to_broker(id, CallerMessage::Open);
+        self.open.insert(id, connection);
+        self.send_to_broker(queue, id, CallerMessage::Open);
         if matches!(caller, ConnectionOwner::Peer { .. }) {
-            self.schedule_after_ms(CONNECT_TIMEOUT_MS, SimEvent::ConnectTimeout(id));
+            queue.push_in_ms(CONNECT_TIMEOUT_MS, SimEvent::ConnectTimeout(id));
         }
         id
     }
 
     /// Sends a request of a broker to another one over the lane's connection.
-    pub(crate) fn send_to_peer(
+    pub fn send_to_peer(
         &mut self,
+        queue: &mut EventQueue,
         from: BrokerId,
         to: BrokerId,
         lane: PeerChannel,
         frame: Bytes,
     ) {
         let key = (from, to, lane);
-        let id = match self.net.lanes.get(&key) {
+        let id = match self.lanes.get(&key) {
             Some(id) => *id,
             None => {
-                let id = self.connect(ConnectionOwner::Peer { broker: from, lane }, to);
-                self.net.lanes.insert(key, id);
+                let id = self.connect(queue, ConnectionOwner::Peer { broker: from, lane }, to);
+                self.lanes.insert(key, id);
                 id
             }
         };
-        let Some(connection) = self.net.open.get_mut(&id) else {
+        let Some(connection) = self.open.get_mut(&id) else {
             return;
         };
         if connection.accepted {
-            self.send_to_broker(id, CallerMessage::Request(frame));
+            self.send_to_broker(queue, id, CallerMessage::Request(frame));
         } else {
             connection.outbox.push(frame);
         }
@@ -140,239 +167,200 @@ impl SimWorld {
 
     /// Duplicates some requests that end a transaction and delivers them late, like an attempt that its sender timed
     /// out (T4). A faulty link cannot cause this, because it delays the retry as much as the first attempt.
-    pub(crate) fn repeat_late(&mut self, id: ConnectionId, frame: &Bytes) {
+    pub fn repeat_late(&mut self, queue: &mut EventQueue, id: ConnectionId, frame: &Bytes) {
         let key = frame.first_chunk().map(|key| i16::from_be_bytes(*key));
         let api = key.and_then(ApiKey::from_code);
         let ends = matches!(api, Some(ApiKey::EndTxn | ApiKey::WriteTxnMarkers));
-        let percent = u64::from(self.schedule.late_ends);
-        if !ends || percent == 0 || self.phase != SimPhase::Faults {
+        let percent = u64::from(self.late_ends_percent);
+        if !ends || percent == 0 {
             return;
         }
-        let Some(first) = self.net.open.get(&id).filter(|first| first.caller_open) else {
+        let Some(first) = self.open.get(&id).filter(|first| first.caller_open) else {
             return;
         };
-        if between(&mut self.rng.net, (1, 100)) > percent {
+        if between(&mut self.rng, (1, 100)) > percent {
             return;
         }
-        let again = self.connect(first.caller, first.to);
-        if let Some(connection) = self.net.open.get_mut(&again) {
+        let again = self.connect(queue, first.caller, first.to);
+        if let Some(connection) = self.open.get_mut(&again) {
             (connection.caller_open, connection.accepted) = (false, true);
         }
         self.counters.count("end of a transaction repeated late");
-        let late_us = between(&mut self.rng.net, LATE_US);
-        let at = self.arrival_time(late_us);
-        self.schedule_at(
-            at,
-            SimEvent::ToBroker(again, CallerMessage::Request(frame.clone())),
-        );
-        self.schedule_at(at, SimEvent::ToBroker(again, CallerMessage::Close));
+        let late_us = between(&mut self.rng, LATE_US);
+        let at = self.arrival_time(queue.now, late_us);
+        let request = CallerMessage::Request(frame.clone());
+        queue.push_at(at, SimEvent::ToBroker(again, request));
+        queue.push_at(at, SimEvent::ToBroker(again, CallerMessage::Close));
     }
 
     /// Closes the caller's half of a connection.
-    pub(crate) fn hang_up(&mut self, id: ConnectionId) {
-        let Some(connection) = self.net.open.get_mut(&id) else {
+    pub fn hang_up(&mut self, queue: &mut EventQueue, id: ConnectionId) {
+        let Some(connection) = self.open.get_mut(&id) else {
             return;
         };
         connection.caller_open = false;
-        if let ConnectionOwner::Peer { broker, lane } = connection.caller {
-            let key = (broker, connection.to, lane);
-            if self.net.lanes.get(&key) == Some(&id) {
-                self.net.lanes.remove(&key);
-            }
-        }
-        self.send_to_broker(id, CallerMessage::Close);
+        self.lanes.retain(|_, used| *used != id);
+        self.send_to_broker(queue, id, CallerMessage::Close);
     }
 
     /// Marks a connection as accepted and sends its queued requests.
-    pub(crate) fn on_accepted(&mut self, id: ConnectionId) {
-        let Some(connection) = self.net.open.get_mut(&id) else {
+    pub fn on_accepted(&mut self, queue: &mut EventQueue, id: ConnectionId) {
+        let Some(connection) = self.open.get_mut(&id) else {
             return;
         };
         connection.accepted = true;
         for frame in std::mem::take(&mut connection.outbox) {
-            self.send_to_broker(id, CallerMessage::Request(frame));
+            self.send_to_broker(queue, id, CallerMessage::Request(frame));
         }
     }
 
     /// Whether a peer connection has been established.
-    pub(crate) fn is_accepted(&self, id: ConnectionId) -> bool {
-        self.net.open.get(&id).is_none_or(|c| c.accepted)
+    pub fn is_accepted(&self, id: ConnectionId) -> bool {
+        self.open.get(&id).is_none_or(|c| c.accepted)
     }
 
-    pub(crate) fn send_to_broker(&mut self, id: ConnectionId, message: CallerMessage) {
-        let Some(connection) = self.net.open.get(&id) else {
-            return;
-        };
-        let (from, to) = connection.ends();
-        match self.decide_delivery(from, to, connection.stalled) {
-            DeliveryOutcome::Lost => self.stall(id),
-            DeliveryOutcome::Reset => self.reset(id),
-            DeliveryOutcome::Held => {
-                self.counters.count("piece held on a wire");
-                if let Some(connection) = self.net.open.get_mut(&id) {
-                    connection.held_forward.push_back(message);
-                }
-            }
-            DeliveryOutcome::Arrives { after_us } => {
-                let at = self.arrival_time(after_us);
-                let Some(connection) = self.net.open.get_mut(&id) else {
-                    return;
-                };
-                // Nothing overtakes a held message.
-                if !connection.held_forward.is_empty() {
-                    connection.held_forward.push_back(message);
-                    return;
-                }
-                connection.last_forward_arrival = connection.last_forward_arrival.max(at);
-                let at = connection.last_forward_arrival;
-                self.schedule_at(at, SimEvent::ToBroker(id, message));
-            }
-        }
-    }
-
-    pub(crate) fn send_to_caller(&mut self, id: ConnectionId, back: BrokerMessage) {
-        let Some(connection) = self.net.open.get(&id) else {
-            return;
-        };
-        let (to, from) = connection.ends();
-        match self.decide_delivery(from, to, connection.stalled) {
-            DeliveryOutcome::Lost => self.stall(id),
-            DeliveryOutcome::Reset => self.reset(id),
-            DeliveryOutcome::Held => {
-                self.counters.count("piece held on a wire");
-                if let Some(connection) = self.net.open.get_mut(&id) {
-                    connection.held_back.push_back(back);
-                }
-            }
-            DeliveryOutcome::Arrives { after_us } => {
-                let at = self.arrival_time(after_us);
-                let Some(connection) = self.net.open.get_mut(&id) else {
-                    return;
-                };
-                if !connection.held_back.is_empty() {
-                    connection.held_back.push_back(back);
-                    return;
-                }
-                connection.last_return_arrival = connection.last_return_arrival.max(at);
-                let at = connection.last_return_arrival;
-                self.schedule_at(at, SimEvent::ToCaller(id, back));
-            }
-        }
-    }
-
-    fn decide_delivery(
+    pub fn send_to_broker(
         &mut self,
-        from: LinkEndpoint,
-        to: LinkEndpoint,
-        stalled: bool,
-    ) -> DeliveryOutcome {
-        use rand::Rng as _;
-        let draws = (self.rng.net.random(), self.rng.net.random());
-        if stalled {
+        queue: &mut EventQueue,
+        id: ConnectionId,
+        message: CallerMessage,
+    ) {
+        self.send(queue, id, TO_BROKER, SimEvent::ToBroker(id, message));
+    }
+
+    pub fn send_to_caller(
+        &mut self,
+        queue: &mut EventQueue,
+        id: ConnectionId,
+        message: BrokerMessage,
+    ) {
+        self.send(queue, id, TO_CALLER, SimEvent::ToCaller(id, message));
+    }
+
+    fn send(
+        &mut self,
+        queue: &mut EventQueue,
+        id: ConnectionId,
+        direction: usize,
+        arrival: SimEvent,
+    ) {
+        let Some(connection) = self.open.get_mut(&id) else {
+            return;
+        };
+        let (caller, broker) = connection.ends();
+        let (from, to) = [(caller, broker), (broker, caller)][direction];
+        let draws = (self.rng.random(), self.rng.random());
+        let outcome = if connection.stalled {
             DeliveryOutcome::Lost
         } else {
-            self.net.links.link(from, to).delivery(draws)
+            self.links.link(from, to).delivery(draws)
+        };
+
+        match outcome {
+            DeliveryOutcome::Lost => {
+                self.counters.count("piece lost on a wire");
+                connection.stalled = true;
+            }
+            DeliveryOutcome::Reset => self.reset(queue, id),
+            DeliveryOutcome::Held => {
+                self.counters.count("piece held on a wire");
+                connection.held[direction].push(arrival);
+            }
+            DeliveryOutcome::Arrives { after_us } => {
+                let at = self.arrival_time(queue.now, after_us);
+                let connection = self.open.get_mut(&id).expect("found above");
+                // Nothing overtakes a held message.
+                if !connection.held[direction].is_empty() {
+                    return connection.held[direction].push(arrival);
+                }
+                let last = &mut connection.last_arrivals[direction];
+                *last = at.max(*last);
+                queue.push_at(*last, arrival);
+            }
         }
     }
 
-    fn arrival_time(&mut self, after_us: u64) -> Time {
-        let latency_us = between(&mut self.rng.net, self.schedule.latency_us);
-        Time(self.now.0 + (latency_us + after_us).cast_signed())
-    }
-
-    fn stall(&mut self, id: ConnectionId) {
-        self.counters.count("piece lost on a wire");
-        if let Some(connection) = self.net.open.get_mut(&id) {
-            connection.stalled = true;
-        }
+    fn arrival_time(&mut self, now: Time, after_us: u64) -> Time {
+        let latency_us = between(&mut self.rng, self.latency_us);
+        Time(now.0 + (latency_us + after_us).cast_signed())
     }
 
     /// Resets the connection at both ends, whatever the state of its links.
-    pub(crate) fn reset(&mut self, id: ConnectionId) {
-        let at = self.arrival_time(0);
-        let Some(connection) = self.net.open.get_mut(&id) else {
+    fn reset(&mut self, queue: &mut EventQueue, id: ConnectionId) {
+        let at = self.arrival_time(queue.now, 0);
+        let Some(connection) = self.open.get_mut(&id) else {
             return;
         };
-        connection.held_forward.clear();
-        connection.held_back.clear();
+        connection.held = Default::default();
         connection.stalled = true;
-        let (there, back) = (
-            connection.last_forward_arrival.max(at),
-            connection.last_return_arrival.max(at),
-        );
-        self.schedule_at(there, SimEvent::ToBroker(id, CallerMessage::Close));
-        self.schedule_at(back, SimEvent::ToCaller(id, BrokerMessage::Closed("reset")));
+        let [there, back] = connection.last_arrivals.map(|last| last.max(at));
+        queue.push_at(there, SimEvent::ToBroker(id, CallerMessage::Close));
+        queue.push_at(back, SimEvent::ToCaller(id, BrokerMessage::Closed("reset")));
     }
 
     /// Call this after a link was repaired. Sends held messages, and resets connections that lost one.
-    pub(crate) fn on_links_repaired(&mut self) {
-        let open: Vec<ConnectionId> = self.net.open.keys().copied().collect();
+    pub fn on_links_repaired(&mut self, queue: &mut EventQueue) {
+        let open: Vec<ConnectionId> = self.open.keys().copied().collect();
         for id in open {
-            let Some(connection) = self.net.open.get_mut(&id) else {
-                continue;
-            };
+            let connection = &self.open[&id];
             let (from, to) = connection.ends();
-            let (there, back) = (self.net.links.link(from, to), self.net.links.link(to, from));
+            let (there, back) = (self.links.link(from, to), self.links.link(to, from));
             if connection.stalled && !there.cut && !back.cut {
-                self.reset(id);
+                self.reset(queue, id);
                 continue;
             }
-            if !there.held && !there.cut {
-                for message in std::mem::take(&mut connection.held_forward) {
-                    self.send_to_broker(id, message);
-                }
-            }
-            if !back.held && !back.cut {
-                let connection = self.net.open.get_mut(&id);
-                let held = connection.map(|c| std::mem::take(&mut c.held_back));
-                for message in held.unwrap_or_default() {
-                    self.send_to_caller(id, message);
+            for (direction, link) in [(TO_BROKER, there), (TO_CALLER, back)] {
+                if !link.held
+                    && !link.cut
+                    && let Some(connection) = self.open.get_mut(&id)
+                {
+                    for arrival in std::mem::take(&mut connection.held[direction]) {
+                        self.send(queue, id, direction, arrival);
+                    }
                 }
             }
         }
     }
 
     /// Closes a dead broker's halves of all connections.
-    pub(crate) fn drop_connections_of(&mut self, broker: BrokerId) {
-        let open: Vec<ConnectionId> = self.net.open.keys().copied().collect();
+    pub fn drop_connections_of(&mut self, queue: &mut EventQueue, broker: BrokerId) {
+        let open: Vec<ConnectionId> = self.open.keys().copied().collect();
         for id in open {
-            let Some(connection) = self.net.open.get_mut(&id) else {
+            let Some(connection) = self.open.get_mut(&id) else {
                 continue;
             };
             if connection.to == broker && connection.broker_open {
                 connection.broker_open = false;
                 connection.waiting.clear();
-                self.send_to_caller(id, BrokerMessage::Closed("connection reset by peer"));
+                self.send_to_caller(queue, id, BrokerMessage::Closed("connection reset by peer"));
             }
-            let caller = self.net.open.get(&id).map(|c| (c.caller, c.caller_open));
+            let caller = self.open.get(&id).map(|c| (c.caller, c.caller_open));
             if let Some((ConnectionOwner::Peer { broker: from, .. }, true)) = caller
                 && from == broker
             {
-                self.hang_up(id);
+                self.hang_up(queue, id);
             }
         }
     }
 
     /// Handles a power loss: all messages in flight are lost, and clients see their connections reset.
-    pub(crate) fn drop_all_in_flight(&mut self) {
-        self.queue
+    pub fn drop_all_in_flight(&mut self, queue: &mut EventQueue) {
+        queue
+            .events
             .retain(|_, what| !matches!(what, SimEvent::ToBroker(..) | SimEvent::ToCaller(..)));
-        let open: Vec<ConnectionId> = self.net.open.keys().copied().collect();
+        let open: Vec<ConnectionId> = self.open.keys().copied().collect();
         for id in open {
-            let Some(connection) = self.net.open.get_mut(&id) else {
+            let Some(connection) = self.open.get_mut(&id) else {
                 continue;
             };
             connection.broker_open = false;
-            connection.held_forward.clear();
-            connection.held_back.clear();
+            connection.held = Default::default();
             connection.waiting.clear();
             match (connection.caller, connection.caller_open) {
                 (ConnectionOwner::Client { .. }, true) => {
-                    let at = self.arrival_time(0);
-                    self.schedule_at(
-                        at,
-                        SimEvent::ToCaller(id, BrokerMessage::Closed("connection reset by peer")),
-                    );
+                    let at = self.arrival_time(queue.now, 0);
+                    let closed = BrokerMessage::Closed("connection reset by peer");
+                    queue.push_at(at, SimEvent::ToCaller(id, closed));
                 }
                 _ => self.forget(id),
             }
@@ -380,8 +368,8 @@ impl SimWorld {
     }
 
     /// Removes a connection once both halves are closed.
-    pub(crate) fn forget_if_closed(&mut self, id: ConnectionId) {
-        if let Some(connection) = self.net.open.get(&id)
+    pub fn forget_if_closed(&mut self, id: ConnectionId) {
+        if let Some(connection) = self.open.get(&id)
             && !connection.caller_open
             && !connection.broker_open
         {
@@ -390,14 +378,16 @@ impl SimWorld {
     }
 
     fn forget(&mut self, id: ConnectionId) {
-        let Some(connection) = self.net.open.remove(&id) else {
-            return;
-        };
-        if let ConnectionOwner::Peer { broker, lane } = connection.caller {
-            let key = (broker, connection.to, lane);
-            if self.net.lanes.get(&key) == Some(&id) {
-                self.net.lanes.remove(&key);
-            }
+        self.open.remove(&id);
+        self.lanes.retain(|_, used| *used != id);
+    }
+
+    pub fn reset_connections_to(&mut self, queue: &mut EventQueue, broker: BrokerId) {
+        let open = self.open.iter();
+        let of_broker = open.filter(|(_, c)| c.to == broker && c.broker_open);
+        let ids: Vec<ConnectionId> = of_broker.map(|(id, _)| *id).collect();
+        for id in ids {
+            self.reset(queue, id);
         }
     }
 }

@@ -17,6 +17,7 @@ const PREFIX_BYTES: usize = 4;
 impl SimWorld {
     /// Delivers a message to a broker.
     pub(crate) fn deliver_to_broker(&mut self, id: ConnectionId, message: CallerMessage) {
+        let now = self.queue.now;
         let Some(connection) = self.net.open.get_mut(&id) else {
             return;
         };
@@ -27,20 +28,21 @@ impl SimWorld {
                     .nodes
                     .get(&to)
                     .is_some_and(|node| node.broker.is_some());
-                self.trace
-                    .event(self.now, &[3, id.0, u64::from(up)], None, || {
-                        format!(
-                            "connection {id} reaches broker {to}, which is {}",
-                            if up { "up" } else { "down" }
-                        )
-                    });
+                self.trace.event(now, &[3, id.0, u64::from(up)], None, || {
+                    format!(
+                        "connection {id} reaches broker {to}, which is {}",
+                        if up { "up" } else { "down" }
+                    )
+                });
                 if !up {
-                    self.send_to_caller(id, BrokerMessage::Closed("connection refused"));
+                    let closed = BrokerMessage::Closed("connection refused");
+                    self.net.send_to_caller(&mut self.queue, id, closed);
                     return;
                 }
                 connection.broker_open = true;
                 let is_peer = matches!(connection.caller, ConnectionOwner::Peer { .. });
-                self.send_to_caller(id, BrokerMessage::Accepted);
+                self.net
+                    .send_to_caller(&mut self.queue, id, BrokerMessage::Accepted);
                 let facts = connection_facts(to, id);
                 self.drive(to, |broker, now| {
                     broker.on_connected(now, id, facts);
@@ -56,12 +58,12 @@ impl SimWorld {
             CallerMessage::Request(_) => {}
             CallerMessage::Close => {
                 if std::mem::take(&mut connection.broker_open) {
-                    self.trace.event(self.now, &[4, id.0], None, || {
+                    self.trace.event(now, &[4, id.0], None, || {
                         format!("connection {id} ends at broker {to}")
                     });
                     self.drive(to, |broker, now| broker.on_disconnected(now, id));
                 }
-                self.forget_if_closed(id);
+                self.net.forget_if_closed(id);
             }
         }
     }
@@ -72,7 +74,8 @@ impl SimWorld {
             let (to, is_busy) = (connection.to, connection.in_flight > 0);
             let broker = self.nodes.get(&to).and_then(|node| node.broker.as_ref());
             let is_accepted = |frame: &mut Bytes| {
-                !is_busy || broker.is_some_and(|broker| broker.can_pipeline(self.now, id, frame))
+                !is_busy
+                    || broker.is_some_and(|broker| broker.can_pipeline(self.queue.now, id, frame))
             };
             let Some(frame) = connection.waiting.pop_front_if(is_accepted) else {
                 return;
@@ -86,19 +89,20 @@ impl SimWorld {
     }
 
     fn handle_request(&mut self, id: ConnectionId, to: BrokerId, frame: Bytes) {
-        self.repeat_late(id, &frame);
+        self.net.repeat_late(&mut self.queue, id, &frame);
         if let Some(checker) = &mut self.deliveries {
             checker
                 .sniffer
                 .on_request(id, self.net.open[&id].caller, &frame);
         }
         self.sniffer.on_request(id, &frame, &mut self.counters);
-        self.trace.event(self.now, &[5, id.0], Some(&frame), || {
-            format!(
-                "connection {id}: {} to broker {to}",
-                ProduceSniffer::describe(&frame)
-            )
-        });
+        self.trace
+            .event(self.queue.now, &[5, id.0], Some(&frame), || {
+                format!(
+                    "connection {id}: {} to broker {to}",
+                    ProduceSniffer::describe(&frame)
+                )
+            });
         self.drive(to, |broker, now| broker.on_frame(now, id, frame));
     }
 
@@ -124,7 +128,7 @@ impl SimWorld {
         if matches!(message, BrokerMessage::Closed(_)) {
             connection.caller_open = false;
             self.counters.count("reset seen by a client");
-            self.forget_if_closed(id);
+            self.net.forget_if_closed(id);
         }
         let bytes = match &message {
             BrokerMessage::Response(frame) => Some(frame.clone()),
@@ -133,14 +137,15 @@ impl SimWorld {
         if let (Some(checker), Some(frame)) = (&mut self.deliveries, &bytes) {
             checker.sniffer.on_received(id, frame);
         }
-        self.trace.event(self.now, &[6, id.0], bytes.as_ref(), || {
-            let what = match &message {
-                BrokerMessage::Accepted => "accepted".to_owned(),
-                BrokerMessage::Response(frame) => format!("an answer of {} bytes", frame.len()),
-                BrokerMessage::Closed(why) => (*why).to_owned(),
-            };
-            format!("connection {id} from broker {from}: {what}")
-        });
+        self.trace
+            .event(self.queue.now, &[6, id.0], bytes.as_ref(), || {
+                let what = match &message {
+                    BrokerMessage::Accepted => "accepted".to_owned(),
+                    BrokerMessage::Response(frame) => format!("an answer of {} bytes", frame.len()),
+                    BrokerMessage::Closed(why) => (*why).to_owned(),
+                };
+                format!("connection {id} from broker {from}: {what}")
+            });
         match caller {
             ConnectionOwner::Client { number, link } => {
                 self.deliver_to_client(number, link, message)
@@ -152,7 +157,7 @@ impl SimWorld {
     }
 
     fn deliver_to_client(&mut self, number: usize, link: LinkId, message: BrokerMessage) {
-        let now = self.now;
+        let now = self.queue.now;
         let client = &mut self.clients[number];
         match message {
             BrokerMessage::Accepted => client.machine().on_connected(now, link),
@@ -160,7 +165,7 @@ impl SimWorld {
             BrokerMessage::Closed(why) => {
                 client.links.remove(&link);
                 client.machine().on_disconnected(now, link, why);
-                self.note_interruption(number);
+                client.note_interruption(now, &mut self.history);
             }
         }
         self.run_client(number);
@@ -175,7 +180,7 @@ impl SimWorld {
         message: BrokerMessage,
     ) {
         match message {
-            BrokerMessage::Accepted => self.on_accepted(id),
+            BrokerMessage::Accepted => self.net.on_accepted(&mut self.queue, id),
             BrokerMessage::Response(frame) => {
                 self.drive(broker, |b, now| b.on_peer_frame(now, from, lane, frame));
             }
@@ -191,7 +196,7 @@ impl SimWorld {
     /// Runs a client until it has nothing more to do at the current time.
     pub(crate) fn run_client(&mut self, number: usize) {
         loop {
-            let now = self.now;
+            let now = self.queue.now;
             while let Some(action) = self.clients[number].machine().poll_action(now) {
                 self.execute_client_action(number, action);
             }
@@ -220,15 +225,15 @@ impl SimWorld {
         if let SimWorkload::TxnProducer(txn_producer) = &mut client.role {
             failed.append(&mut txn_producer.damage);
             early.append(&mut txn_producer.uncommitted_reads);
-            over = txn_producer.is_over(self.now);
+            over = txn_producer.is_over(self.queue.now);
         }
         if let SimWorkload::Member(member) = &mut client.role {
             failed.append(&mut member.damage);
             broken = std::mem::take(&mut member.violations);
-            over = member.is_over(self.now);
+            over = member.is_over(self.queue.now);
         }
         if let SimWorkload::ShareConsumer(member) = &mut client.role {
-            over = member.is_over(self.now);
+            over = member.is_over(self.queue.now);
             for (kind, what) in std::mem::take(&mut member.violations) {
                 self.report_violation(kind, what);
             }
@@ -253,18 +258,20 @@ impl SimWorld {
     fn execute_client_action(&mut self, number: usize, action: ClientAction) {
         match action {
             ClientAction::Connect { link, to } => {
-                let id = self.connect(ConnectionOwner::Client { number, link }, broker_at(&to));
+                let owner = ConnectionOwner::Client { number, link };
+                let id = self.net.connect(&mut self.queue, owner, broker_at(&to));
                 self.clients[number].links.insert(link, id);
             }
             ClientAction::Send { link, parts } => {
                 if let Some(id) = self.clients[number].links.get(&link).copied() {
-                    self.send_to_broker(id, CallerMessage::Request(strip_length_prefix(parts)));
+                    let request = CallerMessage::Request(strip_length_prefix(parts));
+                    self.net.send_to_broker(&mut self.queue, id, request);
                 }
             }
             ClientAction::Close { link } => {
-                self.note_interruption(number);
+                self.clients[number].note_interruption(self.queue.now, &mut self.history);
                 if let Some(id) = self.clients[number].links.remove(&link) {
-                    self.hang_up(id);
+                    self.net.hang_up(&mut self.queue, id);
                 }
             }
         }

@@ -2,23 +2,22 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use klar_base::ids::{BrokerId, Time};
+use bytes::Bytes;
+use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_broker::Broker;
 use klar_broker::effect::BrokerEffect;
-use klar_model::{Durability, EventKind};
+use klar_model::EventKind;
 use klar_storage::CleanerRun;
 
-use crate::checkers::invariants::SimPartitionName;
+use crate::checkers::invariants::OFFSETS_TOPIC;
 use crate::faults::full_disk::is_justified_stop;
-use crate::history::SimPartitionId;
 use crate::rng::between;
 use crate::world::connections::BrokerMessage;
 use crate::world::deliver::strip_length_prefix;
 use crate::world::produce_sniffer::ProduceSniffer;
-use crate::world::{SimEvent, SimWorld, SyncWork, panic_message};
+use crate::world::queue::{SimEvent, SyncWork};
+use crate::world::{SimWorld, panic_message};
 
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
-const STATE_TOPIC: &str = "__transaction_state";
 /// Milliseconds before a broker that stopped itself is restarted.
 const STOPPED_MS: i64 = 500;
 
@@ -26,7 +25,7 @@ impl SimWorld {
     /// Calls into a broker and executes its effects. A panic is a violation, unless a disk failure forced the broker to
     /// stop.
     pub(crate) fn drive(&mut self, id: BrokerId, call: impl FnOnce(&mut Broker, Time)) {
-        let now = self.now;
+        let now = self.queue.now;
         let Some(node) = self.nodes.get_mut(&id) else {
             return;
         };
@@ -58,7 +57,7 @@ impl SimWorld {
                 let what = panic_message(payload.as_ref());
                 if is_justified_stop(&what) {
                     self.counters.count("stopped itself");
-                    self.trace.text(self.now, &format!("broker {id}: {what}"));
+                    self.trace.text(now, &format!("broker {id}: {what}"));
                     node.broker = None;
                     return self.on_broker_down(id, STOPPED_MS, None);
                 }
@@ -68,54 +67,37 @@ impl SimWorld {
     }
 
     fn execute(&mut self, from: BrokerId, effect: BrokerEffect) {
+        let now = self.queue.now;
         match effect {
-            BrokerEffect::Reply { to, parts } => {
-                let frame = strip_length_prefix(parts);
-                self.check_late_commit(from, to, &frame);
-                if let Some(checker) = &mut self.deliveries {
-                    checker.sniffer.on_sent(to, &frame);
-                }
-                if let Some(answer) = self.sniffer.on_response(to, &frame, &mut self.counters) {
-                    self.trace.event(self.now, &[15, to.0], None, || {
-                        format!(
-                            "connection {to} {}",
-                            ProduceSniffer::describe_response(&answer)
-                        )
-                    });
-                }
-                self.send_to_caller(to, BrokerMessage::Response(frame));
-                self.ready.push_back(to);
-            }
+            BrokerEffect::Reply { to, parts } => self.reply(from, to, strip_length_prefix(parts)),
             BrokerEffect::NoReply { to } => self.ready.push_back(to),
             BrokerEffect::Close { to, reason } => {
                 self.trace.text(
-                    self.now,
+                    now,
                     &format!("broker {from} closes connection {to}: {reason}"),
                 );
                 if let Some(connection) = self.net.open.get_mut(&to) {
                     connection.broker_open = false;
                     connection.waiting.clear();
-                    self.send_to_caller(to, BrokerMessage::Closed("closed by the broker"));
+                    let closed = BrokerMessage::Closed("closed by the broker");
+                    self.net.send_to_caller(&mut self.queue, to, closed);
                 }
             }
             BrokerEffect::Send { to, channel, frame } => {
                 let frame = strip_length_prefix(frame);
-                self.trace.event(
-                    self.now,
-                    &[7, from.0 as u64, to.0 as u64],
-                    Some(&frame),
-                    || {
+                self.trace
+                    .event(now, &[7, from.0 as u64, to.0 as u64], Some(&frame), || {
                         format!(
                             "broker {from} asks broker {to} ({channel:?}): {}",
                             ProduceSniffer::describe(&frame)
                         )
-                    },
-                );
-                self.send_to_peer(from, to, channel, frame);
+                    });
+                self.net
+                    .send_to_peer(&mut self.queue, from, to, channel, frame);
             }
             BrokerEffect::Disconnect { to, channel } => {
                 if let Some(id) = self.net.lanes.get(&(from, to, channel)).copied() {
-                    self.hang_up(id);
+                    self.net.hang_up(&mut self.queue, id);
                 }
             }
             BrokerEffect::Flush { token, files } => {
@@ -134,89 +116,55 @@ impl SimWorld {
         }
     }
 
+    fn reply(&mut self, from: BrokerId, to: ConnectionId, frame: Bytes) {
+        if self.late_commits.owns(to) {
+            let (checker, counters) = (&self.late_commits, &mut self.counters);
+            let failure = checker.check_response(from, to, &frame, &self.history, counters);
+            self.report_failure(failure);
+            self.queue
+                .push_in_ms(0, SimEvent::CloseLateCommit(from, to));
+        }
+        if let Some(checker) = &mut self.deliveries {
+            checker.sniffer.on_sent(to, &frame);
+        }
+        if let Some(answer) = self.sniffer.on_response(to, &frame, &mut self.counters) {
+            self.trace.event(self.queue.now, &[15, to.0], None, || {
+                format!(
+                    "connection {to} {}",
+                    ProduceSniffer::describe_response(&answer)
+                )
+            });
+        }
+        self.net
+            .send_to_caller(&mut self.queue, to, BrokerMessage::Response(frame));
+        self.ready.push_back(to);
+    }
+
     fn on_broker_event(&mut self, from: BrokerId, kind: &EventKind) {
+        let now = self.queue.now;
         if let Some(name) = counter_name(kind) {
             self.counters.count(name);
         }
-        if self.rests.is_needless_failover(kind) {
-            let what = format!("R1: after a rest and without a fault: {}", kind.sentence());
-            self.report_violation("R1", what);
-        }
-        match kind {
-            EventKind::ReplicaRenewed {
-                topic,
-                partition,
-                aside: Some(_),
-                ..
-            } => {
-                self.invariants
-                    .corrupted
-                    .remove(&(from, (topic.clone(), *partition)));
-            }
-            EventKind::LeaderElected {
-                topic,
-                partition,
-                unclean: true,
-                ..
-            } => self.on_unclean_election((topic.clone(), *partition)),
-            EventKind::LeaderElected { topic, .. } if topic == OFFSETS_TOPIC => {
-                self.schedule_late_commits()
-            }
-            EventKind::LogTruncated {
-                topic, partition, ..
-            } => self.on_truncated(&(topic.clone(), *partition)),
-            _ => {}
+        self.report_failure(self.rests.check_event(kind));
+        self.invariants
+            .on_broker_event(now, from, kind, &self.schedule, &mut self.history);
+        if let EventKind::LeaderElected { topic, unclean, .. } = kind
+            && !unclean
+            && topic == OFFSETS_TOPIC
+        {
+            self.resets.schedule_late_commits(&mut self.queue);
         }
         self.trace
-            .text(self.now, &format!("broker {from}: {}", kind.sentence()));
-    }
-
-    /// Records that a follower of a compacted partition truncated records, which a power loss may have taken from its
-    /// leader. Its cleaner may have removed earlier values of their keys, so the replicas differ and no guarantee
-    /// holds.
-    fn on_truncated(&mut self, partition: &SimPartitionName) {
-        let lost_power = self.history.era > 0 && self.schedule.durability != Durability::Batch;
-        let mut places = (0..).map(SimPartitionId).zip(&self.history.partitions);
-        if let Some((place, _)) = places.find(|(_, name)| *name == partition)
-            && lost_power
-            && self.history.compaction.partitions.contains(&place)
-        {
-            self.history.unclean.insert(place);
-        }
-    }
-
-    /// Records an unclean election. If the topic also had bit rot, the elected replica may lack records, and no
-    /// guarantee holds.
-    fn on_unclean_election(&mut self, partition: SimPartitionName) {
-        let topic = partition.0.as_str();
-        let transactions = &mut self.history.transactions;
-        transactions.elected_uncleanly.insert(topic.to_owned());
-        let mut topics = (0..).zip(&self.schedule.topics);
-        if topics.any(|(at, plan)| plan.name == topic && self.schedule.may_lose_by_election(at)) {
-            transactions
-                .last_unclean_election
-                .insert(partition.clone(), self.now);
-        }
-        let mut corrupted = self.invariants.corrupted.iter();
-        if !corrupted.any(|(_, (name, _))| name == topic) {
-            return;
-        }
-        self.history.groups.unclean |= topic == OFFSETS_TOPIC;
-        self.history.transactions.unclean |= topic == STATE_TOPIC;
-        self.invariants.mark_lossy(topic);
-        for (number, (name, _)) in (0..).zip(&self.history.partitions) {
-            if name == topic {
-                self.history.unclean.insert(SimPartitionId(number));
-            }
-        }
+            .text(now, &format!("broker {from}: {}", kind.sentence()));
     }
 
     /// Queues the next step of a sync.
     pub(crate) fn queue_sync(&mut self, id: BrokerId, work: SyncWork) {
         let took_us = between(&mut self.rng.disk, self.schedule.sync_us);
         let node = &self.nodes[&id];
-        let at = Time(self.now.0 + (took_us + node.slow_sync_us).cast_signed());
-        self.schedule_at(at, SimEvent::Sync(id, node.incarnation, work));
+        let at = Time(self.queue.now.0 + (took_us + node.slow_sync_us).cast_signed());
+        self.queue
+            .push_at(at, SimEvent::Sync(id, node.incarnation, work));
     }
 }
 
@@ -235,8 +183,8 @@ impl SimWorld {
         };
         node.cleaning = Some(cleaning);
         let incarnation = node.incarnation;
-        let at = Time(self.now.0 + took_us.cast_signed());
-        self.schedule_at(at, SimEvent::Clean(id, incarnation));
+        let at = Time(self.queue.now.0 + took_us.cast_signed());
+        self.queue.push_at(at, SimEvent::Clean(id, incarnation));
     }
 
     /// Runs the cleaner's next step.
@@ -257,7 +205,7 @@ impl SimWorld {
         }
         let progress = u64::from(cleaning.progress());
         self.trace
-            .event(self.now, &[16, id.0 as u64, progress], None, || {
+            .event(self.queue.now, &[16, id.0 as u64, progress], None, || {
                 format!("broker {id} compacts: {cleaning:?}")
             });
         self.drive(id, |broker, now| broker.on_cleaning_step(now, cleaning));

@@ -1,10 +1,11 @@
 //! A simulated host: a disk, which survives restarts, and the broker while it runs.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use klar_base::ids::{BrokerId, Time};
 use klar_base::wall_clock::WallOffset;
-use klar_broker::{Broker, BrokerConfig, BrokerListener, BrokerOpenError};
+use klar_broker::{Broker, BrokerConfig, BrokerListener, BrokerOpenError, BrokerStateSnapshot};
 use klar_model::SnapshotFocus;
 use klar_storage::{
     CleanerRun, Disk, DiskFault, DiskOperation, FailingDisk, FaultPlan, MemoryDisk,
@@ -16,6 +17,8 @@ use crate::schedule::{SimDiskError, SimDiskOperation, SimSchedule};
 const MAX_VOTERS: u32 = 5;
 /// Where every broker keeps its logs on its own disk.
 pub(crate) const DATA_DIR: &str = "/d";
+
+pub(crate) type SimNodes = BTreeMap<BrokerId, SimNode>;
 
 /// The host of one broker.
 pub(crate) struct SimNode {
@@ -55,6 +58,14 @@ impl SimNode {
         let listen = listen.parse().expect("an address and a port");
         let mut settings = schedule.settings.clone();
         settings.push((RETENTION_CHECK.to_owned(), RETENTION_CHECK_MS.to_owned()));
+
+        // Only a disk on a volume can be filled.
+        let disk = MemoryDisk::with_sync_tracking();
+        let mut faults = schedule.faults.iter();
+        if faults.any(|planned| planned.fault.fills_disk()) {
+            disk.set_free_bytes(u64::MAX);
+        }
+
         SimNode {
             config: BrokerConfig {
                 id,
@@ -65,7 +76,7 @@ impl SimNode {
                 durability: schedule.durability,
                 settings,
             },
-            disk: MemoryDisk::with_sync_tracking(),
+            disk,
             faults: FaultPlan::default(),
             active: Vec::new(),
             broker: None,
@@ -184,6 +195,12 @@ impl SimNode {
     pub fn died_in_disk(&self) -> bool {
         self.dies_at
             .is_some_and(|(at, _)| self.faults.operations() > at)
+    }
+
+    /// The broker's snapshot, if it is running.
+    pub fn snapshot(&mut self, now: Time) -> Option<BrokerStateSnapshot> {
+        let broker = self.broker.as_mut()?;
+        Some(broker.build_snapshot(now, &SnapshotFocus::default()))
     }
 }
 

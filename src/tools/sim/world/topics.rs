@@ -1,22 +1,69 @@
 //! The topics of a run, which are created, expanded and deleted while clients use them.
 
-use klar_base::ids::{Offset, PartitionIndex};
+use std::collections::BTreeMap;
+
+use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_client::{AdminRequest, PlacementRequest};
 
 use crate::clients::SimWorkload;
 use crate::clients::admin_workload::AdminTask;
 use crate::history::{SendOutcome, SimPartitionId};
-use crate::schedule::SimFault;
-use crate::world::{SimEvent, SimWorld};
+use crate::schedule::{SimFault, SimSchedule};
+use crate::world::SimWorld;
+use crate::world::queue::SimEvent;
 
 /// How often a topic checks whether the share groups are prepared, in milliseconds.
 const PREPARATION_POLL_MS: i64 = 20;
 
+#[derive(Default)]
+pub(crate) struct SimTopics {
+    /// The topics that exist and are not being deleted, with the ids of their partitions.
+    pub partitions: BTreeMap<u32, Vec<SimPartitionId>>,
+    counts: BTreeMap<u32, i32>,
+}
+
+impl SimTopics {
+    /// Adds every existing topic to a workload.
+    pub fn add_to(&self, now: Time, schedule: &SimSchedule, role: &mut SimWorkload) {
+        for topic in self.partitions.keys() {
+            self.add_partitions_to(now, schedule, role, *topic, 0);
+        }
+    }
+
+    fn add_partitions_to(
+        &self,
+        now: Time,
+        schedule: &SimSchedule,
+        role: &mut SimWorkload,
+        topic: u32,
+        first: usize,
+    ) {
+        let name = &schedule.topics[topic as usize].name;
+        let places = self.partitions.get(&topic).into_iter().flatten();
+        for (index, place) in (0..).map(PartitionIndex).zip(places).skip(first) {
+            match role {
+                SimWorkload::Producer(writer) => writer.add_partition(now, *place, name, index),
+                SimWorkload::Consumer(reader) => reader.add_partition(now, *place, name, index),
+                SimWorkload::Member(member) => member.add_partition(*place, name, index),
+                // Transactional records have no keys, which a compacted topic requires.
+                SimWorkload::TxnProducer(_) if schedule.compacts(topic) => {}
+                SimWorkload::TxnProducer(txn_producer) => {
+                    txn_producer.add_partition(*place, name, index)
+                }
+                SimWorkload::ShareConsumer(_) | SimWorkload::Admin(_) => {}
+            }
+        }
+    }
+}
+
 impl SimWorld {
     /// Starts creating a topic of the schedule.
     pub(crate) fn create_topic(&mut self, number: u32) {
-        if self.is_preparing_share_groups() {
-            return self.schedule_after_ms(PREPARATION_POLL_MS, SimEvent::CreateTopic(number));
+        if let SimWorkload::Admin(admin) = &self.clients[0].role
+            && admin.pending().contains(&AdminTask::PrepareShareGroups)
+        {
+            let retry = SimEvent::CreateTopic(number);
+            return self.queue.push_in_ms(PREPARATION_POLL_MS, retry);
         }
         let topic = &self.schedule.topics[number as usize];
         let request = AdminRequest::CreateTopic {
@@ -31,7 +78,7 @@ impl SimWorld {
     /// Submits a task to the admin client.
     fn submit_admin_task(&mut self, task: AdminTask, request: AdminRequest) {
         if let SimWorkload::Admin(admin) = &mut self.clients[0].role {
-            admin.submit(self.now, task, request);
+            admin.submit(self.queue.now, task, request);
         }
         self.run_client(0);
     }
@@ -41,10 +88,10 @@ impl SimWorld {
         match task {
             AdminTask::Make(topic) => self.open_partitions(topic, 0),
             AdminTask::Grow(topic, total) => {
-                let known = self.topics.get(&topic).map(Vec::len);
+                let known = self.topics.partitions.get(&topic).map(Vec::len);
                 let more = usize::try_from(total).unwrap_or(0);
                 if let Some(known) = known.filter(|known| *known < more) {
-                    self.partition_counts.insert(topic, total);
+                    self.topics.counts.insert(topic, total);
                     self.open_partitions(topic, known);
                 }
             }
@@ -55,10 +102,7 @@ impl SimWorld {
     /// Registers a topic's partitions from index `first` on, so that clients start using them.
     fn open_partitions(&mut self, topic: u32, first: usize) {
         let plan = &self.schedule.topics[topic as usize];
-        let total = *self
-            .partition_counts
-            .entry(topic)
-            .or_insert(plan.partitions);
+        let total = *self.topics.counts.entry(topic).or_insert(plan.partitions);
         for index in (0..total).skip(first) {
             let number = self.history.partitions.len();
             let place = SimPartitionId(u16::try_from(number).expect("a run has few partitions"));
@@ -72,44 +116,14 @@ impl SimWorld {
             if self.schedule.may_lose_by_election(topic) {
                 self.history.unclean.insert(place);
             }
-            self.topics.entry(topic).or_default().push(place);
+            self.topics.partitions.entry(topic).or_default().push(place);
         }
-        let mut clients = std::mem::take(&mut self.clients);
-        for client in &mut clients {
-            self.add_partitions_to(&mut client.role, topic, first);
+        let (now, topics) = (self.queue.now, &self.topics);
+        for client in &mut self.clients {
+            topics.add_partitions_to(now, &self.schedule, &mut client.role, topic, first);
         }
-        self.clients = clients;
         for number in 1..self.clients.len() {
             self.run_client(number);
-        }
-    }
-
-    /// Adds every existing topic to a workload.
-    pub(crate) fn add_topics_to(&self, role: &mut SimWorkload) {
-        for topic in self.topics.keys() {
-            self.add_partitions_to(role, *topic, 0);
-        }
-    }
-
-    fn add_partitions_to(&self, role: &mut SimWorkload, topic: u32, first: usize) {
-        let name = &self.schedule.topics[topic as usize].name;
-        let places = self.topics.get(&topic).into_iter().flatten();
-        for (index, place) in (0..).map(PartitionIndex).zip(places).skip(first) {
-            match role {
-                SimWorkload::Producer(writer) => {
-                    writer.add_partition(self.now, *place, name, index)
-                }
-                SimWorkload::Consumer(reader) => {
-                    reader.add_partition(self.now, *place, name, index)
-                }
-                SimWorkload::Member(member) => member.add_partition(*place, name, index),
-                // Transactional records have no keys, which a compacted topic requires.
-                SimWorkload::TxnProducer(_) if self.schedule.compacts(topic) => {}
-                SimWorkload::TxnProducer(txn_producer) => {
-                    txn_producer.add_partition(*place, name, index)
-                }
-                SimWorkload::ShareConsumer(_) | SimWorkload::Admin(_) => {}
-            }
         }
     }
 
@@ -119,7 +133,7 @@ impl SimWorld {
         match fault {
             SimFault::DeleteTopic { topic } => self.delete_topic(*topic),
             SimFault::AddPartitions { topic, more } => {
-                let known = self.topics.get(topic).map_or(0, Vec::len);
+                let known = self.topics.partitions.get(topic).map_or(0, Vec::len);
                 let total = i32::try_from(known).unwrap_or(0) + more;
                 let topic_name = name(*topic);
                 if known > 0 {
@@ -173,7 +187,7 @@ impl SimWorld {
 
     /// Deletes a topic. Nothing is guaranteed about its records from now on.
     fn delete_topic(&mut self, topic: u32) {
-        let Some(places) = self.topics.remove(&topic) else {
+        let Some(places) = self.topics.partitions.remove(&topic) else {
             return;
         };
         let name = self.schedule.topics[topic as usize].name.clone();
@@ -195,7 +209,7 @@ impl SimWorld {
 
     pub(crate) fn delete_records(&mut self, topic: u32, partition: PartitionIndex, percent: u32) {
         let index = usize::try_from(partition.0).unwrap_or(0);
-        let places = self.topics.get(&topic);
+        let places = self.topics.partitions.get(&topic);
         let Some(place) = places.and_then(|places| places.get(index)).copied() else {
             return;
         };
