@@ -83,6 +83,7 @@ pub fn execute<'a>(
 }
 
 /// A fault at a write strikes each output or intermediate topic in a separate run. The report is that of the worst run.
+/// A run that was not exercised gets a second attempt, unless it had more ids than the run without faults.
 pub fn run_scenario(
     context: CheckContext<'_>,
     scenario: &CheckScenario,

@@ -327,6 +327,7 @@ pub fn evict_members(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
     Ok(())
 }
 
+/// Removes the program's group members and aborts its transactions, so that a restart does not wait for their timeouts.
 fn clean_up(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
     evict_members(run)?;
     for transaction in run.snapshot.transactions.clone() {
