@@ -16,6 +16,7 @@ use crate::problems::search::WAIT_LIMIT_MS;
 pub(super) const MAX_RESTART_US: u64 = 30_000_000;
 /// A pause in which no record waited may be a commit timer's, up to this length.
 const MAX_COMMIT_INTERVAL_US: u64 = 60_000_000;
+/// A group falls behind only after a partition's lag has risen at this many commits.
 const MIN_LAG_RISES: u32 = 3;
 /// A lag that has grown by less than this part is level.
 const LAG_GROWTH_DIVISOR: i64 = 10;

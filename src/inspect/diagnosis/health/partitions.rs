@@ -16,7 +16,8 @@ use super::{HealthState, PartitionProgress};
 use crate::problems::search::{ProblemSearch, WAIT_LIMIT_MS, duration_text, has_never_committed};
 use crate::problems::stuck::{MAX_COMPARED_PARTITIONS, RepeatedRecord, repeated_record};
 
-/// How long progress counts as evidence that a consumer works.
+/// How long progress counts as evidence that a consumer works. Records may also wait this long in a partition that no
+/// member reads before that is a problem.
 pub(super) const RECENT_MS: i64 = 20_000;
 /// The longest wait that a group's rhythm, or its backlog in another partition, explains.
 const MAX_EXPLAINED_WAIT_MS: i64 = 900_000;

@@ -19,6 +19,7 @@ use crate::{AvailabilityCheck, PartitionAvailability};
 pub(crate) const REFUSED_REQUEST: &str = "refused-request";
 /// An error that a retry can overcome counts from this many requests on.
 const MIN_RETRIES: u64 = 3;
+/// An error that is usual in a failover counts once retries have failed for this long without an election.
 const LONGEST_FAILOVER_MS: i64 = MAX_RECONNECT_US as i64 / 1_000;
 /// After a success, a series is over once this many of its longest pauses have passed without a refusal.
 const QUIET_PAUSES: u64 = 3;

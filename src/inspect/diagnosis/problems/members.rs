@@ -20,7 +20,9 @@ const MAX_HEARTBEAT_SILENCE_MS: i64 = 10_000;
 const MAX_ORDINARY_REBALANCE_MS: i64 = 30_000;
 /// The time that an expelled member has to rejoin and commit.
 const RECOVERY_MS: i64 = 10_000;
+/// A stuck consumer that has left its group this often on one connection counts as expelled.
 const MIN_REPEATED_LEAVES: u64 = 3;
+/// Two expulsions within this time are a problem even if the group commits in between.
 const EXPULSION_REMEMBERED_MS: i64 = 180_000;
 
 /// Runs after the other rules, because an expulsion overrules some of them.

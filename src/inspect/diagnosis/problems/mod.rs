@@ -1,5 +1,5 @@
 //! Why a client gets nothing, or works badly: one list from the traffic findings, the connection doctor, the denials and
-//! the state of groups and partitions. `docs/reference/findings.md` has the rules.
+//! the state of groups and partitions. `docs/reference/findings.md` describes the problems for users.
 //!
 //! These detectors read one snapshot, and `health` uses what they find to explain blocked steps.
 //! [`DiagnosisScope`] decides which clients can have problems.

@@ -17,7 +17,9 @@ use super::search::{
     odd_record_text, place_text,
 };
 
+/// A consumer is stuck once it has been sent one record this often, over at least [`MIN_RETRYING_US`].
 const MIN_DELIVERIES: u64 = 5;
+/// A group is also stuck once this many consumers in turn have begun at one record without committing it.
 const MIN_RESTARTS: u64 = 3;
 /// Error handlers that give up do so sooner. Spring's makes ten attempts in about five seconds.
 const MIN_RETRYING_US: u64 = 10_000_000;

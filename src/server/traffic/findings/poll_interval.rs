@@ -15,6 +15,8 @@ use super::recent_map::RecentMap;
 use super::sample::add_example;
 use crate::text::duration_text;
 
+/// A pause between commits is long from this share of the limit on. A consumer that pauses its partitions while it works
+/// can have such pauses too, although it polls.
 const NEAR_LIMIT_PERCENT: u64 = 75;
 const MIN_LONG_PAUSES: usize = 2;
 /// Clients commit on a timer every 5 s by default, so a pause up to this long may be the timer's.
