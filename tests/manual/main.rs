@@ -1,4 +1,4 @@
-//! The tables of the manual (docs/), generated from the program itself: keys, commands, options, APIs.
+//! The tables of the manual (docs/), generated from the program itself: keys, commands, options, APIs, terms.
 //!
 //! A test fails when a page differs from the program. `make manual` regenerates the tables. The modules check the
 //! commands, buttons and keys that the rest of the manual and the lessons name.
@@ -18,6 +18,7 @@ use klar_app::context::shortcut::{KeyEffect, VIEW_KEYS};
 use klar_app::shell::actions::ACTION_TABLE;
 use klar_app::shell::views;
 use klar_protocol::apis::api;
+use klar_query::glossary;
 use regex::Regex;
 
 /// Set by `make manual`: tables are written instead of compared.
@@ -102,6 +103,23 @@ fn key_row(action: &UiAction, place: &str) -> String {
         None => "palette".to_owned(),
     };
     row(&[&key, action.name, place])
+}
+
+#[test]
+fn the_manual_has_every_term_of_the_glossary() {
+    let mut entries = Vec::from_iter(glossary::all());
+    entries.sort_by_key(|entry| entry.term.trim_start_matches('_').to_lowercase());
+
+    let mut lines = vec![row(&["term", "meaning"]), "|---|---|".into()];
+    for entry in entries {
+        let term = if entry.term.contains(['.', '_']) {
+            code(entry.term)
+        } else {
+            entry.term.to_owned()
+        };
+        lines.push(row(&[&term, &escaped(&entry.definition.join(" "))]));
+    }
+    check_or_write_section("reference/glossary.md", "glossary", &lines);
 }
 
 #[test]
