@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use egui::{Button, Color32, ComboBox, FontId, Galley, Popup, Response, Role, Ui, WidgetInfo};
-use klar_query::config_value::config_choices;
 
+use crate::config_value::config_choices;
 use crate::theme::{self, size, space};
 
 /// A drop-down of this width that shows `current`. `entries` is called only while it is open.

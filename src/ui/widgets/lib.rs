@@ -6,6 +6,7 @@
 pub mod bidi;
 mod button;
 mod cell_paint;
+pub mod config_value;
 pub mod drop_down;
 mod elision;
 pub mod field_row;
@@ -17,6 +18,7 @@ pub mod guide;
 pub mod health;
 mod inline_code;
 pub mod input;
+pub mod json_format;
 mod key_legend;
 pub mod lane;
 mod list;
@@ -30,9 +32,12 @@ pub mod share_diagram;
 pub mod status_line;
 mod table;
 mod text;
+pub mod text_document;
 pub mod text_view;
 pub mod theme;
+pub mod time_field;
 pub mod titled_card;
+pub mod typed_number;
 
 pub use self::button::*;
 pub use self::cell_paint::paint_cell_text;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use egui::text::CCursorRange;
 use egui::{Key, ScrollArea, TextEdit, Ui, vec2};
 use klar_model::{Command, CommandId, ConfigValue, FactKind, ShareCommand, TopicSnapshot};
-use klar_query::config_value::{editable_text, no_limit_word, unit_examples, value_to_send};
 use klar_query::{format, reported};
+use klar_widgets::config_value::{editable_text, no_limit_word, unit_examples, value_to_send};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{
     button, button_unless, colored_paragraph, config_field, divider, link, mono, name_cell,

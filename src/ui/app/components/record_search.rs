@@ -15,15 +15,15 @@ use klar_model::{
 };
 use klar_query::format;
 use klar_query::record_fields::short_text;
-use klar_query::record_search::{
-    differs_only_in_start, is_live_switch, looks_unfinished, progress_text, unchecked_text,
-};
 use klar_widgets::filter_box::{FilterBox, FilterInput};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{elided, paragraph, placeholder, small_link};
 
 use super::results_below::draw_below;
 use crate::context::ViewContext;
+use crate::context::record_search::{
+    differs_only_in_start, is_live_switch, looks_unfinished, progress_text, unchecked_text,
+};
 use crate::context::replay::back_to_now;
 use crate::context::state::NavigationTarget;
 

@@ -4,7 +4,7 @@ use egui::Role;
 use egui_kittest::kittest::Queryable as _;
 use klar_app::context::state::{DialogKind, TopicTab};
 use klar_model::Command;
-use klar_query::config_value::{config_choices, editable_text, value_to_send};
+use klar_widgets::config_value::{config_choices, editable_text, value_to_send};
 
 use crate::fixture::Fixture;
 use crate::harness::{SIZES, Window, check_themes_and_sizes, open, type_over};

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use egui::Key;
 use egui_kittest::kittest::Queryable;
+use klar_app::context::record_search::BrowseStart;
 use klar_app::context::state::{FormPanel, TopicTab, TopicViewOptions, ViewKey};
 use klar_app::features::groups::reset_form::{OffsetResetForm, ResetStrategy};
 use klar_base::ids::*;
 use klar_model::*;
-use klar_query::record_search::BrowseStart;
 
 use crate::cluster::{healthy, orders, show};
 use crate::fixture::{Fixture, fake_topic};

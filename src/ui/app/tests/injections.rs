@@ -8,12 +8,12 @@ use klar_app::context::state::{DialogKind, TrafficTab, UiState, ViewKey};
 use klar_app::features::traffic::injection_form::{
     CheckedRule, FrequencyChoice, InjectionForm, ctl_arguments,
 };
+use klar_app::features::traffic::query::injections::prediction;
 use klar_base::ids::{BrokerId, Time};
 use klar_model::{
     ClusterSnapshot, Command, DetailLevel, InjectionRule, InjectionSnapshot, LinkSnapshot,
     ProducerPlan,
 };
-use klar_query::injections::prediction;
 use klar_source::SnapshotSource as _;
 use klar_widgets::theme;
 

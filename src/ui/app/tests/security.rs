@@ -7,9 +7,10 @@ use egui_kittest::kittest::Queryable as _;
 use klar_app::context::state::selection::SecurityItem;
 use klar_app::context::state::{ClientsTab, DialogKind, SecurityTab, SelectedItem, ViewKey};
 use klar_app::features::security::forms::{AclForm, QuotaForm};
+use klar_app::features::security::query::DenialRemedy;
 use klar_base::ids::*;
 use klar_model::*;
-use klar_query::security::{DenialRemedy, plaintext_bootstrap};
+use klar_query::security::plaintext_bootstrap;
 use klar_query::snippets::SNIPPETS;
 
 use crate::fixture::{Fixture, NOW_MS};

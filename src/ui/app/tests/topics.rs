@@ -2,6 +2,7 @@
 
 use egui::{Key, Vec2};
 use egui_kittest::kittest::Queryable;
+use klar_app::context::record_search::BrowseStart;
 use klar_app::context::state::{
     SelectedItem, TopicTab, TopicViewOptions, UiState, ValueFormat, ViewKey,
 };
@@ -9,7 +10,6 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{
     BrowseFrom, BrowseState, Command, CommandId, CommandOutcome, CommandSuccess, Failure,
 };
-use klar_query::record_search::BrowseStart;
 
 use crate::fixture::{Fixture, fake_topic};
 use crate::harness::{SIZES, Window, open, save_and_check, themes_and_sizes};

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use egui::{Key, Modifiers, Vec2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
+use klar_app::context::record_search::BrowseStart;
 use klar_app::context::state::{
     ClientsTab, DialogKind, FormPanel, PlaybackPosition, SelectedItem, TopicTab, TopicViewOptions,
     UiState, ViewKey,
@@ -12,7 +13,6 @@ use klar_app::context::state::{
 use klar_base::ids::*;
 use klar_model::*;
 use klar_query::isolation::LogPerspective;
-use klar_query::record_search::BrowseStart;
 
 use crate::cluster::healthy_with;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};

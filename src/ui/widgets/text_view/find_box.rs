@@ -5,11 +5,11 @@
 use egui::{
     Align, Align2, Button, Event, Id, Key, Layout, Margin, RichText, TextEdit, Ui, UiBuilder, vec2,
 };
-use klar_query::text_document::TextMatches;
 
 use super::keys::CAPTURED_KEYS;
 use super::{FocusRequest, TextView};
 use crate::status_line::with_accessible_name;
+use crate::text_document::TextMatches;
 use crate::theme::{self, ColorTheme, size, space};
 
 const NAME: &str = "Find in text";

@@ -14,8 +14,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use klar_model::PathStep;
-use klar_query::json_format::TextError;
-use klar_query::text_document::{EditHistory, TextDocument, TextLayout, TextMatches};
+
+use crate::json_format::TextError;
+use crate::text_document::{EditHistory, TextDocument, TextLayout, TextMatches};
 
 #[derive(Debug, Clone, Default)]
 pub struct TextView {

@@ -4,10 +4,10 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use egui::{Color32, Galley, Painter, Pos2, Rangef, Rect, Ui, vec2};
-use klar_query::text_document::{TextDocument, TextLayout};
 
 use crate::bidi;
 use crate::field_row::syntax_color;
+use crate::text_document::{TextDocument, TextLayout};
 use crate::theme::{self, ColorTheme};
 
 pub(super) const ROW_HEIGHT: f32 = theme::records::TREE_ROW;

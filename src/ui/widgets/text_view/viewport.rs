@@ -7,11 +7,11 @@ use egui::{
     Align2, CursorIcon, IMEPurpose, Id, Rect, Response, Role, ScrollArea, Sense, StrokeKind, Ui,
     UiBuilder, WidgetInfo, pos2, vec2,
 };
-use klar_query::text_document::LineChange;
 
 use super::keys::CAPTURED_KEYS;
 use super::row::{ROW_HEIGHT, ShapedRow};
 use super::{FocusRequest, ScrollRequest, TextView};
+use crate::text_document::LineChange;
 use crate::theme::records::MONO_CHAR;
 use crate::theme::{self, ColorTheme, radius, space};
 

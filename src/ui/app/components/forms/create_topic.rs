@@ -1,8 +1,8 @@
 //! The form that creates a topic.
 
 use klar_model::{ClusterSnapshot, Command};
-use klar_query::config_value::value_to_send;
-use klar_query::typed_number::parse_within;
+use klar_widgets::config_value::value_to_send;
+use klar_widgets::typed_number::parse_within;
 
 /// The most partitions that a topic can be given from the window.
 pub const MAX_PARTITIONS: i32 = 10_000;

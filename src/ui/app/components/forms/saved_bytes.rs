@@ -1,6 +1,6 @@
 //! How the window's JSON files spell bytes.
 
-use klar_query::json_format;
+use klar_widgets::json_format;
 use serde::{Deserialize, Serialize};
 
 use super::hex::{from_hex, to_hex};

@@ -1,9 +1,9 @@
 //! The key or id that is followed through all views.
 
-use klar_query::followed_id::FollowedId;
 use klar_query::key_colours::RecordKey;
 
 use super::{NavigationTarget, SelectedItem, UiState};
+use crate::context::followed_id::FollowedId;
 
 impl UiState {
     /// What the Flow view follows: the key that is followed in every view, or else an id.

@@ -31,7 +31,6 @@ use klar_diagnosis::ResetRow;
 use klar_model::TopicFormats;
 use klar_model::TrafficQuery;
 use klar_model::{ClusterSnapshot, Command};
-use klar_query::followed_id::FollowedId;
 use klar_query::key_colours::KeyPalette;
 use klar_query::undo::UndoOffer;
 use klar_widgets::input::click_guard::DuplicateCommandFilter;
@@ -55,6 +54,7 @@ use self::subjects::SubjectTracker;
 pub use self::tabs::{
     BrokerTab, ClientsTab, ClusterTab, GroupTab, SecurityTab, ShareGroupTab, TrafficTab,
 };
+use super::followed_id::FollowedId;
 use super::sent_command::SentCommand;
 use super::shortcut_scope::ShortcutScope;
 

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_model::TopicFormats;
 use klar_query::isolation::LogPerspective;
-use klar_query::record_search::RecordSearchOptions;
 use klar_query::value_colours::ColourChoice;
 use klar_widgets::lane::viewport::LaneAlignment;
 use klar_widgets::theme::size;
@@ -12,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::location::StoredLocation;
 use super::saved_lessons::{LessonLeftovers, SavedAnswer};
+use crate::context::record_search::RecordSearchOptions;
 
 /// Identifies a view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]

@@ -4,11 +4,11 @@ use egui::Ui;
 use klar_base::ids::BrokerId;
 use klar_diagnosis::EventSubject;
 use klar_query::format;
-use klar_query::links::{BrokerPairLink, LinkDirectionState, in_flight_groups};
 use klar_widgets::theme::ColorTheme;
 use klar_widgets::{self as widgets, header};
 
 use super::fault_actions::draw_fault_actions;
+use super::query::links::{BrokerPairLink, LinkDirectionState, in_flight_groups};
 use crate::components::recent_events::draw_recent_events;
 use crate::context::ViewContext;
 

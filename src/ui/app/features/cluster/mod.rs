@@ -8,6 +8,7 @@ pub mod fault_text;
 pub mod featured_topic;
 pub mod image_actions;
 pub mod link_inspector;
+pub mod query;
 pub mod reassignment_actions;
 mod tile_focus;
 pub mod view;

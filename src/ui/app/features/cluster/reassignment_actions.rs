@@ -4,8 +4,9 @@ use egui::Key;
 use klar_base::ids::BrokerId;
 use klar_base::wall_clock::WallTime;
 use klar_model::{ClusterSnapshot, Command, PartitionSnapshot};
-use klar_query::reassignment::{self, TrackedReassignment, cancel, is_reassigning, track};
+use klar_query::reassignment::{cancel, is_reassigning};
 
+use super::query::reassignment::{TrackedReassignment, observe_tracked, track};
 use crate::components::cluster_operations::{
     can_balance, can_replicate, open_move_leader, open_reassign, open_replicate_topics, perform,
     reassignable_partition,
@@ -22,7 +23,7 @@ struct StartedReassignments(Vec<TrackedReassignment>);
 /// Offers to undo a reassignment once it has completed.
 pub fn observe(state: &mut UiState, now: WallTime, snapshot: &ClusterSnapshot) {
     let started = &mut state.features.get_mut::<StartedReassignments>().0;
-    state.undo = reassignment::observe_tracked(started, now, snapshot).or(state.undo.take());
+    state.undo = observe_tracked(started, now, snapshot).or(state.undo.take());
 }
 
 /// Starts a reassignment from the open dialog and tracks it until it completes.

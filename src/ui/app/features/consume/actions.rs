@@ -5,8 +5,9 @@ use klar_model::{
     AcknowledgeType, Command, ConsumerSnapshot, ReadFrom, ShareBehaviour, ShareCommand,
     ShareConsumerSnapshot,
 };
-use klar_query::consumers::{AnyConsumer, share_consumer};
+use klar_query::consumers::AnyConsumer;
 
+use super::query::share_consumer;
 use super::state::ConsumePanelState;
 use super::{running, seek};
 use crate::components::consumer_operations;

@@ -10,11 +10,12 @@ use klar_model::{
     TopicSubscription,
 };
 use klar_query::any_group::AnyGroup;
-use klar_query::consumers::{AnyConsumer, start_command};
+use klar_query::consumers::AnyConsumer;
 use klar_query::share_groups::shared_topics;
-use klar_query::time::parse_time;
-use klar_query::typed_number::{parse_number, parse_within};
+use klar_widgets::time_field::parse_time;
+use klar_widgets::typed_number::{parse_number, parse_within};
 
+use super::query::start_command;
 use crate::context::sent_command::SentCommand;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

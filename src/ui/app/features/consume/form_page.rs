@@ -3,14 +3,14 @@
 use egui::{ComboBox, Event, Key, Response, Role, ScrollArea, Ui, WidgetInfo, vec2};
 use klar_model::{AutoOffsetReset, ClassicAssignor, Isolation};
 use klar_query::any_group::AnyGroup;
-use klar_query::consumers::isolation_description;
 use klar_query::format;
-use klar_query::time::field_hint;
 use klar_widgets as widgets;
 use klar_widgets::drop_down::combo;
 use klar_widgets::theme::{self, ColorTheme, size, space};
+use klar_widgets::time_field::field_hint;
 
 use super::form::{CommitChoice, ConsumeForm, ConsumeFrom, ConsumerKind};
+use super::query::isolation_description;
 use super::state::{self, ConsumePanelState};
 use super::{settings, share_consumers};
 use crate::components::topic_drop_down::offered_topics;

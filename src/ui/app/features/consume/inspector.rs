@@ -2,10 +2,11 @@
 
 use egui::Ui;
 use klar_model::{CommitWhen, ConsumerMode, ConsumerSnapshot};
-use klar_query::consumers::{assignment_text, committed_lag, state_label};
+use klar_query::consumers::{assignment_text, state_label};
 use klar_query::format;
 use klar_widgets::{self as widgets, header, missing_item_panel};
 
+use super::query::committed_lag;
 use super::running::draw_idle_reason;
 use crate::components::own_consumer::draw_records;
 use crate::context::ViewContext;

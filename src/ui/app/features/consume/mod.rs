@@ -6,6 +6,7 @@ mod form_page;
 pub mod inspector;
 mod lines;
 pub mod panel;
+pub mod query;
 pub mod running;
 mod seek;
 mod settings;

@@ -6,9 +6,7 @@ use klar_model::{
     Command, ConsumerMode, ConsumerOutput, ConsumerRequest, ConsumerSnapshot, ConsumerState,
     Isolation,
 };
-use klar_query::consumers::{
-    AnyConsumer, ConsumerAction, assignment_text, available_actions, committed_lag, membership_text,
-};
+use klar_query::consumers::{AnyConsumer, ConsumerAction, assignment_text, available_actions};
 use klar_query::empty_state::no_records_consumed;
 use klar_query::format;
 use klar_query::transactions::uses_transactions;
@@ -16,6 +14,7 @@ use klar_widgets as widgets;
 use klar_widgets::status_line::with_accessible_name;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
+use super::query::{committed_lag, membership_text};
 use super::{seek, share_consumers, state};
 use crate::components::consumer_operations::perform;
 use crate::components::remedies;

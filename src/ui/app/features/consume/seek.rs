@@ -4,12 +4,12 @@ use egui::{Ui, vec2};
 use klar_base::ids::Offset;
 use klar_model::{Command, ConsumerRequest, NamedPartition, ReadFrom};
 use klar_query::consumers::AnyConsumer;
-use klar_query::time::{field_hint, parse_time};
-use klar_query::typed_number::parse_number;
 use klar_widgets as widgets;
 use klar_widgets::drop_down::combo;
 use klar_widgets::status_line::close_button;
 use klar_widgets::theme::{self, ColorTheme, size};
+use klar_widgets::time_field::{field_hint, parse_time};
+use klar_widgets::typed_number::parse_number;
 
 use super::form_page::is_entered_in;
 use super::state::ConsumePanelState;

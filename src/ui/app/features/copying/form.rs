@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_model::{
     CopyGroups, CopyPlan, CopySlice, CopyTopic, FieldChange, FieldRule, MAX_LAST_RECORDS,
 };
-use klar_query::time::parse_time;
-use klar_query::typed_number::parse_number;
+use klar_widgets::time_field::parse_time;
+use klar_widgets::typed_number::parse_number;
 
 /// The maximum number of field rules in one form.
 pub const MAX_RULES: usize = 32;

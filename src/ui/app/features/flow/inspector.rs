@@ -1,7 +1,6 @@
 //! The inspector beside the Flow view: the path of the followed key, and the problems.
 
 use egui::{Align, Label, Layout, RichText, Role, Sense, Ui, WidgetInfo, vec2};
-use klar_query::followed_id::FollowedId;
 use klar_query::format::{self, TimestampMs};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
@@ -11,6 +10,7 @@ use super::path::{KeyPath, PathStep};
 use super::state::FlowViewState;
 use crate::components::problem_cards;
 use crate::context::ViewContext;
+use crate::context::followed_id::FollowedId;
 use crate::context::state::{SelectedItem, ViewKey};
 
 /// Draws the panel while nothing is selected.

@@ -10,10 +10,11 @@ use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph};
 use klar_model::{
     BrowseRow, BrowseSnapshot, ClusterSnapshot, DeliveryState, RecordDelivery, RecordTimeline,
 };
-use klar_query::followed_id::FollowedId;
 use klar_query::record_count::offsets_as_records;
 use klar_query::record_timeline::{self, ROUNDING_US, step_text};
 use klar_query::share_groups::{RecordPhase, ShareGroupRecord};
+
+use crate::context::followed_id::FollowedId;
 
 /// With more records than this, a path has only one record of each topic.
 const MAX_REPEATED_STEPS: usize = 12;

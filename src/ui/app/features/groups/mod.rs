@@ -4,6 +4,7 @@ pub mod actions;
 pub mod dialogs;
 pub mod inspector;
 mod move_preview;
+pub mod query;
 mod reset_command;
 pub mod reset_form;
 mod reset_members;

@@ -3,7 +3,7 @@
 use klar_base::wall_clock::WallTime;
 use klar_diagnosis::ResetRow;
 use klar_model::shell_word;
-use klar_query::time::exact_number;
+use klar_widgets::time_field::exact_number;
 
 use super::reset_form::{OffsetResetForm, ResetStrategy};
 

@@ -11,8 +11,8 @@ use klar_model::{
 use klar_query::reported::has_offsets;
 use klar_query::share_groups::{group_with_offsets, shared_partitions};
 use klar_query::source_profile::SourceProfile;
-use klar_query::time::parse_time;
 use klar_query::undo::{RESET_MS, UndoOffer, UndoableReset};
+use klar_widgets::time_field::parse_time;
 
 use crate::context::group_move::GroupMove;
 use crate::context::sent_command::SentCommand;

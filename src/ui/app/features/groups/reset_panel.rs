@@ -13,10 +13,10 @@ use klar_model::{
 };
 use klar_query::any_group::AnyGroup;
 use klar_query::share_groups::group_with_offsets;
-use klar_query::time::field_hint;
 use klar_query::{format, reported};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
+use klar_widgets::time_field::field_hint;
 
 use super::reset_command::ctl_arguments;
 use super::reset_form::{OffsetResetForm, ResetStrategy};

@@ -1,7 +1,7 @@
 //! Actions of the record editor, and on the transaction of one of klar's built-in producers.
 
 use klar_model::{Command, EndTransaction, PathStep};
-use klar_query::json_format::range_of_path;
+use klar_widgets::json_format::range_of_path;
 
 use super::pending::cancel_commands;
 use super::state::{EditorRequest, ProducePanelState};

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use egui::{Align, Key, Layout, Ui};
 use klar_model::{Failure, RecordPart};
-use klar_query::json_format;
 use klar_widgets as widgets;
+use klar_widgets::json_format;
 use klar_widgets::text_view::TextView;
 use klar_widgets::theme::space;
 

@@ -7,8 +7,8 @@ use klar_model::{
     Acks, Command, MAX_LISTED_BYTES, MAX_PRODUCER_RATE, PartitionBy, ProduceOne, ProducerPlan,
     ProducerSettings, RecordSubjects,
 };
-use klar_query::time::{exact_number, parse_record_timestamp};
-use klar_query::typed_number::parse_within;
+use klar_widgets::time_field::{exact_number, parse_record_timestamp};
+use klar_widgets::typed_number::parse_within;
 use serde::{Deserialize, Serialize};
 
 use super::resend::{OriginalRecord, has_placeholders};

@@ -4,9 +4,9 @@ use egui::{ComboBox, Label, RichText, Ui};
 use klar_files::import::TopicLimits;
 use klar_model::{Acks, KeyHashChoice, PartitionBy, TopicSnapshot};
 use klar_query::format::{self, TimestampMs};
-use klar_query::time::assumption_hint;
 use klar_widgets as widgets;
 use klar_widgets::theme::{ColorTheme, size, space};
+use klar_widgets::time_field::assumption_hint;
 
 use super::form::{
     BytesField, FieldEncoding, HeaderInput, MAX_HEADER_ROWS, ProduceForm, ProduceMode,

@@ -1,7 +1,7 @@
 //! The transaction fields of the produce form: the transactional id, how long each transaction lasts and how it ends.
 
 use klar_model::{ProducerPlan, TransactionalPlan};
-use klar_query::typed_number::parse_number;
+use klar_widgets::typed_number::parse_number;
 use serde::{Deserialize, Serialize};
 
 /// The longest configurable transaction duration: one day.

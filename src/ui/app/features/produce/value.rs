@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use klar_query::json_format;
+use klar_widgets::json_format;
 
 use super::form::{FieldEncoding, MAX_EDITABLE_BYTES, check_length, is_unprintable};
 use crate::components::forms::hex::{from_hex, to_hex};

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use klar_base::ids::Time;
 use klar_files::SubjectEncoder;
 use klar_query::format;
-use klar_query::json_format::{self, TextError};
+use klar_widgets::json_format;
+use klar_widgets::json_format::TextError;
 
 use super::form::ProduceForm;
 use super::value::{ValueField, looks_like_json};

@@ -4,9 +4,6 @@
 
 use egui::{Align, Layout, Ui};
 use klar_model::{BrowseState, RecordPart, TopicFormats};
-use klar_query::record_columns::RecordColumn;
-use klar_query::record_search::{BrowseStart, RecordSearchOptions, query};
-use klar_query::record_sort::RecordSort;
 use klar_widgets::theme::records::WIDE_TABLE;
 use klar_widgets::{button, placeholder, title};
 
@@ -15,6 +12,9 @@ use super::table::RecordTable;
 use crate::components::record_search::{RecordSearch, draw_replay_notice};
 use crate::context::ViewContext;
 use crate::context::main_view::CoveringPage;
+use crate::context::record_search::{
+    BrowseStart, RecordColumn, RecordSearchOptions, RecordSort, query,
+};
 
 #[derive(Default)]
 pub struct AllTopicsPage {

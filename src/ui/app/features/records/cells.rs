@@ -5,18 +5,20 @@ use klar_model::{BrowseRow, FieldPath, FieldValue, RecordAttribute, RecordPart};
 use klar_query::dead_letters::failure_text;
 use klar_query::format::{self, TimestampMs};
 use klar_query::key_colours::{KeyPalette, KeyShade, TopicColouring, value_shade};
-use klar_query::record_columns::{PlacedColumn, RecordColumn};
-use klar_query::record_envelope::{deleted_field, event_header, inside, shown_field};
 use klar_query::record_fields::{
     cell_text, is_container, key_encoding, key_field_text, offset_text, schema_text, short_text,
     whole_key_text,
 };
-use klar_query::record_matches::MAX_SEARCHED_CHARS;
 use klar_query::record_text::preview;
 use klar_query::value_colours::label_of_row;
 use klar_widgets::TableCell;
 use klar_widgets::lane::paint;
 use klar_widgets::theme::ColorTheme;
+
+use super::query::columns::PlacedColumn;
+use super::query::envelope::{deleted_field, event_header, inside, shown_field};
+use super::query::matches::MAX_SEARCHED_CHARS;
+use crate::context::record_search::RecordColumn;
 
 /// The most characters of a cell, which its tooltip shows; the cell truncates further to what fits.
 const MAX_CELL_CHARS: usize = 300;

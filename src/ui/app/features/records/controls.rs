@@ -3,17 +3,18 @@
 
 use egui::{Align, Layout, Popup, PopupCloseBehavior, ScrollArea, Ui};
 use klar_model::{BrowseQuery, LatestPerKey, TopicSnapshot};
-use klar_query::record_columns::FieldCatalog;
-use klar_query::record_search::{BrowseStart, RecordSearchOptions, example_filters};
-use klar_query::time::field_hint;
 use klar_widgets::filter_box::coloured_filter;
 use klar_widgets::theme::records::{COLUMNS_MENU_WIDTH, HELP_WIDTH, MENU_WIDTH};
 use klar_widgets::theme::{ColorTheme, size, space};
+use klar_widgets::time_field::field_hint;
 use klar_widgets::{self as widgets, button, button_if, choice, muted, small_link, text_field};
 
+use super::query::columns::FieldCatalog;
+use super::query::filters::example_filters;
 use super::resend::ResendAction;
 use crate::components::transfer_offers::{can_export, import_blocker};
 use crate::context::ViewContext;
+use crate::context::record_search::{BrowseStart, RecordSearchOptions};
 use crate::context::state::DialogKind;
 
 const START_CHOICES: [(BrowseStart, &str); 4] = [

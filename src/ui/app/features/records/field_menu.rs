@@ -8,14 +8,15 @@ use klar_decode::{HeaderValue, equality_filter};
 use klar_model::{
     AttributeValue, FieldPath, FieldTree, FieldTreeLimit, FieldValue, RecordAttribute, RecordPart,
 };
-use klar_query::followed_id::FollowedId;
-use klar_query::record_fields::{clipboard_text, is_container};
+use klar_query::record_fields::is_container;
 use klar_widgets::button_if;
 use klar_widgets::theme::records::MENU_WIDTH;
 use klar_widgets::theme::space;
 
+use super::query::field_tree::clipboard_text;
 use super::state::RecordsRequest;
 use crate::context::ViewContext;
+use crate::context::followed_id::FollowedId;
 
 /// The longest value that is put into a filter.
 pub const MAX_FILTER_VALUE_BYTES: usize = 1_024;

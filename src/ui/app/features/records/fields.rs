@@ -11,9 +11,7 @@ use klar_model::{
     RecordDetail, RecordFormat, RecordPart, VISIBLE_SPACE,
 };
 use klar_query::format;
-use klar_query::record_fields::{
-    is_stored_as_text, short_text, style_of, subject_text, tree_rows, value_text,
-};
+use klar_query::record_fields::{is_stored_as_text, short_text, subject_text, value_text};
 use klar_query::record_text::{
     SyntaxStyle, hex_bytes_per_row, hex_preview, hex_row, hex_row_count, key_preview, preview,
 };
@@ -23,6 +21,7 @@ use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 use klar_widgets::{self as widgets, ScrollingRows};
 
 use super::field_menu::{self, FieldMenuTarget};
+use super::query::field_tree::{style_of, tree_rows};
 use crate::context::ViewContext;
 
 /// The most characters of a name or value in a row, which its tooltip shows.

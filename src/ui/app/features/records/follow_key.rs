@@ -2,11 +2,11 @@
 
 use egui::Key;
 use klar_model::{RecordDetail, RecordLookup};
-use klar_query::followed_id::FollowedId;
 use klar_query::key_colours::key_of;
 
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
+use crate::context::followed_id::FollowedId;
 use crate::context::shortcut::KeyShortcut;
 use crate::context::state::SelectedItem;
 

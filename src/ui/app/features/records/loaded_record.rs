@@ -9,17 +9,17 @@ use klar_model::{
     RecordAddress, RecordDetail, RecordFormat, RecordLookup, RecordPart, RecordSelection,
     SearchSlot, WholePart, WholeRecord,
 };
-use klar_query::json_format;
 use klar_query::key_colours::key_of;
 use klar_query::record_fields::is_stored_as_text;
-use klar_query::record_search::unchecked_text;
 use klar_query::record_text::hex_preview;
 use klar_widgets as widgets;
+use klar_widgets::json_format;
 
 use super::fields::{self, cached};
 use super::follow_key::follow_record;
 use crate::context::ViewContext;
 use crate::context::record_copy::RecordCopy;
+use crate::context::record_search::unchecked_text;
 use crate::context::state::{NavigationTarget, SelectedItem};
 
 pub const LOADING: &str = "Loading…";

@@ -2,10 +2,10 @@
 
 use egui::{Response, Ui};
 use klar_model::{DeadLetter, Failure, FieldPath, PartitionBy, RecordPart};
-use klar_query::dead_letters::DeadLetterOrigin;
 use klar_widgets as widgets;
 
 use super::loaded_record::{LoadedRecord, ONLY_THE_BEGINNING, find_detail, selected_address};
+use super::query::dead_letter_origin::DeadLetterOrigin;
 use crate::context::ViewContext;
 use crate::context::state::NavigationTarget;
 

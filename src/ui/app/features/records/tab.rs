@@ -13,14 +13,13 @@ use klar_model::{
     TopicFormats, TopicSnapshot, one_line,
 };
 use klar_query::empty_state::{EmptyStateRemedy, no_records};
-use klar_query::record_columns::RecordColumn;
 use klar_query::record_fields::subject_text;
-use klar_query::record_search::{BrowseStart, RecordSearchOptions, narrowed_filter, query};
 use klar_query::reported;
 use klar_widgets::theme::records::{SHARED_FILTER_LINE, WIDE_TABLE};
 use klar_widgets::theme::{size, space};
 use klar_widgets::{empty_state, placeholder, small_link};
 
+use super::query::filters::narrowed_filter;
 use super::resend::ResendOffer;
 use super::state::{RecordBrowserState, RecordsRequest};
 use super::table::RecordTable;
@@ -33,6 +32,7 @@ use crate::components::results_below::draw_below;
 use crate::components::transfer_offers::can_export;
 use crate::context::ViewContext;
 use crate::context::main_view::TopicTabContent;
+use crate::context::record_search::{BrowseStart, RecordColumn, RecordSearchOptions, query};
 use crate::context::state::{NavigationTarget, SelectedItem};
 
 /// A filtered search that took longer than this is not repeated because of a send.

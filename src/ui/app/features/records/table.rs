@@ -15,13 +15,6 @@ use klar_model::{
 };
 use klar_query::format::{self, TimestampMs};
 use klar_query::glossary;
-use klar_query::record_columns::{
-    FieldCatalog, MAX_CHOSEN_COLUMNS, PlacedColumn, RecordColumn, TableSpace,
-};
-use klar_query::record_envelope::shown_field;
-use klar_query::record_matches::{add_matched_columns, is_in_value};
-use klar_query::record_search::is_live_switch;
-use klar_query::record_sort::{RecordSort, coverage_text};
 use klar_widgets::theme::records::{COLUMNS_MENU_WIDTH, MONO_CHAR, NARROW_TABLE, WIDE_TABLE};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{
@@ -32,11 +25,16 @@ use klar_widgets::{
 use super::cells::RowFormatter;
 use super::controls::outline_checkboxes;
 use super::field_menu::{self, FieldMenuTarget};
+use super::query::columns::{FieldCatalog, MAX_CHOSEN_COLUMNS, PlacedColumn, TableSpace};
+use super::query::envelope::shown_field;
+use super::query::matches::{add_matched_columns, is_in_value};
+use super::query::sort::coverage_text;
 use super::reader;
 use super::resend::{ResendAction, ResendOffer};
 use super::row_selection::{RowSelection, id_of};
 use super::state::RecordBrowserState;
 use crate::context::ViewContext;
+use crate::context::record_search::{RecordColumn, RecordSort, is_live_switch};
 use crate::context::state::SelectedItem;
 
 #[derive(Default)]

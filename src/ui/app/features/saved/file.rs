@@ -9,7 +9,7 @@ use std::path::Path;
 
 use klar_model::PathStep;
 use klar_os::{AtomicFile, read_regular};
-use klar_query::json_format;
+use klar_widgets::json_format;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 

@@ -8,13 +8,13 @@ use klar_decode::{
 };
 use klar_model::{ClusterSnapshot, PartitionBy, ProduceOne, RecordPart, SubjectChoice};
 use klar_protocol::records::murmur2;
-use klar_query::json_format;
-use klar_query::record_search::{BrowseStart, RecordSearchOptions};
+use klar_widgets::json_format;
 use serde::{Deserialize, Serialize};
 
 use crate::components::forms::saved_bytes::SavedBytes;
 use crate::components::forms::subjects::resolve;
 use crate::context::record_copy::RecordCopy;
+use crate::context::record_search::{BrowseStart, RecordSearchOptions};
 
 const MAX_NAME_CHARS: usize = 80;
 

@@ -4,7 +4,7 @@ use klar_model::{
     MAX_SCHEMA_BYTES, SchemaReference, SchemaSource, SchemaType, SubjectSnapshot, is_hidden,
 };
 use klar_query::format;
-use klar_query::typed_number::parse_number;
+use klar_widgets::typed_number::parse_number;
 
 use crate::context::sent_command::SentCommand;
 

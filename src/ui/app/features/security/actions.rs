@@ -1,9 +1,9 @@
 //! Actions on ACLs, users, quotas and the authorizer. Whatever is deleted without a question can be undone.
 
 use klar_model::{AuthorizerSettings, Command, SecurityCommand};
-use klar_query::security::DenialRemedy;
 use klar_query::undo::{SECURITY_MS, UndoOffer};
 
+use super::query::DenialRemedy;
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, without_shortcut};
 use crate::context::state::selection::SecurityItem;

@@ -4,11 +4,11 @@ use egui::{Response, Ui};
 use klar_model::{
     AclPatternType, AclPermission, AclResourceType, Command, SecurityCommand, one_line,
 };
-use klar_query::security::lockout_warning;
 use klar_widgets::theme::{ColorTheme, size, space};
 use klar_widgets::{self as widgets, PropertyList};
 
 use super::forms::{AclForm, DEFAULT_ENTITY, QUOTA_KEYS, QuotaForm, UserForm, operations_of};
+use super::query::lockout_warning;
 use crate::components::dialog_buttons::{
     draw_command_failure, draw_confirm_buttons, is_command_pending,
 };

@@ -4,7 +4,7 @@ use klar_model::{
     ACL_WILDCARD, AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType,
     CLUSTER_RESOURCE_NAME, SecurityCommand, UserPassword, full_principal,
 };
-use klar_query::config_value::value_to_send;
+use klar_widgets::config_value::value_to_send;
 
 /// What is typed for the default entity of a quota, as `kafka-configs.sh` prints it.
 pub const DEFAULT_ENTITY: &str = "<default>";

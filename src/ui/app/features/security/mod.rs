@@ -3,4 +3,5 @@
 pub mod actions;
 pub mod dialogs;
 pub mod forms;
+pub mod query;
 pub mod view;

@@ -1,8 +1,8 @@
 //! The dialog that creates a topic.
 
 use egui::{ComboBox, Label, RichText, Ui};
-use klar_query::config_value::{unit_examples, value_to_send};
 use klar_widgets as widgets;
+use klar_widgets::config_value::{unit_examples, value_to_send};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use crate::components::dialog_buttons::{draw_command_failure, is_command_pending};

@@ -3,12 +3,12 @@
 use egui::{Popup, ScrollArea, Ui};
 use klar_model::{ClusterSnapshot, Command};
 use klar_query::any_group::AnyGroup;
-use klar_query::injections::{connected_clients, prediction};
 use klar_widgets::theme::{ColorTheme, injections, size, space};
 use klar_widgets::{self as widgets, PropertyList};
 
 use super::injection_actions::why_unavailable;
 use super::injection_form::{FaultChoice, FrequencyChoice, InjectionForm, ctl_arguments};
+use super::query::injections::{connected_clients, prediction};
 use super::state::TrafficViewState;
 use crate::components::armed_rules::MAKE_REQUESTS_FAIL;
 use crate::components::dialog_buttons::{draw_command_failure, is_command_pending};

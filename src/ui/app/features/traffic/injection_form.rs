@@ -6,7 +6,7 @@ use klar_model::{
     InjectedFault, InjectionRule, InjectionSchedule, MAX_INJECTED_DELAY_MS, RequestSelector,
     shell_word,
 };
-use klar_query::typed_number::parse_number;
+use klar_widgets::typed_number::parse_number;
 
 /// The most hits, and the latest match, that the form accepts.
 const MAX_COUNT: u64 = 1_000_000_000;

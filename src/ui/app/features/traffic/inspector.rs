@@ -4,12 +4,13 @@ use egui::{Button, Label, RichText, Sense, Ui, vec2};
 use klar_model::{ErrorExplanation, RequestSelection, TracedPartition, TracedRequest, one_line};
 use klar_query::any_group::AnyGroup;
 use klar_query::format;
-use klar_query::requests::{api_text, client_name, duration_text};
+use klar_query::requests::duration_text;
 use klar_widgets::theme::requests::STAGE_BAR_HEIGHT;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{self as widgets, header, missing_item_panel};
 
 use super::actions::{follow_client, inject_like_selected};
+use super::query::requests::{api_text, client_name};
 use super::request_bytes;
 use super::stage_bar::{paint_stage_bar, stage_list};
 use super::state::TrafficViewState;

@@ -6,6 +6,7 @@ pub mod injection_actions;
 pub mod injection_dialog;
 pub mod injection_form;
 pub mod inspector;
+pub mod query;
 mod request_bytes;
 mod sequence_measures;
 mod stage_bar;

@@ -8,12 +8,12 @@ use egui::{Id, Label, RichText, Role, Sense, Ui, WidgetInfo, vec2};
 use klar_model::{FrameDetail, RequestDetail, one_line};
 use klar_query::format;
 use klar_query::record_text::{hex_bytes_per_row, hex_row, hex_row_count};
-use klar_query::requests::{FrameSide, field_at, has_children};
 use klar_widgets::theme::records::TEXT_LINE;
 use klar_widgets::theme::requests::HEX_LINES;
 use klar_widgets::theme::{self, ColorTheme, size};
 use klar_widgets::{self as widgets, ScrollingRows};
 
+use super::query::requests::{FrameSide, field_at, has_children};
 use super::state::FieldPointer;
 
 pub fn draw(ui: &mut Ui, detail: &RequestDetail, pointer: &mut FieldPointer) {

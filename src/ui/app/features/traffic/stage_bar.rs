@@ -2,10 +2,12 @@
 
 use egui::{Align, Rect, Role, Sense, Ui, WidgetInfo, vec2};
 use klar_model::RequestStages;
-use klar_query::requests::{duration_text, named_stages};
+use klar_query::requests::duration_text;
 use klar_widgets::theme::requests::{DURATION_COLUMN, STAGE_BAR_HEIGHT};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{key_mark, paint_cell_text};
+
+use super::query::requests::named_stages;
 
 /// Divides the width of `place` among the stages.
 pub fn paint_stage_bar(ui: &Ui, place: Rect, stages: &RequestStages) {

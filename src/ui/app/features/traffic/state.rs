@@ -6,9 +6,9 @@ use klar_model::InjectionRule;
 use klar_model::{
     Command, CommandId, RequestSelection, TrafficCommand, TrafficFilter, TrafficQuery,
 };
-use klar_query::requests::FrameSide;
 
 use super::injection_form::InjectionForm;
+use super::query::requests::FrameSide;
 use crate::context::state::{DialogKind, SelectedItem, TrafficTab, UiState};
 
 /// The field of the selected request that the pointer is on. The tree and the bytes each set their own, and clear the

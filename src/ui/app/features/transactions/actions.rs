@@ -2,11 +2,11 @@
 
 use egui::Key;
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_query::record_search::BrowseStart;
 use klar_query::transactions::OpenTransactionInfo;
 
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, with_shortcut, without_shortcut};
+use crate::context::record_search::BrowseStart;
 use crate::context::shortcut::KeyShortcut;
 use crate::context::state::{DialogKind, SelectedItem, TopicTab};
 

@@ -2,13 +2,13 @@
 
 use egui::Key;
 use klar_model::{Command, TransferDirection, TransferSnapshot, TransferState};
-use klar_query::record_search::BrowseStart;
 
 use super::query::visible_transfers;
 use super::state::DismissedTransfers;
 use crate::components::transfer_offers::{can_export, can_import, current_topic};
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, with_shortcut};
+use crate::context::record_search::BrowseStart;
 use crate::context::shortcut::KeyShortcut;
 use crate::context::state::{DialogKind, NavigationTarget};
 

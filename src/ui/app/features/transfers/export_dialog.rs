@@ -4,10 +4,10 @@ use egui::{ComboBox, Label, RichText, Role, Ui, WidgetInfo};
 use klar_base::wall_clock::WallTime;
 use klar_model::{BrowseQuery, ExportPlan, TopicSnapshot, one_line};
 use klar_query::record_count::offsets_as_records;
-use klar_query::time::field_hint;
 use klar_query::{format, reported};
 use klar_widgets as widgets;
 use klar_widgets::theme::{ColorTheme, size, space};
+use klar_widgets::time_field::field_hint;
 
 use super::export_form::{
     ExportFileType, ExportForm, FILE_TYPES, RangeBoundInput, RangeBoundKind, max_record_count,

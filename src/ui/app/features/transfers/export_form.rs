@@ -8,8 +8,9 @@ use klar_model::{
     BrowseFrom, BrowseQuery, ClusterSnapshot, Command, ExportDecoding, ExportEnd, ExportPlan,
     FileFormat, Isolation, TopicSnapshot,
 };
-use klar_query::record_search::{INVALID_OFFSET_HINT, parse_offset};
-use klar_query::time::{exact_date, parse_time};
+use klar_widgets::time_field::{exact_date, parse_time};
+
+use crate::context::record_search::{INVALID_OFFSET_HINT, parse_offset};
 
 /// An export file format with its file extension.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use klar_model::{
     ClusterSnapshot, ColumnUse, Command, DateOrder, FileFormat, FileReadSettings, ImportColumn,
     ImportPlan, ProducerSettings,
 };
-use klar_query::typed_number::parse_number;
+use klar_widgets::typed_number::parse_number;
 
 use crate::components::forms::create_topic::CreateTopicForm;
 use crate::components::forms::subjects::SubjectInputs;

@@ -1,10 +1,11 @@
 //! Dead letters on a running cluster: the column, the reader's card, the sidebar and Flow.
 
 use klar_app::context::state::{ThemeChoice, ViewKey};
+use klar_app::features::records::query::dead_letter_origin::why_original_is_missing;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_cluster::Cluster;
 use klar_model::{ProduceOne, RecordAddress};
-use klar_query::dead_letters::{FILLING_MS, filling_text, why_original_is_missing};
+use klar_query::dead_letters::{FILLING_MS, filling_text};
 
 use super::shop::{order_id, order_json};
 use super::*;

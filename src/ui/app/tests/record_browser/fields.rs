@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use klar_app::context::state::PlaybackPosition;
+use klar_app::features::records::query::field_tree::tree_rows;
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_model::{FieldTree, RecordLookup};
 use klar_query::format;
-use klar_query::record_fields::tree_rows;
 
 use super::shop::{TRACE_ID, UNDECODABLE, avro_shop, decode_whole};
 use super::*;

@@ -1,8 +1,8 @@
 //! The filter box: completion, errors, help, highlights and the status line.
 
 use egui::Shape;
+use klar_app::features::records::query::filters::narrowed_filter;
 use klar_query::format;
-use klar_query::record_search::narrowed_filter;
 use klar_widgets::theme::DARK;
 
 use super::shop::avro_shop;

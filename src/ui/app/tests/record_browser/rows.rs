@@ -1,11 +1,10 @@
 //! Sorting, selecting and copying rows, the columns of envelopes, and what each topic keeps.
 
 use egui::{Event, Modifiers, OutputCommand};
+use klar_app::context::record_search::{RecordColumn, RecordSort};
+use klar_app::features::records::query::envelope::path_of;
 use klar_cluster::Cluster;
 use klar_model::{RecordPart, event_headers};
-use klar_query::record_columns::RecordColumn;
-use klar_query::record_envelope::path_of;
-use klar_query::record_sort::RecordSort;
 
 use super::shop::{avro_shop, order_id, rows_with, set_rows};
 use super::*;

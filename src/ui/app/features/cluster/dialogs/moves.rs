@@ -4,7 +4,7 @@
 use egui::{Label, RichText, Role, Ui, WidgetInfo};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_model::{BrokerSnapshot, ClusterSnapshot, PartitionSnapshot};
-use klar_query::reassignment::{self, ReassignmentPreview, ReplicaCatchUp};
+use klar_query::reassignment::{self, ReplicaCatchUp};
 use klar_query::replicas::ReplicaDisplayRole;
 use klar_query::{faults, reported};
 use klar_widgets as widgets;
@@ -13,6 +13,7 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 use crate::components::cluster_operations::perform;
 use crate::components::dialog_buttons::{draw_command_failure, is_command_pending};
 use crate::context::ViewContext;
+use crate::features::cluster::query::reassignment::ReassignmentPreview;
 use crate::features::cluster::reassignment_actions::start_reassignment;
 
 /// A longer list of brokers scrolls.

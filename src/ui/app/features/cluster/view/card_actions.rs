@@ -2,7 +2,6 @@
 
 use egui::{Align, Button, Label, Layout, RichText, Role, Ui, UiBuilder, WidgetInfo};
 use klar_query::faults::{self, ClusterOperation, OperationKind};
-use klar_query::reassignment::is_waiting_for_replicas;
 use klar_query::single_replicas::kill_warning;
 use klar_widgets::theme::{ColorTheme, cluster as measure};
 
@@ -10,6 +9,7 @@ use super::card::BrokerCard;
 use super::layout::card_body;
 use crate::components::cluster_operations::{can_balance, perform};
 use crate::context::ViewContext;
+use crate::features::cluster::query::reassignment::is_waiting_for_replicas;
 use crate::features::cluster::reassignment_actions::{SPREAD_REPLICAS, open_spread_replicas};
 
 impl BrokerCard<'_> {

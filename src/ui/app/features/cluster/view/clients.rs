@@ -13,9 +13,8 @@ use klar_model::{
     BrokerSnapshot, ClusterSnapshot, ConnectionSnapshot, MAX_PARTITION_ROUTES, ProducerSnapshot,
 };
 use klar_query::format;
-use klar_query::links::wait_reason_text;
 use klar_query::replicas::{brokers_text, is_inter_broker, is_up};
-use klar_query::requests::waiting_records;
+use klar_query::requests::{wait_reason_text, waiting_records};
 
 use super::client_boxes::{
     BrokerCards, BrokerConnector, ClientBox, ClientBoxLine, ClientHealth, pending_requests,

@@ -11,7 +11,6 @@ use egui::{
 };
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_model::{ClusterSnapshot, EventSeverity};
-use klar_query::reassignment::{self, ReassignmentPreview, ReplicaDropEffect};
 use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 
 use super::layout::CardsLayout;
@@ -19,6 +18,9 @@ use crate::components::cluster_operations::perform;
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
 use crate::context::state::notices::CornerNotice;
+use crate::features::cluster::query::reassignment::{
+    ReassignmentPreview, ReplicaDropEffect, drop_effect,
+};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DraggedReplica {
@@ -42,7 +44,7 @@ impl DraggedReplica {
         to: BrokerId,
     ) -> Result<ReplicaDropEffect, String> {
         let place = (self.topic.as_str(), self.partition);
-        reassignment::drop_effect(snapshot, place, self.from, to)
+        drop_effect(snapshot, place, self.from, to)
     }
 
     /// Describes what is being dragged.

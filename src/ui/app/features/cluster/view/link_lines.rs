@@ -9,7 +9,6 @@ use egui::{
     pos2, vec2,
 };
 use klar_query::history::request_animations::RequestAnimation;
-use klar_query::links::{BrokerPairLink, InFlightRequestGroup, LinkAppearance, in_flight_groups};
 use klar_query::{faults, format};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, cluster as measure, size, space};
@@ -19,6 +18,9 @@ use super::layout::CardsLayout;
 use crate::components::cluster_operations::perform;
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
+use crate::features::cluster::query::links::{
+    BrokerPairLink, InFlightRequestGroup, LinkAppearance, in_flight_groups,
+};
 
 /// The distance between two requests on a link, as a fraction of the curve.
 const REQUEST_SPACING: f32 = 0.055;

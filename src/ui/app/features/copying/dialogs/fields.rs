@@ -3,9 +3,9 @@
 use egui::{ScrollArea, Ui};
 use klar_model::{Compression, one_line};
 use klar_query::format;
-use klar_query::time::field_hint;
 use klar_widgets as widgets;
 use klar_widgets::theme::{size, space};
+use klar_widgets::time_field::field_hint;
 
 use crate::components::forms::compression::COMPRESSIONS;
 use crate::components::forms::filter_check::FILTER_HINT;

@@ -2,12 +2,12 @@
 
 use egui::{Align, Key, Layout, Ui};
 use klar_query::flow_nodes::GraphIndex;
-use klar_query::followed_id::FollowedId;
 use klar_query::format;
 use klar_widgets::theme::{self, ColorTheme};
 use klar_widgets::{self as widgets, first_that_fits};
 
 use crate::context::ViewContext;
+use crate::context::followed_id::FollowedId;
 use crate::features::flow::diagram::FlowDiagram;
 use crate::features::flow::layout::MAX_NODES_ON_ONE_SCREEN;
 use crate::features::flow::measures;

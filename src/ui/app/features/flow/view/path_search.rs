@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use klar_diagnosis::flow::FlowGraph;
 use klar_model::{BrowseSnapshot, BrowseState, RecordAddress, TopicFormats};
-use klar_query::followed_id::FollowedId;
-use klar_query::record_search::{progress_text, unchecked_text};
 
 use crate::components::record_search::RecordSearch;
 use crate::context::ViewContext;
+use crate::context::followed_id::FollowedId;
+use crate::context::record_search::{progress_text, unchecked_text};
 use crate::features::flow::path::KeyPath;
 use crate::features::flow::state::{FlowViewState, PathReport};
 

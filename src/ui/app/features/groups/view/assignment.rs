@@ -5,7 +5,7 @@ use std::sync::Arc;
 use egui::Ui;
 use klar_model::{GroupLag, GroupSnapshot};
 use klar_query::empty_state::{EmptyState, EmptyStateRemedy, caught_up, no_offsets};
-use klar_query::groups::{idle_members_explanation, member_names};
+use klar_query::groups::member_names;
 use klar_query::reported;
 use klar_widgets::theme::{group, space};
 use klar_widgets::{self as widgets, step_index};
@@ -14,6 +14,7 @@ use super::matrix;
 use crate::components::{lag_chart, remedies};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
+use crate::features::groups::query::idle_members_explanation;
 
 /// The largest share of the tab's height that the members take above the chart.
 const MAX_MEMBERS_SHARE: f32 = 0.62;

@@ -10,7 +10,6 @@ use egui::{
 };
 use klar_diagnosis::deliveries::{LagSum, lag_text};
 use klar_model::{GroupLag, GroupMember, GroupSnapshot};
-use klar_query::groups::member_subtitle;
 use klar_query::{format, reported};
 use klar_widgets::theme::{self, ColorTheme, group, radius, size, space};
 use klar_widgets::{
@@ -22,6 +21,7 @@ use super::matrix_layout::MatrixLayout;
 use crate::components::group_health::GroupHealth;
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
+use crate::features::groups::query::member_subtitle;
 
 /// The label of the row for partitions without an owner.
 const UNASSIGNED_LABEL: &str = "Unassigned";

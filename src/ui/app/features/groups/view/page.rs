@@ -5,7 +5,7 @@ use std::sync::Arc;
 use egui::{Align, Layout, Ui};
 use klar_diagnosis::deliveries::counts_text;
 use klar_model::{FactKind, GroupSnapshot, GroupType, PartitionDeliveries};
-use klar_query::groups::{can_join, rebalance_delay, state_label, subtitle};
+use klar_query::groups::{can_join, state_label};
 use klar_query::reported;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{
@@ -19,6 +19,7 @@ use crate::components::group_health::GroupHealth;
 use crate::context::ViewContext;
 use crate::context::state::{DialogKind, GroupTab, NavigationTarget};
 use crate::features::groups::actions::selected_offset;
+use crate::features::groups::query::{rebalance_delay, subtitle};
 
 /// Apache Kafka's default for `group.initial.rebalance.delay.ms`.
 const KAFKA_INITIAL_REBALANCE_DELAY_MS: &str = "3000";

@@ -7,8 +7,8 @@ use klar_decode::json_tokens;
 use klar_files::{
     DEFAULT_DISTINCT_KEYS, check_template_text, is_template, key_template, value_template,
 };
-use klar_query::typed_number::parse_within;
 use klar_schema::shortened;
+use klar_widgets::typed_number::parse_within;
 
 use crate::features::produce::form::{BytesField, FieldEncoding, ProduceForm, ProduceMode};
 use crate::features::produce::templates::DEFAULT_TEMPLATE;

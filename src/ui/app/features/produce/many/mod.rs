@@ -8,11 +8,11 @@ mod fields;
 use egui::{ScrollArea, Ui};
 use klar_files::with_encoding;
 use klar_model::{Command, Failure, one_line};
-use klar_query::{format, json_format};
+use klar_query::format;
 use klar_widgets as widgets;
-use klar_widgets::FormFooter;
 use klar_widgets::text_view::TextView;
 use klar_widgets::theme::{ColorTheme, space};
+use klar_widgets::{FormFooter, json_format};
 
 use self::draft::{FormWithSchemas, PreviewRecord, SendManyDraft};
 use super::form::ProduceForm;

@@ -8,8 +8,8 @@ use klar_decode::{
     SearchScope, filter_tokens, node_json,
 };
 use klar_model::{DeadLetter, FieldTreeLimit, RecordPart, TopicFormats, WholePart, WholeRecord};
-use klar_query::json_format::range_of_path;
-use klar_query::text_document::TextDocument;
+use klar_widgets::json_format::range_of_path;
+use klar_widgets::text_document::TextDocument;
 
 use super::ReaderTab;
 use super::failure_card::FailureCard;

@@ -3,7 +3,6 @@
 use egui::{Button, RichText, Sides, Stroke, StrokeKind, Ui};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{DeadLetter, RecordAddress, RecordDetail};
-use klar_query::dead_letters::{DeadLetterOrigin, why_original_is_missing};
 use klar_query::format;
 use klar_query::record_fields::short_text;
 use klar_widgets as widgets;
@@ -14,6 +13,9 @@ use super::frame::position_text;
 use super::{ReaderPanel, ReaderTab};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
+use crate::features::records::query::dead_letter_origin::{
+    DeadLetterOrigin, why_original_is_missing,
+};
 
 const MAX_NAME_CHARS: usize = 80;
 const MAX_MESSAGE_CHARS: usize = 400;

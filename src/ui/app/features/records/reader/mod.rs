@@ -16,8 +16,8 @@ use egui::text_selection::LabelSelectionState;
 use egui::{Event, Id, Ui};
 use klar_base::ids::Offset;
 use klar_model::{FieldPath, FieldTreeLimit, RecordAddress, RecordPart, SearchSlot};
-use klar_query::text_document::TextDocument;
 use klar_widgets as widgets;
+use klar_widgets::text_document::TextDocument;
 use klar_widgets::text_view::TextView;
 use klar_widgets::theme::size;
 

@@ -13,8 +13,7 @@ use klar_model::{
 };
 use klar_query::format::{self, TimestampMs};
 use klar_query::record_fields::short_text;
-use klar_query::record_search::unchecked_text;
-use klar_query::text_document::TextDocument;
+use klar_widgets::text_document::TextDocument;
 use klar_widgets::theme::records::{VERSION_OFFSET, VERSION_TIME};
 use klar_widgets::theme::size;
 use klar_widgets::{self as widgets, DataTable, TableCell, TableColumn, TableRows};
@@ -22,6 +21,7 @@ use klar_widgets::{self as widgets, DataTable, TableCell, TableColumn, TableRows
 use super::documents::part_document;
 use crate::context::ViewContext;
 use crate::context::background_task::BackgroundMemo;
+use crate::context::record_search::unchecked_text;
 use crate::features::records::loaded_record::LoadedRecord;
 
 /// The most offsets of a partition that are scanned without the user asking for it.

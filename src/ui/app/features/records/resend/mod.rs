@@ -13,13 +13,13 @@ use klar_model::{
     RecordAddress, RecordSelection, ResendRequest, ResendSpans,
 };
 use klar_query::format;
-use klar_query::record_search::SEARCH_PAGE_SIZE;
 use klar_widgets::{button, button_unless};
 
 use super::row_selection::RowSelection;
 use super::state::{RecordBrowserState, RecordsRequest};
 use crate::components::transfer_offers::import_blocker;
 use crate::context::ViewContext;
+use crate::context::record_search::SEARCH_PAGE_SIZE;
 use crate::context::state::DialogKind;
 
 const MAX_ORIGIN_CHARS: usize = 20;

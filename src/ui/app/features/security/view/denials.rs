@@ -7,12 +7,12 @@ use egui::{Align, Color32, FontId, Layout, Sense, Ui, UiBuilder, vec2};
 use klar_model::{AccessDenial, DenialCause, SecuritySnapshot, plain_text};
 use klar_query::empty_state::no_filter_match;
 use klar_query::format;
-use klar_query::security::DenialRemedy;
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, space};
 
 use crate::context::ViewContext;
 use crate::features::security::actions::allow;
+use crate::features::security::query::DenialRemedy;
 
 /// Two lines of text and a button, in points.
 const ROW_HEIGHT: f32 = 84.0;

@@ -12,10 +12,10 @@ use klar_model::{
     one_line, share_text,
 };
 use klar_query::format;
-use klar_query::typed_number::parse_within;
 use klar_widgets as widgets;
 use klar_widgets::status_line::{progress_bar, with_accessible_name};
 use klar_widgets::theme::{self, ColorTheme, partitioning as measure, space};
+use klar_widgets::typed_number::parse_within;
 
 use self::chart::LargeKeyHues;
 use self::previews::{PreviewHalt, PreviewRequests};

@@ -11,13 +11,13 @@ use klar_diagnosis::deliveries::{event_sentence, event_text, is_loss};
 use klar_model::DeliveryEventKind::{FetchedAgain, Skipped};
 use klar_model::{DeliveryEvent, PartitionDeliveries, RefetchReason, SkipReason};
 use klar_query::record_count::with_record_noun;
-use klar_query::record_search::{BrowseStart, RecordSearchOptions};
 use klar_widgets::theme::{self, ColorTheme, log as measure, size, space};
 use klar_widgets::{self as widgets, ScrollingRows};
 
 use super::log_deliveries::amount;
 use super::log_facts::LogFacts;
 use crate::context::ViewContext;
+use crate::context::record_search::{BrowseStart, RecordSearchOptions};
 use crate::context::state::TopicTab;
 
 const MAX_ROWS: usize = 50;

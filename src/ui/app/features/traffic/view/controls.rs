@@ -1,7 +1,6 @@
 //! The filter and the buttons above the requests, and the line that says whether they are live and what is missing.
 
 use egui::{Align, Layout, RichText, Role, Sense, Ui, Vec2, WidgetInfo};
-use klar_query::requests::{page_summary, query_limits};
 use klar_widgets as widgets;
 use klar_widgets::theme::requests::{PAUSE_BUTTON, WIDE_VIEW};
 use klar_widgets::theme::{self, ColorTheme, size, space};
@@ -10,6 +9,7 @@ use crate::components::results_below::draw_below;
 use crate::context::ViewContext;
 use crate::context::state::{DialogKind, TrafficTab};
 use crate::features::traffic::actions::{clear, lists_requests};
+use crate::features::traffic::query::requests::{page_summary, query_limits};
 use crate::features::traffic::state::TrafficViewState;
 
 const FILTER_HINT: &str = "api:Produce client:billing error:any >5ms";

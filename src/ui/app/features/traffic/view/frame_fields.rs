@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use egui::{Rect, Ui, vec2};
 use klar_model::{FrameDetail, FrameField, RequestDetail, RequestEnding, TraceId};
 use klar_query::record_text::SyntaxStyle;
-use klar_query::requests::{FrameSide, api_text, has_children, is_folded, unfolded_fields};
 use klar_widgets::field_row::{FieldRow, field_row};
 use klar_widgets::theme::records::TREE_ROW;
 use klar_widgets::theme::requests::WIDE_VIEW;
@@ -14,6 +13,9 @@ use klar_widgets::theme::{size, space};
 use klar_widgets::{self as widgets, ScrollingRows};
 
 use crate::context::ViewContext;
+use crate::features::traffic::query::requests::{
+    FrameSide, api_text, has_children, is_folded, unfolded_fields,
+};
 use crate::features::traffic::state::{FieldPointer, TrafficViewState};
 
 #[derive(Default)]

@@ -3,7 +3,7 @@
 use egui::{Align, Layout, ScrollArea, Ui, vec2};
 use klar_model::{Command, InjectionRule, InjectionSnapshot};
 use klar_query::format;
-use klar_query::injections::{arm_again, requests_filter, rule_title};
+use klar_query::injections::rule_title;
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
@@ -11,6 +11,7 @@ use crate::components::armed_rules::{MAKE_REQUESTS_FAIL, open_injection_dialog};
 use crate::context::ViewContext;
 use crate::context::state::TrafficTab;
 use crate::features::traffic::injection_actions::why_unavailable;
+use crate::features::traffic::query::injections::{arm_again, requests_filter};
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let rules = &view.snapshot.injections;

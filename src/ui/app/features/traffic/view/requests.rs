@@ -9,7 +9,7 @@ use klar_model::{
     RequestEnding, RequestSelection, TraceId, TracedRequest, TrafficFilter, TrafficPage,
 };
 use klar_query::format;
-use klar_query::requests::{api_text, bar_length, client_name, duration_text};
+use klar_query::requests::duration_text;
 use klar_traffic::{result_text, subject_text};
 use klar_widgets::theme::requests::*;
 use klar_widgets::theme::{ColorTheme, size};
@@ -18,6 +18,7 @@ use klar_widgets::{self as widgets, DataTable, TableCell, TableColumn, step_inde
 use super::frame_fields::FrameFieldsPane;
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
+use crate::features::traffic::query::requests::{api_text, bar_length, client_name};
 use crate::features::traffic::stage_bar::{paint_stage_bar, stage_list};
 use crate::features::traffic::state::TrafficViewState;
 

@@ -7,14 +7,14 @@ use std::collections::BTreeSet;
 
 use egui::{Role, ScrollArea, Sense, Ui, WidgetInfo, vec2};
 use klar_model::{RequestSelection, TraceId, TracedRequest, TrafficFilter, is_broker_name};
-use klar_query::injections::connected_clients;
-use klar_query::requests::client_name;
 use klar_traffic::{result_text, subject_text};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 
 use super::sequence_paint::SequenceLifelines;
 use crate::context::ViewContext;
+use crate::features::traffic::query::injections::connected_clients;
+use crate::features::traffic::query::requests::client_name;
 use crate::features::traffic::sequence_measures;
 use crate::features::traffic::state::TrafficViewState;
 

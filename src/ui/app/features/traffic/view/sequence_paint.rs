@@ -9,10 +9,11 @@ use egui::{Align, Color32, Pos2, Rangef, Rect, Shape, Stroke, StrokeKind, Ui, po
 use klar_base::ids::BrokerId;
 use klar_model::{InjectedFault, RequestEnding, TracedRequest};
 use klar_query::format;
-use klar_query::requests::{api_text, duration_text};
+use klar_query::requests::duration_text;
 use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 use klar_widgets::{self as widgets, paint_cell_text};
 
+use crate::features::traffic::query::requests::api_text;
 use crate::features::traffic::sequence_measures;
 
 /// The horizontal positions of the client and its brokers.

@@ -2,7 +2,6 @@
 
 use egui::{Align, Layout as Place, RichText, Role, Ui, WidgetInfo, vec2};
 use klar_model::BrokerSnapshot;
-use klar_query::links::{BrokerPairLink, LinkAppearance};
 use klar_query::replicas::{broker_state_label, state_since};
 use klar_query::{format, reported};
 use klar_widgets as widgets;
@@ -11,6 +10,7 @@ use klar_widgets::theme::{ColorTheme, size, space};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 use crate::features::cluster::broker_inspector::{add_cluster_facts, no_log_dir_text, state_label};
+use crate::features::cluster::query::links::{BrokerPairLink, LinkAppearance};
 use crate::features::cluster::view::card_header;
 
 /// The share of the width that each of the three columns gets.

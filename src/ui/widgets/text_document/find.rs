@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::format;
+use klar_query::format;
 
 const MAX_MATCHES: usize = 1_000_000;
 

@@ -1,8 +1,8 @@
 //! Times in the window's text fields.
 
 use klar_base::typed_time::{self, INVALID_TIME, TimeAssumption};
-
-use crate::format::{self, TimestampMs, in_local_zone};
+use klar_query::format;
+use klar_query::format::{TimestampMs, in_local_zone};
 
 /// Parses a field with [`typed_time::parse_time`], in the window's time zone.
 ///

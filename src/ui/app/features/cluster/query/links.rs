@@ -2,9 +2,9 @@
 
 use klar_base::ids::{BrokerId, Time};
 use klar_model::{BrokerState, ClusterSnapshot, InFlightRequest, Requester, WaitReason};
-
-use crate::format;
-use crate::replicas::{broker_state_label, is_up};
+use klar_query::format;
+use klar_query::replicas::{broker_state_label, is_up};
+use klar_query::requests::wait_reason_text;
 
 /// The faults on one direction of a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -205,20 +205,6 @@ fn describe_request(request: &InFlightRequest, from: BrokerId, now: Time) -> Str
         format::ago(now, request.since),
         wait_reason_text(request.waits_for)
     )
-}
-
-/// What a request waits for, in words.
-pub fn wait_reason_text(what: WaitReason) -> &'static str {
-    match what {
-        WaitReason::Answer => "awaiting a response",
-        WaitReason::Records => "waiting for records",
-        WaitReason::Replicas => "waiting for replicas",
-        WaitReason::Durability => "waiting for the disk or the quorum",
-        WaitReason::Controller => "waiting for the controller",
-        WaitReason::Group => "waiting for the other group members",
-        WaitReason::Coordinator => "waiting for the group coordinator",
-        WaitReason::Joining => "waiting for the broker to catch up with the metadata",
-    }
 }
 
 #[cfg(test)]

@@ -6,8 +6,7 @@ use klar_base::typed_amounts::{
     AmountUnit, MILLISECOND_NS, parse_plain_duration_ns, sum_of_amounts,
 };
 use klar_model::configs::{ConfigConstraint, ConfigType, topic_config_def};
-
-use crate::share_groups::setting_choices;
+use klar_query::share_groups::setting_choices;
 
 /// The units in which klar shows milliseconds.
 const TIME_UNITS: &[AmountUnit] = &[

@@ -2,16 +2,13 @@
 
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_base::word_lists::join_at_most;
-use klar_decode::{FilterKind, RecordFilter, SearchScope, equality_filter, literal_filter};
 use klar_model::{
-    BrowseFrom, BrowseQuery, BrowseSnapshot, BrowseState, FieldPath, FieldValue, RecordSelection,
+    BrowseFrom, BrowseQuery, BrowseSnapshot, BrowseState, FieldPath, RecordSelection,
 };
+use klar_query::format;
+use klar_widgets::time_field::parse_time;
+use klar_widgets::typed_number;
 use serde::{Deserialize, Serialize};
-
-use crate::record_columns::{FieldCatalog, RecordColumn};
-use crate::record_sort::RecordSort;
-use crate::time::parse_time;
-use crate::{format, typed_number};
 
 /// The number of matches after which a search stops and offers to continue.
 pub const SEARCH_PAGE_SIZE: usize = 500;
@@ -213,59 +210,29 @@ pub fn looks_unfinished(filter: &str, known: &[FieldPath]) -> bool {
     is_open_regex || !filter.is_empty() && known.iter().any(starts_path)
 }
 
-/// Narrows an expression by a condition. Any other filter is replaced.
-pub fn narrowed_filter(filter: &str, condition: &str) -> String {
-    let filter = filter.trim();
-    let kind = RecordFilter::parse(filter, SearchScope::default()).map(|filter| filter.kind());
-    if kind != Ok(FilterKind::Expression) {
-        condition.to_owned()
-    } else if filter.contains("||") || filter.contains('?') {
-        format!("({filter}) && {condition}")
-    } else if filter.split(" && ").any(|part| part == condition) {
-        filter.to_owned()
-    } else {
-        format!("{filter} && {condition}")
-    }
+/// A column of the table, in the order of display. The names are stored in the settings file.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RecordColumn {
+    Time,
+    Topic,
+    /// The partition and the offset.
+    Offset,
+    /// A dead letter's exception.
+    FailedWith,
+    /// One of a row's `event_headers`.
+    Header(String),
+    /// A field, or the whole key or value.
+    Field(FieldPath),
+    Schema,
+    Headers,
+    Size,
 }
 
-/// The longest value that an example filter quotes.
-const MAX_EXAMPLE_BYTES: usize = 24;
-
-/// Filters to learn from, each with what it finds. They use the topic's own fields and values where it has any.
-pub fn example_filters(fields: &FieldCatalog) -> Vec<(String, &'static str)> {
-    let is_plain = |c: char| c.is_alphanumeric() || " -_".contains(c);
-    let text = fields.examples().find_map(|(path, value)| match value {
-        FieldValue::Text(text) | FieldValue::Symbol(text)
-            if (1..=MAX_EXAMPLE_BYTES).contains(&text.len()) && text.chars().all(is_plain) =>
-        {
-            Some((text.as_str(), equality_filter(path, value)?))
-        }
-        _ => None,
-    });
-    let greater = fields.examples().find_map(|(path, value)| match value {
-        FieldValue::Number(digits) => {
-            Some(format!("{path} > {}", digits.parse::<f64>().ok()? as i64))
-        }
-        _ => None,
-    });
-    let (word, equal) = text.map_or(("error", None), |(word, equal)| (word, Some(equal)));
-    let both = equal.as_ref().zip(greater.as_ref());
-    let both = both.map(|(equal, greater)| format!("{greater} && {equal}"));
-    let examples = [
-        (Some(literal_filter(word)), "text, in upper or lower case"),
-        (Some(format!("/{word}|timeout/")), "a regular expression"),
-        (equal, "a field's exact value"),
-        (greater, "a comparison"),
-        (both, "&& is and, || is or, ! is not"),
-        (
-            Some("partition == 0 && offset >= 100".to_owned()),
-            "also key, headers and timestamp",
-        ),
-    ];
-    let examples = examples.into_iter();
-    examples
-        .filter_map(|(filter, meaning)| Some((filter?, meaning)))
-        .collect()
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordSort {
+    pub column: RecordColumn,
+    pub is_descending: bool,
 }
 
 #[cfg(test)]

@@ -7,10 +7,10 @@ use std::ops::Range;
 
 use klar_decode::json_tokens;
 use klar_model::is_hidden;
+use klar_query::format;
+use klar_query::record_text::SyntaxStyle;
 
 use super::{TextDocument, TextFold};
-use crate::format;
-use crate::record_text::SyntaxStyle;
 
 /// The longest escape must fit into a row.
 const MIN_COLUMNS: usize = 12;

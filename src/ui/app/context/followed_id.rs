@@ -7,10 +7,9 @@ use klar_decode::literal_filter;
 use klar_model::{
     BrowseFrom, BrowseQuery, BrowseRow, DecodedPart, FieldValue, MAX_BROWSE_ROWS, RecordDetail,
 };
-
-use crate::key_colours::RecordKey;
-use crate::record_fields::short_text;
-use crate::record_text::{hex_preview, key_preview};
+use klar_query::key_colours::RecordKey;
+use klar_query::record_fields::short_text;
+use klar_query::record_text::{hex_preview, key_preview};
 
 /// Of a longer key or id, only this many characters are searched for and shown.
 const MAX_ID_CHARS: usize = 200;

@@ -1,11 +1,13 @@
 use std::sync::Arc;
 
+use klar_base::ids::Offset;
 use klar_model::{
-    BrokerSnapshot, CommandOutcome, ConfigValue, Failure, RegistrationSnapshot, ReplicaSnapshot,
+    BrokerSnapshot, BrokerState, CommandOutcome, ConfigValue, Failure, RegistrationSnapshot,
+    ReplicaSnapshot,
 };
+use klar_query::reassignment::{ReplicaCatchUp, description};
 
 use super::*;
-use crate::faults;
 
 const ORDERS_0: (&str, PartitionIndex) = ("orders", PartitionIndex(0));
 
@@ -207,7 +209,7 @@ fn progress_counts_retained_offsets_and_is_100_only_when_caught_up() {
         assert_eq!(progress.label(), words);
     }
     let sentence = "from broker 2 to broker 4 · broker 4: 1,000 of 1,000 offsets (100 %)";
-    assert_eq!(super::description(&moving), sentence);
+    assert_eq!(description(&moving), sentence);
     assert_eq!(ReplicaCatchUp::for_replica(&moving, id(2)), None);
 }
 

@@ -8,21 +8,14 @@ use std::sync::Arc;
 
 use klar_decode::compare_numbers;
 use klar_model::{BrowseRow, BrowseSnapshot, BrowseState, FieldTree, FieldValue, RecordPart};
-use serde::{Deserialize, Serialize};
+use klar_query::dead_letters::failure_text;
+use klar_query::format;
 
-use crate::dead_letters::failure_text;
-use crate::format;
-use crate::record_columns::RecordColumn;
-use crate::record_envelope::{event_header, shown_field};
+use super::envelope::{event_header, shown_field};
+use crate::context::record_search::{RecordColumn, RecordSort};
 
 /// Objects are compared by this many of their first fields.
 const MAX_COMPARED_NODES: usize = 32;
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RecordSort {
-    pub column: RecordColumn,
-    pub is_descending: bool,
-}
 
 impl RecordSort {
     /// Clicks on a heading sort upwards, then downwards, and then restore the search's order.

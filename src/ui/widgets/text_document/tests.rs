@@ -1,9 +1,9 @@
 //! Tests of JSON formatting, and of a document's paths, rows, comparison, matches and history.
 
 use klar_model::{FieldPath, RecordPart};
+use klar_query::record_text::SyntaxStyle;
 
 use super::*;
-use crate::record_text::SyntaxStyle;
 
 fn rows(document: &TextDocument, layout: &mut TextLayout, columns: usize) -> Vec<String> {
     layout.wrap(document, columns);

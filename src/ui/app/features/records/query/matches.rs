@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use klar_decode::{FilterKind, RecordFilter};
 use klar_model::{BrowseQuery, BrowseRow, FieldPath, RecordPart};
+use klar_query::record_fields::{cell_text, is_container};
 
-use crate::record_columns::RecordColumn;
-use crate::record_envelope::event_header;
-use crate::record_fields::{cell_text, is_container};
+use super::envelope::event_header;
+use crate::context::record_search::RecordColumn;
 
 /// With matches in more of the value's fields than this, one column shows the whole value around the match.
 const MAX_MATCHED_FIELDS: usize = 2;

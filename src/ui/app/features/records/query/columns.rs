@@ -8,13 +8,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klar_model::{BrowseRow, FieldPath, FieldValue, PathStep, RecordPart};
-use serde::{Deserialize, Serialize};
-
-use crate::dead_letters::failure_text;
-use crate::record_envelope::{RecordEnvelope, inside, path_of};
-use crate::record_fields::{
+use klar_query::dead_letters::failure_text;
+use klar_query::record_fields::{
     for_each_field, key_encoding, offset_text, schema_text, short_text, value_text, whole_key_text,
 };
+
+use super::envelope::{RecordEnvelope, inside, path_of};
+use crate::context::record_search::RecordColumn;
 
 /// The number of rows from which columns and their widths are chosen.
 const SAMPLED_ROWS: usize = 50;
@@ -39,25 +39,6 @@ const KEY_MARK_CHARS: f32 = 2.5;
 const HEADING_LETTER_CHARS: f32 = 0.88;
 /// How much wider than that an `m` or a `w` is.
 const WIDE_LETTER_EXTRA_CHARS: f32 = 0.4;
-
-/// A column of the table, in the order of display. The names are stored in the settings file.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum RecordColumn {
-    Time,
-    Topic,
-    /// The partition and the offset.
-    Offset,
-    /// A dead letter's exception.
-    FailedWith,
-    /// One of a row's `event_headers`.
-    Header(String),
-    /// A field, or the whole key or value.
-    Field(FieldPath),
-    Schema,
-    Headers,
-    Size,
-}
 
 impl RecordColumn {
     pub fn whole(part: RecordPart) -> RecordColumn {

@@ -1,0 +1,98 @@
+//! The command that starts one of klar's own consumers, and the state of a running one.
+
+use klar_base::ids::Time;
+use klar_diagnosis::deliveries::LagSum;
+use klar_model::{
+    AutoOffsetReset, ClusterSnapshot, Command, ConsumerMode, ConsumerPlan, ConsumerSnapshot,
+    ConsumerState, GroupLag, IsolatedPlan, Isolation, MemberProtocol, ShareConsumerSnapshot,
+};
+use klar_query::format;
+use klar_query::reported::has_offsets;
+
+pub fn share_consumer(snapshot: &ClusterSnapshot, id: u64) -> Option<&ShareConsumerSnapshot> {
+    snapshot.share_consumers.iter().find(|own| own.id == id)
+}
+
+/// The command that starts `members` consumers.
+pub fn start_command(plan: ConsumerPlan, isolation: Isolation, members: u32) -> Command {
+    let plan = IsolatedPlan {
+        consumer: plan,
+        isolation,
+    };
+    plan.start(members)
+}
+
+/// Explains which records a consumer with this isolation level receives.
+pub fn isolation_description(isolation: Isolation) -> &'static str {
+    match isolation {
+        Isolation::ReadUncommitted => {
+            "Receives every record, including those of open and aborted transactions."
+        }
+        Isolation::ReadCommitted => {
+            "Receives only committed records, and waits at the first open transaction."
+        }
+    }
+}
+
+/// The consumer's group and membership state, or how long ago it stopped: `billing · stable · generation 4`,
+/// `standalone`, `billing · 12 s ago, not missed yet`.
+pub fn membership_text(
+    snapshot: &ClusterSnapshot,
+    now: Time,
+    consumer: &ConsumerSnapshot,
+) -> String {
+    let group = consumer.plan.group().unwrap_or("standalone");
+    let isolation = match consumer.isolation {
+        Isolation::ReadUncommitted => "",
+        Isolation::ReadCommitted => " · read_committed",
+    };
+    if !consumer.state.is_alive() {
+        let ago = format::ago(now, consumer.since);
+        let missed = if is_stale_member(consumer, snapshot) {
+            ", session not expired yet"
+        } else {
+            ""
+        };
+        return format!("{group} · {ago}{missed}");
+    }
+    let (ConsumerMode::Group(plan), Some(member)) = (&consumer.plan.reads, &consumer.member) else {
+        return format!("{group}{isolation}");
+    };
+    let generation = match (&plan.protocol, member.generation) {
+        (_, -1) => String::new(),
+        (MemberProtocol::Consumer { .. }, epoch) => format!(" · epoch {epoch}"),
+        (_, generation) => format!(" · generation {generation}"),
+    };
+    format!("{group} · {}{generation}{isolation}", member.state)
+}
+
+/// Whether the consumer has crashed but its coordinator still lists it as a member.
+pub fn is_stale_member(consumer: &ConsumerSnapshot, snapshot: &ClusterSnapshot) -> bool {
+    let group = consumer.plan.group().and_then(|name| snapshot.group(name));
+    let (Some(group), Some(member)) = (group, &consumer.member) else {
+        return false;
+    };
+    consumer.state == ConsumerState::Crashed && group.members.iter().any(|m| m.id == member.id)
+}
+
+/// The lag of its group in its partitions: the records that would be delivered if it crashed now. A standalone consumer's
+/// runs from its positions. `None` if it has no partitions, or if the end of one is not known.
+pub fn committed_lag(consumer: &ConsumerSnapshot, snapshot: &ClusterSnapshot) -> Option<LagSum> {
+    let lags = consumer.partitions.iter().map(|owned| {
+        let partition = snapshot.partition(&owned.topic, owned.partition);
+        let partition = partition.filter(|partition| has_offsets(partition))?;
+        let start = match &consumer.plan.reads {
+            ConsumerMode::Group(plan) if plan.reset == AutoOffsetReset::Earliest => {
+                Some(partition.log_start)
+            }
+            _ => owned.position,
+        };
+        Some(GroupLag::new(
+            &owned.topic,
+            partition,
+            owned.committed.or(start),
+        ))
+    });
+    let lags = lags.collect::<Option<Vec<_>>>()?;
+    (!lags.is_empty() && lags.len() == consumer.partition_count as usize).then(|| LagSum::of(&lags))
+}
