@@ -1,8 +1,10 @@
-//! Pure functions that derive values from a snapshot, so that all views agree.
+//! The values that several features or the widgets derive from snapshots and their records, so that all views agree.
 //!
-//! The snapshot's own methods look up a topic, partition, broker or group. This crate aggregates, evaluates and
-//! formats. It knows nothing of egui or of the user's selection. A query that only one feature needs is in that
-//! feature's folder in `klar-app`.
+//! This crate knows nothing of egui or of the user's selection. A subject that only one feature needs is in that
+//! feature's `query` module in `klar-app`, and parsing or editing typed text is in `klar-widgets`.
+//!
+//! The exceptions are shared text: `format` and `record_text` format values, `glossary` explains terms, `scenes` has
+//! the demos' start files, and `snippets` the sample programs, which tests also run without the window.
 
 pub mod any_group;
 pub mod compaction;
@@ -11,7 +13,6 @@ pub mod dead_letters;
 pub mod destructive;
 pub mod empty_state;
 pub mod faults;
-pub mod flow_edges;
 pub mod flow_nodes;
 pub mod format;
 pub mod glossary;

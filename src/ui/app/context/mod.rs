@@ -25,7 +25,7 @@ use std::sync::Arc;
 
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
-use klar_diagnosis::flow::{FlowEdge, FlowGraph};
+use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph, MIN_SHOWN_RATE};
 use klar_model::{
     ClusterSnapshot, Command, CommandId, CommandProperty, ConnectionSnapshot, ConsumerSnapshot,
     Failure, ProducerSnapshot, SnapshotFocus, TopicSnapshot, VisibleRows, shell_word,
@@ -257,7 +257,18 @@ impl ViewContext<'_> {
     pub fn edge_text(&self, graph: &FlowGraph, edge: &FlowEdge) -> String {
         let topic = self.snapshot.topic(&graph.topics[edge.topic].name);
         let topic_rate = topic.map_or(0.0, |topic| self.topic_rate(topic).0);
-        klar_query::flow_edges::edge_text(edge, topic_rate, self.now)
+
+        // A write shows its share, so that the arrows into a topic add up to the rate that other views show.
+        let rate = match edge.direction {
+            FlowDirection::Read => edge.rate.unwrap_or(0.0),
+            FlowDirection::Write => edge.write_share * topic_rate,
+        };
+        match (edge.lag, edge.last_active) {
+            (Some(lag), _) => format!("lag {}", format::signed(lag)),
+            _ if rate >= MIN_SHOWN_RATE => format::rate(rate),
+            (_, Some(then)) => format::ago(self.now, then),
+            _ => String::new(),
+        }
     }
 
     /// Records per second processed by a built-in consumer.
