@@ -36,7 +36,9 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use jiff::tz::TimeZone;
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
-use klar_model::{ClusterSnapshot, Command, RegistryCommand, SnapshotFocus, VisibleRows};
+use klar_model::{
+    ClusterSnapshot, Command, RegistryCommand, SnapshotFocus, TrafficQuery, VisibleRows,
+};
 use klar_query::history::MetricsHistory;
 use klar_query::history::request_animations::RequestAnimations;
 use klar_query::internal_topics::SchemasTopicMarker;
@@ -325,6 +327,7 @@ impl App {
             notices: &mut self.notices,
             focus: &mut focus,
             visible_rows: &mut visible_rows,
+            wanted_traffic: None,
             now: past.map_or(now, |past| past.now),
             wall,
             rate_time: past.map_or(rate_time, |past| past.recorded_wall_time),
@@ -345,11 +348,12 @@ impl App {
         shell::draw_glossary_popup(&ctx, &mut context);
         shell::draw_keys_and_clicks(&ctx, &mut context);
         shell::routing::open_requested(&mut context);
+        let wanted_traffic = context.wanted_traffic.take();
         // While the past is shown, focus and visible rows are not sent, so that what is being recorded does not change.
         if past.is_none() {
             self.send_focus(focus, visible_rows);
         }
-        self.send_traffic_query();
+        self.send_traffic_query(wanted_traffic);
         self.state
             .send_watched_consumer(|command| self.source.send(command));
         self.location_keeper.observe(&mut self.state, &snapshot);
@@ -376,17 +380,17 @@ impl App {
 
     /// Ends the tracing of requests for this window. Call when it is hidden or shows another cluster.
     pub fn on_hidden(&mut self) {
-        self.send_traffic_query();
+        self.send_traffic_query(None);
     }
 
-    fn send_traffic_query(&mut self) {
+    fn send_traffic_query(&mut self, outside_view: Option<TrafficQuery>) {
         // The past shows the requests that were recorded with it.
         self.state
             .features
             .get_mut::<TrafficViewState>()
             .is_drawn_this_frame &= self.is_live && self.state.playback.is_none();
         self.state
-            .send_traffic_query(|command| self.source.send(command));
+            .send_traffic_query(outside_view, |command| self.source.send(command));
     }
 
     /// Feeds the newest snapshot to the history, the notices, the UI state and the recorder.

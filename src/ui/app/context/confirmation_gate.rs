@@ -9,8 +9,8 @@ use klar_source::SnapshotSource;
 
 use super::ViewContext;
 use super::sent_command::SentCommand;
-use super::state::DialogKind;
 use super::state::notices::NoticePolicy;
+use super::state::{DialogKind, NavigationTarget};
 
 /// A source that only [`ViewContext`] can send to.
 pub struct ConfirmationGate<'a>(&'a dyn SnapshotSource);
@@ -78,7 +78,8 @@ impl ViewContext<'_> {
                 return self.notices.notify_queue_full();
             };
             if let Some(moved) = moved {
-                self.state.confirmed_reset = Some((SentCommand::new(id), moved));
+                self.state
+                    .navigate(NavigationTarget::ConfirmedReset(id, moved));
             }
             if let Some(earlier) = self.state.dialog_sent.replace(SentCommand::new(id)) {
                 self.notices

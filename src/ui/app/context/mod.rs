@@ -28,7 +28,7 @@ use klar_base::wall_clock::WallTime;
 use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph, MIN_SHOWN_RATE};
 use klar_model::{
     ClusterSnapshot, Command, CommandId, CommandProperty, ConnectionSnapshot, ConsumerSnapshot,
-    Failure, ProducerSnapshot, SnapshotFocus, TopicSnapshot, VisibleRows, shell_word,
+    Failure, ProducerSnapshot, SnapshotFocus, TopicSnapshot, TrafficQuery, VisibleRows, shell_word,
 };
 use klar_query::format;
 use klar_query::history::request_animations::RequestAnimations;
@@ -58,6 +58,8 @@ pub struct ViewContext<'a> {
     pub focus: &'a mut SnapshotFocus,
     /// The rows that this frame draws.
     pub visible_rows: &'a mut VisibleRows,
+    /// What this frame needs of traced requests, outside the Traffic view.
+    pub wanted_traffic: Option<TrafficQuery>,
     /// This frame's time on the cluster's clock.
     pub now: Time,
     /// Wall-clock time since the window opened, for its own timers. For a date, use [`Self::wall_time`].

@@ -4,7 +4,7 @@ use egui::{Key, Modifiers};
 use klar_widgets::input::key_press::KeyPress;
 
 use super::shortcut_scope::ShortcutScope;
-use super::state::{ClusterTab, DialogKind, UiState, ViewKey};
+use super::state::{ClusterTab, UiState, ViewKey};
 
 /// A key with its modifiers. A symbol or digit matches by character, whichever physical keys type it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -179,12 +179,3 @@ pub const VIEW_KEYS: [Key; 11] = [
     Key::Num9,
     Key::Q,
 ];
-
-/// Opens the palette for a search that no filter has taken, and discards the other unhandled requests.
-pub fn finish_key_requests(state: &mut UiState) {
-    if state.focus_filter && state.dialog.is_none() {
-        state.dialog = Some(DialogKind::Palette);
-        state.palette_only_finds = true;
-    }
-    state.clear_key_requests();
-}

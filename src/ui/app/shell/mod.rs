@@ -41,7 +41,7 @@ pub use self::presenter::draw_keys_and_clicks;
 use crate::components::results_below::draw_below;
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
-use crate::context::shortcut::{KeyEffect, finish_key_requests, has_cluster_keys};
+use crate::context::shortcut::{KeyEffect, has_cluster_keys};
 use crate::context::shortcut_scope::ScopeRegions;
 use crate::context::state::FormPanel;
 use crate::features::{
@@ -52,6 +52,7 @@ use crate::features::{
 pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext<'_>) {
     lessons::guide::begin(ui.ctx(), view);
     draw_panels(ui, views, view);
+    actions::finish_key_requests(view.state);
     lessons::guide::finish(ui, view);
 }
 
@@ -171,8 +172,6 @@ fn draw_central_area(
         ui.painter()
             .rect_stroke(diagram.shrink(size::LINE), 0.0, stroke, StrokeKind::Inside);
     }
-
-    finish_key_requests(context.state);
 }
 
 fn draw_view(ui: &mut Ui, views: &mut [Box<dyn MainView>], context: &mut ViewContext<'_>) {

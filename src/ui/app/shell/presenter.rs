@@ -24,7 +24,6 @@ use crate::components::armed_rules;
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
 use crate::context::replay::replay_from;
-use crate::context::shortcut::finish_key_requests;
 use crate::context::state::{PLAYBACK_SLOWDOWNS, UiState, ViewKey};
 use crate::features::cluster::what_if;
 use crate::features::lessons::state::LessonController;
@@ -124,7 +123,6 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
         CentralPanel::no_frame()
             .frame(panel(space::M, space::S).fill(theme.window))
             .show(ui, |ui| draw_side_panel(ui, view));
-        finish_key_requests(view.state);
         return true;
     }
 

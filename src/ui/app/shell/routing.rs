@@ -4,12 +4,15 @@ use klar_base::wall_clock::WallTime;
 use klar_model::ClusterSnapshot;
 
 use crate::context::ViewContext;
+use crate::context::sent_command::SentCommand;
 use crate::context::state::{NavigationTarget, TrafficTab, UiState};
 use crate::features::copying::state::CopyList;
 use crate::features::flow::state::FlowViewState;
+use crate::features::groups::reset_form::OffsetResetForm;
 use crate::features::produce::actions::edit_copy_at;
 use crate::features::produce::key_page::state::KeyPageState;
 use crate::features::records::state::RecordsRequest;
+use crate::features::topics::state::LogRequests;
 use crate::features::{cluster, groups, saved, schemas, start, transfers};
 
 /// Lets each feature pick up the results that it waits for. Call once per frame, before drawing.
@@ -53,6 +56,18 @@ fn open(state: &mut UiState, snapshot: &ClusterSnapshot, target: NavigationTarge
         NavigationTarget::ResetOffsetsToStart(group) => state.open_reset_to_start(&group),
         NavigationTarget::MoveGroup(group, target) => {
             groups::state::open_move(state, snapshot, &group, target)
+        }
+        NavigationTarget::ConfirmedReset(id, moved) => {
+            let form = state.features.get_mut::<OffsetResetForm>();
+            form.sent = Some((SentCommand::new(id), Some(moved)));
+        }
+        NavigationTarget::LogLanes(topic) => {
+            state.open_log(&topic);
+            LogRequests::of(state).topic_to_zoom_in = Some(topic);
+        }
+        NavigationTarget::Deliveries(topic, group) => {
+            state.open_log(&topic);
+            LogRequests::of(state).group = Some(group);
         }
         NavigationTarget::FreshRecords(topic) => {
             state.request_from_records(&topic, RecordsRequest::Restart)

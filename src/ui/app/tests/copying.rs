@@ -54,7 +54,7 @@ impl CopyTestSetup {
         ];
         state.data_dir = Some(dir.path().into());
         state.features.get_mut::<CopyList>().backend = Some(klar_copy::REMOTE_BACKEND);
-        state.topic_to_open = Some("orders".into());
+        state.open_topic_once_listed("orders".into());
         let mut window = source.open_window(app, SIZES[2]);
         // Until the topic opens, the window shows the Cluster view, which has a More button too.
         assert_eq!(

@@ -13,6 +13,7 @@ use image::DynamicImage;
 use image::codecs::png::{CompressionType, FilterType, PngEncoder};
 use klar_app::context::state::{ImageKind, SelectedItem, ThemeChoice, TopicTab, UiState, ViewKey};
 use klar_app::features::lessons::state::ALL_LESSONS;
+use klar_app::features::topics::state::LogRequests;
 use klar_base::ids::PartitionIndex;
 use klar_cluster::ClusterConfig;
 use klar_model::*;
@@ -449,7 +450,7 @@ fn start_service(service: [&str; 3], settings: &str) -> ServerProcess {
 fn show_log(live: &mut LiveWindow, topic: &str) {
     let state = state_of(live);
     state.open_tab(topic, TopicTab::Log);
-    state.log_to_zoom_in = Some(topic.into());
+    LogRequests::of(state).topic_to_zoom_in = Some(topic.into());
 }
 
 fn warm_up(live: &mut LiveWindow) {

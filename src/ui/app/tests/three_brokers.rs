@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{DialogKind, SelectedItem, TopicTab, TopicViewOptions, ViewKey};
+use klar_app::features::topics::state::LogRequests;
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use klar_model::*;
 use klar_source::SnapshotSource as _;
@@ -269,7 +270,7 @@ pub fn log_of(window: &mut Window, topic: &str, selected: SelectedItem) {
         ..TopicViewOptions::default()
     };
     state.set_topic_options(topic, choices);
-    state.log_to_zoom_in = Some(topic.into());
+    LogRequests::of(state).topic_to_zoom_in = Some(topic.into());
     state.select(selected);
     for _ in 0..4 {
         window.step();

@@ -6,6 +6,7 @@ use klar_app::context::record_search::BrowseStart;
 use klar_app::context::state::{
     SelectedItem, TopicTab, TopicViewOptions, UiState, ValueFormat, ViewKey,
 };
+use klar_app::features::topics::state::LogRequests;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{
     BrowseFrom, BrowseState, Command, CommandId, CommandOutcome, CommandSuccess, Failure,
@@ -39,7 +40,7 @@ pub fn at(topic: &'static str, tab: TopicTab) -> impl Fn(&mut UiState) {
 pub fn lanes_of(topic: &'static str) -> impl Fn(&mut UiState) {
     move |state| {
         state.open_log(topic);
-        state.log_to_zoom_in = Some(topic.into());
+        LogRequests::of(state).topic_to_zoom_in = Some(topic.into());
     }
 }
 

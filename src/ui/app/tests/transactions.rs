@@ -10,6 +10,7 @@ use klar_app::context::state::{
     ClientsTab, DialogKind, FormPanel, PlaybackPosition, SelectedItem, TopicTab, TopicViewOptions,
     UiState, ViewKey,
 };
+use klar_app::features::topics::state::LogRequests;
 use klar_base::ids::*;
 use klar_model::*;
 use klar_query::isolation::LogPerspective;
@@ -248,7 +249,7 @@ fn at(tab: TopicTab, seen_by: LogPerspective) -> impl Fn(&mut UiState) {
             ..TopicViewOptions::default()
         };
         state.set_topic_options("payments", choices);
-        state.log_to_zoom_in = Some("payments".into());
+        LogRequests::of(state).topic_to_zoom_in = Some("payments".into());
     }
 }
 

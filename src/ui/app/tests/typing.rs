@@ -8,6 +8,7 @@ use klar_app::context::state::{
     UiState, ViewKey,
 };
 use klar_app::features::produce::state::ProducePanelState;
+use klar_app::shell::dialogs::PaletteMode;
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_model::{Command, LinkSnapshot};
 use klar_widgets::theme::ColorTheme;
@@ -200,7 +201,9 @@ fn no_character_changes_the_cluster_outside_the_focused_diagram() {
                 | Some(DialogKind::Shortcuts | DialogKind::Connect | DialogKind::SaveRecording) => {
                     true
                 }
-                Some(DialogKind::Palette) => state(&mut window).palette_only_finds,
+                Some(DialogKind::Palette) => {
+                    state(&mut window).features.get::<PaletteMode>().only_finds
+                }
                 Some(_) => false,
             };
             assert!(is_harmless, "{name}: {stroke:?} opens {dialog:?}");

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use egui::{Event, Key, Pos2, Rect, vec2};
 use egui_kittest::kittest::Queryable;
-use klar_app::context::state::{SelectedItem, TopicTab, ViewKey};
+use klar_app::context::state::{NavigationTarget, SelectedItem, TopicTab, ViewKey};
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_model::*;
 
@@ -377,7 +377,10 @@ fn a_groups_page_leads_to_its_deliveries_and_an_event_to_its_records() {
     window
         .state_mut()
         .state_mut()
-        .open_deliveries("orders", "billing");
+        .navigate(NavigationTarget::Deliveries(
+            "orders".into(),
+            "billing".into(),
+        ));
     a_second_later(&mut window);
     window.get_all_by_label("Show them").last().unwrap().click();
     a_second_later(&mut window);

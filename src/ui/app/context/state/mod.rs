@@ -27,9 +27,7 @@ mod traffic_filter;
 use std::path::PathBuf;
 
 use klar_base::wall_clock::WallTime;
-use klar_diagnosis::ResetRow;
 use klar_model::TopicFormats;
-use klar_model::TrafficQuery;
 use klar_model::{ClusterSnapshot, Command};
 use klar_query::key_colours::KeyPalette;
 use klar_query::undo::UndoOffer;
@@ -68,17 +66,6 @@ pub enum FormPanel {
     SendKey,
 }
 
-/// A pan or zoom of the log lanes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LaneMove {
-    Follow,
-    Fit,
-    ZoomIn,
-    ZoomOut,
-    Earlier,
-    Later,
-}
-
 /// What the features share. Whatever only one of them needs belongs in `features`.
 #[derive(Debug, Clone, Default)]
 pub struct UiState {
@@ -92,10 +79,6 @@ pub struct UiState {
     pub subjects: SubjectTracker,
     /// The id that is followed, unless `key_palette` has since begun to follow a key.
     followed: Option<FollowedId>,
-    /// What is needed of traced requests in this frame, outside the Traffic view.
-    pub wanted_traffic: Option<TrafficQuery>,
-    /// An offset reset that was sent after its confirmation, with its group and the offsets that it overwrites.
-    pub confirmed_reset: Option<(SentCommand, (String, Vec<ResetRow>))>,
     /// The data directory of klar's own cluster. Copies keep their journals there; without it nothing can be copied.
     pub data_dir: Option<PathBuf>,
 
@@ -126,18 +109,10 @@ pub struct UiState {
     /// Which keys have a colour of their own, and the one that is followed.
     pub key_palette: KeyPalette,
     pub record_colours: RecordColoursState,
-    /// A topic created in this window. Its page opens with the first snapshot that contains it.
-    pub topic_to_open: Option<String>,
+    /// See [`UiState::open_topic_once_listed`].
+    topic_to_open: Option<String>,
     /// Set by `/`: the view's filter field gets the keyboard focus in this frame.
     pub focus_filter: bool,
-    /// The open palette stands in for a view's filter, so it offers nothing that changes the cluster.
-    pub palette_only_finds: bool,
-    /// Set by the keys that move the log lanes, or the selection in Flow sideways, for this frame.
-    pub lane_move: Option<LaneMove>,
-    /// The topic whose Log tab zooms in on single records when it is next drawn, however large it is.
-    pub log_to_zoom_in: Option<String>,
-    /// The group that the Log tab shows, over the whole log, when it is next drawn.
-    pub group_to_show_in_log: Option<String>,
     /// Set by the arrow keys: the visible list moves its selection by this many rows in this frame.
     pub row_step: i32,
     /// Where the user last interacted, which decides which shortcuts may fire.
@@ -200,14 +175,6 @@ impl UiState {
             let topic = topic.clone();
             self.open_topic(&topic);
         }
-    }
-
-    /// Discards this frame's unhandled key requests, which would otherwise act on another view later.
-    pub fn clear_key_requests(&mut self) {
-        self.focus_filter = false;
-        self.consume_panel.focuses_form = false;
-        self.lane_move = None;
-        self.row_step = 0;
     }
 
     /// Whether something visible shows how long a transaction has been open.

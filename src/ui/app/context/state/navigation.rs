@@ -1,9 +1,10 @@
 //! The ways from one place in the window to another.
 
 use klar_base::ids::BrokerId;
-use klar_model::RequestSelection;
-use klar_model::TrafficFilter;
-use klar_model::{ClusterEvent, ClusterSnapshot, EventKind};
+use klar_model::{
+    ClusterEvent, ClusterSnapshot, CommandId, EventKind, RequestSelection, TrafficFilter,
+};
+use klar_query::undo::UndoableReset;
 
 use super::location::VersionSelection;
 use super::{
@@ -37,6 +38,12 @@ pub enum NavigationTarget {
     ResetOffsets(String),
     ResetOffsetsToStart(String),
     MoveGroup(String, GroupMove),
+    /// The outcome and the undo of a reset that was sent after its confirmation.
+    ConfirmedReset(CommandId, UndoableReset),
+    /// This topic's Log tab, zoomed in on single records.
+    LogLanes(String),
+    /// A topic's whole log, with a group's deliveries.
+    Deliveries(String, String),
     /// This topic's Records tab, without a filter.
     FreshRecords(String),
     /// A new search for the followed key, when Flow is next shown.
@@ -111,6 +118,11 @@ impl UiState {
         if self.location.selection.topic() != Some(topic) {
             self.location.selection = SelectedItem::Topic(topic.to_owned());
         }
+    }
+
+    /// Opens a new topic's page with the first snapshot that contains it, unless another topic is opened before.
+    pub fn open_topic_once_listed(&mut self, topic: String) {
+        self.topic_to_open = Some(topic);
     }
 
     /// Opens a broker's page and selects the broker.
@@ -245,12 +257,6 @@ impl UiState {
     pub fn open_log(&mut self, topic: &str) {
         self.open_topic(topic);
         self.set_topic_tab(TopicTab::Log);
-    }
-
-    /// Opens a topic's whole log with a group's deliveries.
-    pub fn open_deliveries(&mut self, topic: &str, group: &str) {
-        self.open_log(topic);
-        self.group_to_show_in_log = Some(group.to_owned());
     }
 
     /// Opens a subject's page in the Schemas view at this version; `None` is the latest.

@@ -101,7 +101,7 @@ fn draw_action_button(
     } else if let [topic] = &line.order.plan.topics[..]
         && widgets::button(ui, "Open the topic").clicked()
     {
-        view.state.topic_to_open = Some(topic.to.clone());
+        view.state.open_topic_once_listed(topic.to.clone());
         view.ctx.request_repaint();
     }
 }

@@ -8,7 +8,7 @@ use crate::components::flow_neighbours::{selected_node, toggle_focus};
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, with_shortcut, without_shortcut};
 use crate::context::shortcut::KeyShortcut;
-use crate::context::state::{LaneMove, ViewKey};
+use crate::context::state::ViewKey;
 
 const GROUP: &str = "Flow";
 
@@ -24,10 +24,10 @@ pub const ACTIONS: &[UiAction] = &[
         view.state.row_step = -1;
     }),
     on_key("Select the node on the left", Key::ArrowLeft, |view| {
-        view.state.lane_move = Some(LaneMove::Earlier);
+        view.state.features.get_mut::<FlowViewState>().column_step = -1;
     }),
     on_key("Select the node on the right", Key::ArrowRight, |view| {
-        view.state.lane_move = Some(LaneMove::Later);
+        view.state.features.get_mut::<FlowViewState>().column_step = 1;
     }),
     with_shortcut(
         GROUP,

@@ -14,6 +14,8 @@ pub struct FlowViewState {
     pub selects_next_problem: bool,
     /// Set to make the view repeat its search.
     pub searches_again: bool,
+    /// Set by the arrow keys: the selection moves sideways in this frame.
+    pub column_step: i32,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

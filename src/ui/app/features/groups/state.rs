@@ -36,9 +36,5 @@ pub fn open_move(state: &mut UiState, snapshot: &ClusterSnapshot, group: &str, t
 /// Offers to undo a reset once it has completed.
 pub fn observe(state: &mut UiState, now: WallTime, snapshot: &ClusterSnapshot) {
     let form = state.features.get_mut::<OffsetResetForm>();
-    if let Some((sent, moved)) = state.confirmed_reset.take() {
-        form.sent = Some((sent, Some(moved)));
-    }
-
     state.undo = form.observe(now, snapshot).or(state.undo.take());
 }

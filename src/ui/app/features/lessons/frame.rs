@@ -13,7 +13,6 @@ use super::{stage, stage_measures};
 use crate::components::armed_rules;
 use crate::context::ViewContext;
 use crate::context::main_view::DrawPart;
-use crate::context::shortcut::finish_key_requests;
 
 /// Draws the whole window except for dialogs and notices.
 pub fn draw(
@@ -72,7 +71,6 @@ pub fn draw(
             _ => stage::draw(ui, view, draw_cluster),
         });
     view.state.has_inline_form = false;
-    finish_key_requests(view.state);
 }
 
 fn draw_bar(ui: &mut Ui, view: &mut ViewContext<'_>) {

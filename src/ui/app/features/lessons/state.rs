@@ -17,7 +17,7 @@ use super::review::ChapterReview;
 use crate::components::stall::{LessonStall, StallRemedy, lacks_brokers};
 use crate::context::sent_command::SentCommand;
 use crate::context::state::saved_lessons::LessonLeftovers;
-use crate::context::state::{UiState, ViewKey};
+use crate::context::state::{NavigationTarget, UiState, ViewKey};
 
 /// The built-in lessons, in the order of the course.
 pub static ALL_LESSONS: LazyLock<Vec<Arc<Lesson>>> =
@@ -398,10 +398,7 @@ impl UiState {
         self.preferences.inspector_open = true;
         (self.location.open_broker, self.location.open_group) = (None, None);
         match stage.layout {
-            StageLayout::Log => {
-                self.open_log(&stage.topic);
-                self.log_to_zoom_in = Some(stage.topic.clone());
-            }
+            StageLayout::Log => self.navigate(NavigationTarget::LogLanes(stage.topic.clone())),
             StageLayout::Views => self.go_to(ViewKey::Flow),
             StageLayout::Acls => self.go_to(ViewKey::Security),
             StageLayout::Schemas => self.go_to(ViewKey::Schemas),

@@ -17,6 +17,7 @@ use super::query::field_tree::clipboard_text;
 use super::state::RecordsRequest;
 use crate::context::ViewContext;
 use crate::context::followed_id::FollowedId;
+use crate::context::state::NavigationTarget;
 
 /// The longest value that is put into a filter.
 pub const MAX_FILTER_VALUE_BYTES: usize = 1_024;
@@ -165,8 +166,8 @@ fn draw_entries(ui: &mut Ui, view: &mut ViewContext<'_>, target: &FieldMenuTarge
             && entry("Colour records by this", false)
         {
             view.state.colour_by(&target.topic, Some(attribute.clone()));
-            view.state.open_log(&target.topic);
-            view.state.log_to_zoom_in = Some(target.topic.clone());
+            view.state
+                .navigate(NavigationTarget::LogLanes(target.topic.clone()));
         }
         if let Some(text) = &target.search_text
             && entry("Find in all topics", false)

@@ -141,7 +141,7 @@ fn find_writer(ui: &Ui, view: &mut ViewContext<'_>, record: &RecordDetail) -> Wr
         ui.data_mut(|data| data.insert_temp(id, search.clone()));
     }
     if !search.has_ended {
-        view.state.wanted_traffic.get_or_insert_default().selected = Some(search.request.clone());
+        view.wanted_traffic.get_or_insert_default().selected = Some(search.request.clone());
     }
     search
 }

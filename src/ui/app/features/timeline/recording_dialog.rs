@@ -40,7 +40,7 @@ impl SaveRecordingDialog {
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         if view.profile().knows_requests && !view.is_recording() {
             // Snapshots have the last requests only while they are watched.
-            view.state.wanted_traffic.get_or_insert_default();
+            view.wanted_traffic.get_or_insert_default();
         }
         widgets::title(ui, "Save a recording");
         widgets::paragraph(ui, &describe_recording(view));

@@ -3,10 +3,11 @@
 use egui::Key;
 use klar_query::transactions::has_transactions;
 
+use super::state::{LaneMove, LogRequests};
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, next_row, previous_row};
 use crate::context::shortcut::KeyShortcut;
-use crate::context::state::{LaneMove, TopicTab};
+use crate::context::state::TopicTab;
 
 const GROUP: &str = "Topics";
 
@@ -16,42 +17,42 @@ pub const ACTIONS: &[UiAction] = &[
         group: GROUP,
         shortcut: Some(KeyShortcut::plain(Key::F)),
         is_enabled: shows_log,
-        run: |view| view.state.lane_move = Some(LaneMove::Follow),
+        run: |view| LogRequests::of(view.state).lane_move = Some(LaneMove::Follow),
     },
     UiAction {
         name: "Zoom to fit",
         group: GROUP,
         shortcut: Some(KeyShortcut::plain(Key::A)),
         is_enabled: shows_log,
-        run: |view| view.state.lane_move = Some(LaneMove::Fit),
+        run: |view| LogRequests::of(view.state).lane_move = Some(LaneMove::Fit),
     },
     UiAction {
         name: "Zoom in",
         group: GROUP,
         shortcut: Some(KeyShortcut::plain(Key::Plus)),
         is_enabled: shows_log,
-        run: |view| view.state.lane_move = Some(LaneMove::ZoomIn),
+        run: |view| LogRequests::of(view.state).lane_move = Some(LaneMove::ZoomIn),
     },
     UiAction {
         name: "Zoom out",
         group: GROUP,
         shortcut: Some(KeyShortcut::plain(Key::Minus)),
         is_enabled: shows_log,
-        run: |view| view.state.lane_move = Some(LaneMove::ZoomOut),
+        run: |view| LogRequests::of(view.state).lane_move = Some(LaneMove::ZoomOut),
     },
     UiAction {
         name: "Earlier offsets",
         group: GROUP,
         shortcut: Some(KeyShortcut::plain(Key::ArrowLeft)),
         is_enabled: shows_log,
-        run: |view| view.state.lane_move = Some(LaneMove::Earlier),
+        run: |view| LogRequests::of(view.state).lane_move = Some(LaneMove::Earlier),
     },
     UiAction {
         name: "Later offsets",
         group: GROUP,
         shortcut: Some(KeyShortcut::plain(Key::ArrowRight)),
         is_enabled: shows_log,
-        run: |view| view.state.lane_move = Some(LaneMove::Later),
+        run: |view| LogRequests::of(view.state).lane_move = Some(LaneMove::Later),
     },
     UiAction {
         name: "Switch the isolation level",
@@ -63,7 +64,7 @@ pub const ACTIONS: &[UiAction] = &[
                 let mut choices = view.state.topic_options(&topic);
                 choices.seen_by = choices.seen_by.next();
                 view.state.set_topic_options(&topic, choices);
-                view.state.log_to_zoom_in = Some(topic);
+                LogRequests::of(view.state).topic_to_zoom_in = Some(topic);
             }
         },
     },

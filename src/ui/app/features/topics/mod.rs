@@ -7,4 +7,5 @@ pub mod inspector;
 pub mod partition_inspector;
 pub mod partitioning;
 pub mod segment_inspector;
+pub mod state;
 pub mod view;

@@ -64,7 +64,11 @@ impl UiState {
 
     /// Sends the query if it has changed, or ends the watch if nothing has drawn requests since the last call. Call after
     /// each frame, and when the window stops drawing this cluster.
-    pub fn send_traffic_query(&mut self, mut send: impl FnMut(Command) -> Option<CommandId>) {
+    pub fn send_traffic_query(
+        &mut self,
+        query_outside_view: Option<TrafficQuery>,
+        mut send: impl FnMut(Command) -> Option<CommandId>,
+    ) {
         let selected = self.selected_request().cloned();
         let traffic = self.features.get_mut::<TrafficViewState>();
         let is_drawn_this_frame = std::mem::take(&mut traffic.is_drawn_this_frame);
@@ -72,7 +76,6 @@ impl UiState {
             // The cluster forgets the paused rows. Only a selected request is a reason to pause again on return.
             traffic.is_paused &= selected.is_some();
         }
-        let query_outside_view = self.wanted_traffic.take();
         let shown = is_drawn_this_frame.then(|| TrafficQuery {
             filter: self.location.filters.traffic.filter().clone(),
             is_paused: traffic.is_paused,

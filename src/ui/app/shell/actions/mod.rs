@@ -14,12 +14,15 @@ use egui::Key;
 use klar_widgets::input::key_press::KeyPress;
 use klar_widgets::input::type_ahead;
 
+use super::dialogs::PaletteMode;
 use super::{history, routing};
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
 use crate::context::shortcut::{KeyEffect, KeyShortcut, SEND_KEYS, VIEW_KEYS};
 use crate::context::shortcut_scope::ShortcutScope;
-use crate::context::state::{DialogKind, ViewKey};
+use crate::context::state::{DialogKind, UiState, ViewKey};
+use crate::features::flow::state::FlowViewState;
+use crate::features::topics::state::LogRequests;
 use crate::features::{
     cluster, consume, copying, flow, groups, lessons, produce, records, remote, saved, schemas,
     security, start, timeline, topics, traffic, transactions, transfers,
@@ -108,7 +111,8 @@ pub fn run_pressed_shortcuts(
     view: &mut ViewContext<'_>,
 ) {
     let views: Vec<ViewKey> = views.collect();
-    view.state.palette_only_finds &= view.state.dialog == Some(DialogKind::Palette);
+    let shows_palette = view.state.dialog == Some(DialogKind::Palette);
+    view.state.features.get_mut::<PaletteMode>().only_finds &= shows_palette;
     type_ahead::deliver(ctx);
     history::handle_mouse_buttons(view);
 
@@ -142,9 +146,26 @@ pub fn run_pressed_shortcuts(
     }
 
     // Navigating the view with an arrow key counts like a click in it.
-    if view.state.row_step != 0 || view.state.lane_move.is_some() {
+    if view.state.row_step != 0
+        || view.state.features.get::<FlowViewState>().column_step != 0
+        || LogRequests::of(view.state).lane_move.is_some()
+    {
         view.state.shortcut_scope = ShortcutScope::View;
     }
+}
+
+/// Opens the palette for a search that no filter has taken. Discards this frame's other unhandled key requests, which
+/// would otherwise act on another view later.
+pub fn finish_key_requests(state: &mut UiState) {
+    if std::mem::take(&mut state.focus_filter) && state.dialog.is_none() {
+        state.dialog = Some(DialogKind::Palette);
+        state.features.get_mut::<PaletteMode>().only_finds = true;
+    }
+
+    state.consume_panel.focuses_form = false;
+    state.row_step = 0;
+    state.features.get_mut::<FlowViewState>().column_step = 0;
+    LogRequests::of(state).lane_move = None;
 }
 
 /// Returns false if the key press is not a shortcut right now and is left to the widgets.
@@ -224,7 +245,6 @@ fn show_key_press(view: &mut ViewContext<'_>, keys: KeyShortcut, description: &s
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::context::state::UiState;
 
     /// Shortcuts that are bound to more than one action, with those actions.
     fn shared_shortcuts() -> Vec<(String, Vec<&'static str>)> {

@@ -9,6 +9,7 @@ use egui::{Align2, Context, CornerRadius, Frame, Id, Margin, Modal, Ui, vec2};
 use klar_widgets::input::enter_key;
 use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 
+pub use self::palette::PaletteMode;
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
 use crate::context::state::DialogKind;
@@ -176,7 +177,8 @@ impl DialogHost {
         view.notices.show_success(view.wall, &done);
         view.state.dialog_sent = None;
         if self.last_dialog == Some(DialogKind::CreateTopic) {
-            view.state.topic_to_open = Some(self.create.take_created());
+            view.state
+                .open_topic_once_listed(self.create.take_created());
         }
         if self.last_dialog == Some(DialogKind::OpenStartFile) {
             view.state.leave_start();

@@ -25,6 +25,12 @@ const MAX_LISTED_ENTRIES: usize = 50;
 const MAX_QUERY_CHARS: usize = 256;
 const LIST_HEIGHT: f32 = 360.0;
 
+#[derive(Debug, Clone, Default)]
+pub struct PaletteMode {
+    /// The open palette stands in for a view's filter, so it offers nothing that changes the cluster.
+    pub only_finds: bool,
+}
+
 /// The typed query and the selected entry.
 #[derive(Default)]
 pub struct CommandPalette {
@@ -205,7 +211,7 @@ impl CommandPalette {
     /// Draws the field and the entries that match.
     pub fn draw(&mut self, ui: &mut Ui, views: &[Box<dyn MainView>], view: &mut ViewContext<'_>) {
         let moved = self.handle_arrow_keys(ui);
-        let hint = if view.state.palette_only_finds {
+        let hint = if view.state.features.get::<PaletteMode>().only_finds {
             "Find topics, groups, brokers and records"
         } else {
             "Search topics, groups, brokers and actions"
@@ -320,7 +326,7 @@ impl CommandPalette {
             }
         }
         scored.extend(learning_matches(&self.query, context));
-        if context.state.palette_only_finds {
+        if context.state.features.get::<PaletteMode>().only_finds {
             scored.retain(|(_, found)| !matches!(found, PaletteMatch::Entry(entry) if entry.may_change_cluster()));
         }
 

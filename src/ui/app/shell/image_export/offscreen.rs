@@ -101,6 +101,7 @@ impl OffscreenWindow {
                 notices: &mut NoticeQueue::default(),
                 focus: &mut SnapshotFocus::default(),
                 visible_rows: &mut VisibleRows::default(),
+                wanted_traffic: None,
                 now,
                 wall: seen,
                 rate_time: seen,

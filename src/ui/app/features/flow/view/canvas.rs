@@ -12,7 +12,7 @@ use super::hidden_problems;
 use super::links::LinkPainter;
 use super::nodes::NodePainter;
 use crate::context::ViewContext;
-use crate::context::state::{LaneMove, SelectedItem};
+use crate::context::state::SelectedItem;
 use crate::features::flow::actions::open;
 use crate::features::flow::diagram::{DiagramScope, FlowDiagram};
 use crate::features::flow::state::FlowViewState;
@@ -151,10 +151,10 @@ fn next_problem(ui: &Ui, view: &mut ViewContext<'_>, diagram: &FlowDiagram) -> O
 }
 
 fn move_selection(view: &mut ViewContext<'_>, diagram: &FlowDiagram) {
-    let direction = match (view.state.row_step, view.state.lane_move) {
-        (0, Some(LaneMove::Earlier)) => (0, -1),
-        (0, Some(LaneMove::Later)) => (0, 1),
-        (0, _) => return,
+    let column_step = view.state.features.get::<FlowViewState>().column_step;
+    let direction = match (view.state.row_step, column_step) {
+        (0, 0) => return,
+        (0, columns) => (0, columns),
         (rows, _) => (rows.signum(), 0),
     };
     let next = match selected(view, diagram) {

@@ -132,7 +132,8 @@ fn draw_deliveries(ui: &mut Ui, view: &mut ViewContext<'_>, group: &str) {
         });
     });
     if let Some(topic) = clicked {
-        view.state.open_deliveries(&topic[0].topic, group);
+        let target = NavigationTarget::Deliveries(topic[0].topic.clone(), group.to_owned());
+        view.state.navigate(target);
     }
 }
 

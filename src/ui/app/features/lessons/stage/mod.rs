@@ -93,8 +93,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, draw_cluster: DrawClusterDi
     let shows_requests = canvas.shows(StageDetail::ProduceRequests);
     let (form, clicked_record, input) = (canvas.form, canvas.clicked_record, canvas.input);
     if shows_requests {
-        view.state.wanted_traffic.get_or_insert_default().filter =
-            produce_requests::filter(&topic.name);
+        view.wanted_traffic.get_or_insert_default().filter = produce_requests::filter(&topic.name);
         // A record that the learner has opened comes first.
         view.focus.record = view.focus.record.take().or(record_to_read);
     }

@@ -22,8 +22,9 @@ use super::log_skew::PartitionSkew;
 use super::{log_deliveries, log_events, log_summary};
 use crate::components::lag_chart;
 use crate::context::ViewContext;
-use crate::context::state::{DialogKind, LaneMove, NavigationTarget, SelectedItem};
+use crate::context::state::{DialogKind, NavigationTarget, SelectedItem};
 use crate::features::topics::partitioning;
+use crate::features::topics::state::{LaneMove, LogRequests};
 
 /// A topic is small while no partition has more offsets than this.
 const SMALL_LOG_OFFSETS: u64 = 64;
@@ -81,7 +82,7 @@ impl LogTab {
             .is_some_and(|at| rect.contains(at));
         let (snapshot, health) = (view.snapshot, view.state.problems.health());
         let groups = TopicGroup::all(snapshot, &health, &topic.name);
-        if let Some(name) = view.state.group_to_show_in_log.take() {
+        if let Some(name) = LogRequests::of(view.state).group.take() {
             (self.group.name, self.group.is_chosen_by_user) = (name, true);
             self.zoom = LogZoom::WholeLog;
         }
@@ -111,7 +112,7 @@ impl LogTab {
         self.choose_zoom(view, &facts, is_pointed_at);
         let requested = self
             .draw_zoom_buttons(&mut footer)
-            .or(view.state.lane_move.take());
+            .or(LogRequests::of(view.state).lane_move.take());
         let lane_move = requested.and_then(|requested| self.switch_zoom(requested));
 
         if self.zoom == LogZoom::WholeLog {
@@ -162,9 +163,8 @@ impl LogTab {
             unchanged => unchanged,
         };
 
-        if view
-            .state
-            .log_to_zoom_in
+        if LogRequests::of(view.state)
+            .topic_to_zoom_in
             .take()
             .is_some_and(|name| name == topic.name)
         {

@@ -22,7 +22,8 @@ use super::log_facts::LogFacts;
 use super::log_overview::ZoomTarget;
 use super::{log_legend, log_summary, log_tooltip, log_transactions};
 use crate::context::ViewContext;
-use crate::context::state::{LaneMove, SelectedItem};
+use crate::context::state::SelectedItem;
+use crate::features::topics::state::LaneMove;
 
 const ZOOM_PER_SCROLL_POINT: f32 = 0.005;
 const ZOOM_PER_KEY_PRESS: f32 = 1.4;
