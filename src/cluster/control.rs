@@ -11,8 +11,8 @@ use std::sync::Arc;
 
 use klar_base::ids::BrokerId;
 use klar_model::{
-    BrokerFiles, ClusterSnapshot, Command, CommandSuccess, ExportDecoding, ExportPlan, Failure,
-    FailureKind, Isolation, ReadOmission,
+    BrokerFiles, ClusterSnapshot, Command, CommandSuccess, ExportDecoding, ExportPlan,
+    ExportRequest, Failure, FailureKind, Isolation, ReadOmission,
 };
 use klar_os::{LocalAcceptor, LocalListener, LocalStream, local_paths, with_path};
 use klar_source::attached::protocol::StreamRequest;
@@ -26,7 +26,6 @@ use tokio::task::spawn_local;
 
 use super::ClusterRequest;
 use super::link;
-pub use super::link::ExportRequest;
 use super::stream::AttachedViewers;
 
 #[doc(hidden)]

@@ -266,10 +266,7 @@ impl ClusterLoop {
 
     fn on_request(&mut self, request: ClusterRequest) {
         match request {
-            ClusterRequest::Command(id, command) => {
-                let command = self.viewers.combine(OWN_WINDOW, command);
-                self.run_command(id, command);
-            }
+            ClusterRequest::Command(id, command) => self.run_for_own_window(id, command),
             ClusterRequest::Run(command, reply) => self.run_with_reply(command, reply, false),
             ClusterRequest::RunStep(command, reply) => self.run_with_reply(command, reply, true),
             ClusterRequest::Focus(focus) => self.set_focus(OWN_WINDOW, focus),
@@ -337,13 +334,24 @@ impl ClusterLoop {
         }
     }
 
+    fn run_for_own_window(&mut self, id: CommandId, command: Command) {
+        // A program that uses the library sends its commands this way too, and may use released variants.
+        match command.upgrade() {
+            Ok(command) => {
+                let command = self.viewers.combine(OWN_WINDOW, command);
+                self.run_command(id, command);
+            }
+            Err(failure) => self.complete_command(CommandResult::failed(id, failure)),
+        }
+    }
+
     fn run_command(&mut self, id: CommandId, command: Command) {
         self.brokers.wake_brokers(self.iteration_time);
 
         let result = match route(command) {
             RoutedCommand::Client(command) => return self.run_on_clients(id, command),
-            RoutedCommand::Search(slot, request) => {
-                let formats = Arc::clone(self.schemas.formats());
+            RoutedCommand::Search(request) => {
+                let (slot, formats) = (request.slot, Arc::clone(self.schemas.formats()));
                 let plan =
                     SearchPlan::for_request(request, &formats, || self.build_snapshot().into());
                 let start = BrowseCommand::Start(plan);

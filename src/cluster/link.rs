@@ -17,9 +17,9 @@ use klar_files::RecordEncoders;
 use klar_model::{
     AclBinding, AuthorizerSettings, BrokerFiles, CheckStatus, ClientProcess, ClusterSnapshot,
     Command, CommandId, CommandSuccess, CompatibilityLevel, CreatedResources, EventKind,
-    ExportDecoding, ExportPlan, Failure, FailureKind, GroupReset, Isolation, OddRecord,
-    QuotaEntity, ReadOmission, RegistrySnapshot, ResolvedSchema, SnapshotFocus, StartFrom,
-    SubjectSnapshot, TrafficSnapshot, VisibleRows,
+    ExportRequest, Failure, FailureKind, GroupReset, OddRecord, QuotaEntity, ReadOmission,
+    RegistrySnapshot, ResolvedSchema, SnapshotFocus, StartFrom, SubjectSnapshot, TrafficSnapshot,
+    VisibleRows,
 };
 use klar_registry::{RegistryClient, RegistryClientError};
 use klar_runtime::{
@@ -90,49 +90,10 @@ pub struct CreatedSecurity {
     pub authorizer_before: Option<Option<AuthorizerSettings>>,
 }
 
-/// What an export reads, and how it decodes it.
-#[derive(Debug, serde::Serialize, serde::Deserialize)]
-pub struct ExportRequest {
-    pub plan: ExportPlan,
-    pub isolation: Isolation,
-    pub decoding: ExportDecoding,
-    /// The export ends after this many records.
-    pub limit: Option<u64>,
-    /// At the end of the topic, the export waits for more records.
-    pub follow: bool,
-    /// The export begins this many matching records before the range's end.
-    pub last: Option<u64>,
-    /// Only each key's latest record reaches the filters, unless it is a tombstone.
-    #[serde(default)]
-    pub latest_per_key: bool,
-    /// A control client wants the plan's file instead of the text.
-    #[serde(default)]
-    pub writes_file: bool,
-    /// The control client understands [`ExportOutput::LeftOut`].
-    #[serde(default)]
-    pub streams_omissions: bool,
-}
-
 /// What an export sends to a control client before its result.
 pub enum ExportOutput {
     Text(Vec<u8>),
     LeftOut(ReadOmission),
-}
-
-impl ExportRequest {
-    pub fn new(plan: ExportPlan, isolation: Isolation, decoding: ExportDecoding) -> ExportRequest {
-        ExportRequest {
-            plan,
-            isolation,
-            decoding,
-            limit: None,
-            follow: false,
-            last: None,
-            latest_per_key: false,
-            writes_file: false,
-            streams_omissions: false,
-        }
-    }
 }
 
 /// A report from the job of a group's reset.

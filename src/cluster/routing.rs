@@ -7,12 +7,11 @@ use klar_base::ids::{BrokerId, KeyHash};
 use klar_client::{AbortRequest, AdminRequest, GroupChange};
 use klar_files::RecordEncoders;
 use klar_model::{
-    AuthorizerSettings, BrokersRequest, Command, ExportDecoding, Failure, Isolation,
-    RecordSubjects, RegistryCommand, RemoveMemberRequest, SearchSlot, SecurityCommand,
-    SetIntendedRequest, ShareCommand, TrafficCommand, check_client_id_prefix,
-    check_request_timeout,
+    AuthorizerSettings, BrokersRequest, Command, Failure, RecordSubjects, RegistryCommand,
+    RemoveMemberRequest, SearchAction, SearchRequest, SecurityCommand, SetIntendedRequest,
+    ShareCommand, StartConsumersRequest, TrafficCommand, check_client_id_prefix,
+    check_request_timeout, invalid_prefix_failure, superseded_command,
 };
-use klar_start_file::StartConsumers;
 
 use super::brokers::BrokerCommand;
 use super::brokers::time_control::TimeCommand;
@@ -20,7 +19,6 @@ use super::clients::admin::groups::GroupCommand;
 use super::clients::admin::placement::PlacementStep;
 use super::clients::admin::topics::TopicCommand;
 use super::clients::as_user::{cannot_act_as_user_failure, check_user_name};
-use super::clients::browse::{SearchPlan, SearchRequest};
 use super::clients::commands::{BrowseCommand, ClientCommand, ConsumerCommand, ProducerCommand};
 use super::clients::producers::{RecordSource, RecordsToSend};
 use super::clients::registry_client::SchemaCommand;
@@ -28,14 +26,13 @@ use super::injections::InjectionCommand;
 use super::jobs::group_resets::GroupResetCommand;
 use super::jobs::start_files::StartFileCommand;
 use super::jobs::transfers::{ImportRequest, ImportTransactionConfig, TransferCommand};
-use super::link::ExportRequest;
 use super::registry_host::RegistrySwitch;
 
 /// A command in the terms of the part that runs it.
 pub enum RoutedCommand {
     Client(ClientCommand),
-    /// A search of decoded records, which needs the topics and their formats.
-    Search(SearchSlot, Box<SearchRequest>),
+    /// A search, which may need the topics and their formats.
+    Search(Box<SearchRequest>),
     Schemas(SchemaCommand),
     Transfer(TransferCommand),
     GroupReset(GroupResetCommand),
@@ -90,16 +87,14 @@ pub fn route(command: Command) -> RoutedCommand {
     let producers = |command| Client(ClientCommand::Producer(command));
     let send = |source| producers(ProducerCommand::Send(Box::new(RecordsToSend { source, key_hash: KeyHash::default(), user: None, request_timeout_ms: None }), RecordEncoders::default()));
     let import = |plan, transaction| Transfer(TransferCommand::Import(Box::new(ImportRequest { plan, transaction, key_hash: KeyHash::default(), subjects: RecordSubjects::default() })));
-    let export = |plan, isolation, decoding| Transfer(TransferCommand::Export(Box::new(ExportRequest::new(plan, isolation, decoding))));
     let consumers = |command| Client(ClientCommand::Consumer(command));
-    let consume = |plan, isolation, max_poll_interval_ms, members|
-        consumers(ConsumerCommand::Start(Box::new(StartConsumers { plan, isolation, max_poll_interval_ms, members, client_id_prefix: None, request_timeout_ms: None }), None));
-    let browser = |command| Client(ClientCommand::Browse(SearchSlot::Table, command));
     let brokers = |command| Local(LocalCommand::Broker(command));
     let pace = |command| Local(LocalCommand::Pace(command));
     let start_files = |command| Local(LocalCommand::StartFile(command));
 
     match command {
+        superseded_command!() => command.upgrade().map_or_else(RoutedCommand::Invalid, route),
+
         C::CreateTopic { name, partitions, replication_factor, configs } =>
             admin(AdminRequest::CreateTopic { name, partitions, replication_factor, configs }),
         C::DeleteTopic { name, now: true } => admin(AdminRequest::DeleteTopic { name }),
@@ -136,38 +131,32 @@ pub fn route(command: Command) -> RoutedCommand {
         C::WithKeyHash(request) => with_key_hash(request.hash, route(request.records)),
         C::SamplePlacement(request) => Schemas(SchemaCommand::SamplePlacement(request.topic)),
         C::AsUser { user, run } => as_user(user, route(*run)),
-        C::WithClientIdPrefix { prefix, run } => with_client_id_prefix(prefix, route(*run)),
         C::WithRequestTimeout { timeout_ms, run } => with_request_timeout(timeout_ms, route(*run)),
         C::EndTransaction { producer, how } => producers(ProducerCommand::EndTransaction(producer, how)),
         C::CancelSend(request) => producers(ProducerCommand::Cancel(request.fingerprint)),
         C::StopProducer { id } => producers(ProducerCommand::Stop(id)),
 
-        C::StartConsumer { plan, members } => consume(plan, Default::default(), None, members),
-        C::StartIsolated { plan, members } => consume(plan.consumer, plan.isolation, None, members),
-        C::StartWithPollInterval { plan, members, max_poll_interval_ms: ms } => consume(plan.consumer, plan.isolation, Some(ms), members),
+        C::StartConsumers(request) => start_consumers(request),
         C::PauseConsumer { id } => consumers(ConsumerCommand::Pause(id)),
         C::ResumeConsumer { id } => consumers(ConsumerCommand::Resume(id)),
         C::CrashConsumer { id } => consumers(ConsumerCommand::Crash(id)),
         C::Consumer(request) => consumers(ConsumerCommand::Request(request)),
         C::StopConsumer { id } => consumers(ConsumerCommand::Stop(id)),
 
-        C::Browse(query) => browser(BrowseCommand::Start(SearchPlan::in_raw_bytes(query))),
-        C::SearchRecords(query) => Search(SearchSlot::Table, SearchRequest::for_table(query, false, false)),
-        C::SearchTable { query, latest_per_key, resume } => Search(SearchSlot::Table, SearchRequest::for_table(query, latest_per_key, resume)),
-        C::SearchBeside { slot, selection: Some(selection) } => Search(slot, SearchRequest::for_selection(selection)),
-        C::SearchBeside { slot, selection: None } => Client(ClientCommand::Browse(slot, BrowseCommand::Stop)),
-        C::PauseSearch { slot, paused } => Client(ClientCommand::Browse(slot, if paused { BrowseCommand::Pause } else { BrowseCommand::More })),
+        C::Search(request) => Search(request),
+        C::ControlSearch(request) => Client(ClientCommand::Browse(request.slot, match request.action {
+            SearchAction::Pause => BrowseCommand::Pause,
+            SearchAction::Continue => BrowseCommand::More,
+            SearchAction::Stop => BrowseCommand::Stop,
+        })),
         C::LabelRecords { topics } => Client(ClientCommand::Label(topics)),
-        C::BrowseMore => browser(BrowseCommand::More),
-        C::PauseBrowse => browser(BrowseCommand::Pause),
-        C::StopBrowse => browser(BrowseCommand::Stop),
 
         C::ImportRecords(plan) => import(plan, None),
         C::ImportTransaction { plan, transactional_id, timeout_ms } =>
             import(*plan, Some(ImportTransactionConfig { transactional_id, timeout_ms })),
-        C::ExportRecords(plan) => export(plan, Isolation::default(), ExportDecoding::default()),
-        C::ExportIsolated { plan, isolation } => export(*plan, isolation, ExportDecoding::default()),
-        C::ExportDecoded { plan, isolation, decoding } => export(*plan, isolation, decoding),
+        C::Export(request) if request.follow =>
+            RoutedCommand::Invalid(Failure::new("INVALID_REQUEST", "an export that follows a topic would never finish its file", "Leave out `follow`")),
+        C::Export(request) => Transfer(TransferCommand::Export(request)),
         C::Resend(request) => Transfer(TransferCommand::Resend(request)),
         C::PreviewPartitioning(request) => Transfer(TransferCommand::Preview(request)),
         C::CancelTransfer { id } => Transfer(TransferCommand::Cancel(id)),
@@ -252,39 +241,32 @@ fn as_user(name: String, mut command: RoutedCommand) -> RoutedCommand {
     }
 }
 
-fn with_client_id_prefix(prefix: String, mut command: RoutedCommand) -> RoutedCommand {
-    let invalid = |what: String| {
-        RoutedCommand::Invalid(Failure {
-            name: "INVALID_CLIENT_ID_PREFIX".into(),
-            what,
-            what_to_do: "Give one prefix, such as billing, to a command that starts consumers"
-                .into(),
-        })
-    };
-    if let Err(what) = check_client_id_prefix(&prefix) {
-        return invalid(what);
+fn start_consumers(request: Box<StartConsumersRequest>) -> RoutedCommand {
+    if let Some(Err(what)) = request
+        .client_id_prefix
+        .as_deref()
+        .map(check_client_id_prefix)
+    {
+        return RoutedCommand::Invalid(invalid_prefix_failure(what));
+    }
+    if let Some(Err(what)) = request.request_timeout_ms.map(check_request_timeout) {
+        return invalid_request_timeout(what);
     }
 
-    match &mut command {
-        RoutedCommand::Client(ClientCommand::Consumer(ConsumerCommand::Start(entry, _)))
-            if entry.client_id_prefix.is_none() =>
-        {
-            entry.client_id_prefix = Some(prefix);
-            command
-        }
-        RoutedCommand::Invalid(_) => command,
-        _ => invalid("the inner command takes no client id prefix, or already has one".into()),
-    }
+    RoutedCommand::Client(ClientCommand::Consumer(ConsumerCommand::Start(
+        request, None,
+    )))
+}
+
+fn invalid_request_timeout(what: String) -> RoutedCommand {
+    let what_to_do =
+        "Give a timeout, such as 6000, to a command that starts a producer or consumers";
+    RoutedCommand::Invalid(Failure::new("INVALID_REQUEST_TIMEOUT", what, what_to_do))
 }
 
 fn with_request_timeout(timeout_ms: i64, mut command: RoutedCommand) -> RoutedCommand {
-    let invalid = |what: String| {
-        let what_to_do =
-            "Give a timeout, such as 6000, to a command that starts a producer or consumers";
-        RoutedCommand::Invalid(Failure::new("INVALID_REQUEST_TIMEOUT", what, what_to_do))
-    };
     if let Err(what) = check_request_timeout(timeout_ms) {
-        return invalid(what);
+        return invalid_request_timeout(what);
     }
 
     // Single records share their clients, so they take none.
@@ -301,7 +283,7 @@ fn with_request_timeout(timeout_ms: i64, mut command: RoutedCommand) -> RoutedCo
             &mut entry.request_timeout_ms
         }
         RoutedCommand::Invalid(_) => return command,
-        _ => return invalid("the inner command takes no request timeout".into()),
+        _ => return invalid_request_timeout("the inner command takes no request timeout".into()),
     };
     *setting = Some(timeout_ms);
     command

@@ -5,13 +5,11 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args, ValueEnum, value_parser};
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_cluster::control::{
-    ControlRequest, ExportRequest, ReceivedControlResponse, SocketRequest,
-};
+use klar_cluster::control::{ControlRequest, ReceivedControlResponse, SocketRequest};
 use klar_files::{NamedFileFormat, parse_file_format};
 use klar_model::{
-    Command, ExportDecoding, ExportEnd, ExportPlan, FileFormat, FormatChoice, Isolation,
-    MAX_LAST_RECORDS, ReadOmission, TopicFormats, one_line, plain_json,
+    Command, ExportDecoding, ExportEnd, ExportPlan, ExportRequest, FileFormat, FormatChoice,
+    Isolation, MAX_LAST_RECORDS, ReadOmission, TopicFormats, one_line, plain_json,
 };
 use serde::Deserialize;
 use serde_json::json;
@@ -169,17 +167,11 @@ pub fn run(dir: &Path, arguments: ConsumeArguments) -> Result<(), CtlError> {
     let (limit, follow) = (arguments.limit, arguments.follow);
     let (last, latest_per_key) = (arguments.range.last, arguments.range.latest_per_key);
     if follow || limit.is_some() || last.is_some() || latest_per_key {
-        let export = ExportRequest {
-            plan: plan(arguments, file.unwrap_or_default()),
-            isolation,
-            decoding,
-            limit,
-            follow,
-            last,
-            latest_per_key,
-            writes_file: !is_printed,
-            streams_omissions: true,
-        };
+        let plan = plan(arguments, file.unwrap_or_default());
+        let mut export = ExportRequest::new(plan, isolation, decoding);
+        (export.limit, export.follow) = (limit, follow);
+        (export.last, export.latest_per_key) = (last, latest_per_key);
+        (export.writes_file, export.streams_omissions) = (!is_printed, true);
         return run_export(dir, export, is_json);
     }
 
@@ -224,7 +216,7 @@ fn run_export(dir: &Path, export: ExportRequest, is_json: bool) -> Result<(), Ct
     }
 
     let result = if export.writes_file {
-        let command = Command::ExportRecords(export.plan.clone());
+        let command = export.clone().into_command();
         transfer::run_request(dir, SocketRequest::ConsumeLatest { export }, &command)
     } else {
         print(dir, &SocketRequest::ConsumeLatest { export }, is_json)
@@ -274,10 +266,8 @@ pub fn count_records(
         format: Some(FileFormat::Lines),
         ..ExportPlan::default()
     };
-    let export = ExportRequest {
-        limit: Some(limit),
-        ..ExportRequest::new(plan, isolation, ExportDecoding::default())
-    };
+    let mut export = ExportRequest::new(plan, isolation, ExportDecoding::default());
+    export.limit = Some(limit);
     let mut response = send_request(dir, &SocketRequest::Consume { export })?;
     let mut count = 0;
     loop {

@@ -24,6 +24,7 @@ pub fn run(dir: &Path, command: Command) -> Result<(), CtlError> {
     let request = ControlRequest::Run {
         command: command.clone(),
     };
+    let command = command.upgrade().map_err(CtlError::Failed)?;
     run_request(dir, SocketRequest::Public(request), &command)
 }
 
@@ -92,10 +93,7 @@ fn find(
     let (topic, file) = match command {
         Command::ImportRecords(plan) => (&plan.topic, &plan.file),
         Command::ImportTransaction { plan, .. } => (&plan.topic, &plan.file),
-        Command::ExportRecords(plan) => (&plan.topic, &plan.file),
-        Command::ExportIsolated { plan, .. } | Command::ExportDecoded { plan, .. } => {
-            (&plan.topic, &plan.file)
-        }
+        Command::Export(request) => (&request.plan.topic, &request.plan.file),
         Command::Resend(request) => {
             token = Some(request.token);
             (&request.source.topic, &request.source.file)

@@ -14,10 +14,9 @@ use klar_client::{AbortRequest, BrokerAddress, ClientMachine, GroupChange};
 use klar_files::RecordEncoders;
 use klar_model::{
     AcknowledgeType, CommandId, ConsumerRequest, EndTransaction, LabelRequest, SearchSlot,
-    ShareBehaviour, ShareConsumerPlan,
+    ShareBehaviour, ShareConsumerPlan, StartConsumersRequest,
 };
 use klar_runtime::administration_client_ids as client_ids;
-use klar_start_file::StartConsumers;
 
 use self::searches::ActiveSearch;
 use super::admin::groups::{GroupCommand, GroupCommands};
@@ -57,7 +56,7 @@ pub enum ProducerCommand {
 
 /// A plan comes with its number of members. The other numbers are consumer ids, as snapshots show them.
 pub enum ConsumerCommand {
-    Start(Box<StartConsumers>, ActingUser),
+    Start(Box<StartConsumersRequest>, ActingUser),
     StartShare(ShareConsumerPlan, u32, ActingUser),
     Acknowledge(u64, AcknowledgeType),
     SetBehaviour(u64, ShareBehaviour),

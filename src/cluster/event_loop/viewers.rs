@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::Offset;
 use klar_model::{
-    Command, ConsumerRequest, LANE_CELLS, LabelRequest, LaneFocus, MAX_LABELLED_TOPICS, SearchSlot,
-    SnapshotFocus, TrafficCommand, TrafficQuery,
+    Command, ConsumerRequest, LANE_CELLS, LabelRequest, LaneFocus, MAX_LABELLED_TOPICS,
+    SearchAction, SearchSlot, SnapshotFocus, TrafficCommand, TrafficQuery,
 };
 use tokio::sync::oneshot;
 
@@ -108,10 +108,7 @@ impl ViewerInterests {
                 put_first(&mut self.consumers, viewer, own);
                 ids.extend(self.consumers.iter().flat_map(|(_, watched)| watched));
             }
-            Command::Browse(_) | Command::SearchRecords(_) | Command::SearchTable { .. } => {
-                self.searching.insert(SearchSlot::Table, viewer);
-            }
-            Command::SearchBeside { slot, .. } => _ = self.searching.insert(*slot, viewer),
+            Command::Search(request) => _ = self.searching.insert(request.slot, viewer),
             _ => {}
         }
         command
@@ -134,10 +131,7 @@ impl ViewerInterests {
         }
         self.searching.retain(|&slot, id| {
             if *id == viewer {
-                commands.push(Command::SearchBeside {
-                    slot,
-                    selection: None,
-                });
+                commands.push(SearchAction::Stop.command(slot));
             }
             *id != viewer
         });

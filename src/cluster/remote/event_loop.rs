@@ -333,8 +333,8 @@ impl RemoteLoop {
                 self.commands.run(now, id, command);
                 None
             }
-            RoutedCommand::Search(slot, request) => {
-                let formats = Arc::clone(self.schemas.formats());
+            RoutedCommand::Search(request) => {
+                let (slot, formats) = (request.slot, Arc::clone(self.schemas.formats()));
                 let plan = SearchPlan::for_request(request, &formats, || self.snapshot(now));
                 let start = BrowseCommand::Start(plan);
                 self.commands

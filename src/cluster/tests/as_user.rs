@@ -82,17 +82,21 @@ fn a_user_is_denied_while_the_authorizer_is_on() -> Result<(), ClusterError> {
 #[test]
 fn a_client_id_prefix_must_be_valid_and_for_a_consumer() -> Result<(), ClusterError> {
     let cluster = Cluster::with_brokers(1)?;
+    let with_prefix = |prefix: &str, run| Command::WithClientIdPrefix {
+        prefix: prefix.to_owned(),
+        run: Box::new(run),
+    };
     for (run, prefix, expected) in [
         (consume(), "", "1 to 255 bytes"),
         (consume(), "broker", "that of a broker"),
         (produce(), "a", "takes no client id prefix"),
         (
-            consume().with_client_id_prefix(Some("b")),
+            with_prefix("b", consume()),
             "a",
             "takes no client id prefix",
         ),
     ] {
-        let command = as_user("ben", run.with_client_id_prefix(Some(prefix)));
+        let command = as_user("ben", with_prefix(prefix, run));
         assert_fails(&cluster, command, expected);
     }
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_model::{
     AclAction, AclBinding, AclOperation, AclPatternType, AclResourceType, AuthorizerSettings,
     ClusterSnapshot, Command, CommandOutcome, ConsumerMode, ConsumerPlan, Failure, FailureKind,
-    ReadFrom, SecurityCommand, check_client_id_prefix,
+    ReadFrom, SecurityCommand, StartConsumersRequest, check_client_id_prefix,
 };
 
 use super::file::{Lesson, LessonAcl, LessonAction, LessonRecord, LessonStep};
@@ -278,14 +278,13 @@ fn start_reader(lesson: &Lesson, user: &str) -> Command {
         partition: None,
         from: ReadFrom::Earliest,
     };
-    let start = Command::StartConsumer {
-        plan: ConsumerPlan { reads, rate: 0.0 },
-        members: 1,
-    };
+    let mut start = StartConsumersRequest::new(ConsumerPlan { reads, rate: 0.0 }, 1);
 
     // The views name a consumer without a group after its client id. Not every user's name can be part of one.
-    let prefix = check_client_id_prefix(user).is_ok().then_some(user);
-    start.with_client_id_prefix(prefix).with_user(Some(user))
+    start.client_id_prefix = check_client_id_prefix(user)
+        .is_ok()
+        .then(|| user.to_owned());
+    start.into_command().with_user(Some(user))
 }
 
 fn is_denial(failure: &Failure) -> bool {

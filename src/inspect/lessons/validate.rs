@@ -442,11 +442,8 @@ impl StepChecker<'_> {
         if matches!(command, Command::ApplyStart { .. }) {
             return mistake(name, "use `make` to apply a start file");
         }
-        if matches!(command, Command::WithClientIdPrefix { .. }) {
-            return mistake(
-                name,
-                "use `make` to start a consumer with a `client_id_prefix`",
-            );
+        if matches!(command.clone().upgrade(), Ok(Command::StartConsumers(_))) {
+            return mistake(name, "use `make` to start a consumer");
         }
         if matches!(command, Command::Encode { .. }) {
             return mistake(name, "use `send` with a `version` to encode a record");

@@ -11,13 +11,13 @@ use klar_base::typed_time::{ParsedTime, TimeAssumption, parse_time};
 use klar_model::{
     Acks, AutoOffsetReset, ClassicAssignor, Command, CommitWhen, Compression, ConsumerMode,
     ConsumerPlan, Isolation, MemberPlan, MemberProtocol, PartitionBy, ProducerPlan,
-    ProducerSettings, ProducerSnapshot, ReadFrom, RecordSubjects, TRANSACTION_TIMEOUT_MS,
-    TopicSubscription, TransactionalPlan,
+    ProducerSettings, ProducerSnapshot, ReadFrom, RecordSubjects, StartConsumersRequest,
+    TRANSACTION_TIMEOUT_MS, TopicSubscription, TransactionalPlan,
 };
 use serde::Deserialize;
 use toml::Spanned;
 
-use super::format::{StartConsumers, StartFileError, parse_subjects};
+use super::format::{StartFileError, parse_subjects};
 use super::values::{OrderedPairs, SettingValue};
 
 /// Kafka's default `session.timeout.ms`.
@@ -262,7 +262,7 @@ impl RawConsumer {
         }
     }
 
-    pub(super) fn validate(mut self) -> Result<StartConsumers, StartFileError> {
+    pub(super) fn validate(mut self) -> Result<StartConsumersRequest, StartFileError> {
         let (members, at) = self.members();
         if members == 0 {
             return Err(error_at(at, "0 members: remove the consumer instead"));
@@ -285,14 +285,13 @@ impl RawConsumer {
             Some(group) => ConsumerMode::Group(self.member(group)?),
             None => self.standalone()?,
         };
-        Ok(StartConsumers {
-            plan: ConsumerPlan { reads, rate },
-            isolation,
-            max_poll_interval_ms,
-            client_id_prefix,
-            request_timeout_ms,
-            members,
-        })
+
+        let mut request = StartConsumersRequest::new(ConsumerPlan { reads, rate }, members);
+        request.isolation = isolation;
+        request.max_poll_interval_ms = max_poll_interval_ms;
+        request.client_id_prefix = client_id_prefix;
+        request.request_timeout_ms = request_timeout_ms;
+        Ok(request)
     }
 
     /// What was assumed about `from`, or that a number which looks like a time is an offset.

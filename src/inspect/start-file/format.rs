@@ -11,7 +11,7 @@ use klar_base::MAX_BROKERS;
 use klar_files::{FileEncoder, FileRecord, parse_subject};
 use klar_model::{
     Compression, ConsumerPlan, FileReadSettings, InjectionRule, Isolation, MAX_INJECTIONS,
-    MAX_RUNNING_CONSUMERS, RecordSubjects,
+    MAX_RUNNING_CONSUMERS, RecordSubjects, StartConsumersRequest,
 };
 use klar_state::metadata::decide::check_topic_name;
 use serde::de::{Deserializer, SeqAccess, Visitor};
@@ -48,7 +48,7 @@ pub struct StartFile {
     pub groups: Vec<StartGroup>,
     pub injections: Vec<InjectionRule>,
     pub producers: Vec<StartProducer>,
-    pub consumers: Vec<StartConsumers>,
+    pub consumers: Vec<StartConsumersRequest>,
     pub share_groups: Vec<StartShareGroup>,
     pub share_consumers: Vec<StartShareConsumers>,
     /// Notes for the user, such as how the records files were read.
@@ -101,18 +101,6 @@ pub enum GroupStartPosition {
     Offset(i64),
     /// An offset for each partition; −1 commits none.
     Each(Vec<i64>),
-}
-
-/// A number of consumers with the same plan.
-#[derive(Debug, Clone, PartialEq)]
-pub struct StartConsumers {
-    pub plan: ConsumerPlan,
-    pub isolation: Isolation,
-    pub max_poll_interval_ms: Option<i32>,
-    /// What precedes a consumer's number in its client id, if not the default.
-    pub client_id_prefix: Option<String>,
-    pub request_timeout_ms: Option<i64>,
-    pub members: u32,
 }
 
 /// An error in a start file, with its position in the text.

@@ -25,9 +25,7 @@ use std::io::Read as _;
 use std::path::Path;
 
 pub use clients::StartProducer;
-pub use format::{
-    GroupStartPosition, RecordsOrigin, StartConsumers, StartFile, StartGroup, StartTopic,
-};
+pub use format::{GroupStartPosition, RecordsOrigin, StartFile, StartGroup, StartTopic};
 pub use injections::{armed_rules, missing_rules, parse_delay_ms, parse_duration_ms};
 use klar_model::{Failure, StartFrom};
 use klar_os::open_regular;

@@ -9,12 +9,12 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_files::FileRecord;
 use klar_model::{
     BrokerSnapshot, BrokerState, ClusterSnapshot, Command, ConsumerMode, ConsumerPlan,
-    CreatedResources, Failure, FailureKind, IsolatedPlan, PartitionSnapshot, ProducerSnapshot,
-    TopicSnapshot,
+    CreatedResources, Failure, FailureKind, PartitionSnapshot, ProducerSnapshot,
+    StartConsumersRequest, TopicSnapshot,
 };
 
 use super::clients::StartProducer;
-use super::format::{GroupStartPosition, StartConsumers, StartFile, StartGroup, StartTopic};
+use super::format::{GroupStartPosition, StartFile, StartGroup, StartTopic};
 
 /// One command needed to apply the file, with its description for the report.
 #[derive(Debug, Clone, PartialEq)]
@@ -350,17 +350,13 @@ pub fn producers<'a>(
 
 /// Returns the consumers that are missing for each plan. Static members have distinct instance ids, so they are started
 /// one by one.
-pub fn consumers(file: &StartFile, snapshot: &ClusterSnapshot) -> Vec<StartConsumers> {
+pub fn consumers(file: &StartFile, snapshot: &ClusterSnapshot) -> Vec<StartConsumersRequest> {
     let alive = snapshot.consumers.iter().filter(|c| c.state.is_alive());
     let mut existing: Vec<_> = alive.collect();
-    let mut missing: Vec<StartConsumers> = Vec::new();
+    let mut missing: Vec<StartConsumersRequest> = Vec::new();
     for entry in &file.consumers {
-        for IsolatedPlan {
-            consumer: plan,
-            isolation,
-        } in expand_members(entry)
-        {
-            let wanted = (&plan, isolation, entry.max_poll_interval_ms);
+        for plan in expand_members(entry) {
+            let wanted = (&plan, entry.isolation, entry.max_poll_interval_ms);
             let prefix = entry.client_id_prefix.as_ref();
             let found = existing.iter().position(|own| {
                 (&own.plan, own.isolation, own.max_poll_interval_ms) == wanted
@@ -380,11 +376,11 @@ pub fn consumers(file: &StartFile, snapshot: &ClusterSnapshot) -> Vec<StartConsu
                 {
                     last.members += 1;
                 }
-                _ => missing.push(StartConsumers {
-                    plan,
-                    members: 1,
-                    ..entry.clone()
-                }),
+                _ => {
+                    let mut request = entry.clone();
+                    (request.plan, request.members) = (plan, 1);
+                    missing.push(request);
+                }
             }
         }
     }
@@ -396,7 +392,7 @@ fn is_static(plan: &ConsumerPlan) -> bool {
 }
 
 /// Returns one plan per consumer, with the numbered instance ids of static members.
-fn expand_members(consumers: &StartConsumers) -> Vec<IsolatedPlan> {
+fn expand_members(consumers: &StartConsumersRequest) -> Vec<ConsumerPlan> {
     let number = |n: u32| {
         let mut plan = consumers.plan.clone();
         if let ConsumerMode::Group(member) = &mut plan.reads
@@ -405,10 +401,7 @@ fn expand_members(consumers: &StartConsumers) -> Vec<IsolatedPlan> {
         {
             *instance = format!("{instance}-{n}");
         }
-        IsolatedPlan {
-            consumer: plan,
-            isolation: consumers.isolation,
-        }
+        plan
     };
     (1..=consumers.members).map(number).collect()
 }

@@ -8,13 +8,13 @@ use klar_model::{
     Acks, AutoOffsetReset, BrokerSnapshot, BrokerState, ClassicAssignor, ClusterSnapshot, Command,
     CommitWhen, Compression, ConfigValue, ConsumerMode, ConsumerPlan, CreatedResources, Isolation,
     MemberPlan, MemberProtocol, PartitionBy, PartitionSnapshot, ProducerPlan, ProducerSettings,
-    ProducerSnapshot, ReadFrom, RegistrationSnapshot, ReplicaSnapshot, ReplicaState, StartFrom,
-    TopicSnapshot, TopicSubscription,
+    ProducerSnapshot, ReadFrom, RegistrationSnapshot, ReplicaSnapshot, ReplicaState,
+    StartConsumersRequest, StartFrom, TopicSnapshot, TopicSubscription,
 };
 use proptest::prelude::*;
 
 use super::clients::{StartProducer, StartTransactions};
-use super::format::{GroupStartPosition, StartConsumers, StartFile, StartGroup, StartTopic, parse};
+use super::format::{GroupStartPosition, StartFile, StartGroup, StartTopic, parse};
 use super::plan;
 
 const ORDERS: &str = r#"
@@ -524,15 +524,15 @@ fn file() -> impl Strategy<Value = StartFile> {
                 share_consumers: Vec::new(),
                 consumers: consumers
                     .into_iter()
-                    .map(|(reads, rate, members, isolation)| StartConsumers {
-                        max_poll_interval_ms: (members > 2
-                            && matches!(reads, ConsumerMode::Group(_)))
-                        .then_some(4_000),
-                        client_id_prefix: (members == 2).then(|| "billing".to_owned()),
-                        request_timeout_ms: (members == 1).then_some(6_000),
-                        plan: ConsumerPlan { reads, rate },
-                        isolation,
-                        members,
+                    .map(|(reads, rate, members, isolation)| {
+                        let is_group = matches!(reads, ConsumerMode::Group(_));
+                        let mut request =
+                            StartConsumersRequest::new(ConsumerPlan { reads, rate }, members);
+                        request.isolation = isolation;
+                        request.max_poll_interval_ms = (members > 2 && is_group).then_some(4_000);
+                        request.client_id_prefix = (members == 2).then(|| "billing".to_owned());
+                        request.request_timeout_ms = (members == 1).then_some(6_000);
+                        request
                     })
                     .collect(),
             }

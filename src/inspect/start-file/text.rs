@@ -9,13 +9,14 @@ use klar_model::{
     ACL_WILDCARD, Acks, AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType,
     AutoOffsetReset, ClassicAssignor, CommitWhen, Compression, ConsumerMode, InjectedFault,
     InjectionRule, Isolation, MemberPlan, MemberProtocol, PartitionBy, ReadFrom, SchemaReference,
-    ShareBehaviour, ShareConsumerPlan, TRANSACTION_TIMEOUT_MS, TopicSubscription, is_hidden,
+    ShareBehaviour, ShareConsumerPlan, StartConsumersRequest, TRANSACTION_TIMEOUT_MS,
+    TopicSubscription, is_hidden,
 };
 
 use super::clients::{
     DEFAULT_MAX_POLL_RECORDS, SESSION_TIMEOUT_MS, StartProducer, StartTransactions,
 };
-use super::format::{GroupStartPosition, StartConsumers, StartFile, StartTopic};
+use super::format::{GroupStartPosition, StartFile, StartTopic};
 use super::schemas::{LATEST_VERSION, StartRegistry, StartSchema, type_names};
 use super::security_tables::{StartSecurity, acl_resource_key};
 use super::share_tables::StartShareConsumers;
@@ -380,7 +381,7 @@ impl TomlWriter {
         }
     }
 
-    fn consumers(&mut self, consumers: &StartConsumers) {
+    fn consumers(&mut self, consumers: &StartConsumersRequest) {
         self.begin_table("consumer");
         self.put_text("client_id_prefix", consumers.client_id_prefix.as_deref());
         match &consumers.plan.reads {

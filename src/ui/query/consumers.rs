@@ -1,8 +1,8 @@
 //! Describes klar's built-in consumers and the actions available on them.
 
 use klar_model::{
-    ClusterSnapshot, Command, ConsumerSnapshot, ConsumerState, Failure, GroupLag, IsolatedPlan,
-    ShareCommand, ShareConsumerSnapshot,
+    ClusterSnapshot, Command, ConsumerSnapshot, ConsumerState, Failure, GroupLag, ShareCommand,
+    ShareConsumerSnapshot, StartConsumersRequest,
 };
 
 use crate::format;
@@ -100,16 +100,9 @@ impl<'a> AnyConsumer<'a> {
     /// The command that starts another consumer like it, as the same user.
     pub fn restart_command(self) -> Command {
         match self {
-            AnyConsumer::Regular(own) => {
-                let plan = IsolatedPlan {
-                    consumer: own.plan.clone(),
-                    isolation: own.isolation,
-                };
-                plan.start_with_poll_interval(1, own.max_poll_interval_ms)
-                    .with_request_timeout(own.routes.custom_timeout_ms())
-                    .with_client_id_prefix(own.client_id_prefix())
-                    .with_user(own.user.as_deref())
-            }
+            AnyConsumer::Regular(own) => StartConsumersRequest::like(own, 1)
+                .into_command()
+                .with_user(own.user.as_deref()),
             AnyConsumer::Share(own) => Command::share(ShareCommand::StartConsumers {
                 plan: own.plan.clone(),
                 members: 1,

@@ -82,10 +82,7 @@ pub fn preview(snapshot: &ClusterSnapshot, command: &Command) -> Option<Destruct
         CommitOffsets { group, offsets } | ResetGroup { group, offsets, .. } => {
             reset_offsets(snapshot, group, offsets)
         }
-        StartConsumer { plan, members } => join_group(snapshot, plan.group()?, *members)?,
-        StartIsolated { plan, members } | StartWithPollInterval { plan, members, .. } => {
-            join_group(snapshot, plan.consumer.group()?, *members)?
-        }
+        StartConsumers(request) => join_group(snapshot, request.plan.group()?, request.members)?,
         AbortTransaction { transactional_id } => abort(snapshot, transactional_id),
         AbortHanging {
             topic,

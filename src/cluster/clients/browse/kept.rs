@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use klar_base::ids::Time;
 use klar_client::ClientConfig;
-use klar_model::{BrowseState, TopicFormats};
+use klar_model::{BrowseState, SearchRequest, TopicFormats};
 
-use super::{RecordBrowser, SearchPlan, SearchRequest};
+use super::{RecordBrowser, SearchPlan};
 
 const MAX_KEPT_SEARCHES: usize = 8;
 const MAX_KEPT_BYTES: usize = 256 * 1024 * 1024;

@@ -10,11 +10,12 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_client::OffsetSpec;
 use klar_model::{
     BrowseFrom, BrowseQuery, BrowseRow, MAX_BROWSE_ROWS, OmissionReason, ReadOmission,
+    SearchRequest,
 };
 
 use super::rows::MatchedRows;
 use super::scan::PartitionScan;
-use super::{BrowsePhase, RecordBrowser, SearchRequest};
+use super::{BrowsePhase, RecordBrowser};
 use crate::clients::span_length;
 
 /// The most offsets of all partitions that a tail reads to catch up, so that it soon shows what is written now.

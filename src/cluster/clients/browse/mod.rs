@@ -28,14 +28,15 @@ use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_client::{ClientConfig, ClientMachine as _, FetchedRecords, OffsetSpec};
 use klar_decode::{RecordInput, SchemaLookup, SchemaNeeded};
 use klar_model::{
-    BrowseFrom, BrowseQuery, BrowseSnapshot, BrowseState, Failure, RecordSelection, TopicFormats,
+    BrowseFrom, BrowseQuery, BrowseSnapshot, BrowseState, Failure, RecordSelection, SearchRequest,
+    TopicFormats,
 };
 use klar_protocol::records::BatchError;
 use live_switch::LiveSwitch;
 use matcher::RecordMatcher;
 use missing::MissingPartitions;
 use order::OrderCheck;
-pub use plan::{SearchPlan, SearchRequest};
+pub use plan::SearchPlan;
 use rows::MatchedRows;
 use scan::PartitionScan;
 use selector::RecordSelector;
@@ -181,11 +182,8 @@ impl RecordBrowser {
         let is_outdated = self.matcher.is_decoding() && (has_other_formats || may_find_more);
 
         (is_outdated && (self.all_topics.is_none() || is_listed)).then(|| {
-            let request = SearchRequest {
-                query: self.query.clone(),
-                selection: self.selector.selection.clone(),
-                resume: false,
-            };
+            let mut request = SearchRequest::new(self.query.clone());
+            request.selection = self.selector.selection.clone();
             SearchPlan {
                 held_back: self.held_back,
                 ..SearchPlan::decoded(Box::new(request), formats, None)

@@ -6,8 +6,7 @@ use std::sync::Arc;
 use klar_base::ids::Offset;
 use klar_client::{ClientConfig, Consumer, ConsumerConfig};
 use klar_model::{
-    BrowseFrom, BrowseQuery, ClusterSnapshot, Failure, Isolation, MAX_BROWSE_ROWS, RecordSelection,
-    TopicFormats,
+    BrowseFrom, ClusterSnapshot, Failure, Isolation, RecordSelection, SearchRequest, TopicFormats,
 };
 
 use super::matcher::SearchMode;
@@ -17,49 +16,6 @@ use crate::clients::span_length;
 
 /// A fetch beyond the end of a range is parked for this long, and delays the next request to that broker.
 const BOUNDED_FETCH_WAIT_MS: i32 = 5;
-
-/// What a command asks for.
-pub struct SearchRequest {
-    pub query: BrowseQuery,
-    pub(super) selection: RecordSelection,
-    /// Whether an equal search continues instead.
-    pub(super) resume: bool,
-}
-
-impl SearchRequest {
-    pub fn for_table(query: BrowseQuery, latest_per_key: bool, resume: bool) -> Box<SearchRequest> {
-        let selection = if latest_per_key {
-            RecordSelection::LatestPerKey
-        } else {
-            RecordSelection::All
-        };
-        Box::new(SearchRequest {
-            query,
-            selection,
-            resume,
-        })
-    }
-
-    pub fn for_selection(selection: RecordSelection) -> Box<SearchRequest> {
-        let first = match &selection {
-            RecordSelection::Versions { around, .. } => Some(around),
-            RecordSelection::Listed(records) => records.first(),
-            RecordSelection::All | RecordSelection::LatestPerKey => None,
-        };
-        let query = BrowseQuery {
-            topic: first.map(|record| record.topic.clone()).unwrap_or_default(),
-            partition: first.map(|record| record.partition),
-            from: BrowseFrom::Earliest,
-            limit: MAX_BROWSE_ROWS,
-            ..BrowseQuery::default()
-        };
-        Box::new(SearchRequest {
-            query,
-            selection,
-            resume: false,
-        })
-    }
-}
 
 pub struct SearchPlan {
     pub request: Box<SearchRequest>,
@@ -72,9 +28,9 @@ pub struct SearchPlan {
 }
 
 impl SearchPlan {
-    pub fn in_raw_bytes(query: BrowseQuery) -> SearchPlan {
+    fn in_raw_bytes(request: Box<SearchRequest>) -> SearchPlan {
         SearchPlan {
-            request: SearchRequest::for_table(query, false, false),
+            request,
             mode: SearchMode::RawBytes,
             formats: Arc::default(),
             all_topics: None,
@@ -88,6 +44,9 @@ impl SearchPlan {
         formats: &Arc<BTreeMap<String, TopicFormats>>,
         build_snapshot: impl FnOnce() -> Arc<ClusterSnapshot>,
     ) -> SearchPlan {
+        if request.in_raw_bytes {
+            return SearchPlan::in_raw_bytes(request);
+        }
         if request.query.topic.is_empty() {
             let all_topics = TopicQueue::of_all_topics(&build_snapshot());
             return SearchPlan::decoded(request, formats, Some(all_topics));

@@ -17,9 +17,9 @@ use klar_client::{BrokerAddress, ClientConfig, ClientMachine};
 use klar_model::{
     AcknowledgeType, CommandId, CommandSuccess, ConsumerMode, ConsumerOutput, ConsumerPlan,
     ConsumerRequest, ConsumerState, DEFAULT_CLIENT_ID_PREFIX, Failure, FailureKind,
-    MAX_ENDED_CONSUMERS, MAX_RUNNING_CONSUMERS, ShareBehaviour, ShareConsumerPlan, one_line,
+    MAX_ENDED_CONSUMERS, MAX_RUNNING_CONSUMERS, ShareBehaviour, ShareConsumerPlan,
+    StartConsumersRequest, one_line,
 };
-use klar_start_file::StartConsumers;
 use output::OutputLog;
 use own_consumer::{OwnConsumer, OwnConsumerSnapshot, OwnConsumerSnapshots};
 use share_worker::ShareWorker;
@@ -73,7 +73,7 @@ impl RunningConsumers {
         &mut self,
         now: Time,
         id: CommandId,
-        entry: &StartConsumers,
+        entry: &StartConsumersRequest,
         user: &ActingUser,
     ) -> Vec<OwnClientId> {
         let (plan, members) = (&entry.plan, entry.members);
@@ -524,15 +524,8 @@ mod tests {
         RunningConsumers::new(vec![address.into()])
     }
 
-    fn entry(instance: Option<&str>, members: u32) -> StartConsumers {
-        StartConsumers {
-            plan: plan(instance),
-            isolation: Default::default(),
-            max_poll_interval_ms: None,
-            client_id_prefix: None,
-            request_timeout_ms: None,
-            members,
-        }
+    fn entry(instance: Option<&str>, members: u32) -> StartConsumersRequest {
+        StartConsumersRequest::new(plan(instance), members)
     }
 
     fn plan(instance: Option<&str>) -> ConsumerPlan {

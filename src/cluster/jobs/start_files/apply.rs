@@ -7,8 +7,7 @@ use std::sync::Arc;
 use klar_base::ids::PartitionIndex;
 use klar_files::import::{TopicLimits, skipped_note};
 use klar_model::{
-    ClusterSnapshot, Command, CommandSuccess, Failure, FailureKind, IsolatedPlan, ReplicaState,
-    TopicSnapshot,
+    ClusterSnapshot, Command, CommandSuccess, Failure, FailureKind, ReplicaState, TopicSnapshot,
 };
 use klar_start_file::plan::{self, ApplyStep};
 use klar_start_file::{StartFile, missing_rules};
@@ -349,15 +348,7 @@ async fn start_clients(
             Some(group) => format!("{} × consumer of group {group}", missing.members),
             None => format!("consumer of {}", missing.plan.subject()),
         };
-        let plan = IsolatedPlan {
-            consumer: missing.plan,
-            isolation: missing.isolation,
-        };
-        let start = plan
-            .start_with_poll_interval(missing.members, missing.max_poll_interval_ms)
-            .with_request_timeout(missing.request_timeout_ms)
-            .with_client_id_prefix(missing.client_id_prefix.as_deref());
-        let started = context.run(start);
+        let started = context.run(missing.into_command());
         if let Some(done) = report.record(&subject, "started", started.await) {
             report.created.consumers.extend(done.consumers);
         }

@@ -11,12 +11,12 @@ use klar_files::{FileRecord, RecordWriter};
 use klar_model::amounts::pluralize;
 use klar_model::{
     ClusterSnapshot, CommandSuccess, Failure, FileFormat, GroupSnapshot, Isolation, ReadOmission,
-    SCHEMAS_TOPIC, ShareGroupSnapshot, StartFrom, TopicSnapshot, one_line,
+    SCHEMAS_TOPIC, ShareGroupSnapshot, StartConsumersRequest, StartFrom, TopicSnapshot, one_line,
 };
 use klar_os::AtomicFile;
 use klar_start_file::{
-    GroupStartPosition, RecordsOrigin, StartConsumers, StartFile, StartGroup, StartProducer,
-    StartShareGroup, StartTopic, armed_rules, describe_registry, keeps_ids, move_to_files, plan,
+    GroupStartPosition, RecordsOrigin, StartFile, StartGroup, StartProducer, StartShareGroup,
+    StartTopic, armed_rules, describe_registry, keeps_ids, move_to_files, plan,
 };
 
 use super::export_omissions::{listed, undescribed, unsaved_records};
@@ -394,27 +394,15 @@ fn producers(snapshot: &ClusterSnapshot) -> Vec<StartProducer> {
     all
 }
 
-fn consumers(snapshot: &ClusterSnapshot) -> Vec<StartConsumers> {
-    let mut all: Vec<StartConsumers> = Vec::new();
+fn consumers(snapshot: &ClusterSnapshot) -> Vec<StartConsumersRequest> {
+    let mut all: Vec<StartConsumersRequest> = Vec::new();
     for consumer in snapshot.consumers.iter().filter(|c| c.state.is_alive()) {
-        let prefix = consumer.client_id_prefix();
-        let is_alike = |other: &&mut StartConsumers| {
-            other.plan == consumer.plan
-                && other.client_id_prefix.as_deref() == prefix
-                && other.isolation == consumer.isolation
-                && other.max_poll_interval_ms == consumer.max_poll_interval_ms
-                && other.request_timeout_ms == consumer.routes.custom_timeout_ms()
+        let is_alike = |other: &&mut StartConsumersRequest| {
+            **other == StartConsumersRequest::like(consumer, other.members)
         };
         match all.iter_mut().find(is_alike) {
             Some(alike) => alike.members += 1,
-            None => all.push(StartConsumers {
-                plan: consumer.plan.clone(),
-                isolation: consumer.isolation,
-                max_poll_interval_ms: consumer.max_poll_interval_ms,
-                client_id_prefix: prefix.map(str::to_owned),
-                request_timeout_ms: consumer.routes.custom_timeout_ms(),
-                members: 1,
-            }),
+            None => all.push(StartConsumersRequest::like(consumer, 1)),
         }
     }
     all

@@ -9,8 +9,8 @@ use klar_decode::{FilterKind, RecordEncoder, RecordFilter, SchemaLookup, SearchS
 use klar_files::{DecodedPayload, FileRecord, RecordWriter};
 use klar_model::amounts::pluralize;
 use klar_model::{
-    CommandSuccess, ExportPlan, Failure, FileFormat, FormatChoice, ReadOmission, RecordPart,
-    SchemaQuery,
+    CommandSuccess, ExportPlan, ExportRequest, Failure, FileFormat, FormatChoice, ReadOmission,
+    RecordPart, SchemaQuery,
 };
 use klar_os::AtomicFile;
 use tokio::sync::mpsc;
@@ -23,7 +23,7 @@ use crate::clients::decoding::{
 };
 use crate::clients::key_sampling::sample_keys;
 use crate::jobs::JobContext;
-use crate::link::{ExportOutput, ExportRequest, TransferProgress, TransferResult};
+use crate::link::{ExportOutput, TransferProgress, TransferResult};
 
 const CLIENT_ID: &str = "klar-export";
 /// Bytes written at a time.

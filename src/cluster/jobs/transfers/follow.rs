@@ -9,12 +9,12 @@ use std::time::Duration;
 use klar_base::ids::{Offset, PartitionIndex, TopicId};
 use klar_base::word_lists::join_at_most;
 use klar_model::{
-    ExportEnd, Failure, FailureKind, Isolation, OmissionReason, PartitionSnapshot, ReadOmission,
+    ExportEnd, ExportRequest, Failure, FailureKind, Isolation, OmissionReason, PartitionSnapshot,
+    ReadOmission,
 };
 
 use crate::clients::topic_reader::PartitionSpans;
 use crate::jobs::JobContext;
-use crate::link::ExportRequest;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_NAMED_PARTITIONS: usize = 8;

@@ -19,8 +19,9 @@ use std::time::{Duration, Instant};
 
 use klar_base::ids::Time;
 use klar_model::{
-    CommandId, Failure, FailureKind, ImportPlan, PartitioningRequest, RecordSubjects,
-    ResendRequest, ResendStatus, TransferDirection, TransferSnapshot, TransferState,
+    CommandId, ExportRequest, Failure, FailureKind, ImportPlan, PartitioningRequest,
+    RecordSubjects, ResendRequest, ResendStatus, TransferDirection, TransferSnapshot,
+    TransferState,
 };
 use tokio::sync::{mpsc, oneshot};
 
@@ -29,9 +30,7 @@ pub use self::import::ImportTransactionConfig;
 use self::partitioning::KeptSamples;
 use super::{JobContext, spawn_job};
 use crate::command_result::CommandResult;
-use crate::link::{
-    ClusterRequest, ExportOutput, ExportRequest, TransferProgress, TransferResult, TransferUpdate,
-};
+use crate::link::{ClusterRequest, ExportOutput, TransferProgress, TransferResult, TransferUpdate};
 
 const MAX_RUNNING: usize = 8;
 /// An export that follows its topic never ends, so such exports must leave transfers and control connections to others.

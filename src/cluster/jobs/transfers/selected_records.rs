@@ -7,7 +7,8 @@ use klar_base::ids::Offset;
 use klar_files::FileRecord;
 use klar_model::amounts::pluralize;
 use klar_model::{
-    Failure, KeyVerdict, LatestPerKey, MAX_LAST_RECORDS, OmissionReason, ReadOmission,
+    ExportRequest, Failure, KeyVerdict, LatestPerKey, MAX_LAST_RECORDS, OmissionReason,
+    ReadOmission,
 };
 
 use super::ProgressReporter;
@@ -16,7 +17,7 @@ use crate::clients::{
     TopicRangeReader,
 };
 use crate::jobs::JobContext;
-use crate::link::{ExportRequest, TransferProgress};
+use crate::link::TransferProgress;
 
 pub struct SelectedRecords {
     /// Records are taken with [`SelectedRecords::next_ready`].

@@ -216,19 +216,6 @@ pub struct IsolatedPlan {
 }
 
 impl IsolatedPlan {
-    /// Like [`IsolatedPlan::start`], with a `max.poll.interval.ms`; `None` is Kafka's default.
-    #[doc(hidden)]
-    pub fn start_with_poll_interval(self, members: u32, interval_ms: Option<i32>) -> Command {
-        match interval_ms {
-            None => self.start(members),
-            Some(max_poll_interval_ms) => Command::StartWithPollInterval {
-                plan: Box::new(self),
-                members,
-                max_poll_interval_ms,
-            },
-        }
-    }
-
     /// The command that starts `members` such consumers.
     pub fn start(self, members: u32) -> Command {
         match self.isolation {

@@ -1,5 +1,10 @@
 //! The commands that the window and `klar ctl` can send. Every command's outcome appears in a later snapshot.
+//!
+//! A released variant cannot gain a field, so a new one carries one `#[non_exhaustive]` request. `superseded` converts the
+//! variants that such a request has replaced.
 
+mod requests;
+mod superseded;
 mod table;
 
 use std::path::PathBuf;
@@ -8,6 +13,7 @@ use std::sync::Arc;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use serde::{Deserialize, Serialize};
 
+pub use self::requests::*;
 pub use self::table::{CommandEffect, CommandProperty};
 use super::{
     ConsumerPlan, EndTransaction, ExportDecoding, ExportPlan, ImportPlan, InjectionRule,
@@ -70,11 +76,8 @@ pub enum Command {
     StopProducer {
         id: u64,
     },
-    /// Starts `members` consumers with the same plan. Static members get their number appended to their name.
-    StartConsumer {
-        plan: ConsumerPlan,
-        members: u32,
-    },
+    #[doc(hidden)]
+    StartConsumers(Box<StartConsumersRequest>),
     /// Stops a consumer from polling records. A group member stays in its group.
     PauseConsumer {
         id: u64,
@@ -90,12 +93,10 @@ pub enum Command {
     StopConsumer {
         id: u64,
     },
-    /// Replaces the running browse, if any.
-    Browse(BrowseQuery),
-    /// Continues a browse that stopped at its limit or was paused.
-    BrowseMore,
-    PauseBrowse,
-    StopBrowse,
+    #[doc(hidden)]
+    Search(Box<SearchRequest>),
+    #[doc(hidden)]
+    ControlSearch(SearchControlRequest),
     /// Kills a broker like `kill -9`: its thread ends, its connections are reset and nothing is flushed.
     KillBroker {
         broker: BrokerId,
@@ -252,8 +253,8 @@ pub enum Command {
     /// Writes the records of a file to a topic. Completes when all are acknowledged; [`super::TransferSnapshot`]
     /// reports the progress.
     ImportRecords(ImportPlan),
-    /// Writes records of a topic to a file.
-    ExportRecords(ExportPlan),
+    #[doc(hidden)]
+    Export(Box<ExportRequest>),
     CancelTransfer {
         id: u64,
     },
@@ -266,29 +267,12 @@ pub enum Command {
         transactional_id: String,
         timeout_ms: i32,
     },
-    /// As [`Command::ExportRecords`], with an isolation level.
-    ExportIsolated {
-        plan: Box<ExportPlan>,
-        isolation: Isolation,
-    },
     /// Starts a producer that writes in transactions.
     StartTransactions(Box<TransactionalPlan>),
     /// Ends the open transaction of one of klar's own producers. The producer keeps running, unless `how` crashes it.
     EndTransaction {
         producer: u64,
         how: EndTransaction,
-    },
-    /// Like [`Command::StartConsumer`], with an isolation level.
-    StartIsolated {
-        plan: Box<IsolatedPlan>,
-        members: u32,
-    },
-    /// Like [`Command::StartIsolated`], with the members' `max.poll.interval.ms`.
-    #[doc(hidden)]
-    StartWithPollInterval {
-        plan: Box<IsolatedPlan>,
-        members: u32,
-        max_poll_interval_ms: i32,
     },
     /// Makes the coordinator abort the transaction of a transactional id. Its producer is fenced.
     AbortTransaction {
@@ -309,29 +293,6 @@ pub enum Command {
     Unlock {
         minutes: u32,
     },
-    /// Like [`Command::Browse`], but it decodes the records, and the filter may also be a `/regex/` or a CEL
-    /// expression. An empty topic name searches all topics that are not internal.
-    SearchRecords(BrowseQuery),
-    /// Like [`Command::SearchRecords`]. With `resume`, the same search continues if it is the current one, or was kept
-    /// when a search of another topic replaced it.
-    #[doc(hidden)]
-    SearchTable {
-        query: BrowseQuery,
-        latest_per_key: bool,
-        resume: bool,
-    },
-    /// Reads listed records or the versions of a key, in place of the slot's search. `None` frees the slot.
-    #[doc(hidden)]
-    SearchBeside {
-        slot: super::SearchSlot,
-        selection: Option<super::RecordSelection>,
-    },
-    /// Pauses a slot's search, which keeps its rows, or continues it.
-    #[doc(hidden)]
-    PauseSearch {
-        slot: super::SearchSlot,
-        paused: bool,
-    },
     /// Chooses how searches and the focused record decode a topic's keys and values.
     #[doc(hidden)]
     SetTopicFormats {
@@ -342,13 +303,6 @@ pub enum Command {
     #[doc(hidden)]
     LabelRecords {
         topics: Vec<super::LabelRequest>,
-    },
-    /// Like [`Command::ExportIsolated`], with a filter on decoded fields, and optionally with decoded output.
-    #[doc(hidden)]
-    ExportDecoded {
-        plan: Box<ExportPlan>,
-        isolation: Isolation,
-        decoding: ExportDecoding,
     },
     /// Writes records of a topic to the origins in their dead-letter headers, or to one topic. It runs as a transfer.
     #[doc(hidden)]
@@ -389,12 +343,6 @@ pub enum Command {
         user: String,
         run: Box<Command>,
     },
-    /// Runs a command that starts consumers, and gives them the client ids `PREFIX-ID`. Share consumers have no prefix.
-    #[doc(hidden)]
-    WithClientIdPrefix {
-        prefix: String,
-        run: Box<Command>,
-    },
     /// Runs a command that starts a producer or consumers, and sets their `request.timeout.ms`.
     #[doc(hidden)]
     WithRequestTimeout {
@@ -420,6 +368,74 @@ pub enum Command {
     },
     /// Stops the whole program cleanly.
     Stop,
+
+    // These variants are released, and superseded by the requests above. `Command::upgrade` converts them.
+    /// Starts `members` consumers with the same plan. Static members get their number appended to their name.
+    StartConsumer {
+        plan: ConsumerPlan,
+        members: u32,
+    },
+    /// Like [`Command::StartConsumer`], with an isolation level.
+    StartIsolated {
+        plan: Box<IsolatedPlan>,
+        members: u32,
+    },
+    /// Like [`Command::StartIsolated`], with the members' `max.poll.interval.ms`.
+    #[doc(hidden)]
+    StartWithPollInterval {
+        plan: Box<IsolatedPlan>,
+        members: u32,
+        max_poll_interval_ms: i32,
+    },
+    /// Runs a command that starts consumers, and gives them the client ids `PREFIX-ID`. Share consumers have no prefix.
+    #[doc(hidden)]
+    WithClientIdPrefix {
+        prefix: String,
+        run: Box<Command>,
+    },
+    /// Writes records of a topic to a file.
+    ExportRecords(ExportPlan),
+    /// As [`Command::ExportRecords`], with an isolation level.
+    ExportIsolated {
+        plan: Box<ExportPlan>,
+        isolation: Isolation,
+    },
+    /// Like [`Command::ExportIsolated`], with a filter on decoded fields, and optionally with decoded output.
+    #[doc(hidden)]
+    ExportDecoded {
+        plan: Box<ExportPlan>,
+        isolation: Isolation,
+        decoding: ExportDecoding,
+    },
+    /// Replaces the running browse, if any.
+    Browse(BrowseQuery),
+    /// Like [`Command::Browse`], but it decodes the records, and the filter may also be a `/regex/` or a CEL
+    /// expression. An empty topic name searches all topics that are not internal.
+    SearchRecords(BrowseQuery),
+    /// Like [`Command::SearchRecords`]. With `resume`, the same search continues if it is the current one, or was kept
+    /// when a search of another topic replaced it.
+    #[doc(hidden)]
+    SearchTable {
+        query: BrowseQuery,
+        latest_per_key: bool,
+        resume: bool,
+    },
+    /// Reads listed records or the versions of a key, in place of the slot's search. `None` frees the slot.
+    #[doc(hidden)]
+    SearchBeside {
+        slot: super::SearchSlot,
+        selection: Option<super::RecordSelection>,
+    },
+    /// Continues a browse that stopped at its limit or was paused.
+    BrowseMore,
+    PauseBrowse,
+    StopBrowse,
+    /// Pauses a slot's search, which keeps its rows, or continues it.
+    #[doc(hidden)]
+    PauseSearch {
+        slot: super::SearchSlot,
+        paused: bool,
+    },
 }
 
 impl Command {
@@ -434,18 +450,6 @@ impl Command {
         match user {
             Some(user) => Command::AsUser {
                 user: user.to_owned(),
-                run: Box::new(self),
-            },
-            None => self,
-        }
-    }
-
-    /// Wraps the command in [`Command::WithClientIdPrefix`], if there is a prefix.
-    #[doc(hidden)]
-    pub fn with_client_id_prefix(self, prefix: Option<&str>) -> Command {
-        match prefix {
-            Some(prefix) => Command::WithClientIdPrefix {
-                prefix: prefix.to_owned(),
                 run: Box::new(self),
             },
             None => self,

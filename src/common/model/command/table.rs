@@ -48,6 +48,8 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
     use {crate::BrokerAction as B, crate::ConsumerRequest as C, RegistryCommand as R, SecurityCommand as A, ShareCommand as S};
 
     match command {
+        crate::superseded_command!() => command.clone().upgrade().map_or((LocalOnly, &[]), |current| row(&current)),
+
         CreateTopic { .. } => (Writes, &[]),
         AddPartitions { .. } => (Writes, &[LessonScoped]),
         DeleteTopic { .. } | AlterBrokers { .. } => (Writes, &[Destructive]),
@@ -79,24 +81,25 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
         Encode { records, .. } => (Writes, row(records).1),
         WithKeyHash(request) => (Writes, row(&request.records).1),
         SamplePlacement(_) | PreviewPartitioning(_) => (Reads, &[Quiet, Repeatable]),
-        AsUser { run, .. } | WithClientIdPrefix { run, .. } | WithRequestTimeout { run, .. } => (LocalOnly, row(run).1),
+        AsUser { run, .. } | WithRequestTimeout { run, .. } => (LocalOnly, row(run).1),
 
         // A consumer takes partitions from the application whose group it joins.
-        StartConsumer { .. } | StartIsolated { .. } | StartWithPollInterval { .. } => (Writes, &[Destructive]),
+        StartConsumers(request) if request.client_id_prefix.is_some() || request.request_timeout_ms.is_some() => (LocalOnly, &[Destructive]),
+        StartConsumers(_) => (Writes, &[Destructive]),
         ResumeConsumer { .. } => (Writes, &[LessonScoped, Quiet]),
         PauseConsumer { .. } | CrashConsumer { .. } | StopConsumer { .. } => (Reads, &[LessonScoped, Quiet]),
         Consumer(C::Watch { .. }) => (Reads, &[Quiet, Repeatable]),
         Consumer(C::Commit { .. } | C::Seek { .. }) => (Writes, &[Quiet]),
 
-        Browse(_) | StopBrowse | SetTopicFormats { .. } | Unlock { .. } => (Reads, &[]),
+        SetTopicFormats { .. } | Unlock { .. } => (Reads, &[]),
         LabelRecords { .. } => (Reads, &[Quiet]),
-        SearchTable { .. } | SearchBeside { .. } | PauseSearch { .. } => (Reads, &[Quiet, Repeatable]),
-        SearchRecords(_) | BrowseMore | PauseBrowse | FindOffsets { .. } | ListMoves => (Reads, &[Repeatable]),
+        Search(_) | ControlSearch(_) => (Reads, &[Quiet, Repeatable]),
+        FindOffsets { .. } | ListMoves => (Reads, &[Repeatable]),
 
         ImportRecords(_) => (Writes, &[Quiet]),
         Resend(request) => (if request.dry_run { Reads } else { Writes }, &[Quiet]),
         ImportTransaction { .. } => (Writes, &[Destructive, Quiet]),
-        ExportRecords(_) | ExportIsolated { .. } | ExportDecoded { .. } | CancelTransfer { .. } => (Reads, &[Quiet]),
+        Export(_) | CancelTransfer { .. } => (Reads, &[Quiet]),
 
         KillBroker { .. } | StopBroker { .. } | RestartBroker { .. } | PauseBroker { .. } => (LocalOnly, &[Disruptive, Quiet]),
         CutLink { .. } | SlowLink { .. } => (LocalOnly, &[Disruptive, Quiet]),
@@ -184,7 +187,7 @@ mod tests {
             (security(SecurityCommand::SetAuthorizer { settings: None }), LocalOnly, &[]),
             (encode(produce()), Writes, &[LessonScoped, Repeatable]),
             // A wrapper cannot carry a command past the lock.
-            (encode(Box::new(Command::StopBrowse)), Writes, &[]),
+            (encode(Box::new(Command::Unlock { minutes: 0 })), Writes, &[]),
             (json!(Command::AsUser { user: "ben".into(), run: produce() }), LocalOnly, &[LessonScoped, Repeatable]),
         ];
         for (written, effect, properties) in cases {

@@ -333,7 +333,7 @@ pub struct BrowseRow {
     /// The record's topic, in a search of all topics.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic: Option<Arc<str>>,
-    /// The decoded key and value. Only `Command::SearchRecords` decodes them.
+    /// The decoded key and value. A search in raw bytes does not decode them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub decoded: Option<crate::DecodedRecord>,

@@ -19,10 +19,11 @@ pub const MAX_LISTED_BYTES: usize = 16 * 1024 * 1024;
 pub const MAX_JSON_GROWTH: usize = 3;
 
 /// What a search is for. Each slot has one search, and they run side by side.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SearchSlot {
     /// The search of `ClusterSnapshot::browse`.
+    #[default]
     Table,
     Versions,
     Shown,

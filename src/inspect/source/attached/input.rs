@@ -40,12 +40,14 @@ impl InputWriter {
         Ok(())
     }
 
-    fn command_line(&self, id: CommandId, mut command: Command) -> Result<Vec<u8>, Failure> {
+    fn command_line(&self, id: CommandId, command: Command) -> Result<Vec<u8>, Failure> {
         let not_sent = |error: io::Error| Failure {
             name: "COMMAND_NOT_SENT".into(),
             what: format!("The command cannot be sent to the attached cluster: {error}"),
             what_to_do: String::new(),
         };
+
+        let mut command = command.upgrade()?;
         for file in files_of(&mut command) {
             if !self.shares_files {
                 return Err(Failure {
@@ -91,10 +93,7 @@ fn files_of(command: &mut Command) -> Vec<&mut std::path::PathBuf> {
         }) => vec![file],
         Command::ImportRecords(plan) => vec![&mut plan.file],
         Command::ImportTransaction { plan, .. } => vec![&mut plan.file],
-        Command::ExportRecords(plan) => vec![&mut plan.file],
-        Command::ExportIsolated { plan, .. } | Command::ExportDecoded { plan, .. } => {
-            vec![&mut plan.file]
-        }
+        Command::Export(request) => vec![&mut request.plan.file],
         Command::SetTopicFormats { formats, .. } => [&mut formats.key, &mut formats.value]
             .into_iter()
             .filter_map(|format| match format {

@@ -11,7 +11,7 @@ use egui::{Align, Label, Layout, RichText, Ui};
 use klar_base::wall_clock::WallTime;
 use klar_model::{
     BrowseFrom, BrowseQuery, BrowseRow, BrowseSnapshot, BrowseState, Command, FieldPath,
-    RecordSelection, TopicFormats, TopicSnapshot,
+    RecordSelection, SearchAction, SearchRequest, SearchSlot, TopicFormats, TopicSnapshot,
 };
 use klar_query::format;
 use klar_query::record_fields::short_text;
@@ -219,21 +219,20 @@ impl RecordSearch {
         let is_last = view.state.features.get::<LastSearch>().0.as_ref() == Some(&wanted.query);
         let is_same = self.sent.as_ref() == Some(&wanted);
         if !is_last || !is_same {
-            let (query, latest_per_key) = (wanted.query.clone(), self.latest_per_key);
+            let query = wanted.query.clone();
             let sent = self.sent.as_ref();
             let is_switch = sent.is_some_and(|sent| {
                 sent.formats == wanted.formats && is_live_switch(&sent.query, &query)
             });
             let resume = (is_same || is_switch) && !query.topic.is_empty();
-            let id = view.send_quietly(if resume || latest_per_key {
-                Command::SearchTable {
-                    query,
-                    latest_per_key,
-                    resume,
-                }
-            } else {
-                Command::SearchRecords(query)
-            });
+
+            let mut request = SearchRequest::new(query);
+            request.resume = resume;
+            if self.latest_per_key {
+                request.selection = RecordSelection::LatestPerKey;
+            }
+
+            let id = view.send_quietly(request.into_command());
             if id.is_some() {
                 view.state.features.get_mut::<LastSearch>().0 = Some(wanted.query.clone());
                 (self.sent, self.was_query_seen) = (Some(wanted), false);
@@ -243,7 +242,7 @@ impl RecordSearch {
         }
 
         if std::mem::take(&mut self.is_paused_while_hidden) {
-            view.send_quietly(Command::BrowseMore);
+            view.send_quietly(SearchAction::Continue.command(SearchSlot::Table));
         }
         let browse = view.snapshot.browse.clone();
         let browse = browse.filter(|browse| {
@@ -315,14 +314,16 @@ impl RecordSearch {
         self.steps_into_rows = false;
         let is_tail = |browse: &BrowseSnapshot| browse.query.from == BrowseFrom::LiveTail;
         if !self.is_paused_while_hidden && self.running(view).is_some_and(is_tail) {
-            self.is_paused_while_hidden = view.send_quietly(Command::PauseBrowse).is_some();
+            self.is_paused_while_hidden = view
+                .send_quietly(SearchAction::Pause.command(SearchSlot::Table))
+                .is_some();
         }
     }
 
     /// Ends the search if it is still running, and forgets it.
     pub fn stop(&mut self, view: &mut ViewContext<'_>) {
         if self.running(view).is_some() {
-            view.send_quietly(Command::StopBrowse);
+            view.send_quietly(SearchAction::Stop.command(SearchSlot::Table));
             (self.sent, self.results) = (None, None);
         }
     }
@@ -398,20 +399,20 @@ impl RecordSearch {
         has_newer_records: bool,
     ) {
         let is_tail = browse.query.from == BrowseFrom::LiveTail;
-        let (text, command) = match (&browse.state, is_tail) {
-            (BrowseState::Running, true) => ("Pause", Some(Command::PauseBrowse)),
-            (BrowseState::Paused, true) => ("Resume", Some(Command::BrowseMore)),
-            (BrowseState::Running, false) => ("Cancel", Some(Command::PauseBrowse)),
+        let (text, action) = match (&browse.state, is_tail) {
+            (BrowseState::Running, true) => ("Pause", Some(SearchAction::Pause)),
+            (BrowseState::Paused, true) => ("Resume", Some(SearchAction::Continue)),
+            (BrowseState::Running, false) => ("Cancel", Some(SearchAction::Pause)),
             (BrowseState::Paused | BrowseState::LimitReached, _) => {
-                ("Continue", Some(Command::BrowseMore))
+                ("Continue", Some(SearchAction::Continue))
             }
             (BrowseState::Failed(_), _) => ("Try again", None),
             (BrowseState::Complete, _) if has_newer_records => ("Show newer", None),
             (BrowseState::Complete, _) => ("Search again", None),
         };
         if small_link(ui, text).clicked() {
-            match command {
-                Some(command) => _ = view.send_quietly(command),
+            match action {
+                Some(action) => _ = view.send_quietly(action.command(SearchSlot::Table)),
                 None => self.restart(),
             }
         }

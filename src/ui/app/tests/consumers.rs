@@ -9,6 +9,7 @@ use klar_app::context::state::{ClientsTab, SelectedItem, TopicTab, ViewKey};
 use klar_app::features::consume::form::CommitChoice;
 use klar_app::features::consume::state::ConsumePanelState;
 use klar_base::ids::*;
+use klar_model::StartConsumersRequest;
 use klar_model::*;
 use klar_source::SnapshotSource as _;
 
@@ -246,7 +247,7 @@ fn members_are_started_from_the_keyboard() {
     }
     assert_eq!(
         fixture.commands(),
-        [Command::StartConsumer { plan, members: 1 }]
+        [StartConsumersRequest::new(plan, 1).into_command()]
     );
     let refused = Failure {
         name: "TOO_MANY_CONSUMERS".into(),
@@ -331,7 +332,7 @@ fn a_standalone_consumer_is_started_from_the_form() {
     };
     assert_eq!(
         fixture.commands(),
-        [Command::StartConsumer { plan, members: 1 }]
+        [StartConsumersRequest::new(plan, 1).into_command()]
     );
 }
 
@@ -362,10 +363,7 @@ fn the_buttons_and_the_palette_act_on_the_shown_consumer() {
             to,
         })
     };
-    let like_it = Command::StartConsumer {
-        plan: plan(),
-        members: 1,
-    };
+    let like_it = StartConsumersRequest::new(plan(), 1).into_command();
     palette(&mut window, "seek this consumer to an offset");
     type_over(&mut window, "Offset to seek to", "1,042");
     for (clicks, command) in [
@@ -393,10 +391,7 @@ fn the_buttons_and_the_palette_act_on_the_shown_consumer() {
         .get_by_label("Undo: Consumer 1 stopped. Undo replaces it")
         .click();
     window.run();
-    let again = Command::StartConsumer {
-        plan: plan(),
-        members: 1,
-    };
+    let again = StartConsumersRequest::new(plan(), 1).into_command();
     assert_eq!(fixture.commands().last(), Some(&again));
 }
 
@@ -539,10 +534,7 @@ fn a_reset_stops_klars_own_members_and_starts_them_again() {
     window.run();
     window.get_by_label("Start klar's 3 members again").click();
     window.run();
-    let again = Command::StartConsumer {
-        plan: plan(),
-        members: 1,
-    };
+    let again = StartConsumersRequest::new(plan(), 1).into_command();
     assert_eq!(
         fixture.commands()[3..],
         [again.clone(), again.clone(), again]

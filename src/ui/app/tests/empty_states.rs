@@ -8,6 +8,7 @@ use klar_app::context::record_search::BrowseStart;
 use klar_app::context::state::{FormPanel, TopicTab, TopicViewOptions, ViewKey};
 use klar_app::features::groups::reset_form::{OffsetResetForm, ResetStrategy};
 use klar_base::ids::*;
+use klar_model::StartConsumersRequest;
 use klar_model::*;
 
 use crate::cluster::{healthy, orders, show};
@@ -42,12 +43,7 @@ fn records(fixture: &Fixture, change: impl Fn(&mut TopicViewOptions)) -> Window 
 }
 
 fn newest_search(fixture: &Fixture) -> BrowseQuery {
-    let commands = fixture.commands();
-    let mut searches = commands.iter().rev().filter_map(|command| match command {
-        Command::SearchRecords(query) => Some(query.clone()),
-        _ => None,
-    });
-    searches.next().unwrap()
+    fixture.searches().pop().unwrap()
 }
 
 #[test]
@@ -211,13 +207,9 @@ fn reading_from_the_start_keeps_a_consumers_user_and_prefix() {
     window.get_by_label("Read from the start").click();
     window.run();
 
-    let start = Command::StartConsumer {
-        plan: plan(ReadFrom::Earliest),
-        members: 1,
-    };
-    let start = start
-        .with_client_id_prefix(Some("audit"))
-        .with_user(Some("ben"));
+    let mut start = StartConsumersRequest::new(plan(ReadFrom::Earliest), 1);
+    start.client_id_prefix = Some("audit".into());
+    let start = start.into_command().with_user(Some("ben"));
     assert_eq!(fixture.commands(), [Command::StopConsumer { id: 1 }, start]);
 }
 

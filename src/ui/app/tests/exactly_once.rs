@@ -209,10 +209,13 @@ fn consumers_are_started_with_read_committed() {
     window.get_by_label_contains("waits at the first open transaction");
     window.get_by_label("Start consuming").click();
     window.run();
-    let [Command::StartIsolated { plan, members: 1 }] = &fixture.commands()[..] else {
+    let [Command::StartConsumers(request)] = &fixture.commands()[..] else {
         panic!("{:?}", fixture.commands());
     };
-    assert_eq!(plan.isolation, Isolation::ReadCommitted);
+    assert_eq!(
+        (request.members, request.isolation),
+        (1, Isolation::ReadCommitted)
+    );
 }
 
 /// A group that reads orders and commits its offsets in the transactions of shop-3.

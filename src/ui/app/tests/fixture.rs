@@ -140,6 +140,17 @@ impl Fixture {
         self.inner.commands.borrow().clone()
     }
 
+    /// The queries of the searches that began anew, over all records.
+    pub fn searches(&self) -> Vec<BrowseQuery> {
+        let query = |command| match command {
+            Command::Search(request) if *request == SearchRequest::new(request.query.clone()) => {
+                Some(request.query)
+            }
+            _ => None,
+        };
+        self.commands().into_iter().filter_map(query).collect()
+    }
+
     /// The traffic queries that the window has sent so far; `None` ends a watch.
     pub fn traffic_queries(&self) -> Vec<Option<TrafficQuery>> {
         self.inner.traffic_queries.borrow().clone()
@@ -273,16 +284,9 @@ impl Fixture {
             }
         }
         let browse = commands.iter().rev().find_map(|command| match command {
-            Command::SearchRecords(query) => Some(search_result(&snapshot, query.clone())),
-            Command::SearchTable {
-                query,
-                latest_per_key,
-                ..
-            } => {
-                let mut result = search_result(&snapshot, query.clone());
-                if *latest_per_key {
-                    result.selection = RecordSelection::LatestPerKey;
-                }
+            Command::Search(request) if request.slot == SearchSlot::Table => {
+                let mut result = search_result(&snapshot, request.query.clone());
+                result.selection = request.selection.clone();
                 Some(result)
             }
             _ => None,

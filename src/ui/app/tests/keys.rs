@@ -8,6 +8,7 @@ use egui::{Color32, Key, Modifiers, Rect, Shape, pos2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::context::state::{SelectedItem, TopicTab, TopicViewOptions, ViewKey};
 use klar_base::ids::*;
+use klar_model::BrowseQuery;
 use klar_model::*;
 use klar_query::key_colours::RecordKey;
 use klar_source::SnapshotSource as _;
@@ -255,8 +256,8 @@ fn keys_are_followed_by_key_from_the_palette_and_from_a_record() {
     a_second_later(&mut window);
     // The key's path is shown, and only keys are searched for it.
     window.get_by_label("Following a key");
-    let is_search = |command: &Command| matches!(command, Command::SearchRecords(query) if query.filter.contains(key.unwrap()) && !query.in_value);
-    assert!(fixture.commands().iter().any(is_search));
+    let is_for_key = |query: &BrowseQuery| query.filter.contains(key.unwrap()) && !query.in_value;
+    assert!(fixture.searches().iter().any(is_for_key));
     window.get_by_label("Stop following").click();
     window.run();
     assert_eq!(followed(&mut window), None);

@@ -149,7 +149,7 @@ fn imported_records_are_a_click_away() {
     assert_eq!(state.location.open_topic.as_deref(), Some("orders"));
     assert_eq!(state.tab(), Some(TopicTab::Records));
     let sent = fixture.commands();
-    assert!(matches!(&sent[..], [Command::SearchRecords(query)] if query.topic == "orders"));
+    assert!(matches!(&sent[..], [Command::Search(request)] if request.query.topic == "orders"));
     a_second_later(&mut window);
     assert!(!shows(&window, "Imported orders.csv"));
 }
@@ -505,15 +505,13 @@ fn the_hits_of_a_search_are_exported_to_a_file() {
     let buttons = window.get_all_by_label("Export").collect::<Vec<_>>();
     buttons.last().unwrap().click();
     step_until(&mut window, "the export's command", |_| {
-        matches!(
-            fixture.commands().last(),
-            Some(Command::ExportDecoded { .. })
-        )
+        matches!(fixture.commands().last(), Some(Command::Export(_)))
     });
     window.run();
-    let Some(Command::ExportDecoded { plan, decoding, .. }) = fixture.commands().pop() else {
+    let Some(Command::Export(request)) = fixture.commands().pop() else {
         panic!("{:?}", fixture.commands());
     };
+    let (plan, decoding) = (&request.plan, &request.decoding);
     assert_eq!((decoding.filter.as_str(), &plan.file), ("bike", &path));
     assert!(plan.in_key && plan.in_value && !plan.replace);
     assert_eq!(window.state_mut().state_mut().dialog, None);
@@ -535,7 +533,7 @@ fn an_existing_file_is_replaced_only_after_confirmation() {
     window.run();
     let sent = fixture.commands();
     assert!(
-        matches!(&sent[..], [Command::ExportDecoded { plan, .. }] if plan.replace),
+        matches!(&sent[..], [Command::Export(request)] if request.plan.replace),
         "{sent:?}"
     );
 }

@@ -10,6 +10,7 @@ use klar_app::features::topics::state::LogRequests;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{
     BrowseFrom, BrowseState, Command, CommandId, CommandOutcome, CommandSuccess, Failure,
+    SearchAction, SearchSlot,
 };
 
 use crate::fixture::{Fixture, fake_topic};
@@ -252,9 +253,7 @@ fn records_are_requested_once_and_again_when_choices_change() {
         let sent = fixture.commands();
         sent.into_iter()
             .filter_map(|command| match command {
-                Command::SearchRecords(query) | Command::SearchTable { query, .. } => {
-                    Some(query.from)
-                }
+                Command::Search(request) => Some(request.query.from),
                 _ => None,
             })
             .collect()
@@ -278,7 +277,10 @@ fn a_search_shows_what_was_scanned_and_can_continue() {
     window.get_by_label_contains("scanned 360 of");
     window.get_by_label("Continue").click();
     settle(&mut window);
-    assert_eq!(fixture.commands().last(), Some(&Command::BrowseMore));
+    assert_eq!(
+        fixture.commands().last(),
+        Some(&SearchAction::Continue.command(SearchSlot::Table))
+    );
     fixture.edit(|snapshot| {
         if let Some(browse) = &mut snapshot.browse {
             let browse = std::sync::Arc::make_mut(browse);

@@ -507,14 +507,7 @@ fn its_records_are_a_click_away() {
     );
     assert_eq!(records.partition, Some(0));
     assert_eq!(state.location.selection, shop_3());
-    let asked = fixture
-        .commands()
-        .into_iter()
-        .rev()
-        .find_map(|command| match command {
-            Command::SearchRecords(query) => Some(query.from),
-            _ => None,
-        });
+    let asked = fixture.searches().pop().map(|query| query.from);
     let snapshot = klar_source::SnapshotSource::latest(&fixture);
     let first = snapshot.partition("payments", PartitionIndex(0)).unwrap();
     assert_eq!(asked, Some(BrowseFrom::Offset(first.last_stable)));

@@ -43,16 +43,7 @@ fn state(window: &mut Window) -> &mut UiState {
 /// The commands that do more than read.
 fn changes(fixture: &Fixture) -> Vec<Command> {
     let mut commands = fixture.commands();
-    commands.retain(|command| {
-        !matches!(
-            command,
-            Command::SearchRecords(_)
-                | Command::SearchTable { .. }
-                | Command::BrowseMore
-                | Command::PauseBrowse
-                | Command::StopBrowse
-        )
-    });
+    commands.retain(|command| !matches!(command, Command::Search(_) | Command::ControlSearch(_)));
     commands
 }
 

@@ -7,7 +7,8 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_client::ProducerRecord;
 use klar_model::amounts::pluralize;
 use klar_model::{
-    ExportEnd, Failure, OmissionReason, ReadOmission, RecordSelection, ResendPreview, ResendRequest,
+    ExportEnd, ExportRequest, Failure, OmissionReason, ReadOmission, RecordSelection,
+    ResendPreview, ResendRequest,
 };
 
 use super::targets::ResendRouter;
@@ -17,7 +18,6 @@ use crate::jobs::JobContext;
 use crate::jobs::transfers::ProgressReporter;
 use crate::jobs::transfers::export::open_filter;
 use crate::jobs::transfers::selected_records::SelectedRecords;
-use crate::link::ExportRequest;
 
 const MAX_RESENT_RECORDS: u64 = 5_000_000;
 /// The most groups that the preview lists for one target, and the longest name among them.
@@ -186,15 +186,10 @@ async fn open(
     listed: Option<&ListedOffsets>,
     reporter: &mut ProgressReporter<'_>,
 ) -> Result<SelectedRecords, Failure> {
-    let mut export = ExportRequest {
-        last: request.last,
-        latest_per_key: request.selection == RecordSelection::LatestPerKey,
-        ..ExportRequest::new(
-            request.source.clone(),
-            request.isolation,
-            request.decoding.clone(),
-        )
-    };
+    let (plan, decoding) = (request.source.clone(), request.decoding.clone());
+    let mut export = ExportRequest::new(plan, request.isolation, decoding);
+    export.last = request.last;
+    export.latest_per_key = request.selection == RecordSelection::LatestPerKey;
     if request.spans.is_some() {
         (export.plan.from, export.plan.until) = (ExportEnd::Log, ExportEnd::Log);
     }

@@ -7,7 +7,7 @@ use klar_model::{
     ConsumerPlan, GroupSnapshot, GroupType, Isolation, MAX_CONSUMER_RATE, MAX_POLL_RECORDS,
     MAX_RUNNING_CONSUMERS, MAX_SHARE_POLL_RECORDS, MAX_SHARE_PROCESSING_MS, MemberPlan,
     MemberProtocol, ReadFrom, ShareBehaviour, ShareCommand, ShareConsumerPlan, ShareGroupSnapshot,
-    TopicSubscription,
+    StartConsumersRequest, TopicSubscription,
 };
 use klar_query::any_group::AnyGroup;
 use klar_query::consumers::AnyConsumer;
@@ -15,7 +15,6 @@ use klar_query::share_groups::shared_topics;
 use klar_widgets::time_field::parse_time;
 use klar_widgets::typed_number::{parse_number, parse_within};
 
-use super::query::start_command;
 use crate::context::sent_command::SentCommand;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -285,7 +284,9 @@ impl ConsumeForm {
             reads,
             rate: self.records_per_s()?,
         };
-        Ok(start_command(plan, self.isolation, members))
+        let mut request = StartConsumersRequest::new(plan, members);
+        request.isolation = self.isolation;
+        Ok(request.into_command())
     }
 
     /// The group's name, unless it is empty or belongs to a group of the other kind.
@@ -447,7 +448,7 @@ mod tests {
 
     fn plan(form: &ConsumeForm) -> ConsumerPlan {
         match form.command(WallTime::from_ms(1_700_000_000_000), &snapshot()) {
-            Ok(Command::StartConsumer { plan, .. }) => plan,
+            Ok(Command::StartConsumers(request)) => request.plan,
             other => panic!("{other:?}"),
         }
     }
@@ -457,7 +458,7 @@ mod tests {
         let mut form = form();
         form.members = "3".into();
         let command = form.command(WallTime(0), &snapshot()).unwrap();
-        assert!(matches!(command, Command::StartConsumer { members: 3, .. }));
+        assert!(matches!(command, Command::StartConsumers(request) if request.members == 3));
         let ConsumerMode::Group(member) = plan(&form).reads else {
             panic!("a member");
         };
@@ -476,25 +477,24 @@ mod tests {
         assert_eq!(plan(&form).reads, reads);
         // Several standalone consumers of the same records would teach nothing.
         let command = form.command(WallTime(0), &snapshot()).unwrap();
-        assert!(matches!(command, Command::StartConsumer { members: 1, .. }));
+        assert!(matches!(command, Command::StartConsumers(request) if request.members == 1));
     }
 
     #[test]
-    fn only_read_committed_consumers_are_started_with_an_isolation_level() {
+    fn consumers_are_started_with_the_chosen_isolation_level() {
         let mut form = form();
         form.isolation = Isolation::ReadCommitted;
         form.members = "2".into();
         let command = form.command(WallTime(0), &snapshot()).unwrap();
-        let Command::StartIsolated {
-            plan: isolated,
-            members: 2,
-        } = command
-        else {
+        let Command::StartConsumers(request) = command else {
             panic!("{command:?}");
         };
-        assert_eq!(isolated.isolation, Isolation::ReadCommitted);
+        assert_eq!(
+            (request.members, request.isolation),
+            (2, Isolation::ReadCommitted)
+        );
         form.isolation = Isolation::ReadUncommitted;
-        assert_eq!(isolated.consumer, plan(&form));
+        assert_eq!(request.plan, plan(&form));
     }
 
     #[test]

@@ -3,23 +3,14 @@
 use klar_base::ids::Time;
 use klar_diagnosis::deliveries::LagSum;
 use klar_model::{
-    AutoOffsetReset, ClusterSnapshot, Command, ConsumerMode, ConsumerPlan, ConsumerSnapshot,
-    ConsumerState, GroupLag, IsolatedPlan, Isolation, MemberProtocol, ShareConsumerSnapshot,
+    AutoOffsetReset, ClusterSnapshot, ConsumerMode, ConsumerSnapshot, ConsumerState, GroupLag,
+    Isolation, MemberProtocol, ShareConsumerSnapshot,
 };
 use klar_query::format;
 use klar_query::reported::has_offsets;
 
 pub fn share_consumer(snapshot: &ClusterSnapshot, id: u64) -> Option<&ShareConsumerSnapshot> {
     snapshot.share_consumers.iter().find(|own| own.id == id)
-}
-
-/// The command that starts `members` consumers.
-pub fn start_command(plan: ConsumerPlan, isolation: Isolation, members: u32) -> Command {
-    let plan = IsolatedPlan {
-        consumer: plan,
-        isolation,
-    };
-    plan.start(members)
 }
 
 /// Explains which records a consumer with this isolation level receives.

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use klar_decode::{InputHeaders, RecordDecoder, RecordInput};
 use klar_files::{DecodedPayload, FileRecord, RecordWriter};
 use klar_model::{
-    BrowseRow, BrowseState, Command, EventSeverity, FileFormat, RecordAddress, RecordPart,
-    RecordSelection, SearchSlot, TopicFormats, WholePart,
+    BrowseRow, BrowseState, EventSeverity, FileFormat, RecordAddress, RecordPart, RecordSelection,
+    SearchAction, SearchRequest, SearchSlot, TopicFormats, WholePart,
 };
 use klar_query::format;
 
@@ -18,13 +18,11 @@ use crate::context::state::notices::CornerNotice;
 
 /// Starts reading the records to copy; `None` cancels that.
 pub fn request(view: &mut ViewContext<'_>, records: Option<Arc<[RecordAddress]>>) {
-    let (slot, selection) = (
-        SearchSlot::Copied,
-        records.clone().map(RecordSelection::Listed),
-    );
-    let is_sent = view
-        .send(Command::SearchBeside { slot, selection })
-        .is_some();
+    let command = match records.clone().map(RecordSelection::Listed) {
+        Some(listed) => SearchRequest::for_selection(SearchSlot::Copied, listed).into_command(),
+        None => SearchAction::Stop.command(SearchSlot::Copied),
+    };
+    let is_sent = view.send(command).is_some();
     view.state.features.get_mut::<RowRequests>().copied = records.filter(|_| is_sent);
 }
 

@@ -6,7 +6,7 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_files::RecordWriter;
 use klar_model::{
     BrowseFrom, BrowseQuery, ClusterSnapshot, Command, ExportDecoding, ExportEnd, ExportPlan,
-    FileFormat, Isolation, TopicSnapshot,
+    ExportRequest, FileFormat, Isolation, TopicSnapshot,
 };
 use klar_widgets::time_field::{exact_date, parse_time};
 
@@ -175,15 +175,12 @@ impl ExportForm {
     /// The command for a plan. It filters decoded records, with the formats that the Records tab uses for the topic.
     pub fn command(&self, snapshot: &ClusterSnapshot, mut plan: ExportPlan) -> Command {
         let formats = snapshot.topic_formats.get(&plan.topic);
-        Command::ExportDecoded {
-            decoding: ExportDecoding {
-                decode: self.decode,
-                filter: std::mem::take(&mut plan.filter),
-                formats: formats.cloned().unwrap_or_default(),
-            },
-            plan: Box::new(plan),
-            isolation: Isolation::default(),
-        }
+        let decoding = ExportDecoding {
+            decode: self.decode,
+            filter: std::mem::take(&mut plan.filter),
+            formats: formats.cloned().unwrap_or_default(),
+        };
+        ExportRequest::new(plan, Isolation::default(), decoding).into_command()
     }
 }
 

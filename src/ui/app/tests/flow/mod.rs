@@ -56,14 +56,6 @@ fn follow(window: &mut Window, text: &str) {
     a_second_later(window);
 }
 
-fn searches(fixture: &Fixture) -> Vec<BrowseQuery> {
-    let query = |command| match command {
-        Command::SearchRecords(query) => Some(query),
-        _ => None,
-    };
-    fixture.commands().into_iter().filter_map(query).collect()
-}
-
 #[test]
 fn flow_shows_every_service_with_its_input_and_output_at_once() {
     check_themes_and_sizes("flow", &fake::shop(), |window| {
@@ -251,8 +243,8 @@ fn flow_searches_once_for_a_trace_id_and_again_when_the_record_has_moved_on() {
     let mut window = open_flow(&fixture, SIZES[0]);
     let trace = crate::record_browser::shop::TRACE_ID;
     follow(&mut window, &format!("00-{trace}-00f067aa0ba902b7-01"));
-    let [query] = &searches(&fixture)[..] else {
-        panic!("{:?}", searches(&fixture));
+    let [query] = &fixture.searches()[..] else {
+        panic!("{:?}", fixture.searches());
     };
     assert!(query.topic.is_empty() && query.in_headers);
     assert!(query.filter.contains(trace) && !query.filter.contains("00f067aa"));
@@ -260,7 +252,7 @@ fn flow_searches_once_for_a_trace_id_and_again_when_the_record_has_moved_on() {
     has_caught_up.set(true);
     fixture.set_now_ms(NOW_MS + 1);
     a_second_later(&mut window);
-    assert_eq!(searches(&fixture).len(), 2);
+    assert_eq!(fixture.searches().len(), 2);
     assert!(
         window
             .query_by_label_contains("Waiting for accounting")

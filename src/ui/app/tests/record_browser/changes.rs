@@ -32,7 +32,7 @@ fn an_emptied_topic_loses_its_rows() {
         if is_live {
             click(&mut window, "Live");
         }
-        let earlier_searches = searches(&fixture).len();
+        let earlier_searches = fixture.searches().len();
         assert!(shows(&window, "360 records · "));
 
         fixture.edit(|snapshot| {
@@ -45,7 +45,7 @@ fn an_emptied_topic_loses_its_rows() {
         a_second_later(&mut window);
         a_second_later(&mut window);
         assert!(!shows(&window, "360 records · "));
-        assert_eq!(searches(&fixture).len(), earlier_searches + new_searches);
+        assert_eq!(fixture.searches().len(), earlier_searches + new_searches);
     }
 }
 
@@ -65,6 +65,6 @@ fn a_send_to_the_shown_topic_searches_again() {
 
         a_second_later(&mut window);
         a_second_later(&mut window);
-        assert_eq!(searches(&fixture).len(), expected_searches);
+        assert_eq!(fixture.searches().len(), expected_searches);
     }
 }

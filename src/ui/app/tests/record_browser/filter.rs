@@ -43,7 +43,7 @@ fn field_names_are_completed_with_keys_and_with_the_mouse() {
     let expected = r#"value.customer.city == "Oslo" && value.total > 1 && value.status"#;
     assert_eq!(typed(&window), expected);
     assert!(window.get_by_label(FILTER).is_focused());
-    assert_eq!(searches(&fixture).len(), 1);
+    assert_eq!(fixture.searches().len(), 1);
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn a_half_typed_filter_keeps_the_rows() {
     let starts = [1, 5, 6, 10, 14, 19, 20, 21, 22, 24, 27].map(|end| &whole[..end]);
     for half in starts.into_iter().chain(["/Os"]) {
         type_and_wait(&mut window, half);
-        assert_eq!(searches(&fixture).len(), 1, "{half}");
+        assert_eq!(fixture.searches().len(), 1, "{half}");
         window.get_by_label_contains(", o-90101, ");
     }
     type_and_wait(&mut window, whole);
@@ -91,7 +91,7 @@ fn a_syntax_error_is_explained_and_never_sent() {
     search_for(&mut window, wrong);
     window.get_by_label(&format::capitalized(&error.message));
     save_and_check(&mut window, "records-error", false, SIZES[2]);
-    assert_eq!(searches(&fixture).len(), 1);
+    assert_eq!(fixture.searches().len(), 1);
 }
 
 #[test]

@@ -84,17 +84,8 @@ fn search_for(window: &mut Window, filter: &str) {
     a_second_later(window);
 }
 
-fn searches(fixture: &Fixture) -> Vec<BrowseQuery> {
-    let commands = fixture.commands().into_iter();
-    let searches = commands.filter_map(|command| match command {
-        Command::SearchRecords(query) => Some(query),
-        _ => None,
-    });
-    searches.collect()
-}
-
 fn last_filter(fixture: &Fixture) -> String {
-    searches(fixture).pop().unwrap().filter
+    fixture.searches().pop().unwrap().filter
 }
 
 /// The headings of the columns that show fields.

@@ -156,7 +156,7 @@ fn a_topic_is_as_it_was_left_after_a_look_at_another() {
     press(&mut window, Modifiers::SHIFT, Key::ArrowUp);
     let row = format!(", {}, ", order_id(90));
     let place = window.get_by_label_contains(&row).rect();
-    let query = searches(&fixture).pop().unwrap();
+    let query = fixture.searches().pop().unwrap();
 
     for topic in ["payments", "orders"] {
         state(&mut window).open_topic(topic);
@@ -164,11 +164,9 @@ fn a_topic_is_as_it_was_left_after_a_look_at_another() {
     }
 
     assert_eq!(last_filter(&fixture), "");
-    assert!(fixture.commands().contains(&Command::SearchTable {
-        query,
-        latest_per_key: false,
-        resume: true
-    }));
+    let mut resumed = klar_model::SearchRequest::new(query);
+    resumed.resume = true;
+    assert!(fixture.commands().contains(&resumed.into_command()));
     assert_eq!(window.get_by_label_contains(&row).rect(), place);
     window.get_by_label("2 selected");
 }
@@ -182,14 +180,14 @@ fn a_relative_start_time_moves_only_with_a_new_search() {
     type_over(&mut window, "Time", "1769860800");
     window.get_by_label_contains("Read as seconds since 1970: 2026-01-31");
     type_over(&mut window, "Time", "10m");
-    let sent = searches(&fixture);
+    let sent = fixture.searches();
 
     fixture.set_now_ms(NOW_MS + 5_000);
     a_second_later(&mut window);
-    assert_eq!(searches(&fixture), sent);
+    assert_eq!(fixture.searches(), sent);
 
     search_for(&mut window, "");
-    assert_ne!(searches(&fixture).last(), sent.last());
+    assert_ne!(fixture.searches().last(), sent.last());
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use egui::{Key, Modifiers};
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{DialogKind, SelectedItem, TopicTab, ViewKey};
-use klar_model::{Command, FormatChoice, TopicFormats};
+use klar_model::{Command, FormatChoice, SearchAction, SearchRequest, SearchSlot, TopicFormats};
 
 use super::shop::{self, avro_shop, order_id, rows_with, set_rows};
 use super::*;
@@ -159,7 +159,10 @@ fn a_live_tail_rests_while_it_is_hidden() {
     let sent = fixture.commands().len();
     click(&mut window, "Log");
     click(&mut window, "Records");
-    let expected = [Command::PauseBrowse, Command::BrowseMore];
+    let expected = [
+        SearchAction::Pause.command(SearchSlot::Table),
+        SearchAction::Continue.command(SearchSlot::Table),
+    ];
     assert_eq!(fixture.commands()[sent..], expected);
 }
 
@@ -171,7 +174,7 @@ fn records_that_arrive_after_a_search_are_one_click_away() {
     fixture.set_now_ms(NOW_MS + 1_000);
     a_second_later(&mut window);
     click(&mut window, "Show newer");
-    assert_eq!(searches(&fixture).len(), 2);
+    assert_eq!(fixture.searches().len(), 2);
     assert!(!shows(&window, "Show newer"));
 }
 
@@ -184,12 +187,12 @@ fn rarely_used_options_are_in_a_menu() {
     click(&mut window, "Partition");
     save_and_check(&mut window, "records-options", true, SIZES[0]);
     click(&mut window, "Partition 2");
-    let search = searches(&fixture).pop().unwrap();
+    let search = fixture.searches().pop().unwrap();
     assert_eq!((search.partition.unwrap().0, search.in_headers), (2, false));
     for label in ["Show all", "Start: Newest", "From offset"] {
         click(&mut window, label);
     }
-    let search = searches(&fixture).pop().unwrap();
+    let search = fixture.searches().pop().unwrap();
     assert!(matches!(search.from, klar_model::BrowseFrom::Offset(_)));
     assert_eq!(search.partition, None);
 }
@@ -210,7 +213,7 @@ fn a_chosen_format_is_sent_before_the_search_and_remembered_per_cluster() {
             value: FormatChoice::Text,
         },
     };
-    let search = Command::SearchRecords(searches(&fixture).remove(0));
+    let search = SearchRequest::new(fixture.searches().remove(0)).into_command();
     assert_eq!(fixture.commands()[1..], [set_formats.clone(), search]);
     window.get_by_label_contains("value: string");
     assert_eq!(field_columns(&window), [""; 0]);
@@ -294,17 +297,13 @@ fn the_palette_searches_all_topics_and_the_topic_resumes_afterwards() {
     palette.type_text(&shop::order_id(2));
     a_second_later(&mut window);
     click(&mut window, "Find “o-89790” in all topics, records");
-    let search = searches(&fixture).pop().unwrap();
+    let search = fixture.searches().pop().unwrap();
     assert_eq!((&*search.topic, &*search.filter), ("", "o-89790"));
     window.key_press(Key::Escape);
     a_second_later(&mut window);
-    let Some(Command::SearchTable {
-        query: search,
-        resume: true,
-        ..
-    }) = fixture.commands().pop()
-    else {
-        panic!("the search was not resumed");
+    let search = match fixture.commands().pop() {
+        Some(Command::Search(request)) if request.resume => request.query,
+        other => panic!("the search was not resumed: {other:?}"),
     };
     assert_eq!((&*search.topic, &*search.filter), ("orders", OSLO));
 }

@@ -237,9 +237,10 @@ fn an_export_is_filtered_and_decoded_with_the_topics_formats() {
         !fixture.commands().is_empty()
     });
     a_second_later(&mut window);
-    let [Command::ExportDecoded { plan, decoding, .. }] = &fixture.commands()[..] else {
+    let [Command::Export(request)] = &fixture.commands()[..] else {
         panic!("{:?}", fixture.commands());
     };
+    let (plan, decoding) = (&request.plan, &request.decoding);
     let expected = ExportDecoding {
         decode: true,
         filter: "value.total > 100".into(),

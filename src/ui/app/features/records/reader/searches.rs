@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klar_model::{Command, RecordAddress, RecordSelection, SearchSlot, TopicFormats, WholeRecord};
+use klar_model::{
+    RecordAddress, RecordSelection, SearchAction, SearchRequest, SearchSlot, TopicFormats,
+    WholeRecord,
+};
 
 use crate::context::ViewContext;
 use crate::context::state::{TopicTab, UiState};
@@ -64,8 +67,12 @@ impl ReaderSearches {
                 continue;
             }
 
-            let selection = wanted.as_ref().map(|(selection, _)| selection.clone());
-            let id = view.send_quietly(Command::SearchBeside { slot, selection });
+            let id = view.send_quietly(match &wanted {
+                Some((selection, _)) => {
+                    SearchRequest::for_selection(slot, selection.clone()).into_command()
+                }
+                None => SearchAction::Stop.command(slot),
+            });
             if id.is_some() {
                 self.sent.remove(&slot);
                 self.sent.extend(wanted.map(|search| (slot, search)));

@@ -8,8 +8,8 @@ use std::time::Duration;
 use egui::Ui;
 use klar_base::ids::Offset;
 use klar_model::{
-    BrowseRow, BrowseSnapshot, BrowseState, Command, FieldPath, RecordAddress, RecordPart,
-    RecordSelection, SearchSlot,
+    BrowseRow, BrowseSnapshot, BrowseState, FieldPath, RecordAddress, RecordPart, RecordSelection,
+    SearchAction, SearchSlot,
 };
 use klar_query::format::{self, TimestampMs};
 use klar_query::record_fields::short_text;
@@ -125,12 +125,16 @@ impl KeyVersions {
             format::count(search.scanned),
             format::count(search.of)
         );
-        let (progress, link, paused) = match &search.state {
-            BrowseState::Running => (format!(" so far · {scanned} …"), "Stop", Some(true)),
+        let (progress, link, action) = match &search.state {
+            BrowseState::Running => (
+                format!(" so far · {scanned} …"),
+                "Stop",
+                Some(SearchAction::Pause),
+            ),
             BrowseState::Paused | BrowseState::LimitReached => (
                 format!(" so far · {scanned} · stopped"),
                 "Continue",
-                Some(false),
+                Some(SearchAction::Continue),
             ),
             BrowseState::Failed(failure) => (
                 format!(" so far · {}", failure.sentence()),
@@ -154,14 +158,9 @@ impl KeyVersions {
             },
             |ui| widgets::small_link(ui, link),
         );
-        match paused {
+        match action {
             _ if !link.clicked() => {}
-            Some(paused) => {
-                _ = view.send_quietly(Command::PauseSearch {
-                    slot: SearchSlot::Versions,
-                    paused,
-                })
-            }
+            Some(action) => _ = view.send_quietly(action.command(SearchSlot::Versions)),
             None => self.selection = None,
         }
 

@@ -1,0 +1,180 @@
+//! The requests of the commands that start consumers, export records and search them.
+//!
+//! A new option is a field with `#[serde(default)]`, not another command.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    BrowseFrom, BrowseQuery, Command, ConsumerPlan, ConsumerSnapshot, ExportDecoding, ExportPlan,
+    Isolation, MAX_BROWSE_ROWS, RecordSelection, SearchSlot,
+};
+
+/// Starts consumers with the same plan. Static members get their number appended to their name.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StartConsumersRequest {
+    pub plan: ConsumerPlan,
+    pub members: u32,
+    #[serde(default)]
+    pub isolation: Isolation,
+    pub max_poll_interval_ms: Option<i32>,
+    /// What precedes a consumer's number in its client id, if not the default.
+    pub client_id_prefix: Option<String>,
+    pub request_timeout_ms: Option<i64>,
+}
+
+impl StartConsumersRequest {
+    pub fn new(plan: ConsumerPlan, members: u32) -> StartConsumersRequest {
+        StartConsumersRequest {
+            plan,
+            members,
+            isolation: Isolation::default(),
+            max_poll_interval_ms: None,
+            client_id_prefix: None,
+            request_timeout_ms: None,
+        }
+    }
+
+    /// Consumers with the plan and the settings of an existing one.
+    pub fn like(consumer: &ConsumerSnapshot, members: u32) -> StartConsumersRequest {
+        StartConsumersRequest {
+            plan: consumer.plan.clone(),
+            members,
+            isolation: consumer.isolation,
+            max_poll_interval_ms: consumer.max_poll_interval_ms,
+            client_id_prefix: consumer.client_id_prefix().map(str::to_owned),
+            request_timeout_ms: consumer.routes.custom_timeout_ms(),
+        }
+    }
+
+    pub fn into_command(self) -> Command {
+        Command::StartConsumers(Box::new(self))
+    }
+}
+
+/// What an export reads, and how it decodes it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ExportRequest {
+    pub plan: ExportPlan,
+    #[serde(default)]
+    pub isolation: Isolation,
+    #[serde(default)]
+    pub decoding: ExportDecoding,
+    /// The export ends after this many records.
+    pub limit: Option<u64>,
+    /// At the end of the topic, the export waits for more records. A file would never be complete, so it cannot.
+    #[serde(default)]
+    pub follow: bool,
+    /// The export begins this many matching records before the range's end.
+    pub last: Option<u64>,
+    /// Only each key's latest record reaches the filters, unless it is a tombstone.
+    #[serde(default)]
+    pub latest_per_key: bool,
+    /// A control client wants the plan's file instead of the text.
+    #[serde(default)]
+    pub writes_file: bool,
+    /// The control client understands reports of omissions between the records.
+    #[serde(default)]
+    pub streams_omissions: bool,
+}
+
+impl ExportRequest {
+    pub fn new(plan: ExportPlan, isolation: Isolation, decoding: ExportDecoding) -> ExportRequest {
+        ExportRequest {
+            plan,
+            isolation,
+            decoding,
+            limit: None,
+            follow: false,
+            last: None,
+            latest_per_key: false,
+            writes_file: false,
+            streams_omissions: false,
+        }
+    }
+
+    pub fn into_command(self) -> Command {
+        Command::Export(Box::new(self))
+    }
+}
+
+/// Searches records, in place of the slot's current search.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SearchRequest {
+    /// An empty topic name searches all topics that are not internal.
+    pub query: BrowseQuery,
+    #[serde(default)]
+    pub slot: SearchSlot,
+    #[serde(default)]
+    pub selection: RecordSelection,
+    /// An equal search continues instead, if it is the current one, or was kept when a search of another topic replaced it.
+    #[serde(default)]
+    pub resume: bool,
+    /// The records are not decoded, the filter is plain text, and only the query's topic is searched.
+    #[serde(default)]
+    pub in_raw_bytes: bool,
+}
+
+impl SearchRequest {
+    /// A search of decoded records for the table.
+    pub fn new(query: BrowseQuery) -> SearchRequest {
+        SearchRequest {
+            query,
+            ..SearchRequest::default()
+        }
+    }
+
+    /// Reads listed records or the versions of a key.
+    pub fn for_selection(slot: SearchSlot, selection: RecordSelection) -> SearchRequest {
+        let first = match &selection {
+            RecordSelection::Versions { around, .. } => Some(around),
+            RecordSelection::Listed(records) => records.first(),
+            RecordSelection::All | RecordSelection::LatestPerKey => None,
+        };
+        let query = BrowseQuery {
+            topic: first.map(|record| record.topic.clone()).unwrap_or_default(),
+            partition: first.map(|record| record.partition),
+            from: BrowseFrom::Earliest,
+            limit: MAX_BROWSE_ROWS,
+            ..BrowseQuery::default()
+        };
+
+        SearchRequest {
+            slot,
+            selection,
+            ..SearchRequest::new(query)
+        }
+    }
+
+    pub fn into_command(self) -> Command {
+        Command::Search(Box::new(self))
+    }
+}
+
+/// Pauses, continues or stops the search of a slot.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SearchControlRequest {
+    #[serde(default)]
+    pub slot: SearchSlot,
+    pub action: SearchAction,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SearchAction {
+    /// The search keeps its rows.
+    Pause,
+    /// Continues a search that was paused or has reached its limit.
+    Continue,
+    /// Frees the slot.
+    Stop,
+}
+
+impl SearchAction {
+    pub fn command(self, slot: SearchSlot) -> Command {
+        Command::ControlSearch(SearchControlRequest { slot, action: self })
+    }
+}
