@@ -1,9 +1,9 @@
-//! Rules for the source that neither Cargo nor clippy checks: no import cycles between the modules of a crate, the
-//! length of files, names that say nothing, and where locks and colours may appear. It also checks the docs: the
-//! architecture page lists every crate, every invariant is documented, and every file or heading that a page refers to
-//! exists.
+//! Rules for the source that neither Cargo nor clippy checks: the order of the groups of crates, no import cycles between
+//! the modules of a crate, the length of files, names that say nothing, and where locks and colours may appear. It also
+//! checks the docs: the architecture page lists every crate, every invariant is documented, and every file or heading that
+//! a page refers to exists.
 //!
-//! These tests read the source as text. The layering of the crates is in their manifests.
+//! These tests read the source as text.
 
 #![allow(clippy::unwrap_used)]
 
@@ -14,10 +14,13 @@ use std::process::Command;
 
 use regex::Regex;
 
-/// The folders of `src/` that hold the crates.
+/// The folders of `src/` from the top down. A crate uses only its own group and later ones.
 const GROUPS: &[&str] = &[
-    "common", "server", "clients", "records", "inspect", "tools", "ui",
+    "cli", "ui", "tools", "cluster", "inspect", "server", "records", "clients", "common",
 ];
+
+/// The groups that have their source directly in their folder.
+const SINGLE_CRATE_GROUPS: &[&str] = &["cli", "cluster"];
 
 /// Lines of code a file may have: blank lines, comments and tests are not counted.
 const MAX_CODE_LINES: usize = 500;
@@ -52,6 +55,13 @@ const WITHOUT_EGUI: &[&str] = &[
     "/form.rs",
     "_form.rs",
     "/draft.rs",
+    "context/followed_id.rs",
+    "context/record_search.rs",
+    "widgets/config_value.rs",
+    "widgets/json_format.rs",
+    "widgets/text_document/",
+    "widgets/time_field.rs",
+    "widgets/typed_number.rs",
 ];
 
 const WINDOW_CRATES: &[&str] = &["app", "query", "widgets"];
@@ -132,6 +142,7 @@ fn sources() -> Vec<SourceFile> {
             continue;
         }
         let relative = match relative.split_once('/') {
+            Some((group, _)) if SINGLE_CRATE_GROUPS.contains(&group) => relative,
             Some((group, rest)) if GROUPS.contains(&group) => rest.to_owned(),
             _ => relative,
         };
@@ -296,7 +307,12 @@ fn fail_on(broken: Vec<String>, rule: &str) {
 /// The module path of a source file within its crate: `app/shell/mod.rs` is `shell`.
 fn module_path(path: &str) -> Vec<&str> {
     let path = path.trim_end_matches(".rs").trim_end_matches("/mod");
-    path.trim_end_matches("/lib").split('/').skip(1).collect()
+    // The command line is a module of the root package, not a crate.
+    let crate_folders = usize::from(!path.starts_with("cli/") && path != "cli");
+    path.trim_end_matches("/lib")
+        .split('/')
+        .skip(crate_folders)
+        .collect()
 }
 
 /// The paths that the start of `text` spells, with `{…}` groups expanded.
@@ -400,26 +416,40 @@ fn the_modules_of_the_large_crates_have_no_import_cycles() {
 }
 
 #[test]
-fn the_clients_and_jobs_of_a_cluster_have_no_import_cycles() {
+fn the_modules_of_the_large_folders_have_no_import_cycles() {
     let sources = sources();
-    for folder in ["clients", "jobs"] {
+    for (name, folder) in [
+        ("cluster", &["clients"][..]),
+        ("cluster", &["jobs"]),
+        ("cli", &["cli"]),
+        ("cli", &["cli", "ctl"]),
+    ] {
         let mut graph = ImportGraph::new();
-        for source in sources.iter().filter(|source| source.folder == "cluster") {
+        for source in sources.iter().filter(|source| source.folder == name) {
             let module = module_path(&source.path);
-            if module.len() < 2 || module[0] != folder {
+            let Some([child, ..]) = module.strip_prefix(folder) else {
                 continue;
-            }
+            };
 
-            // The folder is read as if it were the crate.
-            let code = source.code.replace("crate::", "outer::");
-            let code = code.replace(&format!("outer::{folder}::"), "crate::");
-            let imports = graph.entry(module[1].to_owned()).or_default();
-            imports.extend(imported_names(&module[1..], &code));
-            imports.remove(module[1]);
+            let imports = graph.entry((*child).to_owned()).or_default();
+            for path in imported_paths(&module, &source.code) {
+                if path.len() > folder.len() && path[..folder.len()] == *folder {
+                    imports.insert(path[folder.len()].clone());
+                }
+            }
+            imports.remove(*child);
         }
 
-        assert!(graph.values().any(|names| !names.is_empty()), "{folder}");
-        assert_eq!(cycles(graph), ImportGraph::new(), "cycles in {folder}");
+        // A dispatcher imports all its commands, so any item that they import from it closes a cycle.
+        if name == "cli" {
+            let items = graph
+                .values()
+                .flatten()
+                .filter(|item| !graph.contains_key(*item));
+            fail_on(items.cloned().collect(), "move these out of their mod.rs:");
+        }
+        assert!(graph.values().any(|names| !names.is_empty()), "{folder:?}");
+        assert_eq!(cycles(graph), ImportGraph::new(), "cycles in {folder:?}");
     }
 }
 
@@ -712,24 +742,71 @@ fn colours_are_defined_only_in_the_theme() {
     fail_on(broken, "a colour outside src/ui/widgets/theme.rs:");
 }
 
+struct WorkspaceCrate {
+    /// Its group's position in [`GROUPS`].
+    depth: usize,
+    /// This includes the dependencies of its tests.
+    dependencies: Vec<String>,
+}
+
+fn workspace_crates() -> BTreeMap<String, WorkspaceCrate> {
+    let metadata = run_cargo(&["metadata", "--no-deps", "--format-version", "1"]);
+    let metadata: serde_json::Value = serde_json::from_str(&metadata).unwrap();
+    let name_of = |package: &serde_json::Value| package["name"].as_str().unwrap().to_owned();
+    let src = Path::new(metadata["workspace_root"].as_str().unwrap()).join("src");
+
+    let mut crates = BTreeMap::new();
+    for package in metadata["packages"].as_array().unwrap() {
+        let manifest = Path::new(package["manifest_path"].as_str().unwrap());
+        let folder = manifest.strip_prefix(&src).unwrap_or(Path::new("cli"));
+        let depth = GROUPS.iter().position(|group| folder.starts_with(group));
+        let dependencies = package["dependencies"].as_array().unwrap();
+        let found = WorkspaceCrate {
+            depth: depth.unwrap_or_else(|| panic!("{} is in no group", manifest.display())),
+            dependencies: dependencies.iter().map(name_of).collect(),
+        };
+        crates.insert(name_of(package), found);
+    }
+    crates
+}
+
 #[test]
-fn every_crate_is_in_a_group_and_on_the_architecture_page() {
+fn a_group_uses_only_the_groups_below_it() {
+    let crates = workspace_crates();
+    assert!(
+        crates["klar"]
+            .dependencies
+            .contains(&"klar-cluster".to_owned())
+    );
+
+    let mut broken = Vec::new();
+    for (name, user) in &crates {
+        for dependency in &user.dependencies {
+            if crates
+                .get(dependency)
+                .is_some_and(|used| used.depth < user.depth)
+            {
+                broken.push(format!("{name} uses {dependency}"));
+            }
+        }
+    }
+    fail_on(broken, "move the shared part down:");
+}
+
+#[test]
+fn the_architecture_page_has_a_row_for_each_group_with_its_crates() {
     let page = fs::read_to_string(root().join("docs/internals/architecture.md")).unwrap();
-    let folders: BTreeSet<String> = sources().into_iter().map(|source| source.folder).collect();
-    let is_listed = |name: &String| {
-        GROUPS.iter().any(|group| {
-            let folder = format!("{group}/{name}");
-            let manifest = root().join("src").join(&folder).join("Cargo.toml");
-            manifest.exists() && page.contains(&format!("\n| `{folder}` |"))
-        })
-    };
-    let root_package = ["cli", "lib", "main"];
-    let crates = folders
-        .into_iter()
-        .filter(|name| !root_package.contains(&name.as_str()));
+    let row = Regex::new(r"(?m)^\| `(\w+)/` \|(.*)").unwrap();
+    let rows: Vec<_> = row.captures_iter(&page).collect();
+    assert_eq!(rows.iter().map(|row| &row[1]).collect::<Vec<_>>(), GROUPS);
+
+    let mut missing = workspace_crates();
+    missing.retain(|name, found| {
+        !rows[found.depth][2].contains(&format!("`{}`", name.trim_start_matches("klar-")))
+    });
     fail_on(
-        crates.filter(|name| !is_listed(name)).collect(),
-        "these crates lack a group, or a row in the table of docs/internals/architecture.md:",
+        missing.into_keys().collect(),
+        "these crates are not in their group's row:",
     );
 }
 
@@ -867,13 +944,17 @@ fn the_library_exports_exactly_the_released_items() {
     );
 }
 
+fn run_cargo(arguments: &[&str]) -> String {
+    let mut cargo = Command::new(env!("CARGO"));
+    let output = cargo.args(arguments).current_dir(root()).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
 /// The names of all packages that klar is built from, with these options of cargo.
 fn packages(options: &[&str]) -> Vec<String> {
-    let mut cargo = Command::new(env!("CARGO"));
-    cargo.args(["tree", "--locked", "--edges", "normal", "--prefix", "none"]);
-    let output = cargo.args(options).current_dir(root()).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-    let lines = String::from_utf8(output.stdout).unwrap();
+    let tree = ["tree", "--locked", "--edges", "normal", "--prefix", "none"];
+    let lines = run_cargo(&[&tree, options].concat());
     let names = lines.lines().filter_map(|line| line.split(' ').next());
     names.map(str::to_owned).collect()
 }
@@ -907,13 +988,6 @@ fn the_window_does_not_depend_on_the_brokers() {
     let names = packages(&["--package", "klar-app"]);
     assert!(names.iter().any(|name| name == "klar-source"));
     assert!(!names.iter().any(|name| name == "klar-broker"));
-}
-
-#[test]
-fn the_brokers_do_not_depend_on_the_diagnosis() {
-    let names = packages(&["--package", "klar-runtime"]);
-    assert!(names.iter().any(|name| name == "klar-broker"));
-    assert!(!names.iter().any(|name| name == "klar-diagnosis"));
 }
 
 #[test]

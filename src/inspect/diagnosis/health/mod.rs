@@ -1,6 +1,6 @@
 //! The health model: how far each application has got with each topic, and then why it gets no further.
 //!
-//! Views and `klar ctl` only render a [`HealthReport`]; none of them has a threshold of its own.
+//! Views and `klar ctl` take the state of an application from a [`HealthReport`], and never judge it themselves.
 
 mod access;
 mod connect;
