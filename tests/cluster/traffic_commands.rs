@@ -282,7 +282,7 @@ fn a_finding_is_printed_with_its_evidence_and_its_fix() {
     eventually("a fetch", || client.try_read_all("orders"));
     assert_eq!(
         refusal(&klar, "findings"),
-        (Some(0), "No findings.\n".into())
+        (Some(0), "No problems.\n".into())
     );
     let findings: Vec<Value> = eventually("a metadata storm", || {
         (0..200).for_each(|_| drop(client.leader("orders")));

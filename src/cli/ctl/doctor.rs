@@ -47,7 +47,7 @@ fn print_diagnosis(
         suffixed(diagnosis.open, "open"),
         suffixed(diagnosis.gone, "ended"),
     ];
-    let headings = ["client", "host", "software", "finding", "open", "ended"];
+    let headings = ["client", "host", "software", "result", "open", "ended"];
     print_table(&headings, [row])?;
     let (broker, address, since) = &diagnosis.first_dial;
     let row = vec![

@@ -153,7 +153,7 @@ pub fn print(dir: &Path, json: bool, ended: bool, intended: bool) -> Result<(), 
         );
     }
     if problems.is_empty() {
-        eprintln!("No findings.");
+        eprintln!("No problems.");
         return Ok(());
     }
     let texts: Vec<String> = findings.map(|finding| finding.text()).collect();

@@ -128,7 +128,7 @@ pub enum RequestsCommand {
         /// Print the problems that are marked as intended instead
         #[arg(long, conflicts_with = "ended")]
         intended: bool,
-        /// Print a JSON object for each finding, with all its fields
+        /// Print a JSON object for each problem, with all its fields
         #[arg(long)]
         json: bool,
     },
