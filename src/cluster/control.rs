@@ -73,11 +73,34 @@ pub enum SocketRequest {
     /// Succeeds if klar has finished starting, and no start file is being applied.
     Ready,
     /// Like [`ControlRequest::Read`], with the options that earlier versions would ignore there.
-    Consume { export: ExportRequest },
+    Consume { export: ConsumeRequest },
     /// The same under a name that is unknown to versions that would ignore `last` and `latest_per_key`.
-    ConsumeLatest { export: ExportRequest },
+    ConsumeLatest { export: ConsumeRequest },
     #[serde(untagged, skip_deserializing)]
     Public(ControlRequest),
+}
+
+/// An export, and how the client wants to receive it.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ConsumeRequest {
+    #[serde(flatten)]
+    pub request: ExportRequest,
+    /// The client wants the plan's file instead of the text.
+    #[serde(default)]
+    pub writes_file: bool,
+    /// The client understands reports of omissions between the records.
+    #[serde(default)]
+    pub streams_omissions: bool,
+}
+
+impl From<ExportRequest> for ConsumeRequest {
+    fn from(request: ExportRequest) -> ConsumeRequest {
+        ConsumeRequest {
+            request,
+            writes_file: false,
+            streams_omissions: false,
+        }
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -339,17 +362,22 @@ async fn forward_request(
             ExportRequest::new(plan, isolation, ExportDecoding::default())
         }
     };
-    send_records(export, requests, writer).await
+    send_records(export.into(), requests, writer).await
 }
 
 async fn send_records(
-    export: ExportRequest,
+    export: ConsumeRequest,
     requests: &mpsc::Sender<ClusterRequest>,
     writer: &mut (impl AsyncWrite + Unpin),
 ) -> io::Result<ControlResponse> {
     let (reply, outcome) = oneshot::channel();
-    let (texts, mut written) = mpsc::channel(TEXT_QUEUE_CAPACITY);
-    let read = ClusterRequest::Read(Box::new(export), texts, reply);
+    let (output, mut written) = mpsc::channel(TEXT_QUEUE_CAPACITY);
+    let client = link::ExportClient {
+        output,
+        streams_omissions: export.streams_omissions,
+    };
+    let client = (!export.writes_file).then_some(client);
+    let read = ClusterRequest::Read(Box::new(export.request), client, reply);
     let _ = requests.send(read).await;
     while let Some(output) = written.recv().await {
         let response = match output {

@@ -266,7 +266,10 @@ impl ClusterLoop {
 
     fn on_request(&mut self, request: ClusterRequest) {
         match request {
-            ClusterRequest::Command(id, command) => self.run_for_own_window(id, command),
+            ClusterRequest::Command(id, command) => {
+                let command = self.viewers.combine(OWN_WINDOW, command);
+                self.run_command(id, command);
+            }
             ClusterRequest::Run(command, reply) => self.run_with_reply(command, reply, false),
             ClusterRequest::RunStep(command, reply) => self.run_with_reply(command, reply, true),
             ClusterRequest::Focus(focus) => self.set_focus(OWN_WINDOW, focus),
@@ -331,17 +334,6 @@ impl ClusterLoop {
                 }
             }
             ClusterRequest::Stop { cause } => self.stop(cause),
-        }
-    }
-
-    fn run_for_own_window(&mut self, id: CommandId, command: Command) {
-        // A program that uses the library sends its commands this way too, and may use released variants.
-        match command.upgrade() {
-            Ok(command) => {
-                let command = self.viewers.combine(OWN_WINDOW, command);
-                self.run_command(id, command);
-            }
-            Err(failure) => self.complete_command(CommandResult::failed(id, failure)),
         }
     }
 

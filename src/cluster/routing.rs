@@ -1,16 +1,16 @@
 //! Routes each [`Command`] to the part of the cluster that runs it.
 //!
 //! This is the only place that takes a command apart. Neither its `match` nor those of the parts have a wildcard, so a
-//! new command does not compile until something runs it.
+//! new command does not compile until something runs it. Superseded variants are upgraded first.
 
 use klar_base::ids::{BrokerId, KeyHash};
 use klar_client::{AbortRequest, AdminRequest, GroupChange};
 use klar_files::RecordEncoders;
 use klar_model::{
     AuthorizerSettings, BrokersRequest, Command, Failure, RecordSubjects, RegistryCommand,
-    RemoveMemberRequest, SearchAction, SearchRequest, SecurityCommand, SetIntendedRequest,
-    ShareCommand, StartConsumersRequest, TrafficCommand, check_client_id_prefix,
-    check_request_timeout, invalid_prefix_failure, superseded_command,
+    RemoveMemberRequest, SearchRequest, SecurityCommand, SetIntendedRequest, ShareCommand,
+    StartConsumersRequest, TrafficCommand, check_client_id_prefix, check_request_timeout,
+    invalid_prefix_failure, superseded_command,
 };
 
 use super::brokers::BrokerCommand;
@@ -144,11 +144,7 @@ pub fn route(command: Command) -> RoutedCommand {
         C::StopConsumer { id } => consumers(ConsumerCommand::Stop(id)),
 
         C::Search(request) => Search(request),
-        C::ControlSearch(request) => Client(ClientCommand::Browse(request.slot, match request.action {
-            SearchAction::Pause => BrowseCommand::Pause,
-            SearchAction::Continue => BrowseCommand::More,
-            SearchAction::Stop => BrowseCommand::Stop,
-        })),
+        C::ControlSearch(request) => Client(ClientCommand::Browse(request.slot, BrowseCommand::Control(request.action))),
         C::LabelRecords { topics } => Client(ClientCommand::Label(topics)),
 
         C::ImportRecords(plan) => import(plan, None),

@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args, ValueEnum, value_parser};
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_cluster::control::{ControlRequest, ReceivedControlResponse, SocketRequest};
+use klar_cluster::control::{
+    ConsumeRequest, ControlRequest, ReceivedControlResponse, SocketRequest,
+};
 use klar_files::{NamedFileFormat, parse_file_format};
 use klar_model::{
     Command, ExportDecoding, ExportEnd, ExportPlan, ExportRequest, FileFormat, FormatChoice,
@@ -171,8 +173,7 @@ pub fn run(dir: &Path, arguments: ConsumeArguments) -> Result<(), CtlError> {
         let mut export = ExportRequest::new(plan, isolation, decoding);
         (export.limit, export.follow) = (limit, follow);
         (export.last, export.latest_per_key) = (last, latest_per_key);
-        (export.writes_file, export.streams_omissions) = (!is_printed, true);
-        return run_export(dir, export, is_json);
+        return run_export(dir, export, !is_printed, is_json);
     }
 
     // Without the new options the requests stay those that an earlier klar knows.
@@ -209,14 +210,24 @@ pub fn run(dir: &Path, arguments: ConsumeArguments) -> Result<(), CtlError> {
     }
 }
 
-fn run_export(dir: &Path, export: ExportRequest, is_json: bool) -> Result<(), CtlError> {
-    if export.last.is_none() && !export.latest_per_key {
+fn run_export(
+    dir: &Path,
+    request: ExportRequest,
+    writes_file: bool,
+    is_json: bool,
+) -> Result<(), CtlError> {
+    let export = ConsumeRequest {
+        request,
+        writes_file,
+        streams_omissions: true,
+    };
+    if export.request.last.is_none() && !export.request.latest_per_key {
         return print(dir, &SocketRequest::Consume { export }, is_json)
             .map_err(|error| explain_older_klar(error, "--follow and --limit"));
     }
 
     let result = if export.writes_file {
-        let command = export.clone().into_command();
+        let command = export.request.clone().into_command();
         transfer::run_request(dir, SocketRequest::ConsumeLatest { export }, &command)
     } else {
         print(dir, &SocketRequest::ConsumeLatest { export }, is_json)
@@ -268,6 +279,7 @@ pub fn count_records(
     };
     let mut export = ExportRequest::new(plan, isolation, ExportDecoding::default());
     export.limit = Some(limit);
+    let export = export.into();
     let mut response = send_request(dir, &SocketRequest::Consume { export })?;
     let mut count = 0;
     loop {
@@ -319,7 +331,7 @@ fn print(dir: &Path, request: &SocketRequest, is_json: bool) -> Result<(), CtlEr
     };
     let is_narrowed = match request {
         SocketRequest::Consume { export } | SocketRequest::ConsumeLatest { export } => {
-            export.latest_per_key || export.decoding != ExportDecoding::default()
+            export.request.latest_per_key || export.request.decoding != ExportDecoding::default()
         }
         other => matches!(other, SocketRequest::Public(ControlRequest::Run { .. })),
     };

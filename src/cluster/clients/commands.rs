@@ -13,8 +13,8 @@ use klar_base::wall_clock::WallOffset;
 use klar_client::{AbortRequest, BrokerAddress, ClientMachine, GroupChange};
 use klar_files::RecordEncoders;
 use klar_model::{
-    AcknowledgeType, CommandId, ConsumerRequest, EndTransaction, LabelRequest, SearchSlot,
-    ShareBehaviour, ShareConsumerPlan, StartConsumersRequest,
+    AcknowledgeType, CommandId, ConsumerRequest, EndTransaction, LabelRequest, SearchAction,
+    SearchSlot, ShareBehaviour, ShareConsumerPlan, StartConsumersRequest,
 };
 use klar_runtime::administration_client_ids as client_ids;
 
@@ -69,9 +69,7 @@ pub enum ConsumerCommand {
 
 pub enum BrowseCommand {
     Start(SearchPlan),
-    More,
-    Pause,
-    Stop,
+    Control(SearchAction),
 }
 
 impl ClientCommand {
@@ -84,7 +82,10 @@ impl ClientCommand {
                 Pause(_) | Resume(_) | Crash(_) | Stop(_) | SetBehaviour(..) | Request(_)
             ) | ClientCommand::Label(_)
                 | ClientCommand::Producer(ProducerCommand::Cancel(_))
-                | ClientCommand::Browse(_, BrowseCommand::Pause | BrowseCommand::Stop)
+                | ClientCommand::Browse(
+                    _,
+                    BrowseCommand::Control(SearchAction::Pause | SearchAction::Stop)
+                )
                 | ClientCommand::Producer(ProducerCommand::EndTransaction(
                     _,
                     EndTransaction::Crash

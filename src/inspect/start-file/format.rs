@@ -10,8 +10,8 @@ use std::path::Path;
 use klar_base::MAX_BROKERS;
 use klar_files::{FileEncoder, FileRecord, parse_subject};
 use klar_model::{
-    Compression, ConsumerPlan, FileReadSettings, InjectionRule, Isolation, MAX_INJECTIONS,
-    MAX_RUNNING_CONSUMERS, RecordSubjects, StartConsumersRequest,
+    Compression, FileReadSettings, InjectionRule, MAX_INJECTIONS, MAX_RUNNING_CONSUMERS,
+    RecordSubjects, StartConsumersRequest,
 };
 use klar_state::metadata::decide::check_topic_name;
 use serde::de::{Deserializer, SeqAccess, Visitor};

@@ -100,7 +100,7 @@ impl<'a> AnyConsumer<'a> {
     /// The command that starts another consumer like it, as the same user.
     pub fn restart_command(self) -> Command {
         match self {
-            AnyConsumer::Regular(own) => StartConsumersRequest::like(own, 1)
+            AnyConsumer::Regular(own) => StartConsumersRequest::from_consumer(own, 1)
                 .into_command()
                 .with_user(own.user.as_deref()),
             AnyConsumer::Share(own) => Command::share(ShareCommand::StartConsumers {

@@ -28,7 +28,9 @@ pub struct SearchPlan {
 }
 
 impl SearchPlan {
-    fn in_raw_bytes(request: Box<SearchRequest>) -> SearchPlan {
+    fn in_raw_bytes(mut request: Box<SearchRequest>) -> SearchPlan {
+        // Only searches that decode are resumed, and their filter has another meaning.
+        request.resume = false;
         SearchPlan {
             request,
             mode: SearchMode::RawBytes,

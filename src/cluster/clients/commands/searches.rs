@@ -1,6 +1,7 @@
 //! Starts, controls and replaces the search of each slot.
 
 use klar_base::ids::Time;
+use klar_model::SearchAction::{Continue, Pause, Stop};
 use klar_model::{CommandId, Failure, SearchSlot};
 use klar_runtime::administration_client_ids as client_ids;
 
@@ -32,20 +33,20 @@ impl CommandRunner {
                 let sentence = plan.sentence();
                 self.browse(now, slot, plan).map(|()| sentence)
             }
-            (BrowseCommand::More, Some(search)) => {
+            (BrowseCommand::Control(Continue), Some(search)) => {
                 search.browser.resume(now);
                 Ok("Resumed reading.".to_owned())
             }
-            (BrowseCommand::Pause, Some(search)) => {
+            (BrowseCommand::Control(Pause), Some(search)) => {
                 search.browser.pause();
                 Ok("Paused.".to_owned())
             }
-            (BrowseCommand::More | BrowseCommand::Pause, None) => Err(Failure {
+            (BrowseCommand::Control(Continue | Pause), None) => Err(Failure {
                 name: "NOT_READING".into(),
                 what: "no topic is being read".into(),
                 what_to_do: "Open a topic's records first.".into(),
             }),
-            (BrowseCommand::Stop, _) => {
+            (BrowseCommand::Control(Stop), _) => {
                 self.close_search(slot);
                 Ok("Stopped reading.".to_owned())
             }

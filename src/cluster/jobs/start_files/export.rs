@@ -398,11 +398,11 @@ fn consumers(snapshot: &ClusterSnapshot) -> Vec<StartConsumersRequest> {
     let mut all: Vec<StartConsumersRequest> = Vec::new();
     for consumer in snapshot.consumers.iter().filter(|c| c.state.is_alive()) {
         let is_alike = |other: &&mut StartConsumersRequest| {
-            **other == StartConsumersRequest::like(consumer, other.members)
+            **other == StartConsumersRequest::from_consumer(consumer, other.members)
         };
         match all.iter_mut().find(is_alike) {
             Some(alike) => alike.members += 1,
-            None => all.push(StartConsumersRequest::like(consumer, 1)),
+            None => all.push(StartConsumersRequest::from_consumer(consumer, 1)),
         }
     }
     all

@@ -13,7 +13,6 @@ use klar_model::{
     RecordPart, SchemaQuery,
 };
 use klar_os::AtomicFile;
-use tokio::sync::mpsc;
 
 use super::follow::FollowedTopic;
 use super::selected_records::SelectedRecords;
@@ -23,7 +22,7 @@ use crate::clients::decoding::{
 };
 use crate::clients::key_sampling::sample_keys;
 use crate::jobs::JobContext;
-use crate::link::{ExportOutput, TransferProgress, TransferResult};
+use crate::link::{ExportClient, ExportOutput, TransferProgress, TransferResult};
 
 const CLIENT_ID: &str = "klar-export";
 /// Bytes written at a time.
@@ -33,7 +32,7 @@ const WRITE_BYTES: usize = 512 * 1024;
 pub enum ExportSink {
     File,
     /// A client of the control socket. The plan's file is ignored.
-    ControlClient(mpsc::Sender<ExportOutput>),
+    ControlClient(ExportClient),
 }
 
 pub async fn export(
@@ -101,7 +100,7 @@ async fn write_file(
 async fn stream_to_client(
     context: &JobContext,
     request: &ExportRequest,
-    client: mpsc::Sender<ExportOutput>,
+    client: ExportClient,
     reporter: &mut ProgressReporter<'_>,
 ) -> Result<CommandSuccess, Failure> {
     let streamed = async {
@@ -116,18 +115,19 @@ async fn stream_to_client(
             // A disconnect in the meantime is detected below.
             if !text.is_empty() {
                 let _ = client
+                    .output
                     .send(ExportOutput::Text(std::mem::take(&mut text)))
                     .await;
             }
-            for omission in export.take_new_omissions(request) {
-                let _ = client.send(ExportOutput::LeftOut(omission)).await;
+            for omission in export.take_new_omissions(&client) {
+                let _ = client.output.send(ExportOutput::LeftOut(omission)).await;
             }
         }
         Ok(export.success_result(&request.plan, "read"))
     };
     tokio::select! {
         biased;
-        () = client.closed() => Ok(CommandSuccess {
+        () = client.output.closed() => Ok(CommandSuccess {
             sentence: format!("The export of {} was cancelled by the client.", request.plan.topic),
             ..CommandSuccess::default()
         }),
@@ -250,9 +250,9 @@ impl RunningExport {
     }
 
     /// What a client that follows the topic has not been sent yet. Such an export may never have a result.
-    fn take_new_omissions(&mut self, request: &ExportRequest) -> Vec<ReadOmission> {
+    fn take_new_omissions(&mut self, client: &ExportClient) -> Vec<ReadOmission> {
         match &mut self.followed {
-            Some(followed) if request.streams_omissions => {
+            Some(followed) if client.streams_omissions => {
                 followed.take_new_omissions(self.selected.omissions())
             }
             _ => Vec::new(),

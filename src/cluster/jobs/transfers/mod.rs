@@ -30,7 +30,7 @@ pub use self::import::ImportTransactionConfig;
 use self::partitioning::KeptSamples;
 use super::{JobContext, spawn_job};
 use crate::command_result::CommandResult;
-use crate::link::{ClusterRequest, ExportOutput, TransferProgress, TransferResult, TransferUpdate};
+use crate::link::{ClusterRequest, ExportClient, TransferProgress, TransferResult, TransferUpdate};
 
 const MAX_RUNNING: usize = 8;
 /// An export that follows its topic never ends, so such exports must leave transfers and control connections to others.
@@ -184,13 +184,9 @@ impl RunningTransfers {
         now: Time,
         id: CommandId,
         export: Box<ExportRequest>,
-        client: mpsc::Sender<ExportOutput>,
+        client: Option<ExportClient>,
     ) -> Option<CommandResult> {
-        let sink = if export.writes_file {
-            ExportSink::File
-        } else {
-            ExportSink::ControlClient(client)
-        };
+        let sink = client.map_or(ExportSink::File, ExportSink::ControlClient);
         self.spawn(now, id, TransferRequest::Export(export, sink))
     }
 

@@ -96,7 +96,7 @@ pub enum Command {
     #[doc(hidden)]
     Search(Box<SearchRequest>),
     #[doc(hidden)]
-    ControlSearch(SearchControlRequest),
+    ControlSearch(ControlSearchRequest),
     /// Kills a broker like `kill -9`: its thread ends, its connections are reset and nothing is flushed.
     KillBroker {
         broker: BrokerId,

@@ -36,7 +36,7 @@ impl StartConsumersRequest {
     }
 
     /// Consumers with the plan and the settings of an existing one.
-    pub fn like(consumer: &ConsumerSnapshot, members: u32) -> StartConsumersRequest {
+    pub fn from_consumer(consumer: &ConsumerSnapshot, members: u32) -> StartConsumersRequest {
         StartConsumersRequest {
             plan: consumer.plan.clone(),
             members,
@@ -63,7 +63,7 @@ pub struct ExportRequest {
     pub decoding: ExportDecoding,
     /// The export ends after this many records.
     pub limit: Option<u64>,
-    /// At the end of the topic, the export waits for more records. A file would never be complete, so it cannot.
+    /// At the end of the topic, the export waits for more records. An export to a file cannot follow.
     #[serde(default)]
     pub follow: bool,
     /// The export begins this many matching records before the range's end.
@@ -71,12 +71,6 @@ pub struct ExportRequest {
     /// Only each key's latest record reaches the filters, unless it is a tombstone.
     #[serde(default)]
     pub latest_per_key: bool,
-    /// A control client wants the plan's file instead of the text.
-    #[serde(default)]
-    pub writes_file: bool,
-    /// The control client understands reports of omissions between the records.
-    #[serde(default)]
-    pub streams_omissions: bool,
 }
 
 impl ExportRequest {
@@ -89,8 +83,6 @@ impl ExportRequest {
             follow: false,
             last: None,
             latest_per_key: false,
-            writes_file: false,
-            streams_omissions: false,
         }
     }
 
@@ -112,7 +104,7 @@ pub struct SearchRequest {
     /// An equal search continues instead, if it is the current one, or was kept when a search of another topic replaced it.
     #[serde(default)]
     pub resume: bool,
-    /// The records are not decoded, the filter is plain text, and only the query's topic is searched.
+    /// The records are not decoded, the filter is plain text, only the query's topic is searched, and nothing is resumed.
     #[serde(default)]
     pub in_raw_bytes: bool,
 }
@@ -156,7 +148,7 @@ impl SearchRequest {
 /// Pauses, continues or stops the search of a slot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
-pub struct SearchControlRequest {
+pub struct ControlSearchRequest {
     #[serde(default)]
     pub slot: SearchSlot,
     pub action: SearchAction,
@@ -175,6 +167,6 @@ pub enum SearchAction {
 
 impl SearchAction {
     pub fn command(self, slot: SearchSlot) -> Command {
-        Command::ControlSearch(SearchControlRequest { slot, action: self })
+        Command::ControlSearch(ControlSearchRequest { slot, action: self })
     }
 }

@@ -311,7 +311,7 @@ pub enum BrowseState {
     #[default]
     Running,
     Paused,
-    /// Stopped at the row limit; `BrowseMore` continues.
+    /// The search has stopped at the row limit, and can be continued.
     LimitReached,
     /// Everything there was has been read.
     Complete,

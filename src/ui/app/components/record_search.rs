@@ -10,8 +10,8 @@ use std::time::Duration;
 use egui::{Align, Label, Layout, RichText, Ui};
 use klar_base::wall_clock::WallTime;
 use klar_model::{
-    BrowseFrom, BrowseQuery, BrowseRow, BrowseSnapshot, BrowseState, Command, FieldPath,
-    RecordSelection, SearchAction, SearchRequest, SearchSlot, TopicFormats, TopicSnapshot,
+    BrowseFrom, BrowseQuery, BrowseRow, BrowseSnapshot, BrowseState, FieldPath, RecordSelection,
+    SearchAction, SearchRequest, SearchSlot, TopicFormats, TopicSnapshot,
 };
 use klar_query::format;
 use klar_query::record_fields::short_text;

@@ -1,4 +1,4 @@
-//! The command that starts one of klar's own consumers, and the state of a running one.
+//! The state of one of klar's own consumers.
 
 use klar_base::ids::Time;
 use klar_diagnosis::deliveries::LagSum;

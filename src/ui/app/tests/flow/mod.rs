@@ -13,7 +13,7 @@ use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::context::state::{DialogKind, SelectedItem, UiState, ViewKey};
 use klar_app::features::flow::diagram::MAX_NODES;
 use klar_app::features::flow::state::FlowViewState;
-use klar_model::{BrowseQuery, Command, CreatedResources};
+use klar_model::CreatedResources;
 use klar_query::scenes::SCENES;
 
 use self::fake::{KEY, MISSPELT};

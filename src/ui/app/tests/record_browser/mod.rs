@@ -18,7 +18,7 @@ mod writer;
 use egui::{Key, Role, Vec2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::context::state::{SelectedItem, TopicTab, UiState};
-use klar_model::{BrowseQuery, Command};
+use klar_model::Command;
 
 use crate::fixture::Fixture;
 use crate::harness::{
