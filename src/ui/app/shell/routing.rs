@@ -65,7 +65,7 @@ fn open(state: &mut UiState, snapshot: &ClusterSnapshot, target: NavigationTarge
             state.open_log(&topic);
             LogRequests::of(state).topic_to_zoom_in = Some(topic);
         }
-        NavigationTarget::Deliveries(topic, group) => {
+        NavigationTarget::Deliveries { topic, group } => {
             state.open_log(&topic);
             LogRequests::of(state).group = Some(group);
         }

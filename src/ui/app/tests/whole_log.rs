@@ -377,10 +377,10 @@ fn a_groups_page_leads_to_its_deliveries_and_an_event_to_its_records() {
     window
         .state_mut()
         .state_mut()
-        .navigate(NavigationTarget::Deliveries(
-            "orders".into(),
-            "billing".into(),
-        ));
+        .navigate(NavigationTarget::Deliveries {
+            topic: "orders".into(),
+            group: "billing".into(),
+        });
     a_second_later(&mut window);
     window.get_all_by_label("Show them").last().unwrap().click();
     a_second_later(&mut window);

@@ -43,7 +43,10 @@ pub enum NavigationTarget {
     /// This topic's Log tab, zoomed in on single records.
     LogLanes(String),
     /// A topic's whole log, with a group's deliveries.
-    Deliveries(String, String),
+    Deliveries {
+        topic: String,
+        group: String,
+    },
     /// This topic's Records tab, without a filter.
     FreshRecords(String),
     /// A new search for the followed key, when Flow is next shown.

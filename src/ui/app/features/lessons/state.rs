@@ -398,7 +398,11 @@ impl UiState {
         self.preferences.inspector_open = true;
         (self.location.open_broker, self.location.open_group) = (None, None);
         match stage.layout {
-            StageLayout::Log => self.navigate(NavigationTarget::LogLanes(stage.topic.clone())),
+            StageLayout::Log => {
+                // The location changes in this frame, as with the other layouts. The zoom follows.
+                self.open_log(&stage.topic);
+                self.navigate(NavigationTarget::LogLanes(stage.topic.clone()));
+            }
             StageLayout::Views => self.go_to(ViewKey::Flow),
             StageLayout::Acls => self.go_to(ViewKey::Security),
             StageLayout::Schemas => self.go_to(ViewKey::Schemas),

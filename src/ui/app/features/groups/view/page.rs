@@ -132,7 +132,10 @@ fn draw_deliveries(ui: &mut Ui, view: &mut ViewContext<'_>, group: &str) {
         });
     });
     if let Some(topic) = clicked {
-        let target = NavigationTarget::Deliveries(topic[0].topic.clone(), group.to_owned());
+        let target = NavigationTarget::Deliveries {
+            topic: topic[0].topic.clone(),
+            group: group.to_owned(),
+        };
         view.state.navigate(target);
     }
 }
