@@ -29,7 +29,7 @@ const FIRST_CONNECTION: u64 = 1 << 40;
 
 #[derive(Default)]
 pub(crate) struct LateCommitChecker {
-    /// Each with whether it must be refused.
+    /// The flag says whether the commit must be refused.
     late_commits: BTreeMap<ConnectionId, bool>,
 }
 

@@ -34,7 +34,7 @@ impl ProgressChecker<'_> {
     /// Whether all requests, rebalances, elections and transactions are complete.
     pub fn is_settled(&mut self) -> bool {
         let idle = |client: &SimClient| match &client.role {
-            SimWorkload::Producer(writer) => writer.is_idle(),
+            SimWorkload::Producer(producer) => producer.is_idle(),
             SimWorkload::Admin(admin) => admin.is_idle(),
             SimWorkload::Consumer(_) | SimWorkload::ShareConsumer(_) => true,
             SimWorkload::Member(member) => {
@@ -51,7 +51,7 @@ impl ProgressChecker<'_> {
 
     pub fn is_everything_read(&self) -> bool {
         let unread = |client: &SimClient| match &client.role {
-            SimWorkload::Consumer(reader) => reader.is_final() && !reader.unread().is_empty(),
+            SimWorkload::Consumer(consumer) => consumer.is_final() && !consumer.unread().is_empty(),
             _ => false,
         };
         !self.clients.iter().any(unread)
@@ -103,8 +103,8 @@ impl ProgressChecker<'_> {
         let mut what = Vec::new();
         for (number, client) in self.clients.iter().enumerate() {
             match &client.role {
-                SimWorkload::Producer(writer) if !writer.is_idle() => {
-                    what.push(format!("writer {number} waits for answers"));
+                SimWorkload::Producer(producer) if !producer.is_idle() => {
+                    what.push(format!("producer {number} waits for responses"));
                 }
                 SimWorkload::Member(member) if self.phase == SimPhase::Settling => {
                     what.push(member.describe());
@@ -115,9 +115,9 @@ impl ProgressChecker<'_> {
                 SimWorkload::Admin(admin) if !admin.is_idle() => {
                     what.push(format!("the administrator waits: {:?}", admin.pending()));
                 }
-                SimWorkload::Consumer(reader) if self.phase == SimPhase::Reading => {
-                    let unread = reader.unread();
-                    if reader.is_final() {
+                SimWorkload::Consumer(consumer) if self.phase == SimPhase::Reading => {
+                    let unread = consumer.unread();
+                    if consumer.is_final() {
                         what.push(format!("not read to the end: {}", unread.join(", ")));
                     }
                 }
@@ -201,8 +201,8 @@ impl ProgressChecker<'_> {
                 };
                 let group = share_group_id(*group);
                 let mut shares = snapshot.share_partitions.iter();
-                let share = shares.find(|one| {
-                    one.group == group && one.topic == *name && one.partition == *index
+                let share = shares.find(|share| {
+                    share.group == group && share.topic == *name && share.partition == *index
                 });
                 *known = (
                     share.and_then(|share| share.start_offset),

@@ -61,12 +61,20 @@ impl EventQueue {
     }
 
     pub fn add_faults(&mut self, schedule: &SimSchedule) {
+        let mut displaced = Vec::new();
         for (number, planned) in schedule.faults.iter().enumerate() {
             let at = START.plus_ms(planned.at_ms);
-            self.events
+            let earlier = self
+                .events
                 .insert((at, number as u64), SimEvent::Fault(number));
+            displaced.extend(earlier.map(|event| (at, event)));
         }
         self.next_number = self.events.len() as u64;
+
+        // The faults keep their own numbers, because the kept schedules depend on that order.
+        for (at, event) in displaced {
+            self.push_at(at, event);
+        }
     }
 
     /// Queues an event for this time.
