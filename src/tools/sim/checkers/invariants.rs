@@ -277,7 +277,7 @@ impl ClusterInvariants {
     /// Notes the guarantees that an event ends or restores, here and in the history.
     pub fn on_broker_event(
         &mut self,
-        now: Time,
+
         from: BrokerId,
         kind: &EventKind,
         schedule: &SimSchedule,
@@ -295,9 +295,10 @@ impl ClusterInvariants {
             EventKind::LeaderElected {
                 topic,
                 partition,
+                epoch,
                 unclean: true,
                 ..
-            } => self.on_unclean_election(now, schedule, history, (topic.clone(), *partition)),
+            } => self.on_unclean_election(*epoch, schedule, history, (topic.clone(), *partition)),
             EventKind::LogTruncated {
                 topic, partition, ..
             } => history.on_truncated(schedule.durability, &(topic.clone(), *partition)),
@@ -309,7 +310,7 @@ impl ClusterInvariants {
     /// guarantee holds.
     fn on_unclean_election(
         &mut self,
-        now: Time,
+        epoch: LeaderEpoch,
         schedule: &SimSchedule,
         history: &mut ClientHistory,
         partition: SimPartitionName,
@@ -321,7 +322,7 @@ impl ClusterInvariants {
         if topics.any(|(at, plan)| plan.name == topic && schedule.may_lose_by_election(at)) {
             transactions
                 .last_unclean_election
-                .insert(partition.clone(), now);
+                .insert(partition.clone(), epoch);
         }
         let mut corrupted = self.corrupted.iter();
         if !corrupted.any(|(_, (name, _))| name == topic) {

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
 use klar_model::{Durability, OpenTransaction, PartitionSnapshot};
 use klar_protocol::records::{BatchView, ControlType, batches};
+use klar_storage::MemoryDisk;
 
 use crate::checkers::invariants::{InvariantFailure, SimPartitionName, read_file};
 use crate::clients::{SimClient, SimWorkload};
@@ -62,7 +63,7 @@ impl<'a> TxnInvariants<'a> {
             .filter_map(|(place, name)| Some((name.clone(), *first_open.get(&place)?)))
             .collect();
         let late = self.overdue_since(phase);
-        self.find_in_led_partitions(nodes, |broker, topic, shown| {
+        self.find_in_led_partitions(nodes, |broker, disk, topic, shown| {
             let name = (topic.to_owned(), shown.index);
             let stable = shown.last_stable;
             let own = shown.open_transactions.iter().map(|open| open.first);
@@ -75,11 +76,9 @@ impl<'a> TxnInvariants<'a> {
                 );
                 return Some(("T2", what));
             }
-            let open = shown.open_transactions.iter();
-            let mut open = open.filter(|open| !self.may_hang(&name, open));
-            let open = open.find(|open| {
+            let open = shown.open_transactions.iter().find(|open| {
                 let mut written = self.wall_clock.times_showing(self.now, open.last_written_at());
-                late.is_some_and(|late| written.all(|at| at < late))
+                late.is_some_and(|late| written.all(|at| at < late)) && !self.may_hang(disk, &name, open)
             })?;
             let (producer, index) = (open.producer_id, shown.index);
             let what = format!("{topic}-{index}: the transaction of producer {producer} stays open");
@@ -115,10 +114,10 @@ impl<'a> TxnInvariants<'a> {
             return true;
         }
         let mut ends = BTreeMap::new();
-        let open = self.find_in_led_partitions(nodes, |_, topic, shown| {
+        let open = self.find_in_led_partitions(nodes, |_, disk, topic, shown| {
             let name = (topic.to_owned(), shown.index);
             let open = shown.open_transactions.iter();
-            let hanging = open.filter(|open| self.may_hang(&name, open));
+            let hanging = open.filter(|open| self.may_hang(disk, &name, open));
             // Records beyond the high watermark count, because the final consumers will get them.
             let end = hanging
                 .map(|open| open.first)
@@ -157,19 +156,35 @@ impl<'a> TxnInvariants<'a> {
     }
 
     /// Whether an unclean election may have lost a transaction's marker. It then stays open, as in Kafka.
-    fn may_hang(&self, name: &SimPartitionName, open: &OpenTransaction) -> bool {
-        let cut = self.history.transactions.last_unclean_election.get(name);
-        let mut written = self
-            .wall_clock
-            .times_showing(self.now, open.last_written_at());
-        cut.is_some_and(|cut| written.any(|at| at <= *cut))
+    fn may_hang(&self, disk: &MemoryDisk, name: &SimPartitionName, open: &OpenTransaction) -> bool {
+        let Some(elected) = self.history.transactions.last_unclean_election.get(name) else {
+            return false;
+        };
+
+        // A write since the election is owed a marker. The log's epochs decide, because a replica that truncates replays
+        // its batches, and then reports the time of the replay as their last write.
+        let is_later_write = |batch: BatchView<'_>| {
+            let header = batch.header();
+            header.producer_id == open.producer_id && header.leader_epoch >= *elected
+        };
+        let folder = format!("{}-{}", name.0, name.1);
+        let mut segments = disk.paths().into_iter().filter(|path| {
+            path.extension().is_some_and(|ending| ending == "log")
+                && path
+                    .parent()
+                    .is_some_and(|parent| parent.ends_with(&folder))
+        });
+        !segments.any(|path| {
+            read_file(disk, &path)
+                .is_ok_and(|file| batches(&file).map_while(Result::ok).any(is_later_write))
+        })
     }
 
     /// Calls `check` with every partition as its leader reports it, and returns the first result.
     fn find_in_led_partitions<T>(
         &self,
         nodes: &mut SimNodes,
-        mut check: impl FnMut(BrokerId, &str, &PartitionSnapshot) -> Option<T>,
+        mut check: impl FnMut(BrokerId, &MemoryDisk, &str, &PartitionSnapshot) -> Option<T>,
     ) -> Option<T> {
         for (id, node) in nodes {
             let Some(snapshot) = node.snapshot(self.now) else {
@@ -178,7 +193,8 @@ impl<'a> TxnInvariants<'a> {
             for topic in snapshot.topics.iter() {
                 let led = topic.partitions.iter();
                 let mut led = led.filter(|p| p.leader == Some(*id) && p.trouble.is_none());
-                let found = led.find_map(|partition| check(*id, &topic.name, partition));
+                let found =
+                    led.find_map(|partition| check(*id, &node.disk, &topic.name, partition));
                 if found.is_some() {
                     return found;
                 }

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, Time};
 
 use crate::history::SimPartitionId;
 
@@ -51,8 +51,8 @@ pub struct TransactionHistory {
     /// Topics that had an unclean election. If it lost an abort marker, the producer's next commit marker also commits
     /// the aborted records, and a consumer beyond the new log end starts again.
     pub elected_uncleanly: BTreeSet<String>,
-    /// The time of each partition's last permitted unclean election.
-    pub last_unclean_election: BTreeMap<(String, PartitionIndex), Time>,
+    /// The leader epoch of each partition's last permitted unclean election.
+    pub last_unclean_election: BTreeMap<(String, PartitionIndex), LeaderEpoch>,
 }
 
 impl TransactionHistory {

@@ -33,6 +33,18 @@ fn the_first_seeds_break_nothing() {
 }
 
 #[test]
+fn a_transaction_may_hang_on_a_replica_that_truncated_its_marker_after_an_unclean_election() {
+    let profile = PROFILES
+        .iter()
+        .find(|profile| profile.name == "transactions");
+    let seed = 1_798_800_660_014;
+    run(&[(
+        format!("seed {seed}"),
+        klar_sim::plan(seed, profile.unwrap()),
+    )]);
+}
+
+#[test]
 fn transactions_survive_failing_disks_and_power_losses() {
     let profile = PROFILES
         .iter()

@@ -147,7 +147,7 @@ impl SimWorld {
         }
         self.report_failure(self.rests.check_event(kind));
         self.invariants
-            .on_broker_event(now, from, kind, &self.schedule, &mut self.history);
+            .on_broker_event(from, kind, &self.schedule, &mut self.history);
         if let EventKind::LeaderElected { topic, unclean, .. } = kind
             && !unclean
             && topic == OFFSETS_TOPIC
