@@ -21,6 +21,9 @@ use klar_protocol::ApiKey;
 use klar_protocol::messages::fetch::FetchRequest;
 use klar_protocol::messages::find_coordinator::FindCoordinatorRequest;
 use klar_protocol::messages::heartbeat::HeartbeatRequest;
+use klar_protocol::messages::offset_commit::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 use klar_protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestTopic};
 use klar_protocol::records::RecordView;
 use klar_source::SnapshotSource as _;
@@ -115,6 +118,16 @@ fn three_brokers_of_c0413407_open_whole() {
     opens_whole("c0413407/three-brokers");
 }
 
+#[test]
+fn one_broker_of_f257af35_opens_whole() {
+    opens_whole("f257af35/one-broker");
+}
+
+#[test]
+fn three_brokers_of_f257af35_open_whole() {
+    opens_whole("f257af35/three-brokers");
+}
+
 /// The log has the registrations of four brokers and the removal of the last one, as records 0 and 1.
 #[test]
 fn brokers_under_kafkas_record_numbers_are_kept() {
@@ -163,6 +176,11 @@ fn schemas_security_and_share_groups_of_c0413407_are_kept() {
     expect_schemas_security_and_share_groups("c0413407");
 }
 
+#[test]
+fn schemas_security_and_share_groups_of_f257af35_are_kept() {
+    expect_schemas_security_and_share_groups("f257af35");
+}
+
 /// The directories hold what `later.toml` creates, and the share consumer has accepted all five jobs.
 fn expect_schemas_security_and_share_groups(release: &str) {
     for name in ["one-broker", "three-brokers"] {
@@ -199,7 +217,7 @@ fn expect_schemas(klar: &Klar, release: &str) {
         [("Oslo", 1), ("Lima", 2)].map(|(city, n)| json!({ "value": { "city": city, "n": n } }));
     expect_lines(klar, "consume typed --decode", &decoded);
     let url = klar.ready.registry.as_ref().unwrap();
-    let start_file = fs::read_to_string(released(release).join("later.toml")).unwrap();
+    let start_file = fs::read_to_string(input_file(release, "later.toml")).unwrap();
     let texts: Vec<&str> = start_file.split('\'').skip(1).step_by(2).collect();
     for (subject, version, id, guid) in [
         ("typed-value", 1, 1, "e040c347-0d54-9c49-508a-ea081bd62d73"),
@@ -276,6 +294,26 @@ fn the_recording_of_a_failover_by_c0413407_opens_whole() {
     let (_, page) = last.traffic.as_ref().unwrap().view.as_ref().unwrap();
     assert_eq!(page.requests.len(), 28);
     assert_eq!(last.groups[0].group, "billing");
+}
+
+/// The same steps as above. The deliveries are stored as differences, of which the last leaves partition 1 as it was.
+#[test]
+fn the_recording_of_a_failover_by_f257af35_opens_whole() {
+    let recording = SnapshotRecording::open(&released("f257af35/failover.klar")).unwrap();
+    assert_eq!((recording.len(), recording.damage()), (25, None));
+    assert!(recording.first_fault().is_some());
+    assert_eq!(recording.appendix().records.len(), 4);
+
+    let last = recording.snapshot(24).unwrap();
+    let (_, page) = last.traffic.as_ref().unwrap().view.as_ref().unwrap();
+    assert_eq!(page.requests.len(), 31);
+    let deliveries = json!(*last.deliveries);
+    let expected = json!({ "groups": [{ "group": "billing", "partitions": [
+        { "committed": 3, "consumer": { "process": { "program": "kcat" } } },
+        { "committed": null },
+        { "committed": 1 },
+    ] }] });
+    assert!(includes(&deliveries, &expected), "{deliveries}");
 }
 
 #[test]
@@ -534,6 +572,16 @@ fn released(name: &str) -> PathBuf {
     Path::new(&root).join("tests/released").join(name)
 }
 
+/// A file that a release's commands read. Later releases share those of c0413407, unless they have their own.
+fn input_file(release: &str, name: &str) -> PathBuf {
+    let own = released(release).join(name);
+    if own.exists() {
+        own
+    } else {
+        released("c0413407").join(name)
+    }
+}
+
 fn unpacked(name: &str) -> TempDir {
     let dir = fresh_dir();
     let archive = released(&format!("{name}.tar.gz"));
@@ -680,15 +728,21 @@ fn commands_of_c0413407_keep_their_output() {
     assert_output_is_compatible("c0413407", &["start.toml", "records.csv", "later.toml"]);
 }
 
+#[test]
+fn commands_of_f257af35_keep_their_output() {
+    assert_output_is_compatible("f257af35", &["start.toml", "records.csv", "later.toml"]);
+}
+
 /// Runs a release's commands in a data directory that has these of its files. `{other}` is another cluster's address.
 fn assert_output_is_compatible(release: &str, files: &[&str]) {
     let other = klar::Cluster::with_brokers(1).unwrap();
     let script = fs::read_to_string(released(release).join("ctl.json")).unwrap();
     let script = script.replace("{other}", other.bootstrap());
+    let has_deliveries = script.contains(".deliveries");
     let script: Vec<ReleasedCommand> = serde_json::from_str(&script).unwrap();
     let dir = fresh_dir();
     for file in files {
-        fs::copy(released(release).join(file), dir.path().join(file)).unwrap();
+        fs::copy(input_file(release, file), dir.path().join(file)).unwrap();
     }
     let path = dir.path().to_str().unwrap();
     let klar = Klar::with(&["--port", "0", "--brokers", "3", "--data-dir", path]);
@@ -707,6 +761,9 @@ fn assert_output_is_compatible(release: &str, files: &[&str]) {
             read_by_a_group(&klar);
             // Clients that have disconnected are shown as well as those that stay.
             run_short_lived_application(&klar);
+            if has_deliveries {
+                read_visits_again(&klar);
+            }
             drop(metadata_client(&klar));
             visitors.push(metadata_client(&klar));
             visitors.push(waiting_consumer(&klar));
@@ -815,10 +872,7 @@ fn run_short_lived_application(klar: &Klar) {
         "/process/id",
     ];
 
-    let addresses = klar.ready.bootstrap.split(',');
-    let mut clients: Vec<_> = addresses
-        .map(|address| Client::connect(address).unwrap())
-        .collect();
+    let mut clients = client_of_each_broker(klar);
     wait_until("the application is in the snapshot", || {
         for client in &mut clients {
             client
@@ -847,6 +901,46 @@ fn run_short_lived_application(klar: &Klar) {
             .iter()
             .all(|path| ours().any(|connection| connection["contact"].pointer(path).is_some()))
     });
+}
+
+/// Commits for the group `audit` and reads `visits` again, until the deliveries show that event and the reader's process.
+fn read_visits_again(klar: &Klar) {
+    let commit = OffsetCommitRequest {
+        group_id: "audit".into(),
+        generation_id_or_member_epoch: -1,
+        topics: vec![OffsetCommitRequestTopic {
+            name: "visits".into(),
+            partitions: vec![OffsetCommitRequestPartition {
+                committed_offset: 1,
+                ..OffsetCommitRequestPartition::default()
+            }],
+            ..OffsetCommitRequestTopic::default()
+        }],
+        ..OffsetCommitRequest::default()
+    };
+
+    let mut clients = client_of_each_broker(klar);
+    wait_until("the repeated read is in the snapshot", || {
+        for client in &mut clients {
+            client.try_read_all("visits");
+            client
+                .call(ApiKey::OffsetCommit, 8, |writer| {
+                    commit.encode(writer, 8).unwrap()
+                })
+                .unwrap();
+        }
+
+        let snapshot = klar.snapshot();
+        let visits = &snapshot["deliveries"]["groups"][0]["partitions"][0];
+        !visits["events"][0].is_null() && !visits["consumer"]["process"].is_null()
+    });
+}
+
+fn client_of_each_broker(klar: &Klar) -> Vec<Client> {
+    let addresses = klar.ready.bootstrap.split(',');
+    addresses
+        .map(|address| Client::connect(address).unwrap())
+        .collect()
 }
 
 /// A client that has read records and looked up a group, and whose next fetch stays in flight.
