@@ -517,10 +517,16 @@ fn a_feature_does_not_call_the_methods_of_another_feature() {
             owners.insert(found[1].to_owned(), module_path(&source.path));
         }
     }
-    assert_eq!(owners["produce_into"][..2], ["features", "produce"]);
+    assert_eq!(owners["save_answer"][..2], ["features", "lessons"]);
 
     let mut broken = Vec::new();
     for source in &sources {
+        if source.code.contains("impl UiState")
+            && module_path(&source.path).first() != Some(&"context")
+        {
+            broken.push(format!("{}: impl UiState", source.path));
+        }
+
         let extends_shared_type = block.is_match(&source.code);
         for found in call.captures_iter(&source.code) {
             if (extends_shared_type || &found[1] != "self")
@@ -531,7 +537,10 @@ fn a_feature_does_not_call_the_methods_of_another_feature() {
             }
         }
     }
-    fail_on(broken, "use `UiState::navigate` instead of:");
+    fail_on(
+        broken,
+        "use `UiState::navigate` or a function of the feature instead of:",
+    );
 }
 
 #[test]

@@ -59,10 +59,11 @@ use self::desktop::settings::SettingsFile;
 use self::features::cluster::what_if::state::{self as what_if, WhatIfState};
 use self::features::copying::state::CopyList;
 use self::features::lessons::client_filter::LessonClientFilter;
-use self::features::lessons::state::{LessonController, LessonInput};
+use self::features::lessons::state::{LessonController, LessonInput, advance_lesson};
 use self::features::produce::edit_file::UnsentEditFile;
+use self::features::records::state::send_topic_formats;
 use self::features::saved::state::SavedList;
-use self::features::traffic::state::TrafficViewState;
+use self::features::traffic::state::{TrafficViewState, send_traffic_query};
 use self::features::transfers;
 pub use self::shell::clusters::MainWindow;
 pub use self::shell::clusters::saved::{ClusterConnectionConfig, SavedClusters};
@@ -389,8 +390,8 @@ impl App {
             .features
             .get_mut::<TrafficViewState>()
             .is_drawn_this_frame &= self.is_live && self.state.playback.is_none();
-        self.state
-            .send_traffic_query(outside_view, |command| self.source.send(command));
+        let send = |command| self.source.send(command);
+        send_traffic_query(&mut self.state, outside_view, send);
     }
 
     /// Feeds the newest snapshot to the history, the notices, the UI state and the recorder.
@@ -419,8 +420,8 @@ impl App {
         self.notices.observe(wall, snapshot);
         shell::routing::observe(&mut self.state, wall, snapshot);
         features::produce::pending::observe(&mut self.state, &mut self.notices, wall, snapshot);
-        self.state
-            .send_topic_formats(snapshot, |command| self.source.send(command));
+        let send = |command| self.source.send(command);
+        send_topic_formats(&mut self.state, snapshot, send);
         self.state.fault_cards.observe(snapshot);
         self.advance_question(wall, snapshot);
         // With a frozen clock, a snapshot counts as drawn without delay.
@@ -495,7 +496,7 @@ impl App {
             let wall = self.wall_time(snapshot.time);
             let source = &self.source;
             let mut send = |command| source.send(command);
-            self.state.advance_lesson(wall, &snapshot, false, &mut send);
+            advance_lesson(&mut self.state, wall, &snapshot, false, &mut send);
             std::thread::sleep(CLOSE_POLL_INTERVAL);
         }
     }
@@ -520,8 +521,7 @@ impl App {
             && click_guard::is_guarding(ctx);
         let source = &self.source;
         let mut send = |command| source.send(command);
-        self.state
-            .advance_lesson(wall, snapshot, is_guarded, &mut send);
+        advance_lesson(&mut self.state, wall, snapshot, is_guarded, &mut send);
         shell::lesson_return::observe(&mut self.state, wall, snapshot, &mut send);
         let active = self.state.features.get::<LessonController>().active();
         let names = active.map(|active| &active.run.lesson().names);

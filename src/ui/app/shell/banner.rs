@@ -15,7 +15,7 @@ use klar_widgets::theme::{ColorTheme, space};
 use crate::components::banner::{MAX_UNDO_BUTTONS, draw_banner};
 use crate::context::ViewContext;
 use crate::context::state::{ClusterTab, SelectedItem, ViewKey};
-use crate::features::lessons::state::LessonController;
+use crate::features::lessons::state::{LessonController, show_lesson};
 use crate::features::remote;
 
 const MAX_NAMED_REASSIGNMENTS: usize = 8;
@@ -108,7 +108,7 @@ fn hidden_lesson_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
         &[],
         true,
     ) {
-        view.state.show_lesson();
+        show_lesson(view.state);
     }
     ui.add_space(space::S);
 }

@@ -37,13 +37,14 @@ use klar_widgets::theme::{ColorTheme, size, space};
 
 pub use self::glossary_popup::draw_glossary_popup;
 pub use self::notices::draw_notices;
-pub use self::presenter::draw_keys_and_clicks;
+pub use self::presenter::{draw_keys_and_clicks, toggle_presenter_mode};
 use crate::components::results_below::draw_below;
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
 use crate::context::shortcut::{KeyEffect, has_cluster_keys};
 use crate::context::shortcut_scope::ScopeRegions;
 use crate::context::state::FormPanel;
+use crate::features::lessons::state::close_record;
 use crate::features::{
     cluster, consume, copying, groups, lessons, produce, records, remote, timeline, transfers,
 };
@@ -202,7 +203,7 @@ pub fn draw_side_panel(ui: &mut Ui, view: &mut ViewContext<'_>) {
         None if view.state.shows_lesson() => lessons::panel::draw(ui, view),
         None if view.state.has_lesson_panel() => {
             if widgets::link(ui, "← Back to the experiment").clicked() {
-                view.state.close_record();
+                close_record(view.state);
             }
             inspector::draw(ui, view);
         }

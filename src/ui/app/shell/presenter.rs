@@ -26,7 +26,7 @@ use crate::context::main_view::MainView;
 use crate::context::replay::replay_from;
 use crate::context::state::{PLAYBACK_SLOWDOWNS, UiState, ViewKey};
 use crate::features::cluster::what_if;
-use crate::features::lessons::state::LessonController;
+use crate::features::lessons::state::{LessonController, show_lesson};
 use crate::features::problems;
 use crate::features::produce::key_page;
 use crate::features::timeline::replay_actions::last_failover;
@@ -166,7 +166,7 @@ fn draw_status_line(ui: &mut Ui, view: &mut ViewContext<'_>) {
         ui.spacing_mut().interact_size.y = 0.0;
         let has_controls = !view.state.presenter.is_exporting;
         if has_controls && widgets::button(ui, "Exit").on_hover_text("F5").clicked() {
-            view.state.toggle_presenter_mode();
+            toggle_presenter_mode(view.state);
         }
         if has_controls {
             what_if::menu::draw(ui, view);
@@ -303,22 +303,20 @@ fn draw_key_cap(ui: &mut Ui, key: &str) {
     ui.add(cap.sense(Sense::hover()));
 }
 
-impl UiState {
-    /// Turns presenter mode on or off. Turning it on shows the lesson, or leaves the Start view for the cluster
-    /// diagram.
-    pub fn toggle_presenter_mode(&mut self) {
-        self.presenter.is_on ^= true;
-        if self.presenter.is_on {
-            self.close_panels();
-            self.presenter.marked_answer = 0;
-            if self.features.get::<LessonController>().visible().is_some() {
-                // An incident, or a task in the views, is visible in whichever view is open.
-                if !self.lesson.is_in_views {
-                    self.show_lesson();
-                }
-            } else if self.location.view == ViewKey::Start {
-                self.go_to(ViewKey::Cluster);
+/// Turns presenter mode on or off. Turning it on shows the lesson, or leaves the Start view for the cluster
+/// diagram.
+pub fn toggle_presenter_mode(state: &mut UiState) {
+    state.presenter.is_on ^= true;
+    if state.presenter.is_on {
+        state.close_panels();
+        state.presenter.marked_answer = 0;
+        if state.features.get::<LessonController>().visible().is_some() {
+            // An incident, or a task in the views, is visible in whichever view is open.
+            if !state.lesson.is_in_views {
+                show_lesson(state);
             }
+        } else if state.location.view == ViewKey::Start {
+            state.go_to(ViewKey::Cluster);
         }
     }
 }

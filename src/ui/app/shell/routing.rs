@@ -3,16 +3,21 @@
 use klar_base::wall_clock::WallTime;
 use klar_model::ClusterSnapshot;
 
+use super::presenter::toggle_presenter_mode;
 use crate::context::ViewContext;
 use crate::context::sent_command::SentCommand;
 use crate::context::state::{NavigationTarget, TrafficTab, UiState};
+use crate::features::consume::state::{add_member, consume_from, open_consume_panel};
 use crate::features::copying::state::CopyList;
 use crate::features::flow::state::FlowViewState;
 use crate::features::groups::reset_form::OffsetResetForm;
+use crate::features::groups::state::{open_reset, open_reset_to_start};
 use crate::features::produce::actions::edit_copy_at;
 use crate::features::produce::key_page::state::KeyPageState;
-use crate::features::records::state::RecordsRequest;
+use crate::features::produce::state::{open_produce_panel, produce_into, write_in_transactions};
+use crate::features::records::state::{RecordsRequest, request_from_records};
 use crate::features::topics::state::LogRequests;
+use crate::features::traffic::state::{open_request, open_traffic};
 use crate::features::{cluster, groups, saved, schemas, start, transfers};
 
 /// Lets each feature pick up the results that it waits for. Call once per frame, before drawing.
@@ -41,19 +46,19 @@ pub fn open_requested(view: &mut ViewContext<'_>) {
 
 fn open(state: &mut UiState, snapshot: &ClusterSnapshot, target: NavigationTarget) {
     match target {
-        NavigationTarget::Produce => state.open_produce_panel(),
-        NavigationTarget::ProduceInto(topic) => state.produce_into(&topic),
+        NavigationTarget::Produce => open_produce_panel(state),
+        NavigationTarget::ProduceInto(topic) => produce_into(state, &topic),
         NavigationTarget::ProduceInTransactions(topic) => {
-            state.write_in_transactions(topic.as_deref())
+            write_in_transactions(state, topic.as_deref())
         }
         NavigationTarget::EditRecord(copy, field) => edit_copy_at(state, *copy, &field),
         NavigationTarget::SaveFilter => saved::state::ask_for_name(state, None),
         NavigationTarget::SaveRecord(record) => saved::state::ask_for_name(state, Some(*record)),
-        NavigationTarget::Consume => state.open_consume_panel(snapshot),
-        NavigationTarget::ConsumeFrom(topic) => state.consume_from(&topic),
-        NavigationTarget::AddMember(group) => state.add_member(snapshot, &group),
-        NavigationTarget::ResetOffsets(group) => state.open_reset(&group),
-        NavigationTarget::ResetOffsetsToStart(group) => state.open_reset_to_start(&group),
+        NavigationTarget::Consume => open_consume_panel(state, snapshot),
+        NavigationTarget::ConsumeFrom(topic) => consume_from(state, &topic),
+        NavigationTarget::AddMember(group) => add_member(state, snapshot, &group),
+        NavigationTarget::ResetOffsets(group) => open_reset(state, &group),
+        NavigationTarget::ResetOffsetsToStart(group) => open_reset_to_start(state, &group),
         NavigationTarget::MoveGroup(group, target) => {
             groups::state::open_move(state, snapshot, &group, target)
         }
@@ -70,13 +75,13 @@ fn open(state: &mut UiState, snapshot: &ClusterSnapshot, target: NavigationTarge
             LogRequests::of(state).group = Some(group);
         }
         NavigationTarget::FreshRecords(topic) => {
-            state.request_from_records(&topic, RecordsRequest::Restart)
+            request_from_records(state, &topic, RecordsRequest::Restart)
         }
         NavigationTarget::FreshPathSearch => {
             state.features.get_mut::<FlowViewState>().searches_again = true
         }
-        NavigationTarget::Request(request) => state.open_request(request),
-        NavigationTarget::Requests(filter) => state.open_traffic(*filter, TrafficTab::Requests),
-        NavigationTarget::PresenterMode => state.toggle_presenter_mode(),
+        NavigationTarget::Request(request) => open_request(state, request),
+        NavigationTarget::Requests(filter) => open_traffic(state, *filter, TrafficTab::Requests),
+        NavigationTarget::PresenterMode => toggle_presenter_mode(state),
     }
 }

@@ -8,7 +8,7 @@ use klar_app::context::shortcut_scope::ShortcutScope;
 use klar_app::context::state::{
     DialogKind, FormPanel, SelectedItem, ThemeChoice, UiState, ViewKey,
 };
-use klar_app::features::produce::state::ProducePanelState;
+use klar_app::features::produce::state::{ProducePanelState, open_produce_panel};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_model::*;
 
@@ -37,7 +37,7 @@ const SCREENS: &[ScreenSetup] = &[
     }),
     ("the produce panel", |state| {
         state.open_topic("orders");
-        state.open_produce_panel();
+        open_produce_panel(state);
     }),
     ("a new topic", |state| {
         state.dialog = Some(DialogKind::CreateTopic)
@@ -203,7 +203,7 @@ fn send_record_clicked_three_times_sends_three() {
     let fixture = cluster();
     let mut window = open_without_history(&fixture, |state| {
         state.open_topic("orders");
-        state.open_produce_panel();
+        open_produce_panel(state);
         state
             .features
             .get_mut::<ProducePanelState>()
@@ -287,7 +287,7 @@ fn letters_typed_beside_a_field_do_nothing() {
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.go_to(ViewKey::Cluster);
         state.select(SelectedItem::Broker(BrokerId(3)));
-        state.open_produce_panel();
+        open_produce_panel(state);
     });
     let panel = window.get_by_label_contains("Send to ").rect();
     click_once(&mut window, panel.left_top() - Vec2::new(0.0, 60.0));

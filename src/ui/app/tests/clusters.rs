@@ -15,6 +15,7 @@ use egui::{Key, Modifiers, Role, UiBuilder, Vec2};
 use egui_kittest::Harness;
 use egui_kittest::kittest::Queryable as _;
 use klar_app::context::state::{ThemeChoice, UiState, ViewKey};
+use klar_app::features::produce::state::produce_into;
 use klar_app::{App, ClusterConnectionConfig, MainWindow, SavedClusters};
 use klar_connection::ConnectionProfile;
 use klar_model::{Command, RegistryCommand, RegistryStatus, SchemaSource};
@@ -165,14 +166,14 @@ fn assert_no_secret_in(home: &Path) {
 fn closing_the_window_asks_before_it_discards_an_edit() {
     let home = tempfile::tempdir().unwrap();
     let mut user = WindowDriver::at(home.path(), ABSENT);
-    user.state().produce_into("orders");
+    produce_into(user.state(), "orders");
     user.0.run_steps(3);
     assert!(user.0.state_mut().request_close());
 
     user.fill("Record key", "edited");
     // The second topic sets the edit aside.
     for topic in ["orders", "payments"] {
-        user.state().produce_into(topic);
+        produce_into(user.state(), topic);
         assert!(!user.0.state_mut().request_close());
         user.0.run_steps(3);
         assert!(user.sees("An edit for orders was not sent. Closing discards"));

@@ -3,6 +3,7 @@
 use egui::OutputCommand;
 use egui_kittest::kittest::Queryable as _;
 use klar_app::context::state::UiState;
+use klar_app::features::groups::state::open_reset_to_start;
 use klar_base::wall_clock::WallTime;
 use klar_model::{Failure, shell_word};
 
@@ -20,7 +21,7 @@ fn a_copied_command_names_the_data_directory() {
     let mut window = open(&groups::shop(), SIZES[0], true, |state| {
         in_data_dir(state);
         state.open_group("nightly-reports");
-        state.open_reset_to_start("nightly-reports");
+        open_reset_to_start(state, "nightly-reports");
     });
     window.get_by_label("Copy as command").click_accesskit();
     window.step();

@@ -7,7 +7,9 @@ use egui::Key;
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{ClientsTab, SelectedItem, TopicTab, ViewKey};
 use klar_app::features::consume::form::CommitChoice;
-use klar_app::features::consume::state::ConsumePanelState;
+use klar_app::features::consume::state::{ConsumePanelState, consume_from};
+use klar_app::features::groups::state::open_reset;
+use klar_app::features::produce::state::open_produce_panel;
 use klar_base::ids::*;
 use klar_model::StartConsumersRequest;
 use klar_model::*;
@@ -195,7 +197,7 @@ fn beside_produce_across_themes_and_sizes() {
         let state = window.state_mut().state_mut();
         state.open_tab("orders", TopicTab::Records);
         state.consume_panel.show_consumer(1);
-        state.open_produce_panel();
+        open_produce_panel(state);
         window.run();
         for label in ["Pause", "Commit", "Seek ▾", "Stop", "Add a member"] {
             assert!(is_fully_visible(window, label), "{label}");
@@ -228,7 +230,7 @@ fn a_reset_stops_klars_own_members_across_themes_and_sizes() {
     check_themes_and_sizes("group-reset-own", &running(), |window| {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
-        state.open_reset("billing");
+        open_reset(state, "billing");
     });
 }
 
@@ -272,7 +274,7 @@ fn members_are_started_from_the_keyboard() {
     window.run();
     let state = window.state_mut().state_mut();
     assert!(!state.consume_panel.is_open());
-    state.consume_from("payments");
+    consume_from(state, "payments");
     window.run();
     let state = window.state_mut().state_mut();
     assert_eq!(
@@ -285,7 +287,7 @@ fn members_are_started_from_the_keyboard() {
 #[test]
 fn a_folded_field_shows_once_it_is_changed() {
     let mut window = open(&Fixture::shop(), SIZES[0], true, |state| {
-        state.consume_from("orders")
+        consume_from(state, "orders")
     });
     assert!(window.query_by_label("Records per poll").is_none());
 
@@ -507,7 +509,7 @@ fn a_member_of_klars_own_is_marked_and_can_be_crashed_where_it_is() {
     );
 
     // A consumer of a topic must not join that group by accident.
-    state.consume_from("orders");
+    consume_from(state, "orders");
     window.run();
     assert_eq!(window.get_by_label("Group id").value().unwrap(), "try-1");
 }
@@ -517,7 +519,7 @@ fn a_reset_stops_klars_own_members_and_starts_them_again() {
     let fixture = running();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_group("billing");
-        state.open_reset("billing");
+        open_reset(state, "billing");
     });
     window.get_by_label_contains("The application can keep running.");
     window.get_by_label("Stop klar's 3 members").click();
@@ -566,7 +568,7 @@ fn members_share_crash_and_make_way_for_a_reset() {
     }
     let state = stage.window.state_mut().state_mut();
     state.open_topic("orders");
-    state.consume_from("orders");
+    consume_from(state, "orders");
     state.features.get_mut::<ConsumePanelState>().form.group = "billing".into();
     state.features.get_mut::<ConsumePanelState>().form.members = "2".into();
     state.features.get_mut::<ConsumePanelState>().form.commit = CommitChoice::After;
@@ -591,7 +593,7 @@ fn members_share_crash_and_make_way_for_a_reset() {
     });
     let state = stage.window.state_mut().state_mut();
     state.open_group("billing");
-    state.open_reset("billing");
+    open_reset(state, "billing");
     stage.click("Stop klar's 1 member");
     stage.wait_until("nobody", |p| {
         p.group("billing").is_some_and(|g| g.members.is_empty())

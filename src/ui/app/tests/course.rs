@@ -6,6 +6,7 @@ use std::sync::Arc;
 use egui::{Key, Modifiers, Vec2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::context::state::{UiPreferences, ViewKey};
+use klar_app::features::lessons::review::shown_review;
 use klar_app::features::lessons::state::{ALL_LESSONS, find};
 use klar_app::features::lessons::transcript::StepTranscript;
 use klar_lessons::{Lesson, LessonFact, LessonFacts, LessonPhase};
@@ -154,7 +155,7 @@ fn guesses_come_in_every_order_but_a_teachers_only_on_request() {
 
 /// Presses the shortcut for the position at which a guess of the review's question is drawn.
 fn press_key_of(window: &mut Window, guess: usize) {
-    let review = window.state_mut().state_mut().shown_review().unwrap();
+    let review = shown_review(window.state_mut().state_mut()).unwrap();
     let guesses = review.current().step().guesses.clone();
     let top = |text: &String| window.get_by_label(text).rect().top();
     let above = guesses

@@ -2,6 +2,7 @@
 
 use egui::{Event, Key, Modifiers};
 use egui_kittest::kittest::Queryable as _;
+use klar_app::features::produce::state::produce_into;
 use klar_model::{Command, CommandId, CommandOutcome, CommandSuccess, ProduceOne};
 
 use crate::fixture::Fixture;
@@ -133,7 +134,7 @@ fn an_edit_is_kept_until_the_cluster_has_it() {
     type_over(&mut window, "Record value", "edited");
 
     edit_copy(&mut window, b"second");
-    window.state_mut().state_mut().produce_into("payments");
+    produce_into(window.state_mut().state_mut(), "payments");
     window.run();
     window.get_by_label("An edit for orders was not sent.");
     click(&mut window, "Restore");

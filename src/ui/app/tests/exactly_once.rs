@@ -6,9 +6,9 @@ use std::sync::Arc;
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{GroupTab, SelectedItem, UiState, ViewKey};
 use klar_app::features::consume::form::ConsumerKind;
-use klar_app::features::consume::state::ConsumePanelState;
+use klar_app::features::consume::state::{ConsumePanelState, consume_from};
 use klar_app::features::produce::form::BytesField;
-use klar_app::features::produce::state::ProducePanelState;
+use klar_app::features::produce::state::{ProducePanelState, open_produce_panel, send_many};
 use klar_app::features::produce::transaction_form::TransactionEndMode;
 use klar_base::ids::*;
 use klar_model::*;
@@ -68,8 +68,8 @@ fn shop() -> Fixture {
 
 fn at_a_rate(state: &mut UiState) {
     state.open_topic("orders");
-    state.open_produce_panel();
-    state.send_many();
+    open_produce_panel(state);
+    send_many(state);
     state.features.get_mut::<ProducePanelState>().form.key =
         BytesField::from_text("bike-{int 1 20}");
     state
@@ -125,7 +125,7 @@ fn transactions_across_themes_and_sizes() {
     });
     check_themes_and_sizes("consume-committed", &shop(), |window| {
         let state = window.state_mut().state_mut();
-        state.consume_from("orders");
+        consume_from(state, "orders");
         state.features.get_mut::<ConsumePanelState>().form.group = "ledger".into();
         state.features.get_mut::<ConsumePanelState>().form.isolation = Isolation::ReadCommitted;
     });
@@ -135,7 +135,7 @@ fn transactions_across_themes_and_sizes() {
 fn the_form_for_one_record_hides_transaction_options() {
     let mut window = open(&Fixture::shop(), SIZES[0], true, |state| {
         state.open_topic("orders");
-        state.open_produce_panel();
+        open_produce_panel(state);
     });
     assert!(window.query_by_label("all or nothing").is_none());
     window.get_by_label("Send many…").click();
@@ -196,7 +196,7 @@ fn an_open_transaction_is_ended_by_hand() {
 fn consumers_are_started_with_read_committed() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.consume_from("orders");
+        consume_from(state, "orders");
         state.features.get_mut::<ConsumePanelState>().form.kind = ConsumerKind::Standalone;
     });
     window.get_by_label("Consumer settings").click();

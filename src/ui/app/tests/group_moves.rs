@@ -5,6 +5,7 @@ use std::sync::Arc;
 use egui::{Key, Pos2, vec2};
 use egui_kittest::kittest::Queryable as _;
 use klar_app::context::state::{PlaybackPosition, SelectedItem};
+use klar_app::features::groups::state::open_reset;
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_model::GroupResetMode::{Live, WhenStopped};
 use klar_model::*;
@@ -221,7 +222,7 @@ fn a_dropped_flag_opens_the_preview_and_escape_only_cancels_the_drag() {
 fn the_form_applies_the_offsets_that_it_showed_although_the_log_has_grown() {
     let fixture = skewed(3);
     let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.open_reset("billing")
+        open_reset(state, "billing")
     });
     click(&mut window, "Latest");
 
@@ -244,7 +245,7 @@ fn a_remote_reset_needs_the_name_waits_for_the_group_and_can_be_cancelled() {
     let fixture = fake::unlocked();
     let mut window = open(&fixture, SIZES[2], false, |state| {
         state.open_group("billing");
-        state.open_reset("billing");
+        open_reset(state, "billing");
     });
     assert!(shows(&window, "stop c1, c2 and c3 first"));
     click(&mut window, "Apply when the group has stopped");

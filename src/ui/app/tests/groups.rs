@@ -6,6 +6,7 @@ use egui::Key;
 use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::context::state::{ClientsTab, GroupTab, SelectedItem, ViewKey};
 use klar_app::features::groups::reset_form::{OffsetResetForm, ResetStrategy};
+use klar_app::features::groups::state::open_reset;
 use klar_base::ids::*;
 use klar_base::wall_clock::WallTime;
 use klar_diagnosis::{ResetRow, ResetTo};
@@ -534,7 +535,7 @@ fn reset_of_a_group_with_members_across_themes_and_sizes() {
     check_themes_and_sizes("group-reset-running", &shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
-        state.open_reset("billing");
+        open_reset(state, "billing");
     });
 }
 
@@ -543,7 +544,7 @@ fn reset_of_an_empty_group_across_themes_and_sizes() {
     check_themes_and_sizes("group-reset", &stopped(), |window| {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
-        state.open_reset("billing");
+        open_reset(state, "billing");
         state.features.get_mut::<OffsetResetForm>().strategy = ResetStrategy::Shift;
     });
 }
@@ -600,7 +601,7 @@ fn a_time_is_looked_up_before_anything_is_moved() {
     let fixture = stopped();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_group("billing");
-        state.open_reset("billing");
+        open_reset(state, "billing");
         state.features.get_mut::<OffsetResetForm>().strategy = ResetStrategy::Time;
         state.features.get_mut::<OffsetResetForm>().time = "10 min ago".into();
     });

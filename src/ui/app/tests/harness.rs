@@ -8,6 +8,7 @@ use egui_kittest::kittest::Queryable as _;
 use klar_app::App;
 use klar_app::context::record_copy::RecordCopy;
 use klar_app::context::state::{ThemeChoice, UiState, ViewKey};
+use klar_app::features::produce::state::open_produce_copy;
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
 use klar_query::format;
@@ -253,8 +254,11 @@ pub fn screenshot_path(view: &str, dark: bool, size: Vec2) -> PathBuf {
 
 /// Opens the produce panel filled with this record.
 pub fn open_produce(state: &mut UiState, record: klar_model::ProduceOne) {
-    state.open_produce_copy(RecordCopy {
-        record,
-        ..RecordCopy::default()
-    });
+    open_produce_copy(
+        state,
+        RecordCopy {
+            record,
+            ..RecordCopy::default()
+        },
+    );
 }

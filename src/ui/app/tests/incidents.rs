@@ -8,7 +8,9 @@ use std::time::Duration;
 use egui::accesskit::Role;
 use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::context::state::{SelectedItem, ThemeChoice, UiPreferences, UiState, ViewKey};
-use klar_app::features::lessons::state::{ALL_LESSONS, find};
+use klar_app::features::lessons::incident::show_next_hint;
+use klar_app::features::lessons::state::{ALL_LESSONS, begin_lesson, find};
+use klar_app::shell::toggle_presenter_mode;
 use klar_lessons::Lesson;
 use klar_model::{BrokerState, Command, SecurityCommand, StartFrom};
 use klar_query::consumers::AnyConsumer;
@@ -39,7 +41,7 @@ fn open(lesson: &Arc<Lesson>) -> LiveWindow {
         snapshot.brokers.iter().all(|one| one.is_in_use())
     });
 
-    state(&mut live).begin_lesson(lesson);
+    begin_lesson(state(&mut live), lesson);
     live.wait_for_text("Complaint");
     live
 }
@@ -287,7 +289,7 @@ fn presenter_mode_keeps_the_view_in_an_incident() {
     live.wait_for_text("Your turn");
 
     state(&mut live).go_to(ViewKey::Traffic);
-    state(&mut live).toggle_presenter_mode();
+    toggle_presenter_mode(state(&mut live));
     live.wait_for_text("Complaint");
     assert_eq!(state(&mut live).location.view, ViewKey::Traffic);
     live.close();
@@ -431,7 +433,7 @@ fn every_incident_in_the_ordinary_views() {
             follow_outline(&mut live, |window| window.query_by_label(&goal).is_some());
             live.run_for(Duration::from_secs(1));
             save_screenshots(&mut live, &format!("{number}-hint-{}", hint.unwrap_or(0)));
-            state(&mut live).show_next_hint();
+            show_next_hint(state(&mut live));
         }
         for application in &lesson.applications {
             click(

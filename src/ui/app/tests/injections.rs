@@ -9,6 +9,8 @@ use klar_app::features::traffic::injection_form::{
     CheckedRule, FrequencyChoice, InjectionForm, ctl_arguments,
 };
 use klar_app::features::traffic::query::injections::prediction;
+use klar_app::features::traffic::state::open_inject_dialog;
+use klar_app::shell::toggle_presenter_mode;
 use klar_base::ids::{BrokerId, Time};
 use klar_model::{
     ClusterSnapshot, Command, DetailLevel, InjectionRule, InjectionSnapshot, LinkSnapshot,
@@ -76,7 +78,10 @@ fn the_dialog_fits_every_theme_and_size() {
         state(window).dialog = Some(DialogKind::Inject);
     });
     check_themes_and_sizes("inject-custom", &fixture, |window| {
-        state(window).open_inject_dialog(&not_leader().client("shop").partition(1).times(3));
+        open_inject_dialog(
+            state(window),
+            &not_leader().client("shop").partition(1).times(3),
+        );
         window.run();
         assert!(legibility::is_fully_visible(window, "Arm rule"));
     });
@@ -86,7 +91,7 @@ fn the_dialog_fits_every_theme_and_size() {
 fn the_buttons_stay_in_the_smallest_window() {
     let size = theme::size::WINDOW_MIN.into();
     let window = open(&Fixture::shop(), size, true, |state| {
-        state.open_inject_dialog(&InjectionRule::preset("disk-full").broker(1));
+        open_inject_dialog(state, &InjectionRule::preset("disk-full").broker(1));
     });
     assert!(window.get_by_label("Arm rule").rect().bottom() < size.y);
 }
@@ -157,7 +162,7 @@ fn a_rule_that_cannot_be_armed_is_refused_in_place() {
     let misfit = InjectionRule::error("REBALANCE_IN_PROGRESS")
         .api("Produce")
         .times(1);
-    state(&mut window).open_inject_dialog(&misfit);
+    open_inject_dialog(state(&mut window), &misfit);
     window.run();
     window.get_by_label(&klar_inject::resolve_rule(&misfit).unwrap_err().sentence());
     assert!(
@@ -305,7 +310,7 @@ fn armed_rules_are_legible_across_themes_and_sizes() {
     });
     check_themes_and_sizes("rules-presenting", &fixture, |window| {
         state(window).go_to(ViewKey::Cluster);
-        state(window).toggle_presenter_mode();
+        toggle_presenter_mode(state(window));
     });
     check_themes_and_sizes("rules-tab", &with_rules(), |window| {
         state(window).open_injections()
@@ -406,7 +411,7 @@ fn a_rule_from_the_dialog_hits_a_real_producer() {
         configs: Vec::new(),
     });
     live.wait_until("the topic", |snapshot| snapshot.topic("orders").is_some());
-    state(&mut live.window).open_inject_dialog(&not_leader());
+    open_inject_dialog(state(&mut live.window), &not_leader());
     live.window.run_steps(4);
     live.click("Arm rule");
     live.wait_for_text("Injecting faults");

@@ -12,7 +12,10 @@ use egui_kittest::{Harness, Node};
 use klar_app::context::state::{
     CopyDialogMode, DialogKind, FormPanel, OpenCluster, TopicTab, UiState,
 };
+use klar_app::features::consume::state::consume_from;
+use klar_app::features::groups::state::open_reset;
 use klar_app::features::schemas::draft::SchemaDraft;
+use klar_app::features::schemas::state::edit_schema;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_base::typed_time::INVALID_TIME;
 use klar_connection::{ClusterAccess, parse_addresses};
@@ -360,7 +363,7 @@ fn no_panel_acts_on_an_invalid_field() {
         });
 
         !passes(&fixture, panel_steps(*panel), |state| {
-            state.open_reset("billing");
+            open_reset(state, "billing");
             state.form_panel = Some(*panel);
         })
     });
@@ -377,8 +380,9 @@ fn the_consume_panel_does_not_act_on_an_invalid_field() {
         Choose("Start", "a time"), Spoil("Start consuming"),
         Click("Share group"), Spoil("Start consuming"),
     ];
-    assert!(passes(&groups::stopped(), &steps, |state| state
-        .consume_from("orders")));
+    assert!(passes(&groups::stopped(), &steps, |state| consume_from(
+        state, "orders"
+    )));
 }
 
 #[test]
@@ -406,5 +410,7 @@ fn the_schema_editor_does_not_act_on_an_invalid_field() {
         Spoil("Register"),
     ];
     let draft = SchemaDraft::new_subject("clicks-value");
-    assert!(passes(&schemas::shop(), &steps, |state| state.edit_schema(draft)));
+    assert!(passes(&schemas::shop(), &steps, |state| edit_schema(
+        state, draft
+    )));
 }

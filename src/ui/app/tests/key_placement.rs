@@ -1,7 +1,7 @@
 //! The window puts a key where the topic's producers put it, on a real broker.
 
 use klar_app::features::produce::form::BytesField;
-use klar_app::features::produce::state::ProducePanelState;
+use klar_app::features::produce::state::{ProducePanelState, produce_into};
 use klar_base::ids::{KeyHash, PartitionIndex};
 use klar_model::{Command, PartitionBy, ProduceOne};
 use klar_source::SnapshotSource as _;
@@ -47,7 +47,7 @@ fn with_keys(place: impl Fn(i32, &[u8]) -> PartitionIndex) -> LiveWindow {
         Command::Produce(record)
     });
     run(&mut live, records);
-    live.window.state_mut().state_mut().produce_into("orders");
+    produce_into(live.window.state_mut().state_mut(), "orders");
     live
 }
 

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use klar_app::context::state::{ClientsTab, SelectedItem, ViewKey};
 use klar_app::features::lessons;
-use klar_app::features::lessons::state::{LessonController, LessonInput};
+use klar_app::features::lessons::state::{
+    LessonController, LessonInput, begin_lesson, send_lesson_input,
+};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_lessons::{Lesson, LessonPhase};
 use klar_model::{ClusterSnapshot, Command, ProducerPlan};
@@ -61,7 +63,7 @@ fn a_topic_in_the_way_is_deleted_only_on_request() {
     let mut live = with_topic("cars");
     let id = live.source.latest().topic("cars").unwrap().id;
     let lesson = lessons::state::find("Partitions").unwrap();
-    live.window.state_mut().state_mut().begin_lesson(&lesson);
+    begin_lesson(live.window.state_mut().state_mut(), &lesson);
     live.wait_for_text("You would lose cars with its 2 records");
     assert_eq!(live.source.latest().topic("cars").unwrap().id, id);
     live.click("Delete and start");
@@ -97,7 +99,7 @@ answer = "Done."
 fn a_lessons_stopped_clients_disappear_and_the_users_stay() {
     let mut live = with_topic("orders");
     let lesson = Arc::new(Lesson::parse(WITH_CLIENTS).unwrap());
-    live.window.state_mut().state_mut().begin_lesson(&lesson);
+    begin_lesson(live.window.state_mut().state_mut(), &lesson);
     wait_for_phase(&mut live, Some(LessonPhase::Asking));
     let names = ["camera", "cars in alerts", "cars in mailers"];
     show_own_clients(&mut live);
@@ -105,7 +107,7 @@ fn a_lessons_stopped_clients_disappear_and_the_users_stay() {
         live.wait_for_window(name, |window| screen_text(window).contains(name));
     }
     let state = live.window.state_mut().state_mut();
-    state.send_lesson_input(LessonInput::Leave);
+    send_lesson_input(state, LessonInput::Leave);
     wait_for_phase(&mut live, None);
     show_own_clients(&mut live);
     live.wait_for_window("only the user's producer", |window| {
@@ -156,7 +158,7 @@ fn a_lessons_failover_leaves_no_card_and_the_users_leader_and_selection_return()
     let selection = SelectedItem::Topic(topic);
     let state = live.window.state_mut().state_mut();
     state.select(selection.clone());
-    state.begin_lesson(&Arc::new(Lesson::parse(WITH_A_KILL).unwrap()));
+    begin_lesson(state, &Arc::new(Lesson::parse(WITH_A_KILL).unwrap()));
     live.click("Start here anyway");
     live.wait_until("a failover", |now| {
         leader(now).is_some_and(|id| id != broker)
@@ -165,7 +167,7 @@ fn a_lessons_failover_leaves_no_card_and_the_users_leader_and_selection_return()
     let state = live.window.state_mut().state_mut();
     let killed = state.fault_cards.latest_began().unwrap();
     state.select(SelectedItem::Topic("cars".into()));
-    state.send_lesson_input(LessonInput::Leave);
+    send_lesson_input(state, LessonInput::Leave);
     wait_for_phase(&mut live, None);
     live.wait_until("its old leader", |now| leader(now) == Some(broker));
 

@@ -12,7 +12,7 @@ use klar_app::context::state::saved_lessons::LessonLeftovers;
 use klar_app::context::state::{SelectedItem, UiState, ViewKey};
 use klar_app::features::lessons;
 use klar_app::features::lessons::active_lesson::ActiveLesson;
-use klar_app::features::lessons::state::LessonController;
+use klar_app::features::lessons::state::{LessonController, begin_lesson};
 use klar_base::ids::{BrokerId, Offset};
 use klar_cluster::ClusterConfig;
 use klar_lessons::LessonPhase;
@@ -328,7 +328,7 @@ fn a_refused_attempt_shows_its_reason_and_a_later_one_can_succeed() {
     for (dark, size) in themes_and_sizes() {
         let scripted = ScriptedCluster::new();
         let mut window = open(&scripted.fixture, size, dark, |state| {
-            state.begin_lesson(&lesson)
+            begin_lesson(state, &lesson)
         });
         scripted.advance(&mut window, FakeClusterStage::Created);
         scripted.advance(&mut window, FakeClusterStage::Killed);

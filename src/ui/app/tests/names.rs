@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use egui::{Key, Rect, pos2};
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{GroupTab, SelectedItem, TopicTab, UiState, ViewKey};
+use klar_app::features::groups::state::open_reset;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_widgets::theme::size;
 
@@ -27,7 +28,7 @@ const PAGES: [PageSetup; 7] = [
     ("offsets", |state| {
         state.location.group_tab = GroupTab::Offsets
     }),
-    ("reset", |state| state.open_reset(shop::GROUPS[2].0)),
+    ("reset", |state| open_reset(state, shop::GROUPS[2].0)),
     ("broker", |state| state.open_broker(BrokerId(1))),
 ];
 

@@ -9,6 +9,7 @@ use klar_app::context::shortcut_scope::ShortcutScope;
 use klar_app::context::state::{
     CopyDialogMode, DialogKind, FormPanel, SelectedItem, TopicTab, UiState, ViewKey,
 };
+use klar_app::features::lessons::state::begin_lesson;
 use klar_app::features::produce::state::ProducePanelState;
 use klar_base::ids::{BrokerId, PartitionIndex, ProducerId};
 use klar_model::{Command, LinkSnapshot};
@@ -201,9 +202,10 @@ fn no_key_changes_the_cluster_behind_any_dialog() {
 #[test]
 fn no_letter_changes_the_cluster_beside_a_lesson_but_time_can_be_paused() {
     let mut setup = KeyTestSetup::new();
-    setup
-        .state()
-        .begin_lesson(&klar_app::features::lessons::state::ALL_LESSONS[0]);
+    begin_lesson(
+        setup.state(),
+        &klar_app::features::lessons::state::ALL_LESSONS[0],
+    );
     setup.window.run_steps(4);
     assert_eq!(setup.try_each(&[typed(" ")]), [], "on the stage");
 

@@ -4,7 +4,9 @@ use egui::{Key, Role};
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{DialogKind, SelectedItem};
 use klar_app::features::produce::form::{BytesField, FieldEncoding, HeaderInput};
-use klar_app::features::produce::state::ProducePanelState;
+use klar_app::features::produce::state::{
+    ProducePanelState, open_produce_panel, produce_into, send_many,
+};
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
 use klar_model::*;
 use klar_source::SnapshotSource as _;
@@ -40,7 +42,7 @@ fn produce_panel_across_themes_and_sizes() {
     check_themes_and_sizes("produce", &Fixture::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_topic("orders");
-        state.open_produce_panel();
+        open_produce_panel(state);
         state.features.get_mut::<ProducePanelState>().form.key.text = "bike-17".into();
         state
             .features
@@ -56,8 +58,8 @@ fn producing_at_a_rate_across_themes_and_sizes() {
     check_themes_and_sizes("produce-rate", &Fixture::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_topic("orders");
-        state.open_produce_panel();
-        state.send_many();
+        open_produce_panel(state);
+        send_many(state);
         window.run();
         window.get_by_label("Orders").click();
     });
@@ -231,7 +233,7 @@ fn a_tombstone_is_sent_from_the_panel() {
 fn the_value_fills_a_small_window_and_neither_a_result_nor_clearing_moves_it() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[2], true, |state| {
-        state.produce_into("orders")
+        produce_into(state, "orders")
     });
     let editor = window.get_by_label("Record value").rect();
     let lines = editor.height() / klar_widgets::theme::records::TREE_ROW;
@@ -270,7 +272,7 @@ fn one_record_has_its_placeholders_filled_in() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
-        state.open_produce_panel();
+        open_produce_panel(state);
         state.features.get_mut::<ProducePanelState>().form.key = BytesField::from_text("bike-{n}");
         state
             .features
@@ -303,7 +305,7 @@ fn a_blank_key_is_sent_as_null_or_empty_as_the_form_says() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
-        state.open_produce_panel();
+        open_produce_panel(state);
         state.features.get_mut::<ProducePanelState>().form.key = BytesField::from_text("bike-17");
     });
     assert_eq!(send(&mut window, &fixture).key, Some(b"bike-17".to_vec()));
@@ -327,8 +329,8 @@ fn a_running_producer_can_be_stopped_without_scrolling() {
     for size in SIZES {
         let mut window = open(&fixture, size, true, |state| {
             state.open_topic("orders");
-            state.open_produce_panel();
-            state.send_many();
+            open_produce_panel(state);
+            send_many(state);
         });
         assert!(is_fully_visible(&window, "Stop"), "panel, {size:?}");
         let state = window.state_mut().state_mut();
@@ -447,7 +449,7 @@ fn a_long_value_is_editable_and_is_not_laid_out() {
 fn selecting_something_shows_it_in_place_of_the_produce_panel() {
     let mut window = open(&Fixture::shop(), SIZES[0], true, |state| {
         crate::topics::lanes_of("orders")(state);
-        state.open_produce_panel();
+        open_produce_panel(state);
         state
             .features
             .get_mut::<ProducePanelState>()
@@ -479,7 +481,7 @@ fn a_result_stays_in_the_panel_after_snapshots_drop_it() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
-        state.open_produce_panel();
+        open_produce_panel(state);
     });
     window.get_by_label("Send to orders").click();
     window.run();
@@ -504,7 +506,7 @@ fn a_producer_that_fails_says_so_once() {
     fixture.edit(|snapshot| snapshot.producers = vec![failing_producer()]);
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
-        state.open_produce_panel();
+        open_produce_panel(state);
     });
     let titles = |window: &mut Window| -> Vec<String> {
         let shown = window.state_mut().notices_mut().shown();
@@ -555,8 +557,8 @@ fn a_producer_that_has_ended_does_not_send_any_more() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
-        state.open_produce_panel();
-        state.send_many();
+        open_produce_panel(state);
+        send_many(state);
     });
     window.get_by_label("Send 1,000 records").click();
     window.run();

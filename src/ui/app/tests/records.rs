@@ -7,6 +7,7 @@ use egui_kittest::kittest::Queryable;
 use klar_app::context::state::notices::NoticePolicy;
 use klar_app::context::state::{DialogKind, TopicTab, TopicViewOptions, ViewKey};
 use klar_app::features::transfers::state::{DismissedTransfers, observe};
+use klar_app::shell::toggle_presenter_mode;
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
 use klar_model::*;
@@ -462,7 +463,7 @@ fn nothing_is_dropped_into_the_past_or_onto_an_internal_topic() {
     window.get_by_label("This topic is internal: only brokers write to it.");
     drop_at(&mut window, &path, at);
     assert_eq!(window.state_mut().state_mut().dialog, None);
-    window.state_mut().state_mut().toggle_presenter_mode();
+    toggle_presenter_mode(window.state_mut().state_mut());
     window.run();
     drop_at(&mut window, &path, egui::pos2(400.0, 200.0));
     assert_eq!(window.state_mut().state_mut().dialog, None);

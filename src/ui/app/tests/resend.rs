@@ -2,7 +2,7 @@
 
 use egui_kittest::kittest::Queryable as _;
 use klar_app::context::state::SelectedItem;
-use klar_app::features::produce::state::ProducePanelState;
+use klar_app::features::produce::state::{ProducePanelState, produce_into};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{Command, PartitionBy, ProduceOne};
 
@@ -133,7 +133,7 @@ fn another_topics_form_inherits_nothing_of_the_record() {
     click(&mut window, "Change the partition");
     click(&mut window, "fixed");
 
-    window.state_mut().state_mut().produce_into("payments");
+    produce_into(window.state_mut().state_mut(), "payments");
     let sent = send_to(&mut window, &fixture, "payments");
 
     assert_eq!((sent.key, sent.value), (None, Some(Vec::new())));

@@ -12,7 +12,8 @@ use egui_kittest::kittest::Queryable as _;
 use image::DynamicImage;
 use image::codecs::png::{CompressionType, FilterType, PngEncoder};
 use klar_app::context::state::{ImageKind, SelectedItem, ThemeChoice, TopicTab, UiState, ViewKey};
-use klar_app::features::lessons::state::ALL_LESSONS;
+use klar_app::features::lessons::incident::show_next_hint;
+use klar_app::features::lessons::state::{ALL_LESSONS, begin_lesson};
 use klar_app::features::topics::state::LogRequests;
 use klar_base::ids::PartitionIndex;
 use klar_cluster::ClusterConfig;
@@ -225,9 +226,9 @@ fn an_incident() {
     let lesson = ALL_LESSONS
         .iter()
         .find(|one| one.title.ends_with("tracking falls behind"));
-    state_of(&mut live).begin_lesson(lesson.unwrap());
+    begin_lesson(state_of(&mut live), lesson.unwrap());
     live.wait_for_text("Your turn");
-    state_of(&mut live).show_next_hint();
+    show_next_hint(state_of(&mut live));
     state_of(&mut live).open_group("tracking");
     warm_up(&mut live);
     live.click("Open the application tracking");

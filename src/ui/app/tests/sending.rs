@@ -6,6 +6,7 @@ use egui::{Event, Key, Modifiers};
 use egui_kittest::kittest::Queryable as _;
 use klar_app::App;
 use klar_app::context::repeated_writes::duplicate_job_reason;
+use klar_app::features::produce::state::produce_into;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::*;
 
@@ -53,7 +54,7 @@ fn records(fixture: &Fixture) -> Vec<ProduceOne> {
 
 fn open_form(fixture: &Fixture) -> Window {
     open(fixture, SIZES[0], true, |state| {
-        state.produce_into("orders")
+        produce_into(state, "orders")
     })
 }
 
@@ -128,7 +129,7 @@ fn every_result_is_reported_after_the_form_has_moved_on() {
         type_over(&mut window, "Record key", key);
         press_send(&mut window);
     }
-    window.state_mut().state_mut().produce_into("payments");
+    produce_into(window.state_mut().state_mut(), "payments");
     window.run();
     assert!(window.query_by_label("Restore").is_none());
     window.state_mut().state_mut().close_panels();
@@ -147,7 +148,7 @@ fn every_result_is_reported_after_the_form_has_moved_on() {
         ]
     );
 
-    window.state_mut().state_mut().produce_into("payments");
+    produce_into(window.state_mut().state_mut(), "payments");
     window.run();
     window.get_by_label("An edit for orders may have been written.");
 }
@@ -301,7 +302,7 @@ fn open_in(fixture: &Fixture, dir: &Path) -> Window {
     let mut app = App::new(Box::new(fixture.clone()), None).with_frozen_clock();
     app.state_mut().data_dir = Some(dir.to_owned());
     app.restore_unsent_edits();
-    app.state_mut().produce_into("orders");
+    produce_into(app.state_mut(), "orders");
 
     let mut window = window_on(app, SIZES[0], true);
     window.run();

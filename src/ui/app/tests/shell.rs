@@ -5,6 +5,7 @@ use std::sync::Arc;
 use egui::{Key, Modifiers};
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{ClientsTab, DialogKind, SelectedItem, ThemeChoice, ViewKey};
+use klar_app::features::produce::state::open_produce_panel;
 use klar_base::ids::{BrokerId, ConnectionId, PartitionIndex};
 use klar_base::wall_clock::WallTime;
 use klar_model::{Command, Failure, ListenerPort, ListenerSnapshot};
@@ -357,7 +358,7 @@ fn notices_leave_the_inspectors_buttons_free() {
     for size in SIZES {
         let mut window = open(&Fixture::shop(), size, true, |state| {
             state.open_topic("orders");
-            state.open_produce_panel();
+            open_produce_panel(state);
         });
         let now = WallTime::from_ms(NOW_MS);
         for _ in 0..3 {

@@ -11,8 +11,8 @@ use klar_app::context::state::{
     GroupTab, SecurityTab, SelectedItem, ShareGroupTab, TopicTab, UiState, ValueFormat, ViewKey,
 };
 use klar_app::features::flow::state::FlowViewState;
-use klar_app::features::records::state::RecordsRequest;
-use klar_app::features::traffic::state::TrafficViewState;
+use klar_app::features::records::state::{RecordsRequest, request_from_records};
+use klar_app::features::traffic::state::{TrafficViewState, open_request};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_cluster::Cluster;
 use klar_model::{Command, MAX_BROWSE_ROWS};
@@ -176,7 +176,7 @@ fn frame_cost_of_5_000_rows_of_30_fields_with_a_running_filter() {
         shop::set_rows(&fixture, rows.clone());
         let name = format!("5,000 rows of 30 fields, filtered by {filter}");
         measure(&name, &fixture, |state| {
-            state.request_from_records("orders", RecordsRequest::Narrow(filter.into()));
+            request_from_records(state, "orders", RecordsRequest::Narrow(filter.into()));
         });
     }
 }
@@ -192,7 +192,7 @@ fn frame_cost_of_a_full_page_of_requests_that_is_new_in_every_frame() {
         ids.collect()
     });
     measure("2,000 new requests, one selected", &fixture, |state| {
-        state.open_request(klar_model::RequestSelection::Id(FAILED));
+        open_request(state, klar_model::RequestSelection::Id(FAILED));
         state.features.get_mut::<TrafficViewState>().is_paused = false;
     });
 }

@@ -12,7 +12,7 @@ use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::context::state::{ThemeChoice, UiState, ViewKey};
 use klar_app::features::lessons;
 use klar_app::features::lessons::active_lesson::ActiveLesson;
-use klar_app::features::lessons::state::{ALL_LESSONS, LessonController};
+use klar_app::features::lessons::state::{ALL_LESSONS, LessonController, begin_lesson};
 use klar_base::ids::PartitionIndex;
 use klar_cluster::ClusterConfig;
 use klar_lessons::LessonPhase;
@@ -110,9 +110,7 @@ impl LessonTaker {
 
     fn with_config(lesson: &str, config: ClusterConfig) -> LessonTaker {
         let mut learner = LessonTaker::new(config);
-        learner
-            .state()
-            .begin_lesson(&lessons::state::find(lesson).unwrap());
+        begin_lesson(learner.state(), &lessons::state::find(lesson).unwrap());
         learner
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use egui::Rect;
 use egui_kittest::kittest::Queryable as _;
 use klar_app::context::state::{TrafficTab, UiState};
+use klar_app::features::traffic::state::{open_traffic, select_request};
 use klar_base::ids::{BrokerId, Time};
 use klar_model::*;
 
@@ -104,7 +105,7 @@ pub fn open_sequence(state: &mut UiState) {
         client: Some(CLIENT.into()),
         ..TrafficFilter::default()
     };
-    state.open_traffic(filter, TrafficTab::Sequence);
+    open_traffic(state, filter, TrafficTab::Sequence);
 }
 
 fn state(window: &mut Window) -> &mut UiState {
@@ -196,7 +197,7 @@ fn the_sequence_opens_at_the_selected_request_and_follows_the_newest_once_it_is_
     let fixture = with_a_full_page();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         open_sequence(state);
-        state.select_request(RequestSelection::Id(TraceId(700)));
+        select_request(state, RequestSelection::Id(TraceId(700)));
     });
     assert!(visible_apis(&window).contains(&"Api700 v11".to_owned()));
     window.get_by_label("Resume the list").click_accesskit();

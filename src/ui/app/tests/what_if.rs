@@ -3,6 +3,7 @@
 use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::context::state::ViewKey;
 use klar_app::features::lessons;
+use klar_app::features::lessons::state::begin_lesson;
 use klar_model::Command;
 use klar_source::SnapshotSource as _;
 use klar_testing::steady_settings;
@@ -61,7 +62,7 @@ fn a_question_loads_the_demo_moves_nothing_and_asks_before_it_affects_others() {
 fn the_menu_says_why_it_is_unavailable_during_a_lesson() {
     let fixture = three_brokers::shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.begin_lesson(&lessons::state::find("Failover").unwrap());
+        begin_lesson(state, &lessons::state::find("Failover").unwrap());
         state.go_to(ViewKey::Cluster);
     });
     a_second_later(&mut window);

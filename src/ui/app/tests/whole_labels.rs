@@ -3,6 +3,7 @@
 use egui::{Rect, Role, pos2};
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{ClientsTab, DialogKind, TopicTab, ViewKey};
+use klar_app::features::groups::state::open_reset;
 use klar_widgets::theme::size;
 
 use crate::fixture::Fixture;
@@ -26,7 +27,7 @@ fn the_lag_chart_and_reset_offsets_show_their_labels() {
     check_whole("whole-reset", &groups::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
-        state.open_reset("billing");
+        open_reset(state, "billing");
         window.run();
         // The chart's width decides whether the two rebalances share a mark.
         let captions = ["1 rebalance", "2 rebalances"];

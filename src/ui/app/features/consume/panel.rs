@@ -7,7 +7,7 @@ use klar_widgets as widgets;
 use klar_widgets::status_line::close_button;
 use klar_widgets::theme::{ColorTheme, size, space};
 
-use super::state::ConsumePanelState;
+use super::state::{ConsumePanelState, open_consume_panel};
 use super::{form_page, lines, running, seek};
 use crate::context::ViewContext;
 
@@ -166,7 +166,7 @@ fn draw_tabs(ui: &mut Ui, view: &mut ViewContext<'_>) {
     if widgets::tabs(ui, &mut current, &tabs) {
         match current {
             Some(id) => view.state.consume_panel.show_consumer(id),
-            None => view.state.open_consume_panel(view.snapshot),
+            None => open_consume_panel(view.state, view.snapshot),
         }
     }
 }

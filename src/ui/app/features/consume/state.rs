@@ -31,61 +31,62 @@ pub struct ConsumePanelState {
     pub unfolded_fields: BTreeSet<&'static str>,
 }
 
-impl UiState {
-    /// Opens the consume panel, with the topics of the open or selected group or topic if there is one.
-    pub fn open_consume_panel(&mut self, snapshot: &ClusterSnapshot) {
-        let group = self
-            .location
-            .open_group
-            .as_deref()
-            .or(self.location.selection.group());
-        let group = group.filter(|_| self.location.view == ViewKey::Groups);
-        let topic = self
-            .location
-            .open_topic
-            .as_deref()
-            .or(self.location.selection.topic());
-        let form = &mut self.features.get_mut::<ConsumePanelState>().form;
-        if let Some(group) = group.and_then(|group| AnyGroup::find(snapshot, group)) {
-            form.prefill_for_group(group);
-        } else if let Some(topic) = topic {
-            form.prefill_for_topic(topic);
-        }
-
-        // Only *Add a member* joins an application's group, because that takes records from it.
-        form.needs_free_group = true;
-        self.show_consume_form();
+/// Opens the consume panel, with the topics of the open or selected group or topic if there is one.
+pub fn open_consume_panel(state: &mut UiState, snapshot: &ClusterSnapshot) {
+    let group = state
+        .location
+        .open_group
+        .as_deref()
+        .or(state.location.selection.group());
+    let group = group.filter(|_| state.location.view == ViewKey::Groups);
+    let topic = state
+        .location
+        .open_topic
+        .as_deref()
+        .or(state.location.selection.topic());
+    let form = &mut state.features.get_mut::<ConsumePanelState>().form;
+    if let Some(group) = group.and_then(|group| AnyGroup::find(snapshot, group)) {
+        form.prefill_for_group(group);
+    } else if let Some(topic) = topic {
+        form.prefill_for_topic(topic);
     }
 
-    /// Opens the consume panel on this topic.
-    pub fn consume_from(&mut self, topic: &str) {
-        self.features
+    // Only *Add a member* joins an application's group, because that takes records from it.
+    form.needs_free_group = true;
+    show_consume_form(state);
+}
+
+/// Opens the consume panel on this topic.
+pub fn consume_from(state: &mut UiState, topic: &str) {
+    state
+        .features
+        .get_mut::<ConsumePanelState>()
+        .form
+        .prefill_for_topic(topic);
+    show_consume_form(state);
+}
+
+/// Opens the consume panel for one more member of this group.
+pub fn add_member(state: &mut UiState, snapshot: &ClusterSnapshot, group: &str) {
+    if let Some(group) = AnyGroup::find(snapshot, group) {
+        state
+            .features
             .get_mut::<ConsumePanelState>()
             .form
-            .prefill_for_topic(topic);
-        self.show_consume_form();
+            .prefill_for_group(group);
     }
+    show_consume_form(state);
+}
 
-    /// Opens the consume panel for one more member of this group.
-    pub fn add_member(&mut self, snapshot: &ClusterSnapshot, group: &str) {
-        if let Some(group) = AnyGroup::find(snapshot, group) {
-            self.features
-                .get_mut::<ConsumePanelState>()
-                .form
-                .prefill_for_group(group);
-        }
-        self.show_consume_form();
-    }
-
-    fn show_consume_form(&mut self) {
-        self.consume_panel.shows_form = true;
-        self.consume_panel.focuses_form = true;
-        self.shortcut_scope = ShortcutScope::Elsewhere;
-        self.features
-            .get_mut::<ConsumePanelState>()
-            .unfolded_fields
-            .clear();
-    }
+fn show_consume_form(state: &mut UiState) {
+    state.consume_panel.shows_form = true;
+    state.consume_panel.focuses_form = true;
+    state.shortcut_scope = ShortcutScope::Elsewhere;
+    state
+        .features
+        .get_mut::<ConsumePanelState>()
+        .unfolded_fields
+        .clear();
 }
 
 /// Sends a command that starts consumers. The new tab confirms it, so only a failure gets a notice.

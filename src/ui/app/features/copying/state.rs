@@ -104,12 +104,10 @@ impl CopyList {
     }
 }
 
-impl UiState {
-    /// Where a copy keeps its journal.
-    pub fn journal_dir(&self, uses_own_cluster: bool) -> Option<PathBuf> {
-        let lasting = self.features.get::<CopyList>().remote_journal_dir.clone();
-        lasting
-            .filter(|_| !uses_own_cluster)
-            .or_else(|| self.data_dir.clone())
-    }
+/// Where a copy keeps its journal.
+pub fn journal_dir(state: &UiState, uses_own_cluster: bool) -> Option<PathBuf> {
+    let lasting = state.features.get::<CopyList>().remote_journal_dir.clone();
+    lasting
+        .filter(|_| !uses_own_cluster)
+        .or_else(|| state.data_dir.clone())
 }

@@ -6,6 +6,7 @@ use klar_model::{Command, GroupSnapshot};
 use klar_query::any_group::AnyGroup;
 use klar_query::consumers::stoppable_members;
 
+use super::state::open_reset;
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, next_row, previous_row, without_shortcut};
 use crate::context::shortcut::KeyShortcut;
@@ -37,7 +38,7 @@ pub const ACTIONS: &[UiAction] = &[
         is_enabled: can_change,
         run: |view| {
             if let Some(group) = current_group(view) {
-                view.state.open_reset(&group);
+                open_reset(view.state, &group);
             }
         },
     },

@@ -7,21 +7,19 @@ use super::reset_form::{OffsetResetForm, ResetStrategy};
 use crate::context::group_move::GroupMove;
 use crate::context::state::{FormPanel, UiState};
 
-impl UiState {
-    /// Opens the offset reset panel, with the last input if it is for the same group.
-    pub fn open_reset(&mut self, group: &str) {
-        let form = self.features.get_mut::<OffsetResetForm>();
-        if form.group != group || form.fixed_target.is_some() {
-            form.start_over(group);
-        }
-        self.show_form(FormPanel::Reset);
+/// Opens the offset reset panel, with the last input if it is for the same group.
+pub fn open_reset(state: &mut UiState, group: &str) {
+    let form = state.features.get_mut::<OffsetResetForm>();
+    if form.group != group || form.fixed_target.is_some() {
+        form.start_over(group);
     }
+    state.show_form(FormPanel::Reset);
+}
 
-    /// Opens the offset reset panel, set to the earliest offsets.
-    pub fn open_reset_to_start(&mut self, group: &str) {
-        self.open_reset(group);
-        self.features.get_mut::<OffsetResetForm>().strategy = ResetStrategy::Earliest;
-    }
+/// Opens the offset reset panel, set to the earliest offsets.
+pub fn open_reset_to_start(state: &mut UiState, group: &str) {
+    open_reset(state, group);
+    state.features.get_mut::<OffsetResetForm>().strategy = ResetStrategy::Earliest;
 }
 
 /// Opens the offset reset panel with a fixed target in place of its fields.

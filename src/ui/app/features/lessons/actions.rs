@@ -2,8 +2,9 @@
 
 use egui::Key;
 
-use super::incident::IncidentPage;
-use super::state::{LessonController, LessonInput};
+use super::incident::{IncidentPage, has_next_hint, show_next_hint};
+use super::review::{shown_review, shows_lesson_or_review};
+use super::state::{LessonController, LessonInput, leave_stage, send_lesson_input, show_lesson};
 use super::{guide, incident_pages};
 use crate::components::stall::StallRemedy;
 use crate::context::ViewContext;
@@ -28,10 +29,9 @@ macro_rules! guess {
             group: GROUP,
             shortcut: Some(GUESS_KEYS[$nth]),
             is_enabled: |view| {
-                view.state.shows_lesson_or_review()
-                    && lesson_accepts(view, LessonInput::Guess($nth))
+                shows_lesson_or_review(view.state) && lesson_accepts(view, LessonInput::Guess($nth))
             },
-            run: |view| view.state.send_lesson_input(LessonInput::Guess($nth)),
+            run: |view| send_lesson_input(view.state, LessonInput::Guess($nth)),
         }
     };
 }
@@ -44,7 +44,7 @@ macro_rules! palette_action {
             group: GROUP,
             shortcut: None,
             is_enabled: |view| lesson_accepts(view, $input),
-            run: |view| view.state.send_lesson_input($input),
+            run: |view| send_lesson_input(view.state, $input),
         }
     };
 }
@@ -62,10 +62,10 @@ pub const ACTIONS: &[UiAction] = &[
             // A focused button handles Enter itself.
             let is_free = view.ctx.memory(|memory| memory.focused().is_none());
             is_free
-                && view.state.shows_lesson_or_review()
+                && shows_lesson_or_review(view.state)
                 && lesson_accepts(view, LessonInput::Continue)
         },
-        run: |view| view.state.send_lesson_input(LessonInput::Continue),
+        run: |view| send_lesson_input(view.state, LessonInput::Continue),
     },
     palette_action!(
         LessonInput::TryAgain,
@@ -106,8 +106,8 @@ pub const ACTIONS: &[UiAction] = &[
         name: "Show a hint for the incident",
         group: GROUP,
         shortcut: None,
-        is_enabled: |view| view.state.has_next_hint(),
-        run: |view| view.state.show_next_hint(),
+        is_enabled: |view| has_next_hint(view.state),
+        run: |view| show_next_hint(view.state),
     },
     UiAction {
         name: "Open the incident's next application",
@@ -135,23 +135,20 @@ pub const ACTIONS: &[UiAction] = &[
                 .is_some()
                 && !view.state.shows_stage()
         },
-        run: |view| view.state.show_lesson(),
+        run: |view| show_lesson(view.state),
     },
     UiAction {
         name: "Show everything: the experiment in the ordinary views",
         group: GROUP,
         shortcut: None,
         is_enabled: |view| view.state.shows_stage(),
-        run: |view| view.state.leave_stage(),
+        run: |view| leave_stage(view.state),
     },
 ];
 
 /// Whether the lesson accepts this input now. It accepts none while the past is shown.
 pub fn lesson_accepts(view: &ViewContext<'_>, input: LessonInput) -> bool {
-    let in_review = view
-        .state
-        .shown_review()
-        .is_some_and(|review| review.accepts(input));
+    let in_review = shown_review(view.state).is_some_and(|review| review.accepts(input));
     view.present.is_none()
         && (in_review || view.state.features.get::<LessonController>().accepts(input))
 }
@@ -171,7 +168,7 @@ pub(super) fn apply_remedy(view: &mut ViewContext<'_>) {
             }
         }
         Some(StallRemedy::SeparateCluster) => {
-            view.state.send_lesson_input(LessonInput::StartElsewhere)
+            send_lesson_input(view.state, LessonInput::StartElsewhere)
         }
         None => {}
     }

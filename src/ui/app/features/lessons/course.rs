@@ -13,7 +13,8 @@ use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 use klar_widgets::titled_card::{ROW_LAYOUT_MIN_WIDTH, draw_card_content};
 
 use super::progress::LessonProgress;
-use super::state::ALL_LESSONS;
+use super::review::begin_review;
+use super::state::{ALL_LESSONS, begin_lesson};
 use crate::context::ViewContext;
 use crate::context::state::UiPreferences;
 
@@ -61,7 +62,7 @@ pub fn draw_suggested(ui: &mut Ui, view: &mut ViewContext<'_>) {
         is_clicked = widgets::primary_button(ui, button).clicked();
     });
     if is_clicked {
-        view.state.begin_lesson(next.unwrap_or(&ALL_LESSONS[0]));
+        begin_lesson(view.state, next.unwrap_or(&ALL_LESSONS[0]));
     }
 }
 
@@ -79,7 +80,7 @@ pub fn draw_chapters(ui: &mut Ui, view: &mut ViewContext<'_>) {
             let corner = place.min + vec2((nth % columns) as f32, (nth / columns) as f32) * pitch;
             let rect = Rect::from_min_size(corner, pitch - vec2(space::S, space::S));
             if draw_row(ui, lesson, &view.state.preferences, rect) {
-                view.state.begin_lesson(lesson);
+                begin_lesson(view.state, lesson);
             }
         }
     }
@@ -101,7 +102,7 @@ fn draw_chapter_heading(ui: &mut Ui, view: &mut ViewContext<'_>, chapter: &[Arc<
                 .accessible_name(format!("{offer}: {name}"))
                 .clicked()
         {
-            view.state.begin_review(name, view.wall.as_ms(), None);
+            begin_review(view.state, name, view.wall.as_ms(), None);
         }
         let counts = format!("{seen} of {} seen · {passed} done", chapter.len());
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {

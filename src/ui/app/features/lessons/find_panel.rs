@@ -12,7 +12,8 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 use super::actions::lesson_accepts;
 use super::active_lesson::ActiveLesson;
 use super::incident_panel::{ONLY_IN_PRESENT, PanelColumn, column, draw_columns, solution_columns};
-use super::state::{LessonController, LessonInput};
+use super::review::is_review_next;
+use super::state::{LessonController, LessonInput, send_lesson_input};
 use super::{guide, panel, stage_measures};
 use crate::context::ViewContext;
 use crate::context::state::{DialogKind, SelectedItem, UiState, ViewKey};
@@ -139,7 +140,7 @@ fn draw_controls(ui: &mut Ui, view: &mut ViewContext<'_>, phase: LessonPhase, ha
     }
     for (label, input) in buttons {
         if widgets::button_if(ui, lesson_accepts(view, input), label, ONLY_IN_PRESENT).clicked() {
-            view.state.send_lesson_input(input);
+            send_lesson_input(view.state, input);
         }
     }
     ui.add_space(space::M);
@@ -148,10 +149,10 @@ fn draw_controls(ui: &mut Ui, view: &mut ViewContext<'_>, phase: LessonPhase, ha
         draw_answer_field(ui, view);
     } else if phase == LessonPhase::Answered {
         let lessons = view.state.features.get::<LessonController>();
-        let label = panel::next_label(lessons, view.state.is_review_next());
+        let label = panel::next_label(lessons, is_review_next(view.state));
         let can_continue = lesson_accepts(view, LessonInput::Continue);
         if widgets::primary_button_if(ui, can_continue, label).clicked() {
-            view.state.send_lesson_input(LessonInput::Continue);
+            send_lesson_input(view.state, LessonInput::Continue);
         }
     }
 
@@ -160,7 +161,7 @@ fn draw_controls(ui: &mut Ui, view: &mut ViewContext<'_>, phase: LessonPhase, ha
         view.state.dialog = Some(DialogKind::LessonCode);
     }
     if lesson_accepts(view, LessonInput::Back) && widgets::link(ui, "← Previous").clicked() {
-        view.state.send_lesson_input(LessonInput::Back);
+        send_lesson_input(view.state, LessonInput::Back);
     }
 }
 

@@ -8,7 +8,7 @@ use klar_widgets as widgets;
 use klar_widgets::theme::injections::CHIP_SHARE;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
-use super::state::{self, LessonController, LessonInput};
+use super::state::{self, LessonController, LessonInput, leave_stage, send_lesson_input};
 use super::{stage, stage_measures};
 use crate::components::armed_rules;
 use crate::context::ViewContext;
@@ -96,7 +96,7 @@ fn draw_bar(ui: &mut Ui, view: &mut ViewContext<'_>) {
             })
             .clicked()
         {
-            view.state.send_lesson_input(LessonInput::Leave);
+            send_lesson_input(view.state, LessonInput::Leave);
         }
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
             let hint = "Show the same moment in klar's ordinary views. The experiment goes on.";
@@ -104,7 +104,7 @@ fn draw_bar(ui: &mut Ui, view: &mut ViewContext<'_>) {
                 .on_hover_text(hint)
                 .clicked()
             {
-                view.state.leave_stage();
+                leave_stage(view.state);
             }
             let pace = &view.snapshot.pace;
             let (status, color) = if pace.paused {

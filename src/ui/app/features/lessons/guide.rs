@@ -15,7 +15,7 @@ use klar_widgets::theme::{ColorTheme, size, space};
 
 use super::active_lesson::ActiveLesson;
 use super::find_panel;
-use super::incident::IncidentState;
+use super::incident::{IncidentState, open_incident};
 use super::state::ALL_LESSONS;
 use crate::context::ViewContext;
 use crate::context::state::{UiState, ViewKey};
@@ -45,9 +45,7 @@ struct GuideState {
 }
 
 fn lesson_in_views(state: &UiState) -> Option<&ActiveLesson> {
-    state
-        .open_incident()
-        .or_else(|| find_panel::open_task(state))
+    open_incident(state).or_else(|| find_panel::open_task(state))
 }
 
 /// The pointer of the open task, or of the incident's shown hint.

@@ -6,7 +6,7 @@ use klar_lessons::LessonPhase;
 
 use super::active_lesson::ActiveLesson;
 use super::find_panel;
-use super::state::LessonController;
+use super::state::{LessonController, leave_stage, show_lesson};
 use crate::context::state::{LessonStatus, SelectedItem, UiState};
 
 #[derive(Debug, Clone, Default)]
@@ -32,76 +32,66 @@ pub enum IncidentPage {
     Cause,
 }
 
-impl UiState {
-    /// The incident that the learner is investigating or has just solved.
-    pub fn open_incident(&self) -> Option<&ActiveLesson> {
-        self.features
-            .get::<LessonController>()
-            .active()
-            .filter(|active| {
-                use LessonPhase::{Answered, Asking};
-                active.run.lesson().is_incident() && matches!(active.shown_phase, Asking | Answered)
-            })
-    }
+/// The incident that the learner is investigating or has just solved.
+pub fn open_incident(state: &UiState) -> Option<&ActiveLesson> {
+    let active = state.features.get::<LessonController>().active()?;
+    let is_open = matches!(
+        active.shown_phase,
+        LessonPhase::Asking | LessonPhase::Answered
+    );
+    (is_open && active.run.lesson().is_incident()).then_some(active)
+}
 
-    /// Whether an unsolved incident has a hint that the learner has not requested.
-    pub fn has_next_hint(&self) -> bool {
-        self.open_incident().is_some_and(|active| {
-            active.shown_phase == LessonPhase::Asking
-                && self.features.get::<IncidentState>().requested_hints
-                    < active.run.step().hints.len()
-        })
-    }
+/// Whether an unsolved incident has a hint that the learner has not requested.
+pub fn has_next_hint(state: &UiState) -> bool {
+    open_incident(state).is_some_and(|active| {
+        active.shown_phase == LessonPhase::Asking
+            && state.features.get::<IncidentState>().requested_hints < active.run.step().hints.len()
+    })
+}
 
-    pub fn show_next_hint(&mut self) {
-        if self.has_next_hint() {
-            self.features.get_mut::<IncidentState>().shown_hint =
-                Some(self.features.get::<IncidentState>().requested_hints);
-            self.features.get_mut::<IncidentState>().requested_hints += 1;
-            self.publish_lesson_status();
-        }
+pub fn show_next_hint(state: &mut UiState) {
+    if has_next_hint(state) {
+        let incident = state.features.get_mut::<IncidentState>();
+        incident.shown_hint = Some(incident.requested_hints);
+        incident.requested_hints += 1;
+        publish_lesson_status(state);
     }
+}
 
-    /// Whether problems, fault banners and fault cards are hidden, because they would give an incident's cause away.
-    pub fn hides_diagnosis(&self) -> bool {
-        let is_preparing = self
-            .features
-            .get::<LessonController>()
-            .active()
-            .is_some_and(|active| {
-                active.run.lesson().is_incident() && active.shown_phase == LessonPhase::Preparing
-            });
-        is_preparing || self.has_next_hint()
-    }
-
-    /// Switches to the ordinary views when an incident opens, and back to the stage when it closes. Call once per frame.
-    pub fn track_incident(&mut self) {
-        let is_open = self.open_incident().is_some();
-        if is_open != self.features.get::<IncidentState>().was_open {
-            *self.features.get_mut::<IncidentState>() = IncidentState {
-                was_open: is_open,
-                ..IncidentState::default()
-            };
-            self.select(SelectedItem::Nothing);
-            if is_open {
-                self.leave_stage();
-            } else {
-                self.show_lesson();
-            }
-        }
-        self.publish_lesson_status();
-    }
-
-    /// Updates what other features know about the lesson. Call after each change of it.
-    pub(super) fn publish_lesson_status(&mut self) {
-        find_panel::track(self);
-        self.lesson = LessonStatus {
-            is_visible: self.features.get::<LessonController>().visible().is_some(),
-            is_running: self.features.get::<LessonController>().active().is_some(),
-            is_incident_open: self.open_incident().is_some(),
-            is_in_views: self.open_incident().is_some() || find_panel::open_task(self).is_some(),
-            hides_diagnosis: self.hides_diagnosis(),
+/// Switches to the ordinary views when an incident opens, and back to the stage when it closes. Call once per frame.
+pub(super) fn track_incident(state: &mut UiState) {
+    let is_open = open_incident(state).is_some();
+    if is_open != state.features.get::<IncidentState>().was_open {
+        *state.features.get_mut::<IncidentState>() = IncidentState {
+            was_open: is_open,
+            ..IncidentState::default()
         };
-        self.fault_cards.is_hidden = self.lesson.hides_diagnosis;
+        state.select(SelectedItem::Nothing);
+        if is_open {
+            leave_stage(state);
+        } else {
+            show_lesson(state);
+        }
     }
+    publish_lesson_status(state);
+}
+
+/// Updates what other features know about the lesson. Call after each change of it.
+pub(super) fn publish_lesson_status(state: &mut UiState) {
+    find_panel::track(state);
+
+    let lessons = state.features.get::<LessonController>();
+    let is_incident_open = open_incident(state).is_some();
+    let prepares_incident = lessons.active().is_some_and(|active| {
+        active.run.lesson().is_incident() && active.shown_phase == LessonPhase::Preparing
+    });
+    state.lesson = LessonStatus {
+        is_visible: lessons.visible().is_some(),
+        is_running: lessons.active().is_some(),
+        is_incident_open,
+        is_in_views: is_incident_open || find_panel::open_task(state).is_some(),
+        hides_diagnosis: prepares_incident || has_next_hint(state),
+    };
+    state.fault_cards.is_hidden = state.lesson.hides_diagnosis;
 }

@@ -11,14 +11,14 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, space};
 
 use super::actions::lesson_accepts;
-use super::incident::{IncidentPage, IncidentState};
+use super::incident::{IncidentPage, IncidentState, open_incident};
 use super::incident_application;
-use super::state::{LessonController, LessonInput};
+use super::state::{LessonController, LessonInput, send_lesson_input};
 use crate::context::ViewContext;
 use crate::context::state::{SelectedItem, UiState, ViewKey};
 
 pub fn is_open(state: &UiState) -> bool {
-    state.open_incident().is_some() && state.features.get::<IncidentState>().page.is_some()
+    open_incident(state).is_some() && state.features.get::<IncidentState>().page.is_some()
 }
 
 pub(super) fn open(state: &mut UiState, page: IncidentPage) {
@@ -30,9 +30,7 @@ pub(super) fn open(state: &mut UiState, page: IncidentPage) {
 }
 
 pub(super) fn awaits_cause(state: &UiState) -> bool {
-    state
-        .open_incident()
-        .is_some_and(|active| active.run.awaits_cause())
+    open_incident(state).is_some_and(|active| active.run.awaits_cause())
 }
 
 /// Opens the application after the shown one.
@@ -47,9 +45,7 @@ pub(super) fn open_next_application(state: &mut UiState) {
 }
 
 pub(super) fn application_count(state: &UiState) -> usize {
-    state
-        .open_incident()
-        .map_or(0, |active| active.run.lesson().applications.len())
+    open_incident(state).map_or(0, |active| active.run.lesson().applications.len())
 }
 
 /// Opens the application that the learner has selected in a view. Any other new selection closes the page.
@@ -100,7 +96,7 @@ fn selected_name(view: &ViewContext<'_>) -> Option<String> {
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let page = view.state.features.get::<IncidentState>().page;
-    let (Some(page), Some(active)) = (page, view.state.open_incident()) else {
+    let (Some(page), Some(active)) = (page, open_incident(view.state)) else {
         return;
     };
     let run = Arc::clone(&active.run);
@@ -177,7 +173,7 @@ fn draw_cause_form(ui: &mut Ui, view: &mut ViewContext<'_>, run: &LessonRun) {
 
     let can_skip = run.cause_feedback().is_some() && lesson_accepts(view, LessonInput::Skip);
     if can_skip && widgets::link(ui, "Continue without the tick").clicked() {
-        view.state.send_lesson_input(LessonInput::Skip);
+        send_lesson_input(view.state, LessonInput::Skip);
     }
 }
 

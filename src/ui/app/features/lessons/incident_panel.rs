@@ -12,8 +12,8 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{self as widgets, inline_code_paragraph};
 
 use super::actions::{apply_remedy, lesson_accepts};
-use super::incident::{IncidentPage, IncidentState};
-use super::state::{LessonController, LessonInput};
+use super::incident::{IncidentPage, IncidentState, has_next_hint, open_incident, show_next_hint};
+use super::state::{LessonController, LessonInput, send_lesson_input};
 use super::{guide, incident_measures, incident_pages};
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
@@ -43,7 +43,7 @@ pub(super) fn column(
 
 /// Draws the panel, if an incident is open.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let Some(active) = view.state.open_incident() else {
+    let Some(active) = open_incident(view.state) else {
         return;
     };
     let (theme, run) = (ColorTheme::of(ui), Arc::clone(&active.run));
@@ -197,14 +197,14 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, run: &LessonRun, is_solv
         ("Start over", LessonInput::StartOver),
     ] {
         if widgets::button_if(ui, lesson_accepts(view, input), label, ONLY_IN_PRESENT).clicked() {
-            view.state.send_lesson_input(input);
+            send_lesson_input(view.state, input);
         }
     }
     ui.add_space(space::M);
     if is_solved {
         let can_continue = lesson_accepts(view, LessonInput::Continue);
         if widgets::primary_button_if(ui, can_continue, "Continue").clicked() {
-            view.state.send_lesson_input(LessonInput::Continue);
+            send_lesson_input(view.state, LessonInput::Continue);
         }
         let has_code = run.lesson().code.programs().next().is_some();
         if has_code && widgets::button(ui, "Show code").clicked() {
@@ -282,7 +282,7 @@ fn draw_change_menu(ui: &mut Ui, view: &mut ViewContext<'_>, run: &LessonRun) {
             let entry = ui.add_enabled(lesson_accepts(view, input), entry);
             let why_not = "This change does not apply at the moment";
             if entry.on_disabled_hover_text(why_not).clicked() {
-                view.state.send_lesson_input(input);
+                send_lesson_input(view.state, input);
                 view.state.features.get_mut::<IncidentState>().last_change =
                     Some(run.text(&button.label));
                 ui.close();
@@ -295,9 +295,9 @@ fn draw_change_menu(ui: &mut Ui, view: &mut ViewContext<'_>, run: &LessonRun) {
 }
 
 fn draw_hint_buttons(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let has_next = view.state.has_next_hint();
+    let has_next = has_next_hint(view.state);
     if widgets::button_if(ui, has_next, "Show a hint", "There are no more hints").clicked() {
-        view.state.show_next_hint();
+        show_next_hint(view.state);
     }
     let incident = view.state.features.get_mut::<IncidentState>();
     for nth in (0..incident.requested_hints).rev() {

@@ -240,6 +240,10 @@ mod tests {
         }
     }
 
+    fn accept(_: Command) -> Option<CommandId> {
+        Some(CommandId(1))
+    }
+
     #[test]
     fn only_what_a_lesson_made_is_removed() {
         let lesson = klar_lessons::all().remove(0);
@@ -359,11 +363,11 @@ mod tests {
         });
         let mut state = UiState::default();
         state.preferences.traces = vec![leftovers()];
-        state.begin_lesson(&state::ALL_LESSONS[0]);
+        state::begin_lesson(&mut state, &state::ALL_LESSONS[0]);
         let mut begun = None;
         for second in 0..i64::from(3 * MAX_CLEANUP_ATTEMPTS) {
             let now = WallTime(0).plus_ms(1_000 * second);
-            state.advance_lesson(now, &snapshot, false, &mut |_| Some(CommandId(1)));
+            state::advance_lesson(&mut state, now, &snapshot, false, &mut accept);
             if state.features.get::<LessonController>().active().is_some() {
                 begun = begun.or(Some(second));
             }
@@ -373,11 +377,11 @@ mod tests {
         // A lesson that needs the group waits, but not forever.
         let mut state = UiState::default();
         state.preferences.traces = vec![leftovers()];
-        state.begin_lesson(&state::find("Groups").unwrap());
+        state::begin_lesson(&mut state, &state::find("Groups").unwrap());
         let (second, obstacle) = (0..i64::from(3 * MAX_CLEANUP_ATTEMPTS))
             .find_map(|second| {
                 let now = WallTime(0).plus_ms(1_000 * second);
-                state.advance_lesson(now, &snapshot, false, &mut |_| Some(CommandId(1)));
+                state::advance_lesson(&mut state, now, &snapshot, false, &mut accept);
                 Some((
                     second,
                     state
@@ -404,8 +408,8 @@ mod tests {
             ..ClusterSnapshot::default()
         });
         let mut state = UiState::default();
-        state.begin_lesson(&state::ALL_LESSONS[0]);
-        state.advance_lesson(WallTime(0), &empty, false, &mut |_| None);
+        state::begin_lesson(&mut state, &state::ALL_LESSONS[0]);
+        state::advance_lesson(&mut state, WallTime(0), &empty, false, &mut |_| None);
         assert!(state.features.get::<LessonController>().active().is_some());
         let created = klar_model::ClusterEvent {
             number: 1,
@@ -424,7 +428,9 @@ mod tests {
         });
         for second in 0..10 {
             let now = WallTime(0).plus_ms(1_000 * second);
-            state.advance_lesson(now, &taken, false, &mut |sent| panic!("{sent:?}"));
+            state::advance_lesson(&mut state, now, &taken, false, &mut |sent| {
+                panic!("{sent:?}")
+            });
         }
         let obstacle = state
             .features

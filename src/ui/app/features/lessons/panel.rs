@@ -11,7 +11,10 @@ use klar_widgets::{self as widgets, inline_code_paragraph};
 
 use super::actions::apply_remedy;
 use super::active_lesson::ActiveLesson;
-use super::state::{LessonController, LessonInput, PendingLesson, next_in_course};
+use super::review::is_review_next;
+use super::state::{
+    LessonController, LessonInput, PendingLesson, next_in_course, send_lesson_input, show_lesson,
+};
 use super::step;
 use crate::components::stall::{LessonStall, SEPARATE_CLUSTER};
 use crate::context::ViewContext;
@@ -25,12 +28,12 @@ const TINT_OPACITY: f32 = 0.12;
 /// Draws the current lesson.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     if !view.state.shows_stage() && widgets::link(ui, "← Back to the stage").clicked() {
-        view.state.show_lesson();
+        show_lesson(view.state);
     }
     let lessons = view.state.features.get::<LessonController>();
     let presenter = &view.state.presenter;
     let marked = presenter.is_on.then_some(presenter.marked_answer);
-    let mut input = draw_footer(ui, lessons, view.state.is_review_next());
+    let mut input = draw_footer(ui, lessons, is_review_next(view.state));
     input = input.or(draw_progress(ui, lessons));
     let (mut wants_remedy, mut wants_code) = (false, false);
     let step = lessons.active().map(ActiveLesson::shown_step_index);
@@ -57,7 +60,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         apply_remedy(view);
     }
     if let Some(input) = input {
-        view.state.send_lesson_input(input);
+        send_lesson_input(view.state, input);
     }
 }
 

@@ -4,8 +4,8 @@ use egui::{Align, Frame, Layout, Margin, Panel, ScrollArea, Ui};
 use klar_widgets::theme::{self, ColorTheme, space};
 use klar_widgets::{self as widgets, inline_code_paragraph};
 
-use super::review::ChapterReview;
-use super::state::LessonInput;
+use super::review::{ChapterReview, shown_review};
+use super::state::{LessonInput, send_lesson_input};
 use super::step;
 use super::transcript::StepTranscript;
 use crate::context::ViewContext;
@@ -16,12 +16,12 @@ pub struct ReviewPage;
 
 impl CoveringPage for ReviewPage {
     fn draw_if_open(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) -> bool {
-        let Some(shown) = view.state.shown_review() else {
+        let Some(shown) = shown_review(view.state) else {
             return false;
         };
 
         if let Some(input) = draw(ui, view.state, shown) {
-            view.state.send_lesson_input(input);
+            send_lesson_input(view.state, input);
         }
         true
     }

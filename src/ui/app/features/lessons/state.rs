@@ -11,9 +11,10 @@ use klar_model::{ClusterSnapshot, Command};
 
 use super::active_lesson::ActiveLesson;
 use super::conflicts::client_took_topic;
+use super::incident::{open_incident, publish_lesson_status, track_incident};
 use super::leftovers::{ConfirmedDeletions, MAX_CLEANUP_ATTEMPTS};
 use super::query::LessonObstacle;
-use super::review::ChapterReview;
+use super::review::{ChapterReview, route_lesson_input};
 use crate::components::stall::{LessonStall, StallRemedy, lacks_brokers};
 use crate::context::sent_command::SentCommand;
 use crate::context::state::saved_lessons::LessonLeftovers;
@@ -348,186 +349,180 @@ impl LessonController {
     }
 }
 
-impl UiState {
-    /// Starts a lesson, after leaving the running one. If that is the same lesson, it is just shown again.
-    pub fn begin_lesson(&mut self, lesson: &Arc<Lesson>) {
-        self.features.get_mut::<LessonController>().review = None;
-        self.show_lesson();
-        if let Some(active) = &mut self.features.get_mut::<LessonController>().active {
-            if Arc::ptr_eq(active.run.lesson(), lesson) && !active.is_leaving() {
-                return;
-            }
+/// Starts a lesson, after leaving the running one. If that is the same lesson, it is just shown again.
+pub fn begin_lesson(state: &mut UiState, lesson: &Arc<Lesson>) {
+    state.features.get_mut::<LessonController>().review = None;
+    show_lesson(state);
+
+    let lessons = state.features.get_mut::<LessonController>();
+    if let Some(active) = &mut lessons.active {
+        if Arc::ptr_eq(active.run.lesson(), lesson) && !active.is_leaving() {
+            return;
+        }
+        active.run_mut().leave();
+    }
+    lessons.pending = Some(PendingLesson::new(Arc::clone(lesson)));
+    publish_lesson_status(state);
+}
+
+/// Returns to the present and to the lesson's stage.
+pub fn show_lesson(state: &mut UiState) {
+    state.playback = None;
+    state.close_panels();
+    state.consume_panel.close();
+    close_record(state);
+    let has_task = super::find_panel::open_task(state).is_some();
+    state.go_to(if has_task || open_incident(state).is_some() {
+        ViewKey::Flow
+    } else {
+        ViewKey::Start
+    });
+}
+
+/// Closes a record or request that was opened during a lesson, which uncovers the lesson's text.
+pub fn close_record(state: &mut UiState) {
+    if state.location.selection.covers_lesson() {
+        state.location.selection = state.location.selection.parent();
+    }
+}
+
+/// Switches from the stage to the ordinary view that shows the same subject. The lesson's text stays beside it.
+pub fn leave_stage(state: &mut UiState) {
+    let lessons = state.features.get::<LessonController>();
+    let Some(stage) = lessons.visible().map(|lesson| lesson.stage.clone()) else {
+        return;
+    };
+    state.preferences.inspector_open = true;
+    (state.location.open_broker, state.location.open_group) = (None, None);
+    match stage.layout {
+        StageLayout::Log => {
+            // The location changes in this frame, as with the other layouts. The zoom follows.
+            state.open_log(&stage.topic);
+            state.navigate(NavigationTarget::LogLanes(stage.topic.clone()));
+        }
+        StageLayout::Views => state.go_to(ViewKey::Flow),
+        StageLayout::Acls => state.go_to(ViewKey::Security),
+        StageLayout::Schemas => state.go_to(ViewKey::Schemas),
+        StageLayout::Assignment | StageLayout::Rebalances | StageLayout::Queue => {
+            state.go_to(ViewKey::Groups)
+        }
+        StageLayout::Replicas | StageLayout::Cluster => state.go_to(ViewKey::Cluster),
+    }
+}
+
+/// Passes input to the visible lesson and resets presenter mode's marked answer.
+pub fn send_lesson_input(state: &mut UiState, input: LessonInput) {
+    state.presenter.marked_answer = 0;
+    route_lesson_input(state, input);
+    publish_lesson_status(state);
+}
+
+/// Advances the running lesson. Call once per frame; `is_guarded` is true within a second of a click.
+pub fn advance_lesson(
+    state: &mut UiState,
+    now: WallTime,
+    snapshot: &Arc<ClusterSnapshot>,
+    is_guarded: bool,
+    send: SendCommand<'_>,
+) {
+    let mut leftovers = state.preferences.take_leftovers(&snapshot.cluster_id);
+    let lessons = state.features.get_mut::<LessonController>();
+    if let Some(active) = &mut lessons.active {
+        if client_took_topic(&active.run, snapshot) {
+            leftovers.topics.remove(&active.run.lesson().stage.topic);
+            lessons.pending = Some(PendingLesson::new(Arc::clone(active.run.lesson())));
             active.run_mut().leave();
         }
-        self.features.get_mut::<LessonController>().pending =
-            Some(PendingLesson::new(Arc::clone(lesson)));
-        self.publish_lesson_status();
-    }
-
-    /// Returns to the present and to the lesson's stage.
-    pub fn show_lesson(&mut self) {
-        self.playback = None;
-        self.close_panels();
-        self.consume_panel.close();
-        self.close_record();
-        let has_task = super::find_panel::open_task(self).is_some();
-        self.go_to(if has_task || self.open_incident().is_some() {
-            ViewKey::Flow
+        if active.run.phase() == LessonPhase::Leaving {
+            // An undo would bring back a part of the lesson after its cleanup.
+            state.undo = None;
+        }
+        active.observe(snapshot, is_guarded, send);
+        if active.is_leaving() {
+            leftovers.forget_deleted(snapshot, true);
+            let run = &active.run;
+            // An older "No records were lost" would be taken for the lesson's outcome.
+            state.fault_cards.forget(|fault| {
+                run.has_caused(fault) || !fault.is_ongoing() && fault.lost.is_empty()
+            });
         } else {
-            ViewKey::Start
-        });
+            leftovers.record(active.run.lesson(), snapshot);
+        }
+        // The report of an earlier failover would give the next answer away.
+        let shows_faults = active.run.lesson().stage.layout == StageLayout::Cluster;
+        if shows_faults && active.shown_phase == LessonPhase::Preparing {
+            state.fault_cards.forget(|_| true);
+        }
+        track_lesson_end(state, now, is_guarded);
+    } else if snapshot.controller.is_some() {
+        // By the second attempt, all groups have been loaded.
+        let saw_groups = lessons.has_run || lessons.cleanup_attempts > 1;
+        leftovers.forget_deleted(snapshot, saw_groups);
+        // Nothing can be removed while time is paused.
+        if now >= lessons.settled_at && !snapshot.pace.paused {
+            lessons.remove_leftovers(now, &mut leftovers, snapshot, send);
+        }
+        if leftovers.is_empty() {
+            lessons.cleanup_attempts = 0;
+        }
+        // Give brokers that were just restarted time to come back before counting them as missing.
+        let brokers_are_returning = now < lessons.settled_at && lacks_brokers(snapshot);
+        let was_tried = lessons.cleanup_attempts > 0 && lessons.removal.is_none();
+        if let Some(next) = &mut lessons.pending
+            && (leftovers.is_empty() || was_tried && leftovers.can_outlast(&next.lesson))
+            && !brokers_are_returning
+            && (next.is_dismissed || next.deletions.advance(now, &next.lesson, snapshot, send))
+        {
+            lessons.start_pending(snapshot, is_guarded);
+        }
+    } else if !is_guarded {
+        lessons.hold_pending(snapshot);
     }
+    state.preferences.put_leftovers(leftovers);
+    track_incident(state);
 
-    /// Closes a record or request that was opened during a lesson, which uncovers the lesson's text.
-    pub fn close_record(&mut self) {
-        if self.location.selection.covers_lesson() {
-            self.location.selection = self.location.selection.parent();
+    let lessons = state.features.get_mut::<LessonController>();
+    if lessons.selection_may_be_stale && lessons.active.is_none() {
+        while !state.location.selection.exists_in(snapshot) {
+            state.location.selection = state.location.selection.parent();
         }
+        lessons.selection_may_be_stale = now < lessons.settled_at;
     }
+    lessons.update_stall(snapshot, is_guarded);
+}
 
-    /// Switches from the stage to the ordinary view that shows the same subject. The lesson's text stays beside it.
-    pub fn leave_stage(&mut self) {
-        let Some(stage) = self
-            .features
-            .get::<LessonController>()
-            .visible()
-            .map(|lesson| lesson.stage.clone())
-        else {
-            return;
-        };
-        self.preferences.inspector_open = true;
-        (self.location.open_broker, self.location.open_group) = (None, None);
-        match stage.layout {
-            StageLayout::Log => {
-                // The location changes in this frame, as with the other layouts. The zoom follows.
-                self.open_log(&stage.topic);
-                self.navigate(NavigationTarget::LogLanes(stage.topic.clone()));
-            }
-            StageLayout::Views => self.go_to(ViewKey::Flow),
-            StageLayout::Acls => self.go_to(ViewKey::Security),
-            StageLayout::Schemas => self.go_to(ViewKey::Schemas),
-            StageLayout::Assignment | StageLayout::Rebalances | StageLayout::Queue => {
-                self.go_to(ViewKey::Groups)
-            }
-            StageLayout::Replicas | StageLayout::Cluster => self.go_to(ViewKey::Cluster),
+/// Saves the learner's progress, and closes the lesson once it is left.
+fn track_lesson_end(state: &mut UiState, now: WallTime, is_guarded: bool) {
+    let lessons = state.features.get_mut::<LessonController>();
+    let Some(active) = &lessons.active else {
+        return;
+    };
+    if active.run.phase() == LessonPhase::Left {
+        // The saved options of its topics are removed with them.
+        for name in &active.run.lesson().names {
+            state.preferences.topics.remove(name);
         }
+        let has_next = lessons.pending.is_some();
+        if has_next || !is_guarded {
+            lessons.active = None;
+            lessons.settled_at = now.plus_ms(SETTLE_MS);
+            lessons.selection_may_be_stale = true;
+        }
+        if !has_next && !is_guarded {
+            state.go_to(ViewKey::Start);
+        }
+        return;
     }
-
-    /// Passes input to the visible lesson and resets presenter mode's marked answer.
-    pub fn send_lesson_input(&mut self, input: LessonInput) {
-        self.presenter.marked_answer = 0;
-        self.route_lesson_input(input);
-        self.publish_lesson_status();
+    let mut transcript = active.transcript();
+    if active.run.step().is_task() {
+        // A solved task counts even if the learner moves on before the panel says so.
+        transcript.phase = active.run.phase();
     }
-
-    /// Advances the running lesson. Call once per frame; `is_guarded` is true within a second of a click.
-    pub fn advance_lesson(
-        &mut self,
-        now: WallTime,
-        snapshot: &Arc<ClusterSnapshot>,
-        is_guarded: bool,
-        send: SendCommand<'_>,
-    ) {
-        let mut leftovers = self.preferences.take_leftovers(&snapshot.cluster_id);
-        let lessons = self.features.get_mut::<LessonController>();
-        if let Some(active) = &mut lessons.active {
-            if client_took_topic(&active.run, snapshot) {
-                leftovers.topics.remove(&active.run.lesson().stage.topic);
-                lessons.pending = Some(PendingLesson::new(Arc::clone(active.run.lesson())));
-                active.run_mut().leave();
-            }
-            if active.run.phase() == LessonPhase::Leaving {
-                // An undo would bring back a part of the lesson after its cleanup.
-                self.undo = None;
-            }
-            active.observe(snapshot, is_guarded, send);
-            if active.is_leaving() {
-                leftovers.forget_deleted(snapshot, true);
-                let run = &active.run;
-                // An older "No records were lost" would be taken for the lesson's outcome.
-                self.fault_cards.forget(|fault| {
-                    run.has_caused(fault) || !fault.is_ongoing() && fault.lost.is_empty()
-                });
-            } else {
-                leftovers.record(active.run.lesson(), snapshot);
-            }
-            // The report of an earlier failover would give the next answer away.
-            let shows_faults = active.run.lesson().stage.layout == StageLayout::Cluster;
-            if shows_faults && active.shown_phase == LessonPhase::Preparing {
-                self.fault_cards.forget(|_| true);
-            }
-            self.track_lesson_end(now, is_guarded);
-        } else if snapshot.controller.is_some() {
-            // By the second attempt, all groups have been loaded.
-            let saw_groups = lessons.has_run || lessons.cleanup_attempts > 1;
-            leftovers.forget_deleted(snapshot, saw_groups);
-            // Nothing can be removed while time is paused.
-            if now >= lessons.settled_at && !snapshot.pace.paused {
-                lessons.remove_leftovers(now, &mut leftovers, snapshot, send);
-            }
-            if leftovers.is_empty() {
-                lessons.cleanup_attempts = 0;
-            }
-            // Give brokers that were just restarted time to come back before counting them as missing.
-            let brokers_are_returning = now < lessons.settled_at && lacks_brokers(snapshot);
-            let was_tried = lessons.cleanup_attempts > 0 && lessons.removal.is_none();
-            if let Some(next) = &mut lessons.pending
-                && (leftovers.is_empty() || was_tried && leftovers.can_outlast(&next.lesson))
-                && !brokers_are_returning
-                && (next.is_dismissed || next.deletions.advance(now, &next.lesson, snapshot, send))
-            {
-                lessons.start_pending(snapshot, is_guarded);
-            }
-        } else if !is_guarded {
-            lessons.hold_pending(snapshot);
-        }
-        self.preferences.put_leftovers(leftovers);
-        self.track_incident();
-
-        let lessons = self.features.get_mut::<LessonController>();
-        if lessons.selection_may_be_stale && lessons.active.is_none() {
-            while !self.location.selection.exists_in(snapshot) {
-                self.location.selection = self.location.selection.parent();
-            }
-            lessons.selection_may_be_stale = now < lessons.settled_at;
-        }
-        lessons.update_stall(snapshot, is_guarded);
-    }
-
-    /// Saves the learner's progress, and closes the lesson once it is left.
-    fn track_lesson_end(&mut self, now: WallTime, is_guarded: bool) {
-        let Some(active) = &self.features.get::<LessonController>().active else {
-            return;
-        };
-        if active.run.phase() == LessonPhase::Left {
-            // The saved options of its topics are removed with them.
-            for name in &active.run.lesson().names {
-                self.preferences.topics.remove(name);
-            }
-            let has_next = self.features.get::<LessonController>().pending.is_some();
-            if has_next || !is_guarded {
-                self.features.get_mut::<LessonController>().active = None;
-                self.features.get_mut::<LessonController>().settled_at = now.plus_ms(SETTLE_MS);
-                self.features
-                    .get_mut::<LessonController>()
-                    .selection_may_be_stale = true;
-            }
-            if !has_next && !is_guarded {
-                self.go_to(ViewKey::Start);
-            }
-            return;
-        }
-        let mut transcript = active.transcript();
-        if active.run.step().is_task() {
-            // A solved task counts even if the learner moves on before the panel says so.
-            transcript.phase = active.run.phase();
-        }
-        self.preferences.save_answer(&transcript);
-        let is_at_end = active.shown_phase == LessonPhase::Answered || active.run.is_hands_on();
-        let lesson = active.run.lesson();
-        if is_at_end && active.is_last_step() && lesson.path.is_none() {
-            self.preferences.lessons_seen.insert(lesson.title.clone());
-        }
+    state.preferences.save_answer(&transcript);
+    let is_at_end = active.shown_phase == LessonPhase::Answered || active.run.is_hands_on();
+    let lesson = active.run.lesson();
+    if is_at_end && active.is_last_step() && lesson.path.is_none() {
+        state.preferences.lessons_seen.insert(lesson.title.clone());
     }
 }
 

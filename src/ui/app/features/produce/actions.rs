@@ -4,7 +4,9 @@ use klar_model::{Command, EndTransaction, PathStep};
 use klar_widgets::json_format::range_of_path;
 
 use super::pending::cancel_commands;
-use super::state::{EditorRequest, ProducePanelState};
+use super::state::{
+    EditorRequest, ProducePanelState, open_produce_copy, open_produce_panel, send_many,
+};
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
 use crate::context::record_copy::RecordCopy;
@@ -42,9 +44,9 @@ pub const ACTIONS: &[UiAction] = &[
         is_enabled: |view| view.abilities.produce,
         run: |view| {
             if view.state.form_panel != Some(FormPanel::Produce) || !view.state.shows_form_panel() {
-                view.state.open_produce_panel();
+                open_produce_panel(view.state);
             }
-            view.state.send_many();
+            send_many(view.state);
         },
     },
     producer_action("Commit this producer's transaction", |view| {
@@ -132,7 +134,7 @@ fn request(view: &mut ViewContext<'_>, request: EditorRequest) {
 
 /// Opens the editor with its caret at a field of the value.
 pub fn edit_copy_at(state: &mut UiState, copy: RecordCopy, field: &[PathStep]) {
-    state.open_produce_copy(copy);
+    open_produce_copy(state, copy);
 
     let panel = state.features.get_mut::<ProducePanelState>();
     if let Some(value) = range_of_path(&panel.form.value.text, field).filter(|_| !field.is_empty())

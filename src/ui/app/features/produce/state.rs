@@ -146,66 +146,65 @@ impl ProducePanelState {
     }
 }
 
-impl UiState {
-    /// Opens the produce panel on the topic that is open or selected, with what is typed in it.
-    pub fn open_produce_panel(&mut self) {
-        let topic = self
-            .location
-            .open_topic
-            .as_deref()
-            .or(self.location.selection.topic());
-        match topic.map(str::to_owned) {
-            Some(topic) => self.produce_into(&topic),
-            None => self.show_produce_panel(),
-        }
+/// Opens the produce panel on the topic that is open or selected, with what is typed in it.
+pub fn open_produce_panel(state: &mut UiState) {
+    let topic = state
+        .location
+        .open_topic
+        .as_deref()
+        .or(state.location.selection.topic());
+    match topic.map(str::to_owned) {
+        Some(topic) => produce_into(state, &topic),
+        None => show_produce_panel(state),
+    }
+}
+
+/// Opens the produce panel on this topic, with what is typed in it.
+pub fn produce_into(state: &mut UiState, topic: &str) {
+    if produce_form(state).topic != topic {
+        state.features.get_mut::<ProducePanelState>().set_aside();
+        state.produce_sent.take_if(|sent| !sent.is_pending());
     }
 
-    /// Opens the produce panel on this topic, with what is typed in it.
-    pub fn produce_into(&mut self, topic: &str) {
-        if self.produce_form().topic != topic {
-            self.features.get_mut::<ProducePanelState>().set_aside();
-            self.produce_sent.take_if(|sent| !sent.is_pending());
-        }
+    produce_form(state).set_topic(topic);
+    show_produce_panel(state);
+}
 
-        self.produce_form().set_topic(topic);
-        self.show_produce_panel();
+/// Opens the produce panel for a stream of records in transactions.
+pub fn write_in_transactions(state: &mut UiState, topic: Option<&str>) {
+    match topic {
+        Some(topic) => produce_into(state, topic),
+        None => open_produce_panel(state),
     }
+    send_many(state);
+    state
+        .features
+        .get_mut::<ProducePanelState>()
+        .many
+        .wants_transactions = true;
+}
 
-    /// Opens the produce panel for a stream of records in transactions.
-    pub fn write_in_transactions(&mut self, topic: Option<&str>) {
-        match topic {
-            Some(topic) => self.produce_into(topic),
-            None => self.open_produce_panel(),
-        }
-        self.send_many();
-        self.features
-            .get_mut::<ProducePanelState>()
-            .many
-            .wants_transactions = true;
-    }
+/// Turns the open produce panel to *Send many*.
+pub fn send_many(state: &mut UiState) {
+    super::many::open(state.features.get_mut());
+}
 
-    /// Turns the open produce panel to *Send many*.
-    pub fn send_many(&mut self) {
-        super::many::open(self.features.get_mut());
-    }
+fn produce_form(state: &mut UiState) -> &mut ProduceForm {
+    &mut state.features.get_mut::<ProducePanelState>().form
+}
 
-    fn produce_form(&mut self) -> &mut ProduceForm {
-        &mut self.features.get_mut::<ProducePanelState>().form
-    }
+fn show_produce_panel(state: &mut UiState) {
+    state.show_form(FormPanel::Produce);
+    let panel = state.features.get_mut::<ProducePanelState>();
+    (panel.wants_focus, panel.request, panel.is_expanded) = (true, None, None);
+    panel.many.is_open = false;
+}
 
-    fn show_produce_panel(&mut self) {
-        self.show_form(FormPanel::Produce);
-        let panel = self.features.get_mut::<ProducePanelState>();
-        (panel.wants_focus, panel.request, panel.is_expanded) = (true, None, None);
-        panel.many.is_open = false;
-    }
-
-    /// Opens the produce panel on a copy of a record, or on a saved one.
-    pub fn open_produce_copy(&mut self, copy: RecordCopy) {
-        let panel = self.features.get_mut::<ProducePanelState>();
-        self.produce_sent.take_if(|sent| !sent.is_pending());
-        panel.set_aside();
-        panel.form.load_record(copy);
-        self.show_produce_panel();
-    }
+/// Opens the produce panel on a copy of a record, or on a saved one.
+pub fn open_produce_copy(state: &mut UiState, copy: RecordCopy) {
+    let panel = state.features.get_mut::<ProducePanelState>();
+    state.produce_sent.take_if(|sent| !sent.is_pending());
+    panel.set_aside();
+    panel.form.load_record(copy);
+    show_produce_panel(state);
 }

@@ -1,6 +1,7 @@
 //! Actions of the record browser.
 
 use super::reader;
+use super::state::open_all_topics;
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
 use crate::context::state::{DialogKind, ViewKey};
@@ -13,7 +14,7 @@ pub const ACTIONS: &[UiAction] = &[
         group: GROUP,
         shortcut: None,
         is_enabled: can_search_all_topics,
-        run: |view| view.state.open_all_topics(),
+        run: |view| open_all_topics(view.state),
     },
     UiAction {
         name: "Open this record at full size",

@@ -14,7 +14,7 @@ use klar_widgets::theme::records::MENU_WIDTH;
 use klar_widgets::theme::space;
 
 use super::query::field_tree::clipboard_text;
-use super::state::RecordsRequest;
+use super::state::{RecordsRequest, find_in_all_topics, request_from_records};
 use crate::context::ViewContext;
 use crate::context::followed_id::FollowedId;
 use crate::context::state::NavigationTarget;
@@ -153,13 +153,13 @@ fn draw_entries(ui: &mut Ui, view: &mut ViewContext<'_>, target: &FieldMenuTarge
             && entry("Filter by this value", true)
         {
             let request = RecordsRequest::Narrow(condition.clone());
-            view.state.request_from_records(&target.topic, request);
+            request_from_records(view.state, &target.topic, request);
         }
         if let Some(path) = &target.column
             && entry("Show as a column", false)
         {
             let request = RecordsRequest::AddColumn(path.clone());
-            view.state.request_from_records(&target.topic, request);
+            request_from_records(view.state, &target.topic, request);
         }
         if let Some(attribute) = &target.attribute
             && view.state.can_choose_colours()
@@ -172,7 +172,7 @@ fn draw_entries(ui: &mut Ui, view: &mut ViewContext<'_>, target: &FieldMenuTarge
         if let Some(text) = &target.search_text
             && entry("Find in all topics", false)
         {
-            view.state.find_in_all_topics(text);
+            find_in_all_topics(view.state, text);
         }
         if let Some(text) = &target.search_text
             && entry("Follow in Flow", false)

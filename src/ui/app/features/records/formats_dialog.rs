@@ -5,6 +5,7 @@ use klar_model::{FormatChoice, TopicFormats};
 use klar_widgets::theme::{size, space};
 use klar_widgets::{self as widgets, PropertyList};
 
+use super::state::set_topic_formats;
 use crate::components::file_field::{FileField, FilePurpose};
 use crate::context::ViewContext;
 
@@ -65,7 +66,7 @@ impl TopicFormatsDialog {
                 && let Some((key, value)) = chosen
             {
                 let formats = TopicFormats { key, value };
-                view.state.set_topic_formats(view.snapshot, topic, formats);
+                set_topic_formats(view.state, view.snapshot, topic, formats);
                 view.state.dialog = None;
             }
             if widgets::button(ui, "Cancel").clicked() {

@@ -33,73 +33,72 @@ pub enum RecordsRequest {
     Resend(ResendAction),
 }
 
-impl UiState {
-    /// Opens a topic's Records tab and passes it a request.
-    pub fn request_from_records(&mut self, topic: &str, request: RecordsRequest) {
-        self.open_tab(topic, TopicTab::Records);
-        self.features.get_mut::<RecordBrowserState>().request = Some((topic.to_owned(), request));
-    }
+/// Opens a topic's Records tab and passes it a request.
+pub fn request_from_records(state: &mut UiState, topic: &str, request: RecordsRequest) {
+    state.open_tab(topic, TopicTab::Records);
+    state.features.get_mut::<RecordBrowserState>().request = Some((topic.to_owned(), request));
+}
 
-    /// Shows the search of all topics, as it was left.
-    pub fn open_all_topics(&mut self) {
-        self.go_to(ViewKey::Topics);
-        self.location.shows_all_topics = true;
-    }
+/// Shows the search of all topics, as it was left.
+pub fn open_all_topics(state: &mut UiState) {
+    state.go_to(ViewKey::Topics);
+    state.location.shows_all_topics = true;
+}
 
-    /// Searches the records of all topics for exactly this text.
-    pub fn find_in_all_topics(&mut self, text: &str) {
-        self.open_all_topics();
-        self.features
-            .get_mut::<RecordBrowserState>()
-            .all_topics_filter = Some(literal_filter(text));
-    }
+/// Searches the records of all topics for exactly this text.
+pub fn find_in_all_topics(state: &mut UiState, text: &str) {
+    open_all_topics(state);
+    state
+        .features
+        .get_mut::<RecordBrowserState>()
+        .all_topics_filter = Some(literal_filter(text));
+}
 
-    /// Saves a topic's formats, evicting the oldest choice if there are too many.
-    pub fn set_topic_formats(
-        &mut self,
-        snapshot: &ClusterSnapshot,
-        topic: &str,
-        formats: TopicFormats,
-    ) {
-        let (saved, cluster) = (&mut self.preferences.topic_formats, cluster_key(snapshot));
-        saved.retain(|one| one.topic != topic || one.cluster != cluster);
-        if saved.len() >= MAX_SAVED_TOPICS {
-            saved.remove(0);
-        }
-        saved.push(SavedTopicFormats {
-            cluster: cluster.to_owned(),
-            topic: topic.to_owned(),
-            formats,
-        });
+/// Saves a topic's formats, evicting the oldest choice if there are too many.
+pub fn set_topic_formats(
+    state: &mut UiState,
+    snapshot: &ClusterSnapshot,
+    topic: &str,
+    formats: TopicFormats,
+) {
+    let (saved, cluster) = (&mut state.preferences.topic_formats, cluster_key(snapshot));
+    saved.retain(|one| one.topic != topic || one.cluster != cluster);
+    if saved.len() >= MAX_SAVED_TOPICS {
+        saved.remove(0);
     }
+    saved.push(SavedTopicFormats {
+        cluster: cluster.to_owned(),
+        topic: topic.to_owned(),
+        formats,
+    });
+}
 
-    /// Sends the saved formats that the cluster does not use yet, each once. Call before the views are drawn, so that
-    /// their searches come after it.
-    pub fn send_topic_formats(
-        &mut self,
-        snapshot: &ClusterSnapshot,
-        mut send: impl FnMut(Command) -> Option<CommandId>,
-    ) {
-        let (sent, automatic) = (
-            &mut self.features.get_mut::<RecordBrowserState>().sent_formats,
-            TopicFormats::default(),
-        );
-        let saved = self.preferences.topic_formats.iter();
-        for SavedTopicFormats { topic, formats, .. } in
-            saved.filter(|one| one.cluster == cluster_key(snapshot))
-        {
-            if snapshot.topic_formats.get(topic).unwrap_or(&automatic) == formats {
-                sent.remove(topic);
-            } else if sent.get(topic) != Some(formats) {
-                let command = Command::SetTopicFormats {
-                    topic: topic.clone(),
-                    formats: formats.clone(),
-                };
-                if send(command).is_none() {
-                    return;
-                }
-                sent.insert(topic.clone(), formats.clone());
+/// Sends the saved formats that the cluster does not use yet, each once. Call before the views are drawn, so that
+/// their searches come after it.
+pub fn send_topic_formats(
+    state: &mut UiState,
+    snapshot: &ClusterSnapshot,
+    mut send: impl FnMut(Command) -> Option<CommandId>,
+) {
+    let (sent, automatic) = (
+        &mut state.features.get_mut::<RecordBrowserState>().sent_formats,
+        TopicFormats::default(),
+    );
+    let saved = state.preferences.topic_formats.iter();
+    for SavedTopicFormats { topic, formats, .. } in
+        saved.filter(|one| one.cluster == cluster_key(snapshot))
+    {
+        if snapshot.topic_formats.get(topic).unwrap_or(&automatic) == formats {
+            sent.remove(topic);
+        } else if sent.get(topic) != Some(formats) {
+            let command = Command::SetTopicFormats {
+                topic: topic.clone(),
+                formats: formats.clone(),
+            };
+            if send(command).is_none() {
+                return;
             }
+            sent.insert(topic.clone(), formats.clone());
         }
     }
 }

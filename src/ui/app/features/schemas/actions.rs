@@ -5,6 +5,7 @@ use std::sync::Arc;
 use klar_model::{Command, RegistryCommand, RegistryStatus, SubjectSnapshot};
 
 use super::draft::SchemaDraft;
+use super::state::edit_schema;
 use crate::components::registry_address::copy_address;
 use crate::components::registry_switch::{can_switch, switch_registry};
 use crate::context::ViewContext;
@@ -34,7 +35,7 @@ pub const ACTIONS: &[UiAction] = &[
     ),
     without_shortcut(GROUP, "Refresh the subjects", can_refresh, refresh),
     without_shortcut(GROUP, "New subject", can_change, |view| {
-        view.state.edit_schema(SchemaDraft::new_subject(""));
+        edit_schema(view.state, SchemaDraft::new_subject(""));
     }),
     without_shortcut(
         GROUP,
@@ -42,7 +43,7 @@ pub const ACTIONS: &[UiAction] = &[
         |view| can_change(view) && open_subject(view).is_some(),
         |view| {
             if let Some(subject) = open_subject(view) {
-                view.state.edit_schema(SchemaDraft::new_version(subject));
+                edit_schema(view.state, SchemaDraft::new_version(subject));
             }
         },
     ),

@@ -19,13 +19,11 @@ pub fn observe(state: &mut UiState, snapshot: &ClusterSnapshot) {
     }
 }
 
-impl UiState {
-    /// Opens the schema editor on `draft`, or on an unfinished draft that began in the same way.
-    pub fn edit_schema(&mut self, draft: SchemaDraft) {
-        self.go_to(ViewKey::Schemas);
-        self.location.shows_schema_editor = true;
-        let unfinished = self.features.get_mut::<SchemaEditorState>().draft.take();
-        let unfinished = unfinished.filter(|before| before.has_same_origin(&draft));
-        self.features.get_mut::<SchemaEditorState>().draft = Some(unfinished.unwrap_or(draft));
-    }
+/// Opens the schema editor on `draft`, or on an unfinished draft that began in the same way.
+pub fn edit_schema(state: &mut UiState, draft: SchemaDraft) {
+    state.go_to(ViewKey::Schemas);
+    state.location.shows_schema_editor = true;
+    let unfinished = state.features.get_mut::<SchemaEditorState>().draft.take();
+    let unfinished = unfinished.filter(|before| before.has_same_origin(&draft));
+    state.features.get_mut::<SchemaEditorState>().draft = Some(unfinished.unwrap_or(draft));
 }

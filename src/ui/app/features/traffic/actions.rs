@@ -3,7 +3,7 @@
 use egui::Key;
 use klar_model::{Command, TracedRequest, TrafficCommand, TrafficFilter};
 
-use super::state::TrafficViewState;
+use super::state::{TrafficViewState, open_inject_dialog, open_traffic};
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, next_row, previous_row, with_shortcut, without_shortcut};
 use crate::context::shortcut::KeyShortcut;
@@ -53,7 +53,7 @@ pub const ACTIONS: &[UiAction] = &[
                 only_failed: true,
                 ..TrafficFilter::default()
             };
-            view.state.open_traffic(failed, TrafficTab::Requests);
+            open_traffic(view.state, failed, TrafficTab::Requests);
         },
     ),
     without_shortcut(
@@ -62,7 +62,7 @@ pub const ACTIONS: &[UiAction] = &[
         |view| view.is_tracing() && selection_filter(view).is_some(),
         |view| {
             if let Some(filter) = selection_filter(view) {
-                view.state.open_traffic(filter, TrafficTab::Requests);
+                open_traffic(view.state, filter, TrafficTab::Requests);
             }
         },
     ),
@@ -110,14 +110,13 @@ pub fn follow_client(view: &mut ViewContext<'_>) {
             client: Some(request.client_id.clone()),
             ..TrafficFilter::default()
         };
-        view.state.open_traffic(filter, TrafficTab::Sequence);
+        open_traffic(view.state, filter, TrafficTab::Sequence);
     }
 }
 
 pub fn inject_like_selected(view: &mut ViewContext<'_>) {
     if let Some(request) = selected_summary(view) {
-        view.state
-            .open_inject_dialog(&klar_traffic::rule_like(request));
+        open_inject_dialog(view.state, &klar_traffic::rule_like(request));
     }
 }
 

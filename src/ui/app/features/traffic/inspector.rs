@@ -13,7 +13,7 @@ use super::actions::{follow_client, inject_like_selected};
 use super::query::requests::{api_text, client_name};
 use super::request_bytes;
 use super::stage_bar::{paint_stage_bar, stage_list};
-use super::state::TrafficViewState;
+use super::state::{TrafficViewState, select_request};
 use crate::context::ViewContext;
 use crate::context::state::{ClientsTab, SelectedItem, ViewKey};
 
@@ -129,8 +129,7 @@ fn draw_explanation(
             .add(Button::new(text).frame(false).small().wrap())
             .clicked()
         {
-            view.state
-                .select_request(RequestSelection::Id(reaction.request));
+            select_request(view.state, RequestSelection::Id(reaction.request));
         }
     }
 }

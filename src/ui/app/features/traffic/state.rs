@@ -34,71 +34,70 @@ pub struct TrafficViewState {
     needs_fresh_pause: bool,
 }
 
-impl UiState {
-    /// Shows the newest requests that match a filter.
-    pub fn open_traffic(&mut self, filter: TrafficFilter, tab: TrafficTab) {
-        self.open_traffic_tab(tab);
-        self.location.filters.traffic.set_filter(filter);
-        self.features.get_mut::<TrafficViewState>().is_paused = false;
-    }
+/// Shows the newest requests that match a filter.
+pub fn open_traffic(state: &mut UiState, filter: TrafficFilter, tab: TrafficTab) {
+    state.open_traffic_tab(tab);
+    state.location.filters.traffic.set_filter(filter);
+    state.features.get_mut::<TrafficViewState>().is_paused = false;
+}
 
-    /// Shows a request among all others, and its details.
-    pub fn open_request(&mut self, request: RequestSelection) {
-        let everything = TrafficFilter {
-            includes_internal: self.location.filters.traffic.filter().includes_internal,
-            ..TrafficFilter::default()
+/// Shows a request among all others, and its details.
+pub fn open_request(state: &mut UiState, request: RequestSelection) {
+    let everything = TrafficFilter {
+        includes_internal: state.location.filters.traffic.filter().includes_internal,
+        ..TrafficFilter::default()
+    };
+    open_traffic(state, everything, TrafficTab::Requests);
+    state
+        .features
+        .get_mut::<TrafficViewState>()
+        .needs_fresh_pause = true;
+    state.preferences.inspector_open = true;
+    select_request(state, request);
+}
+
+/// Selects a request without leaving the tab, and pauses, so that it stays in view.
+pub fn select_request(state: &mut UiState, request: RequestSelection) {
+    state.select(SelectedItem::Request(request));
+    state.features.get_mut::<TrafficViewState>().is_paused = true;
+}
+
+/// Sends the query if it has changed, or ends the watch if nothing has drawn requests since the last call. Call after
+/// each frame, and when the window stops drawing this cluster.
+pub fn send_traffic_query(
+    state: &mut UiState,
+    query_outside_view: Option<TrafficQuery>,
+    mut send: impl FnMut(Command) -> Option<CommandId>,
+) {
+    let selected = state.selected_request().cloned();
+    let traffic = state.features.get_mut::<TrafficViewState>();
+    let is_drawn_this_frame = std::mem::take(&mut traffic.is_drawn_this_frame);
+    if !is_drawn_this_frame && traffic.watched.is_some() {
+        // The cluster forgets the paused rows. Only a selected request is a reason to pause again on return.
+        traffic.is_paused &= selected.is_some();
+    }
+    let shown = is_drawn_this_frame.then(|| TrafficQuery {
+        filter: state.location.filters.traffic.filter().clone(),
+        is_paused: traffic.is_paused,
+        selected: selected.or_else(|| query_outside_view.as_ref()?.selected.clone()),
+    });
+    let wanted = shown.or(query_outside_view);
+    let restart = std::mem::take(&mut traffic.needs_fresh_pause).then_some(None);
+    for query in restart.into_iter().chain([wanted]) {
+        if query == traffic.watched {
+            continue;
+        }
+        let watch = TrafficCommand::Watch {
+            query: query.clone(),
         };
-        self.open_traffic(everything, TrafficTab::Requests);
-        self.features
-            .get_mut::<TrafficViewState>()
-            .needs_fresh_pause = true;
-        self.preferences.inspector_open = true;
-        self.select_request(request);
-    }
-
-    /// Selects a request without leaving the tab, and pauses, so that it stays in view.
-    pub fn select_request(&mut self, request: RequestSelection) {
-        self.select(SelectedItem::Request(request));
-        self.features.get_mut::<TrafficViewState>().is_paused = true;
-    }
-
-    /// Sends the query if it has changed, or ends the watch if nothing has drawn requests since the last call. Call after
-    /// each frame, and when the window stops drawing this cluster.
-    pub fn send_traffic_query(
-        &mut self,
-        query_outside_view: Option<TrafficQuery>,
-        mut send: impl FnMut(Command) -> Option<CommandId>,
-    ) {
-        let selected = self.selected_request().cloned();
-        let traffic = self.features.get_mut::<TrafficViewState>();
-        let is_drawn_this_frame = std::mem::take(&mut traffic.is_drawn_this_frame);
-        if !is_drawn_this_frame && traffic.watched.is_some() {
-            // The cluster forgets the paused rows. Only a selected request is a reason to pause again on return.
-            traffic.is_paused &= selected.is_some();
-        }
-        let shown = is_drawn_this_frame.then(|| TrafficQuery {
-            filter: self.location.filters.traffic.filter().clone(),
-            is_paused: traffic.is_paused,
-            selected: selected.or_else(|| query_outside_view.as_ref()?.selected.clone()),
-        });
-        let wanted = shown.or(query_outside_view);
-        let restart = std::mem::take(&mut traffic.needs_fresh_pause).then_some(None);
-        for query in restart.into_iter().chain([wanted]) {
-            if query == traffic.watched {
-                continue;
-            }
-            let watch = TrafficCommand::Watch {
-                query: query.clone(),
-            };
-            if send(Command::Traffic(watch)).is_some() {
-                traffic.watched = query;
-            }
+        if send(Command::Traffic(watch)).is_some() {
+            traffic.watched = query;
         }
     }
+}
 
-    /// Opens the dialog "Make requests fail", filled in from this rule. A rule without a schedule fires once.
-    pub fn open_inject_dialog(&mut self, rule: &InjectionRule) {
-        *self.features.get_mut::<InjectionForm>() = InjectionForm::from_rule(rule);
-        self.dialog = Some(DialogKind::Inject);
-    }
+/// Opens the dialog "Make requests fail", filled in from this rule. A rule without a schedule fires once.
+pub fn open_inject_dialog(state: &mut UiState, rule: &InjectionRule) {
+    *state.features.get_mut::<InjectionForm>() = InjectionForm::from_rule(rule);
+    state.dialog = Some(DialogKind::Inject);
 }

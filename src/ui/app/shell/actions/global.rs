@@ -10,7 +10,9 @@ use crate::context::action::{UiAction, without_shortcut};
 use crate::context::replay::can_go_back;
 use crate::context::shortcut::{CREATE_TOPIC_KEYS, KeyEffect, KeyShortcut};
 use crate::context::state::{DialogKind, ThemeChoice, TopicTab, ViewKey};
+use crate::features::consume::state::open_consume_panel;
 use crate::features::produce::key_page;
+use crate::features::produce::state::open_produce_panel;
 use crate::features::topics::partitioning::{TRY_PARTITIONING, can_try};
 use crate::shell::inspector_fold;
 
@@ -116,7 +118,7 @@ pub const ACTIONS: &[UiAction] = &[
         group: "Topics",
         shortcut: Some(KeyShortcut::plain(Key::P)),
         is_enabled: |view| view.abilities.produce && !key_page::is_offered(view),
-        run: |view| view.state.open_produce_panel(),
+        run: |view| open_produce_panel(view.state),
     },
     UiAction {
         name: "Consume records",
@@ -125,7 +127,7 @@ pub const ACTIONS: &[UiAction] = &[
         is_enabled: |view| view.abilities.produce,
         run: |view| {
             let snapshot = std::sync::Arc::clone(view.snapshot);
-            view.state.open_consume_panel(&snapshot);
+            open_consume_panel(view.state, &snapshot);
         },
     },
     without_shortcut(

@@ -6,8 +6,10 @@ use crate::context::ViewContext;
 use crate::context::action::UiAction;
 use crate::context::shortcut::KeyShortcut;
 use crate::features::lessons::actions::lesson_accepts;
-use crate::features::lessons::state::LessonInput;
+use crate::features::lessons::review::shows_lesson_or_review;
+use crate::features::lessons::state::{LessonInput, send_lesson_input};
 use crate::features::produce::key_page;
+use crate::shell::presenter::toggle_presenter_mode;
 
 const GROUP: &str = "Present";
 
@@ -17,7 +19,7 @@ pub const ACTIONS: &[UiAction] = &[
         group: GROUP,
         shortcut: Some(KeyShortcut::plain(Key::F5)),
         is_enabled: |_| true,
-        run: |view| view.state.toggle_presenter_mode(),
+        run: |view| toggle_presenter_mode(view.state),
     },
     UiAction {
         name: key_page::SEND_A_KEY,
@@ -41,7 +43,7 @@ pub const ACTIONS: &[UiAction] = &[
             } else {
                 LessonInput::Guess(view.state.presenter.marked_answer)
             };
-            view.state.send_lesson_input(ask);
+            send_lesson_input(view.state, ask);
         },
     },
     UiAction {
@@ -68,5 +70,5 @@ pub const ACTIONS: &[UiAction] = &[
 
 /// Whether a lesson is shown in presenter mode.
 fn is_presenting_lesson(view: &ViewContext<'_>) -> bool {
-    view.state.presenter.is_on && view.state.shows_lesson_or_review()
+    view.state.presenter.is_on && shows_lesson_or_review(view.state)
 }

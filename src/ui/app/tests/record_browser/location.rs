@@ -5,7 +5,9 @@ use std::path::Path;
 use egui::{Event, Modifiers, PointerButton};
 use klar_app::App;
 use klar_app::context::state::{HistoryStep, ViewKey, WindowLocation};
-use klar_app::features::records::state::RecordsRequest;
+use klar_app::features::records::state::{
+    RecordsRequest, find_in_all_topics, request_from_records,
+};
 
 use super::*;
 use crate::harness::window_on;
@@ -170,7 +172,7 @@ fn filters_that_quote_a_remote_record_are_not_stored() {
     visit(&mut window, "payments", "refund");
 
     let condition = RecordsRequest::Narrow(r#"key == "secret""#.into());
-    state(&mut window).request_from_records("orders", condition);
+    request_from_records(state(&mut window), "orders", condition);
     a_second_later(&mut window);
     assert!(
         state(&mut window)
@@ -178,7 +180,7 @@ fn filters_that_quote_a_remote_record_are_not_stored() {
             .get("orders")
             .contains("secret")
     );
-    state(&mut window).find_in_all_topics("secret");
+    find_in_all_topics(state(&mut window), "secret");
     a_second_later(&mut window);
     window.state_mut().close();
 

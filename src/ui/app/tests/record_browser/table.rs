@@ -3,6 +3,7 @@
 use egui::{Key, Modifiers};
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{DialogKind, SelectedItem, TopicTab, ViewKey};
+use klar_app::features::produce::state::produce_into;
 use klar_model::{Command, FormatChoice, SearchAction, SearchRequest, SearchSlot, TopicFormats};
 
 use super::shop::{self, avro_shop, order_id, rows_with, set_rows};
@@ -328,7 +329,7 @@ fn a_narrow_table_keeps_the_column_that_a_search_matched() {
         set_rows(&fixture, rows_with(8, value));
         let mut window = open_records_in(&fixture, SIZES[2], true);
         search_for(&mut window, filter);
-        state(&mut window).produce_into("orders");
+        produce_into(state(&mut window), "orders");
         a_second_later(&mut window);
 
         let columns = field_columns(&window);

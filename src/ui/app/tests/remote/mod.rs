@@ -10,6 +10,7 @@ use egui::{Shape, Vec2};
 use egui_kittest::kittest::Queryable;
 use klar_app::App;
 use klar_app::context::state::*;
+use klar_app::features::groups::state::open_reset;
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_base::wall_clock::WallTime;
 use klar_model::{ClusterSnapshot, DetailLevel, FactKind, MissingFact, RemoteState, VisibleRows};
@@ -51,7 +52,7 @@ pub const PAGES: [(&str, Show); 27] = [
     ("rebalances", |state| group(state, GroupTab::Rebalances)),
     ("reset", |state| {
         group(state, GroupTab::Offsets);
-        state.open_reset("billing");
+        open_reset(state, "billing");
     }),
     ("clients", |state| state.go_to(ViewKey::Clients)),
     ("transactions", UiState::open_transactions),

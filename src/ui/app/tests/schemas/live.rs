@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::failover_story::LiveWindow;
+use klar_app::features::produce::state::produce_into;
 
 /// Replaces a field's text without waiting for the window to come to rest, which a live one never does.
 fn retype(window: &mut Window, field: &str, text: &str) {
@@ -35,7 +36,7 @@ fn a_user_turns_the_registry_on_evolves_a_schema_and_produces_with_it() {
     click(window, "Register");
     settle_on_text(window, "Avro · id 2");
 
-    state(window).produce_into("orders");
+    produce_into(state(window), "orders");
     settle_on_text(window, "Insert example value");
     click(window, "Insert example value");
     click(window, "Send to orders");

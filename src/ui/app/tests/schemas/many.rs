@@ -1,6 +1,6 @@
 //! Sending many records from a schema's example.
 
-use klar_app::features::produce::state::ProducePanelState;
+use klar_app::features::produce::state::{ProducePanelState, produce_into};
 
 use super::*;
 
@@ -15,7 +15,7 @@ fn last_plan(fixture: &Fixture) -> ProducerPlan {
 fn two_clicks_send_a_thousand_varied_records() {
     let fixture = shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.produce_into("orders")
+        produce_into(state, "orders")
     });
     click(&mut window, "Send many…");
     click(&mut window, "Send 1,000 records");
@@ -30,7 +30,7 @@ fn two_clicks_send_a_thousand_varied_records() {
 fn a_choice_that_does_not_fit_is_named_and_a_saved_template_stays_as_it_is() {
     let fixture = shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.produce_into("orders")
+        produce_into(state, "orders")
     });
     click(&mut window, "Send many…");
     type_over(&mut window, "Value template", r#"{"id": {pick "a"|true}}"#);

@@ -3,7 +3,9 @@
 use klar_app::components::forms::subjects::latest_of;
 use klar_app::context::record_copy::RecordCopy;
 use klar_app::features::produce::form::FieldEncoding;
-use klar_app::features::produce::state::ProducePanelState;
+use klar_app::features::produce::state::{
+    ProducePanelState, open_produce_copy, produce_into, write_in_transactions,
+};
 
 use super::*;
 use crate::harness::open_produce;
@@ -36,7 +38,7 @@ fn choose_for_value(window: &mut Window, submenu: &str, entry: &str) {
 fn the_topics_subject_is_preselected_and_a_mismatch_is_named() {
     let fixture = shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.produce_into("orders")
+        produce_into(state, "orders")
     });
     assert!(shows(&window, "Value: enter JSON"));
     type_over(&mut window, "Record value", r#"{"id": 7}"#);
@@ -58,7 +60,7 @@ fn the_topics_subject_is_preselected_and_a_mismatch_is_named() {
         "Record value",
         r#"{"id": "o-{n}", "total": {int 1 9}}"#,
     );
-    state(&mut window).write_in_transactions(Some("orders"));
+    write_in_transactions(state(&mut window), Some("orders"));
     window.run();
     click(&mut window, "Start sending");
     let (subjects, records) = last_encoded(&fixture);
@@ -71,7 +73,7 @@ fn the_topics_subject_is_preselected_and_a_mismatch_is_named() {
 fn a_protobuf_message_or_no_schema_can_be_chosen() {
     let fixture = shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.produce_into("payments")
+        produce_into(state, "payments")
     });
     choose_for_value(&mut window, "Message", "Refund");
     click(&mut window, "Clear the record");
@@ -114,11 +116,14 @@ fn a_loaded_record_is_encoded_only_if_it_is_json_for_a_subject() {
         version: Some(1),
         ..latest_of("orders-value".into())
     });
-    state(&mut window).open_produce_copy(RecordCopy {
-        record,
-        subjects: subjects.clone(),
-        ..RecordCopy::default()
-    });
+    open_produce_copy(
+        state(&mut window),
+        RecordCopy {
+            record,
+            subjects: subjects.clone(),
+            ..RecordCopy::default()
+        },
+    );
     window.run();
     click(&mut window, "Send to orders");
     assert_eq!(last_encoded(&fixture).0, subjects);
@@ -161,7 +166,7 @@ fn only_the_edited_part_of_a_copy_is_encoded_and_keeps_its_version() {
     };
     let fixture = shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.open_produce_copy(copy);
+        open_produce_copy(state, copy);
         state
             .features
             .get_mut::<ProducePanelState>()
@@ -252,7 +257,7 @@ fn an_export_is_filtered_and_decoded_with_the_topics_formats() {
 #[test]
 fn encoding_across_themes_and_sizes() {
     check_themes_and_sizes("schemas-produce", &shop(), |window| {
-        state(window).produce_into("payments");
+        produce_into(state(window), "payments");
         window.run();
         click(window, "Insert example value");
     });

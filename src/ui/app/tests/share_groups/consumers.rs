@@ -3,7 +3,7 @@
 use egui_kittest::kittest::{NodeT, Queryable};
 use klar_app::context::state::{ClientsTab, SelectedItem, ShareGroupTab, UiState, ViewKey};
 use klar_app::features::consume::form::ConsumerKind;
-use klar_app::features::consume::state::ConsumePanelState;
+use klar_app::features::consume::state::{ConsumePanelState, consume_from};
 use klar_model::*;
 
 use super::fake::{self, GROUP, TOPIC};
@@ -11,7 +11,7 @@ use super::{alter, check_screen, click, click_containing, on_tab, open, state};
 use crate::harness::type_over;
 
 fn new_share_group(state: &mut UiState) {
-    state.consume_from(TOPIC);
+    consume_from(state, TOPIC);
     state.features.get_mut::<ConsumePanelState>().form.kind = ConsumerKind::Share;
 }
 

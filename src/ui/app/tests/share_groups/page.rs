@@ -7,6 +7,7 @@ use egui::{Key, Modifiers, RawInput, Rect, ViewportId};
 use egui_kittest::kittest::{NodeT, Queryable};
 use klar_app::App;
 use klar_app::context::state::{DialogKind, SelectedItem, ShareGroupTab, TopicTab, ViewKey};
+use klar_app::features::groups::state::open_reset;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::*;
 use klar_source::SnapshotSource;
@@ -58,7 +59,7 @@ fn every_tab_is_legible_across_themes_and_sizes() {
     check_screen("share-skipped", &started_at_the_end(), on_tab(Records));
     check_screen("share-reset", &without_members(), |state| {
         state.open_group(GROUP);
-        state.open_reset(GROUP);
+        open_reset(state, GROUP);
     });
 }
 

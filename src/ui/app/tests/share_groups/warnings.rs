@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{SelectedItem, ShareGroupTab, UiState};
+use klar_app::features::groups::state::open_reset;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_diagnosis::{ResetRow, ResetTo, reset_effect};
 use klar_model::*;
@@ -58,7 +59,7 @@ fn a_reset_counts_the_finished_records_above_the_start_offset() {
     }
     let mut window = open(&fixture, |state| {
         state.open_group(GROUP);
-        state.open_reset(GROUP);
+        open_reset(state, GROUP);
     });
     assert!(is_fully_visible(&window, "42 → 0 · re-read 44"));
     click(&mut window, "Latest");
@@ -71,7 +72,7 @@ fn a_reset_says_that_a_crashed_member_stays() {
     fixture.edit(|snapshot| snapshot.share_consumers[1].state = ConsumerState::Crashed);
     let setup = |state: &mut UiState| {
         on_member("own-2")(state);
-        state.open_reset(GROUP);
+        open_reset(state, GROUP);
     };
     check_screen("share-note-crashed", &fixture, setup);
     open(&fixture, setup).get_by_label_contains(

@@ -1,6 +1,6 @@
 //! Lessons on a real cluster with faults that they did not cause.
 
-use klar_app::features::lessons::state::find;
+use klar_app::features::lessons::state::{begin_lesson, find};
 use klar_base::ids::BrokerId;
 use klar_lessons::LessonPhase;
 use klar_model::{BrokerAction, Command, InjectionRule};
@@ -56,7 +56,7 @@ fn a_lesson_names_each_fault_in_its_way_and_starts_once_the_last_is_cured() {
         now.pace.paused && now.pace.replication_frozen
     });
 
-    learner.state().begin_lesson(&find("Records").unwrap());
+    begin_lesson(learner.state(), &find("Records").unwrap());
     learner.sees("Time is paused");
     learner.click("Resume time");
     learner.sees("Replication is frozen");

@@ -2,6 +2,7 @@
 
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::ViewKey;
+use klar_app::features::traffic::state::open_request;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::*;
 
@@ -46,11 +47,14 @@ fn a_refused_write_is_listed_and_explained_and_a_record_finds_its_request() {
     live.wait_for_text("error_code, 19 NOT_ENOUGH_REPLICAS");
     save_screenshot(&mut live.window, "traffic-real-error", true, SIZES[0]);
 
-    state(&mut live.window).open_request(RequestSelection::WriterOf {
-        topic: "orders".into(),
-        partition: PartitionIndex(0),
-        offset: Offset(0),
-    });
+    open_request(
+        state(&mut live.window),
+        RequestSelection::WriterOf {
+            topic: "orders".into(),
+            partition: PartitionIndex(0),
+            offset: Offset(0),
+        },
+    );
     live.wait_for_text("orders-0 @ 0");
     save_screenshot(&mut live.window, "traffic-real", true, SIZES[0]);
     live.close();

@@ -8,7 +8,7 @@ use egui::accesskit::Role;
 use egui::{Event, Key, Modifiers, Pos2, Rect, Shape, vec2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::context::state::{DialogKind, SelectedItem, TrafficTab, UiState, ViewKey};
-use klar_app::features::traffic::state::TrafficViewState;
+use klar_app::features::traffic::state::{TrafficViewState, open_request};
 use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex};
 use klar_model::*;
 use klar_query::format;
@@ -55,7 +55,7 @@ fn row_rect(window: &Window, id: u64) -> Rect {
 }
 
 fn show(window: &mut Window, id: TraceId) {
-    state(window).open_request(RequestSelection::Id(id));
+    open_request(state(window), RequestSelection::Id(id));
     settle(window);
 }
 
@@ -362,7 +362,7 @@ fn a_records_writer_is_selected_or_said_to_be_missing() {
     let fixture = shop();
     let mut window = traffic(&fixture);
     click(&mut window, "Pause the list");
-    state(&mut window).open_request(writer_of(FIRST_WRITTEN));
+    open_request(state(&mut window), writer_of(FIRST_WRITTEN));
     settle(&mut window);
     // The record may be newer than the paused rows, so the pause begins again.
     let queries = fixture.traffic_queries();
@@ -373,7 +373,7 @@ fn a_records_writer_is_selected_or_said_to_be_missing() {
         row.accesskit_node().toggled(),
         Some(egui::accesskit::Toggled::True)
     );
-    state(&mut window).open_request(writer_of(Offset(3)));
+    open_request(state(&mut window), writer_of(Offset(3)));
     settle(&mut window);
     let why = window.query_all_by_label_contains("wrote this record is not in the buffer");
     assert!(why.count() > 0);

@@ -19,7 +19,7 @@ use klar_widgets::theme::{self, ColorTheme, space};
 use self::plan::{CopyPlanReview, PlanReviewAction};
 use super::actions::MOVE;
 use super::form::{MoveTopicsForm, SliceForm};
-use super::state::{CopyList, CopyStatusLine};
+use super::state::{CopyList, CopyStatusLine, journal_dir};
 use crate::components::forms::filter_check::FilterSyntaxCheck;
 use crate::components::registry_address::draw_confirmation_request;
 use crate::context::ViewContext;
@@ -52,7 +52,7 @@ impl CopyDialogs {
 
     /// Call when the dialog opens. The slice form keeps its rules while the topic stays the same.
     pub fn on_open(&mut self, view: &mut ViewContext<'_>, start: &CopyDialogMode) {
-        let dirs = [true, false].map(|uses_own| view.state.journal_dir(uses_own));
+        let dirs = [true, false].map(|uses_own| journal_dir(view.state, uses_own));
         let dirs: BTreeSet<PathBuf> = dirs.into_iter().flatten().collect();
         self.pending_listing = view
             .state
@@ -275,7 +275,7 @@ fn build_copy_order(
         name: cluster.name.clone(),
         access: cluster.access.clone(),
     };
-    let data_dir = view.state.journal_dir(from.is_local || to.is_local);
+    let data_dir = journal_dir(view.state, from.is_local || to.is_local);
     Ok(CopyRequest {
         from: end(from),
         to: end(to),

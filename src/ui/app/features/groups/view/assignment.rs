@@ -15,6 +15,7 @@ use crate::components::{lag_chart, remedies};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 use crate::features::groups::query::idle_members_explanation;
+use crate::features::groups::state::open_reset_to_start;
 
 /// The largest share of the tab's height that the members take above the chart.
 const MAX_MEMBERS_SHARE: f32 = 0.62;
@@ -77,7 +78,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
     } else if let Some(reason) = caught_up_note {
         ui.add_space(space::S);
         if widgets::compact_empty_state(ui, &reason, view.abilities.change_topics) {
-            view.state.open_reset_to_start(&group.group);
+            open_reset_to_start(view.state, &group.group);
         }
     }
     let height = ui.available_height() - space::S;

@@ -20,6 +20,7 @@ use crate::context::ViewContext;
 use crate::context::state::{DialogKind, GroupTab, NavigationTarget};
 use crate::features::groups::actions::selected_offset;
 use crate::features::groups::query::{rebalance_delay, subtitle};
+use crate::features::groups::state::open_reset;
 
 /// Apache Kafka's default for `group.initial.rebalance.delay.ms`.
 const KAFKA_INITIAL_REBALANCE_DELAY_MS: &str = "3000";
@@ -148,7 +149,7 @@ pub fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSn
     let reset = button_unless(ui, view.read_only_reason(), primary_button, "Reset offsets");
     widgets::mark_target(ui, "Reset offsets", reset.rect);
     if reset.clicked() {
-        view.state.open_reset(&group.group);
+        open_reset(view.state, &group.group);
     }
     if can_join(group)
         && button_unless(ui, view.read_only_reason(), button, "Add a member").clicked()

@@ -30,7 +30,7 @@ use klar_widgets::theme::ColorTheme;
 use self::canvas::StageCanvas;
 use super::stage_measures;
 use super::stage_memory::MAX_STAGE_PARTITIONS;
-use super::state::LessonController;
+use super::state::{LessonController, send_lesson_input};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 
@@ -110,7 +110,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, draw_cluster: DrawClusterDi
             .select(SelectedItem::Record(topic.name.clone(), partition, offset));
     }
     if let Some(input) = input {
-        view.state.send_lesson_input(input);
+        send_lesson_input(view.state, input);
     }
 }
 

@@ -15,7 +15,7 @@ use klar_widgets::theme::{self, ColorTheme, presenter as measure, space};
 
 use self::state::{KeyPageState, TypedRecord};
 use super::pending::{self, PendingSend};
-use super::state::ProducePanelState;
+use super::state::{ProducePanelState, produce_into};
 use crate::components::key_placement::{self, MissingRoute};
 use crate::components::topic_drop_down::topic_entries;
 use crate::context::ViewContext;
@@ -121,7 +121,7 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &mut String) {
             .on_hover_text("Open the full form, for values, headers and streams")
             .clicked()
         {
-            view.state.produce_into(topic);
+            produce_into(view.state, topic);
         }
     });
 }

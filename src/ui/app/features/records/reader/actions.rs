@@ -14,7 +14,7 @@ use crate::context::state::{NavigationTarget, TopicTab};
 use crate::features::records::field_menu::MAX_FILTER_VALUE_BYTES;
 use crate::features::records::loaded_record::LoadedRecord;
 use crate::features::records::send_back;
-use crate::features::records::state::RecordsRequest;
+use crate::features::records::state::{RecordsRequest, request_from_records};
 
 const GROUP: &str = "Reader";
 
@@ -187,14 +187,13 @@ impl RecordAction {
             (Self::CopyValue, _) => record.copy(view, RecordPart::Value),
             (_, None) => {}
             (Self::CopyPath, Some(path)) => view.copy(path.to_string(), "Path copied"),
-            (Self::AddColumn, Some(path)) => view
-                .state
-                .request_from_records(topic, RecordsRequest::AddColumn(path)),
+            (Self::AddColumn, Some(path)) => {
+                request_from_records(view.state, topic, RecordsRequest::AddColumn(path))
+            }
             (Self::FilterByField, Some(path)) => {
                 let condition =
                     field_condition(record, &path, &text.current_value().unwrap_or_default());
-                view.state
-                    .request_from_records(topic, RecordsRequest::Narrow(condition));
+                request_from_records(view.state, topic, RecordsRequest::Narrow(condition));
             }
         }
     }

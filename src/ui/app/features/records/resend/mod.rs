@@ -16,7 +16,7 @@ use klar_query::format;
 use klar_widgets::{button, button_unless};
 
 use super::row_selection::RowSelection;
-use super::state::{RecordBrowserState, RecordsRequest};
+use super::state::{RecordBrowserState, RecordsRequest, request_from_records};
 use crate::components::transfer_offers::import_blocker;
 use crate::context::ViewContext;
 use crate::context::record_search::SEARCH_PAGE_SIZE;
@@ -151,8 +151,7 @@ impl ResendAction {
     /// Passes the action to the open topic's Records tab, which knows the search and the selection.
     pub fn request(self, view: &mut ViewContext<'_>) {
         if let Some(topic) = view.state.location.open_topic.clone() {
-            view.state
-                .request_from_records(&topic, RecordsRequest::Resend(self));
+            request_from_records(view.state, &topic, RecordsRequest::Resend(self));
             view.ctx.request_repaint();
         }
     }

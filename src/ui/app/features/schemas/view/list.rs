@@ -13,6 +13,7 @@ use klar_widgets::{self as widgets, DataTable, TableCell, TableColumn};
 use super::{level, status};
 use crate::context::ViewContext;
 use crate::features::schemas::draft::SchemaDraft;
+use crate::features::schemas::state::edit_schema;
 
 const COLUMNS: &[TableColumn] = &[
     TableColumn::text("subject").at_least(150.0),
@@ -102,7 +103,7 @@ impl SubjectList {
                 if view.shows_write_controls()
                     && widgets::button_unless(ui, locked, button, "New subject").clicked()
                 {
-                    view.state.edit_schema(SchemaDraft::new_subject(""));
+                    edit_schema(view.state, SchemaDraft::new_subject(""));
                 }
                 let width = (ui.available_width() - space::L).clamp(0.0, size::FILTER);
                 let field = widgets::search_field(

@@ -16,6 +16,7 @@ use crate::context::state::{DialogKind, TopicTab};
 use crate::features::schemas::actions::{can_refresh, refresh};
 use crate::features::schemas::draft::SchemaDraft;
 use crate::features::schemas::query::{SchemaListing, list_version};
+use crate::features::schemas::state::edit_schema;
 
 const VERSION_WIDTH: f32 = 84.0;
 /// The share of the height below the facts that the verdicts may take before they scroll.
@@ -61,7 +62,7 @@ pub fn draw_actions(
     };
     let locked = view.read_only_reason();
     if widgets::button_unless(ui, locked, widgets::button, "New version").clicked() {
-        view.state.edit_schema(SchemaDraft::new_version(subject));
+        edit_schema(view.state, SchemaDraft::new_version(subject));
     }
     let menu = ui.menu_button("Delete", |ui| {
         let number = shown.version;

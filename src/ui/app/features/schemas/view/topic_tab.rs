@@ -14,6 +14,7 @@ use crate::context::ViewContext;
 use crate::context::main_view::TopicTabContent;
 use crate::context::state::location::VersionSelection;
 use crate::features::schemas::draft::SchemaDraft;
+use crate::features::schemas::state::edit_schema;
 
 #[derive(Default)]
 pub struct SchemaTab {
@@ -71,7 +72,7 @@ fn draw_no_subject(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str) {
     let sentence = format!("The registry has no subject {value} or {key}.");
     let button = view.abilities.change_topics.then_some("New subject");
     if widgets::placeholder(ui, &sentence, button) {
-        view.state.edit_schema(SchemaDraft::new_subject(&value));
+        edit_schema(view.state, SchemaDraft::new_subject(&value));
     }
 }
 

@@ -12,6 +12,7 @@ use crate::context::ViewContext;
 use crate::context::state::TrafficTab;
 use crate::features::traffic::injection_actions::why_unavailable;
 use crate::features::traffic::query::injections::{arm_again, requests_filter};
+use crate::features::traffic::state::{open_inject_dialog, open_traffic};
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let rules = &view.snapshot.injections;
@@ -57,8 +58,7 @@ fn draw_presets(ui: &mut Ui, view: &mut ViewContext<'_>) {
             draw_title_row(ui, preset.title, |ui| {
                 let name = format!("Set up: {}", preset.title);
                 if widgets::link(ui, "Set up…").accessible_name(name).clicked() {
-                    view.state
-                        .open_inject_dialog(&InjectionRule::preset(preset.name));
+                    open_inject_dialog(view.state, &InjectionRule::preset(preset.name));
                 }
             });
             widgets::paragraph(ui, preset.summary);
@@ -108,8 +108,7 @@ fn draw_rule(ui: &mut Ui, view: &mut ViewContext<'_>, rule: &InjectionSnapshot) 
         let mut link =
             |text: &str, name: String| widgets::link(ui, text).accessible_name(name).clicked();
         if view.is_tracing() && link("Show requests", format!("Show the requests of rule {id}")) {
-            view.state
-                .open_traffic(requests_filter(rule), TrafficTab::Requests);
+            open_traffic(view.state, requests_filter(rule), TrafficTab::Requests);
         }
         if !view.abilities.break_things {
             return;

@@ -20,7 +20,7 @@ use crate::context::ViewContext;
 use crate::context::state::DialogKind;
 use crate::features::traffic::query::requests::{api_text, bar_length, client_name};
 use crate::features::traffic::stage_bar::{paint_stage_bar, stage_list};
-use crate::features::traffic::state::TrafficViewState;
+use crate::features::traffic::state::{TrafficViewState, select_request};
 
 const FROM: TableColumn = TableColumn::text("from").at_least(CLIENT_COLUMN);
 const REQUEST: TableColumn = TableColumn::text("request").at_least(API_COLUMN);
@@ -156,7 +156,7 @@ impl RequestTable {
                 let row = table.row(ui, &cells, selected == Some(index), &name);
                 if row.clicked() {
                     self.revealed = Some(request.id);
-                    view.state.select_request(RequestSelection::Id(request.id));
+                    select_request(view.state, RequestSelection::Id(request.id));
                 }
                 if let Some(bars) = bars {
                     draw_stages(ui, row, bars, request);
@@ -182,8 +182,7 @@ fn follow_selection(view: &mut ViewContext<'_>, rows: &[Arc<TracedRequest>]) -> 
     }
     // Both keys begin at the newest row, which is the one in view.
     let row = step_index(selected, selected.map_or(-1, |_| step), rows.len());
-    view.state
-        .select_request(RequestSelection::Id(rows[row].id));
+    select_request(view.state, RequestSelection::Id(rows[row].id));
     Some(row)
 }
 

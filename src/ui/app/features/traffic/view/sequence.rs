@@ -16,7 +16,7 @@ use crate::context::ViewContext;
 use crate::features::traffic::query::injections::connected_clients;
 use crate::features::traffic::query::requests::client_name;
 use crate::features::traffic::sequence_measures;
-use crate::features::traffic::state::TrafficViewState;
+use crate::features::traffic::state::{TrafficViewState, select_request};
 
 /// The most clients that are offered. The filter can name any other.
 const MAX_OFFERED_CLIENTS: usize = 200;
@@ -195,7 +195,7 @@ fn draw_rows(
                 selected == Some(request.id),
             ) {
                 selected = Some(request.id);
-                view.state.select_request(RequestSelection::Id(request.id));
+                select_request(view.state, RequestSelection::Id(request.id));
             }
         }
     });
