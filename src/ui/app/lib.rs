@@ -467,17 +467,13 @@ impl App {
     /// Puts the running question back, so that its brokers and replicas do not outlast the window.
     fn put_question_back(&mut self) {
         self.state.features.get_mut::<WhatIfState>().put_back();
-        let begun = Instant::now();
-        while self.state.features.get::<WhatIfState>().is_busy()
-            && begun.elapsed() < PUT_BACK_TIMEOUT
-        {
-            let snapshot = self.source.latest();
+        let is_back = |state: &UiState| !state.features.get::<WhatIfState>().is_busy();
+        self.advance_until(is_back, PUT_BACK_TIMEOUT, |app, wall, snapshot| {
             if snapshot.pace.paused {
-                self.source.send(Command::ResumeTime);
+                app.source.send(Command::ResumeTime);
             }
-            self.advance_question(self.wall_time(snapshot.time), &snapshot);
-            std::thread::sleep(CLOSE_POLL_INTERVAL);
-        }
+            app.advance_question(wall, snapshot);
+        });
     }
 
     /// Leaves the running lesson and waits up to [`CLOSE_TIMEOUT`] for its changes to be rolled back.
@@ -486,17 +482,28 @@ impl App {
             .features
             .get_mut::<LessonController>()
             .handle_input(LessonInput::Leave);
-        let begun = Instant::now();
         let is_left = |state: &UiState| {
             state.features.get::<LessonController>().active().is_none()
                 && !state.preferences.has_leftovers(cluster_id)
         };
-        while !is_left(&self.state) && begun.elapsed() < CLOSE_TIMEOUT {
+        self.advance_until(is_left, CLOSE_TIMEOUT, |app, wall, snapshot| {
+            let mut send = |command| app.source.send(command);
+            advance_lesson(&mut app.state, wall, snapshot, false, &mut send);
+        });
+    }
+
+    /// Stands in for the frames that a closing window does not draw.
+    fn advance_until(
+        &mut self,
+        is_done: impl Fn(&UiState) -> bool,
+        timeout: Duration,
+        advance: fn(&mut Self, WallTime, &Arc<ClusterSnapshot>),
+    ) {
+        let begun = Instant::now();
+        while !is_done(&self.state) && begun.elapsed() < timeout {
             let snapshot = self.source.latest();
             let wall = self.wall_time(snapshot.time);
-            let source = &self.source;
-            let mut send = |command| source.send(command);
-            advance_lesson(&mut self.state, wall, &snapshot, false, &mut send);
+            advance(self, wall, &snapshot);
             std::thread::sleep(CLOSE_POLL_INTERVAL);
         }
     }
