@@ -42,8 +42,8 @@ pub fn selected<'a>(view: &ViewContext<'a>) -> Option<AnyConsumer<'a>> {
 
 /// The consumer that the palette acts on: the selected one, or else the one in the consume panel.
 pub fn selected_or_shown<'a>(view: &ViewContext<'a>) -> Option<AnyConsumer<'a>> {
-    let shows_lines = view.state.shows_consume_panel() && !view.state.shows_consume_form();
-    let shown = view.state.consume_panel.consumer.filter(|_| shows_lines);
+    let shown = view.state.consume_panel.shown_consumer();
+    let shown = shown.filter(|_| view.state.shows_consume_panel());
     selected(view).or_else(|| AnyConsumer::all(view.snapshot).find(|own| Some(own.id()) == shown))
 }
 

@@ -193,6 +193,16 @@ impl ViewContext<'_> {
         self.duplicate_of(&command).or_else(|| self.queue(command))
     }
 
+    /// Queues a command whose success the caller shows itself, so that only a failure gets a notice.
+    pub fn send_reporting_failure(&mut self, command: Command) -> Option<SentCommand> {
+        let id = self.send_quietly(command);
+        match id {
+            Some(id) => self.notices.await_outcome(id, NoticePolicy::FailuresOnly),
+            None => self.notify_not_sent(),
+        }
+        id.map(SentCommand::new)
+    }
+
     /// Queues a command for the open dialog, which closes when it succeeds and shows why it did not.
     pub fn send_from_dialog(&mut self, command: Command) {
         self.state.dialog_sent = self.send_quietly(command).map(SentCommand::new);

@@ -21,6 +21,11 @@ impl ConsumePanelContent {
         self.shows_form || self.consumer.is_some()
     }
 
+    /// The consumer whose lines the panel has, unless the form covers them.
+    pub fn shown_consumer(&self) -> Option<u64> {
+        self.consumer.filter(|_| !self.shows_form)
+    }
+
     pub fn show_consumer(&mut self, id: u64) {
         (self.shows_form, self.consumer) = (false, Some(id));
     }
@@ -48,8 +53,8 @@ impl UiState {
             return;
         }
 
-        let shows_lines = self.shows_consume_panel() && !self.consume_panel.shows_form;
-        let wanted = self.consume_panel.consumer.filter(|_| shows_lines);
+        let shown = self.consume_panel.shown_consumer();
+        let wanted = shown.filter(|_| self.shows_consume_panel());
         if self.consume_panel.watched != wanted {
             let ids = Vec::from_iter(wanted);
             if send(Command::Consumer(ConsumerRequest::Watch { ids })).is_some() {

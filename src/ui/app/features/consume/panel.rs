@@ -87,8 +87,7 @@ fn follow_consumers(view: &mut ViewContext<'_>) {
 }
 
 fn draw_content(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let tabs = &view.state.consume_panel;
-    let shown = tabs.consumer.filter(|_| !tabs.shows_form);
+    let shown = view.state.consume_panel.shown_consumer();
     let consumer = AnyConsumer::all(view.snapshot).find(|own| Some(own.id()) == shown);
     let is_wide = ui.available_width() >= 2.0 * size::CONSUME_BUTTONS;
     let beside_tabs = consumer.filter(|own| is_wide && matches!(own, AnyConsumer::Regular(_)));
@@ -161,8 +160,7 @@ fn draw_tabs(ui: &mut Ui, view: &mut ViewContext<'_>) {
     tabs.sort();
     tabs.push((None, "+ New".to_owned()));
 
-    let shown = &view.state.consume_panel;
-    let mut current = shown.consumer.filter(|_| !shown.shows_form);
+    let mut current = view.state.consume_panel.shown_consumer();
     if widgets::tabs(ui, &mut current, &tabs) {
         match current {
             Some(id) => view.state.consume_panel.show_consumer(id),

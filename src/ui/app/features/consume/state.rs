@@ -11,7 +11,6 @@ use super::seek::SeekForm;
 use crate::context::ViewContext;
 use crate::context::sent_command::SentCommand;
 use crate::context::shortcut_scope::ShortcutScope;
-use crate::context::state::notices::NoticePolicy;
 use crate::context::state::{UiState, ViewKey};
 
 #[derive(Debug, Clone, Default)]
@@ -91,13 +90,8 @@ fn show_consume_form(state: &mut UiState) {
 
 /// Sends a command that starts consumers. The new tab confirms it, so only a failure gets a notice.
 pub(super) fn start(view: &mut ViewContext<'_>, command: Command) {
-    let sent = view.send_quietly(command);
-    match sent {
-        Some(id) => view.notices.await_outcome(id, NoticePolicy::FailuresOnly),
-        None => view.notify_not_sent(),
-    }
-
+    let sent = view.send_reporting_failure(command);
     let is_confirming = view.is_awaiting_confirmation();
     let panel = view.state.features.get_mut::<ConsumePanelState>();
-    (panel.start, panel.is_confirming) = (sent.map(SentCommand::new), is_confirming);
+    (panel.start, panel.is_confirming) = (sent, is_confirming);
 }

@@ -24,7 +24,6 @@ use crate::context::repeated_writes::duplicate_job_reason;
 use crate::context::sent_command::SentCommand;
 use crate::context::shortcut::SEND_KEYS;
 use crate::context::state::NavigationTarget;
-use crate::context::state::notices::NoticePolicy;
 
 #[derive(Debug, Clone, Default)]
 pub struct SendManyState {
@@ -135,13 +134,7 @@ impl SendManyState {
             EditorRequest::Send => {
                 let command = command(view, &draft.form).ok().filter(|_| can_send);
                 let Some(command) = command else { return };
-                // The page shows the progress, so only a failure needs a notice.
-                let id = view.send_quietly(command);
-                match id {
-                    Some(id) => view.notices.await_outcome(id, NoticePolicy::FailuresOnly),
-                    None => view.notify_not_sent(),
-                }
-                self.sent = id.map(SentCommand::new);
+                self.sent = view.send_reporting_failure(command);
             }
             EditorRequest::Save => save(view, &draft.form),
             EditorRequest::Clear => self.draft = None,
