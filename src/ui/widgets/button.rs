@@ -270,6 +270,24 @@ pub fn number_input(ui: &mut Ui, text: &mut String, name: &str) -> Response {
     field
 }
 
+/// A [`number_input`] followed by its unit, for a horizontal layout.
+pub fn number_field(ui: &mut Ui, text: &mut String, name: &str, unit: &str) -> Response {
+    let field = number_input(ui, text, name);
+    crate::muted(ui, unit);
+    field
+}
+
+/// Requests the focus until the field has it, and then clears `wants_focus`.
+///
+/// One request is not enough: a click takes the focus away again in each pass of its frame, and a menu takes none
+/// while it is measured.
+pub fn keep_focus_request(ui: &Ui, field: &Response, wants_focus: &mut bool) {
+    *wants_focus &= !field.has_focus() || ui.input(|input| input.pointer.any_click());
+    if *wants_focus && !ui.is_sizing_pass() {
+        field.request_focus();
+    }
+}
+
 /// Focuses a text field so that typing replaces its text.
 pub fn focus_and_select(field: &Response, text: &str) {
     if !field.has_focus() {

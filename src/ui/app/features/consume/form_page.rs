@@ -1,13 +1,13 @@
 //! The consume panel's form, which starts group members or standalone consumers that klar runs itself.
 
-use egui::{ComboBox, Event, Key, Response, Role, ScrollArea, Ui, WidgetInfo, vec2};
+use egui::{ComboBox, Event, Key, Role, ScrollArea, Ui, WidgetInfo, vec2};
 use klar_model::{AutoOffsetReset, ClassicAssignor, Isolation};
 use klar_query::any_group::AnyGroup;
 use klar_query::format;
-use klar_widgets as widgets;
 use klar_widgets::drop_down::combo;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::time_field::field_hint;
+use klar_widgets::{self as widgets, number_field};
 
 use super::form::{CommitChoice, ConsumeForm, ConsumeFrom, ConsumerKind};
 use super::query::isolation_description;
@@ -278,12 +278,6 @@ pub(super) fn protocol_fields(ui: &mut Ui, form: &mut ConsumeForm) {
 }
 
 /// A field for a number, and its unit.
-pub fn number_field(ui: &mut Ui, text: &mut String, label: &str, unit: &str) -> Response {
-    let field = widgets::number_input(ui, text, label);
-    widgets::muted(ui, unit);
-    field
-}
-
 pub(super) fn offset_reset_field(ui: &mut Ui, form: &mut ConsumeForm) {
     labeled_row(ui, "Start", |ui| {
         let all = [

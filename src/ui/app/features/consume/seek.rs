@@ -22,7 +22,7 @@ pub struct SeekForm {
     text: String,
     /// `None` means all of the consumer's partitions.
     partition: Option<NamedPartition>,
-    has_had_focus: bool,
+    wants_focus: bool,
 }
 
 impl SeekForm {
@@ -49,6 +49,7 @@ pub fn open_form(view: &mut ViewContext<'_>, consumer: u64, is_time: bool) {
     view.state.features.get_mut::<ConsumePanelState>().seek = Some(SeekForm {
         consumer,
         is_time,
+        wants_focus: true,
         ..SeekForm::default()
     });
 }
@@ -117,11 +118,7 @@ pub fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: AnyConsumer<
             "Offset to seek to"
         };
         let field = widgets::search_field(ui, &mut form.text, name, size::FIELD_NUMBER);
-        // The click in the menu takes the focus away again in each pass of its frame.
-        form.has_had_focus |= field.has_focus() && !ui.input(|input| input.pointer.any_click());
-        if !form.has_had_focus {
-            field.request_focus();
-        }
+        widgets::keep_focus_request(ui, &field, &mut form.wants_focus);
         let mut chosen = owned
             .iter()
             .find(|one| Some(*one) == form.partition.as_ref());

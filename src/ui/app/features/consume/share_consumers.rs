@@ -15,7 +15,7 @@ use klar_widgets::theme::{ColorTheme, space};
 
 use super::actions::{acknowledge_command, toggle_hang};
 use super::form::ConsumeForm;
-use super::form_page::{hint, labeled_row, number_field};
+use super::form_page::{hint, labeled_row};
 use super::running;
 use crate::components::own_consumer::takes_commands;
 use crate::context::ViewContext;
@@ -47,12 +47,12 @@ pub fn draw_fields(ui: &mut Ui, form: &mut ConsumeForm) {
     if form.has_processing_time() {
         labeled_row(ui, "After", |ui| {
             let name = "Processing time in milliseconds";
-            number_field(ui, &mut form.processing_time, name, "ms");
+            widgets::number_field(ui, &mut form.processing_time, name, "ms");
         });
     }
     labeled_row(ui, "Poll", |ui| {
         let name = "Records per poll";
-        number_field(ui, &mut form.share_poll_records, name, "records")
+        widgets::number_field(ui, &mut form.share_poll_records, name, "records")
             .on_hover_text("max.poll.records");
     });
     let text = "The records of a poll are locked to one member until it acknowledges them.";

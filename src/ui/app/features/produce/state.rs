@@ -37,6 +37,7 @@ pub struct ProducePanelState {
     pub(super) editor: ValueEditor,
     /// What is typed into the menu of topics.
     pub(super) topic_filter: String,
+    pub(super) focuses_topic_filter: bool,
     pub(super) request: Option<EditorRequest>,
     /// Whether the request is from an earlier frame, and waits for the check of a large value.
     pub(super) is_request_waiting: bool,

@@ -1,6 +1,6 @@
 //! The title of the produce panel: the menu of topics, and the links that resize and close the panel.
 
-use egui::{Align, Id, Key, Layout, Ui};
+use egui::{Align, Key, Layout, Ui};
 use klar_model::one_line;
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size};
@@ -88,11 +88,12 @@ fn draw_topic_menu(
     let mut chosen = None;
     if button.clicked() {
         panel.topic_filter.clear();
+        panel.focuses_topic_filter = true;
     }
     let menu = egui::Popup::menu(&button).width(size::FILTER);
     let menu = menu.close_behavior(egui::PopupCloseBehavior::CloseOnClickOutside);
     widgets::show_menu(&button, menu, |ui| {
-        chosen = draw_topics(ui, view, &panel.form.topic, &mut panel.topic_filter);
+        chosen = draw_topics(ui, view, panel);
     });
 
     if let Some(topic) = chosen.filter(|topic| *topic != panel.form.topic) {
@@ -107,20 +108,12 @@ fn draw_topic_menu(
 fn draw_topics(
     ui: &mut Ui,
     view: &ViewContext<'_>,
-    current: &str,
-    filter: &mut String,
+    panel: &mut ProducePanelState,
 ) -> Option<String> {
+    let (current, filter) = (panel.form.topic.as_str(), &mut panel.topic_filter);
     let field = widgets::search_field(ui, filter, "Find or name a topic", size::FILTER);
     let is_entered = field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter));
-
-    // A menu is measured before it is shown, and takes no focus until then.
-    let was_measured = ui.data_mut(|data| {
-        let last = data.get_temp_mut_or_default::<bool>(Id::unique("topic menu is measured"));
-        std::mem::replace(last, ui.is_sizing_pass())
-    });
-    if was_measured {
-        field.request_focus();
-    }
+    widgets::keep_focus_request(ui, &field, &mut panel.focuses_topic_filter);
 
     let typed = filter.trim();
     let problem = topic_name_error(typed);

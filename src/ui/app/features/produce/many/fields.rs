@@ -1,6 +1,6 @@
 //! The fields of *Send many*, and its preview.
 
-use egui::Ui;
+use egui::{Response, Ui};
 use klar_base::ids::Time;
 use klar_model::one_line;
 use klar_widgets as widgets;
@@ -20,43 +20,19 @@ const OTHER_FIELDS_HEIGHT: f32 = 410.0;
 pub fn draw_amounts(ui: &mut Ui, draft: &mut SendManyDraft, takes_focus: bool, now: Time) {
     widgets::property_list(ui, |facts| {
         facts.field("Stop after", |ui| {
-            let note = if draft.form.count.trim().is_empty() {
-                "no end"
-            } else {
-                "records"
-            };
-            let field = number_field(
-                ui,
-                &mut draft.form.count,
-                "Stop after this many records",
-                note,
-            );
+            let name = "Stop after this many records";
+            let field = draw_amount(ui, &mut draft.form.count, name, "records", "no end");
             if takes_focus {
                 field.request_focus();
             }
         });
         facts.field("Rate", |ui| {
-            let note = if draft.form.rate.trim().is_empty() {
-                "no limit"
-            } else {
-                "per second"
-            };
-            number_field(ui, &mut draft.form.rate, "Rate in records per second", note);
+            let name = "Rate in records per second";
+            draw_amount(ui, &mut draft.form.rate, name, "per second", "no limit");
         });
         facts.field("Distinct keys", |ui| {
-            let note = if draft.distinct_keys.trim().is_empty() {
-                "as below"
-            } else {
-                "in turn"
-            };
-            if number_field(
-                ui,
-                &mut draft.distinct_keys,
-                "Number of distinct keys",
-                note,
-            )
-            .changed()
-            {
+            let name = "Number of distinct keys";
+            if draw_amount(ui, &mut draft.distinct_keys, name, "in turn", "as below").changed() {
                 draft.apply_distinct_keys(now);
             }
         });
@@ -69,12 +45,10 @@ pub fn draw_amounts(ui: &mut Ui, draft: &mut SendManyDraft, takes_focus: bool, n
     });
 }
 
-fn number_field(ui: &mut Ui, text: &mut String, name: &str, note: &str) -> egui::Response {
-    let row = ui.horizontal(|ui| {
-        let field = widgets::number_input(ui, text, name);
-        widgets::muted(ui, note);
-        field
-    });
+fn draw_amount(ui: &mut Ui, text: &mut String, name: &str, unit: &str, if_empty: &str) -> Response {
+    let is_empty = text.trim().is_empty();
+    let note = if is_empty { if_empty } else { unit };
+    let row = ui.horizontal(|ui| widgets::number_field(ui, text, name, note));
     row.inner
 }
 
