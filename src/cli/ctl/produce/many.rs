@@ -63,7 +63,7 @@ pub fn run(
         arguments.placement = ProducePlacement::decide(dir, &arguments, None)?;
     }
     let plan = ProducerPlan {
-        name: format!("{}-gen", arguments.topic),
+        name: ProducerPlan::default_name(&arguments.topic),
         topic: arguments.topic.clone(),
         key,
         value,

@@ -545,6 +545,14 @@ pub struct ProducerPlan {
     pub count: Option<u64>,
 }
 
+impl ProducerPlan {
+    /// The name of a producer that the user has not named.
+    #[doc(hidden)]
+    pub fn default_name(topic: &str) -> String {
+        format!("{topic}-gen")
+    }
+}
+
 /// The highest rate for one of klar's own producers, in records per second.
 pub const MAX_PRODUCER_RATE: f64 = 200_000.0;
 

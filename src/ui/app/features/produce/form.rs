@@ -472,7 +472,7 @@ impl ProduceForm {
         };
         Ok(ProducerPlan {
             name: if self.name.trim().is_empty() {
-                format!("{}-gen", self.topic)
+                ProducerPlan::default_name(&self.topic)
             } else {
                 self.name.trim().to_owned()
             },

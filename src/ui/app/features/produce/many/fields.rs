@@ -2,7 +2,7 @@
 
 use egui::{Response, Ui};
 use klar_base::ids::Time;
-use klar_model::one_line;
+use klar_model::{ProducerPlan, one_line};
 use klar_widgets as widgets;
 use klar_widgets::text_view::TextView;
 use klar_widgets::theme::{self, ColorTheme, space};
@@ -147,7 +147,7 @@ pub fn draw_settings(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut Produce
     transaction_fields::draw(ui, &mut form.transactions);
     widgets::property_list(ui, |facts| {
         facts.field("Name", |ui| {
-            let default = format!("{}-gen", form.topic);
+            let default = ProducerPlan::default_name(&form.topic);
             widgets::hinted_field(ui, &mut form.name, "Producer name", &default);
         });
     });
