@@ -6,8 +6,9 @@ use klar_base::ids::{BrokerId, PartitionIndex};
 
 use super::{
     BrokerSnapshot, BrokerState, ClusterSnapshot, CommandId, CommandOutcome, ConfigValue,
-    ConsumerSnapshot, GroupSnapshot, LinkSnapshot, PartitionSnapshot, ProducerSnapshot, RecordLane,
-    ReplicaSnapshot, ReplicaState, TopicSnapshot, TransactionSnapshot,
+    ConsumerSnapshot, GroupSnapshot, LinkSnapshot, OUTCOMES_KEPT, PartitionSnapshot,
+    ProducerSnapshot, RecordLane, ReplicaSnapshot, ReplicaState, TopicSnapshot,
+    TransactionSnapshot,
 };
 
 impl ClusterSnapshot {
@@ -90,6 +91,20 @@ impl ClusterSnapshot {
     pub fn outcome(&self, id: CommandId) -> Option<&CommandOutcome> {
         let mut newest_first = self.outcomes.iter().rev();
         newest_first.find(|outcome| outcome.id == id)
+    }
+
+    /// Whether the outcomes of newer commands have pushed this one out.
+    #[doc(hidden)]
+    pub fn has_dropped_outcome(&self, id: CommandId) -> bool {
+        self.outcomes.len() == OUTCOMES_KEPT && self.outcomes.iter().all(|outcome| outcome.id > id)
+    }
+
+    /// The voters of the controller quorum; none if the quorum is not known.
+    #[doc(hidden)]
+    pub fn voters(&self) -> Vec<BrokerId> {
+        let replicas = self.quorum.iter().flat_map(|quorum| &quorum.replicas);
+        let voters = replicas.filter(|replica| replica.voter);
+        voters.map(|replica| replica.broker).collect()
     }
 }
 

@@ -59,9 +59,8 @@ pub fn rack_risks(snapshot: &ClusterSnapshot) -> Vec<RackRisk> {
 }
 
 fn controller_risk(snapshot: &ClusterSnapshot, rack: &[BrokerId]) -> Option<(String, String)> {
-    let voters = snapshot.quorum.as_ref()?.replicas.iter();
-    let voters = Vec::from_iter(voters.filter(|replica| replica.voter));
-    let inside = voters.iter().filter(|voter| rack.contains(&voter.broker));
+    let voters = snapshot.voters();
+    let inside = voters.iter().filter(|voter| rack.contains(voter));
     let (inside, all) = (inside.count(), voters.len());
     if inside == 0 || (all - inside) * 2 > all {
         return None;

@@ -13,8 +13,8 @@ use std::sync::Arc;
 
 use klar_base::wall_clock::WallTime;
 use klar_model::{
-    BrokerSnapshot, BrokerState, ClusterSnapshot, Command, CommandId, Failure, OUTCOMES_KEPT,
-    RegistryCommand, SchemaSource, StartFrom,
+    BrokerSnapshot, BrokerState, ClusterSnapshot, Command, CommandId, Failure, RegistryCommand,
+    SchemaSource, StartFrom,
 };
 
 pub use self::investigation::ApplicationState;
@@ -420,8 +420,6 @@ impl LessonRun {
         let Some(id) = self.sent else {
             return true;
         };
-        let outcomes = &self.latest.outcomes;
-        let is_missed = outcomes.len() == OUTCOMES_KEPT && outcomes.iter().all(|one| one.id > id);
         let outcome = self.latest.outcome(id);
         if let Some(outcome) = outcome {
             self.changes.record_outcome(outcome, &self.latest);
@@ -430,7 +428,7 @@ impl LessonRun {
             self.schemas.take_refusal(outcome) | self.acls.take_denial(outcome)
         });
         match outcome.map(|outcome| outcome.result.clone()) {
-            None if !is_missed => return false,
+            None if !self.latest.has_dropped_outcome(id) => return false,
             // Failures do not stop the undoing.
             Some(Err(failure)) if self.phase != LessonPhase::Leaving && !is_refusal => {
                 self.failure = Some(failure)

@@ -51,12 +51,7 @@ pub fn kill_warning(stats: &PartitionStats, broker: BrokerId) -> Option<String> 
 
 /// Says that replicas alone give no failover, if the controller quorum does not survive every broker's failure.
 pub fn quorum_caveat(snapshot: &ClusterSnapshot) -> Option<String> {
-    let nodes = snapshot.quorum.as_ref()?.replicas.iter();
-    let voters: Vec<BrokerId> = nodes
-        .filter(|one| one.voter)
-        .map(|one| one.broker)
-        .collect();
-    let limit = match voters.as_slice() {
+    let limit = match snapshot.voters().as_slice() {
         [only] => format!(
             "Broker {only} is the only controller, so no leader can be elected while it is down."
         ),

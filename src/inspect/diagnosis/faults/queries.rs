@@ -36,22 +36,16 @@ pub fn is_running(snapshot: &ClusterSnapshot, id: BrokerId) -> bool {
     broker.is_some_and(|broker| broker.state == BrokerState::Running)
 }
 
-fn voters(snapshot: &ClusterSnapshot) -> Vec<BrokerId> {
-    let replicas = snapshot.quorum.iter().flat_map(|quorum| &quorum.replicas);
-    let voters = replicas.filter(|replica| replica.voter);
-    voters.map(|replica| replica.broker).collect()
-}
-
 /// Whether most voters are among these brokers.
 pub fn holds_majority(snapshot: &ClusterSnapshot, brokers: &[BrokerId]) -> bool {
-    let voters = voters(snapshot);
+    let voters = snapshot.voters();
     voters.iter().filter(|id| brokers.contains(id)).count() * 2 > voters.len()
 }
 
 /// The most running voters on one side of all splits, and the number of all voters, if the former are not a majority.
 pub fn lost_majority(snapshot: &ClusterSnapshot) -> Option<(usize, usize)> {
     snapshot.quorum.as_ref()?;
-    let voters = voters(snapshot);
+    let voters = snapshot.voters();
     let running = || voters.iter().filter(|id| is_running(snapshot, **id));
     let with = |one: &BrokerId| {
         let side = snapshot.split_of(*one);

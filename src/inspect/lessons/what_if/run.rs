@@ -8,7 +8,7 @@ use std::sync::Arc;
 use klar_base::ids::{BrokerId, Time};
 use klar_base::wall_clock::WallTime;
 use klar_diagnosis::faults::TrackedFault;
-use klar_model::{ClusterSnapshot, Command, CommandId, OUTCOMES_KEPT};
+use klar_model::{ClusterSnapshot, Command, CommandId};
 
 use super::arrange::{Arrangement, PREPARATION, Stage};
 use super::demo::WhatIfDemo;
@@ -198,10 +198,8 @@ impl WhatIfRun {
             return true;
         };
 
-        let is_missed = now.outcomes.len() == OUTCOMES_KEPT
-            && now.outcomes.iter().all(|outcome| outcome.id > id);
         match now.outcome(id).map(|outcome| &outcome.result) {
-            None if !is_missed => return false,
+            None if !now.has_dropped_outcome(id) => return false,
             Some(Err(failure)) => last.failure = Some(failure.sentence()),
             None | Some(Ok(_)) => self.arrangement.record(&last.command, now),
         }

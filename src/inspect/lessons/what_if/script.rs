@@ -98,12 +98,9 @@ impl<'a> ScriptWriter<'a> {
 
     /// How many controllers are left without these brokers, and how many there are.
     fn votes(&self, without: &[BrokerId]) -> (usize, usize) {
-        let replicas = self.now.quorum.iter().flat_map(|quorum| &quorum.replicas);
-        let voters = replicas.filter(|replica| replica.voter);
-        let left = voters
-            .clone()
-            .filter(|voter| !without.contains(&voter.broker));
-        (left.count(), voters.count())
+        let voters = self.now.voters();
+        let left = voters.iter().filter(|voter| !without.contains(voter));
+        (left.count(), voters.len())
     }
 
     fn keeps_majority(&self, without: &[BrokerId]) -> bool {

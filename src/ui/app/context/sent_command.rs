@@ -2,7 +2,7 @@
 //!
 //! Snapshots carry only the newest results, so the result is kept here once it has been seen.
 
-use klar_model::{ClusterSnapshot, CommandId, CommandSuccess, Failure, OUTCOMES_KEPT};
+use klar_model::{ClusterSnapshot, CommandId, CommandSuccess, Failure};
 
 /// A sent command and, once a snapshot has reported it, its result.
 #[derive(Debug, Clone, PartialEq)]
@@ -23,11 +23,7 @@ impl SentCommand {
         if self.result.is_some() {
             return;
         }
-        let outcome = snapshot
-            .outcomes
-            .iter()
-            .rev()
-            .find(|outcome| outcome.id == self.id);
+        let outcome = snapshot.outcome(self.id);
         self.result = outcome.map(|outcome| outcome.result.clone());
     }
 
@@ -38,9 +34,7 @@ impl SentCommand {
 
     /// Whether the result was missed: the snapshot only has results of newer commands.
     pub fn is_missed(&self, snapshot: &ClusterSnapshot) -> bool {
-        let outcomes = &snapshot.outcomes;
-        let are_newer = outcomes.iter().all(|outcome| outcome.id > self.id);
-        self.is_pending() && outcomes.len() == OUTCOMES_KEPT && are_newer
+        self.is_pending() && snapshot.has_dropped_outcome(self.id)
     }
 
     /// Why it failed, if it did.

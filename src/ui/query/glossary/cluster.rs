@@ -41,8 +41,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         ],
         example: |context| {
             let quorum = context.snapshot.quorum.as_ref()?;
-            let voters = quorum.replicas.iter().filter(|one| one.voter);
-            let voters: Vec<BrokerId> = voters.map(|one| one.broker).collect();
+            let voters = context.snapshot.voters();
             let vote = if voters.len() == 1 {
                 "is the only voter"
             } else {

@@ -148,8 +148,7 @@ pub fn fault_tolerance_text(
     let minimum = chosen.map(|(_, value)| value.trim()).or_else(default);
     let minimum = minimum.and_then(|text| text.parse::<usize>().ok());
 
-    let nodes = snapshot.quorum.iter().flat_map(|quorum| &quorum.replicas);
-    let voters = nodes.filter(|node| node.voter).count();
+    let voters = snapshot.voters().len();
     let Some(minimum) = minimum.filter(|_| voters > 0) else {
         return of;
     };

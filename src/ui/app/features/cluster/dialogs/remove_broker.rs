@@ -58,8 +58,7 @@ impl RemovalBlocker {
         let Some(broker) = snapshot.broker(id) else {
             return RemovalBlocker::AlreadyRemoved;
         };
-        let mut quorum = snapshot.quorum.iter().flat_map(|quorum| &quorum.replicas);
-        if quorum.any(|one| one.broker == id && one.voter) {
+        if snapshot.voters().contains(&id) {
             return RemovalBlocker::IsVoter;
         }
         let topics = snapshot.topics.iter();
