@@ -5,7 +5,7 @@
 use klar_base::ids::BrokerId;
 use klar_base::links::{LinkEndpoint, LinkFaults};
 use klar_model::{
-    BrokerState, CommandId, EventKind, Failure, FailureKind, MAX_LINK_DELAY_MS, named_brokers,
+    BrokerState, CommandId, EventKind, Failure, FailureKind, MAX_LINK_DELAY_MS, broker_subject,
 };
 use klar_os::retry_if_busy;
 
@@ -491,9 +491,7 @@ impl BrokerSupervisor {
 
 /// `Broker 1 is down.`, or `Brokers 1 and 4 are down.`
 pub(super) fn sentence_about(brokers: &[BrokerId], state: &str) -> String {
-    let verb = if brokers.len() == 1 { "is" } else { "are" };
-    let subject = named_brokers(brokers).replacen('b', "B", 1);
-    format!("{subject} {verb} {state}.")
+    format!("{} {state}.", broker_subject(brokers))
 }
 
 pub(super) fn start_failure(id: BrokerId, reason: &str) -> Failure {

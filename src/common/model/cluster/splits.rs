@@ -66,6 +66,14 @@ pub fn named_brokers(brokers: &[BrokerId]) -> String {
     format!("broker{plural} {}", join_with_and(brokers))
 }
 
+/// `Broker 1 is`, or `Brokers 1 and 4 are`.
+pub fn broker_subject(brokers: &[BrokerId]) -> String {
+    match brokers {
+        [only] => format!("Broker {only} is"),
+        _ => format!("Brokers {} are", join_with_and(brokers)),
+    }
+}
+
 #[doc(hidden)]
 impl ClusterSnapshot {
     pub fn rack_of(&self, id: BrokerId) -> Option<&str> {

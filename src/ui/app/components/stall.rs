@@ -6,6 +6,7 @@ use klar_base::ids::BrokerId;
 use klar_lessons::{ClusterFault, Lesson, LessonPhase, LessonRun};
 use klar_model::{
     BrokerSnapshot, BrokerState, ClusterSnapshot, Command, InjectionSnapshot, RequestSelector,
+    broker_subject,
 };
 use klar_query::single_replicas::quorum_caveat;
 use klar_query::{faults, format, injections, time_control};
@@ -408,15 +409,6 @@ fn unavailable(brokers: &[&BrokerSnapshot], snapshot: &ClusterSnapshot) -> Lesso
     };
     LessonStall::new(title, format!("The experiment continues when {whom} back."))
         .with_remedy(label, offers.iter().map(|offer| offer.command.clone()))
-}
-
-/// `Broker 2 is`, or `Brokers 1 and 2 are`.
-fn broker_subject(ids: &[BrokerId]) -> String {
-    let verb = if ids.len() == 1 { "is" } else { "are" };
-    format!(
-        "{} {verb}",
-        format::capitalized(&klar_model::named_brokers(ids))
-    )
 }
 
 /// Whether fewer brokers are available than lessons need.
