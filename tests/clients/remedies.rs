@@ -6,7 +6,8 @@
 use std::fs;
 use std::process::Command;
 
-use klar_model::{ClientLibrary, ClientSetting, GroupType};
+use klar_libraries::{AdvisedClient, ClientSetting};
+use klar_model::{ClientLibrary, GroupType};
 
 use crate::broker::{ClusterUnderTest, scratch};
 use crate::install;
@@ -30,7 +31,7 @@ fn cases(library: ClientLibrary) -> Vec<Vec<String>> {
             } else {
                 GroupType::Classic
             };
-            let settings = library.with(protocol).examples(setting);
+            let settings = AdvisedClient { library, protocol }.examples(setting);
             if !settings.is_empty() {
                 cases.push(
                     [
@@ -159,7 +160,10 @@ libraries! {
 #[test]
 fn the_command_for_a_kip_848_session_sets_it() {
     let cluster = ClusterUnderTest::start("remedies-session", 1, &[]);
-    let client = ClientLibrary::Java.with(GroupType::Consumer);
+    let client = AdvisedClient {
+        library: ClientLibrary::Java,
+        protocol: GroupType::Consumer,
+    };
     let remedy = client.setting(ClientSetting::SessionTimeout);
     let (_, command) = remedy
         .trim_end_matches(')')

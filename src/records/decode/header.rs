@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use klar_model::binary_header_number;
+use klar_libraries::binary_header_number;
 
 /// Text may have a few control characters, because an exception's message can quote a binary payload.
 const MIN_BYTES_PER_CONTROL: usize = 10;

@@ -44,7 +44,6 @@ pub use filter::{
 };
 pub use header::HeaderValue;
 pub use key_sample::KeySample;
-pub use klar_model::DeadLetter;
 pub use klar_schema::json_tokens;
 pub use marker::{SchemaMarker, schema_id_header, schema_marker};
 pub use number::compare_numbers;

@@ -14,7 +14,8 @@ mod unexplained;
 use std::collections::BTreeMap;
 
 use klar_base::ids::Offset;
-use klar_model::{ClientLibrary, ClientSetting};
+use klar_libraries::{AdvisedClient, ClientSetting};
+use klar_model::ClientLibrary;
 
 use self::CheckFix::{InWords, WithSetting};
 pub use self::pools::AcknowledgedWrites;
@@ -71,7 +72,7 @@ impl CheckFix {
         let library = history.library();
         match self {
             InWords(text) => text.to_owned(),
-            WithSetting(advice, setting) => library.remedy(advice, setting),
+            WithSetting(advice, setting) => AdvisedClient::classic(library).remedy(advice, setting),
             Self::UseTransactions(advice) if history.is_kafka_streams => {
                 format!("{advice}: processing.guarantee=exactly_once_v2.")
             }

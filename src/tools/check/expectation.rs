@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use klar_model::ClientSetting;
+use klar_libraries::{AdvisedClient, ClientSetting};
 
 use crate::baseline::BaselineRun;
 use crate::comparison::{ComparisonMethod, ExpectedOutput, OutputPair, RunOutput, TopicOutput};
@@ -243,9 +243,7 @@ fn unusable_baseline(
         format!("The program never fetched from {topic}.")
     } else if let Some(topic) = plan.inputs.first().filter(|_| !tracker.process.has_read) {
         let advice = if tracker.shares.groups.is_empty() {
-            tracker
-                .history
-                .library()
+            AdvisedClient::classic(tracker.history.library())
                 .remedy("Let it begin at the start", ClientSetting::ReadFromStart)
         } else {
             "Let its share group start at the earliest offset.".to_owned()

@@ -183,7 +183,7 @@ impl RecordMatcher {
             key_hash: record.key.map(murmur2),
             event_headers: klar_model::event_headers(record.headers.iter()),
             // A record that was sent back with its headers is no dead letter of its own topic.
-            dead_letter: klar_model::DeadLetter::parse(record.headers.iter())
+            dead_letter: klar_libraries::DeadLetter::parse(record.headers.iter())
                 .filter(|letter| letter.topic != Some(self.topic.as_str()))
                 .map(|letter| Box::new(letter.summary())),
         };

@@ -1,11 +1,8 @@
-//! The client libraries that klar recognises, and the remedies that each of them understands.
+//! The client libraries that klar recognises. `klar-libraries` has the remedies that each of them understands.
 
-mod settings;
+use crate::ConnectionSnapshot;
 
-pub use self::settings::ClientSetting;
-use crate::{ConnectionSnapshot, GroupType};
-
-/// In the order of the table's columns.
+/// In the order of the columns in the table of client settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum ClientLibrary {
     Java,
@@ -95,94 +92,22 @@ impl ClientLibrary {
             ClientLibrary::Java | ClientLibrary::Librdkafka | ClientLibrary::FranzGo
         )
     }
-
-    pub fn with(self, protocol: GroupType) -> AdvisedClient {
-        AdvisedClient {
-            library: self,
-            protocol,
-        }
-    }
-
-    /// [`AdvisedClient::setting`] for a setting that does not depend on the group protocol.
-    pub fn setting(self, setting: ClientSetting) -> String {
-        self.with(GroupType::Classic).setting(setting)
-    }
-
-    /// [`AdvisedClient::remedy`] for a setting that does not depend on the group protocol.
-    pub fn remedy(self, advice: &str, setting: ClientSetting) -> String {
-        self.with(GroupType::Classic).remedy(advice, setting)
-    }
 }
 
-/// What a remedy depends on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct AdvisedClient {
-    pub library: ClientLibrary,
-    pub protocol: GroupType,
-}
+/// The one row of the table of client settings that the doctor needs.
+#[rustfmt::skip]
+pub const SASL_LOGIN_SPELLINGS: [&str; ClientLibrary::KNOWN.len()] = [
+    "`sasl.mechanism|=PLAIN`, with the user and password in sasl.jaas.config",
+    "`sasl.mechanism|=PLAIN`, `sasl.username|=ann` and `sasl.password|=secret`",
+    "`security_protocol|='PLAINTEXT'`, `sasl_mechanism|='PLAIN'`, `sasl_plain_username|='ann'` and `sasl_plain_password|='secret'`",
+    "`security_protocol|='PLAINTEXT'`, `sasl_mechanism|='PLAIN'`, `sasl_plain_username|='ann'` and `sasl_plain_password|='secret'`",
+    "`kgo.SASL|()`",
+    "`Net.SASL.Enable| = false`, `Net.SASL.Mechanism| = \"PLAIN\"`, `Net.SASL.User| = \"ann\"` and `Net.SASL.Password| = \"secret\"`",
+    "the SASLMechanism of a Reader's Dialer, or the SASL of a Writer's Transport", "the `sasl|: undefined` option",
+];
 
-impl AdvisedClient {
-    /// The client of these connections. A request that was refused shows its protocol too.
-    pub fn of<'a>(connections: impl IntoIterator<Item = &'a ConnectionSnapshot>) -> AdvisedClient {
-        let mut protocol = GroupType::Classic;
-        let library = ClientLibrary::of_any(connections.into_iter().inspect(|connection| {
-            let mut asked = connection.contact.asked.iter();
-            if asked.any(|usage| usage.api == "ConsumerGroupHeartbeat") {
-                protocol = GroupType::Consumer;
-            }
-        }));
-        library.with(protocol)
-    }
-
-    /// The library's own spelling, or Java's if the library is unknown.
-    pub fn setting(self, setting: ClientSetting) -> String {
-        let parts = setting.spelling(self.library, self.protocol).split('`');
-        parts.filter_map(|part| part.split('|').next()).collect()
-    }
-
-    /// A sentence of the advice, which has no full stop, and the setting.
-    pub fn remedy(self, advice: &str, setting: ClientSetting) -> String {
-        let spelling = self.setting(setting);
-        let is_on_broker =
-            (setting, self.protocol) == (ClientSetting::SessionTimeout, GroupType::Consumer);
-        if self.library == ClientLibrary::Unknown && !is_on_broker {
-            return format!("{advice} (in Java: {spelling}).");
-        }
-        format!("{advice}: {spelling}.")
-    }
-
-    /// Each setting that the remedy names, with a value, as code with which the client can be started.
-    pub fn examples(self, setting: ClientSetting) -> Vec<String> {
-        let parts = setting.spelling(self.library, self.protocol).split('`');
-        let code = parts.skip(1).step_by(2);
-        code.map(|code| code.replace('|', "")).collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::ClientLibrary::*;
-    use super::ClientSetting::*;
-    use super::*;
-
-    #[test]
-    fn a_remedy_depends_on_the_library_and_the_group_protocol() {
-        let (classic, consumer) = (GroupType::Classic, GroupType::Consumer);
-        let kafka_go = "app@host (github.com/segmentio/kafka-go)";
-        let recognised = |client_id| ClientLibrary::recognise("", Some(0), client_id);
-        #[rustfmt::skip]
-        let cases = [
-            (Librdkafka, classic, SessionTimeout, "Do: session.timeout.ms."),
-            (Librdkafka, consumer, SessionTimeout, "Do: the group's consumer.session.timeout.ms, "),
-            (Unknown, consumer, SessionTimeout, "Do: the group's consumer.session.timeout.ms, "),
-            (Java, consumer, Assignor, "Do: group.remote.assignor=uniform."),
-            (recognised("billing"), classic, GroupId, "Do (in Java: group.id)."),
-            (recognised(kafka_go), classic, NewPartitions, "Do: WatchPartitionChanges: true."),
-            (recognised("aiokafka-0.15.0"), classic, SessionTimeout, "Do: session_timeout_ms."),
-        ];
-        for (library, protocol, setting, start) in cases {
-            let remedy = library.with(protocol).remedy("Do", setting);
-            assert!(remedy.starts_with(start), "{remedy}");
-        }
-    }
+/// A cell of that table as users see it, without backticks and example values.
+pub fn visible_spelling(cell: &str) -> String {
+    let parts = cell.split('`');
+    parts.filter_map(|part| part.split('|').next()).collect()
 }

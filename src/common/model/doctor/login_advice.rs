@@ -3,9 +3,9 @@
 //! A client rarely says why it rejected a certificate, so the text names every cause that the evidence leaves open.
 
 use crate::{
-    ANONYMOUS_PRINCIPAL, AccessDenial, AclBinding, ClientLibrary, ClientSetting, ClusterSnapshot,
+    ANONYMOUS_PRINCIPAL, AccessDenial, AclBinding, ClientLibrary, ClusterSnapshot,
     ConnectionSnapshot, DenialCause, ListenerRequirements, ListenerSnapshot, LoginFailure,
-    SECOND_DIAL_TIMEOUT_MS, one_line,
+    SASL_LOGIN_SPELLINGS, SECOND_DIAL_TIMEOUT_MS, one_line, visible_spelling,
 };
 
 /// Connections that begin or end within this many milliseconds of each other are taken to be of one program.
@@ -196,7 +196,7 @@ fn explain_login_failure(
 fn own_login_settings(connection: &ConnectionSnapshot) -> Option<String> {
     match ClientLibrary::of(connection) {
         ClientLibrary::Java | ClientLibrary::Librdkafka | ClientLibrary::Unknown => None,
-        library => Some(library.setting(ClientSetting::SaslLogin)),
+        library => Some(visible_spelling(SASL_LOGIN_SPELLINGS[library as usize])),
     }
 }
 

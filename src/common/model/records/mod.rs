@@ -2,11 +2,10 @@
 
 pub(crate) mod contents;
 pub(crate) mod copying;
-pub(crate) mod dead_letter;
+pub(crate) mod dead_letter_summary;
 pub(crate) mod decoding;
 pub(crate) mod fields;
 pub(crate) mod key_placement;
-pub(crate) mod known_headers;
 pub(crate) mod labels;
 pub(crate) mod latest_per_key;
 pub(crate) mod omissions;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use klar_model::{AdvisedClient, ConnectionSnapshot, RefusalKind};
+use klar_libraries::AdvisedClient;
+use klar_model::{ConnectionSnapshot, RefusalKind};
 
 use super::refusals::{LastingRefusal, is_consumer};
 use super::{ProgressStep, StepOutcome, StepReport};

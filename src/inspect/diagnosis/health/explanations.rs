@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, Time};
 use klar_base::word_lists::join_at_most;
+use klar_libraries::ClientSetting;
+use klar_model::GroupSnapshot;
 use klar_model::amounts::{count, pluralize};
-use klar_model::{ClientSetting, GroupSnapshot};
 
 use super::consumers::ConsumerChecklist;
 use super::partitions::PartitionVerdict;

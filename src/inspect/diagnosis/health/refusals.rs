@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::Time;
+use klar_libraries::{AdvisedClient, ClientSetting};
 use klar_model::amounts::pluralize;
 use klar_model::{
-    AdvisedClient, ClientSetting, ConnectionSnapshot, EventKind, RefusalKind, RegistryRefusal,
-    RequestRefusal, TrafficFilter,
+    ConnectionSnapshot, EventKind, RefusalKind, RegistryRefusal, RequestRefusal, TrafficFilter,
 };
 
 use super::{ProgressStep, StepOutcome, StepReport};

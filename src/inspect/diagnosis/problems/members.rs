@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::event_cause::MemberRemoval;
 use klar_base::ids::Time;
+use klar_libraries::ClientSetting;
 use klar_model::amounts::pluralize;
 use klar_model::{
-    AwaitedMember, ClientSetting, EventKind, ExitedMember, GroupReset, GroupResetState,
-    GroupSnapshot,
+    AwaitedMember, EventKind, ExitedMember, GroupReset, GroupResetState, GroupSnapshot,
 };
 
 use super::problem::{DiagnosedProblem, ProblemLink};

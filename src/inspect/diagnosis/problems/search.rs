@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_libraries::AdvisedClient;
 use klar_model::amounts::count;
 use klar_model::{
-    AdvisedClient, ClientLibrary, ClusterSnapshot, ConnectionSnapshot, GroupSnapshot, OddRecord,
+    ClientLibrary, ClusterSnapshot, ConnectionSnapshot, GroupSnapshot, OddRecord,
     PartitionDeliveries, TopicSnapshot, is_broker_name,
 };
 
@@ -225,7 +226,8 @@ impl<'a> ProblemSearch<'a> {
             Some(first) if protocols.all(|other| other == first) => first,
             _ => group.kind,
         };
-        ClientLibrary::of_any(connections).with(protocol)
+        let library = ClientLibrary::of_any(connections);
+        AdvisedClient { library, protocol }
     }
 
     /// Whether the group is diagnosed. The brokers forget the connections of an application that has stopped.

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use klar_base::ids::Time;
+use klar_libraries::ClientSetting;
 use klar_model::amounts::pluralize;
 use klar_model::{
-    ClientSetting, DeliveryEvent, DeliveryEventKind, GroupSnapshot, PartitionDeliveries,
-    RefetchReason, SKIP_REPORTED_MS, SkipReason,
+    DeliveryEvent, DeliveryEventKind, GroupSnapshot, PartitionDeliveries, RefetchReason,
+    SKIP_REPORTED_MS, SkipReason,
 };
 
 use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity};

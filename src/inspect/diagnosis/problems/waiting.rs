@@ -2,10 +2,11 @@
 
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
+use klar_libraries::ClientSetting;
 use klar_model::amounts::{count, pluralize};
 use klar_model::{
-    ClientSetting, ConnectionSnapshot, GroupMember, GroupSnapshot, Isolation, OpenTransaction,
-    PartitionSnapshot, TopicSnapshot, TransactionSnapshot,
+    ConnectionSnapshot, GroupMember, GroupSnapshot, Isolation, OpenTransaction, PartitionSnapshot,
+    TopicSnapshot, TransactionSnapshot,
 };
 
 use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity};

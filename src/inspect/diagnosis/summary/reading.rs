@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use klar_base::event_cause::MemberRemoval;
 use klar_base::word_lists::join_at_most;
+use klar_libraries::{AdvisedClient, ClientSetting};
 use klar_model::amounts::pluralize;
 use klar_model::{
-    ClientLibrary, ClientSetting, ClusterSnapshot, ConnectionSnapshot, DeliveryCounts,
-    DeliveryEventKind, EventKind, GroupSnapshot, Isolation, PartitionDeliveries, SkipReason,
-    TopicActivity, TopicSnapshot,
+    ClientLibrary, ClusterSnapshot, ConnectionSnapshot, DeliveryCounts, DeliveryEventKind,
+    EventKind, GroupSnapshot, Isolation, PartitionDeliveries, SkipReason, TopicActivity,
+    TopicSnapshot,
 };
 
 use super::{MAX_NAMED, SummaryEvidence, grouped, name_list, name_of};
@@ -139,7 +140,8 @@ impl ClientReads<'_> {
             return Some(format!(
                 " Its group {} had no committed offsets, so it began at the end. {}",
                 start.group,
-                library.remedy("Let it begin at the start", ClientSetting::ReadFromStart)
+                AdvisedClient::classic(library)
+                    .remedy("Let it begin at the start", ClientSetting::ReadFromStart)
             ));
         }
         (!later_starts.is_empty()).then(|| {

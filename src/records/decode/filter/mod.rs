@@ -267,7 +267,7 @@ impl FilterBuffers {
                 let scalar = match value {
                     None => FieldScalar::Null,
                     Some(bytes)
-                        if let Some(number) = klar_model::binary_header_number(name, bytes) =>
+                        if let Some(number) = klar_libraries::binary_header_number(name, bytes) =>
                     {
                         sink.note(ValueNote::Decimal(&number.to_string()));
                         FieldScalar::Bytes(bytes)

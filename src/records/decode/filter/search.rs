@@ -129,7 +129,7 @@ impl TextPattern {
         let is_in_number = |name, value: Option<&[u8]>| {
             let number = recognizer
                 .and(value)
-                .and_then(|bytes| klar_model::binary_header_number(name, bytes));
+                .and_then(|bytes| klar_libraries::binary_header_number(name, bytes));
             number.is_some_and(|number| self.is_in(number.to_string().as_bytes()))
         };
         let mut headers = record.headers.iter();

@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, Time, TopicId};
-use klar_model::{DeadLetter, DeadLetterSample, DeadLetterSummary};
+use klar_libraries::DeadLetter;
+use klar_model::{DeadLetterSample, DeadLetterSummary};
 use klar_protocol::records::BatchView;
 use klar_state::metadata::decide::is_internal;
 use klar_storage::{Disk, Log};

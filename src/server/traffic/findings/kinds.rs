@@ -1,7 +1,7 @@
 //! The table of findings: their names, titles and fixes.
 
+use klar_libraries::{AdvisedClient, ClientSetting};
 pub(super) use klar_model::ClientLibrary;
-use klar_model::ClientSetting;
 
 /// A row of the table.
 #[derive(Debug)]
@@ -16,7 +16,7 @@ pub(super) struct FindingKind {
 impl FindingKind {
     pub fn fix(&self, library: ClientLibrary) -> String {
         match self.setting {
-            Some(setting) => library.remedy(self.advice, setting),
+            Some(setting) => AdvisedClient::classic(library).remedy(self.advice, setting),
             None => format!("{}.", self.advice),
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::Offset;
-use klar_model::ClientSetting;
+use klar_libraries::ClientSetting;
 
 use super::CheckFix::{InWords, WithSetting};
 use super::{RecordDiagnosis, RecordHistory, diagnosis, interruption_text};

@@ -1,6 +1,6 @@
 //! Finds why a record was duplicated or reordered.
 
-use klar_model::ClientSetting;
+use klar_libraries::ClientSetting;
 
 use super::CheckFix::{self, InWords, WithSetting};
 use super::{

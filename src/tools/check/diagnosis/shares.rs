@@ -1,6 +1,7 @@
 //! Finds why a record that came through a share group (KIP-932) was lost or duplicated.
 
-use klar_model::{AcknowledgeType, ClientSetting};
+use klar_libraries::ClientSetting;
+use klar_model::AcknowledgeType;
 use klar_protocol::ApiKey;
 
 use super::CheckFix::{self, InWords, WithSetting};

@@ -6,8 +6,9 @@ use std::time::Duration;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_client::{AdminRequest, AdminResponse, ClientError, ProducerRecord, record_bytes};
 use klar_files::FileRecord;
+use klar_libraries::DeadLetter;
 use klar_model::amounts::{bytes, pluralize};
-use klar_model::{DeadLetter, Failure, ResendRequest, SCHEMAS_TOPIC};
+use klar_model::{Failure, ResendRequest, SCHEMAS_TOPIC};
 use klar_protocol::ErrorCode;
 
 use super::placement::ResendKeyPlacer;

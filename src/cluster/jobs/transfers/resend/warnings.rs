@@ -6,8 +6,9 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use klar_base::ids::PartitionIndex;
 use klar_base::word_lists::join_at_most;
 use klar_files::FileRecord;
+use klar_libraries::DeadLetter;
 use klar_model::amounts::pluralize;
-use klar_model::{DeadLetter, ResendPreview, ResendRequest};
+use klar_model::{ResendPreview, ResendRequest};
 
 use super::MAX_NAMED_TARGETS;
 

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use egui::Ui;
 use klar_base::ids::{PartitionIndex, Time};
 use klar_decode::schema_id_header;
-use klar_model::{DeadLetter, ProduceOne, RecordPart, RecordSubjects};
+use klar_libraries::DeadLetter;
+use klar_model::{ProduceOne, RecordPart, RecordSubjects};
 use klar_query::format;
 use klar_widgets as widgets;
 

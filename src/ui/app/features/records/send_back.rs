@@ -1,7 +1,8 @@
 //! *Edit and send back*: opens the record that a dead letter was made from in the editor, addressed to its origin.
 
 use egui::{Response, Ui};
-use klar_model::{DeadLetter, Failure, FieldPath, PartitionBy, RecordPart};
+use klar_libraries::DeadLetter;
+use klar_model::{Failure, FieldPath, PartitionBy, RecordPart};
 use klar_widgets as widgets;
 
 use super::loaded_record::{LoadedRecord, ONLY_THE_BEGINNING, find_detail, selected_address};

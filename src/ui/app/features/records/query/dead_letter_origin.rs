@@ -1,7 +1,8 @@
 //! Where a dead letter came from, and whether its original still exists.
 
 use klar_base::ids::PartitionIndex;
-use klar_model::{ClusterSnapshot, DeadLetter, RecordAddress, RecordDetail};
+use klar_libraries::DeadLetter;
+use klar_model::{ClusterSnapshot, RecordAddress, RecordDetail};
 use klar_query::reported;
 
 /// What people put after or before a topic's name to name its dead-letter topic.

@@ -7,7 +7,8 @@ use klar_decode::{
     FilterTokenKind, HeaderValue, InputHeaders, RecordDecoder, RecordFilter, RecordInput,
     SearchScope, filter_tokens, node_json,
 };
-use klar_model::{DeadLetter, FieldTreeLimit, RecordPart, TopicFormats, WholePart, WholeRecord};
+use klar_libraries::DeadLetter;
+use klar_model::{FieldTreeLimit, RecordPart, TopicFormats, WholePart, WholeRecord};
 use klar_widgets::json_format::range_of_path;
 use klar_widgets::text_document::TextDocument;
 

@@ -2,7 +2,8 @@
 
 use egui::{Button, RichText, Sides, Stroke, StrokeKind, Ui};
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_model::{DeadLetter, RecordAddress, RecordDetail};
+use klar_libraries::DeadLetter;
+use klar_model::{RecordAddress, RecordDetail};
 use klar_query::format;
 use klar_query::record_fields::short_text;
 use klar_widgets as widgets;

@@ -2,10 +2,9 @@
 //!
 //! Any producer can write these headers. The texts may have any size, and the original need not exist.
 
-use klar_base::ids::Time;
-use serde::{Deserialize, Serialize};
+use klar_model::DeadLetterSummary;
 
-use super::known_headers::{
+use crate::known_headers::{
     FAMILIES, HeaderRole, OLD_KARAFKA, Occurrence, SHARE_GROUP, binary_header_number, failure_role,
 };
 
@@ -66,23 +65,6 @@ impl FailureHeaderSet {
 /// The position of its family, its role, its name and its value.
 type KnownHeader<'a> = (usize, HeaderRole, &'a [u8], Option<&'a [u8]>);
 type OwnedHeader = (Vec<u8>, Option<Vec<u8>>);
-
-/// What a snapshot keeps of a dead letter.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DeadLetterSummary {
-    /// The original's topic.
-    pub origin: Option<String>,
-    /// The exception without its package, or else the start of the message. It may be empty.
-    pub failed_with: String,
-}
-
-/// The dead letter that begins a partition's newest batch.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DeadLetterSample {
-    pub letter: DeadLetterSummary,
-    /// When the leader noticed it; `None` if it was written before this broker led the partition.
-    pub arrived_at: Option<Time>,
-}
 
 impl<'a> DeadLetter<'a> {
     /// Returns `None` unless a header names an original topic or an exception. Of several frameworks, the one whose

@@ -4,8 +4,7 @@
 //! value, and users do not see it. `tests/clients/remedies.rs` starts the real client with that code. Where a library has
 //! no such setting, its cell says in words what to do.
 
-use super::ClientLibrary;
-use crate::GroupType;
+use klar_model::{ClientLibrary, GroupType, SASL_LOGIN_SPELLINGS};
 
 /// A member of a KIP-848 group has no session timeout of its own, and Java and librdkafka refuse to start with one.
 const GROUP_SESSION_TIMEOUT: &str = "the group's consumer.session.timeout.ms, within the brokers' minimum and maximum \
@@ -122,14 +121,7 @@ client_settings! {
         "`transactional.id|=own`", "`transactional.id|=own`", "`transactional_id|='own'`", "`transactional_id|='own'`",
         "`kgo.TransactionalID|(\"own\")`", "`Producer.Transaction.ID| = \"own\"`", "the id in its InitProducerID request",
         "`transactionalId|: 'own'`"],
-    SaslLogin => [
-        "`sasl.mechanism|=PLAIN`, with the user and password in sasl.jaas.config",
-        "`sasl.mechanism|=PLAIN`, `sasl.username|=ann` and `sasl.password|=secret`",
-        "`security_protocol|='PLAINTEXT'`, `sasl_mechanism|='PLAIN'`, `sasl_plain_username|='ann'` and `sasl_plain_password|='secret'`",
-        "`security_protocol|='PLAINTEXT'`, `sasl_mechanism|='PLAIN'`, `sasl_plain_username|='ann'` and `sasl_plain_password|='secret'`",
-        "`kgo.SASL|()`",
-        "`Net.SASL.Enable| = false`, `Net.SASL.Mechanism| = \"PLAIN\"`, `Net.SASL.User| = \"ann\"` and `Net.SASL.Password| = \"secret\"`",
-        "the SASLMechanism of a Reader's Dialer, or the SASL of a Writer's Transport", "the `sasl|: undefined` option"],
+    SaslLogin => SASL_LOGIN_SPELLINGS,
 }
 
 impl ClientSetting {

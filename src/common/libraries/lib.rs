@@ -1,0 +1,14 @@
+//! What klar knows about client libraries and frameworks: how each spells the setting that a remedy names, and which
+//! headers each writes on a dead letter.
+
+#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+
+mod dead_letter;
+mod known_headers;
+mod remedies;
+mod settings;
+
+pub use dead_letter::{DeadLetter, FailureHeaderSet};
+pub use known_headers::binary_header_number;
+pub use remedies::AdvisedClient;
+pub use settings::ClientSetting;
