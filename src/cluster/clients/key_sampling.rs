@@ -5,10 +5,8 @@ use std::collections::BTreeSet;
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_client::{Consumer, ConsumerConfig, FetchedRecords, OffsetSpec};
 use klar_decode::KeySample;
-use klar_model::{
-    ExportEnd, ExportPlan, Failure, Isolation, KeyPlacement, MAX_SAMPLED_KEYS, SampleCoverage,
-    SampledKey,
-};
+use klar_diagnosis::key_routing::{self, MAX_SAMPLED_KEYS, SampledKey};
+use klar_model::{ExportEnd, ExportPlan, Failure, Isolation, KeyPlacement, SampleCoverage};
 use klar_protocol::ErrorCode;
 
 use crate::clients::driver::ClientDriver;
@@ -81,7 +79,7 @@ pub async fn sample_placement(
     while !sampler.step(driver.now()) {
         driver.next_event(&mut sampler.reader.consumer).await;
     }
-    KeyPlacement::infer(
+    key_routing::infer(
         topic,
         sampler.partitions as i32,
         &sampler.keys,

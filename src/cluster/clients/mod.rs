@@ -16,6 +16,7 @@ pub(crate) mod decoding;
 pub(crate) mod driver;
 pub(crate) mod key_sampling;
 pub(crate) mod labels;
+pub(crate) mod latest_per_key;
 pub(crate) mod merge;
 mod newest_records;
 pub(crate) mod producers;

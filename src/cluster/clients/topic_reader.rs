@@ -13,12 +13,13 @@ use klar_client::budget::WAITING_BYTES;
 use klar_client::{ClientError, Consumer, ConsumerConfig, FetchedRecords, OffsetSpec, TopicView};
 use klar_decode::RecordInput;
 use klar_files::FileRecord;
-use klar_model::{ExportEnd, ExportPlan, Failure, Isolation, LatestPerKey, NamedPartition};
+use klar_model::{ExportEnd, ExportPlan, Failure, Isolation, NamedPartition};
 use klar_protocol::records::batches;
 
 use super::decoding::{RangeFilter, UndecidedRecords};
 use super::merge::{MAX_STEP_BYTES, PartitionMerger};
 use crate::clients::driver::ClientDriver;
+use crate::clients::latest_per_key::LatestPerKey;
 use crate::clients::range_reader::{RangeChunk, RangeEvent, RangeReader};
 use crate::link::TransferProgress;
 

@@ -11,9 +11,10 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{KeyHash, PartitionIndex};
+use klar_diagnosis::key_routing::{self, MAX_SAMPLED_KEYS, SampledKey};
 use klar_model::{
-    HashVerdict, KeyPlacement, LargeKey, MAX_SAMPLED_KEYS, PartitionSpread, PartitioningPreview,
-    PartitioningSampleRequest, SampleCoverage, SampledKey, key_preview,
+    HashVerdict, KeyPlacement, LargeKey, PartitionSpread, PartitioningPreview,
+    PartitioningSampleRequest, SampleCoverage, key_preview,
 };
 
 /// The most keys that a preview names.
@@ -161,7 +162,7 @@ impl PartitioningSample {
                 wanted.map(move |index| hashed.in_partition(PartitionIndex(index as i32)))
             });
             let placed = BTreeSet::from_iter(placed.take(MAX_SAMPLED_KEYS));
-            KeyPlacement::infer(
+            key_routing::infer(
                 &self.request.topic,
                 self.partitions as i32,
                 &placed,

@@ -2,6 +2,7 @@
 
 use klar_base::ids::KeyHash;
 use klar_base::word_lists::join_at_most;
+use klar_diagnosis::key_routing;
 use klar_model::amounts::{count, pluralize};
 use klar_model::{
     HashVerdict, KeyPlacement, PartitionSpread, PartitioningPreview, PartitioningSentences,
@@ -47,7 +48,7 @@ fn describe_hash(placement: &KeyPlacement) -> String {
         }
         HashVerdict::Mixed(first, second) => format!("Some keys fit {first}, the others {second}."),
         HashVerdict::NoHash => "The keys fit none of murmur2, CRC-32 and FNV-1a.".into(),
-        _ => placement.describe(),
+        _ => key_routing::describe(placement),
     }
 }
 

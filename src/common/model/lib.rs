@@ -2,7 +2,8 @@
 //!
 //! This is the whole boundary between the window (or `klar ctl`) and the running cluster: snapshots come out and
 //! commands go in. The types hold no live handles and nothing that a broker did not report. Every broker crate depends
-//! on this one, so whatever is only derived from snapshots belongs in `klar-diagnosis`.
+//! on this one, so whatever is only derived from snapshots belongs in `klar-diagnosis`, and what is known about
+//! client libraries in `klar-libraries`.
 //!
 //! Snapshots are immutable, and holding one never blocks a broker. `klar ctl` deserializes them with these types,
 //! possibly from an older klar, so a new field needs `#[serde(default)]`.
@@ -85,7 +86,6 @@ pub use records::decoding::*;
 pub use records::fields::*;
 pub use records::key_placement::*;
 pub use records::labels::*;
-pub use records::latest_per_key::*;
 pub use records::omissions::*;
 #[doc(hidden)]
 pub use records::partitioning::*;

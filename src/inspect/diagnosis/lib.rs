@@ -14,7 +14,9 @@
 //! | `summary` | What have clients done since the cluster was reset? |
 //! | `reset` | Where would a reset put a group's offsets? |
 //! | `live_reset` | What would moving a running group repeat and skip? |
+//! | `reset_sentences` | What did such a reset change, and has the application followed it? |
 //! | `rack_risks` | Does one rack hold several replicas of a partition, or the controllers' majority? |
+//! | `key_routing` | Which hash has placed a topic's keys, and where does a further key belong? |
 //! | `moved_keys` | What else goes wrong in a topic whose keys move? |
 //! | `replica_spread` | Which moves would give every broker the same number of replicas? |
 //! | `replication_plan` | Where would the partitions that have one replica get more? |
@@ -37,6 +39,7 @@ pub mod faults;
 pub mod flow;
 #[doc(hidden)]
 pub mod health;
+pub mod key_routing;
 mod live_reset;
 mod moved_keys;
 pub mod problems;
@@ -44,6 +47,7 @@ mod rack_risks;
 mod replica_spread;
 mod replication_plan;
 mod reset;
+mod reset_sentences;
 mod stranded;
 #[doc(hidden)]
 pub mod summary;
@@ -58,4 +62,5 @@ pub use rack_risks::{RackRisk, rack_risks};
 pub use replica_spread::{MAX_SPREAD_MOVES, ReplicaMove, ReplicaSpreadPlan};
 pub use replication_plan::ReplicationPlan;
 pub use reset::*;
+pub use reset_sentences::{reset_change_sentence, reset_state_sentence};
 pub use stranded::{ClientTrigger, StrandedCause, StrandedClient, StrandedRoute, stranded_routes};

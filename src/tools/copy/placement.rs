@@ -2,6 +2,7 @@
 
 use klar_base::ids::KeyHash;
 use klar_cluster::clients::sample_placement;
+use klar_diagnosis::key_routing;
 use klar_model::{HashVerdict, KeyHashChoice};
 
 use super::CopyJob;
@@ -20,22 +21,24 @@ pub async fn plan_hash(job: &CopyJob<'_>, topic: &mut JournalTopic, obstacles: &
     let target = sample_placement(job.target.driver(), CLIENT_ID, &names.to).await;
     let warnings = &mut topic.forecast.warnings;
     match (choice, &target.verdict) {
-        (Some(KeyHashChoice::Hash(hash)), _) => warnings.extend(target.disagreement(hash, None)),
+        (Some(KeyHashChoice::Hash(hash)), _) => {
+            warnings.extend(key_routing::disagreement(&target, hash, None))
+        }
         (Some(KeyHashChoice::Auto), verdict) => {
             // A target without keys is probably meant for the source's producers.
             let (side, sample) = match verdict {
                 HashVerdict::NoKeys => ("source", source().await),
                 _ => ("target", target),
             };
-            let found = format!("On the {side}: {}", sample.describe());
-            topic.inferred_hash = sample.hash();
-            match sample.hash() {
+            let found = format!("On the {side}: {}", key_routing::describe(&sample));
+            topic.inferred_hash = key_routing::usable_hash(&sample);
+            match topic.inferred_hash {
                 Some(hash) => warnings.push(format!("Keys are placed by {hash}. {found}")),
                 None => obstacles.push(format!("{found} Name a hash with --partition-by.")),
             }
         }
         (None, HashVerdict::Decided { hash, .. }) => {
-            if source().await.disagreement(*hash, None).is_some() {
+            if key_routing::disagreement(&source().await, *hash, None).is_some() {
                 warnings.push(format!(
                     "Its keys are placed by {hash} and the source's are not, so a key may end up in two partitions (--partition-by auto places the records by key)."
                 ));

@@ -90,7 +90,7 @@ pub fn run(
         .transpose()?;
     let sentence = reset
         .as_ref()
-        .map_or(DRY_RUN.to_owned(), GroupReset::sentence);
+        .map_or(DRY_RUN.to_owned(), klar_diagnosis::reset_state_sentence);
     let failure = reset.as_ref().and_then(failure_of);
 
     if is_json() {
@@ -152,8 +152,11 @@ fn failure_of(reset: &GroupReset) -> Option<Failure> {
             "`klar ctl events` will show when it does.",
         ));
     }
-    reset
-        .state
-        .is_trouble()
-        .then(|| Failure::new("NOT_CONFIRMED", reset.sentence(), ""))
+    reset.state.is_trouble().then(|| {
+        Failure::new(
+            "NOT_CONFIRMED",
+            klar_diagnosis::reset_state_sentence(reset),
+            "",
+        )
+    })
 }

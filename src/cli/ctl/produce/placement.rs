@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use klar_base::ids::{KeyHash, PartitionIndex};
-use klar_model::{Command, CommandSuccess, HashVerdict, KeyHashChoice, KeyRoute, one_line};
+use klar_diagnosis::key_routing::{self, KeyRoute};
+use klar_model::{Command, CommandSuccess, HashVerdict, KeyHashChoice, one_line};
 
 use super::ProduceArguments;
 use crate::cli::control_client::execute;
@@ -41,9 +42,8 @@ impl ProducePlacement {
         };
         let is_tombstone =
             arguments.value.is_none() && arguments.file.is_none() && !arguments.example;
-        let (route, warning) = sample
-            .decide(is_auto, key, is_tombstone)
-            .map_err(CtlError::Failed)?;
+        let (route, warning) =
+            key_routing::decide(&sample, is_auto, key, is_tombstone).map_err(CtlError::Failed)?;
         match route {
             KeyRoute::Hash(hash) => decided.hash = hash,
             KeyRoute::Seen(partition) => decided.partition = Some(partition),
@@ -54,8 +54,13 @@ impl ProducePlacement {
             HashVerdict::Undecided(_) | HashVerdict::NoKeys
         );
         let is_fallback = is_auto && is_open && decided.partition.is_none();
-        decided.warning = warning
-            .or(is_fallback.then(|| format!("{} klar uses {}.", sample.describe(), decided.hash)));
+        decided.warning = warning.or(is_fallback.then(|| {
+            format!(
+                "{} klar uses {}.",
+                key_routing::describe(&sample),
+                decided.hash
+            )
+        }));
         if let Some(warning) = &decided.warning {
             eprintln!("klar: warning: {}", one_line(warning));
         }

@@ -11,13 +11,14 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_decode::{RecordInput, SchemaNeeded};
 use klar_model::amounts::pluralize;
 use klar_model::{
-    BrowseFrom, BrowseRow, KeyVerdict, LatestPerKey, MAX_KEY_VERSIONS, MAX_LISTED_BYTES,
-    MAX_LISTED_RECORDS, MAX_VERSION_BYTES, ReadOmission, RecordSelection,
+    BrowseFrom, BrowseRow, MAX_KEY_VERSIONS, MAX_LISTED_BYTES, MAX_LISTED_RECORDS,
+    MAX_VERSION_BYTES, ReadOmission, RecordSelection,
 };
 
 use super::matcher::RecordMatcher;
 use super::rows::{MatchedRows, row_bytes};
 use super::scan::PartitionScan;
+use crate::clients::latest_per_key::{KeyVerdict, LatestPerKey};
 
 /// The listed records of one topic, each with its index in the list.
 type ListedOffsets = BTreeMap<PartitionIndex, BTreeMap<Offset, usize>>;
@@ -287,7 +288,7 @@ impl RecordSelector {
         if self.is_over_limit {
             sentences.push(match self.selection {
                 RecordSelection::All | RecordSelection::LatestPerKey => {
-                    format!("Keys are missing: the limit is {}.", LatestPerKey::limit_text())
+                    format!("Keys are missing: the limit is {}.", klar_model::latest_keys_limit_text())
                 }
                 RecordSelection::Versions { .. } => {
                     format!("There are more versions: the limit is {MAX_KEY_VERSIONS} on each side of the record.")

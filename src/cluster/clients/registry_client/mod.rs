@@ -316,7 +316,7 @@ async fn report_placement(requests: mpsc::Sender<ClusterRequest>, id: CommandId,
 
     let placement = sample_placement(driver, administration_client_ids::BROWSE, &topic).await;
     let result = Ok(CommandSuccess {
-        sentence: placement.describe(),
+        sentence: klar_diagnosis::key_routing::describe(&placement),
         key_placement: Some(Arc::new(placement)),
         ..CommandSuccess::default()
     });

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_diagnosis::{reset_change_sentence, reset_state_sentence};
 use klar_model::{
     CommandId, EventKind, Failure, GroupReset, GroupResetMode, GroupResetState, MovedOffset,
     one_line,
@@ -209,7 +210,8 @@ impl GroupResets {
         let mut tracked = self.resets.remove(&id)?;
         self.forget(&reset.group);
 
-        let result = (!tracked.is_accepted).then(|| CommandResult::done(id, reset.sentence()));
+        let result =
+            (!tracked.is_accepted).then(|| CommandResult::done(id, reset_state_sentence(&reset)));
         (tracked.reset, tracked.is_accepted) = (Arc::new(reset), true);
         self.resets.insert(id, tracked);
         result
@@ -256,7 +258,7 @@ impl TrackedReset {
         (reset.since, reset.state) = (now, GroupResetState::Failed { failure });
         Some(EventKind::GroupReset {
             group: reset.group.clone(),
-            change: reset.sentence(),
+            change: reset_state_sentence(reset),
         })
     }
 }
@@ -277,9 +279,9 @@ impl ResetJob {
         let was_applied = self.reset.is_applied();
         self.reset.state = state;
         let event = if self.reset.is_applied() && !was_applied {
-            self.reset.change_sentence()
+            reset_change_sentence(&self.reset)
         } else {
-            self.reset.sentence()
+            reset_state_sentence(&self.reset)
         };
 
         let update = GroupResetUpdate::Changed(Box::new(self.reset.clone()), event);

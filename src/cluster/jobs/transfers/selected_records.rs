@@ -6,12 +6,10 @@
 use klar_base::ids::Offset;
 use klar_files::FileRecord;
 use klar_model::amounts::pluralize;
-use klar_model::{
-    ExportRequest, Failure, KeyVerdict, LatestPerKey, MAX_LAST_RECORDS, OmissionReason,
-    ReadOmission,
-};
+use klar_model::{ExportRequest, Failure, MAX_LAST_RECORDS, OmissionReason, ReadOmission};
 
 use super::ProgressReporter;
+use crate::clients::latest_per_key::{KeyVerdict, LatestPerKey};
 use crate::clients::{
     NewestRecordCutoff, NewestRecordSearch, PartitionSpans, RangeFilter, RangeLookups,
     TopicRangeReader,
@@ -189,7 +187,7 @@ async fn find_latest(
             KeyVerdict::OverLimit => {
                 let what = format!(
                     "--latest-per-key holds at most {}",
-                    LatestPerKey::limit_text()
+                    klar_model::latest_keys_limit_text()
                 );
                 let what_to_do = "Read one --partition at a time, or a shorter range";
                 return Err(Failure::new("TOO_MANY_KEYS", what, what_to_do));
@@ -198,7 +196,8 @@ async fn find_latest(
     }
 
     left_out.extend(ReadOmission::without_key(keyless));
-    left_out.extend(ReadOmission::split_keys(&latest));
+    let split_keys = latest.split_keys_note();
+    left_out.extend(split_keys.map(|note| ReadOmission::new(OmissionReason::SplitKey, note)));
     Ok(latest)
 }
 

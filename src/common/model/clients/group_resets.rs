@@ -1,13 +1,9 @@
 //! Resets of consumer groups whose application is running, and how far the application has followed them.
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
-use klar_base::word_lists::join_at_most;
 use serde::{Deserialize, Serialize};
 
-use crate::amounts::pluralize;
-use crate::{ClusterSnapshot, Command, Failure, one_line};
-
-const MAX_NAMED_PARTITIONS: usize = 8;
+use crate::{ClusterSnapshot, Command, Failure};
 
 /// How a reset deals with the group's members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -100,74 +96,6 @@ impl GroupReset {
             self.state,
             GroupResetState::WaitingForStop | GroupResetState::Failed { .. }
         )
-    }
-
-    pub fn sentence(&self) -> String {
-        use GroupResetState::*;
-
-        let group = one_line(&self.group);
-        match &self.state {
-            WaitingForStop => format!("The reset will be applied when group {group} has stopped."),
-            WaitingForFetch => {
-                format!("Waiting for group {group} to rejoin and fetch from the new position.")
-            }
-            Confirmed { after_ms } => {
-                let seconds = *after_ms as f64 / 1_000.0;
-                format!("Group {group} fetched from the new position after {seconds:.1} s.")
-            }
-            Stored => format!(
-                "The offsets of group {group} are stored. They apply when a consumer next gets these partitions."
-            ),
-            OwnOffsets {
-                topic,
-                partition,
-                fetched,
-            } => format!(
-                "Group {group} rejoined, but did not start at the new position: it reads {topic}-{partition} at offset {fetched}. \
-                 The application probably keeps its own offsets, so change them there."
-            ),
-            NotRejoined if self.members == 0 && self.removed_members == 0 => format!(
-                "The application is connected, but has not joined group {group}. Its handler has not returned, or it assigns \
-                 its partitions itself and may overwrite the new offsets. Stop it, and reset again."
-            ),
-            NotRejoined => format!(
-                "Group {group} has not taken its partitions again. A handler has not returned yet, or the application has \
-                 closed its consumer. The new offsets apply when it polls again or is restarted."
-            ),
-            NotFetching { topic, partition } => format!(
-                "Group {group} rejoined, but has not fetched {topic}-{partition}. Its handler has not returned, or the \
-                 partition is paused or unavailable."
-            ),
-            Disconnected => format!(
-                "The application of group {group} has exited. The new offsets apply when it is started again."
-            ),
-            Unknown { topic, partition } => format!(
-                "Group {group} rejoined, but klar cannot tell where it reads {topic}-{partition}, because another consumer has \
-                 the same client id. Give each group a client id of its own."
-            ),
-            Failed { failure } => {
-                format!("The reset of group {group} failed: {}", failure.sentence())
-            }
-        }
-    }
-
-    /// Says what was written, for the event log.
-    pub fn change_sentence(&self) -> String {
-        let text = |offset: Option<Offset>| match offset {
-            None | Some(Offset::NONE) => "none".to_owned(),
-            Some(offset) => offset.to_string(),
-        };
-        let moves = Vec::from_iter(self.partitions.iter().map(|moved| {
-            let (before, after) = (text(moved.before), text(Some(moved.after)));
-            format!("{}-{} {before} → {after}", moved.topic, moved.partition)
-        }));
-        let removed = match self.removed_members {
-            0 => String::new(),
-            members => format!(" Removed {}.", pluralize(members as u64, "member")),
-        };
-
-        let moves = join_at_most(&moves, MAX_NAMED_PARTITIONS);
-        format!("Reset group {}: {moves}.{removed}", one_line(&self.group))
     }
 
     /// The command that restores the replaced offsets, and deletes those that did not exist.

@@ -7,7 +7,6 @@ pub(crate) mod decoding;
 pub(crate) mod fields;
 pub(crate) mod key_placement;
 pub(crate) mod labels;
-pub(crate) mod latest_per_key;
 pub(crate) mod omissions;
 pub(crate) mod partitioning;
 pub(crate) mod resend;

@@ -84,13 +84,6 @@ impl ReadOmission {
         })
     }
 
-    pub fn split_keys(latest: &crate::LatestPerKey) -> Option<ReadOmission> {
-        Some(ReadOmission::new(
-            OmissionReason::SplitKey,
-            latest.split_keys_note()?,
-        ))
-    }
-
     pub fn without_key(records: u64) -> Option<ReadOmission> {
         ReadOmission::counted(OmissionReason::NoKey, records, |records| {
             format!("Left out {records} without a key.")

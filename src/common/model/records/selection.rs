@@ -17,6 +17,16 @@ pub const MAX_LISTED_RECORDS: usize = crate::MAX_BROWSE_ROWS;
 pub const MAX_LISTED_BYTES: usize = 16 * 1024 * 1024;
 /// Decoded JSON may be this many times as large as the limit for the stored bytes.
 pub const MAX_JSON_GROWTH: usize = 3;
+/// The most keys that [`RecordSelection::LatestPerKey`] tracks, including deleted ones.
+pub const MAX_LATEST_KEYS: usize = 1_000_000;
+/// The most bytes of those keys together.
+pub const MAX_LATEST_KEY_BYTES: usize = 64 * 1024 * 1024;
+
+/// The two limits above, for a message.
+pub fn latest_keys_limit_text() -> String {
+    let keys = crate::amounts::pluralize(MAX_LATEST_KEYS as u64, "key");
+    format!("{keys} or {} MiB of keys", MAX_LATEST_KEY_BYTES >> 20)
+}
 
 /// What a search is for. Each slot has one search, and they run side by side.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
@@ -37,7 +47,7 @@ pub enum SearchSlot {
 pub enum RecordSelection {
     #[default]
     All,
-    /// See [`crate::LatestPerKey`]. Rows are newest first, wherever the query starts.
+    /// The records that compaction would keep. Rows are newest first, wherever the query starts.
     LatestPerKey,
     /// The committed records with exactly this key in the partition of `around`, highest offset first. Earlier
     /// versions are found first, and there is never a version missing between two rows.

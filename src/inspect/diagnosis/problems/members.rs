@@ -251,7 +251,7 @@ fn not_rejoined(search: &ProblemSearch<'_>, reset: &GroupReset) -> Option<Diagno
     (is_absent && is_running).then(|| DiagnosedProblem {
         title: format!("{name} has not rejoined after a reset"),
         label: "has not rejoined".to_owned(),
-        text: reset.sentence(),
+        text: crate::reset_state_sentence(reset),
         fix: "Find out what its handler waits for, or restart the application.".to_owned(),
         subject: search.group_subject(group, None),
         links: vec![ProblemLink::Group(name.clone())],

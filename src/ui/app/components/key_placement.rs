@@ -7,8 +7,9 @@ use std::sync::Arc;
 
 use egui::{Popup, Ui};
 use klar_base::ids::{KeyHash, Offset, TopicId};
+use klar_diagnosis::key_routing::{self, KeyRoute};
 use klar_model::{
-    Command, HashVerdict, KeyHashChoice, KeyPlacement, KeyRoute, PartitionSnapshot, SampleCoverage,
+    Command, HashVerdict, KeyHashChoice, KeyPlacement, PartitionSnapshot, SampleCoverage,
     TopicSnapshot,
 };
 use klar_widgets as widgets;
@@ -169,7 +170,7 @@ pub fn placement(view: &ViewContext<'_>, name: &str) -> Option<Arc<KeyPlacement>
     let count = topic.map_or(0, |topic| topic.partitions.len());
     if !topic.is_some_and(|topic| needs_sample(view, topic)) {
         let no_keys = &Default::default();
-        return Some(Arc::new(KeyPlacement::infer(
+        return Some(Arc::new(key_routing::infer(
             name,
             count as i32,
             no_keys,
@@ -234,9 +235,7 @@ pub fn route(
         return Ok(KeyRoute::Hash(hash));
     }
     let placement = placement(view, topic).ok_or(MissingRoute::Sampling)?;
-    placement
-        .route(key, is_tombstone)
-        .ok_or(MissingRoute::Undecided)
+    key_routing::route(&placement, key, is_tombstone).ok_or(MissingRoute::Undecided)
 }
 
 /// Says what the sample shows, and what follows for this key or for every key.
@@ -264,21 +263,26 @@ pub fn draw_explanation(
                 Some(None) => format!("{hash} spreads an empty key over the partitions."),
                 None => format!("{hash}(key) mod {count}, for each key."),
             };
-            let unseen = || placement.unseen_key_warning(key.filter(|_| is_tombstone)?);
-            match placement.disagreement(hash, key).or_else(unseen) {
+            match key_routing::hash_warning(&placement, hash, key, is_tombstone) {
                 Some(warning) => (formula, Some(warning)),
                 None if is_chosen || count <= 1 => (formula, None),
-                None => (format!("{formula} {}", placement.describe()), None),
+                None => (
+                    format!("{formula} {}", key_routing::describe(&placement)),
+                    None,
+                ),
             }
         }
         Ok(KeyRoute::Seen(partition)) => (
             format!(
                 "Partition {partition}, which already has this key. {}",
-                placement.describe()
+                key_routing::describe(&placement)
             ),
             None,
         ),
-        Err(_) => (String::new(), Some(placement.describe_doubt(key))),
+        Err(_) => (
+            String::new(),
+            Some(key_routing::describe_doubt(&placement, key)),
+        ),
     };
 
     if !text.is_empty() {

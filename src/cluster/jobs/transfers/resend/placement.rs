@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::PartitionIndex;
-use klar_model::{Failure, KeyHashChoice, KeyPlacement, KeyRoute, ResendRequest};
+use klar_diagnosis::key_routing::{self, KeyRoute};
+use klar_model::{Failure, KeyHashChoice, KeyPlacement, ResendRequest};
 use klar_runtime::administration_client_ids;
 
 use crate::clients::sample_placement;
@@ -52,8 +53,12 @@ impl ResendKeyPlacer {
             self.samples.insert(topic.to_owned(), sample);
         }
 
-        let (route, warning) =
-            self.samples[topic].decide(self.choice.is_some(), Some(key), is_tombstone)?;
+        let (route, warning) = key_routing::decide(
+            &self.samples[topic],
+            self.choice.is_some(),
+            Some(key),
+            is_tombstone,
+        )?;
         if let Some(warning) = warning {
             let first = || format!("For the first record that this concerns: {warning}");
             self.warnings.entry(topic.to_owned()).or_insert_with(first);

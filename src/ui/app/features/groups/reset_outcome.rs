@@ -50,7 +50,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, reset: &GroupReset) {
             ui,
             &format!("Reset requested at {time}: {}", describe_moves(reset)),
         );
-        widgets::colored_paragraph(ui, &view.with_data_dir(&reset.sentence()), color);
+        let sentence = klar_diagnosis::reset_state_sentence(reset);
+        widgets::colored_paragraph(ui, &view.with_data_dir(&sentence), color);
         if reset.state == GroupResetState::WaitingForStop && view.profile().guards_writes {
             widgets::small_wrapped(ui, "Keep this cluster open and unlocked until then.");
         }

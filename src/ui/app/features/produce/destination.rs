@@ -2,7 +2,8 @@
 
 use egui::Ui;
 use klar_base::ids::{KeyHash, PartitionIndex};
-use klar_model::{Command, HashVerdict, KeyHashChoice, KeyRoute, PartitionBy};
+use klar_diagnosis::key_routing::{self, KeyRoute};
+use klar_model::{Command, HashVerdict, KeyHashChoice, PartitionBy};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme};
 
@@ -200,14 +201,16 @@ fn hash_note(
     let short = format!("To {place}.");
 
     let (why, short, is_warning) = match key_placement::placement(view, &form.topic) {
-        Some(sample) if sample.disagreement(hash, key).is_some() => (
+        Some(sample) if key_routing::disagreement(&sample, hash, key).is_some() => (
             "but the topic's keys disagree",
             "Keys disagree.".to_owned(),
             true,
         ),
         Some(sample)
             if is_tombstone(form)
-                && key.and_then(|key| sample.unseen_key_warning(key)).is_some() =>
+                && key
+                    .and_then(|key| key_routing::unseen_key_warning(&sample, key))
+                    .is_some() =>
         {
             (
                 "but may miss older records of this key",

@@ -2,7 +2,7 @@
 //! tail, and a menu of rarely used options.
 
 use egui::{Align, Layout, Popup, PopupCloseBehavior, ScrollArea, Ui};
-use klar_model::{BrowseQuery, LatestPerKey, TopicSnapshot};
+use klar_model::{BrowseQuery, TopicSnapshot};
 use klar_widgets::filter_box::coloured_filter;
 use klar_widgets::theme::records::{COLUMNS_MENU_WIDTH, HELP_WIDTH, MENU_WIDTH};
 use klar_widgets::theme::{ColorTheme, size, space};
@@ -41,7 +41,7 @@ pub fn draw_mode(ui: &mut Ui, latest_per_key: &mut bool) {
                 ui.close();
             }
         }
-        let limit = LatestPerKey::limit_text();
+        let limit = klar_model::latest_keys_limit_text();
         let rule = format!(
             "A tombstone removes its key, and the filter applies afterwards. The limit is {limit}."
         );

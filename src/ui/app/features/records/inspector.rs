@@ -285,7 +285,8 @@ fn draw_batch_facts(ui: &mut Ui, view: &mut ViewContext<'_>, record: &RecordDeta
     if record.partition_by_key.is_some() {
         key_placement::request_sample(view, &record.topic);
     }
-    let hash = key_placement::placement(view, &record.topic).and_then(|sample| sample.hash());
+    let hash = key_placement::placement(view, &record.topic)
+        .and_then(|sample| klar_diagnosis::key_routing::usable_hash(&sample));
 
     let theme = ColorTheme::of(ui);
     let batch = &record.batch;

@@ -8,7 +8,8 @@ pub mod state;
 
 use egui::text::CCursorRange;
 use egui::{Align, Align2, Event, FontId, Id, Key, Layout, Rect, RichText, TextEdit, Ui, vec2};
-use klar_model::{Command, KeyRoute, PartitionBy, TopicSnapshot};
+use klar_diagnosis::key_routing::KeyRoute;
+use klar_model::{Command, PartitionBy, TopicSnapshot};
 use klar_widgets as widgets;
 use klar_widgets::input::type_ahead;
 use klar_widgets::theme::{self, ColorTheme, presenter as measure, space};

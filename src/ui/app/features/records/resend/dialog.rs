@@ -4,7 +4,8 @@ use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 
 use egui::{ScrollArea, Ui};
 use klar_base::ids::TopicId;
-use klar_model::{Command, HASH_UNDECIDED, KeyHashChoice, ResendPreview, ResendRequest};
+use klar_diagnosis::key_routing::HASH_UNDECIDED;
+use klar_model::{Command, KeyHashChoice, ResendPreview, ResendRequest};
 use klar_query::dead_letters::has_dead_letters;
 use klar_widgets as widgets;
 use klar_widgets::status_line::progress_bar;

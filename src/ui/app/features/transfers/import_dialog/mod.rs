@@ -9,9 +9,10 @@ use std::path::{Path, PathBuf};
 
 use egui::{Align, Event, Label, Layout, RichText, ScrollArea, Ui};
 use klar_base::ids::KeyHash;
+use klar_diagnosis::key_routing::KeyRoute;
 use klar_files::with_encoding;
 use klar_files::{FileRecord, FormatSample, RecordFormatError};
-use klar_model::{Command, FileReadSettings, KeyRoute};
+use klar_model::{Command, FileReadSettings};
 use klar_query::format;
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, space};

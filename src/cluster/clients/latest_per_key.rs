@@ -7,13 +7,9 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex};
+use klar_model::amounts::pluralize;
+use klar_model::{MAX_LATEST_KEY_BYTES, MAX_LATEST_KEYS};
 
-use crate::amounts::pluralize;
-
-/// The most keys that [`LatestPerKey`] tracks, including deleted ones.
-pub const MAX_LATEST_KEYS: usize = 1_000_000;
-/// The most bytes of those keys together.
-pub const MAX_LATEST_KEY_BYTES: usize = 64 * 1024 * 1024;
 /// The longest key that a message quotes.
 const MAX_NAMED_KEY_BYTES: usize = 64;
 
@@ -91,11 +87,6 @@ impl LatestPerKey {
         })
     }
 
-    /// Whether a key was left out.
-    pub fn is_over_limit(&self) -> bool {
-        self.is_over_limit
-    }
-
     /// Says that some keys lie in several partitions, if they do.
     pub fn split_keys_note(&self) -> Option<String> {
         let (key, further) = self.further_offsets.first_key_value()?;
@@ -124,12 +115,6 @@ impl LatestPerKey {
     pub fn memory_bytes(&self) -> usize {
         const ENTRY_BYTES: usize = 64;
         self.keys * ENTRY_BYTES + self.key_bytes
-    }
-
-    /// The limits, for a message.
-    pub fn limit_text() -> String {
-        let keys = pluralize(MAX_LATEST_KEYS as u64, "key");
-        format!("{keys} or {} MiB of keys", MAX_LATEST_KEY_BYTES >> 20)
     }
 }
 
@@ -182,7 +167,7 @@ mod tests {
                     table.is_latest(partition, offset, key),
                     matches!(verdict, Latest { .. })
                 );
-                assert_eq!(table.is_over_limit(), offset >= Offset(8));
+                assert_eq!(table.is_over_limit, offset >= Offset(8));
             }
         }
     }

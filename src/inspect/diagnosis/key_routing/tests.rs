@@ -20,7 +20,7 @@ fn sample(partitions: i32, written: &[WrittenKeys], coverage: SampleCoverage) ->
         let keys = numbers.clone().map(key);
         keys.filter_map(|key| SampledKey::new(&key, hash.partition(&key, *count)?))
     });
-    KeyPlacement::infer("t", partitions, &keys.collect(), coverage)
+    infer("t", partitions, &keys.collect(), coverage)
 }
 
 fn decided(hash: KeyHash, strays: usize, grown_from: Option<i32>) -> HashVerdict {
@@ -82,26 +82,22 @@ fn without_a_hash_only_a_sampled_key_has_a_partition() {
         (0..60).filter_map(|number| SampledKey::new(&key(number), PartitionIndex(number % 3)));
     let mut keys = BTreeSet::from_iter(in_turn);
     keys.extend(SampledKey::new(&key(0), PartitionIndex(2)));
-    let placement = KeyPlacement::infer("t", 3, &keys, Everything);
+    let placement = infer("t", 3, &keys, Everything);
 
     assert_eq!(placement.verdict, NoHash);
     assert_eq!(
-        placement.route(Some(&key(7)), false),
+        route(&placement, Some(&key(7)), false),
         Some(KeyRoute::Seen(PartitionIndex(1)))
     );
-    assert_eq!(placement.route(Some(&key(60)), false), None);
-    assert_eq!(placement.route(None, false), None);
-    assert_eq!(placement.route(Some(&key(0)), false), None);
-    assert!(
-        placement
-            .describe_doubt(Some(&key(0)))
-            .ends_with("This key is in t-0 and t-2.")
-    );
+    assert_eq!(route(&placement, Some(&key(60)), false), None);
+    assert_eq!(route(&placement, None, false), None);
+    assert_eq!(route(&placement, Some(&key(0)), false), None);
+    assert!(describe_doubt(&placement, Some(&key(0))).ends_with("This key is in t-0 and t-2."));
 }
 
 #[test]
 fn the_default_applies_to_few_keys_only_if_none_can_contradict_it() {
-    let hash = |hash, coverage| sample(3, &[(23..24, hash, 3)], coverage).hash();
+    let hash = |hash, coverage| usable_hash(&sample(3, &[(23..24, hash, 3)], coverage));
     assert_eq!(hash(Murmur2, Everything), Some(Murmur2));
     assert_eq!(hash(Crc32, Everything), None);
 }
@@ -109,33 +105,19 @@ fn the_default_applies_to_few_keys_only_if_none_can_contradict_it() {
 #[test]
 fn after_growth_a_value_follows_the_hash_and_a_tombstone_the_key() {
     let placement = sample(1_000, &[(0..40, Crc32, 3)], Everything);
-    let route = |is_tombstone| placement.route(Some(&key(23)), is_tombstone);
-    assert_eq!(route(false), Some(KeyRoute::Hash(Crc32)));
-    assert_eq!(route(true), Some(KeyRoute::Seen(PartitionIndex(1))));
+    let route_of = |is_tombstone| route(&placement, Some(&key(23)), is_tombstone);
+    assert_eq!(route_of(false), Some(KeyRoute::Hash(Crc32)));
+    assert_eq!(route_of(true), Some(KeyRoute::Seen(PartitionIndex(1))));
 
-    let (_, warning) = placement.decide(true, Some(&key(23)), false).unwrap();
+    let (_, warning) = decide(&placement, true, Some(&key(23)), false).unwrap();
     assert!(warning.unwrap().starts_with("This key is in t-1. "));
-}
-
-#[test]
-fn choices_keep_their_names_in_options_and_in_journals() {
-    for name in ["auto", "murmur2", "crc32", "fnv1a", "fnv1a-reference"] {
-        let choice: KeyHashChoice = name.parse().unwrap();
-        let stored = serde_json::json!(name.replace('-', "_"));
-        assert_eq!(serde_json::json!(choice), stored);
-        assert_eq!(
-            serde_json::from_value::<KeyHashChoice>(stored).unwrap(),
-            choice
-        );
-    }
 }
 
 #[test]
 fn a_tombstone_warns_if_its_key_may_be_older_than_the_sample() {
     let warning = |coverage, number, is_tombstone| {
         let placement = sample(6, &[(0..40, Crc32, 6)], coverage);
-        placement
-            .decide(true, Some(&key(number)), is_tombstone)
+        decide(&placement, true, Some(&key(number)), is_tombstone)
             .unwrap()
             .1
     };
