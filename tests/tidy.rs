@@ -833,6 +833,20 @@ fn all_sources() -> Vec<(String, String)> {
 }
 
 #[test]
+fn every_unit_test_of_the_broker_is_compiled() {
+    let included = fs::read_to_string(root().join("src/server/broker/tests/included.rs")).unwrap();
+    let broken = sources().into_iter().filter_map(|source| {
+        let path = source.path.strip_prefix("broker/")?;
+        let is_included = included.contains(&format!("\"../{path}\""));
+        (source.text.contains("#[test]") && !is_included).then(|| path.to_owned())
+    });
+    fail_on(
+        broken.collect(),
+        "move these tests to broker/tests, or list the file in its included.rs:",
+    );
+}
+
+#[test]
 fn every_invariant_that_the_source_names_is_documented() {
     let page = fs::read_to_string(root().join("docs/internals/invariants.md")).unwrap();
     // As in "(D1, E3)" and in `fn e3_an_unclean_election…`.

@@ -31,18 +31,3 @@ impl EventRateLimiter {
         })
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn excess_events_are_reported_as_a_count() {
-        let mut rate = EventRateLimiter::default();
-        let emitted = (0..100).filter(|_| rate.admit(Time(0), "c").is_some());
-        assert_eq!(emitted.count() as u32, MAX_EVENTS_PER_SECOND);
-        let next = rate.admit(Time(1_000_000), "c").unwrap();
-        assert_eq!(next, "c (80 similar events were suppressed)");
-        assert_eq!(rate.admit(Time(1_000_001), "c").unwrap(), "c");
-    }
-}

@@ -18,7 +18,7 @@
 //!    `coordinator_steps/`, the ACL checks in `authorization/`, and the handlers in `api/`.
 //! 6. Routing: `dispatch` (frames), `peer_responses`, `syncs`, `disk_checks`, and `settle` (the work that follows every
 //!    input).
-//! 7. The public methods: `open`, `inputs`, `ticks`, `outputs`.
+//! 7. The public methods: `open`, `inputs`, `ticks`, `outputs`, and `internals` for the tests.
 //!
 //! Guarantees:
 //!
@@ -33,6 +33,8 @@
 //!   a fetched one takes effect in one step (`control/snapshots`).
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+// The types in `internals` are public only for the tests, which need few of their members.
+#![allow(private_interfaces)]
 
 mod api;
 mod authorization;
@@ -52,6 +54,8 @@ mod event_rate;
 mod fetch_sessions;
 mod fetch_watch;
 mod inputs;
+#[doc(hidden)]
+pub mod internals;
 mod loopback;
 mod member_connections;
 mod node;

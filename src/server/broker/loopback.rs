@@ -11,7 +11,7 @@ use klar_base::ids::ConnectionId;
 
 use crate::effect::PeerChannel;
 
-const CHANNELS: [PeerChannel; 10] = [
+pub const CHANNELS: [PeerChannel; 10] = [
     PeerChannel::Quorum,
     PeerChannel::Metadata,
     PeerChannel::Control,
@@ -33,13 +33,13 @@ pub(super) struct LoopbackQueue {
 }
 
 /// The connection id that stands for a loopback channel.
-pub(crate) fn loopback_connection(channel: PeerChannel) -> ConnectionId {
+pub fn loopback_connection(channel: PeerChannel) -> ConnectionId {
     let index = CHANNELS.iter().position(|one| *one == channel);
     ConnectionId(u64::MAX - index.expect("every channel is listed") as u64)
 }
 
 /// The loopback channel of a connection; `None` for every connection that has a socket.
-pub(super) fn loopback_channel(connection: ConnectionId) -> Option<PeerChannel> {
+pub fn loopback_channel(connection: ConnectionId) -> Option<PeerChannel> {
     let index = usize::try_from(u64::MAX - connection.0).ok()?;
     CHANNELS.get(index).copied()
 }
@@ -73,123 +73,4 @@ impl LoopbackQueue {
 
 fn strip_length_prefix(frame: &[Bytes]) -> Bytes {
     Bytes::from(frame.concat()).slice(4..)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::path::PathBuf;
-
-    use klar_base::ids::{BrokerId, Time};
-    use klar_model::Durability;
-    use klar_protocol::messages::allocate_producer_ids::AllocateProducerIdsRequest;
-    use klar_storage::MemoryDisk;
-
-    use super::*;
-    use crate::effect::BrokerEffect;
-    use crate::peers::PeerRequestPurpose;
-    use crate::{Broker, BrokerConfig, BrokerListener};
-
-    const ME: BrokerId = BrokerId(1);
-
-    /// Executes the broker's effects. There must be no requests to other brokers.
-    fn execute_effects(broker: &mut Broker, now: Time) {
-        loop {
-            let effects = broker.take_effects();
-            if effects.is_empty() {
-                return;
-            }
-            for effect in effects {
-                match effect {
-                    BrokerEffect::Flush { token, .. } => broker.on_flushed(now, token, Ok(())),
-                    BrokerEffect::Event(_) => {}
-                    other => panic!("a broker that asks itself needs no socket: {other:?}"),
-                }
-            }
-        }
-    }
-
-    fn registered_broker() -> (Broker, Time) {
-        let config = BrokerConfig {
-            id: ME,
-            voters: vec![ME],
-            cluster_id: "a-cluster".to_owned(),
-            listeners: vec![BrokerListener::plaintext("127.0.0.1:9092".parse().unwrap())],
-            data_dir: PathBuf::from("/d"),
-            durability: Durability::Batch,
-            settings: Vec::new(),
-        };
-        let mut now = Time::from_ms(1_770_000_000_000);
-        let mut broker = Broker::open(config, Box::new(MemoryDisk::default()), 7, now).unwrap();
-        execute_effects(&mut broker, now);
-        for _ in 0..100 {
-            if broker.node.epoch.is_some() {
-                break;
-            }
-            now = now.plus_ms(100);
-            broker.on_tick(now);
-            execute_effects(&mut broker, now);
-        }
-        (broker, now)
-    }
-
-    fn request_ids(broker: &mut Broker, now: Time) {
-        let epoch = broker.node.epoch.expect("it is registered");
-        let request = AllocateProducerIdsRequest {
-            broker_id: ME.0,
-            broker_epoch: epoch.0,
-        };
-        let purpose = PeerRequestPurpose::ProducerIds;
-        broker
-            .node
-            .send_peer_request(now, ME, 0, purpose, |writer| request.encode(writer, 0));
-    }
-
-    #[test]
-    fn a_loopback_request_gets_its_response_once_it_is_durable() {
-        let (mut broker, now) = registered_broker();
-        request_ids(&mut broker, now);
-        assert!(!broker.node.peers.is_channel_free(ME, PeerChannel::Control));
-        // The block of ids is written, and with this durability the response waits for the sync.
-        broker.on_tick(now);
-        assert!(
-            broker
-                .parked
-                .is_parked(loopback_connection(PeerChannel::Control))
-        );
-        assert!(broker.control.producer_ids.is_empty());
-        execute_effects(&mut broker, now);
-        assert!(broker.node.peers.is_channel_free(ME, PeerChannel::Control));
-        assert!(!broker.control.producer_ids.is_empty());
-        broker.check_invariants();
-    }
-
-    #[test]
-    fn a_loopback_request_times_out() {
-        let (mut broker, now) = registered_broker();
-        request_ids(&mut broker, now);
-        broker.on_tick(now);
-        let unsynced = broker.take_effects();
-        let waits = |effect: &BrokerEffect| matches!(effect, BrokerEffect::Flush { .. });
-        assert!(unsynced.iter().any(waits), "{unsynced:?}");
-        broker.on_tick(now.plus_ms(60_000));
-        assert!(
-            !broker
-                .parked
-                .is_parked(loopback_connection(PeerChannel::Control))
-        );
-        assert!(broker.node.peers.is_channel_free(ME, PeerChannel::Control));
-        broker.check_invariants();
-    }
-
-    #[test]
-    fn only_loopback_connections_map_to_channels() {
-        for channel in CHANNELS {
-            assert_eq!(
-                loopback_channel(loopback_connection(channel)),
-                Some(channel)
-            );
-        }
-        assert_eq!(loopback_channel(ConnectionId(1)), None);
-        assert_eq!(loopback_channel(ConnectionId(u64::MAX - 10)), None);
-    }
 }

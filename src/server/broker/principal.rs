@@ -14,7 +14,7 @@ const VERSION: i16 = 0;
 
 /// A principal such as `User:alice`. Cloning it does not allocate.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum KafkaPrincipal {
+pub enum KafkaPrincipal {
     /// `User:ANONYMOUS`, the principal of a connection that is not authenticated.
     Anonymous,
     /// `Internal:klar`, the principal of brokers and of klar's own clients. ACLs and quotas do not apply to it.

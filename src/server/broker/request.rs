@@ -51,7 +51,7 @@ pub(crate) fn check_nested_entry_count(
 
 /// Which broker handles an API: a column of the API table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ApiRoute {
+pub enum ApiRoute {
     /// The broker that receives the request.
     AnyBroker,
     /// Any broker, once it has caught up with the metadata after its start. The handler may also wait for an election.
@@ -86,7 +86,7 @@ pub(crate) struct EnvelopeContext {
 
 /// Everything that a handler needs to know about a request besides its decoded body.
 #[derive(Debug, Clone)]
-pub(crate) struct RequestContext {
+pub struct RequestContext {
     pub now: Time,
     pub connection: ConnectionId,
     /// The listener that received the request, as an index into `BrokerConfig::listeners`.

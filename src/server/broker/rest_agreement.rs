@@ -73,31 +73,3 @@ impl RestAgreement {
         }
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::RestStatus::{Busy, Quiet, Resting};
-    use super::*;
-
-    #[test]
-    fn each_rest_needs_a_new_report_from_every_broker() {
-        let mut agreement = RestAgreement::default();
-        agreement.set_required_brokers(Time::from_ms(0), Some(2));
-
-        for (ms, broker, status, end_ms) in [
-            (1_000, 1, Quiet, None),
-            (1_999, 2, Quiet, None),
-            (2_000, 2, Quiet, Some(7_000)),
-            (2_001, 1, Quiet, Some(7_000)),
-            (3_000, 1, Busy, None),
-            (3_001, 2, Resting, None),
-            (5_000, 1, Quiet, None),
-            (5_001, 2, Quiet, Some(10_001)),
-            (10_001, 1, Quiet, None),
-            (60_000, 1, Quiet, None),
-        ] {
-            agreement.report(Time::from_ms(ms), BrokerId(broker), status);
-            assert_eq!(agreement.rest_end(), end_ms.map(Time::from_ms), "{ms} ms");
-        }
-    }
-}

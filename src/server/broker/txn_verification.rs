@@ -30,16 +30,16 @@ use crate::request::RequestContext;
 /// The AddPartitionsToTxn version that brokers send.
 const VERSION: i16 = 5;
 /// Milliseconds before a coordinator is asked again.
-const RETRY_MS: i64 = 20;
+pub const RETRY_MS: i64 = 20;
 /// The limit on transactions in one request.
 const MAX_TXNS_PER_REQUEST: usize = 1_000;
 /// The limit on the total size of waiting requests. A request that does not fit is rejected at once, and its client
 /// retries.
-const MAX_HELD_BYTES: usize = 128 * 1024 * 1024;
+pub const MAX_HELD_BYTES: usize = 128 * 1024 * 1024;
 
 /// The transactional producer behind a write.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct TxnProducerInfo {
+pub struct TxnProducerInfo {
     /// `transactional.id`.
     pub id: String,
     pub producer: ProducerId,
@@ -49,7 +49,7 @@ pub(super) struct TxnProducerInfo {
 
 /// What a client's version of a request says about how it handles transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum TxnClientSupport {
+pub enum TxnClientSupport {
     /// The client adds partitions itself and does not know TRANSACTION_ABORTABLE.
     Legacy,
     /// The client adds partitions itself and knows TRANSACTION_ABORTABLE.
@@ -60,11 +60,11 @@ pub(super) enum TxnClientSupport {
 
 /// The verification result for each partition of a write.
 #[derive(Debug, Default)]
-pub(super) struct VerifiedPartitions(BTreeMap<PartitionKey, VerificationVerdict>);
+pub struct VerifiedPartitions(BTreeMap<PartitionKey, VerificationVerdict>);
 
 /// Whether a transaction may write to a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum VerificationVerdict {
+pub enum VerificationVerdict {
     Unknown,
     Allowed,
     Denied(ErrorCode),
@@ -72,27 +72,27 @@ enum VerificationVerdict {
 
 /// The verifications that wait for a transaction coordinator, by connection.
 #[derive(Debug, Default)]
-pub(super) struct TxnVerifications {
-    by_connection: BTreeMap<ConnectionId, PendingVerification>,
-    held_bytes: usize,
+pub struct TxnVerifications {
+    pub by_connection: BTreeMap<ConnectionId, PendingVerification>,
+    pub held_bytes: usize,
 }
 
 #[derive(Debug)]
-struct PendingVerification {
-    txn_producer: TxnProducerInfo,
-    verdicts: BTreeMap<PartitionKey, VerificationVerdict>,
-    phase: VerificationPhase,
+pub struct PendingVerification {
+    pub txn_producer: TxnProducerInfo,
+    pub verdicts: BTreeMap<PartitionKey, VerificationVerdict>,
+    pub phase: VerificationPhase,
     /// The error to return if the coordinator never responds.
-    last_error: ErrorCode,
-    deadline: Time,
+    pub last_error: ErrorCode,
+    pub deadline: Time,
     /// On a strict broker, until when CONCURRENT_TRANSACTIONS is retried. No other error is.
-    strict_retry_deadline: Option<Time>,
+    pub strict_retry_deadline: Option<Time>,
     /// The size of the waiting request.
-    held_bytes: usize,
+    pub held_bytes: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum VerificationPhase {
+pub enum VerificationPhase {
     /// The request is to be sent at this time.
     Due(Time),
     /// The request is to be sent once the coordinator has responded to earlier ones.
@@ -184,7 +184,7 @@ impl PendingVerification {
     }
 
     /// Applies the coordinator's error code for each partition.
-    fn apply_error_codes(&mut self, now: Time, codes: &BTreeMap<PartitionKey, i16>) {
+    pub fn apply_error_codes(&mut self, now: Time, codes: &BTreeMap<PartitionKey, i16>) {
         let mut new_verdicts = Vec::new();
         for key in self.unverified_partitions() {
             new_verdicts.push((
@@ -235,7 +235,7 @@ impl TxnVerifications {
     }
 
     /// Ends a connection's wait and denies every partition that is still unverified.
-    pub(crate) fn finish_verification(&mut self, id: ConnectionId) -> Option<VerifiedPartitions> {
+    pub fn finish_verification(&mut self, id: ConnectionId) -> Option<VerifiedPartitions> {
         let mut pending = self.by_connection.remove(&id)?;
         self.held_bytes -= pending.held_bytes;
         pending.deny_unverified(pending.last_error);
@@ -514,101 +514,5 @@ fn verification_request_entry(
         producer_epoch: pending.txn_producer.epoch.0,
         verify_only: pending.txn_producer.support != TxnClientSupport::LeaderAdds,
         topics: topics.collect(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use klar_base::ids::{LeaderEpoch, TopicId};
-    use klar_protocol::records::EndMarker;
-
-    use super::*;
-
-    fn verification(verdict: VerificationVerdict) -> PendingVerification {
-        let txn_producer = TxnProducerInfo {
-            id: "tx".to_owned(),
-            producer: ProducerId(1),
-            epoch: ProducerEpoch(3),
-            support: TxnClientSupport::LeaderAdds,
-        };
-        PendingVerification {
-            txn_producer,
-            verdicts: BTreeMap::from([((TopicId::ZERO, 0), verdict)]),
-            phase: VerificationPhase::Due(Time(0)),
-            last_error: ErrorCode::CoordinatorNotAvailable,
-            deadline: Time(9),
-            strict_retry_deadline: None,
-            held_bytes: 0,
-        }
-    }
-
-    #[test]
-    fn requests_that_wait_take_no_more_than_their_share_of_memory() {
-        let mut joining = TxnVerifications::default();
-        let (first, second) = (ConnectionId(1), ConnectionId(2));
-        for id in [first, second] {
-            joining
-                .by_connection
-                .insert(id, verification(VerificationVerdict::Unknown));
-        }
-        assert!(
-            joining
-                .reserve_verification_memory(first, MAX_HELD_BYTES)
-                .is_none()
-        );
-        let refused = joining
-            .reserve_verification_memory(second, 1)
-            .expect("there is no room");
-        let refused = refused.check((TopicId::ZERO, 0));
-        assert_eq!(refused, Err(ErrorCode::CoordinatorNotAvailable));
-        joining.cancel_verification(first);
-        assert_eq!((joining.held_bytes, joining.by_connection.len()), (0, 0));
-    }
-
-    #[test]
-    fn only_the_marker_of_its_own_transaction_denies_a_batch() {
-        let marker = |epoch| MarkerAppend {
-            producer: ProducerId(1),
-            epoch: ProducerEpoch(epoch),
-            end: EndMarker {
-                committed: true,
-                coordinator_epoch: LeaderEpoch(0),
-            },
-            transaction_version: 2,
-        };
-        let key = (TopicId::ZERO, 0);
-        // With transaction version 2 a marker has the epoch after that of its transaction.
-        for (epoch, client, stays) in [
-            (3, TxnClientSupport::LeaderAdds, true),
-            (4, TxnClientSupport::LeaderAdds, false),
-            (3, TxnClientSupport::Abortable, false),
-        ] {
-            let mut joining = TxnVerifications::default();
-            let mut pending = verification(VerificationVerdict::Allowed);
-            pending.txn_producer.support = client;
-            joining.by_connection.insert(ConnectionId(1), pending);
-            joining.deny_writes_after_marker(key, &marker(epoch));
-            let joined = joining
-                .finish_verification(ConnectionId(1))
-                .expect("it is there");
-            assert_eq!(joined.check(key).is_ok(), stays, "{epoch} {client:?}");
-        }
-    }
-
-    #[test]
-    fn retriable_errors_are_retried_and_others_are_final() {
-        let key = (TopicId::ZERO, 0);
-        let concurrent = ErrorCode::ConcurrentTransactions.code();
-        let fenced = ErrorCode::ProducerFenced.code();
-        let mut pending = verification(VerificationVerdict::Unknown);
-        pending.apply_error_codes(Time(0), &BTreeMap::from([(key, concurrent)]));
-        assert_eq!(
-            pending.phase,
-            VerificationPhase::Due(Time(0).plus_ms(RETRY_MS))
-        );
-        pending.apply_error_codes(Time(0), &BTreeMap::from([(key, fenced)]));
-        assert_eq!(pending.phase, VerificationPhase::Done);
-        let refused = VerificationVerdict::Denied(ErrorCode::InvalidProducerEpoch);
-        assert_eq!(pending.verdicts[&key], refused);
     }
 }

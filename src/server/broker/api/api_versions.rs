@@ -74,18 +74,3 @@ fn is_valid_software_name(name: &str) -> bool {
     let edge = |c: Option<char>| c.is_some_and(|c| c.is_ascii_alphanumeric());
     name.chars().all(inner) && edge(name.chars().next()) && edge(name.chars().next_back())
 }
-
-#[cfg(test)]
-mod tests {
-    use super::is_valid_software_name;
-
-    #[test]
-    fn software_names_follow_kafkas_rule() {
-        for good in ["librdkafka", "2.3.0", "apache-kafka-java", "a"] {
-            assert!(is_valid_software_name(good), "{good}");
-        }
-        for bad in ["", "-a", "a.", "a b", "a_b", "ä"] {
-            assert!(!is_valid_software_name(bad), "{bad}");
-        }
-    }
-}

@@ -31,7 +31,7 @@ pub(super) fn handle(
         if broker.authorizer.settings.is_some() && context.principal != KafkaPrincipal::Internal {
             Err(ErrorCode::ClusterAuthorizationFailed)
         } else if broker.control.is_controller() {
-            open(context, envelope)
+            open_envelope(context, envelope)
         } else {
             Err(ErrorCode::NotController)
         };
@@ -49,7 +49,7 @@ pub(super) fn handle(
 }
 
 /// Checks an Envelope. Returns the API, the context and the body of the request inside.
-fn open(
+pub fn open_envelope(
     context: &RequestContext,
     envelope: EnvelopeRequest,
 ) -> Result<(&'static ApiHandler, RequestContext, WireReader), ErrorCode> {
@@ -86,61 +86,4 @@ fn refuse(context: &RequestContext, error: ErrorCode) -> HandlerResult {
     };
     let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
     Ok(Disposition::Reply(parts))
-}
-
-#[cfg(test)]
-mod tests {
-    use std::net::{Ipv4Addr, Ipv6Addr};
-
-    use bytes::Bytes;
-    use klar_base::ids::{ConnectionId, Time};
-    use klar_protocol::{ApiKey, WireWriter};
-
-    use super::*;
-    use crate::request::ApiRoute;
-
-    fn header(api_key: ApiKey, correlation_id: i32) -> RequestHeader {
-        RequestHeader {
-            api_key,
-            api_version: 0,
-            correlation_id,
-            client_id: None,
-        }
-    }
-
-    #[test]
-    fn the_request_inside_has_the_clients_principal_and_address() {
-        let origin = (1, IpAddr::from(Ipv4Addr::LOCALHOST));
-        let outer = header(ApiKey::Envelope, 5);
-        let outer = RequestContext::new(
-            Time(0),
-            ConnectionId(3),
-            origin,
-            &outer,
-            ApiRoute::PeersOnly,
-        );
-        assert_eq!(outer.principal, KafkaPrincipal::Anonymous);
-        let mut request = WireWriter::new();
-        header(ApiKey::UnregisterBroker, 77)
-            .encode(&mut request)
-            .unwrap();
-        let alice = Bytes::from_static(b"\0\0\x05User\x06alice\0\0");
-        let envelope = EnvelopeRequest {
-            request_data: request.finish_value(),
-            request_principal: Some(alice.clone()),
-            client_host_address: Ipv6Addr::LOCALHOST.octets().to_vec().into(),
-        };
-        let (_, inner, _) = open(&outer, envelope).unwrap();
-        let KafkaPrincipal::Named(principal) = &inner.principal else {
-            panic!("{inner:?}");
-        };
-        assert_eq!((&*principal.r#type, &*principal.name), ("User", "alice"));
-        assert_eq!(inner.principal.encode(), alice);
-        assert_eq!(inner.client_address, Ipv6Addr::LOCALHOST);
-        assert_eq!(
-            (inner.api, inner.route),
-            (ApiKey::UnregisterBroker, ApiRoute::Controller)
-        );
-        assert_eq!((inner.correlation_id, inner.listener), (77, 1));
-    }
 }

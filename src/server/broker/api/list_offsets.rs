@@ -147,7 +147,7 @@ fn partition_response(
 }
 
 /// Maps an error to one that clients of this version know.
-fn error_for_version(version: i16, error: ErrorCode) -> ErrorCode {
+pub fn error_for_version(version: i16, error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::OffsetNotAvailable if version < FIRST_VERSION_WITH_OFFSET_NOT_AVAILABLE => {
             ErrorCode::LeaderNotAvailable
@@ -193,7 +193,7 @@ fn list_partition_offset(
 
 impl HostedPartition {
     /// Looks up a timestamp, special or real, among the records below `committed`.
-    fn offset_for_timestamp(
+    pub fn offset_for_timestamp(
         &mut self,
         disk: &mut dyn Disk,
         timestamp: i64,
@@ -231,96 +231,5 @@ impl HostedPartition {
             _ if high_watermark_lags => Err(ErrorCode::OffsetNotAvailable),
             _ => Ok(NOT_FOUND),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::path::Path;
-    use std::sync::Arc;
-
-    use klar_base::ids::{BrokerEpoch, BrokerId, Time};
-    use klar_base::wall_clock::WallTime;
-    use klar_protocol::records::BatchBuilder;
-    use klar_replica::{LeaderAndIsrState, LeaderConfig, PartitionLeader};
-    use klar_storage::{Log, LogConfig, LogOpenMode, MemoryDisk};
-
-    use super::*;
-
-    const NOW: Time = Time(0);
-
-    /// A new leader, one of two replicas, whose log has records with timestamps 10, 30 and 20 ms. It knows that the
-    /// first `committed` of them are committed.
-    fn new_leader(disk: &mut MemoryDisk, committed: i64) -> HostedPartition {
-        let opening = LogOpenMode::Unclean {
-            recovery_point: Offset::ZERO,
-        };
-        let config = Arc::new(LogConfig::default());
-        let opened = Log::open(disk, Path::new("/t-0"), config, WallTime(0), opening);
-        let (mut log, _) = opened.expect("a new log");
-        for ms in [10, 30, 20] {
-            let mut batch = BatchBuilder::new();
-            batch.push(ms, None, Some(b"v"), &[]);
-            let batch = batch.build().expect("small").into();
-            log.append(disk, WallTime(0), batch, LeaderEpoch(0))
-                .expect("fine");
-        }
-        let replicas = &[BrokerId(1), BrokerId(2)];
-        let assignment = LeaderAndIsrState {
-            leader_epoch: LeaderEpoch(1),
-            partition_epoch: 1,
-            replicas,
-            isr: replicas,
-            recovering: false,
-        };
-        let (epoch, config) = (BrokerEpoch(1), LeaderConfig::default());
-        let (end, committed) = (log.log_end(), Offset(committed));
-        let leader =
-            PartitionLeader::new(BrokerId(1), epoch, config, assignment, end, committed, NOW);
-        HostedPartition {
-            role: PartitionRole::Leader(Box::new(leader)),
-            high_watermark: committed,
-            ..HostedPartition::new(log, LeaderEpoch(1))
-        }
-    }
-
-    #[test]
-    fn kip_207_a_new_leader_answers_only_what_is_certain_while_its_high_watermark_lags() {
-        let high_watermark_lags = Err(ErrorCode::OffsetNotAvailable);
-        let at = |ms, offset| Ok((ms, offset));
-        for (committed, timestamp, want) in [
-            (1, LATEST, high_watermark_lags),
-            (1, EARLIEST, at(-1, 0)),
-            (1, MAX_TIMESTAMP, high_watermark_lags),
-            (2, MAX_TIMESTAMP, at(30, 1)),
-            (1, 10, at(10, 0)),
-            (1, 11, high_watermark_lags),
-            (2, 11, at(30, 1)),
-            (2, 31, high_watermark_lags),
-            (3, LATEST, at(-1, 3)),
-            (3, MAX_TIMESTAMP, at(30, 1)),
-            (3, 31, at(-1, -1)),
-        ] {
-            let mut disk = MemoryDisk::new();
-            let mut partition = new_leader(&mut disk, committed);
-            let below = partition.high_watermark;
-            let budget = &mut TimestampSearchBudget::default();
-            let found = partition.offset_for_timestamp(&mut disk, timestamp, below, budget);
-            let found = found.map(|(ms, offset, _)| (ms, offset.0));
-            assert_eq!(found, want, "{timestamp} with {committed} committed");
-        }
-    }
-
-    #[test]
-    fn old_clients_get_leader_not_available() {
-        let high_watermark_lags = ErrorCode::OffsetNotAvailable;
-        assert_eq!(
-            error_for_version(4, high_watermark_lags),
-            ErrorCode::LeaderNotAvailable
-        );
-        assert_eq!(
-            error_for_version(5, high_watermark_lags),
-            high_watermark_lags
-        );
     }
 }

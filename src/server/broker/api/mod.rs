@@ -33,7 +33,7 @@ mod describe_topic_partitions;
 mod describe_transactions;
 mod elect_leaders;
 mod end_txn;
-mod envelope;
+pub(crate) mod envelope;
 mod fetch;
 mod fetch_bytes;
 mod fetch_from_follower;
@@ -47,7 +47,7 @@ mod join_group;
 mod leave_group;
 mod list_config_resources;
 mod list_groups;
-mod list_offsets;
+pub(crate) mod list_offsets;
 mod list_transactions;
 mod metadata;
 mod offset_commit;
@@ -96,7 +96,7 @@ use crate::request::{ApiRoute, HandlerResult, RequestContext};
 use crate::state::Broker;
 
 /// An API that this broker supports, in all versions that the codec knows, and its handler.
-pub(super) struct ApiHandler {
+pub struct ApiHandler {
     pub api: ApiKey,
     handle: RequestHandler,
     pub route: ApiRoute,
@@ -131,7 +131,7 @@ const fn handler(
 
 /// Every API that this broker supports, the most frequent first.
 #[rustfmt::skip]
-pub(super) const API_HANDLERS: &[ApiHandler] = &[
+pub const API_HANDLERS: &[ApiHandler] = &[
     handler(ApiKey::Produce, produce::handle, ApiRoute::AnyBroker, topic_rules::PRODUCE),
     handler(ApiKey::Fetch, fetch::handle, ApiRoute::AnyBroker, topic_rules::FETCH),
     handler(ApiKey::ShareFetch, share_fetch::handle, ApiRoute::AnyBroker, topic_rules::SHARE_RECORDS),
@@ -348,30 +348,5 @@ fn check_leader_epoch(partition: &HostedPartition, client_epoch: i32) -> Result<
         epoch if epoch < partition.leader_epoch => Err(ErrorCode::FencedLeaderEpoch),
         epoch if epoch > partition.leader_epoch => Err(ErrorCode::UnknownLeaderEpoch),
         _ => Ok(()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use klar_protocol::apis::api;
-
-    use super::*;
-
-    #[test]
-    fn routes_agree_with_the_listeners_of_apache_kafka() {
-        for handler in API_HANDLERS {
-            let api = api(handler.api);
-            assert_eq!(
-                handler.route == ApiRoute::PeersOnly,
-                !api.on_broker,
-                "{}",
-                api.name
-            );
-            assert!(
-                api.on_controller || !handler.route.is_forwarded(),
-                "{}",
-                api.name
-            );
-        }
     }
 }

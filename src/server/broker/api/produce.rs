@@ -144,7 +144,7 @@ impl AppendedBatch {
 }
 
 /// Keeps only the last entry of a duplicate partition, even across duplicate topics. Drops topics without partitions.
-fn remove_duplicates(topics: &mut Vec<TopicProduceData>) {
+pub fn remove_duplicates(topics: &mut Vec<TopicProduceData>) {
     topics.retain(|topic| !topic.partition_data.is_empty());
     let mut seen = BTreeSet::new();
     let known = |topic: &TopicProduceData| (topic.name.clone(), topic.topic_id);
@@ -187,7 +187,7 @@ fn remove_duplicate_partitions(partitions: &mut Vec<PartitionProduceData>) {
 
 /// Copies the records out of their frame unless they are most of it. The log may keep them in memory, which would keep
 /// the whole frame alive without accounting for it. The log copies short batches itself.
-fn detach_from_frame(records: Bytes, frame_bytes: usize) -> Bytes {
+pub fn detach_from_frame(records: Bytes, frame_bytes: usize) -> Bytes {
     if records.len() > MAX_COPIED_BATCH_BYTES && records.len() < frame_bytes / 2 {
         Bytes::copy_from_slice(&records)
     } else {
@@ -553,62 +553,5 @@ fn to_stored_batch(
         ))
     } else {
         Ok(records)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn topic(name: &str, partitions: &[(i32, &'static [u8])]) -> TopicProduceData {
-        let partition = |(index, records): &(i32, &'static [u8])| PartitionProduceData {
-            index: *index,
-            records: Some(Bytes::from_static(records)),
-        };
-        TopicProduceData {
-            name: name.to_owned(),
-            partition_data: partitions.iter().map(partition).collect(),
-            ..TopicProduceData::default()
-        }
-    }
-
-    #[test]
-    fn last_entry_of_a_duplicate_partition_wins() {
-        let mut topics = vec![topic("t", &[(0, b"a"), (1, b"b"), (0, b"c")])];
-        remove_duplicates(&mut topics);
-        assert_eq!(topics, [topic("t", &[(1, b"b"), (0, b"c")])]);
-    }
-
-    #[test]
-    fn last_entry_wins_across_duplicate_topics() {
-        let mut topics = vec![
-            topic("t", &[(0, b"a"), (1, b"b")]),
-            topic("u", &[(0, b"u")]),
-            topic("t", &[(0, b"c")]),
-        ];
-        remove_duplicates(&mut topics);
-        let left = [
-            topic("t", &[(1, b"b"), (0, b"c")]),
-            topic("u", &[(0, b"u")]),
-        ];
-        assert_eq!(topics, left);
-    }
-
-    #[test]
-    fn small_records_do_not_keep_a_large_frame_alive() {
-        let frame = Bytes::from(vec![0; 100_000]);
-        let inside = |records: &Bytes| frame.as_ptr_range().contains(&records.as_ptr());
-        assert!(!inside(&detach_from_frame(
-            frame.slice(50_000..80_000),
-            frame.len()
-        )));
-        assert!(inside(&detach_from_frame(
-            frame.slice(100..99_000),
-            frame.len()
-        )));
-        assert!(inside(&detach_from_frame(
-            frame.slice(..MAX_COPIED_BATCH_BYTES),
-            frame.len()
-        )));
     }
 }

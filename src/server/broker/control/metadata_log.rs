@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klar_base::ids::{BrokerId, LeaderEpoch, Offset};
+use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 use klar_base::wall_clock::WallTime;
 use klar_protocol::messages::leader_change_message::{LeaderChangeMessage, Voter};
 use klar_protocol::records::{BatchBuilder, BatchError, ControlType, batches};
@@ -17,7 +17,6 @@ use klar_state::metadata::{MetadataImage, MetadataRecord, MetadataRecordError};
 use klar_state::quorum::{LogView, SnapshotId};
 use klar_storage::{AppendError, Disk, Log, LogConfig, LogOpenMode, ReadError, StorageError};
 
-use super::KnownBrokers;
 use super::metadata_snapshots::MetadataSnapshots;
 use crate::config::BrokerOpenError;
 
@@ -323,4 +322,30 @@ fn replay_chunk(
         *at = batch.header().next_offset();
     }
     Ok(())
+}
+
+/// Which brokers the metadata log names, committed or not.
+#[derive(Debug, Default)]
+pub(crate) struct KnownBrokers {
+    /// This broker's last broker epoch.
+    pub own_epoch: Option<BrokerEpoch>,
+    pub others: BTreeSet<BrokerId>,
+}
+
+impl KnownBrokers {
+    /// Applies the next record of the log.
+    pub fn apply(&mut self, me: BrokerId, record: &MetadataRecord) {
+        match record {
+            MetadataRecord::RegisterBroker(broker) if broker.id == me => {
+                self.own_epoch = Some(broker.epoch)
+            }
+            MetadataRecord::RegisterBroker(broker) => {
+                self.others.insert(broker.id);
+            }
+            MetadataRecord::UnregisterBroker { id, .. } => {
+                self.others.remove(id);
+            }
+            _ => {}
+        }
+    }
 }

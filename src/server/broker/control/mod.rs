@@ -28,9 +28,9 @@ use std::ops::Range;
 use klar_base::ids::{BrokerEpoch, BrokerId, ConnectionId, IncarnationId, Offset, Time};
 use klar_model::Durability;
 use klar_state::metadata::decide::{BrokerSessions, DecisionContext};
-use klar_state::metadata::{BrokerSettings, MetadataImage, MetadataRecord};
+use klar_state::metadata::{BrokerSettings, MetadataImage};
 use klar_state::quorum::{ElectionState, QuorumConfig, QuorumNode, SnapshotId};
-use metadata_log::MetadataLog;
+use metadata_log::{KnownBrokers, MetadataLog};
 use rand::Rng as _;
 use rand::rngs::SmallRng;
 use snapshots::{SnapshotDownload, SnapshotPolicy};
@@ -98,14 +98,6 @@ pub(super) struct RecoveredControlState {
     pub clean_shutdown: bool,
 }
 
-/// Which brokers the metadata log names, committed or not.
-#[derive(Debug, Default)]
-pub(super) struct KnownBrokers {
-    /// This broker's last broker epoch.
-    pub own_epoch: Option<BrokerEpoch>,
-    pub others: BTreeSet<BrokerId>,
-}
-
 /// The offsets of one metadata change, and its cause.
 #[derive(Debug)]
 pub(super) struct ChangeCause {
@@ -145,24 +137,6 @@ pub(super) struct RegistrationState {
     pub is_committed: bool,
     /// Whether this incarnation was unregistered. It then stays out of the cluster until it is restarted.
     pub is_unregistered: bool,
-}
-
-impl KnownBrokers {
-    /// Applies the next record of the log.
-    pub fn apply(&mut self, me: BrokerId, record: &MetadataRecord) {
-        match record {
-            MetadataRecord::RegisterBroker(broker) if broker.id == me => {
-                self.own_epoch = Some(broker.epoch)
-            }
-            MetadataRecord::RegisterBroker(broker) => {
-                self.others.insert(broker.id);
-            }
-            MetadataRecord::UnregisterBroker { id, .. } => {
-                self.others.remove(id);
-            }
-            _ => {}
-        }
-    }
 }
 
 impl ControlPlane {

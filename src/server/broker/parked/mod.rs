@@ -27,7 +27,7 @@ use crate::request::RequestContext;
 
 /// A parked request, by what it waits for.
 #[derive(Debug)]
-pub(super) enum ParkedRequest {
+pub enum ParkedRequest {
     /// Waits for records or for its timeout.
     Fetch(Box<DelayedFetch>),
     /// Waits for records of a share group, or for its acknowledgements to be stored.
@@ -95,7 +95,7 @@ pub(super) struct PropagationWait {
 
 /// All parked requests, by connection.
 #[derive(Debug, Default)]
-pub(super) struct ParkedRequests {
+pub struct ParkedRequests {
     requests: BTreeMap<ConnectionId, (Option<Time>, ParkedRequest)>,
     deadlines: BTreeSet<(Time, ConnectionId)>,
     /// The deadlines of other brokers' fetches are kept apart, because they move during a rest.
@@ -286,26 +286,4 @@ pub(crate) struct DelayedCoordinatorResponse {
     pub barriers: Vec<CommitBarrier>,
     /// The deadline for the barriers; `None` while the group has not replied.
     pub deadline: Option<Time>,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn expired_requests_are_found_in_order_and_taken_once() {
-        let mut parked = ParkedRequests::default();
-        for (connection, at) in [(1, Some(30)), (2, Some(10)), (3, None)] {
-            let request = ParkedRequest::Forwarded;
-            parked.park(ConnectionId(connection), at.map(Time), request);
-        }
-        parked.check_parked_invariants();
-        assert_eq!(parked.next_deadline(), Some(Time(10)));
-        assert_eq!(parked.expired(Time(30)), [ConnectionId(2), ConnectionId(1)]);
-        assert!(parked.unpark(ConnectionId(2)).is_some());
-        assert!(parked.unpark(ConnectionId(2)).is_none());
-        assert!(parked.is_parked(ConnectionId(3)));
-        assert_eq!(parked.expired(Time(30)), [ConnectionId(1)]);
-        parked.check_parked_invariants();
-    }
 }

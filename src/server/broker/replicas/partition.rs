@@ -45,7 +45,7 @@ pub(crate) struct HostedTopic {
 
 /// This broker's role for a partition.
 #[derive(Debug)]
-pub(crate) enum PartitionRole {
+pub enum PartitionRole {
     Leader(Box<PartitionLeader>),
     /// The leader according to the metadata, but its log could not be opened.
     Offline,
@@ -78,7 +78,7 @@ impl PartitionRole {
 
 /// One partition of a topic this broker knows.
 #[derive(Debug)]
-pub(crate) struct HostedPartition {
+pub struct HostedPartition {
     /// `None` if it could not be opened; `open_error` then says why, and `reopening` how to try again.
     pub log: Option<Log>,
     /// While there is no log: what is known of the one on disk, or `None` if it was never created.
@@ -247,22 +247,5 @@ impl HostedPartition {
         if let PartitionRole::Leader(leader) = &self.role {
             leader.check();
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_last_stable_offset_that_went_back_wakes_fetches_when_it_returns() {
-        let mut partition = HostedPartition::not_hosted(LeaderEpoch(0));
-        partition.high_watermark = Offset(5);
-        assert!(partition.take_last_stable_change());
-        partition.high_watermark = Offset(3);
-        partition.add_watcher(ConnectionId(1));
-        assert!(!partition.take_last_stable_change());
-        partition.high_watermark = Offset(5);
-        assert!(partition.take_last_stable_change());
     }
 }

@@ -1,6 +1,7 @@
 //! What three brokers report about their replicas, and which events they report with which causes.
 
-use klar_base::ids::{BrokerId, LeaderEpoch, Offset};
+use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
+use klar_broker::EventRateLimiter;
 use klar_model::{Durability, EventKind, ReplicaState, Requester, WaitReason};
 
 use crate::cluster::TestCluster;
@@ -385,4 +386,14 @@ fn a_truncation_is_reported_with_what_was_lost() {
         cause.contains(&format!("broker {next}, the leader")),
         "{cause}"
     );
+}
+
+#[test]
+fn excess_events_are_reported_as_a_count() {
+    let mut rate = EventRateLimiter::default();
+    let emitted = (0..100).filter(|_| rate.admit(Time(0), "c").is_some());
+    assert_eq!(emitted.count(), 20);
+    let next = rate.admit(Time(1_000_000), "c").unwrap();
+    assert_eq!(next, "c (80 similar events were suppressed)");
+    assert_eq!(rate.admit(Time(1_000_001), "c").unwrap(), "c");
 }

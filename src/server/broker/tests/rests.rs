@@ -1,7 +1,8 @@
 //! A quiet cluster rests, and that costs no broker its place (R1) and no failover any time (R2).
 
-use klar_base::ids::BrokerId;
-use klar_broker::MAX_REST_MS;
+use klar_base::ids::{BrokerId, Time};
+use klar_broker::RestStatus::{Busy, Quiet, Resting};
+use klar_broker::{MAX_REST_MS, RestAgreement};
 use klar_model::EventKind;
 
 use crate::cluster::TestCluster;
@@ -122,4 +123,26 @@ fn a_snapshot_shows_when_a_resting_voter_really_fetched() {
     let voters = cluster.snapshot(controller).quorum.replicas;
     let waiting = voters.iter().filter(|voter| voter.fetched_ms > Some(4_000));
     assert_eq!(waiting.count(), 2, "{voters:?}");
+}
+
+#[test]
+fn each_rest_needs_a_new_report_from_every_broker() {
+    let mut agreement = RestAgreement::default();
+    agreement.set_required_brokers(Time::from_ms(0), Some(2));
+
+    for (ms, broker, status, end_ms) in [
+        (1_000, 1, Quiet, None),
+        (1_999, 2, Quiet, None),
+        (2_000, 2, Quiet, Some(7_000)),
+        (2_001, 1, Quiet, Some(7_000)),
+        (3_000, 1, Busy, None),
+        (3_001, 2, Resting, None),
+        (5_000, 1, Quiet, None),
+        (5_001, 2, Quiet, Some(10_001)),
+        (10_001, 1, Quiet, None),
+        (60_000, 1, Quiet, None),
+    ] {
+        agreement.report(Time::from_ms(ms), BrokerId(broker), status);
+        assert_eq!(agreement.rest_end(), end_ms.map(Time::from_ms), "{ms} ms");
+    }
 }
