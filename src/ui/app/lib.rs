@@ -49,6 +49,7 @@ use klar_source::attached::AttachStatus;
 use klar_source::recording::{SnapshotRecorder, SnapshotRecording};
 use klar_widgets::input::click_guard;
 
+use self::components::record_colours::{observe_colours, send_label_requests};
 use self::context::main_view::MainView;
 use self::context::state::notices::{NoticePolicy, NoticeQueue};
 use self::context::state::{DialogKind, PlaybackPosition, ThemeChoice, UiState, ViewKey};
@@ -57,6 +58,7 @@ use self::desktop::child_instance::ChildInstances;
 pub use self::desktop::run::{WindowOpenError, WindowOptions, run, run_with_quit_handler};
 use self::desktop::settings::SettingsFile;
 use self::features::cluster::what_if::state::{self as what_if, WhatIfState};
+use self::features::consume::state::send_watched_consumer;
 use self::features::copying::state::CopyList;
 use self::features::lessons::client_filter::LessonClientFilter;
 use self::features::lessons::state::{LessonController, LessonInput, advance_lesson};
@@ -339,7 +341,7 @@ impl App {
                 past.map_or(self.source.as_ref(), |past| &past.source),
             ),
         };
-        context.observe_colours();
+        observe_colours(&mut context);
         let order = self.views.iter().map(|view| view.key());
         actions::run_pressed_shortcuts(&ctx, order, &mut context);
         shell::draw(ui, &mut self.views, &mut context);
@@ -355,8 +357,7 @@ impl App {
             self.send_focus(focus, visible_rows);
         }
         self.send_traffic_query(wanted_traffic);
-        self.state
-            .send_watched_consumer(|command| self.source.send(command));
+        send_watched_consumer(&mut self.state, |command| self.source.send(command));
         self.location_keeper.observe(&mut self.state, &snapshot);
         self.settings.update(&self.state.preferences);
         self.store_unsent_edits(&ctx);
@@ -366,7 +367,7 @@ impl App {
 
     fn send_focus(&mut self, focus: SnapshotFocus, visible_rows: VisibleRows) {
         let send = |command| self.source.send(command);
-        self.state.send_label_requests(&focus, send);
+        send_label_requests(&mut self.state, &focus, send);
 
         if focus != self.sent_focus {
             self.source.set_focus(focus.clone());

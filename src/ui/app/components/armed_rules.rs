@@ -9,7 +9,7 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, injections, size, space};
 
 use crate::context::ViewContext;
-use crate::context::state::DialogKind;
+use crate::context::state::{DialogKind, TrafficTab};
 
 /// Draws the chip no wider than `max_width`. Returns false, and draws nothing, if no rule is armed.
 pub fn draw_chip(ui: &mut Ui, view: &mut ViewContext<'_>, max_width: f32) -> bool {
@@ -42,7 +42,7 @@ fn draw_list(ui: &mut Ui, view: &mut ViewContext<'_>) {
                 }
             });
         if widgets::link(ui, "Show all rules").clicked() {
-            view.state.open_injections();
+            view.state.open_traffic_tab(TrafficTab::Injections);
         }
     });
 }

@@ -15,6 +15,7 @@ use klar_widgets::lane::paint::key_color;
 use klar_widgets::theme::{self, ColorTheme, lane, size, space};
 use klar_widgets::{self as widgets, ListRow, elided};
 
+use super::record_colours::{RecordColoursState, can_choose_colours, colour_by, colour_choice};
 use crate::context::ViewContext;
 
 const MENU_WIDTH: f32 = 280.0;
@@ -26,7 +27,7 @@ const UNIQUE_VALUES_NOTE: &str =
 /// Draws a topic's legend in at most `max_width` points of a right-to-left layout.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str, max_width: f32) {
     let before = ui.available_width();
-    if view.state.can_choose_colours() {
+    if can_choose_colours(view.state) {
         draw_menu_button(ui, view, topic, max_width);
     }
     let width = max_width - (before - ui.available_width());
@@ -193,10 +194,7 @@ fn draw_entry(ui: &mut Ui, shade: KeyShade, text: Arc<Galley>, name: &str) -> Re
 
 fn draw_menu_button(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str, max_width: f32) {
     let accent = ColorTheme::of(ui).accent;
-    let chosen = view
-        .state
-        .colour_choice(topic)
-        .map(|choice| choice.attribute.clone());
+    let chosen = colour_choice(view.state, topic).map(|choice| choice.attribute.clone());
     let label = match &chosen {
         Some(attribute) => format!("Colour by {}", attribute_name(attribute)),
         None => "Colour by…".to_owned(),
@@ -216,10 +214,11 @@ fn draw_menu_button(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str, max_wi
     }
     let button = Button::new(text).frame(false);
     let (response, _) = MenuButton::from_button(button).ui(ui, |ui| {
-        view.state.record_colours.open_menu = Some(topic.to_owned());
+        let colours = view.state.features.get_mut::<RecordColoursState>();
+        colours.open_menu = Some(topic.to_owned());
         ui.set_width(MENU_WIDTH);
         if let Some(attribute) = draw_choices(ui, view, topic, chosen.as_ref()) {
-            view.state.colour_by(topic, attribute);
+            colour_by(view.state, topic, attribute);
             ui.close();
         }
     });

@@ -2,7 +2,6 @@
 
 pub mod action;
 pub mod background_task;
-mod colours;
 mod confirmation_gate;
 mod flow;
 pub mod followed_id;

@@ -44,7 +44,7 @@ impl<'a> ViewContext<'a> {
 
     /// The details of the selected request, or a sentence that says why there are none.
     pub fn request_detail(&self) -> Result<&'a RequestDetail, &'static str> {
-        let selected = self.state.selected_request();
+        let selected = self.state.location.selection.request();
         let selected = selected.ok_or("Select a request to see its fields and bytes.")?;
         if let RequestSelection::Id(id) = selected
             && let Some(saved) = self.recording.request_detail(*id)

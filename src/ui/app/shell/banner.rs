@@ -14,7 +14,7 @@ use klar_widgets::theme::{ColorTheme, space};
 
 use crate::components::banner::{MAX_UNDO_BUTTONS, draw_banner};
 use crate::context::ViewContext;
-use crate::context::state::{ClusterTab, SelectedItem, ViewKey};
+use crate::context::state::{ClusterTab, SelectedItem, TrafficTab, ViewKey};
 use crate::features::lessons::state::{LessonController, show_lesson};
 use crate::features::remote;
 
@@ -58,7 +58,7 @@ fn armed_rules_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
         &[remove],
         true,
     ) {
-        view.state.open_injections();
+        view.state.open_traffic_tab(TrafficTab::Injections);
     }
     ui.add_space(space::S);
 }

@@ -13,6 +13,7 @@ pub mod image_export;
 mod inspector;
 mod inspector_fold;
 pub mod lesson_return;
+pub mod location_changes;
 mod nav;
 mod notices;
 pub(crate) mod pacing;

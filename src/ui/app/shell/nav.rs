@@ -18,6 +18,7 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::actions::global::switch_theme;
 use super::followed_key;
+use super::location_changes::switch_view;
 use crate::components::problem_cards::severity_color;
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
@@ -273,7 +274,7 @@ fn go_to(view: &mut ViewContext<'_>, key: ViewKey) {
     if key == ViewKey::Schemas && view.state.location.view == ViewKey::Schemas {
         while view.state.location.go_up_in_schemas() {}
     }
-    view.state.switch_view(key);
+    switch_view(view.state, key);
 }
 
 fn draw_topics<'a>(

@@ -10,7 +10,7 @@ use klar_query::source_profile::SourceProfile;
 use klar_widgets::share_diagram;
 
 use super::pacing::{ANIMATION_INTERVAL, ShownContent, WindowActivity, WindowPacer};
-use crate::context::state::ViewKey;
+use crate::context::state::{ClientsTab, FormPanel, SelectedItem, TopicTab, UiState, ViewKey};
 use crate::features::cluster::what_if::state::WhatIfState;
 use crate::features::lessons::state::LessonController;
 use crate::features::transfers::state::has_expiring_line;
@@ -120,7 +120,7 @@ impl App {
         }
         // Nothing counts down while time is paused.
         let mut known = snapshot.transactions.iter();
-        let ages = self.state.shows_transactions() && known.any(|one| one.state.is_under_way());
+        let ages = shows_transactions(&self.state) && known.any(|one| one.state.is_under_way());
         let counts = ages
             || !snapshot.deleting.is_empty()
             || self
@@ -198,5 +198,18 @@ impl App {
             (LOCK_FRAME_MS * u64::from(snapshot.pace.slowdown.max(1))).min(CLOCK_FRAME_MS)
         };
         ctx.request_repaint_after(Duration::from_millis(pause));
+    }
+}
+
+/// Whether something visible shows how long a transaction has been open.
+fn shows_transactions(state: &UiState) -> bool {
+    let in_topic = matches!(state.tab(), Some(TopicTab::Log | TopicTab::Transactions));
+    match state.location.view {
+        _ if state.form_panel == Some(FormPanel::Produce) => true,
+        _ if state.location.selection.is_transaction() => true,
+        _ if matches!(state.location.selection, SelectedItem::Producer(_)) => true,
+        ViewKey::Topics => in_topic,
+        ViewKey::Clients => state.location.clients_tab == ClientsTab::Transactions,
+        _ => false,
     }
 }

@@ -313,10 +313,10 @@ fn armed_rules_are_legible_across_themes_and_sizes() {
         toggle_presenter_mode(state(window));
     });
     check_themes_and_sizes("rules-tab", &with_rules(), |window| {
-        state(window).open_injections()
+        state(window).open_traffic_tab(TrafficTab::Injections)
     });
     check_themes_and_sizes("rules-empty", &Fixture::shop(), |window| {
-        state(window).open_injections()
+        state(window).open_traffic_tab(TrafficTab::Injections)
     });
 }
 
@@ -360,7 +360,9 @@ fn healing_also_removes_the_rules_and_says_so() {
 #[test]
 fn an_ended_rule_is_armed_again_and_leads_to_its_requests() {
     let fixture = with_rules();
-    let mut window = open(&fixture, SIZES[0], true, UiState::open_injections);
+    let mut window = open(&fixture, SIZES[0], true, |state| {
+        state.open_traffic_tab(TrafficTab::Injections)
+    });
     assert!(window.query_by_label("Arm rule 2 again").is_none());
     window.get_by_label("ended");
     window.get_by_label("rule 1");
@@ -390,7 +392,9 @@ fn an_ended_rule_is_armed_again_and_leads_to_its_requests() {
 #[test]
 fn without_rules_the_tab_offers_the_presets() {
     let fixture = Fixture::shop();
-    let mut window = open(&fixture, SIZES[0], true, UiState::open_injections);
+    let mut window = open(&fixture, SIZES[0], true, |state| {
+        state.open_traffic_tab(TrafficTab::Injections)
+    });
     let preset = klar_inject::presets()[2];
     click(&mut window, &format!("Set up: {}", preset.title));
     click(&mut window, "Arm rule");

@@ -6,6 +6,7 @@ use egui::{Key, Rect, pos2};
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{GroupTab, SelectedItem, TopicTab, UiState, ViewKey};
 use klar_app::features::groups::state::open_reset;
+use klar_app::shell::location_changes::switch_view;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_widgets::theme::size;
 
@@ -68,7 +69,7 @@ fn every_view_is_legible_and_never_draws_two_names_alike() {
             assert_names_differ(window, page);
         };
         for view in klar_app::shell::views::all() {
-            state(&mut window).switch_view(view.key());
+            switch_view(state(&mut window), view.key());
             check(&mut window, &format!("{:?}", view.key()).to_lowercase());
         }
         for (page, setup) in PAGES {
@@ -176,7 +177,7 @@ fn another_view_keeps_only_a_selection_that_it_shows() {
     window.run();
     assert_eq!(state(&mut window).location.selection, SelectedItem::Nothing);
     state(&mut window).select(SelectedItem::Topic(REQUESTED.into()));
-    state(&mut window).switch_view(ViewKey::Topics);
+    switch_view(state(&mut window), ViewKey::Topics);
     assert_eq!(
         state(&mut window).location.open_topic.as_deref(),
         Some(REQUESTED)

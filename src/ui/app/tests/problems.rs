@@ -201,7 +201,8 @@ fn advice_is_no_problem_and_is_found_from_its_connection_and_from_traffic() {
     });
     assert!(window.query_by_label("1 problem").is_none());
     click(&mut window, "Show an example: Tiny batches");
-    let selected = window.state_mut().state_mut().selected_request().cloned();
+    let location = &window.state_mut().state_mut().location;
+    let selected = location.selection.request().cloned();
     assert_eq!(selected, Some(RequestSelection::Id(TraceId(43))));
     click(&mut window, "Advice 1");
     window.get_by_label("0 problems");

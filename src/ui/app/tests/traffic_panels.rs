@@ -152,7 +152,7 @@ fn a_client_is_chosen_and_a_click_selects_one_of_its_requests() {
         .click();
     window.run();
     assert_eq!(
-        state(&mut window).selected_request(),
+        state(&mut window).location.selection.request(),
         Some(&RequestSelection::Id(TraceId(2)))
     );
 }

@@ -1,7 +1,5 @@
 //! What the consume panel shows. It lies below the view, so it is independent of the panel beside it.
 
-use klar_model::{Command, CommandId, ConsumerRequest};
-
 use super::UiState;
 
 /// The panel is closed while it has neither the form nor a consumer.
@@ -12,8 +10,6 @@ pub struct ConsumePanelContent {
     pub consumer: Option<u64>,
     /// The form has just opened, and takes the keyboard focus in this frame.
     pub focuses_form: bool,
-    /// The consumer whose output the cluster was last asked for.
-    watched: Option<u64>,
 }
 
 impl ConsumePanelContent {
@@ -43,23 +39,5 @@ impl UiState {
 
     pub fn shows_consume_form(&self) -> bool {
         self.shows_consume_panel() && self.consume_panel.shows_form
-    }
-
-    /// Asks for the output of the panel's consumer, if that has changed. Call after each frame.
-    pub fn send_watched_consumer(&mut self, send: impl FnOnce(Command) -> Option<CommandId>) {
-        // The cluster forgets what a window has watched when it detaches.
-        if self.is_detached() {
-            self.consume_panel.watched = None;
-            return;
-        }
-
-        let shown = self.consume_panel.shown_consumer();
-        let wanted = shown.filter(|_| self.shows_consume_panel());
-        if self.consume_panel.watched != wanted {
-            let ids = Vec::from_iter(wanted);
-            if send(Command::Consumer(ConsumerRequest::Watch { ids })).is_some() {
-                self.consume_panel.watched = wanted;
-            }
-        }
     }
 }

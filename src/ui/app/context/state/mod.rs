@@ -17,7 +17,6 @@ mod playback_position;
 mod preferences;
 mod presenter;
 mod problems;
-mod record_colours;
 pub mod saved_lessons;
 pub mod selection;
 mod subjects;
@@ -27,7 +26,6 @@ mod traffic_filter;
 use std::path::PathBuf;
 
 use klar_base::wall_clock::WallTime;
-use klar_model::TopicFormats;
 use klar_model::{ClusterSnapshot, Command};
 use klar_query::key_colours::KeyPalette;
 use klar_query::undo::UndoOffer;
@@ -46,7 +44,6 @@ pub use self::playback_position::{PLAYBACK_SLOWDOWNS, PlaybackPosition};
 pub use self::preferences::*;
 pub use self::presenter::PresenterState;
 pub use self::problems::{MAX_GRAPH_AGE_US, ProblemListState};
-pub use self::record_colours::RecordColoursState;
 pub use self::selection::SelectedItem;
 use self::subjects::SubjectTracker;
 pub use self::tabs::{
@@ -108,7 +105,6 @@ pub struct UiState {
     pub fault_cards: FaultCards,
     /// Which keys have a colour of their own, and the one that is followed.
     pub key_palette: KeyPalette,
-    pub record_colours: RecordColoursState,
     /// See [`UiState::open_topic_once_listed`].
     topic_to_open: Option<String>,
     /// Set by `/`: the view's filter field gets the keyboard focus in this frame.
@@ -174,19 +170,6 @@ impl UiState {
         {
             let topic = topic.clone();
             self.open_topic(&topic);
-        }
-    }
-
-    /// Whether something visible shows how long a transaction has been open.
-    pub fn shows_transactions(&self) -> bool {
-        let in_topic = matches!(self.tab(), Some(TopicTab::Log | TopicTab::Transactions));
-        match self.location.view {
-            _ if self.form_panel == Some(FormPanel::Produce) => true,
-            _ if self.location.selection.is_transaction() => true,
-            _ if matches!(self.location.selection, SelectedItem::Producer(_)) => true,
-            ViewKey::Topics => in_topic,
-            ViewKey::Clients => self.location.clients_tab == ClientsTab::Transactions,
-            _ => false,
         }
     }
 
@@ -256,58 +239,12 @@ pub fn cluster_key(snapshot: &ClusterSnapshot) -> &str {
     }
 }
 
-impl UiState {
-    /// The formats that were chosen for a topic in this window, or else those that the cluster uses.
-    pub fn topic_formats(&self, snapshot: &ClusterSnapshot, topic: &str) -> TopicFormats {
-        let mut saved = self.preferences.topic_formats.iter();
-        let saved = saved.find(|one| one.topic == topic && one.cluster == cluster_key(snapshot));
-        let formats = saved.map(|saved| &saved.formats);
-        let formats = formats.or(snapshot.topic_formats.get(topic));
-        formats.cloned().unwrap_or_default()
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use klar_base::ids::BrokerId;
     use klar_base::ids::Offset;
     use klar_base::ids::PartitionIndex;
-    use klar_query::key_colours::RecordKey;
 
     use super::*;
-
-    #[test]
-    fn escape_goes_up_one_level_at_a_time() {
-        let mut state = UiState::default();
-        state.open_topic("orders");
-        state.select(SelectedItem::Record(
-            "orders".into(),
-            PartitionIndex(1),
-            Offset(9),
-        ));
-        state.dialog = Some(DialogKind::Palette);
-        state.key_palette.follow(RecordKey::from_bytes(b"car-17"));
-        state.navigate_up();
-        assert_eq!(state.key_palette.followed(), None);
-        assert_eq!(state.dialog, Some(DialogKind::Palette));
-        state.navigate_up();
-        assert_eq!(state.dialog, None);
-        state.navigate_up();
-        assert_eq!(
-            state.location.selection,
-            SelectedItem::Partition("orders".into(), PartitionIndex(1))
-        );
-        state.navigate_up();
-        assert_eq!(
-            state.location.selection,
-            SelectedItem::Topic("orders".into())
-        );
-        assert_eq!(state.location.open_topic.as_deref(), Some("orders"));
-        state.navigate_up();
-        assert_eq!(state.location.selection, SelectedItem::Nothing);
-        assert_eq!(state.location.open_topic, None);
-        state.navigate_up();
-    }
 
     #[test]
     fn the_start_view_is_not_saved_as_a_preference() {
@@ -319,20 +256,6 @@ mod tests {
             UiState::new(state.preferences).location.view,
             ViewKey::Groups
         );
-    }
-
-    #[test]
-    fn escape_selects_the_broker_before_closing_its_page() {
-        let mut state = UiState::default();
-        state.open_broker(BrokerId(2));
-        assert_eq!(state.location.view, ViewKey::Cluster);
-        state.select(SelectedItem::Partition("orders".into(), PartitionIndex(1)));
-        state.navigate_up();
-        assert_eq!(state.location.selection, SelectedItem::Broker(BrokerId(2)));
-        assert_eq!(state.location.open_broker, Some(BrokerId(2)));
-        state.navigate_up();
-        assert_eq!(state.location.open_broker, None);
-        assert_eq!(state.location.selection, SelectedItem::Broker(BrokerId(2)));
     }
 
     #[test]

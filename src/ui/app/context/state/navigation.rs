@@ -1,9 +1,7 @@
 //! The ways from one place in the window to another.
 
 use klar_base::ids::BrokerId;
-use klar_model::{
-    ClusterEvent, ClusterSnapshot, CommandId, EventKind, RequestSelection, TrafficFilter,
-};
+use klar_model::{CommandId, RequestSelection, TrafficFilter};
 use klar_query::undo::UndoableReset;
 
 use super::location::VersionSelection;
@@ -88,7 +86,7 @@ impl UiState {
     /// Shows a view.
     pub fn go_to(&mut self, view: ViewKey) {
         self.location.view = view;
-        if view != ViewKey::Traffic && self.selected_request().is_some() {
+        if view != ViewKey::Traffic && self.location.selection.request().is_some() {
             // Its details exist only while the traffic is watched, which makes the brokers trace at full rate.
             self.location.selection = SelectedItem::Nothing;
         }
@@ -161,99 +159,10 @@ impl UiState {
         self.set_topic_options(topic, choices);
     }
 
-    /// Goes up from a selection on a broker's page to the broker, and from there to the diagram, where it stays
-    /// selected.
-    fn leave_broker(&mut self, broker: BrokerId) {
-        if self.location.selection == SelectedItem::Broker(broker) {
-            self.location.open_broker = None
-        } else {
-            self.location.selection = SelectedItem::Broker(broker)
-        }
-    }
-
-    /// Goes up from a selection on a group's page to the group, and from there to the list, where it stays selected.
-    fn leave_group(&mut self, group: String) {
-        let group_selection = SelectedItem::Group(group);
-        if self.location.selection == group_selection {
-            self.location.open_group = None
-        } else {
-            self.location.selection = group_selection
-        }
-    }
-}
-
-impl UiState {
     /// Shows the Flow view with this item selected.
     pub fn show_in_flow(&mut self, item: SelectedItem) {
         self.go_to(ViewKey::Flow);
         self.select(item);
-    }
-
-    /// Handles `Esc` in the Flow view: clears the selection, else stops following, else shows the whole graph. Returns
-    /// false if it is for something else.
-    pub fn go_up_in_flow(&mut self) -> bool {
-        let has_form = self.form_panel.is_some() || self.shows_consume_form();
-        if self.location.view != ViewKey::Flow || self.dialog.is_some() || has_form {
-            return false;
-        }
-        std::mem::take(&mut self.location.selection) != SelectedItem::Nothing
-            || self.stop_following()
-            || self.location.flow_focus.take().is_some()
-    }
-
-    /// Handles `Esc`: stops following a key, else closes the dialog or form panel, else ends presenter mode, else goes
-    /// up one level.
-    pub fn navigate_up(&mut self) {
-        if self.go_up_in_flow() || self.key_palette.unfollow() {
-            return;
-        }
-        if self.dialog.take().is_some() | self.close_panels() {
-            return;
-        }
-        if std::mem::take(&mut self.consume_panel.shows_form) {
-            return;
-        }
-        if std::mem::take(&mut self.presenter.is_on) {
-            return;
-        }
-        if self.location.view == ViewKey::Schemas && self.location.go_up_in_schemas() {
-            return;
-        }
-        if self.location.view == ViewKey::Topics
-            && std::mem::take(&mut self.location.shows_all_topics)
-        {
-            return;
-        }
-        if let Some(broker) = self
-            .location
-            .open_broker
-            .filter(|_| self.location.view == ViewKey::Cluster)
-        {
-            self.leave_broker(broker);
-            return;
-        }
-        if let Some(group) = self.location.open_group.clone()
-            && self.location.view == ViewKey::Groups
-        {
-            self.leave_group(group);
-            return;
-        }
-        if let Some(topic) = &self.location.open_topic
-            && self.location.view == ViewKey::Topics
-            && self.location.selection.is_transaction()
-        {
-            self.location.selection = SelectedItem::Topic(topic.clone());
-            return;
-        }
-        match self.location.selection.parent() {
-            SelectedItem::Nothing
-                if self.location.open_topic.is_some() && self.location.view == ViewKey::Topics =>
-            {
-                self.location.open_topic = None;
-                self.location.selection = SelectedItem::Nothing;
-            }
-            above => self.location.selection = above,
-        }
     }
 
     /// Opens a topic on its Log tab, whichever tab was last used.
@@ -280,21 +189,9 @@ impl UiState {
         }
     }
 
-    /// Selects what an event is about. A denial is shown in the Security view, where it can be allowed.
-    pub fn follow_event(&mut self, snapshot: &ClusterSnapshot, event: &ClusterEvent) {
-        self.select(SelectedItem::for_event(snapshot, event));
-        if matches!(event.kind, EventKind::AccessDenied { .. }) {
-            self.open_security(SecurityTab::Denials);
-        }
-    }
-
     /// Shows a tab of the Traffic view, with its filter as it is.
     pub fn open_traffic_tab(&mut self, tab: TrafficTab) {
         self.go_to(ViewKey::Traffic);
         self.location.traffic_tab = tab;
-    }
-
-    pub fn open_injections(&mut self) {
-        self.open_traffic_tab(TrafficTab::Injections);
     }
 }

@@ -11,8 +11,6 @@ use klar_query::flow_nodes::{FlowNodeId, GraphIndex};
 use klar_query::glossary::ExampleContext;
 use serde::{Deserialize, Serialize};
 
-use super::{UiState, ViewKey};
-
 /// The one selected item.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -58,30 +56,6 @@ impl SelectedItem {
             SelectedItem::Partition(topic, _) => SelectedItem::Topic(topic.clone()),
             SelectedItem::Member(group, _) => SelectedItem::Group(group.clone()),
             _ => SelectedItem::Nothing,
-        }
-    }
-
-    /// Whether `view` shows this item, so that the inspector beside it may keep it.
-    fn is_shown_in(&self, view: ViewKey) -> bool {
-        use SelectedItem::*;
-        let is_client = matches!(self, Connection(..) | Producer(_) | Consumer(_));
-        match view {
-            ViewKey::Start | ViewKey::Schemas | ViewKey::Security => false,
-            ViewKey::Topics => self.topic().is_some(),
-            ViewKey::Groups => self.group().is_some(),
-            ViewKey::Clients => {
-                is_client || matches!(self, Application(_)) || self.is_transaction()
-            }
-            ViewKey::Storage => matches!(self, Topic(_) | Partition(..) | Segment(..)),
-            ViewKey::Flow => is_client || matches!(self, Application(_) | Topic(_) | Group(_)),
-            ViewKey::Timeline => matches!(self, Event(_)),
-            ViewKey::Traffic => matches!(self, Request(_)),
-            _ => {
-                let is_inside = matches!(self, Broker(_) | Link(..) | Partition(..));
-                is_client
-                    || matches!(self, Topic(_) | Group(_))
-                    || is_inside && view == ViewKey::Cluster
-            }
         }
     }
 
@@ -264,45 +238,14 @@ impl SelectedItem {
         };
         about.map_or(SelectedItem::Event(event.number), SelectedItem::Broker)
     }
-}
 
-impl UiState {
-    /// Shows the view that the user chose. The selection goes up to what that view shows, or else to its open page.
-    ///
-    /// Links use [`UiState::go_to`] instead, because they lead to something about the selection.
-    pub fn switch_view(&mut self, view: ViewKey) {
-        let is_other = view != self.location.view;
-        self.go_to(view);
-        if !is_other {
-            return;
-        }
-        while self.location.selection != SelectedItem::Nothing
-            && !self.location.selection.is_shown_in(view)
-        {
-            self.location.selection = self.location.selection.parent();
-        }
-        let (page, selected, item): (_, _, fn(String) -> SelectedItem) = match view {
-            ViewKey::Topics => (
-                &mut self.location.open_topic,
-                self.location.selection.topic(),
-                SelectedItem::Topic,
-            ),
-            ViewKey::Groups => (
-                &mut self.location.open_group,
-                self.location.selection.group(),
-                SelectedItem::Group,
-            ),
-            _ => return,
-        };
-        match (page, selected) {
-            (Some(open), Some(selected)) => selected.clone_into(open),
-            (Some(open), None) => self.location.selection = item(open.clone()),
-            (None, _) => {}
+    pub fn request(&self) -> Option<&RequestSelection> {
+        match self {
+            SelectedItem::Request(request) => Some(request),
+            _ => None,
         }
     }
-}
 
-impl SelectedItem {
     pub fn of_flow_node(id: FlowNodeId) -> SelectedItem {
         match id {
             FlowNodeId::Application(id) => SelectedItem::Application(id),
@@ -328,15 +271,6 @@ impl SelectedItem {
             _ => return Some(FlowNodeId::Topic(self.topic()?.to_owned())),
         };
         Some(GraphIndex::Application(application?).id(graph))
-    }
-}
-
-impl UiState {
-    pub fn selected_request(&self) -> Option<&RequestSelection> {
-        match &self.location.selection {
-            SelectedItem::Request(request) => Some(request),
-            _ => None,
-        }
     }
 }
 

@@ -2,8 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_model::ClusterSnapshot;
-use klar_model::{Command, ShareBehaviour};
+use klar_model::{ClusterSnapshot, Command, CommandId, ConsumerRequest, ShareBehaviour};
 use klar_query::any_group::AnyGroup;
 
 use super::form::ConsumeForm;
@@ -17,6 +16,8 @@ use crate::context::state::{UiState, ViewKey};
 pub struct ConsumePanelState {
     /// What is typed in the consume panel; kept while it is closed.
     pub form: ConsumeForm,
+    /// The consumer whose output the cluster was last asked for.
+    watched: Option<u64>,
     /// The consumers that have a tab. One that has ended keeps it until the panel is closed.
     pub(super) tabs: BTreeSet<u64>,
     /// The panel's last command that starts consumers. The first of them gets the panel.
@@ -94,4 +95,23 @@ pub(super) fn start(view: &mut ViewContext<'_>, command: Command) {
     let is_confirming = view.is_awaiting_confirmation();
     let panel = view.state.features.get_mut::<ConsumePanelState>();
     (panel.start, panel.is_confirming) = (sent, is_confirming);
+}
+
+/// Asks for the output of the panel's consumer, if that has changed. Call after each frame.
+pub fn send_watched_consumer(state: &mut UiState, send: impl FnOnce(Command) -> Option<CommandId>) {
+    // The cluster forgets what a window has watched when it detaches.
+    if state.is_detached() {
+        state.features.get_mut::<ConsumePanelState>().watched = None;
+        return;
+    }
+
+    let shown = state.consume_panel.shown_consumer();
+    let wanted = shown.filter(|_| state.shows_consume_panel());
+    let panel = state.features.get_mut::<ConsumePanelState>();
+    if panel.watched != wanted {
+        let ids = Vec::from_iter(wanted);
+        if send(Command::Consumer(ConsumerRequest::Watch { ids })).is_some() {
+            panel.watched = wanted;
+        }
+    }
 }

@@ -15,6 +15,7 @@ use klar_widgets::theme::space;
 
 use super::query::field_tree::clipboard_text;
 use super::state::{RecordsRequest, find_in_all_topics, request_from_records};
+use crate::components::record_colours::{can_choose_colours, colour_by};
 use crate::context::ViewContext;
 use crate::context::followed_id::FollowedId;
 use crate::context::state::NavigationTarget;
@@ -162,10 +163,10 @@ fn draw_entries(ui: &mut Ui, view: &mut ViewContext<'_>, target: &FieldMenuTarge
             request_from_records(view.state, &target.topic, request);
         }
         if let Some(attribute) = &target.attribute
-            && view.state.can_choose_colours()
+            && can_choose_colours(view.state)
             && entry("Colour records by this", false)
         {
-            view.state.colour_by(&target.topic, Some(attribute.clone()));
+            colour_by(view.state, &target.topic, Some(attribute.clone()));
             view.state
                 .navigate(NavigationTarget::LogLanes(target.topic.clone()));
         }

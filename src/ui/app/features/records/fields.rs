@@ -22,6 +22,7 @@ use klar_widgets::{self as widgets, ScrollingRows};
 
 use super::field_menu::{self, FieldMenuTarget};
 use super::query::field_tree::{style_of, tree_rows};
+use super::state::topic_formats;
 use crate::context::ViewContext;
 
 /// The most characters of a name or value in a row, which its tooltip shows.
@@ -62,7 +63,7 @@ pub fn decoded(view: &ViewContext<'_>, record: &RecordDetail) -> Option<Arc<Focu
         return reported;
     }
     // A recording may lack the fields, and has no registry to ask.
-    let formats = view.state.topic_formats(view.snapshot, &record.topic);
+    let formats = topic_formats(view.state, view.snapshot, &record.topic);
     let key = (
         record.topic.clone(),
         place,

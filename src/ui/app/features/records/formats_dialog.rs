@@ -5,7 +5,7 @@ use klar_model::{FormatChoice, TopicFormats};
 use klar_widgets::theme::{size, space};
 use klar_widgets::{self as widgets, PropertyList};
 
-use super::state::set_topic_formats;
+use super::state::{set_topic_formats, topic_formats};
 use crate::components::file_field::{FileField, FilePurpose};
 use crate::context::ViewContext;
 
@@ -43,7 +43,7 @@ struct FormatInput {
 
 impl TopicFormatsDialog {
     pub fn on_open(&mut self, view: &ViewContext<'_>, topic: &str) {
-        let formats = view.state.topic_formats(view.snapshot, topic);
+        let formats = topic_formats(view.state, view.snapshot, topic);
         self.key = FormatInput::new(&formats.key);
         self.value = FormatInput::new(&formats.value);
     }

@@ -102,3 +102,12 @@ pub fn send_topic_formats(
         }
     }
 }
+
+/// The formats that were chosen for a topic in this window, or else those that the cluster uses.
+pub fn topic_formats(state: &UiState, snapshot: &ClusterSnapshot, topic: &str) -> TopicFormats {
+    let mut saved = state.preferences.topic_formats.iter();
+    let saved = saved.find(|one| one.topic == topic && one.cluster == cluster_key(snapshot));
+    let formats = saved.map(|saved| &saved.formats);
+    let formats = formats.or(snapshot.topic_formats.get(topic));
+    formats.cloned().unwrap_or_default()
+}

@@ -21,7 +21,7 @@ use klar_widgets::{empty_state, placeholder, small_link};
 
 use super::query::filters::narrowed_filter;
 use super::resend::ResendOffer;
-use super::state::{RecordBrowserState, RecordsRequest};
+use super::state::{RecordBrowserState, RecordsRequest, topic_formats};
 use super::table::RecordTable;
 use super::{clipboard, controls};
 use crate::components::record_search::{RecordSearch, draw_replay_notice};
@@ -183,7 +183,7 @@ impl TopicRecords {
         let now_ms = self.reference_time_ms(view, &chosen);
         let query = query(&topic.name, &chosen, self.search.filter(), now_ms);
         let problem = query.as_ref().err().copied();
-        let formats = view.state.topic_formats(view.snapshot, &topic.name);
+        let formats = topic_formats(view.state, view.snapshot, &topic.name);
         if query.is_ok_and(|query| self.search.update(view, query, formats)) {
             self.table.on_new_search();
             self.searched_up_to = None;
@@ -462,8 +462,8 @@ impl TopicTabContent for RecordsTab {
     }
 
     fn header_phrases(&self, view: &ViewContext<'_>, topic: &TopicSnapshot) -> Vec<String> {
-        self.shown
-            .format_phrases(topic, &view.state.topic_formats(view.snapshot, &topic.name))
+        let formats = topic_formats(view.state, view.snapshot, &topic.name);
+        self.shown.format_phrases(topic, &formats)
     }
 
     fn on_hidden(&mut self, view: &mut ViewContext<'_>) {

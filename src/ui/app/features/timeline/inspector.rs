@@ -1,13 +1,14 @@
 //! The inspector for an event of the timeline.
 
 use egui::Ui;
+use klar_model::{ClusterEvent, ClusterSnapshot, EventKind};
 use klar_query::format;
 use klar_widgets::theme::space;
 use klar_widgets::{self as widgets, header, missing_item_panel};
 
 use crate::context::ViewContext;
 use crate::context::replay::{can_replay_from, replay_from};
-use crate::context::state::{SelectedItem, ViewKey};
+use crate::context::state::{SecurityTab, SelectedItem, UiState, ViewKey};
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, number: u64) {
     // Use the newest snapshot, because the timeline also lists events after the past moment that is shown.
@@ -47,7 +48,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, number: u64) {
         && view.state.location.view != ViewKey::Security
         && widgets::button(ui, "Show the denial").clicked()
     {
-        view.state.follow_event(newest, event);
+        follow_event(view.state, newest, event);
     }
     let about = SelectedItem::for_event(newest, event);
     let Some(place) = about.subject() else {
@@ -55,5 +56,13 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, number: u64) {
     };
     if widgets::button(ui, &format!("Select {place}")).clicked() {
         view.state.select(about);
+    }
+}
+
+/// Selects what an event is about. A denial is shown in the Security view, where it can be allowed.
+pub fn follow_event(state: &mut UiState, snapshot: &ClusterSnapshot, event: &ClusterEvent) {
+    state.select(SelectedItem::for_event(snapshot, event));
+    if matches!(event.kind, EventKind::AccessDenied { .. }) {
+        state.open_security(SecurityTab::Denials);
     }
 }

@@ -19,6 +19,7 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::event_labels::short_label;
+use super::inspector::follow_event;
 use super::playhead;
 use super::replay_actions::seek_to_event;
 use crate::components::remote_connection;
@@ -135,7 +136,7 @@ pub fn draw_strip(ui: &mut Ui, view: &mut ViewContext<'_>) {
             Stroke::new(size::LINE, theme.text),
         );
         if response.clicked() {
-            view.state.follow_event(newest.snapshot, &event);
+            follow_event(view.state, newest.snapshot, &event);
             if view.state.playback.is_some() {
                 seek_to_event(view, &event);
             }

@@ -94,7 +94,7 @@ fn shows_table(view: &ViewContext<'_>) -> bool {
 pub fn clear(view: &mut ViewContext<'_>) {
     view.send(Command::Traffic(TrafficCommand::Clear));
     view.state.features.get_mut::<TrafficViewState>().is_paused = false;
-    if view.state.selected_request().is_some() {
+    if view.state.location.selection.request().is_some() {
         view.state.location.selection = SelectedItem::Nothing;
     }
 }

@@ -69,7 +69,7 @@ pub fn send_traffic_query(
     query_outside_view: Option<TrafficQuery>,
     mut send: impl FnMut(Command) -> Option<CommandId>,
 ) {
-    let selected = state.selected_request().cloned();
+    let selected = state.location.selection.request().cloned();
     let traffic = state.features.get_mut::<TrafficViewState>();
     let is_drawn_this_frame = std::mem::take(&mut traffic.is_drawn_this_frame);
     if !is_drawn_this_frame && traffic.watched.is_some() {

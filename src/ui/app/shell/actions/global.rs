@@ -15,6 +15,7 @@ use crate::features::produce::key_page;
 use crate::features::produce::state::open_produce_panel;
 use crate::features::topics::partitioning::{TRY_PARTITIONING, can_try};
 use crate::shell::inspector_fold;
+use crate::shell::location_changes::navigate_up;
 
 /// Focuses the view's filter. The shell opens the palette instead if no filter takes the focus.
 pub const FIND_KEYS: KeyShortcut = KeyShortcut::command(Key::F);
@@ -62,7 +63,7 @@ pub const ACTIONS: &[UiAction] = &[
         group: "Window",
         shortcut: Some(KeyShortcut::plain(Key::Escape)),
         is_enabled: |view| !can_go_back(view),
-        run: |view| view.state.navigate_up(),
+        run: |view| navigate_up(view.state),
     },
     UiAction {
         name: "Switch between dark and light",

@@ -15,6 +15,7 @@ use klar_widgets::input::key_press::KeyPress;
 use klar_widgets::input::type_ahead;
 
 use super::dialogs::PaletteMode;
+use super::location_changes::switch_view;
 use super::{history, routing};
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
@@ -207,7 +208,7 @@ fn run_shortcut(press: &KeyPress, views: &[ViewKey], context: &mut ViewContext<'
     let mut views = views.iter().zip(VIEW_KEYS.map(KeyShortcut::plain));
     if let Some((view, keys)) = views.find(|(_, keys)| acts(*keys)) {
         show_key_press(context, keys, &format!("show {view:?}"));
-        context.state.switch_view(*view);
+        switch_view(context.state, *view);
         context.state.shortcut_scope = ShortcutScope::Elsewhere;
         return true;
     }

@@ -21,6 +21,7 @@ use crate::features::records::state::find_in_all_topics;
 use crate::features::start::actions::supports_scenes;
 use crate::features::{cluster, records, saved};
 use crate::shell::actions;
+use crate::shell::location_changes::switch_view;
 
 const MAX_LISTED_ENTRIES: usize = 50;
 const MAX_QUERY_CHARS: usize = 256;
@@ -176,7 +177,7 @@ impl PaletteEntry {
     fn run(&self, view: &mut ViewContext<'_>) {
         match self {
             PaletteEntry::RunAction(action) => (action.run)(view),
-            PaletteEntry::View(key, _, _) => view.state.switch_view(*key),
+            PaletteEntry::View(key, _, _) => switch_view(view.state, *key),
             PaletteEntry::Topic(name) => view.visit_topic(name),
             PaletteEntry::Broker(id) => view.state.select(SelectedItem::Broker(*id)),
             PaletteEntry::BrokerPage(id) => view.state.open_broker(*id),

@@ -13,6 +13,7 @@ use klar_app::App;
 use klar_app::context::state::{DialogKind, TopicTab, UiState, ViewKey};
 use klar_app::features::schemas::query::{SchemaLineKind, check_new_version, list_version};
 use klar_app::features::schemas::state::SchemaEditorState;
+use klar_app::shell::location_changes::navigate_up;
 use klar_model::*;
 use klar_query::glossary::{self, ExampleContext};
 use klar_source::SnapshotSource as _;
@@ -278,7 +279,7 @@ fn the_editor_registers_only_a_valid_and_compatible_version() {
     }
     window.get_by_label("city");
     // Leaving the editor keeps what was typed.
-    state(&mut window).navigate_up();
+    navigate_up(state(&mut window));
     window.run();
     click(&mut window, "New version");
     window.get_by_label("city");

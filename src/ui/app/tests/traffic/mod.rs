@@ -191,7 +191,7 @@ fn arrow_keys_begin_at_the_newest_row_and_keep_the_selection_in_view() {
         window.key_press(Key::ArrowUp);
         window.run();
         assert_eq!(
-            state(&mut window).selected_request(),
+            state(&mut window).location.selection.request(),
             Some(&RequestSelection::Id(TraceId(id)))
         );
         assert!(is_fully_visible(&window, &time_of(id)), "{id}");
@@ -306,7 +306,7 @@ fn an_error_leads_to_the_retry_and_that_to_its_records_and_client() {
         "It sent the batch again 14 ms later, and the retry was acknowledged.",
     );
     assert_eq!(
-        state(&mut window).selected_request(),
+        state(&mut window).location.selection.request(),
         Some(&RequestSelection::Id(RETRY))
     );
     window.get_by_label("waiting for replicas: 1.1 ms");

@@ -11,7 +11,7 @@ use klar_model::{
 use crate::context::ViewContext;
 use crate::context::state::{TopicTab, UiState};
 use crate::features::records::loaded_record::{only, read_in_slot};
-use crate::features::records::state::RecordBrowserState;
+use crate::features::records::state::{RecordBrowserState, topic_formats};
 
 /// The record against which changes can be marked.
 pub struct ComparisonBase {
@@ -54,7 +54,7 @@ impl ReaderSearches {
     /// Starts the searches that this frame wants, and ends the others. Other formats need a new search.
     pub fn send(&mut self, view: &mut ViewContext<'_>) {
         let topic = view.state.location.selection.topic().unwrap_or_default();
-        let formats = view.state.topic_formats(view.snapshot, topic);
+        let formats = topic_formats(view.state, view.snapshot, topic);
 
         for slot in [
             SearchSlot::Shown,

@@ -16,7 +16,7 @@ use klar_query::format;
 use klar_widgets::{button, button_unless};
 
 use super::row_selection::RowSelection;
-use super::state::{RecordBrowserState, RecordsRequest, request_from_records};
+use super::state::{RecordBrowserState, RecordsRequest, request_from_records, topic_formats};
 use crate::components::transfer_offers::import_blocker;
 use crate::context::ViewContext;
 use crate::context::record_search::SEARCH_PAGE_SIZE;
@@ -221,9 +221,7 @@ fn matches_of(
         ..request.source
     };
     request.decoding.filter.clone_from(&results.query.filter);
-    request.decoding.formats = view
-        .state
-        .topic_formats(view.snapshot, &results.query.topic);
+    request.decoding.formats = topic_formats(view.state, view.snapshot, &results.query.topic);
     request.selection = results.selection.clone();
     request
 }

@@ -14,6 +14,7 @@ use klar_query::{format, internal_topics};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 
+use super::inspector::follow_event;
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
 use crate::context::state::{DialogKind, SelectedItem, ViewKey};
@@ -228,7 +229,7 @@ fn draw_rows(ui: &mut Ui, view: &mut ViewContext<'_>, shown: &[Arc<ClusterEvent>
         view.state.select(SelectedItem::Event(shown[index].number));
     }
     if let (true, Some(index)) = (keyed.opened, current) {
-        view.state.follow_event(view.snapshot, &shown[index]);
+        follow_event(view.state, view.snapshot, &shown[index]);
     }
 }
 
@@ -350,7 +351,7 @@ fn draw_row(
         view.state.select(SelectedItem::Event(event.number));
     }
     if response.double_clicked() {
-        view.state.follow_event(view.snapshot, event);
+        follow_event(view.state, view.snapshot, event);
     }
     if is_truncated {
         response.on_hover_text(line.sentence);

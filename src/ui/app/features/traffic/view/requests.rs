@@ -79,7 +79,7 @@ impl RequestTable {
             self.replace_page(view.traffic_page());
         }
         let page = self.page.clone().filter(|page| !page.requests.is_empty());
-        let is_selected = view.state.selected_request().is_some();
+        let is_selected = view.state.location.selection.request().is_some();
         let has_fields =
             view.request_detail().is_ok() || is_selected && page.is_some() && view.is_tracing();
         if has_fields != std::mem::replace(&mut self.has_fields, has_fields) {
@@ -171,7 +171,7 @@ impl RequestTable {
 
 /// Moves the selection with the arrow keys, and returns its row.
 fn follow_selection(view: &mut ViewContext<'_>, rows: &[Arc<TracedRequest>]) -> Option<usize> {
-    let id = match view.state.selected_request() {
+    let id = match view.state.location.selection.request() {
         Some(RequestSelection::Id(id)) => Some(*id),
         _ => view.request_detail().ok().map(|detail| detail.summary.id),
     };

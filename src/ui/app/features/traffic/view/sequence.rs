@@ -160,7 +160,7 @@ fn draw_rows(
     lifelines: &SequenceLifelines,
     requests: &[&TracedRequest],
 ) {
-    let mut selected = match view.state.selected_request() {
+    let mut selected = match view.state.location.selection.request() {
         Some(RequestSelection::Id(id)) => Some(*id),
         Some(RequestSelection::WriterOf { .. }) => view
             .traffic_page()

@@ -1,0 +1,204 @@
+//! The changes of location that belong to no view: choosing another view, and going up with `Esc`.
+
+use klar_base::ids::BrokerId;
+
+use crate::context::state::{SelectedItem, UiState, ViewKey};
+
+/// Shows the view that the user chose. The selection goes up to what that view shows, or else to its open page.
+///
+/// Links use [`UiState::go_to`] instead, because they lead to something about the selection.
+pub fn switch_view(state: &mut UiState, view: ViewKey) {
+    let is_other = view != state.location.view;
+    state.go_to(view);
+    if !is_other {
+        return;
+    }
+    while state.location.selection != SelectedItem::Nothing
+        && !is_shown_in(&state.location.selection, view)
+    {
+        state.location.selection = state.location.selection.parent();
+    }
+    let (page, selected, item): (_, _, fn(String) -> SelectedItem) = match view {
+        ViewKey::Topics => (
+            &mut state.location.open_topic,
+            state.location.selection.topic(),
+            SelectedItem::Topic,
+        ),
+        ViewKey::Groups => (
+            &mut state.location.open_group,
+            state.location.selection.group(),
+            SelectedItem::Group,
+        ),
+        _ => return,
+    };
+    match (page, selected) {
+        (Some(open), Some(selected)) => selected.clone_into(open),
+        (Some(open), None) => state.location.selection = item(open.clone()),
+        (None, _) => {}
+    }
+}
+
+/// Whether `view` shows this item, so that the inspector beside it may keep it.
+fn is_shown_in(item: &SelectedItem, view: ViewKey) -> bool {
+    use SelectedItem::*;
+    let is_client = matches!(item, Connection(..) | Producer(_) | Consumer(_));
+    match view {
+        ViewKey::Start | ViewKey::Schemas | ViewKey::Security => false,
+        ViewKey::Topics => item.topic().is_some(),
+        ViewKey::Groups => item.group().is_some(),
+        ViewKey::Clients => is_client || matches!(item, Application(_)) || item.is_transaction(),
+        ViewKey::Storage => matches!(item, Topic(_) | Partition(..) | Segment(..)),
+        ViewKey::Flow => is_client || matches!(item, Application(_) | Topic(_) | Group(_)),
+        ViewKey::Timeline => matches!(item, Event(_)),
+        ViewKey::Traffic => matches!(item, Request(_)),
+        _ => {
+            let is_inside = matches!(item, Broker(_) | Link(..) | Partition(..));
+            is_client
+                || matches!(item, Topic(_) | Group(_))
+                || is_inside && view == ViewKey::Cluster
+        }
+    }
+}
+
+/// Handles `Esc`: stops following a key, else closes the dialog or form panel, else ends presenter mode, else goes
+/// up one level.
+pub fn navigate_up(state: &mut UiState) {
+    if go_up_in_flow(state) || state.key_palette.unfollow() {
+        return;
+    }
+    if state.dialog.take().is_some() | state.close_panels() {
+        return;
+    }
+    if std::mem::take(&mut state.consume_panel.shows_form) {
+        return;
+    }
+    if std::mem::take(&mut state.presenter.is_on) {
+        return;
+    }
+    if state.location.view == ViewKey::Schemas && state.location.go_up_in_schemas() {
+        return;
+    }
+    if state.location.view == ViewKey::Topics
+        && std::mem::take(&mut state.location.shows_all_topics)
+    {
+        return;
+    }
+    if let Some(broker) = state
+        .location
+        .open_broker
+        .filter(|_| state.location.view == ViewKey::Cluster)
+    {
+        leave_broker(state, broker);
+        return;
+    }
+    if let Some(group) = state.location.open_group.clone()
+        && state.location.view == ViewKey::Groups
+    {
+        leave_group(state, group);
+        return;
+    }
+    if let Some(topic) = &state.location.open_topic
+        && state.location.view == ViewKey::Topics
+        && state.location.selection.is_transaction()
+    {
+        state.location.selection = SelectedItem::Topic(topic.clone());
+        return;
+    }
+    match state.location.selection.parent() {
+        SelectedItem::Nothing
+            if state.location.open_topic.is_some() && state.location.view == ViewKey::Topics =>
+        {
+            state.location.open_topic = None;
+            state.location.selection = SelectedItem::Nothing;
+        }
+        above => state.location.selection = above,
+    }
+}
+
+/// Handles `Esc` in the Flow view: clears the selection, else stops following, else shows the whole graph. Returns
+/// false if it is for something else.
+fn go_up_in_flow(state: &mut UiState) -> bool {
+    let has_form = state.form_panel.is_some() || state.shows_consume_form();
+    if state.location.view != ViewKey::Flow || state.dialog.is_some() || has_form {
+        return false;
+    }
+    std::mem::take(&mut state.location.selection) != SelectedItem::Nothing
+        || state.stop_following()
+        || state.location.flow_focus.take().is_some()
+}
+
+/// Goes up from a selection on a broker's page to the broker, and from there to the diagram, where it stays
+/// selected.
+fn leave_broker(state: &mut UiState, broker: BrokerId) {
+    if state.location.selection == SelectedItem::Broker(broker) {
+        state.location.open_broker = None
+    } else {
+        state.location.selection = SelectedItem::Broker(broker)
+    }
+}
+
+/// Goes up from a selection on a group's page to the group, and from there to the list, where it stays selected.
+fn leave_group(state: &mut UiState, group: String) {
+    let group_selection = SelectedItem::Group(group);
+    if state.location.selection == group_selection {
+        state.location.open_group = None
+    } else {
+        state.location.selection = group_selection
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_base::ids::{Offset, PartitionIndex};
+    use klar_query::key_colours::RecordKey;
+
+    use super::*;
+    use crate::context::state::DialogKind;
+
+    #[test]
+    fn escape_goes_up_one_level_at_a_time() {
+        let mut state = UiState::default();
+        state.open_topic("orders");
+        state.select(SelectedItem::Record(
+            "orders".into(),
+            PartitionIndex(1),
+            Offset(9),
+        ));
+        state.dialog = Some(DialogKind::Palette);
+        state.key_palette.follow(RecordKey::from_bytes(b"car-17"));
+        navigate_up(&mut state);
+        assert_eq!(state.key_palette.followed(), None);
+        assert_eq!(state.dialog, Some(DialogKind::Palette));
+        navigate_up(&mut state);
+        assert_eq!(state.dialog, None);
+        navigate_up(&mut state);
+        assert_eq!(
+            state.location.selection,
+            SelectedItem::Partition("orders".into(), PartitionIndex(1))
+        );
+        navigate_up(&mut state);
+        assert_eq!(
+            state.location.selection,
+            SelectedItem::Topic("orders".into())
+        );
+        assert_eq!(state.location.open_topic.as_deref(), Some("orders"));
+        navigate_up(&mut state);
+        assert_eq!(state.location.selection, SelectedItem::Nothing);
+        assert_eq!(state.location.open_topic, None);
+        navigate_up(&mut state);
+    }
+
+    #[test]
+    fn escape_selects_the_broker_before_closing_its_page() {
+        let mut state = UiState::default();
+        state.open_broker(BrokerId(2));
+        assert_eq!(state.location.view, ViewKey::Cluster);
+        state.select(SelectedItem::Partition("orders".into(), PartitionIndex(1)));
+        navigate_up(&mut state);
+        assert_eq!(state.location.selection, SelectedItem::Broker(BrokerId(2)));
+        assert_eq!(state.location.open_broker, Some(BrokerId(2)));
+        navigate_up(&mut state);
+        assert_eq!(state.location.open_broker, None);
+        assert_eq!(state.location.selection, SelectedItem::Broker(BrokerId(2)));
+    }
+}
