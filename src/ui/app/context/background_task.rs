@@ -69,6 +69,18 @@ impl<I: Clone + PartialEq + Send + 'static, V: Send + 'static> BackgroundMemo<I,
         is_large: impl FnOnce(&I) -> bool,
         compute: impl Fn(&I) -> V + Copy + Send + 'static,
     ) -> Option<&(I, V)> {
+        let if_quick = |input: &I| (!is_large(input)).then(|| compute(input));
+        self.latest_with(ctx, input, if_quick, compute)
+    }
+
+    /// Like [`Self::latest`], where only a part of the work shows whether the rest needs a thread.
+    pub fn latest_with(
+        &mut self,
+        ctx: &egui::Context,
+        input: &I,
+        if_quick: impl FnOnce(&I) -> Option<V>,
+        compute: impl Fn(&I) -> V + Copy + Send + 'static,
+    ) -> Option<&(I, V)> {
         if let Some(value) = self
             .running
             .as_ref()
@@ -82,9 +94,12 @@ impl<I: Clone + PartialEq + Send + 'static, V: Send + 'static> BackgroundMemo<I,
             done.clone_from(input);
         } else if self.running.is_none() {
             let moved = input.clone();
-            match is_large(input).then(|| BackgroundTask::spawn(ctx, move || compute(&moved))) {
-                Some(Ok(task)) => self.running = Some((input.clone(), task)),
-                _ => self.done = Some((input.clone(), compute(input))),
+            if let Some(value) = if_quick(input) {
+                self.done = Some((moved, value));
+            } else if let Ok(task) = BackgroundTask::spawn(ctx, move || compute(&moved)) {
+                self.running = Some((input.clone(), task));
+            } else {
+                self.done = Some((input.clone(), compute(input)));
             }
         }
         self.done.as_ref()

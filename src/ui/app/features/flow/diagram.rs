@@ -106,19 +106,22 @@ pub struct FlowDiagram {
 
 impl FlowDiagram {
     pub fn new(input: &DiagramInput) -> FlowDiagram {
-        let (mut diagram, urgent) = FlowDiagram::without_layout(input);
-        diagram.layout = (diagram.reusable_layout(input))
-            .unwrap_or_else(|| Arc::new(diagram.lay_out(&urgent, input)));
-        assign_ports(&mut diagram.links, &diagram.layout);
-        diagram
+        let (diagram, urgent) = FlowDiagram::without_layout(input);
+        diagram.with_layout(&urgent, input)
     }
 
-    /// The number of nodes that [`FlowDiagram::new`] would lay out, which is 0 if the previous layout still holds.
-    pub fn nodes_to_lay_out(input: &DiagramInput) -> usize {
-        let (diagram, _) = FlowDiagram::without_layout(input);
-        diagram
-            .reusable_layout(input)
-            .map_or(diagram.nodes.len(), |_| 0)
+    /// The diagram, unless it needs a new layout of more than `max_nodes`.
+    pub fn if_quick(input: &DiagramInput, max_nodes: usize) -> Option<FlowDiagram> {
+        let (diagram, urgent) = FlowDiagram::without_layout(input);
+        let is_quick = diagram.nodes.len() <= max_nodes || diagram.reusable_layout(input).is_some();
+        is_quick.then(|| diagram.with_layout(&urgent, input))
+    }
+
+    fn with_layout(mut self, urgent: &BTreeSet<GraphIndex>, input: &DiagramInput) -> FlowDiagram {
+        let kept = self.reusable_layout(input);
+        self.layout = kept.unwrap_or_else(|| Arc::new(self.lay_out(urgent, input)));
+        assign_ports(&mut self.links, &self.layout);
+        self
     }
 
     /// Also returns the nodes that need attention.

@@ -115,14 +115,19 @@ impl FlowView {
         };
 
         // A thread for every snapshot would double the repaints, so a graph of medium size gets one only for a layout.
-        let is_slow = |input: &DiagramInput| {
-            let nodes = input.graph.applications.len() + input.graph.topics.len();
-            !view.state.waits_for_background_work
-                && (nodes > MAX_NODES_BUILT_AT_ONCE
-                    || FlowDiagram::nodes_to_lay_out(input) > MAX_NODES_LAID_OUT_AT_ONCE)
-        };
         let build = |input: &DiagramInput| Arc::new(FlowDiagram::new(input));
-        let (_, new) = self.diagrams.latest(view.ctx, &input, is_slow, build)?;
+        let if_quick = |input: &DiagramInput| {
+            if view.state.waits_for_background_work {
+                return Some(build(input));
+            }
+            if input.graph.applications.len() + input.graph.topics.len() > MAX_NODES_BUILT_AT_ONCE {
+                return None;
+            }
+            FlowDiagram::if_quick(input, MAX_NODES_LAID_OUT_AT_ONCE).map(Arc::new)
+        };
+        let (_, new) = self
+            .diagrams
+            .latest_with(view.ctx, &input, if_quick, build)?;
 
         let is_node_clicked = self.canvas.held_width.is_some();
         let is_held = self.shown.as_ref().is_some_and(|old| {
