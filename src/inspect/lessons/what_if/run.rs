@@ -10,10 +10,10 @@ use klar_base::wall_clock::WallTime;
 use klar_diagnosis::faults::TrackedFault;
 use klar_model::{ClusterSnapshot, Command, CommandId};
 
-use super::arrange::{Arrangement, PREPARATION, Stage};
 use super::demo::WhatIfDemo;
 use super::question::WhatIfQuestion;
 use super::script::{ScriptAction, ScriptWriter};
+use super::setup::{PREPARATION, Stage, WhatIfSetup};
 use crate::facts::LessonFacts;
 use crate::metric::LessonProbe;
 use crate::probes::SnapshotPair;
@@ -50,7 +50,7 @@ struct LastCommand {
 
 #[derive(Debug, Clone)]
 pub struct WhatIfRun {
-    arrangement: Arrangement,
+    setup: WhatIfSetup,
     phase: WhatIfPhase,
     script: VecDeque<ScriptAction>,
     facts: LessonFacts,
@@ -75,7 +75,7 @@ impl WhatIfRun {
         snapshot: &Arc<ClusterSnapshot>,
     ) -> WhatIfRun {
         WhatIfRun {
-            arrangement: Arrangement::new(question, demo, snapshot),
+            setup: WhatIfSetup::new(question, demo, snapshot),
             phase: WhatIfPhase::Preparing,
             script: VecDeque::new(),
             facts: LessonFacts::default(),
@@ -90,7 +90,7 @@ impl WhatIfRun {
     }
 
     pub fn question(&self) -> WhatIfQuestion {
-        self.arrangement.question
+        self.setup.question
     }
 
     pub fn phase(&self) -> WhatIfPhase {
@@ -118,7 +118,7 @@ impl WhatIfRun {
 
     /// Whether the question caused this fault, and it lost no records but the demo's.
     pub fn owns_fault(&self, fault: &TrackedFault) -> bool {
-        let Arrangement { demo, first, .. } = &self.arrangement;
+        let WhatIfSetup { demo, first, .. } = &self.setup;
         fault.number > first.event_number
             && fault.brokers.iter().all(|id| self.hit_brokers.contains(id))
             && fault
@@ -130,8 +130,7 @@ impl WhatIfRun {
     /// The brokers that the question has added and not removed.
     pub fn added_brokers(&self, now: &ClusterSnapshot) -> Vec<BrokerId> {
         let ids = now.brokers.iter().map(|broker| broker.id);
-        ids.filter(|id| self.arrangement.added.contains(id))
-            .collect()
+        ids.filter(|id| self.setup.added.contains(id)).collect()
     }
 
     /// Starts undoing the question, in any phase.
@@ -148,8 +147,7 @@ impl WhatIfRun {
 
     /// Processes a snapshot and takes the next action.
     pub fn advance(&mut self, now: &Arc<ClusterSnapshot>, send: SendCommand<'_>) {
-        if self.arrangement.demo.resources(now).is_none() && self.phase != WhatIfPhase::PuttingBack
-        {
+        if self.setup.demo.resources(now).is_none() && self.phase != WhatIfPhase::PuttingBack {
             self.put_back();
         }
         // Nothing can be created or moved while time is paused.
@@ -165,7 +163,7 @@ impl WhatIfRun {
             }
             WhatIfPhase::Acting => self.act(now, send),
             WhatIfPhase::PuttingBack => {
-                if self.arrange("Putting it back", self.arrangement.restoration(), now, send) {
+                if self.arrange("Putting it back", self.setup.restoration(), now, send) {
                     self.phase = WhatIfPhase::Done;
                 }
             }
@@ -201,7 +199,7 @@ impl WhatIfRun {
         match now.outcome(id).map(|outcome| &outcome.result) {
             None if !now.has_dropped_outcome(id) => return false,
             Some(Err(failure)) => last.failure = Some(failure.sentence()),
-            None | Some(Ok(_)) => self.arrangement.record(&last.command, now),
+            None | Some(Ok(_)) => self.setup.record(&last.command, now),
         }
         last.pending = None;
 
@@ -222,7 +220,7 @@ impl WhatIfRun {
     ) -> bool {
         let mut numbered = stages.iter().enumerate();
         let Some((done, step)) =
-            numbered.find_map(|(done, stage)| Some((done, stage(&self.arrangement, now)?)))
+            numbered.find_map(|(done, stage)| Some((done, stage(&self.setup, now)?)))
         else {
             self.waiting_since = None;
             return true;
@@ -287,12 +285,12 @@ impl WhatIfRun {
     }
 
     fn write_script(&mut self, now: &ClusterSnapshot) {
-        let Arrangement {
+        let WhatIfSetup {
             question,
             demo,
             first,
             ..
-        } = &self.arrangement;
+        } = &self.setup;
         let writer = ScriptWriter {
             demo: *demo,
             first,

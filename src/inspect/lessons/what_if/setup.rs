@@ -37,41 +37,41 @@ fn wait(caption: impl Into<String>) -> NextStep {
 }
 
 /// One aspect of the cluster. It returns `None` once that is as wanted.
-pub(super) type Stage = fn(&Arrangement, &ClusterSnapshot) -> Option<NextStep>;
+pub(super) type Stage = fn(&WhatIfSetup, &ClusterSnapshot) -> Option<NextStep>;
 
 pub(super) const PREPARATION: &[Stage] = &[
-    Arrangement::await_replicas,
-    Arrangement::give_racks,
-    Arrangement::add_brokers,
-    Arrangement::replicate,
-    Arrangement::spread_over_racks,
-    Arrangement::await_groups,
-    Arrangement::await_new_records,
+    WhatIfSetup::await_replicas,
+    WhatIfSetup::give_racks,
+    WhatIfSetup::add_brokers,
+    WhatIfSetup::replicate,
+    WhatIfSetup::spread_over_racks,
+    WhatIfSetup::await_groups,
+    WhatIfSetup::await_new_records,
 ];
 
 /// A question that has changed only clients leaves the brokers as the user has them.
 const CLIENT_RESTORATION: &[Stage] = &[
-    Arrangement::restore_producers,
-    Arrangement::restore_consumers,
-    Arrangement::await_groups,
+    WhatIfSetup::restore_producers,
+    WhatIfSetup::restore_consumers,
+    WhatIfSetup::await_groups,
 ];
 
 const RESTORATION: &[Stage] = &[
-    Arrangement::end_faults,
-    Arrangement::restore_producers,
-    Arrangement::restore_consumers,
-    Arrangement::restore_replicas,
-    Arrangement::remove_brokers,
-    Arrangement::await_replicas,
-    Arrangement::remove_racks,
-    Arrangement::restore_leaders,
-    Arrangement::await_groups,
-    Arrangement::await_writes,
+    WhatIfSetup::end_faults,
+    WhatIfSetup::restore_producers,
+    WhatIfSetup::restore_consumers,
+    WhatIfSetup::restore_replicas,
+    WhatIfSetup::remove_brokers,
+    WhatIfSetup::await_replicas,
+    WhatIfSetup::remove_racks,
+    WhatIfSetup::restore_leaders,
+    WhatIfSetup::await_groups,
+    WhatIfSetup::await_writes,
 ];
 
 /// The cluster before a question, and what has been changed since.
 #[derive(Debug, Clone)]
-pub(super) struct Arrangement {
+pub(super) struct WhatIfSetup {
     pub question: WhatIfQuestion,
     pub demo: WhatIfDemo,
     pub first: Arc<ClusterSnapshot>,
@@ -86,7 +86,7 @@ pub(super) struct Arrangement {
     acked: BTreeMap<u64, u64>,
 }
 
-impl Arrangement {
+impl WhatIfSetup {
     pub fn new(question: WhatIfQuestion, demo: WhatIfDemo, first: &Arc<ClusterSnapshot>) -> Self {
         let mut changes = LessonChanges::default();
         if question.is_disruptive() {
@@ -95,7 +95,7 @@ impl Arrangement {
             changes.record(&Command::FreezeReplication).ok();
         }
 
-        Arrangement {
+        WhatIfSetup {
             question,
             demo,
             first: Arc::clone(first),
