@@ -3,14 +3,15 @@
 //! Clients are started by applying a part of the demo's start file under the demo's name. They then belong to the demo,
 //! and removing it stops them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klar_diagnosis::ReplicaSpreadPlan;
 use klar_model::{
-    ClusterSnapshot, Command, ConsumerSnapshot, CreatedResources, PartitionSnapshot,
+    ClusterSnapshot, Command, ConsumerSnapshot, CreatedResources, PartitionSnapshot, ProducerPlan,
     ProducerSnapshot, StartFrom,
 };
+use klar_start_file::StartFile;
 
 use crate::restore::can_stop;
 
@@ -134,60 +135,44 @@ impl WhatIfDemo {
         })
     }
 
-    /// Starts its producers of these names with `changes` to their entries, in place of running ones that differ.
+    /// Starts its producers of these names after `change` to their plans, in place of running ones that differ.
     pub(super) fn start_producers(
         &self,
         names: &[&str],
-        changes: &[(&str, toml::Value)],
+        change: impl Fn(&mut ProducerPlan),
     ) -> Command {
-        self.apply("producer", "name", names, changes)
+        let mut producers = self.read().producers;
+        producers.retain(|producer| names.contains(&producer.plan.name.as_str()));
+        for producer in &mut producers {
+            change(&mut producer.plan);
+        }
+        self.apply(&StartFile {
+            producers,
+            ..StartFile::default()
+        })
     }
 
     /// Starts as many consumers as the group needs to have this number.
     pub(super) fn start_consumers(&self, group: &str, members: usize) -> Command {
-        let members = toml::Value::Integer(i64::try_from(members).unwrap_or(1));
-        self.apply("consumer", "group", &[group], &[("members", members)])
+        let mut consumers = self.read().consumers;
+        consumers.retain(|request| request.plan.group() == Some(group));
+        for request in &mut consumers {
+            request.members = u32::try_from(members).unwrap_or(1);
+        }
+        self.apply(&StartFile {
+            consumers,
+            ..StartFile::default()
+        })
     }
 
-    /// Applies the entries of one section whose `key` is among `names`.
-    fn apply(
-        &self,
-        section: &str,
-        key: &str,
-        names: &[&str],
-        changes: &[(&str, toml::Value)],
-    ) -> Command {
-        let file: toml::Table = toml::from_str(self.start_file).unwrap_or_default();
-        let entries = file.get(section).and_then(toml::Value::as_array);
-        let entries = entries
-            .into_iter()
-            .flatten()
-            .filter_map(toml::Value::as_table);
+    fn read(&self) -> StartFile {
+        let (name, text) = (self.name.to_owned(), self.start_file.to_owned());
+        // The demo was started from this text, so it is valid.
+        StartFile::read(&StartFrom::Text { name, text }).unwrap_or_default()
+    }
 
-        let mut text = String::new();
-        for entry in entries {
-            let name = entry.get(key).and_then(toml::Value::as_str);
-            if !name.is_some_and(|name| names.contains(&name)) {
-                continue;
-            }
-            let mut entry = entry.clone();
-            entry.extend(
-                changes
-                    .iter()
-                    .map(|(key, value)| ((*key).to_owned(), value.clone())),
-            );
-
-            // A client's values are strings, numbers and lists, which JSON writes as TOML does.
-            text += &format!("[[{section}]]\n");
-            for (key, value) in &entry {
-                text += &format!(
-                    "{key} = {}\n",
-                    serde_json::to_string(value).unwrap_or_default()
-                );
-            }
-        }
-
-        let name = self.name.to_owned();
+    fn apply(&self, part: &StartFile) -> Command {
+        let (name, text) = (self.name.to_owned(), part.to_toml(&BTreeMap::new()));
         Command::ApplyStart {
             from: StartFrom::Text { name, text },
         }

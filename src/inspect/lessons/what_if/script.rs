@@ -3,8 +3,8 @@
 use klar_base::ids::{BrokerId, partition_for_key};
 use klar_base::word_lists::join_with_and;
 use klar_model::{
-    BrokerAction, ClusterSnapshot, Command, ConsumerMode, MemberProtocol, PartitionSnapshot,
-    ProducerSnapshot, named_brokers,
+    Acks, BrokerAction, ClusterSnapshot, Command, ConsumerMode, MemberProtocol, PartitionSnapshot,
+    ProducerPlan, ProducerSnapshot, named_brokers,
 };
 
 use super::demo::{HUGE_CUSTOMER, WhatIfDemo};
@@ -225,10 +225,9 @@ impl<'a> ScriptWriter<'a> {
             .iter()
             .map(|producer| producer.plan.name.as_str())
             .collect();
-        let weak = [
-            ("acks", toml::Value::Integer(1)),
-            ("idempotence", toml::Value::Boolean(false)),
-        ];
+        let weaken = |plan: &mut ProducerPlan| {
+            (plan.settings.acks, plan.settings.idempotence) = (Acks::Leader, false);
+        };
         let unreplicated = [Appended, AboveHighWatermark]
             .map(|metric| at_least(RECORDS_TO_LOSE, metric, partition));
 
@@ -237,7 +236,7 @@ impl<'a> ScriptWriter<'a> {
                 "Now {producer} uses acks=1, and klar holds the followers back: watch broker {leader} acknowledge \
                  records that only it has."
             )),
-            run(self.demo.start_producers(&names, &weak)),
+            run(self.demo.start_producers(&names, weaken)),
             Mark,
             Until(vec![at_least(RECORDS_TO_LOSE, Acked, producer)]),
             run(Command::FreezeReplication),
@@ -299,18 +298,17 @@ impl<'a> ScriptWriter<'a> {
         let index = partition_for_key(key.as_bytes(), i32::try_from(topic.partitions.len()).ok()?);
         let partition = format!("{}-{index}", topic.name);
 
-        let changes = [
-            ("name", toml::Value::from(HUGE_CUSTOMER)),
-            ("key", toml::Value::from(key)),
-            ("rate", toml::Value::Integer(HUGE_RATE)),
-        ];
+        let enlarge = |plan: &mut ProducerPlan| {
+            (plan.name, plan.key) = (HUGE_CUSTOMER.to_owned(), Some(key.to_owned()));
+            plan.rate = HUGE_RATE as f64;
+        };
         Some(vec![
             Caption(format!(
                 "The key {key} gets {HUGE_RATE} more records a second: watch them all go to {partition}, and so to \
                  one consumer of each group."
             )),
             Mark,
-            run(self.demo.start_producers(&[model.name.as_str()], &changes)),
+            run(self.demo.start_producers(&[model.name.as_str()], enlarge)),
             Until(vec![at_least(HUGE_RATE, LessonMetric::Written, &partition)]),
         ])
     }

@@ -301,7 +301,7 @@ impl WhatIfSetup {
         });
         let names: Vec<&str> = missing.iter().map(|was| was.plan.name.as_str()).collect();
         let caption = format!("starting {} as before", names.first()?);
-        Some(send(caption, self.demo.start_producers(&names, &[])))
+        Some(send(caption, self.demo.start_producers(&names, |_| {})))
     }
 
     fn restore_consumers(&self, now: &ClusterSnapshot) -> Option<NextStep> {
