@@ -92,8 +92,12 @@ pub fn route(command: Command) -> RoutedCommand {
     let pace = |command| Local(LocalCommand::Pace(command));
     let start_files = |command| Local(LocalCommand::StartFile(command));
 
+    let command = match command.upgrade() {
+        Ok(command) => command,
+        Err(failure) => return RoutedCommand::Invalid(failure),
+    };
     match command {
-        superseded_command!() => command.upgrade().map_or_else(RoutedCommand::Invalid, route),
+        superseded_command!() => unreachable!("the command was upgraded"),
 
         C::CreateTopic { name, partitions, replication_factor, configs } =>
             admin(AdminRequest::CreateTopic { name, partitions, replication_factor, configs }),
@@ -274,9 +278,6 @@ fn with_request_timeout(timeout_ms: i64, mut command: RoutedCommand) -> RoutedCo
         }
         RoutedCommand::Encode(encoded) if !matches!(encoded.1.source, RecordSource::Single(_)) => {
             &mut encoded.1.request_timeout_ms
-        }
-        RoutedCommand::Client(ClientCommand::Consumer(ConsumerCommand::Start(entry, _))) => {
-            &mut entry.request_timeout_ms
         }
         RoutedCommand::Invalid(_) => return command,
         _ => return invalid_request_timeout("the inner command takes no request timeout".into()),

@@ -343,7 +343,7 @@ pub enum Command {
         user: String,
         run: Box<Command>,
     },
-    /// Runs a command that starts a producer or consumers, and sets their `request.timeout.ms`.
+    /// Runs a command that starts a producer, and sets its `request.timeout.ms`. For consumers, the request has a field.
     #[doc(hidden)]
     WithRequestTimeout {
         timeout_ms: i64,

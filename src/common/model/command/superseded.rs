@@ -28,7 +28,7 @@ macro_rules! superseded_command {
 }
 
 impl Command {
-    /// Converts a superseded variant to the command that has replaced it, and returns any other as it is.
+    /// Converts a superseded variant to the command that has replaced it, and moves a timeout for consumers into their request.
     ///
     /// # Errors
     /// A client id prefix is given twice, or to a command that starts no consumers.
@@ -45,7 +45,9 @@ impl Command {
             C::StartConsumer { plan, members } => StartConsumersRequest::new(plan, members).into_command(),
             C::StartIsolated { plan, members } => start(*plan, members, None),
             C::StartWithPollInterval { plan, members, max_poll_interval_ms } => start(*plan, members, Some(max_poll_interval_ms)),
-            C::WithClientIdPrefix { prefix, run } => with_client_id_prefix(*run, prefix)?,
+            C::WithClientIdPrefix { prefix, run } => with_client_id_prefix(run.upgrade()?, prefix)?,
+            C::WithRequestTimeout { timeout_ms, run } => fold_request_timeout(run.upgrade()?, timeout_ms),
+            C::AsUser { user, run } => run.upgrade()?.with_user(Some(&user)),
 
             C::ExportRecords(plan) => export(plan, Isolation::default(), ExportDecoding::default()),
             C::ExportIsolated { plan, isolation } => export(*plan, isolation, ExportDecoding::default()),
@@ -72,22 +74,29 @@ impl Command {
 }
 
 /// The wrappers can be nested in any order, so the request may be inside another one.
-fn with_client_id_prefix(command: Command, prefix: String) -> Result<Command, Failure> {
-    match command.upgrade()? {
-        Command::StartConsumers(mut request) if request.client_id_prefix.is_none() => {
-            request.client_id_prefix = Some(prefix);
-            Ok(Command::StartConsumers(request))
-        }
-        Command::AsUser { user, run } => {
-            Ok(with_client_id_prefix(*run, prefix)?.with_user(Some(&user)))
-        }
-        Command::WithRequestTimeout { timeout_ms, run } => {
-            Ok(with_client_id_prefix(*run, prefix)?.with_request_timeout(Some(timeout_ms)))
-        }
-        _ => Err(invalid_prefix_failure(
-            "the inner command takes no client id prefix, or already has one".into(),
-        )),
+fn consumers_request(command: &mut Command) -> Option<&mut StartConsumersRequest> {
+    match command {
+        Command::StartConsumers(request) => Some(request.as_mut()),
+        Command::AsUser { run, .. } => consumers_request(run),
+        _ => None,
     }
+}
+
+fn with_client_id_prefix(mut command: Command, prefix: String) -> Result<Command, Failure> {
+    let request = consumers_request(&mut command).filter(|one| one.client_id_prefix.is_none());
+    let what = "the inner command takes no client id prefix, or already has one";
+    let request = request.ok_or_else(|| invalid_prefix_failure(what.into()))?;
+    request.client_id_prefix = Some(prefix);
+    Ok(command)
+}
+
+/// A producer keeps the wrapper, because its released plan cannot gain a field.
+fn fold_request_timeout(mut command: Command, timeout_ms: i64) -> Command {
+    let Some(request) = consumers_request(&mut command) else {
+        return command.with_request_timeout(Some(timeout_ms));
+    };
+    request.request_timeout_ms = Some(timeout_ms);
+    command
 }
 
 #[cfg(test)]
@@ -105,7 +114,7 @@ mod tests {
         let isolation = Isolation::ReadCommitted;
         let isolated = json!({"consumer": plan, "isolation": isolation});
         let start = json!({"command": "start_consumer", "plan": plan, "members": 2});
-        let prefixed = json!({"command": "start_consumers", "plan": plan, "members": 2, "client_id_prefix": "p"});
+        let prefixed = json!({"command": "start_consumers", "plan": plan, "members": 2, "client_id_prefix": "p", "request_timeout_ms": 6000});
         let wrap = |run: &Value| json!({"command": "as_user", "user": "ben", "run": {"command": "with_request_timeout", "timeout_ms": 6000, "run": run}});
         let export = ExportPlan { topic: "t".into(), ..ExportPlan::default() };
         let query = BrowseQuery { topic: "t".into(), ..BrowseQuery::default() };
@@ -117,7 +126,7 @@ mod tests {
                 json!({"command": "start_consumers", "plan": plan, "members": 2, "isolation": isolation})),
             (json!({"command": "start_with_poll_interval", "plan": isolated, "members": 2, "max_poll_interval_ms": 9}),
                 json!({"command": "start_consumers", "plan": plan, "members": 2, "isolation": isolation, "max_poll_interval_ms": 9})),
-            (json!({"command": "with_client_id_prefix", "prefix": "p", "run": wrap(&start)}), wrap(&prefixed)),
+            (json!({"command": "with_client_id_prefix", "prefix": "p", "run": wrap(&start)}), json!({"command": "as_user", "user": "ben", "run": prefixed})),
             (json!(Command::ExportRecords(export.clone())), json!({"command": "export", "plan": export})),
             (json!({"command": "export_isolated", "plan": export, "isolation": isolation}),
                 json!({"command": "export", "plan": export, "isolation": isolation})),
