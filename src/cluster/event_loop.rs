@@ -276,10 +276,7 @@ impl ClusterLoop {
             ClusterRequest::Viewer(viewer, request) => self.on_viewer_request(viewer, request),
             // klar's own brokers report everything.
             ClusterRequest::VisibleRows(_) => {}
-            ClusterRequest::NextSnapshot => {
-                self.publisher.on_read(self.brokers.running());
-                self.brokers.request_snapshots(None, None);
-            }
+            ClusterRequest::NextSnapshot => self.on_snapshot_read(),
             ClusterRequest::Files(broker, reply) => {
                 // The caller may have hung up.
                 let _ = reply.send(self.brokers.list_files(broker));

@@ -72,6 +72,8 @@ pub struct BrokerSupervisor {
     splits: Vec<NetworkSplit>,
     time_control: TimeControl,
     rests: RestBoard,
+    /// The agreement's number of brokers, so that it is locked only for a change.
+    required_for_rest: Option<usize>,
     reports: mpsc::Sender<BrokerReport>,
     last_run: u64,
     pending_commands: Vec<PendingBrokerCommand>,
@@ -102,6 +104,7 @@ impl BrokerSupervisor {
             splits: Vec::new(),
             time_control: TimeControl::new(),
             rests: RestBoard::new(MAX_BROKERS as usize),
+            required_for_rest: None,
             reports,
             last_run: 0,
             pending_commands: Vec::new(),

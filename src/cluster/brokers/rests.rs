@@ -11,13 +11,15 @@ impl BrokerSupervisor {
 
     /// Call it after anything that may have begun or ended a fault. `is_watched` says whether a window counts the requests
     /// between brokers.
-    pub fn allow_rest_if_healthy(&self, now: Time, is_watched: bool) {
+    pub fn allow_rest_if_healthy(&mut self, now: Time, is_watched: bool) {
         let is_healthy = self.all_joined() && self.links.faulty().next().is_none();
         let may_rest = is_healthy && self.time_control.is_real_time() && !is_watched;
 
         let brokers = may_rest.then_some(self.members.len());
-        self.rests.update(now, |agreement| {
-            agreement.set_required_brokers(now, brokers)
-        });
+        if std::mem::replace(&mut self.required_for_rest, brokers) != brokers {
+            self.rests.update(now, |agreement| {
+                agreement.set_required_brokers(now, brokers)
+            });
+        }
     }
 }

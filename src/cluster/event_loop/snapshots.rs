@@ -67,13 +67,17 @@ impl ClusterLoop {
         }
     }
 
+    pub(super) fn on_snapshot_read(&mut self) {
+        self.publisher.on_read(self.brokers.running());
+        self.brokers.request_snapshots(None, None);
+    }
+
     pub(super) fn publish_if_due(&mut self) {
         if self.publisher.has_deferred_read() {
             if !self.publisher.is_read_due(Instant::now(), &self.event_log) {
                 return;
             }
-            self.publisher.on_read(self.brokers.running());
-            self.brokers.request_snapshots(None, None);
+            self.on_snapshot_read();
         }
 
         if self

@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use klar_base::ids::BrokerId;
-use klar_model::{ClusterSnapshot, CommandId};
+use klar_model::ClusterSnapshot;
 use klar_runtime::SNAPSHOT_INTERVAL;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -38,8 +38,6 @@ pub struct SnapshotPublisher {
     is_wanted: bool,
     /// When the latest snapshot will count as read. Never set while the next one is wanted.
     deferred_read: Option<Instant>,
-    published_event: u64,
-    published_outcome: Option<CommandId>,
     changed: bool,
     has_client_polls: bool,
     /// When idle traffic was last reported since the latest snapshot.
@@ -66,8 +64,6 @@ impl SnapshotPublisher {
             snapshot_requested,
             is_wanted: false,
             deferred_read: None,
-            published_event: 0,
-            published_outcome: None,
             changed: true,
             has_client_polls: false,
             last_idle_traffic: None,
@@ -102,10 +98,12 @@ impl SnapshotPublisher {
 
     /// Whether to query the brokers and call [`Self::on_read`] for the deferred read.
     pub fn is_read_due(&self, now: Instant, log: &EventLog) -> bool {
+        let published = self.snapshots.borrow();
+        let last_outcome = published.outcomes.last().map(|outcome| outcome.id);
         self.deferred_read.is_some_and(|due| {
             due <= now
-                || log.last_event_number != self.published_event
-                || log.outcomes.back().map(|outcome| outcome.id) != self.published_outcome
+                || log.last_event_number != published.event_number
+                || log.outcomes.back().map(|outcome| outcome.id) != last_outcome
         })
     }
 
@@ -183,8 +181,6 @@ impl SnapshotPublisher {
 
     /// Publishes a snapshot and wakes the window.
     pub fn publish(&mut self, snapshot: Arc<ClusterSnapshot>) {
-        self.published_event = snapshot.event_number;
-        self.published_outcome = snapshot.outcomes.last().map(|outcome| outcome.id);
         self.snapshots.send_replace(snapshot);
         self.is_wanted = false;
         self.needs_settled_snapshot = std::mem::take(&mut self.changed);
@@ -200,7 +196,7 @@ impl SnapshotPublisher {
 
 #[cfg(test)]
 mod tests {
-    use klar_model::{CommandOutcome, CommandSuccess};
+    use klar_model::{CommandId, CommandOutcome, CommandSuccess};
 
     use super::*;
 
