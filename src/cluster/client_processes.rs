@@ -19,8 +19,8 @@ use super::link::ClusterRequest;
 
 /// Connections that are announced while this many wait get no process.
 const MAX_QUEUED_CONNECTIONS: usize = 1_024;
-/// The thread rests this many times as long as a lookup took.
-pub const REST_FACTOR: u32 = 9;
+/// After costly work that can wait, such as a lookup, the next waits this many times as long as it took.
+pub const THROTTLE_FACTOR: u32 = 9;
 const MAX_REST: Duration = Duration::from_secs(2);
 /// This much rest may be put off. A program opens its connections one after another, and may be killed soon after.
 const MAX_OWED_REST: Duration = Duration::from_secs(10);
@@ -57,7 +57,7 @@ fn look_up(announced: &Receiver<NewClientConnection>, updates: &mpsc::Sender<Clu
         }
 
         let took = began.elapsed();
-        rested_at = rested_at.max(began) + took + (took * REST_FACTOR).min(MAX_REST);
+        rested_at = rested_at.max(began) + took + (took * THROTTLE_FACTOR).min(MAX_REST);
         let rest = rested_at.saturating_duration_since(Instant::now() + MAX_OWED_REST);
 
         // An empty list still starts the health monitor.
@@ -86,7 +86,7 @@ pub fn processes_of(ends: &[(SocketAddr, SocketAddr)]) -> Vec<(ClientProcess, Ve
 }
 
 /// Whether the process still runs. One that has got its id since is told apart by its program.
-pub fn is_running(process: &ClientProcess) -> bool {
+pub fn runs_same_program(process: &ClientProcess) -> bool {
     let program = klar_os::running_program(process.id);
     program.is_some_and(|program| one_line(&program.name) == process.program)
 }

@@ -33,7 +33,7 @@ impl Cluster {
             return Ok(());
         }
         let ids = members.iter().map(|member| member.id.clone());
-        let change = GroupChange::RemoveMembers(ids.collect());
+        let change = GroupChange::RemoveIfPresent(ids.collect());
         let remove = async |context: &JobContext| {
             let mut driver = context.driver().await?;
             let mut admin = AdminClient::new(driver.client_config(GROUPS));

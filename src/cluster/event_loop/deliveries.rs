@@ -11,10 +11,8 @@ use klar_model::ClusterSnapshot;
 use klar_runtime::BrokerExit;
 use tokio::time::Instant;
 
-use crate::client_processes::ClientProcesses;
+use crate::client_processes::{ClientProcesses, THROTTLE_FACTOR};
 
-/// After a refresh, the window's snapshots do without another for this many times as long as it took.
-const THROTTLE_FACTOR: u32 = 9;
 /// A quicker refresh is not throttled.
 const MIN_COSTLY_REFRESH: Duration = Duration::from_millis(3);
 

@@ -32,7 +32,7 @@ const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(40);
 pub struct ExitedMembers {
     /// The members whose process has not been seen to exit yet.
     watched: VecDeque<WatchedMember>,
-    /// Some have left their group since.
+    /// One that has left its group is dropped once its session would have expired.
     exited: VecDeque<ExitedMember>,
     removals: BTreeMap<CommandId, PendingRemoval>,
 }
@@ -109,18 +109,17 @@ impl ExitedMembers {
         found
     }
 
-    pub fn complete_snapshot(&self, snapshot: &mut ClusterSnapshot) {
-        let is_member = |exited: &&ExitedMember| {
-            let group = snapshot.group(&exited.group);
-            group.is_some_and(|group| {
-                group
-                    .members
-                    .iter()
-                    .any(|member| member.id == exited.member)
-            })
-        };
-        let members = self.exited.iter().filter(is_member).cloned().collect();
-        snapshot.exited_members = members;
+    pub fn complete_snapshot(&mut self, snapshot: &mut ClusterSnapshot) {
+        self.exited.retain(|exited| {
+            let members = snapshot.group(&exited.group).map(|group| &group.members);
+            let is_member =
+                members.is_some_and(|all| all.iter().any(|one| one.id == exited.member));
+            if is_member {
+                snapshot.exited_members.push(exited.clone());
+            }
+            // The coordinator's latest snapshot may be older than the member.
+            is_member || snapshot.time < exited.session_deadline
+        });
     }
 }
 

@@ -74,7 +74,7 @@ impl HealthSampler {
     /// Returns whether the memory has changed.
     fn sample(&mut self, mut snapshot: ClusterSnapshot) -> bool {
         self.monitor
-            .check_processes(&snapshot, &client_processes::is_running);
+            .check_processes(&snapshot, &client_processes::runs_same_program);
         let mut has_changed = self.monitor.observe(&mut snapshot);
 
         if !self.is_reading_statuses {

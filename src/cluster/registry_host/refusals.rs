@@ -11,7 +11,7 @@ use klar_base::ids::Time;
 use klar_model::{ClientProcess, RefusalKind, RegistryRefusal};
 use klar_registry::{RestRequest, RestResponse, schema_use};
 
-use crate::client_processes::{REST_FACTOR, processes_of};
+use crate::client_processes::{THROTTLE_FACTOR, processes_of};
 
 /// A further refusal replaces the one that was seen longest ago.
 const MAX_REGISTRY_REFUSALS: usize = 64;
@@ -56,7 +56,7 @@ impl RefusalWatcher {
         }
 
         let found = processes_of(&[ends]).pop();
-        self.next_lookup = Some(Instant::now() + began.elapsed() * REST_FACTOR);
+        self.next_lookup = Some(Instant::now() + began.elapsed() * THROTTLE_FACTOR);
         found.map(|(process, _)| process)
     }
 }

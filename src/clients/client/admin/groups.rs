@@ -39,7 +39,7 @@ pub enum GroupChange {
     DeleteOffsets(Vec<(String, PartitionIndex)>),
     DeleteGroup,
     /// Removes the members with these ids from a group of either protocol. A member that is gone is no error.
-    RemoveMembers(Vec<String>),
+    RemoveIfPresent(Vec<String>),
     /// Removes one member, which must exist, with the reason for the rebalance (KIP-800).
     RemoveMember {
         id: String,
@@ -165,7 +165,7 @@ impl GroupChange {
             GroupChange::CommitOffsets(_) => (ApiKey::OffsetCommit, 8),
             GroupChange::DeleteOffsets(_) => (ApiKey::OffsetDelete, 0),
             GroupChange::DeleteGroup => (ApiKey::DeleteGroups, 2),
-            GroupChange::RemoveMembers(_) => (ApiKey::LeaveGroup, 4),
+            GroupChange::RemoveIfPresent(_) => (ApiKey::LeaveGroup, 4),
             GroupChange::RemoveMember { .. } => (ApiKey::LeaveGroup, 5),
             GroupChange::AlterShareOffsets(_) => (ApiKey::AlterShareGroupOffsets, 0),
             GroupChange::DeleteShareOffsets(_) => (ApiKey::DeleteShareGroupOffsets, 0),
@@ -200,7 +200,7 @@ impl GroupChange {
                 let groups = DeleteGroupsResponse::decode(reader, version)?.results;
                 groups.iter().map(|group| group.error_code).collect()
             }
-            GroupChange::RemoveMembers(_) | GroupChange::RemoveMember { .. } => {
+            GroupChange::RemoveIfPresent(_) | GroupChange::RemoveMember { .. } => {
                 let must_exist = matches!(self, GroupChange::RemoveMember { .. });
                 let response = LeaveGroupResponse::decode(reader, version)?;
                 let codes = response.members.iter().map(|member| member.error_code);
@@ -268,7 +268,7 @@ impl GroupTask {
                 let groups_names = vec![group_id];
                 DeleteGroupsRequest { groups_names }.encode(writer, version)
             }
-            GroupChange::RemoveMembers(ids) => {
+            GroupChange::RemoveIfPresent(ids) => {
                 leave_request(group_id, ids, None).encode(writer, version)
             }
             GroupChange::RemoveMember { id, reason } => {

@@ -193,7 +193,7 @@ fn success_message(group: &str, change: &GroupChange) -> String {
             format!("Deleted any offsets that group {group} had committed for {partitions}.")
         }
         GroupChange::DeleteGroup => format!("Deleted group {group}."),
-        GroupChange::RemoveMembers(ids) => {
+        GroupChange::RemoveIfPresent(ids) => {
             let members = pluralize(ids.len() as u64, "member");
             format!("Removed {members} from group {group}.")
         }
@@ -277,7 +277,7 @@ fn explain_missing_group(change: &GroupChange) -> Option<(&'static str, &'static
         ),
         GroupChange::DeleteGroup
         | GroupChange::RemoveMember { .. }
-        | GroupChange::RemoveMembers(_)
+        | GroupChange::RemoveIfPresent(_)
         | GroupChange::AlterConfigs(_) => {
             return None;
         }

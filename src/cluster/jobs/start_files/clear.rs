@@ -100,7 +100,7 @@ async fn remove_abandoned_groups(
             continue;
         }
         let members = group.members.iter().map(|one| one.id.clone()).collect();
-        let (group, change) = (group.group.clone(), GroupChange::RemoveMembers(members));
+        let (group, change) = (group.group.clone(), GroupChange::RemoveIfPresent(members));
         let subject = format!("group {group}");
         // A member may reconnect meanwhile. Its group then stays, like any other that is in use.
         let mut connection = connect(context).await?;
