@@ -9,8 +9,7 @@ use std::sync::Arc;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_client::OffsetSpec;
 use klar_model::{
-    BrowseFrom, BrowseQuery, BrowseRow, MAX_BROWSE_ROWS, OmissionReason, ReadOmission,
-    SearchRequest,
+    BrowseFrom, BrowseRow, MAX_BROWSE_ROWS, OmissionReason, ReadOmission, SearchRequest,
 };
 
 use super::rows::MatchedRows;
@@ -64,19 +63,8 @@ impl LiveSwitch {
 impl RecordBrowser {
     /// Whether a request asks to go on with this search, with the live tail switched on or off.
     pub fn is_switched_by(&self, request: &SearchRequest) -> bool {
-        let from = request.query.from;
-        let is_switch = match self.query.from {
-            BrowseFrom::LiveTail => from == BrowseFrom::Newest,
-            _ => from == BrowseFrom::LiveTail,
-        };
-
-        is_switch
+        self.query.is_live_switch(&request.query)
             && request.resume
-            && request.query
-                == BrowseQuery {
-                    from,
-                    ..self.query.clone()
-                }
             && request.selection.is_all()
             && self.selector.selection.is_all()
             && self.all_topics.is_none()

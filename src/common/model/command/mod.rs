@@ -587,6 +587,25 @@ pub struct BrowseQuery {
     pub limit: usize,
 }
 
+impl BrowseQuery {
+    #[doc(hidden)]
+    pub fn differs_only_in_start(&self, other: &BrowseQuery) -> bool {
+        let mut moved = self.clone();
+        moved.from = other.from;
+        moved == *other
+    }
+
+    /// Whether the search for `next` takes over this one's rows, because only Live was switched on or off.
+    #[doc(hidden)]
+    pub fn is_live_switch(&self, next: &BrowseQuery) -> bool {
+        let is_switch = match self.from {
+            BrowseFrom::LiveTail => next.from == BrowseFrom::Newest,
+            _ => next.from == BrowseFrom::LiveTail,
+        };
+        is_switch && self.differs_only_in_start(next)
+    }
+}
+
 /// The most rows that a browse keeps. A live tail drops its oldest rows beyond this.
 pub const MAX_BROWSE_ROWS: usize = 5_000;
 

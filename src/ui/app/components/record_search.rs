@@ -21,9 +21,7 @@ use klar_widgets::{elided, paragraph, placeholder, small_link};
 
 use super::results_below::draw_below;
 use crate::context::ViewContext;
-use crate::context::record_search::{
-    differs_only_in_start, is_live_switch, looks_unfinished, progress_text, unchecked_text,
-};
+use crate::context::record_search::{looks_unfinished, progress_text, unchecked_text};
 use crate::context::replay::back_to_now;
 use crate::context::state::NavigationTarget;
 
@@ -179,8 +177,8 @@ impl RecordSearch {
     /// The query to send for a live tail, which begins with the rows of an ordinary search.
     fn query_for_tail(&self, tail: BrowseQuery, formats: &TopicFormats) -> BrowseQuery {
         let sent = self.sent.as_ref();
-        let sent = sent
-            .filter(|sent| sent.formats == *formats && differs_only_in_start(&sent.query, &tail));
+        let sent =
+            sent.filter(|sent| sent.formats == *formats && sent.query.differs_only_in_start(&tail));
         let has_read_enough = |results: &BrowseSnapshot| {
             results.state != BrowseState::Running
                 || results.scanned >= MAX_SCANNED_BEFORE_TAIL
@@ -222,7 +220,7 @@ impl RecordSearch {
             let query = wanted.query.clone();
             let sent = self.sent.as_ref();
             let is_switch = sent.is_some_and(|sent| {
-                sent.formats == wanted.formats && is_live_switch(&sent.query, &query)
+                sent.formats == wanted.formats && sent.query.is_live_switch(&query)
             });
             let resume = (is_same || is_switch) && !query.topic.is_empty();
 

@@ -100,24 +100,6 @@ pub fn query(
     })
 }
 
-/// Whether two queries differ at most in where they start.
-pub fn differs_only_in_start(query: &BrowseQuery, other: &BrowseQuery) -> bool {
-    let from = other.from;
-    BrowseQuery {
-        from,
-        ..query.clone()
-    } == *other
-}
-
-/// Whether the search for `next` takes over the rows of that for `before`, because only Live was switched on or off.
-pub fn is_live_switch(before: &BrowseQuery, next: &BrowseQuery) -> bool {
-    let is_switch = match before.from {
-        BrowseFrom::LiveTail => next.from == BrowseFrom::Newest,
-        _ => next.from == BrowseFrom::LiveTail,
-    };
-    is_switch && differs_only_in_start(before, next)
-}
-
 /// An offset, with or without separators.
 pub fn parse_offset(text: &str) -> Option<Offset> {
     let offset: i64 = typed_number::without_separators(text)?.parse().ok()?;

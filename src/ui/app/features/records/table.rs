@@ -34,7 +34,7 @@ use super::resend::{ResendAction, ResendOffer};
 use super::row_selection::{RowSelection, id_of};
 use super::state::RecordBrowserState;
 use crate::context::ViewContext;
-use crate::context::record_search::{RecordColumn, RecordSort, is_live_switch};
+use crate::context::record_search::{RecordColumn, RecordSort};
 use crate::context::state::SelectedItem;
 
 #[derive(Default)]
@@ -122,7 +122,7 @@ impl RecordTable {
             return;
         }
         let before = before.filter(|before| {
-            (before.query == results.query || is_live_switch(&before.query, &results.query))
+            (before.query == results.query || before.query.is_live_switch(&results.query))
                 && before.selection == results.selection
         });
         self.has_dropped_rows |= before.as_ref().is_some_and(|before| {
