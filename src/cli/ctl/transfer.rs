@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use klar_cluster::control::{ControlRequest, SocketRequest};
 use klar_model::amounts::pluralize;
-use klar_model::{Command, CommandSuccess, TransferSnapshot, TransferState};
+use klar_model::{ClusterSnapshot, Command, CommandSuccess, TransferSnapshot, TransferState};
 
 use crate::cli::control_client::{execute, fetch_snapshot, next_line, parse_outcome, send_request};
 use crate::cli::error::CtlError;
@@ -66,7 +66,7 @@ pub fn await_outcome(
         }
         shown = Instant::now();
         // A stopping klar serves no snapshots, but still sends the transfer's outcome.
-        let now = fetch_snapshot(dir).unwrap_or_default().transfers;
+        let now = fetch_snapshot(dir).unwrap_or_default();
         let Some(transfer) = find(&now, command, before) else {
             continue;
         };
@@ -84,11 +84,11 @@ pub fn await_outcome(
 }
 
 /// The running transfer that this command started: the first matching one with an id above `before`.
-fn find(
-    transfers: &[TransferSnapshot],
+fn find<'a>(
+    now: &'a ClusterSnapshot,
     command: &Command,
     before: u64,
-) -> Option<TransferSnapshot> {
+) -> Option<&'a TransferSnapshot> {
     let mut token = None;
     let (topic, file) = match command {
         Command::ImportRecords(plan) => (&plan.topic, &plan.file),
@@ -98,15 +98,9 @@ fn find(
             token = Some(request.token);
             (&request.source.topic, &request.source.file)
         }
-        Command::PreviewPartitioning(request) => {
-            let token = Some(request.sample.token);
-            return transfers
-                .iter()
-                .find(|one| one.preview_token == token)
-                .cloned();
-        }
-        Command::WithKeyHash(request) => return find(transfers, &request.records, before),
-        Command::Encode { records, .. } => return find(transfers, records, before),
+        Command::PreviewPartitioning(request) => return now.preview_transfer(request.sample.token),
+        Command::WithKeyHash(request) => return find(now, &request.records, before),
+        Command::Encode { records, .. } => return find(now, records, before),
         _ => return None,
     };
     let file = file.display().to_string();
@@ -115,7 +109,7 @@ fn find(
         let has_token = one.resend.as_ref().map(|status| status.token) == token;
         is_running && has_token && one.id > before && one.topic == *topic && one.file == file
     };
-    transfers.iter().find(is_ours).cloned()
+    now.transfers.iter().find(is_ours)
 }
 
 /// Overwrites the terminal's current line.

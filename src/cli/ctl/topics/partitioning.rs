@@ -69,8 +69,7 @@ pub fn run(
         return Err(CtlError::Failed(failure));
     };
     let mut preview = Arc::unwrap_or_clone(preview);
-    let warning =
-        klar_diagnosis::moved_keys_warning(topic).filter(|_| preview.moved_keys != Some(0));
+    let warning = klar_diagnosis::moved_keys_warning(topic, preview.moved_keys);
     preview.sentences.notes.extend(warning.map(str::to_owned));
 
     if is_json() {

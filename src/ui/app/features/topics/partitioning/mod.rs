@@ -345,8 +345,8 @@ fn draw_sentences(ui: &mut Ui, topic: &TopicSnapshot, preview: Option<&Partition
             line(ui, text, theme::body(), theme.warning);
         }
     }
-    let is_still = preview.is_some_and(|known| known.moved_keys == Some(0));
-    if let Some(warning) = klar_diagnosis::moved_keys_warning(topic).filter(|_| !is_still) {
+    let moved_keys = preview.and_then(|known| known.moved_keys);
+    if let Some(warning) = klar_diagnosis::moved_keys_warning(topic, moved_keys) {
         line(ui, warning, theme::body(), theme.warning);
     }
 
