@@ -196,6 +196,11 @@ fn consume_says_what_it_leaves_out_and_is_otherwise_silent() {
 #[test]
 fn follow_reports_omissions_while_it_runs() {
     let klar = serve();
+    fill(&klar, "two", 1, &[(0, 1), (0, 2)]);
+    let limited = klar.ctl(&["consume", "two", "--follow", "--limit=1"]);
+    let stderr = String::from_utf8_lossy(&limited.stderr);
+    assert_eq!(stderr.matches("at the limit").count(), 1, "{stderr}");
+
     fill(&klar, "t", 1, &[(0, 1)]);
     let mut consumer = command();
     consumer.args(["ctl", "--data-dir", &klar.ready.data_dir]);

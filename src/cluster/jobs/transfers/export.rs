@@ -119,8 +119,11 @@ async fn stream_to_client(
                     .send(ExportOutput::Text(std::mem::take(&mut text)))
                     .await;
             }
-            for omission in export.take_new_omissions(&client) {
-                let _ = client.output.send(ExportOutput::LeftOut(omission)).await;
+            // After the last record, the result reports the omissions.
+            if has_more {
+                for omission in export.take_new_omissions(&client) {
+                    let _ = client.output.send(ExportOutput::LeftOut(omission)).await;
+                }
             }
         }
         Ok(export.success_result(&request.plan, "read"))
