@@ -35,6 +35,7 @@ pub struct ProgramConnections {
     owners: BTreeMap<u32, Arc<ClientProcess>>,
     /// The command of `--drive` outlives a kill, and may use the same client id as the program.
     are_client_ids_shared: bool,
+    own_start: Option<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -50,6 +51,7 @@ impl ProgramConnections {
     pub fn new(plan: &CheckPlan) -> ProgramConnections {
         ProgramConnections {
             are_client_ids_shared: plan.drive_command.is_some(),
+            own_start: process_start(std::process::id()),
             ..ProgramConnections::default()
         }
     }
@@ -114,7 +116,7 @@ impl ProgramConnections {
 
     /// A process that is older than klar is a daemon or a proxy. It may serve the next instance too, and so shows nothing.
     fn note_owners(&mut self, snapshot: &ClusterSnapshot) {
-        let own_start = process_start(std::process::id());
+        let own_start = self.own_start;
         let is_instance = |owner: &Arc<ClientProcess>| {
             has_exited(owner.id) || own_start.is_some() && process_start(owner.id) > own_start
         };
