@@ -62,6 +62,15 @@ impl ViewContext<'_> {
         })
     }
 
+    /// Closes the dialog, which has nothing left to confirm. A command that it has not sent is offered to the gate again.
+    pub fn close_confirmation(&mut self) {
+        let is_due = self.is_awaiting_confirmation() && self.state.dialog_sent.is_none();
+        self.state.dialog = None;
+        if let Some(harmless) = self.state.awaiting_confirmation.pop().filter(|_| is_due) {
+            self.send(harmless);
+        }
+    }
+
     /// Sends the waiting commands if `typed` is exactly the required name. The dialog shows the last one's outcome.
     pub fn confirm_and_send(&mut self, typed: &str) {
         if self.read_only_reason().is_some()

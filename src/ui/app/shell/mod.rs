@@ -22,6 +22,7 @@ mod presenter;
 pub mod reopening;
 mod repaint;
 pub mod routing;
+pub mod shown_input;
 mod side_panels;
 mod time_controls;
 mod topbar;

@@ -19,6 +19,7 @@ use klar_widgets::theme::injections::CHIP_SHARE;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::actions::time_control::toggle_pause;
+use super::shown_input::ShownInput;
 use super::{draw_central_area, draw_side_panel, topbar};
 use crate::components::armed_rules;
 use crate::context::ViewContext;
@@ -239,10 +240,11 @@ fn draw_speed_control(ui: &mut Ui, view: &mut ViewContext<'_>) {
 
 /// Shows the audience a ring at each click, and ends the display of old key presses.
 pub fn draw_keys_and_clicks(ctx: &Context, view: &mut ViewContext<'_>) {
-    let presenting = &mut view.state.presenter;
-    if !presenting.is_on {
+    if !view.state.presenter.is_on {
         return;
     }
+
+    let presenting = view.state.features.get_mut::<ShownInput>();
     let (now, clicked) = ctx.input(|input| {
         let pointer = &input.pointer;
         let clicked = pointer.any_pressed().then(|| pointer.interact_pos());
@@ -278,7 +280,7 @@ pub fn draw_keys_and_clicks(ctx: &Context, view: &mut ViewContext<'_>) {
 
 /// Draws the last key press and its action, such as `K  kill broker 2`, from right to left.
 fn draw_pressed_key(ui: &mut Ui, view: &ViewContext<'_>) {
-    let Some(press) = view.state.presenter.pressed() else {
+    let Some(press) = view.state.features.get::<ShownInput>().pressed() else {
         return;
     };
     let theme = ColorTheme::of(ui);

@@ -5,11 +5,10 @@ use klar_model::ClusterSnapshot;
 use klar_query::reported;
 use klar_query::source_profile::SourceProfile;
 
+use super::history::{HistoryStep, LocationHistory};
 use super::presenter;
 use crate::context::state::location::StoredLocation;
-use crate::context::state::{
-    HistoryStep, SelectedItem, UiState, ViewKey, WindowLocation, cluster_key,
-};
+use crate::context::state::{SelectedItem, UiState, ViewKey, WindowLocation, cluster_key};
 
 /// How long a page is awaited. A cluster reports its groups and subjects later than its topics.
 const PAGE_TIMEOUT_S: f64 = 10.0;
@@ -35,7 +34,8 @@ impl LocationKeeper {
                 input.pointer.any_pressed() || !input.keys_down.is_empty(),
             )
         });
-        let has_moved = state.visited.can_go(HistoryStep::Back);
+        let visited = state.features.get::<LocationHistory>();
+        let has_moved = visited.can_go(HistoryStep::Back);
         self.awaited
             .take_if(|(_, deadline)| has_input || has_moved || now > *deadline);
         if let Some((location, _)) = self
@@ -78,7 +78,8 @@ impl LocationKeeper {
             return;
         }
 
-        state.visited.observe(&state.location, snapshot);
+        let visited = state.features.get_mut::<LocationHistory>();
+        visited.observe(&state.location, snapshot);
         if let Some((topic, filter)) = &state.location.filters.records {
             state.topic_filters.set(topic, filter);
         }
@@ -104,7 +105,7 @@ fn show(state: &mut UiState, snapshot: &ClusterSnapshot, mut location: WindowLoc
     }
 
     state.restore(location);
-    state.visited = Default::default();
+    *state.features.get_mut() = LocationHistory::default();
 }
 
 /// The location without what is valid in this run only. `hides_records` also omits filters that may quote a record.

@@ -3,6 +3,7 @@
 use klar_base::wall_clock::WallTime;
 use klar_model::ClusterSnapshot;
 
+use super::history::LocationHistory;
 use super::presenter::toggle_presenter_mode;
 use crate::context::ViewContext;
 use crate::context::sent_command::SentCommand;
@@ -82,6 +83,9 @@ fn open(state: &mut UiState, snapshot: &ClusterSnapshot, target: NavigationTarge
         }
         NavigationTarget::Request(request) => open_request(state, request),
         NavigationTarget::Requests(filter) => open_traffic(state, *filter, TrafficTab::Requests),
+        NavigationTarget::NewHistoryEntry => {
+            state.features.get_mut::<LocationHistory>().is_jumping = true
+        }
         NavigationTarget::PresenterMode => toggle_presenter_mode(state),
     }
 }

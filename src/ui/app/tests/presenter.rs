@@ -4,6 +4,7 @@ use egui::{Key, Modifiers, Shape, Vec2, pos2};
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{SelectedItem, ViewKey};
 use klar_app::features::lessons::state::LessonController;
+use klar_app::shell::shown_input::ShownInput;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_model::{Command, CommandId, CommandOutcome, CommandSuccess, Failure};
 use klar_widgets::theme;
@@ -113,7 +114,7 @@ fn keys_are_shown_with_what_they_do_and_nothing_that_is_typed() {
         window.event(egui::Event::Text(key.name().to_lowercase()));
         window.run();
     }
-    let shown = window.state_mut().state_mut().presenter.clone();
+    let shown = window.state_mut().state_mut().features.get::<ShownInput>();
     let shown: Vec<&str> = shown
         .pressed()
         .iter()

@@ -2,7 +2,8 @@
 
 use klar_base::ids::BrokerId;
 use klar_diagnosis::EventFilter;
-use klar_model::NamedPartition;
+use klar_model::{ClusterSnapshot, NamedPartition};
+use klar_query::any_group::AnyGroup;
 use klar_query::flow_nodes::FlowNodeId;
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -77,6 +78,30 @@ pub struct ViewFilters {
 }
 
 impl WindowLocation {
+    /// The topic whose Records tab is shown.
+    pub fn records_topic(&self) -> Option<&str> {
+        let is_shown = self.view == ViewKey::Topics
+            && self.topic_tab == TopicTab::Records
+            && !self.shows_all_topics;
+        self.open_topic.as_deref().filter(|_| is_shown)
+    }
+
+    /// The name of the topic, group, broker or subject whose page is shown, if the cluster has it.
+    pub fn page_name(&self, snapshot: &ClusterSnapshot) -> Option<String> {
+        match self.view {
+            ViewKey::Topics => Some(snapshot.topic(self.open_topic.as_ref()?)?.name.clone()),
+            ViewKey::Groups => {
+                (self.open_group.clone()).filter(|name| AnyGroup::find(snapshot, name).is_some())
+            }
+            ViewKey::Cluster => Some(snapshot.broker(self.open_broker?)?.id.to_string()),
+            ViewKey::Schemas => {
+                let registry = snapshot.registry.as_ref()?;
+                Some(registry.subject(self.open_subject.as_ref()?)?.name.clone())
+            }
+            _ => None,
+        }
+    }
+
     pub fn shows_subject_list(&self) -> bool {
         self.open_subject.is_none() && !self.shows_schema_editor
     }

@@ -8,19 +8,18 @@ mod dialog_kind;
 mod fault_cards;
 mod feature_states;
 mod following;
-mod history;
 mod lesson_status;
 pub mod location;
 mod navigation;
 pub mod notices;
 mod playback_position;
 mod preferences;
-mod presenter;
 mod problems;
 pub mod saved_lessons;
 pub mod selection;
 mod subjects;
 mod tabs;
+mod topic_filters;
 mod traffic_filter;
 
 use std::path::PathBuf;
@@ -36,19 +35,18 @@ pub use self::consume_panel::ConsumePanelContent;
 pub use self::dialog_kind::{CopyDialogMode, DialogKind, ImageKind};
 pub use self::fault_cards::FaultCards;
 pub use self::feature_states::FeatureStates;
-pub use self::history::{HistoryStep, LocationHistory, TopicFilters};
 pub use self::lesson_status::LessonStatus;
 pub use self::location::WindowLocation;
 pub use self::navigation::NavigationTarget;
 pub use self::playback_position::{PLAYBACK_SLOWDOWNS, PlaybackPosition};
 pub use self::preferences::*;
-pub use self::presenter::PresenterState;
 pub use self::problems::{MAX_GRAPH_AGE_US, ProblemListState};
 pub use self::selection::SelectedItem;
 use self::subjects::SubjectTracker;
 pub use self::tabs::{
     BrokerTab, ClientsTab, ClusterTab, GroupTab, SecurityTab, ShareGroupTab, TrafficTab,
 };
+pub use self::topic_filters::TopicFilters;
 use super::followed_id::FollowedId;
 use super::sent_command::SentCommand;
 use super::shortcut_scope::ShortcutScope;
@@ -63,11 +61,19 @@ pub enum FormPanel {
     SendKey,
 }
 
+#[derive(Debug, Clone, Default)]
+pub struct PresenterState {
+    pub is_on: bool,
+    /// Whether the frame becomes an image file, which has no use for controls.
+    pub is_exporting: bool,
+    /// The index of the lesson answer that the arrow keys have marked.
+    pub marked_answer: usize,
+}
+
 /// What the features share. Whatever only one of them needs belongs in `features`.
 #[derive(Debug, Clone, Default)]
 pub struct UiState {
     pub location: WindowLocation,
-    pub visited: LocationHistory,
     pub topic_filters: TopicFilters,
     pub features: FeatureStates,
     /// Where features have asked to go, until the shell has opened it.
@@ -82,7 +88,7 @@ pub struct UiState {
     /// Set if the cluster is a klar in another process.
     pub attachment: Option<klar_source::attached::AttachStatus>,
     /// Destructive commands that wait for [`DialogKind::ConfirmDestructive`].
-    pub awaiting_confirmation: Vec<Command>,
+    pub(super) awaiting_confirmation: Vec<Command>,
     pub problems: ProblemListState,
     /// Whether a frame waits for the health report and for Flow's layout, so that tests and images can be repeated.
     pub waits_for_background_work: bool,
@@ -113,7 +119,6 @@ pub struct UiState {
     pub row_step: i32,
     /// Where the user last interacted, which decides which shortcuts may fire.
     pub shortcut_scope: ShortcutScope,
-    /// The state of presenter mode.
     pub presenter: PresenterState,
     /// Keeps a double click from sending a command twice.
     pub(super) duplicate_filter: DuplicateCommandFilter,

@@ -51,6 +51,8 @@ pub enum NavigationTarget {
     FreshPathSearch,
     Request(RequestSelection),
     Requests(Box<TrafficFilter>),
+    /// An entry of its own in the history for this frame's change, even if that stays on the page.
+    NewHistoryEntry,
     /// Presenter mode, or the ordinary window if that mode is on.
     PresenterMode,
 }

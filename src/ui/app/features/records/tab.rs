@@ -293,7 +293,7 @@ impl TopicRecords {
             }
             RecordsRequest::Narrow(condition) => {
                 view.state.topic_filters.mark_as_quoting(&topic.name);
-                view.state.visited.is_jumping = true;
+                view.state.navigate(NavigationTarget::NewHistoryEntry);
                 let filter = narrowed_filter(self.search.filter(), &condition);
                 self.search.set_filter(filter);
             }

@@ -61,12 +61,7 @@ impl ConfirmDestructiveDialog {
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         let Some(loss) = view.pending_preview() else {
             // The command has succeeded, or newer data shows that it destroys nothing.
-            let is_due = view.is_awaiting_confirmation() && view.state.dialog_sent.is_none();
-            view.state.dialog = None;
-            if let Some(harmless) = view.state.awaiting_confirmation.pop().filter(|_| is_due) {
-                view.send(harmless);
-            }
-            return;
+            return view.close_confirmation();
         };
         match loss.resource_kind {
             ConfirmedResourceKind::Topic => view.mark_topic_visible(&loss.confirmation_name),

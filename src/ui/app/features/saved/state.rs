@@ -73,7 +73,7 @@ pub fn open(view: &mut ViewContext<'_>, name: &str) {
         state.open_topic(&item.topic);
         state.location.shows_reader = false;
         state.location.filters.records = Some((item.topic.clone(), filter.text.clone()));
-        state.visited.is_jumping = true;
+        state.navigate(NavigationTarget::NewHistoryEntry);
     }
     view.state.features.get_mut::<SavedRequests>().opening =
         item.record.as_ref().map(|_| name.to_owned());

@@ -16,6 +16,7 @@ use klar_widgets::input::type_ahead;
 
 use super::dialogs::PaletteMode;
 use super::location_changes::switch_view;
+use super::shown_input::record_key_press;
 use super::{history, routing};
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
@@ -238,9 +239,7 @@ fn show_key_press(view: &mut ViewContext<'_>, keys: KeyShortcut, description: &s
     let mac = view.ctx.os().is_mac();
     let now = view.ctx.input(|input| input.time);
     let description = view.state.location.selection.substitute_into(description);
-    view.state
-        .presenter
-        .show_key_press(keys.label(mac), description, now);
+    record_key_press(view.state, keys.label(mac), description, now);
 }
 
 #[cfg(test)]

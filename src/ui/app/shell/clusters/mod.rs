@@ -33,6 +33,7 @@ use crate::context::state::{ClusterListRequest, DialogKind, OpenCluster};
 use crate::features::copying::state::CopyList;
 use crate::features::produce::state::ProducePanelState;
 use crate::features::saved::state::SavedList;
+use crate::shell::shown_input::ShownInput;
 
 /// The index of the tab of klar's own cluster.
 const OWN_TAB: usize = 0;
@@ -401,14 +402,10 @@ fn move_window_state(from: &mut App, to: &mut App) {
     use std::mem::swap;
     swap(&mut from.settings, &mut to.settings);
     swap(&mut from.state.preferences, &mut to.state.preferences);
-    swap(
-        from.state.features.get_mut::<CopyList>(),
-        to.state.features.get_mut::<CopyList>(),
-    );
-    swap(
-        from.state.features.get_mut::<SavedList>(),
-        to.state.features.get_mut::<SavedList>(),
-    );
+    let (old, new) = (&mut from.state.features, &mut to.state.features);
+    swap(old.get_mut::<CopyList>(), new.get_mut());
+    swap(old.get_mut::<SavedList>(), new.get_mut());
+    swap(old.get_mut::<ShownInput>(), new.get_mut());
     swap(&mut from.state.data_dir, &mut to.state.data_dir);
     to.state.location.topic_tab = to.state.preferences.topic_tab;
     swap(&mut from.state.presenter, &mut to.state.presenter);

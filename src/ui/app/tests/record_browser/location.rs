@@ -4,10 +4,11 @@ use std::path::Path;
 
 use egui::{Event, Modifiers, PointerButton};
 use klar_app::App;
-use klar_app::context::state::{HistoryStep, ViewKey, WindowLocation};
+use klar_app::context::state::{ViewKey, WindowLocation};
 use klar_app::features::records::state::{
     RecordsRequest, find_in_all_topics, request_from_records,
 };
+use klar_app::shell::history::{HistoryStep, LocationHistory};
 
 use super::*;
 use crate::harness::window_on;
@@ -68,7 +69,8 @@ fn back_and_forward_pass_pages_but_no_typing_or_selecting() {
     let mut window = open_records(&fixture);
     search_for(&mut window, OSLO);
     select_order(&mut window, 2);
-    assert!(!state(&mut window).visited.can_go(HistoryStep::Back));
+    let visited = state(&mut window).features.get::<LocationHistory>();
+    assert!(!visited.can_go(HistoryStep::Back));
     visit(&mut window, "payments", "refund");
     visit(&mut window, "shipments", "late");
 
@@ -91,7 +93,8 @@ fn back_and_forward_pass_pages_but_no_typing_or_selecting() {
         a_second_later(&mut window);
     }
     assert_eq!(window.get_by_label(FILTER).value().unwrap(), "late");
-    assert!(!state(&mut window).visited.can_go(HistoryStep::Forward));
+    let visited = state(&mut window).features.get::<LocationHistory>();
+    assert!(!visited.can_go(HistoryStep::Forward));
 }
 
 #[test]

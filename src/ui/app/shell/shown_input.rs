@@ -1,8 +1,10 @@
-//! Presenter mode: whether it is on, and which keys and clicks the audience is shown.
+//! The keys and clicks that the audience is shown in presenter mode.
 
 use std::collections::VecDeque;
 
 use egui::Pos2;
+
+use crate::context::state::UiState;
 
 /// How long a key press stays on screen; the next constant is the same for a click.
 const KEY_DISPLAY_S: f64 = 2.0;
@@ -20,31 +22,25 @@ pub struct ShownKeyPress {
     since: f64,
 }
 
-/// The state of presenter mode. Times are seconds on the window's own clock.
+/// The newest key press and clicks. Times are seconds on the window's own clock.
 #[derive(Debug, Clone, Default)]
-pub struct PresenterState {
-    pub is_on: bool,
-    /// Whether the frame becomes an image file, which has no use for controls.
-    pub is_exporting: bool,
-    /// The index of the lesson answer that the arrow keys have marked.
-    pub marked_answer: usize,
+pub struct ShownInput {
     pressed: Option<ShownKeyPress>,
     clicked: VecDeque<(Pos2, f64)>,
 }
 
-impl PresenterState {
-    /// Shows a key press, if presenter mode is on.
-    pub fn show_key_press(&mut self, keys: String, description: String, now: f64) {
-        if self.is_on {
-            let since = now;
-            self.pressed = Some(ShownKeyPress {
-                keys,
-                description,
-                since,
-            });
-        }
+/// Shows a key press, if presenter mode is on.
+pub fn record_key_press(state: &mut UiState, keys: String, description: String, since: f64) {
+    if state.presenter.is_on {
+        state.features.get_mut::<ShownInput>().pressed = Some(ShownKeyPress {
+            keys,
+            description,
+            since,
+        });
     }
+}
 
+impl ShownInput {
     /// Shows where a mouse button was pressed.
     pub fn show_click(&mut self, at: Pos2, now: f64) {
         self.clicked.push_back((at, now));
@@ -87,12 +83,13 @@ mod tests {
 
     #[test]
     fn keys_are_shown_for_two_seconds_and_only_to_an_audience() {
-        let mut presenting = PresenterState::default();
-        presenting.show_key_press("K".into(), "kill broker 2".into(), 1.0);
-        assert_eq!(presenting.pressed(), None);
-        presenting.is_on = true;
-        presenting.show_key_press("K".into(), "kill broker 2".into(), 0.1);
-        presenting.show_key_press("R".into(), "restart broker 2".into(), 0.4);
+        let mut state = UiState::default();
+        record_key_press(&mut state, "K".into(), "kill broker 2".into(), 1.0);
+        assert_eq!(state.features.get::<ShownInput>().pressed(), None);
+        state.presenter.is_on = true;
+        record_key_press(&mut state, "K".into(), "kill broker 2".into(), 0.1);
+        record_key_press(&mut state, "R".into(), "restart broker 2".into(), 0.4);
+        let presenting = state.features.get_mut::<ShownInput>();
         assert!(!presenting.expire(2.25));
         assert_eq!(presenting.pressed().unwrap().keys, "R");
         assert!(presenting.expire(2.5));

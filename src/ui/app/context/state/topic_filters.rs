@@ -1,0 +1,55 @@
+//! What the window remembers of each topic of one cluster: its last filter.
+
+use std::collections::BTreeSet;
+
+const MAX_TOPIC_FILTERS: usize = 200;
+/// For all filters of a cluster together. It keeps the settings file below its own limit.
+const MAX_TOPIC_FILTER_BYTES: usize = 32 * 1024;
+
+/// The last filter of each topic.
+#[derive(Debug, Clone, Default)]
+pub struct TopicFilters {
+    /// Topics and their filters, the oldest change first.
+    pub entries: Vec<(String, String)>,
+    /// The topics into whose filter klar has copied a part of a record.
+    pub quoting_records: BTreeSet<String>,
+    /// The topics that show only the latest record of each key, the oldest choice first.
+    pub latest_per_key: Vec<String>,
+}
+
+impl TopicFilters {
+    pub fn get(&self, topic: &str) -> &str {
+        let entry = self.entries.iter().find(|(name, _)| name == topic);
+        entry.map_or("", |(_, filter)| filter)
+    }
+
+    pub fn set_latest_per_key(&mut self, topic: &str, is_on: bool) {
+        self.latest_per_key.retain(|name| name != topic);
+        self.latest_per_key.extend(is_on.then(|| topic.to_owned()));
+        if self.latest_per_key.len() > MAX_TOPIC_FILTERS {
+            self.latest_per_key.remove(0);
+        }
+    }
+
+    pub fn mark_as_quoting(&mut self, topic: &str) {
+        self.quoting_records.insert(topic.to_owned());
+    }
+
+    pub fn set(&mut self, topic: &str, filter: &str) {
+        if self.get(topic) == filter {
+            return;
+        }
+
+        self.entries.retain(|(name, _)| name != topic);
+        if !filter.is_empty() {
+            self.entries.push((topic.to_owned(), filter.to_owned()));
+        }
+
+        let bytes = |(name, filter): &(String, String)| name.len() + filter.len();
+        while self.entries.len() > MAX_TOPIC_FILTERS
+            || self.entries.iter().map(bytes).sum::<usize>() > MAX_TOPIC_FILTER_BYTES
+        {
+            self.entries.remove(0);
+        }
+    }
+}
