@@ -11,8 +11,6 @@ use klar_model::{
 use crate::delivery_facts::DeliveryReport;
 use crate::effect::BrokerEffect;
 use crate::parked::ParkedRequest;
-use crate::rest::rest_status;
-use crate::rest_agreement::RestStatus;
 use crate::settle::check_cheap_invariants;
 use crate::snapshot::BrokerStateSnapshot;
 use crate::snapshot::quorum::{
@@ -74,11 +72,6 @@ impl Broker {
     /// A counter that increases whenever a new snapshot would differ from the last one.
     pub fn change_count(&self) -> u64 {
         self.change_count
-    }
-
-    /// What to report to the cluster's [`RestAgreement`](crate::RestAgreement) after an input.
-    pub fn rest_status(&self, now: Time) -> RestStatus {
-        rest_status(self, now)
     }
 
     pub fn id(&self) -> BrokerId {

@@ -32,7 +32,7 @@ pub struct RestAgreement {
 }
 
 impl RestAgreement {
-    /// When the current rest ends. Pass it to [`Broker::follow_rest`](crate::Broker::follow_rest) whenever it changes.
+    /// When the current rest ends. Whenever it changes, call [`Broker::agree_on_rest`](crate::Broker::agree_on_rest) on every broker.
     pub fn rest_end(&self) -> Option<Time> {
         self.rest_end
     }
@@ -51,8 +51,8 @@ impl RestAgreement {
         self.quiet.clear();
     }
 
-    /// Takes a broker's status after an input. Only [`RestStatus::Busy`] need not be repeated.
-    pub fn report(&mut self, now: Time, broker: BrokerId, status: RestStatus) {
+    /// Takes a broker's status after an input, and returns the current rest's end. Only [`RestStatus::Busy`] need not be repeated.
+    pub fn report(&mut self, now: Time, broker: BrokerId, status: RestStatus) -> Option<Time> {
         if self
             .rest_end
             .is_some_and(|end| end <= now || status == RestStatus::Busy)
@@ -65,11 +65,12 @@ impl RestAgreement {
             RestStatus::Busy => self.quiet.remove(&broker),
             RestStatus::Quiet => self.quiet.insert(broker),
             // It may not have noticed yet that its rest is over.
-            RestStatus::Resting => return,
+            RestStatus::Resting => return self.rest_end,
         };
 
         if now >= self.awake_until && self.brokers == Some(self.quiet.len()) {
             self.rest_end.get_or_insert(now.plus_ms(MAX_REST_MS));
         }
+        self.rest_end
     }
 }

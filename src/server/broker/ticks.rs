@@ -25,7 +25,8 @@ use crate::peer_responses::expire_peer_requests;
 use crate::replicas::maintenance::MAINTENANCE_INTERVAL_MS;
 use crate::replicas::{PendingWakeups, ReplicaManager};
 use crate::responses::{close_connection, expire_propagation_wait, remove_connection};
-use crate::rest::{begin_rest_if_quiet, count_rested_time, stay_awake};
+use crate::rest::{begin_rest_if_quiet, count_rested_time, rest_status, stay_awake};
+use crate::rest_agreement::RestStatus;
 use crate::settle::after_input;
 use crate::state::Broker;
 use crate::timers::IDLE_CHECK_INTERVAL_MS;
@@ -98,9 +99,10 @@ impl Broker {
         self.shares.postpone_share_locks(stalled_us);
     }
 
-    /// Rests until `end` if this broker is quiet, or ends its rest. Call it after each report to the cluster's
-    /// [`RestAgreement`](crate::RestAgreement), with the result.
-    pub fn follow_rest(&mut self, now: Time, end: Option<Time>) {
+    /// Begins or ends this broker's rest. Call it after every input. `report` passes the broker's status to the cluster's
+    /// [`RestAgreement`](crate::RestAgreement), and returns the end of the cluster's rest.
+    pub fn agree_on_rest(&mut self, now: Time, report: impl FnOnce(RestStatus) -> Option<Time>) {
+        let end = report(rest_status(self, now));
         let was_resting = self.timers.rest.is_some();
         count_rested_time(self, now);
         self.timers.rest.take_if(|rest| Some(rest.end) != end);

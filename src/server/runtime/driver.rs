@@ -11,7 +11,7 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klar_base::ids::{ConnectionId, Time};
+use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_broker::effect::BrokerEffect;
 use klar_broker::{
     AppliedReset, Broker, ConnectionInfo, EventRateLimiter, LiveResetError, LiveResetRequest,
@@ -156,7 +156,8 @@ impl BrokerDriver {
                 broker.on_long_stall(stalled_us);
             }
             let result = call(&mut broker, now);
-            self.agree_on_rest(&mut broker, now);
+            let id = broker.id();
+            broker.agree_on_rest(now, |status| self.report_rest_status(now, id, status));
             if broker.is_delivery_report_due() && !self.reports.is_backed_up() {
                 self.reports.send_deliveries(&mut broker, now, false);
             }
@@ -193,22 +194,18 @@ impl BrokerDriver {
         }
     }
 
-    fn agree_on_rest(&self, broker: &mut Broker, now: Time) {
-        let mut status = broker.rest_status(now);
+    fn report_rest_status(&self, now: Time, id: BrokerId, mut status: RestStatus) -> Option<Time> {
         if status != RestStatus::Busy && self.interceptor.needs_broker_traffic() {
             status = RestStatus::Busy;
         }
 
         // Under load, the threads do not touch the shared agreement.
-        if (self.reported_rest_status.replace(status), status)
-            != (RestStatus::Busy, RestStatus::Busy)
-        {
-            let id = broker.id();
-            let end = self
-                .rests
-                .update(now, |agreement| agreement.report(now, id, status));
-            broker.follow_rest(now, end);
+        let previous = self.reported_rest_status.replace(status);
+        if (previous, status) == (RestStatus::Busy, RestStatus::Busy) {
+            return None;
         }
+        self.rests
+            .update(now, |agreement| _ = agreement.report(now, id, status))
     }
 
     /// Begins a live reset. If the broker goes down first, `done` is dropped with the driver.

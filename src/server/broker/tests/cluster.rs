@@ -261,8 +261,7 @@ impl TestCluster {
             && let Some(broker) = self.nodes.get_mut(&id).unwrap().broker.as_mut()
         {
             act(broker, now);
-            self.rests.report(now, id, broker.rest_status(now));
-            broker.follow_rest(now, self.rests.rest_end());
+            broker.agree_on_rest(now, |status| self.rests.report(now, id, status));
             broker.check_invariants();
             self.execute_effects(id);
         }

@@ -35,9 +35,7 @@ impl SimWorld {
         let called = catch_unwind(AssertUnwindSafe(|| {
             broker.set_wall_offset(now, self.wall_clock.offset_at(now));
             call(broker, now);
-            let agreement = &mut self.rests.agreement;
-            agreement.report(now, id, broker.rest_status(now));
-            broker.follow_rest(now, agreement.rest_end());
+            broker.agree_on_rest(now, |status| self.rests.agreement.report(now, id, status));
             broker.check_invariants();
             (broker.take_effects(), broker.next_wakeup())
         }));
