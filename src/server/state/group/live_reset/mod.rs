@@ -45,8 +45,6 @@ const TARGET_BYTES: usize = 120;
 /// reset whose job has gone, as after a restart of klar, ends by itself.
 const LEASE_MS: i64 = 15_000;
 
-type NamedPartition = (String, i32);
-
 /// A group's offset in one partition; `None` stands for no committed offset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResetOffset {
@@ -115,7 +113,7 @@ pub(super) struct LiveReset {
     is_revoking: bool,
     /// As in [`AppliedReset`]. A classic group knows its final value only when it hands the partitions back.
     generation: i32,
-    guards: BTreeMap<NamedPartition, CommitGuard>,
+    guards: BTreeMap<(String, i32), CommitGuard>,
     fence: ResetFence,
     /// The members that were removed for keeping the others waiting. They learn of that when they rejoin.
     late_members: BTreeSet<String>,

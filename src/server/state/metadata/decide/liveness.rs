@@ -44,7 +44,7 @@ pub struct BrokerSilence {
 struct BrokerSession {
     epoch: BrokerEpoch,
     expires_at: Time,
-    last_contact: Option<Time>,
+    has_made_contact: bool,
     /// When its connection was lost, if there has been no contact since.
     disconnected_at: Option<Time>,
     /// The connection of its last heartbeat.
@@ -60,7 +60,7 @@ impl BrokerSessions {
         let session = |epoch| BrokerSession {
             epoch,
             expires_at: now.plus_ms(timeout_ms),
-            last_contact: None,
+            has_made_contact: false,
             disconnected_at: None,
             connection: None,
             metadata_offset: Offset::NONE,
@@ -80,7 +80,7 @@ impl BrokerSessions {
         let session = BrokerSession {
             epoch,
             expires_at: now.plus_ms(self.timeout_ms),
-            last_contact: Some(now),
+            has_made_contact: true,
             disconnected_at: None,
             connection: None,
             metadata_offset: known.map_or(Offset::NONE, |s| s.metadata_offset),
@@ -104,7 +104,7 @@ impl BrokerSessions {
         let session = BrokerSession {
             epoch: beat.epoch,
             expires_at: now.plus_ms(self.timeout_ms),
-            last_contact: Some(now),
+            has_made_contact: true,
             disconnected_at: None,
             connection: known.and_then(|session| session.connection),
             metadata_offset: beat.metadata_offset,
@@ -167,7 +167,7 @@ impl BrokerSessions {
     /// Whether this registration of a broker has made contact within the timeout.
     pub fn is_valid(&self, now: Time, broker: BrokerId, epoch: BrokerEpoch) -> bool {
         let session = self.brokers.get(&broker);
-        session.is_some_and(|s| s.epoch == epoch && s.last_contact.is_some() && now < s.expires_at)
+        session.is_some_and(|s| s.epoch == epoch && s.has_made_contact && now < s.expires_at)
     }
 
     /// The unfenced brokers whose session has expired. Pass each to [`super::fence`].
@@ -213,11 +213,6 @@ impl BrokerSessions {
     /// When a broker's session expires, unless it sends a heartbeat first.
     pub fn expires_at(&self, broker: BrokerId) -> Option<Time> {
         Some(self.brokers.get(&broker)?.expires_at)
-    }
-
-    /// When a broker last made contact.
-    pub fn last_contact(&self, broker: BrokerId) -> Option<Time> {
-        self.brokers.get(&broker)?.last_contact
     }
 
     /// Whether every live broker knows that this one is stopping. A controller that took over since asks for
@@ -285,8 +280,8 @@ mod tests {
             let due = sessions.expired(at(ms), rig.image());
             assert_eq!(due, if ms < 700 { vec![] } else { vec![id(2)] }, "{ms}");
         }
-        assert_eq!(sessions.last_contact(id(3)), Some(at(900)));
-        assert_eq!(sessions.last_contact(id(2)), None);
+        assert_eq!(sessions.expires_at(id(3)), Some(at(900 + TIMEOUT_MS)));
+        assert!(!sessions.is_valid(at(0), id(2), rig.epoch(2)));
     }
 
     #[test]
