@@ -8,6 +8,7 @@ use klar_model::{AuthorizerSettings, CloseReason, EventKind, LoginFailure};
 use klar_protocol::WireReader;
 use klar_protocol::request::decode_header;
 use klar_state::group::{GuardedPartition, LiveResetRequest, ResetOffset};
+use klar_state::metadata::decide::BrokerSessions;
 use klar_state::quorum::QuorumChannel;
 use klar_storage::CleanerRun;
 use klar_traffic::{InjectedError, MessageFormat};
@@ -190,10 +191,8 @@ impl Broker {
         }
 
         remove_connection(self, now, id, "");
-        if !self.node.settings.is_strict
-            && let Some(controller) = self.control.controller_mut()
-        {
-            controller.sessions.on_disconnected(now, id);
+        if let Some(sessions) = self.sessions_counting_lost_connections() {
+            sessions.on_disconnected(now, id);
         }
         self.change_count += 1;
         after_input(self, now);
@@ -210,10 +209,8 @@ impl Broker {
     pub fn on_peer_lost(&mut self, now: Time, peer: BrokerId, channel: PeerChannel, _why: &str) {
         stay_awake(self, now);
         let lost = self.node.peers.cancel_peer_request(peer, channel);
-        if !self.node.settings.is_strict
-            && let Some(controller) = self.control.controller_mut()
-        {
-            controller.sessions.on_broker_unreachable(now, peer);
+        if let Some(sessions) = self.sessions_counting_lost_connections() {
+            sessions.on_broker_unreachable(now, peer);
         }
         match (channel, lost) {
             // The quorum also needs to know when an idle connection is lost.
@@ -228,6 +225,12 @@ impl Broker {
         }
         self.change_count += 1;
         after_input(self, now);
+    }
+
+    /// The brokers' sessions on the controller, unless it is strict: Apache Kafka waits for a session to expire.
+    fn sessions_counting_lost_connections(&mut self) -> Option<&mut BrokerSessions> {
+        let controller = self.control.controller_mut()?;
+        (!self.node.settings.is_strict).then_some(&mut controller.sessions)
     }
 
     /// Handles a finished sync. Call it once per [`BrokerEffect::Flush`].

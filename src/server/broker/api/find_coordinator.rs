@@ -48,10 +48,16 @@ pub(super) fn handle(
     {
         activity.on_group_lookup(group);
     }
-    let topics_before = broker.node.image.topic_count();
+    let mut has_created_topic = false;
     let mut found = Vec::with_capacity(keys.len());
     for key in keys {
-        match find_coordinator_for_key(broker, context, request.key_type, key, topics_before) {
+        match find_coordinator_for_key(
+            broker,
+            context,
+            request.key_type,
+            key,
+            &mut has_created_topic,
+        ) {
             Some(coordinator) => found.push(coordinator),
             None => return Ok(Disposition::RetryLater),
         }
@@ -78,7 +84,7 @@ fn find_coordinator_for_key(
     context: &RequestContext,
     key_type: i8,
     key: String,
-    topics_before: usize,
+    has_created_topic: &mut bool,
 ) -> Option<Coordinator> {
     let error_result = |error: ErrorCode, why: &str| Coordinator {
         key: key.clone(),
@@ -101,9 +107,9 @@ fn find_coordinator_for_key(
             _ => return Some(error_result(ErrorCode::InvalidRequest, INVALID_SHARE_KEY)),
         },
     };
-    ensure_internal_topic(broker, context.now, Some(context), &topic);
+    *has_created_topic |= ensure_internal_topic(broker, context.now, Some(context), &topic);
     // A lone broker creates the topic within this request, which Apache Kafka cannot.
-    let is_hidden = context.is_strict && broker.node.image.topic_count() > topics_before;
+    let is_hidden = context.is_strict && *has_created_topic;
     let leader = broker.node.coordinator_for_key(topic.name, &hashed);
     let leader = leader.filter(|_| !is_hidden);
     let mut brokers = advertised_endpoints(&broker.node, &broker.connections, context).into_iter();

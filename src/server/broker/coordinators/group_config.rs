@@ -30,7 +30,7 @@ pub(crate) fn group_config(node: &BrokerNode) -> Arc<GroupConfig> {
         consumer_heartbeat_interval_ms: int("group.consumer.heartbeat.interval.ms")
             .min(int("group.consumer.max.heartbeat.interval.ms"))
             .max(int("group.consumer.min.heartbeat.interval.ms")),
-        consumer_assignment_interval_ms: int("group.consumer.assignment.interval.ms"),
+        consumer_assignment_interval_ms: assignment_interval_ms(node, None, "consumer"),
         consumer_max_size: size("group.consumer.max.size"),
         assignors: group_assignors(node),
         migration: migration_policy(node),
@@ -49,16 +49,23 @@ pub(crate) fn group_config(node: &BrokerNode) -> Arc<GroupConfig> {
 
 fn share_timeouts(node: &BrokerNode, group: &str) -> ShareGroupTimeouts {
     let settings = node.settings.share_group(&node.image, group);
-    let own_interval_ms =
-        node.settings
-            .group_number(&node.image, group, "share.assignment.interval.ms");
-    let interval_ms =
-        own_interval_ms.unwrap_or_else(|| node.config_number("group.share.assignment.interval.ms"));
     ShareGroupTimeouts {
-        assignment_interval_ms: i32::try_from(interval_ms).unwrap_or(i32::MAX),
+        assignment_interval_ms: assignment_interval_ms(node, Some(group), "share"),
         session_timeout_ms: settings.session_timeout_ms,
         heartbeat_interval_ms: settings.heartbeat_interval_ms,
     }
+}
+
+/// The least time between two target assignments (KIP-1263). Only a strict broker waits.
+fn assignment_interval_ms(node: &BrokerNode, group: Option<&str>, group_type: &str) -> i32 {
+    if !node.settings.is_strict {
+        return 0;
+    }
+
+    let name = format!("{group_type}.assignment.interval.ms");
+    let own = group.and_then(|group| node.settings.group_number(&node.image, group, &name));
+    let interval_ms = own.unwrap_or_else(|| node.config_number(&format!("group.{name}")));
+    i32::try_from(interval_ms).unwrap_or(i32::MAX)
 }
 
 /// The groups that have configurations of their own.
@@ -80,7 +87,7 @@ fn group_timeout_overrides(node: &BrokerNode) -> BTreeMap<String, GroupTimeoutOv
         let times = GroupTimeoutOverrides {
             session_timeout_ms: own("consumer.session.timeout.ms"),
             heartbeat_interval_ms: own("consumer.heartbeat.interval.ms"),
-            assignment_interval_ms: own("consumer.assignment.interval.ms"),
+            assignment_interval_ms: Some(assignment_interval_ms(node, Some(group), "consumer")),
         };
         (group.clone(), times)
     });

@@ -19,7 +19,7 @@ pub struct GroupConfig {
     pub offsets_retention_check_ms: i64,
     pub consumer_session_timeout_ms: i32,
     pub consumer_heartbeat_interval_ms: i32,
-    /// The least time between two target assignments on a strict coordinator (KIP-1263).
+    /// The least time between two target assignments (KIP-1263).
     pub consumer_assignment_interval_ms: i32,
     /// Members of one group of the new protocol.
     pub consumer_max_size: usize,

@@ -103,9 +103,9 @@ impl ConsumerGroup {
         let interval_ms = context.config.assignment_interval_ms(context.name);
         let is_recent = |at| context.now < deadline_after(at, interval_ms);
         let mut patterns = self.stored.patterns.values();
-        context.config.is_strict
-            && (self.assigned_at.is_some_and(is_recent)
-                || patterns.any(|pattern| pattern.at_ms == context.now.as_ms()))
+        self.assigned_at.is_some_and(is_recent)
+            || context.config.is_strict
+                && patterns.any(|pattern| pattern.at_ms == context.now.as_ms())
     }
 
     /// Computes the target assignment, unless this epoch has one.

@@ -33,7 +33,7 @@ const INITIALIZING_HEARTBEAT_INTERVAL_MS: i32 = 100;
 pub struct ShareGroupTimeouts {
     pub session_timeout_ms: i32,
     pub heartbeat_interval_ms: i32,
-    /// The least time between two target assignments on a strict coordinator (KIP-1263).
+    /// The least time between two target assignments (KIP-1263).
     pub assignment_interval_ms: i32,
 }
 
@@ -264,8 +264,7 @@ impl ShareGroup {
         }
         let timeouts = context.config.share.timeouts_of(context.name);
         let is_recent = |at| context.now < deadline_after(at, timeouts.assignment_interval_ms);
-        let is_delayed = context.config.is_strict && self.assigned_at.is_some_and(is_recent);
-        if epoch != self.target_epoch && !is_delayed {
+        if epoch != self.target_epoch && !self.assigned_at.is_some_and(is_recent) {
             self.assigned_at = Some(context.now);
             parts.extend(changed_targets(self, topics, &assignable));
             parts.push(ShareGroupPart::TargetEpoch(Some(epoch)));

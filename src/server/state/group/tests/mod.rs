@@ -108,7 +108,7 @@ pub(super) fn config() -> GroupConfig {
         offsets_retention_check_ms: 1_000,
         consumer_session_timeout_ms: 45_000,
         consumer_heartbeat_interval_ms: 5_000,
-        consumer_assignment_interval_ms: 1_000,
+        consumer_assignment_interval_ms: 0,
         consumer_max_size: 100,
         assignors: vec![ServerAssignor::Uniform, ServerAssignor::Range],
         migration: MigrationPolicy::Bidirectional,
@@ -118,7 +118,7 @@ pub(super) fn config() -> GroupConfig {
             timeouts: super::ShareGroupTimeouts {
                 session_timeout_ms: 45_000,
                 heartbeat_interval_ms: 5_000,
-                assignment_interval_ms: 1_000,
+                assignment_interval_ms: 0,
             },
             overrides: BTreeMap::new(),
         },
