@@ -79,7 +79,6 @@ pub(super) fn handle(
         };
         let (topics, error_code) = match result {
             Ok((topics, barrier)) => {
-                track_fresh_starts(broker, context, &group.group_id, &topics);
                 track_lookups(broker, context, &group, &topics);
                 barriers.push(barrier);
                 (topics, 0)
@@ -106,6 +105,7 @@ pub(super) fn handle(
     Ok(Disposition::Parked)
 }
 
+/// Records the returned offsets as delivery facts, and on an external connection the topics in which the group has none.
 fn track_lookups(
     broker: &mut Broker,
     context: &RequestContext,
@@ -113,12 +113,12 @@ fn track_lookups(
     topics: &[OffsetFetchResponseTopics],
 ) {
     // Only tools ask for all of a group's offsets.
-    if requested.topics.is_none() {
-        return;
-    }
-    let Some(connection) = reported_connection(broker, context.now, context.connection) else {
-        return;
-    };
+    let reported = (requested.topics.as_ref())
+        .and_then(|_| reported_connection(broker, context.now, context.connection));
+    let client = broker.connections.get_mut(context.connection);
+    let mut external = client.filter(|client| client.is_external_client());
+    let is_unset =
+        |one: &OffsetFetchResponsePartitions| one.error_code == 0 && one.committed_offset < 0;
 
     let (node, group) = (&mut broker.node, Arc::<str>::from(&*requested.group_id));
     for topic in topics {
@@ -126,10 +126,21 @@ fn track_lookups(
         let Some(known) = by_id.or_else(|| node.image.topic_by_name(&topic.name)) else {
             continue;
         };
+        if let Some(client) = &mut external
+            && !topic.partitions.is_empty()
+            && topic.partitions.iter().all(is_unset)
+        {
+            client
+                .reads
+                .on_no_committed_offsets(context.now, &group, &known.name);
+        }
+
         for partition in topic.partitions.iter().filter(|one| one.error_code == 0) {
             let index = PartitionIndex(partition.partition_index);
             let offset = partition.committed_offset;
-            if known.partition(index).is_some() {
+            if let Some(connection) = reported
+                && known.partition(index).is_some()
+            {
                 let fact = DeliveryFact::LookedUp {
                     connection,
                     group: Arc::clone(&group),
@@ -138,34 +149,6 @@ fn track_lookups(
                 };
                 node.deliveries.record(context.now, fact);
             }
-        }
-    }
-}
-
-/// Records on an external connection the topics in which the group has none of the requested offsets.
-fn track_fresh_starts(
-    broker: &mut Broker,
-    context: &RequestContext,
-    group: &str,
-    topics: &[OffsetFetchResponseTopics],
-) {
-    let connection = broker.connections.get_mut(context.connection);
-    let Some(connection) = connection.filter(|one| one.is_external_client()) else {
-        return;
-    };
-    let image = &broker.node.image;
-    let is_unset =
-        |one: &OffsetFetchResponsePartitions| one.error_code == 0 && one.committed_offset < 0;
-    for topic in topics {
-        if !topic.partitions.is_empty()
-            && topic.partitions.iter().all(is_unset)
-            && let Some(known) = image
-                .topic(topic.topic_id)
-                .or_else(|| image.topic_by_name(&topic.name))
-        {
-            connection
-                .reads
-                .on_no_committed_offsets(context.now, group, &known.name);
         }
     }
 }
