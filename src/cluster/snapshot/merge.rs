@@ -33,7 +33,7 @@ pub struct EventLog {
     pub outcomes: VecDeque<CommandOutcome>,
     pub last_event_number: u64,
     /// A connection outlasts the events, and Flow must not take its use of a deleted topic for that of a new one.
-    pub earlier_deletions: Vec<(String, Time)>,
+    pub earlier_deletions: Arc<Vec<(String, Time)>>,
 }
 
 /// The parts of a snapshot that come from the cluster rather than from a broker.
@@ -67,11 +67,12 @@ impl EventLog {
             && let Some(oldest) = self.events.pop_front()
             && let EventKind::TopicDeleted { topic, .. } = &oldest.kind
         {
-            self.earlier_deletions.retain(|(name, _)| name != topic);
-            if self.earlier_deletions.len() == MAX_EARLIER_DELETIONS {
-                self.earlier_deletions.remove(0);
+            let deletions = Arc::make_mut(&mut self.earlier_deletions);
+            deletions.retain(|(name, _)| name != topic);
+            if deletions.len() == MAX_EARLIER_DELETIONS {
+                deletions.remove(0);
             }
-            self.earlier_deletions.push((topic.clone(), oldest.time));
+            deletions.push((topic.clone(), oldest.time));
         }
         self.events.push_back(Arc::new(ClusterEvent {
             number: self.last_event_number,
@@ -130,7 +131,7 @@ pub fn merge_snapshots(
         polls: polls(views),
         in_flight: in_flight(views),
         events: event_log.events.iter().cloned().collect(),
-        earlier_deletions: event_log.earlier_deletions.clone(),
+        earlier_deletions: Arc::clone(&event_log.earlier_deletions),
         outcomes: event_log.outcomes.iter().cloned().collect(),
         lanes,
         stale_leader_lanes: stale_leader_lanes(views, &topics),

@@ -63,7 +63,7 @@ pub struct ClusterSnapshot {
     /// When topics were deleted whose events are no longer in `events`, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
-    pub earlier_deletions: Vec<(String, Time)>,
+    pub earlier_deletions: Arc<Vec<(String, Time)>>,
     /// When the cluster was last reset. What clients had done until then is forgotten.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]

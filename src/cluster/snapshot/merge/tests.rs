@@ -164,7 +164,7 @@ fn the_last_deletion_of_a_topic_outlasts_its_event() {
         let cause = String::new();
         event_log.push_event(None, Time(3), EventKind::BrokerStopped { cause });
     }
-    assert_eq!(event_log.earlier_deletions, [("orders".into(), Time(2))]);
+    assert_eq!(*event_log.earlier_deletions, [("orders".into(), Time(2))]);
 }
 
 #[test]

@@ -28,9 +28,8 @@ fn what_was_done_with_a_deleted_topic_does_not_return_with_its_name() {
     assert_eq!(system.graph().topics.len(), 1);
 
     system.0.events.clear();
-    system.0.earlier_deletions = ["a", "b"]
-        .map(|topic| (topic.into(), NOW.plus_ms(1)))
-        .into();
+    let deletions = ["a", "b"].map(|topic| (topic.into(), NOW.plus_ms(1)));
+    system.0.earlier_deletions = deletions.to_vec().into();
     assert_eq!(system.lines(), ["web.py x1"]);
 }
 
