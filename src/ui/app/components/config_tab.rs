@@ -77,7 +77,7 @@ impl ConfigTab {
         self.observe_result(view);
         ui.horizontal(|ui| {
             let field = search_field(ui, &mut self.filter, "Filter configs", size::FILTER);
-            if std::mem::take(&mut view.state.focus_filter) {
+            if view.state.keyboard.take_filter_focus() {
                 field.request_focus();
             }
             ui.checkbox(&mut self.only_overridden, "Overrides only");
@@ -230,7 +230,7 @@ impl ConfigTab {
             state.cursor.set_char_range(Some(everything));
             state.store(ui.ctx(), field.id);
         }
-        view.state.has_inline_form = true;
+        view.state.keyboard.has_inline_form = true;
         let enter = field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter));
         let escape = ui.input(|input| input.key_pressed(Key::Escape));
         let to_send = value_to_send(config.name, value).ok();

@@ -137,7 +137,7 @@ impl RecordSearch {
         known: &[FieldPath],
         offers_save: bool,
     ) {
-        let takes_focus = std::mem::take(&mut view.state.focus_filter);
+        let takes_focus = view.state.keyboard.take_filter_focus();
         match self.input.draw(ui, hint, known, takes_focus, offers_save) {
             Some(FilterInput::Edited) => {
                 (self.edited_at, self.steps_into_rows) = (Some(view.wall), false)
@@ -252,7 +252,7 @@ impl RecordSearch {
         };
         if browse.as_ref().is_some_and(is_ready) && std::mem::take(&mut self.steps_into_rows) {
             // Selecting a row would close a form that was opened meanwhile.
-            view.state.row_step = i32::from(!view.ctx.text_edit_focused());
+            view.state.keyboard.row_step = i32::from(!view.ctx.text_edit_focused());
         }
 
         let has_changed =

@@ -43,6 +43,6 @@ pub fn draw_confirmation_request(ui: &mut Ui, view: &mut ViewContext<'_>) {
 pub fn confirm_address(view: &mut ViewContext<'_>, url: &str) {
     let command = RegistryCommand::ConfirmAddress { url: url.into() };
     if view.send(Command::Registry(command)).is_some() {
-        view.state.cluster_request = Some(ClusterListRequest::ConfirmRegistry(url.into()));
+        view.state.clusters.request = Some(ClusterListRequest::ConfirmRegistry(url.into()));
     }
 }

@@ -58,7 +58,7 @@ pub const fn next_row(group: &'static str, is_enabled: fn(&ViewContext<'_>) -> b
         group,
         shortcut: Some(KeyShortcut::plain(Key::ArrowDown)),
         is_enabled,
-        run: |view| view.state.row_step = 1,
+        run: |view| view.state.keyboard.row_step = 1,
     }
 }
 
@@ -71,6 +71,6 @@ pub const fn previous_row(
         group,
         shortcut: Some(KeyShortcut::plain(Key::ArrowUp)),
         is_enabled,
-        run: |view| view.state.row_step = -1,
+        run: |view| view.state.keyboard.row_step = -1,
     }
 }

@@ -139,7 +139,7 @@ fn go(view: &mut ViewContext<'_>, step: HistoryStep) {
 
     if let Some(location) = visited.go(step) {
         state.restore(location);
-        state.shortcut_scope = ShortcutScope::Elsewhere;
+        state.keyboard.scope = ShortcutScope::Elsewhere;
         view.ctx.request_repaint();
     }
 }

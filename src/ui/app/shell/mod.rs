@@ -134,7 +134,7 @@ fn draw_central_area(
     let frame = Frame::new()
         .fill(ColorTheme::of(ui).window)
         .inner_margin(Margin::symmetric(room.x as i8, room.y as i8));
-    context.state.has_inline_form = false;
+    context.state.keyboard.has_inline_form = false;
     // Read before drawing: a click that leads to the diagram from another page does not focus it.
     let takes_focus = has_cluster_keys(context.state);
     let is_covered = ui.available_width() < 2.0 * room.x;
@@ -164,8 +164,8 @@ fn draw_central_area(
     let view = takes_focus.then_some(drawn.response.rect);
     // A panel that a click opened in this frame is not drawn yet, and keeps keyboard focus.
     if form.is_some() || !context.state.shows_form_panel() {
-        context.state.shortcut_scope =
-            ScopeRegions { view, form }.next_scope(context.ctx, context.state.shortcut_scope);
+        context.state.keyboard.scope =
+            ScopeRegions { view, form }.next_scope(context.ctx, context.state.keyboard.scope);
     }
     if let Some(diagram) = view
         && !context.state.presenter.is_on

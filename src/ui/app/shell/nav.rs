@@ -141,8 +141,8 @@ fn draw_views(ui: &mut Ui, views: &[Box<dyn MainView>], context: &mut ViewContex
     }
 
     // With several clusters open, the tab bar has this link.
-    if context.state.clusters.len() == 1 && command_row(ui, "Open a cluster…").clicked() {
-        context.state.cluster_request = Some(ClusterListRequest::List);
+    if context.state.clusters.open.len() == 1 && command_row(ui, "Open a cluster…").clicked() {
+        context.state.clusters.request = Some(ClusterListRequest::List);
     }
     if command_row(
         ui,

@@ -30,7 +30,7 @@ pub fn observe(state: &mut UiState, now: WallTime, snapshot: &ClusterSnapshot) {
     state
         .features
         .get_mut::<CopyList>()
-        .observe(&state.clusters, snapshot);
+        .observe(&state.clusters.open, snapshot);
     state.features.get_mut::<KeyPageState>().observe(snapshot);
     start::state::observe(state, now, snapshot);
 

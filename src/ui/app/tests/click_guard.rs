@@ -305,7 +305,7 @@ fn letters_typed_beside_a_field_do_nothing() {
     assert_eq!(state.dialog, None);
     // The shortcut scope is neither a panel nor the diagram.
     state.form_panel = None;
-    state.shortcut_scope = ShortcutScope::default();
+    state.keyboard.scope = ShortcutScope::default();
     window.key_press(egui::Key::K);
     window.run();
     assert_eq!(fixture.commands(), []);

@@ -229,7 +229,7 @@ fn a_cluster_is_opened_saved_opened_again_and_forgotten() {
     user.click("Production: mark the window red");
     user.click("Reconnect");
     user.wait_for_title("staging – klar");
-    assert_eq!(user.state().clusters.len(), 2);
+    assert_eq!(user.state().clusters.open.len(), 2);
     user.click("Open a cluster…");
     user.click("Close: staging");
     user.click("Forget: staging");
@@ -273,7 +273,7 @@ fn each_cluster_keeps_its_view_and_the_theme_follows_the_user() {
     user.connect("a", false, &guarded());
     user.connect("b", true, &guarded());
     assert_eq!(user.state().location.open_topic, None);
-    let locks = user.state().clusters.iter().map(|one| one.locked);
+    let locks = user.state().clusters.open.iter().map(|one| one.locked);
     assert_eq!(locks.collect::<Vec<_>>(), [false, true, true]);
     user.state().preferences.theme = ThemeChoice::Light;
     user.click("Close a");
@@ -403,10 +403,10 @@ fn a_registry_from_a_file_is_confirmed_once_for_exactly_its_address() {
     saved(home.path()).replace(None, Some(&cluster)).unwrap();
 
     let mut user = reopen_schemas(home.path(), "Use this schema registry?");
-    assert!(user.state().clusters[1].access.registry.is_none());
+    assert!(user.state().clusters.open[1].access.registry.is_none());
     user.click("Use this registry");
     user.wait_until(|user| user.sees("subject orders-value"));
-    assert!(user.state().clusters[1].access.registry.is_some());
+    assert!(user.state().clusters.open[1].access.registry.is_some());
 
     reopen_schemas(home.path(), "subject orders-value");
     fs::write(&file, format!("schema.registry.url={url}/other\n")).unwrap();

@@ -48,7 +48,7 @@ impl CopyTestSetup {
         let source = PinnedSource::on_cluster(&laptop);
         let mut app = source.app();
         let state = app.state_mut();
-        state.clusters = vec![
+        state.clusters.open = vec![
             open("laptop", &laptop, true),
             open("production", &production, false),
         ];
@@ -119,7 +119,7 @@ impl CopyTestSetup {
     /// Starts a move at one record a second.
     fn start_slow_move(&mut self) {
         let [from, to] = [0, 1].map(|index| {
-            let OpenCluster { name, access, .. } = self.state().clusters[index].clone();
+            let OpenCluster { name, access, .. } = self.state().clusters.open[index].clone();
             CopyEndpoint { name, access }
         });
         let order = CopyRequest {
@@ -167,7 +167,7 @@ fn a_move_to_production_needs_the_unlock_and_the_name() {
             offsets,
         })
         .unwrap();
-    desk.state().clusters[1].locked = true;
+    desk.state().clusters.open[1].locked = true;
     desk.click("More");
     desk.click("Move to another cluster");
     desk.click("Select all");
@@ -177,8 +177,8 @@ fn a_move_to_production_needs_the_unlock_and_the_name() {
     desk.wait_for_text("new topic, 1 partition, 1 replica; up to 3 records");
     desk.click("Start the copy");
     desk.wait_for_text("Unlock production first.");
-    desk.state().clusters[1].locked = false;
-    desk.state().clusters[1].is_production = true;
+    desk.state().clusters.open[1].locked = false;
+    desk.state().clusters.open[1].is_production = true;
     desk.click("Start the copy");
     desk.screenshots("copy-plan");
     assert!(desk.state().features.get::<CopyList>().lines.is_empty());
@@ -243,9 +243,9 @@ fn a_copy_stops_on_cancel_or_lock_and_resumes_from_its_line_or_its_journal() {
     desk.wait_for_text("This resumes an unfinished copy");
     desk.click("Back");
     desk.start_slow_move();
-    desk.state().clusters[1].locked = true;
+    desk.state().clusters.open[1].locked = true;
     desk.wait_for_text("and the target unlocked.");
-    desk.state().clusters[1].locked = false;
+    desk.state().clusters.open[1].locked = false;
     desk.click("Close: Stopped copying orders to production");
     desk.state().dialog = Some(DialogKind::Copy(CopyDialogMode::Move(None)));
     desk.wait_for_text("Unfinished: orders to production");
@@ -265,7 +265,7 @@ fn only_a_copy_between_remote_clusters_keeps_its_journal_outside_a_temporary_clu
             .features
             .get_mut::<CopyList>()
             .remote_journal_dir = Some(lasting.path().into());
-        desk.state().clusters[0].is_local = is_own;
+        desk.state().clusters.open[0].is_local = is_own;
         desk.state().dialog = Some(DialogKind::Copy(CopyDialogMode::Move(Some(
             "orders".into(),
         ))));

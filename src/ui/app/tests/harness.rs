@@ -168,7 +168,7 @@ pub fn a_second_later(window: &mut Window) {
 /// Presses a key with the shortcut scope on the view, as after a click in it.
 pub fn press_on_view(window: &mut Window, modifiers: egui::Modifiers, key: egui::Key) {
     a_second_later(window);
-    window.state_mut().state_mut().shortcut_scope =
+    window.state_mut().state_mut().keyboard.scope =
         klar_app::context::shortcut_scope::ShortcutScope::View;
     window.key_press_modifiers(modifiers, key);
     window.run();

@@ -142,7 +142,7 @@ fn shift_delete_acts_on_windows_where_it_arrives_as_cut() {
     let mut window = open(&fixture, SIZES[1], true, |state| state.open_topic("orders"));
     crate::cluster::show(&mut window);
     window.ctx.set_os(egui::os::OperatingSystem::Windows);
-    window.state_mut().state_mut().shortcut_scope =
+    window.state_mut().state_mut().keyboard.scope =
         klar_app::context::shortcut_scope::ShortcutScope::View;
     for (modifiers, commands) in [(Modifiers::COMMAND, 0), (Modifiers::SHIFT, 1)] {
         let events = [Event::ModifiersChanged(modifiers), Event::Cut];

@@ -114,7 +114,7 @@ impl KeyTestSetup {
         app.state_mut().select(SelectedItem::Broker(BrokerId(3)));
         let mut window = window_on(app, SIZES[1], true);
         window.run();
-        window.state_mut().state_mut().shortcut_scope = ShortcutScope::View;
+        window.state_mut().state_mut().keyboard.scope = ShortcutScope::View;
         KeyTestSetup { fixture, window }
     }
 
@@ -137,7 +137,7 @@ impl KeyTestSetup {
         for selection in selections() {
             for stroke in strokes {
                 self.state().clone_from(&begin);
-                self.state().shortcut_scope = ShortcutScope::View;
+                self.state().keyboard.scope = ShortcutScope::View;
                 self.state().location.selection = selection.clone();
                 self.window.ctx.memory_mut(egui::Memory::stop_text_input);
                 sent.extend(self.send(stroke.clone()));

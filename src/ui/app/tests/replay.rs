@@ -240,7 +240,7 @@ fn nothing_is_sent_to_the_cluster_while_the_past_is_shown() {
             state.select(selection.clone());
             state.show_past(PlaybackPosition::at(Time::from_ms(KILLED_MS - 1_000)));
             window.step();
-            window.state_mut().state_mut().shortcut_scope = ShortcutScope::View;
+            window.state_mut().state_mut().keyboard.scope = ShortcutScope::View;
             let modifiers = match (keys.modifiers.command, keys.modifiers.shift) {
                 (true, _) => Modifiers::COMMAND,
                 (_, true) => Modifiers::SHIFT,

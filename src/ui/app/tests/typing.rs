@@ -179,7 +179,7 @@ fn no_character_changes_the_cluster_outside_the_focused_diagram() {
     for (name, mut page) in pages(&mut window) {
         // The worst case: the diagram had the focus until this frame.
         if name != "Cluster" {
-            page.shortcut_scope = ShortcutScope::View;
+            page.keyboard.scope = ShortcutScope::View;
         }
         for stroke in &strokes {
             show_page(&mut window, &page);

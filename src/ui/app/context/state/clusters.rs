@@ -2,6 +2,19 @@
 
 use klar_connection::ClusterAccess;
 
+#[derive(Debug, Clone, Default)]
+pub struct WindowClusters {
+    /// Includes the shown cluster. The window sets it before each frame.
+    pub open: Vec<OpenCluster>,
+    pub request: Option<ClusterListRequest>,
+}
+
+impl WindowClusters {
+    pub fn shown(&self) -> Option<&OpenCluster> {
+        self.open.iter().find(|cluster| cluster.shown)
+    }
+}
+
 /// A cluster that is open in this window.
 #[derive(Debug, Clone)]
 pub struct OpenCluster {

@@ -8,6 +8,7 @@ mod dialog_kind;
 mod fault_cards;
 mod feature_states;
 mod following;
+mod keyboard;
 mod lesson_status;
 pub mod location;
 mod navigation;
@@ -30,11 +31,12 @@ use klar_query::key_colours::KeyPalette;
 use klar_query::undo::UndoOffer;
 use klar_widgets::input::click_guard::DuplicateCommandFilter;
 
-pub use self::clusters::{ClusterListRequest, OpenCluster};
+pub use self::clusters::{ClusterListRequest, OpenCluster, WindowClusters};
 pub use self::consume_panel::ConsumePanelContent;
 pub use self::dialog_kind::{CopyDialogMode, DialogKind, ImageKind};
 pub use self::fault_cards::FaultCards;
 pub use self::feature_states::FeatureStates;
+pub use self::keyboard::KeyboardState;
 pub use self::lesson_status::LessonStatus;
 pub use self::location::WindowLocation;
 pub use self::navigation::NavigationTarget;
@@ -99,8 +101,6 @@ pub struct UiState {
     pub recording_span_us: Option<i64>,
     pub form_panel: Option<FormPanel>,
     pub consume_panel: ConsumePanelContent,
-    /// The view has drawn a form in the last frame, such as the field of a setting that is being changed.
-    pub has_inline_form: bool,
     /// The newest command sent from the produce panel. The panel shows its outcome, and the Records tab its record.
     pub produce_sent: Option<SentCommand>,
     /// The command the open dialog sent: it closes when that succeeds, and shows why it did not.
@@ -113,18 +113,11 @@ pub struct UiState {
     pub key_palette: KeyPalette,
     /// See [`UiState::open_topic_once_listed`].
     topic_to_open: Option<String>,
-    /// Set by `/`: the view's filter field gets the keyboard focus in this frame.
-    pub focus_filter: bool,
-    /// Set by the arrow keys: the visible list moves its selection by this many rows in this frame.
-    pub row_step: i32,
-    /// Where the user last interacted, which decides which shortcuts may fire.
-    pub shortcut_scope: ShortcutScope,
+    pub keyboard: KeyboardState,
     pub presenter: PresenterState,
     /// Keeps a double click from sending a command twice.
     pub(super) duplicate_filter: DuplicateCommandFilter,
-    /// The clusters that are open in this window, this one included.
-    pub clusters: Vec<OpenCluster>,
-    pub cluster_request: Option<ClusterListRequest>,
+    pub clusters: WindowClusters,
     pub preferences: UiPreferences,
 }
 
@@ -182,7 +175,7 @@ impl UiState {
     pub fn show_form(&mut self, panel: FormPanel) {
         self.form_panel = Some(panel);
         self.preferences.inspector_open = true;
-        self.shortcut_scope = ShortcutScope::Form;
+        self.keyboard.scope = ShortcutScope::Form;
     }
 
     pub fn shows_form_panel(&self) -> bool {

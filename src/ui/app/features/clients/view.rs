@@ -94,7 +94,7 @@ impl MainView for ClientsView {
                 "Filter by client or group",
                 240.0,
             );
-            if std::mem::take(&mut view.state.focus_filter) {
+            if view.state.keyboard.take_filter_focus() {
                 field.request_focus();
             }
         });

@@ -44,14 +44,14 @@ pub const ACTIONS: &[UiAction] = &[
         group: "Cluster",
         shortcut: Some(KeyShortcut::plain(Key::ArrowDown)),
         is_enabled: arrows_select_brokers,
-        run: |view| view.state.row_step = 1,
+        run: |view| view.state.keyboard.row_step = 1,
     },
     UiAction {
         name: "Previous broker",
         group: "Cluster",
         shortcut: Some(KeyShortcut::plain(Key::ArrowUp)),
         is_enabled: arrows_select_brokers,
-        run: |view| view.state.row_step = -1,
+        run: |view| view.state.keyboard.row_step = -1,
     },
     UiAction {
         name: "Copy the fault report",

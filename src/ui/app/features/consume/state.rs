@@ -81,7 +81,7 @@ pub fn add_member(state: &mut UiState, snapshot: &ClusterSnapshot, group: &str) 
 fn show_consume_form(state: &mut UiState) {
     state.consume_panel.shows_form = true;
     state.consume_panel.focuses_form = true;
-    state.shortcut_scope = ShortcutScope::Elsewhere;
+    state.keyboard.scope = ShortcutScope::Elsewhere;
     state
         .features
         .get_mut::<ConsumePanelState>()

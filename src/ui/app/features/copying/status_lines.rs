@@ -89,14 +89,9 @@ fn draw_action_button(
         if can_copy(view) && widgets::button(ui, "Resume").clicked() {
             open(view, CopyDialogMode::Resume(index));
         }
-    } else if !view
-        .state
-        .clusters
-        .iter()
-        .any(|one| one.shown && one.name == *target)
-    {
+    } else if view.state.clusters.shown().map(|one| &one.name) != Some(target) {
         if widgets::button(ui, "Show the cluster").clicked() {
-            view.state.cluster_request = Some(ClusterListRequest::Show(target.clone()));
+            view.state.clusters.request = Some(ClusterListRequest::Show(target.clone()));
         }
     } else if let [topic] = &line.order.plan.topics[..]
         && widgets::button(ui, "Open the topic").clicked()

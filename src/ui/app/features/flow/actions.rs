@@ -18,10 +18,10 @@ const fn on_key(name: &'static str, key: Key, run: fn(&mut ViewContext<'_>)) -> 
 
 pub const ACTIONS: &[UiAction] = &[
     on_key("Select the node below", Key::ArrowDown, |view| {
-        view.state.row_step = 1;
+        view.state.keyboard.row_step = 1;
     }),
     on_key("Select the node above", Key::ArrowUp, |view| {
-        view.state.row_step = -1;
+        view.state.keyboard.row_step = -1;
     }),
     on_key("Select the node on the left", Key::ArrowLeft, |view| {
         view.state.features.get_mut::<FlowViewState>().column_step = -1;

@@ -70,7 +70,7 @@ pub fn draw(
             }
             _ => stage::draw(ui, view, draw_cluster),
         });
-    view.state.has_inline_form = false;
+    view.state.keyboard.has_inline_form = false;
 }
 
 fn draw_bar(ui: &mut Ui, view: &mut ViewContext<'_>) {

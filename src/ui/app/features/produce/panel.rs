@@ -132,8 +132,8 @@ fn direct_focus(ui: &Ui, state: &mut UiState, panel: &mut ProducePanelState) {
     let has_key_field = form.key.encoding != FieldEncoding::Null && form.key.oversized().is_none();
 
     let is_active =
-        text_view.has_focus() || (is_copy && state.shortcut_scope == ShortcutScope::Form);
-    if has_text && is_active && std::mem::take(&mut state.focus_filter) {
+        text_view.has_focus() || (is_copy && state.keyboard.scope == ShortcutScope::Form);
+    if has_text && is_active && state.keyboard.take_filter_focus() {
         text_view.focus_find();
     } else if wants_focus && has_text && (is_copy || !has_key_field) {
         text_view.focus();

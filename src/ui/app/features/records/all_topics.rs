@@ -50,7 +50,7 @@ impl AllTopicsPage {
                 self.search.set_filter(filter);
                 self.search.restart();
             }
-            None => view.state.focus_filter |= !was_open,
+            None => view.state.keyboard.focus_filter |= !was_open,
         }
         let hint = "An id, any other text, a /regex/ or an expression";
         let known = self.table.fields().paths();

@@ -138,7 +138,7 @@ fn request(view: &mut ViewContext<'_>, action: RowAction) {
 
 /// Takes what the user has asked of the table since it was last drawn.
 pub fn take(view: &mut ViewContext<'_>) -> Vec<RowAction> {
-    let step = std::mem::take(&mut view.state.row_step);
+    let step = view.state.keyboard.take_row_step();
     let mut actions = Vec::from_iter((step != 0).then_some(RowAction::Step(step)));
     actions.extend(recent_actions(view).drain(..).map(|(_, action)| action));
 

@@ -83,10 +83,10 @@ fn draw_connection_problem(ui: &mut Ui, view: &mut ViewContext<'_>, remote: &Rem
                 if matches!(remote.state, RemoteState::Refused(_))
                     && widgets::primary_button(ui, "Try again").clicked()
                 {
-                    view.state.cluster_request = Some(ClusterListRequest::Reconnect);
+                    view.state.clusters.request = Some(ClusterListRequest::Reconnect);
                 }
                 if widgets::button(ui, "Edit the connection…").clicked() {
-                    view.state.cluster_request =
+                    view.state.clusters.request =
                         Some(ClusterListRequest::Edit(remote.name.clone()));
                 }
             });

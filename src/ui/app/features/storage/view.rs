@@ -77,7 +77,7 @@ impl MainView for StorageView {
             ui.add_space(space::S);
             let field =
                 widgets::search_field(ui, &mut view.state.location.filters.storage, hint, 240.0);
-            if std::mem::take(&mut view.state.focus_filter) {
+            if view.state.keyboard.take_filter_focus() {
                 field.request_focus();
             }
         });

@@ -14,15 +14,15 @@ pub const ACTIONS: &[UiAction] = &[
         GROUP,
         "Open a cluster…",
         KeyShortcut::command(Key::T),
-        |view| !view.state.clusters.is_empty(),
-        |view| view.state.cluster_request = Some(ClusterListRequest::List),
+        |view| !view.state.clusters.open.is_empty(),
+        |view| view.state.clusters.request = Some(ClusterListRequest::List),
     ),
     with_shortcut(
         GROUP,
         "Next open cluster",
         KeyShortcut::command(Key::J),
-        |view| view.state.clusters.len() > 1,
-        |view| view.state.cluster_request = Some(ClusterListRequest::Next),
+        |view| view.state.clusters.open.len() > 1,
+        |view| view.state.clusters.request = Some(ClusterListRequest::Next),
     ),
     UiAction {
         name: "Edit this cluster's connection…",
@@ -30,7 +30,7 @@ pub const ACTIONS: &[UiAction] = &[
         shortcut: None,
         is_enabled: |view| shown_remote_cluster(view).is_some(),
         run: |view| {
-            view.state.cluster_request = shown_remote_cluster(view).map(ClusterListRequest::Edit)
+            view.state.clusters.request = shown_remote_cluster(view).map(ClusterListRequest::Edit)
         },
     },
     with_shortcut(
@@ -39,14 +39,13 @@ pub const ACTIONS: &[UiAction] = &[
         KeyShortcut::command(Key::W),
         |view| shown_remote_cluster(view).is_some(),
         |view| {
-            view.state.cluster_request = shown_remote_cluster(view).map(ClusterListRequest::Close)
+            view.state.clusters.request = shown_remote_cluster(view).map(ClusterListRequest::Close)
         },
     ),
 ];
 
 /// The name of the shown cluster, unless it is klar's own.
 fn shown_remote_cluster(view: &ViewContext<'_>) -> Option<String> {
-    let mut open = view.state.clusters.iter();
-    let shown = open.find(|one| one.shown && !one.is_local)?;
+    let shown = view.state.clusters.shown().filter(|one| !one.is_local)?;
     Some(shown.name.clone())
 }

@@ -46,7 +46,7 @@ pub const ACTIONS: &[UiAction] = &[
         group: "Window",
         shortcut: Some(FIND_KEYS),
         is_enabled: always,
-        run: |view| view.state.focus_filter = true,
+        run: |view| view.state.keyboard.focus_filter = true,
     },
     UiAction {
         name: "Filter this list",
@@ -315,7 +315,7 @@ fn focus_filter(view: &mut ViewContext<'_>) {
     {
         view.state.open_tab(&topic, TopicTab::Records);
     }
-    view.state.focus_filter = true;
+    view.state.keyboard.focus_filter = true;
 }
 
 const fn timeline_span_action(name: &'static str, run: fn(&mut ViewContext<'_>)) -> UiAction {

@@ -121,9 +121,9 @@ pub fn run_pressed_shortcuts(
     // A click in this frame has not taken effect yet; it may select something else or lead into a field.
     let is_clicking = ctx.input(|input| input.pointer.any_pressed());
     if view.state.dialog.is_some()
-        || (is_clicking && view.state.shortcut_scope == ShortcutScope::View)
+        || (is_clicking && view.state.keyboard.scope == ShortcutScope::View)
     {
-        view.state.shortcut_scope = ShortcutScope::Elsewhere;
+        view.state.keyboard.scope = ShortcutScope::Elsewhere;
     }
 
     let mut next_event = 0;
@@ -134,38 +134,38 @@ pub fn run_pressed_shortcuts(
             next_event = press.events.start;
             let replaces_text = global::FIND_KEYS.matches(&press);
             press.consume(ctx);
-            if view.state.focus_filter {
+            if view.state.keyboard.focus_filter {
                 type_ahead::hold(ctx, next_event, replaces_text);
             }
         }
 
         // One letter of a typed word may hide a form or a lesson; the following letters must not gain by that.
-        if view.state.shortcut_scope == ShortcutScope::View
+        if view.state.keyboard.scope == ShortcutScope::View
             && (allowed == KeyEffect::ViewOnly || allowed < KeyEffect::max_allowed(view.state))
         {
-            view.state.shortcut_scope = ShortcutScope::Elsewhere;
+            view.state.keyboard.scope = ShortcutScope::Elsewhere;
         }
     }
 
     // Navigating the view with an arrow key counts like a click in it.
-    if view.state.row_step != 0
+    if view.state.keyboard.row_step != 0
         || view.state.features.get::<FlowViewState>().column_step != 0
         || LogRequests::of(view.state).lane_move.is_some()
     {
-        view.state.shortcut_scope = ShortcutScope::View;
+        view.state.keyboard.scope = ShortcutScope::View;
     }
 }
 
 /// Opens the palette for a search that no filter has taken. Discards this frame's other unhandled key requests, which
 /// would otherwise act on another view later.
 pub fn finish_key_requests(state: &mut UiState) {
-    if std::mem::take(&mut state.focus_filter) && state.dialog.is_none() {
+    if state.keyboard.take_filter_focus() && state.dialog.is_none() {
         state.dialog = Some(DialogKind::Palette);
         state.features.get_mut::<PaletteMode>().only_finds = true;
     }
 
     state.consume_panel.focuses_form = false;
-    state.row_step = 0;
+    state.keyboard.row_step = 0;
     state.features.get_mut::<FlowViewState>().column_step = 0;
     LogRequests::of(state).lane_move = None;
 }
@@ -184,14 +184,14 @@ fn run_shortcut(press: &KeyPress, views: &[ViewKey], context: &mut ViewContext<'
     if global::FIND_KEYS.matches(press) && context.state.dialog.is_none() {
         show_key_press(context, global::FIND_KEYS, "find");
         egui::Popup::close_all(ctx);
-        context.state.focus_filter = true;
+        context.state.keyboard.focus_filter = true;
         records::reader::actions::claim_find(context);
         return true;
     }
 
     let state = &*context.state;
     let is_typing =
-        ctx.text_edit_focused() || state.focus_filter || state.consume_panel.focuses_form;
+        ctx.text_edit_focused() || state.keyboard.focus_filter || state.consume_panel.focuses_form;
     let cancels_drag = press.key == Key::Escape && ctx.drag_stopped_id().is_some();
     if state.dialog.is_some() || egui::Popup::is_any_open(ctx) || cancels_drag {
         return false;
@@ -210,7 +210,7 @@ fn run_shortcut(press: &KeyPress, views: &[ViewKey], context: &mut ViewContext<'
     if let Some((view, keys)) = views.find(|(_, keys)| acts(*keys)) {
         show_key_press(context, keys, &format!("show {view:?}"));
         switch_view(context.state, *view);
-        context.state.shortcut_scope = ShortcutScope::Elsewhere;
+        context.state.keyboard.scope = ShortcutScope::Elsewhere;
         return true;
     }
     let mut actions = available(context).into_iter();
@@ -310,7 +310,7 @@ mod tests {
         let after = |shortcut_scope| {
             let mut state = UiState::default();
             state.go_to(ViewKey::Cluster);
-            state.shortcut_scope = shortcut_scope;
+            state.keyboard.scope = shortcut_scope;
             state
         };
         let kill = KeyShortcut::plain(Key::K).destructive();

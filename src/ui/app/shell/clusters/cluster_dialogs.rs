@@ -100,7 +100,7 @@ impl MainWindow {
             ClusterDialog::List => {
                 match list::draw(ui, &self.rows(), self.saved.load_error.as_ref()) {
                     Some(ClusterListAction::Request(request)) => {
-                        self.shown_mut().state.cluster_request = Some(request)
+                        self.shown_mut().state.clusters.request = Some(request)
                     }
                     Some(ClusterListAction::Forget(name)) => {
                         return Some(ClusterDialog::Forget(name));

@@ -180,11 +180,11 @@ impl MainWindow {
             self.title = title;
         }
         let tab = &mut self.tabs[self.shown];
-        tab.app.state.clusters = open;
+        tab.app.state.clusters.open = open;
         // Each cluster keeps its own scroll positions and text cursors.
         ui.push_id(&tab.cluster.name, |ui| tab.app.draw(ui));
         self.draw_dialog(&ctx);
-        if let Some(request) = self.shown_mut().state.cluster_request.take().or(clicked) {
+        if let Some(request) = self.shown_mut().state.clusters.request.take().or(clicked) {
             self.handle_request(&ctx, request);
             ctx.request_repaint();
         }
@@ -410,7 +410,7 @@ fn move_window_state(from: &mut App, to: &mut App) {
     to.state.location.topic_tab = to.state.preferences.topic_tab;
     swap(&mut from.state.presenter, &mut to.state.presenter);
     // Destructive shortcuts need a click in this cluster's view first.
-    to.state.shortcut_scope = ShortcutScope::Elsewhere;
+    to.state.keyboard.scope = ShortcutScope::Elsewhere;
 }
 
 /// It has no servers if every listener is secured.

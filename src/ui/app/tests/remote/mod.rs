@@ -269,7 +269,7 @@ fn a_cluster_that_does_not_answer_says_why() {
     window.get_by_label("Try again").click();
     window.step();
     assert_eq!(
-        window.state_mut().state_mut().cluster_request,
+        window.state_mut().state_mut().clusters.request,
         Some(ClusterListRequest::Reconnect)
     );
 

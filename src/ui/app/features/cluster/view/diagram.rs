@@ -266,7 +266,7 @@ impl<'a> ClusterDiagram<'a> {
 
 /// Moves the selection through the brokers after an arrow key press. Returns the index of the newly selected broker.
 fn step_selection(view: &mut ViewContext<'_>) -> Option<usize> {
-    let by = std::mem::take(&mut view.state.row_step);
+    let by = view.state.keyboard.take_row_step();
     let brokers = &view.snapshot.brokers;
     if by == 0 || brokers.is_empty() {
         return None;

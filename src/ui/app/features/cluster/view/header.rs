@@ -97,7 +97,7 @@ impl ClusterOverview {
             let width = (ui.available_width() / 5.0).clamp(least, most);
             let field =
                 widgets::search_field(ui, &mut view.state.location.filters.cluster, hint, width);
-            if std::mem::take(&mut view.state.focus_filter) {
+            if view.state.keyboard.take_filter_focus() {
                 field.request_focus();
             }
             self.is_filtering =

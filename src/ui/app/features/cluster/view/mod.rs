@@ -129,7 +129,7 @@ impl ClusterOverview {
         if !profile.may_be_large && !is_presenting {
             // The replay bar takes exactly the header's height, so that a replay begins without moving the diagram.
             let is_replay = view.present.is_some_and(|present| present.is_live);
-            if !is_replay || self.is_filtering || view.state.focus_filter {
+            if !is_replay || self.is_filtering || view.state.keyboard.focus_filter {
                 self.draw_header(ui, view, "Filter by topic");
             }
             ui.scope(|ui| {

@@ -46,7 +46,7 @@ pub fn draw_move_form(
 
 fn draw_target_choice(ui: &mut Ui, view: &mut ViewContext<'_>, chosen: &mut String) {
     ui.horizontal_wrapped(|ui| {
-        for cluster in view.state.clusters.iter().filter(|one| !one.shown) {
+        for cluster in view.state.clusters.open.iter().filter(|one| !one.shown) {
             let clicked =
                 widgets::choice(ui, *chosen == cluster.name, &one_line(&cluster.name)).clicked();
             if clicked || chosen.is_empty() {
@@ -54,7 +54,7 @@ fn draw_target_choice(ui: &mut Ui, view: &mut ViewContext<'_>, chosen: &mut Stri
             }
         }
         if widgets::button(ui, "Another cluster…").clicked() {
-            view.state.cluster_request = Some(ClusterListRequest::List);
+            view.state.clusters.request = Some(ClusterListRequest::List);
             view.state.dialog = None;
         }
     });

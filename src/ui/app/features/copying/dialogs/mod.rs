@@ -68,11 +68,7 @@ impl CopyDialogs {
             CopyDialogMode::Move(topic) => self.move_form = MoveTopicsForm::new(topic.as_deref()),
             CopyDialogMode::Slice(topic) if self.slice_form.topic.from == *topic => {}
             CopyDialogMode::Slice(topic) => {
-                let is_local = view
-                    .state
-                    .clusters
-                    .iter()
-                    .any(|one| one.shown && one.is_local);
+                let is_local = view.state.clusters.shown().is_some_and(|one| one.is_local);
                 self.slice_form = SliceForm::new(topic, is_local);
                 // A copy does not use the chosen formats, so a filter that relies on them would select other records.
                 let has_chosen_formats = view.snapshot.topic_formats.contains_key(topic.as_str());
@@ -246,7 +242,8 @@ fn find_cluster_name(
     view: &ViewContext<'_>,
     predicate: impl Fn(&&OpenCluster) -> bool,
 ) -> Option<String> {
-    Some(view.state.clusters.iter().find(predicate)?.name.clone())
+    let mut open = view.state.clusters.open.iter();
+    Some(open.find(predicate)?.name.clone())
 }
 
 fn build_copy_order(
@@ -258,7 +255,7 @@ fn build_copy_order(
         // `klar copy` names a cluster by its first address.
         let listens =
             |one: &&OpenCluster| one.access.servers.iter().any(|to| to.to_string() == name);
-        let mut open = view.state.clusters.iter();
+        let mut open = view.state.clusters.open.iter();
         let cluster = open
             .clone()
             .find(|one| one.name == name)

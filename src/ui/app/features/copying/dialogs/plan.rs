@@ -70,7 +70,7 @@ impl CopyPlanReview {
         forecast: Option<&CopyForecast>,
     ) -> Option<PlanReviewAction> {
         let target = &self.line.order.to.name;
-        let may_write = self.line.may_write(&view.state.clusters);
+        let may_write = self.line.may_write(&view.state.clusters.open);
         let has_room = view.state.features.get::<CopyList>().has_capacity();
         let unobstructed = forecast.filter(|forecast| forecast.obstacles.is_empty());
         let needs_name =
@@ -96,13 +96,9 @@ impl CopyPlanReview {
         let warning = ColorTheme::of(ui).warning;
         if !may_write {
             if widgets::button(ui, "Go to cluster").clicked() {
-                view.state.cluster_request = Some(ClusterListRequest::Show(target.clone()));
-                if view
-                    .state
-                    .clusters
-                    .iter()
-                    .any(|one| one.shown && one.name == *target)
-                {
+                view.state.clusters.request = Some(ClusterListRequest::Show(target.clone()));
+                let shown = view.state.clusters.shown();
+                if shown.is_some_and(|one| one.name == *target) {
                     view.state.dialog = Some(DialogKind::Unlock);
                 }
             }
@@ -129,7 +125,7 @@ impl CopyPlanReview {
 /// Writing to production needs the cluster's name typed, and so does replacing a remote group's offsets.
 fn needs_typed_name(view: &ViewContext<'_>, target: &str, forecast: &CopyForecast) -> bool {
     let replaces = forecast.groups.iter().any(|group| group.replaced > 0);
-    let mut remote = view.state.clusters.iter().filter(|one| !one.is_local);
+    let mut remote = view.state.clusters.open.iter().filter(|one| !one.is_local);
     remote.any(|one| one.name == target && (one.is_production || replaces))
 }
 

@@ -152,7 +152,7 @@ fn next_problem(ui: &Ui, view: &mut ViewContext<'_>, diagram: &FlowDiagram) -> O
 
 fn move_selection(view: &mut ViewContext<'_>, diagram: &FlowDiagram) {
     let column_step = view.state.features.get::<FlowViewState>().column_step;
-    let direction = match (view.state.row_step, column_step) {
+    let direction = match (view.state.keyboard.row_step, column_step) {
         (0, 0) => return,
         (0, columns) => (0, columns),
         (rows, _) => (rows.signum(), 0),

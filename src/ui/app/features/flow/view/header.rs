@@ -81,7 +81,7 @@ impl FlowHeader {
     ) {
         let name = "Follow a key or trace id";
         let field = widgets::search_field(ui, &mut self.typed_id, name, width);
-        if is_only_field && std::mem::take(&mut view.state.focus_filter) {
+        if is_only_field && view.state.keyboard.take_filter_focus() {
             field.request_focus();
         }
         let is_submitted = field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter));
@@ -100,7 +100,7 @@ fn draw_filter_row(ui: &mut Ui, view: &mut ViewContext<'_>, diagram: &FlowDiagra
         "Filter by name",
         measures::FILTER_FIELD,
     );
-    if std::mem::take(&mut view.state.focus_filter) {
+    if view.state.keyboard.take_filter_focus() {
         field.request_focus();
     }
     let omitted = omitted(diagram);

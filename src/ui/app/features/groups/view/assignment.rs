@@ -110,7 +110,7 @@ fn has_no_incoming_records(view: &ViewContext<'_>, shown: &[GroupLag<'_>]) -> bo
 
 /// Moves the selection through the members after an arrow key press.
 fn step_selection(view: &mut ViewContext<'_>, group: &GroupSnapshot) {
-    let step = std::mem::take(&mut view.state.row_step);
+    let step = view.state.keyboard.take_row_step();
     if step == 0 || group.members.is_empty() {
         return;
     }

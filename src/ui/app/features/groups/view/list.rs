@@ -176,7 +176,7 @@ impl GroupList {
                     "Filter groups",
                     width,
                 );
-                if std::mem::take(&mut view.state.focus_filter) {
+                if view.state.keyboard.take_filter_focus() {
                     field.request_focus();
                 }
             });
@@ -188,7 +188,7 @@ impl GroupList {
         let name = view.state.location.selection.group();
         let place = |name: &str| self.sorted_names.iter().position(|row| row == name);
         let mut selected = name.and_then(place);
-        let step = std::mem::take(&mut view.state.row_step);
+        let step = view.state.keyboard.take_row_step();
         if step != 0 {
             let next = step_index(selected, step, self.sorted_names.len());
             selected = Some(next);

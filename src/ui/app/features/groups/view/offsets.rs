@@ -87,7 +87,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
     }
     let names = member_names(group);
     let mut selected = shown.iter().position(|lag| is_selected(view, lag));
-    let step = std::mem::take(&mut view.state.row_step);
+    let step = view.state.keyboard.take_row_step();
     if step != 0 {
         let next = step_index(selected, step, shown.len());
         selected = Some(next);

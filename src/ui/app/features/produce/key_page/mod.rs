@@ -72,7 +72,7 @@ pub fn close_if_left(view: &mut ViewContext<'_>) {
 }
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    view.state.shortcut_scope = ShortcutScope::Form;
+    view.state.keyboard.scope = ShortcutScope::Form;
     let mut page = std::mem::take(view.state.features.get_mut::<KeyPageState>());
     ui.horizontal(|ui| draw_header(ui, view, &mut page.topic));
 

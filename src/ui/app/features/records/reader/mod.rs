@@ -343,7 +343,7 @@ impl ReaderPanel {
             .0;
         }
         if take(&mut self.takes_find) {
-            view.state.focus_filter = false;
+            view.state.keyboard.focus_filter = false;
             self.text.focus_find();
             self.chosen_tab = Some(self.tab);
             self.marks_changes |= self.tab == ReaderTab::Versions;
@@ -473,7 +473,7 @@ impl ReaderPanel {
 
     /// Leaves an arrow key to the table of records. Without one, it moves within the partition.
     fn step_to_next_record(&mut self, view: &mut ViewContext<'_>, address: &RecordAddress) {
-        if view.state.row_step == 0 {
+        if view.state.keyboard.row_step == 0 {
             return;
         }
         if view.state.tab() == Some(TopicTab::Records) && view.present.is_none() {
@@ -485,7 +485,7 @@ impl ReaderPanel {
             address
                 .offset
                 .0
-                .saturating_add(take(&mut view.state.row_step).into()),
+                .saturating_add(take(&mut view.state.keyboard.row_step).into()),
         );
         let partition = view.snapshot.partition(&address.topic, address.partition);
         if partition

@@ -176,7 +176,7 @@ impl KeyVersions {
         view: &mut ViewContext<'_>,
         address: &RecordAddress,
     ) -> Option<Offset> {
-        let step = std::mem::take(&mut view.state.row_step);
+        let step = view.state.keyboard.take_row_step();
         let search = self
             .search(view, address)
             .filter(|search| !search.rows.is_empty())?;

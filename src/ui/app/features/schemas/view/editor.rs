@@ -67,7 +67,7 @@ impl SchemaEditor {
         else {
             return;
         };
-        view.state.has_inline_form = true;
+        view.state.keyboard.has_inline_form = true;
         let verdict_height = ui.available_height() * VERDICT_SHARE;
         let before = draft.source();
         let verdict = self.check(view, registry, &draft, &before);

@@ -112,7 +112,7 @@ impl SubjectList {
                     "Filter subjects",
                     width,
                 );
-                if std::mem::take(&mut view.state.focus_filter) {
+                if view.state.keyboard.take_filter_focus() {
                     field.request_focus();
                 }
             });

@@ -62,10 +62,10 @@ fn draw_edit_connection_button(
     view: &mut ViewContext<'_>,
     button: fn(&mut Ui, &str) -> egui::Response,
 ) {
-    if let Some(cluster) = view.state.clusters.iter().find(|one| one.shown)
+    if let Some(cluster) = view.state.clusters.shown()
         && button(ui, "Edit the connection").clicked()
     {
-        view.state.cluster_request = Some(ClusterListRequest::Edit(cluster.name.clone()));
+        view.state.clusters.request = Some(ClusterListRequest::Edit(cluster.name.clone()));
     }
 }
 

@@ -104,7 +104,7 @@ impl SecurityView {
                 "Filter",
                 FILTER_WIDTH,
             );
-            if std::mem::take(&mut view.state.focus_filter) {
+            if view.state.keyboard.take_filter_focus() {
                 field.request_focus();
             }
             let Some(add) = tables::add_label(tab).filter(|_| view.shows_write_controls()) else {

@@ -73,7 +73,7 @@ fn draw_table(
     (count, selected): (usize, Option<usize>),
     cells: impl FnMut(usize) -> Vec<TableCell>,
 ) -> Option<RowChoice> {
-    let step = std::mem::take(&mut view.state.row_step);
+    let step = view.state.keyboard.take_row_step();
     let stepped = (step != 0).then(|| step_index(selected, step, count));
     let rows = TableRows {
         count,

@@ -319,7 +319,7 @@ impl TopicList {
                     "Filter topics",
                     width,
                 );
-                if std::mem::take(&mut view.state.focus_filter) {
+                if view.state.keyboard.take_filter_focus() {
                     field.request_focus();
                 }
             });
@@ -336,7 +336,7 @@ impl TopicList {
             .topic()
             .and_then(|name| view.snapshot.topic(name))
             .and_then(|topic| self.ordered.iter().position(|row| row.id == topic.id));
-        let step = std::mem::take(&mut view.state.row_step);
+        let step = view.state.keyboard.take_row_step();
         if step != 0 {
             let next = widgets::step_index(selected, step, self.ordered.len());
             selected = Some(next);

@@ -272,7 +272,7 @@ fn draw_files(
             .iter()
             .position(|(p, s)| p.index == *partition && s.base_offset == segment.base_offset)
     });
-    let step = std::mem::take(&mut view.state.row_step);
+    let step = view.state.keyboard.take_row_step();
     if step != 0 {
         at = Some(step_index(at, step, segments.len()));
     }

@@ -88,7 +88,7 @@ fn draw_filter(ui: &mut Ui, view: &mut ViewContext<'_>) {
     if field.changed() {
         traffic.set_filter_text(text);
     }
-    if std::mem::take(&mut view.state.focus_filter) {
+    if view.state.keyboard.take_filter_focus() {
         field.request_focus();
     }
     if !field.has_focus() {

@@ -176,7 +176,7 @@ fn follow_selection(view: &mut ViewContext<'_>, rows: &[Arc<TracedRequest>]) -> 
         _ => view.request_detail().ok().map(|detail| detail.summary.id),
     };
     let selected = id.and_then(|id| rows.binary_search_by_key(&id, |request| request.id).ok());
-    let step = std::mem::take(&mut view.state.row_step);
+    let step = view.state.keyboard.take_row_step();
     if step == 0 {
         return selected;
     }

@@ -95,7 +95,7 @@ impl BrokerPage {
                 let width = (ui.available_width() - space::L).clamp(0.0, 180.0);
                 let field =
                     widgets::search_field(ui, &mut view.state.location.filters.broker, hint, width);
-                if std::mem::take(&mut view.state.focus_filter) {
+                if view.state.keyboard.take_filter_focus() {
                     field.request_focus();
                 }
             });
