@@ -11,13 +11,14 @@ mod totals;
 mod transactions;
 mod unexplained;
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use klar_base::ids::Offset;
 use klar_libraries::{AdvisedClient, ClientSetting};
 use klar_model::ClientLibrary;
 
-use self::CheckFix::{InWords, WithSetting};
+use self::CheckFix::{InWords, Joined, WithSetting};
 pub use self::pools::AcknowledgedWrites;
 pub use self::skips::diagnose_skip;
 pub use self::totals::diagnose_last_value;
@@ -34,19 +35,22 @@ const FIX_ACKS: CheckFix = WithSetting(
 );
 const FIX_SEND_ERRORS: CheckFix =
     InWords("Check the result of every send, and retry or stop on an error.");
-const FIX_COMMIT_AFTER_SEND: CheckFix = WithSetting(
-    "Commit a record's offset only after its output is acknowledged. If the client commits automatically, change that",
+const FIX_AUTO_COMMIT: CheckFix = WithSetting(
+    "If the client commits automatically, change that",
     ClientSetting::ManualCommits,
 );
-const FIX_COMMIT_OWN_PARTITION: CheckFix = WithSetting(
-    "Commit a record's offset only after its output is acknowledged. A commit without explicit offsets covers all that was \
-     polled, in every partition. If the client commits automatically, change that",
-    ClientSetting::ManualCommits,
-);
-const FIX_COMMIT_AFTER_STORE: CheckFix = WithSetting(
-    "Commit an offset only after all records before it are stored. If the client commits automatically, change that",
-    ClientSetting::ManualCommits,
-);
+const FIX_AWAIT_OUTPUT: CheckFix =
+    InWords("Commit a record's offset only after its output is acknowledged.");
+const FIX_COMMIT_AFTER_SEND: CheckFix = Joined(&[FIX_AWAIT_OUTPUT, FIX_AUTO_COMMIT]);
+const FIX_COMMIT_OWN_PARTITION: CheckFix = Joined(&[
+    FIX_AWAIT_OUTPUT,
+    InWords("A commit without explicit offsets covers all that was polled, in every partition."),
+    FIX_AUTO_COMMIT,
+]);
+const FIX_COMMIT_AFTER_STORE: CheckFix = Joined(&[
+    InWords("Commit an offset only after all records before it are stored."),
+    FIX_AUTO_COMMIT,
+]);
 const FIX_OFFSETS_WITH_OUTPUT: CheckFix =
     InWords("Send a record's offset to the same transaction as its output.");
 const FIX_MARK_AFTER_SEND: CheckFix =
@@ -65,6 +69,7 @@ pub enum CheckFix {
     WithSetting(&'static str, ClientSetting),
     /// Advice without its full stop, for a program that uses no transactions yet.
     UseTransactions(&'static str),
+    Joined(&'static [CheckFix]),
 }
 
 impl CheckFix {
@@ -72,6 +77,7 @@ impl CheckFix {
         let library = history.library();
         match self {
             InWords(text) => text.to_owned(),
+            Joined(fixes) => Vec::from_iter(fixes.iter().map(|fix| fix.text(history))).join(" "),
             WithSetting(advice, setting) => AdvisedClient::classic(library).remedy(advice, setting),
             Self::UseTransactions(advice) if history.is_kafka_streams => {
                 format!("{advice}: processing.guarantee=exactly_once_v2.")
@@ -103,7 +109,7 @@ pub struct WriteAttempt<'a> {
 }
 
 /// Everything that is known about one record.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub struct RecordHistory<'a> {
     pub history: &'a RunHistory,
     /// The record's id as a sentence shows it.
@@ -114,6 +120,8 @@ pub struct RecordHistory<'a> {
     pub is_observed: bool,
     /// The writes of all records, this one included.
     pub acknowledged: &'a AcknowledgedWrites,
+    /// Empty at first. Several diagnoses need it, and it takes a pass over the history.
+    pub covering_commit: OnceCell<Option<usize>>,
 }
 
 fn diagnosis(
@@ -251,15 +259,14 @@ impl RecordHistory<'_> {
 
     /// The first commit that took effect and lies beyond the record's input.
     fn covering_commit(&self) -> Option<usize> {
-        if self.has_several_groups() {
-            return None;
-        }
-        let mut commits = self.history.from(0).filter(|(index, entry)| {
-            self.is_covered_by(entry)
-                && (self.history.transaction_end(*index))
-                    .is_none_or(|end| matches!(end, TransactionEnd::Committed(_)))
-        });
-        commits.next().map(|(index, _)| index)
+        *self.covering_commit.get_or_init(|| {
+            let (index, _) = self.history.from(0).find(|(index, entry)| {
+                self.is_covered_by(entry)
+                    && (self.history.transaction_end(*index))
+                        .is_none_or(|end| matches!(end, TransactionEnd::Committed(_)))
+            })?;
+            (!self.has_several_groups()).then_some(index)
+        })
     }
 
     pub fn diagnose_loss(&self) -> Option<RecordDiagnosis> {

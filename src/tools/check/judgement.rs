@@ -165,12 +165,17 @@ fn compare_records(
     let inputs = &index_input(run, pair.actual.identity)?;
     let history = &run.tracker.history;
     let (attempts, difference) = (&attempts_by_id(history, sent), pair.difference());
+    // Only the diagnosis of a loss reads them.
+    let acknowledged = match difference.lost[..] {
+        [] => Default::default(),
+        _ => acknowledged_writes(history, attempts, inputs, &pair.expected.records),
+    };
     let finder = ViolationFinder {
         plan: run.context.plan,
         topic: pair.actual.topic.as_deref(),
         history,
         attempts,
-        acknowledged: acknowledged_writes(history, attempts, inputs, &pair.expected.records),
+        acknowledged,
         inputs,
         difference,
         actual: &pair.actual.records,

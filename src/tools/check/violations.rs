@@ -185,6 +185,7 @@ impl<'a> ViolationFinder<'a> {
             attempts: self.attempts.get(&record.id).map_or(&[], Vec::as_slice),
             is_observed: self.topic.is_none(),
             acknowledged: &self.acknowledged,
+            covering_commit: Default::default(),
         })
     }
 

@@ -3,12 +3,15 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::Offset;
-use klar_libraries::ClientSetting;
 
-use super::CheckFix::{InWords, WithSetting};
-use super::{RecordDiagnosis, RecordHistory, diagnosis, interruption_text};
+use super::CheckFix::{self, InWords, Joined};
+use super::{FIX_AUTO_COMMIT, RecordDiagnosis, RecordHistory, diagnosis, interruption_text};
 use crate::history::HistoryEntry;
 use crate::partitions::NamedPartition;
+
+const FIX_LOWEST_UNFINISHED: CheckFix = InWords(
+    "Records finish out of order, so commit each partition only up to its lowest unfinished offset.",
+);
 
 /// For each input record that has an output, the indexes of that output's acknowledged writes.
 pub type AcknowledgedWrites = BTreeMap<(NamedPartition, Offset), Vec<usize>>;
@@ -68,15 +71,9 @@ impl RecordHistory<'_> {
         let next = *request.offsets.get(&input.partition)?;
         let mut earlier = self.history.entries[..commit].iter();
         let fix = if earlier.any(|entry| entry.delivers(&input.partition, next)) {
-            InWords(
-                "Records finish out of order, so commit each partition only up to its lowest unfinished offset.",
-            )
+            FIX_LOWEST_UNFINISHED
         } else {
-            WithSetting(
-                "Records finish out of order, so commit each partition only up to its lowest unfinished offset. If \
-                 the client commits automatically, change that",
-                ClientSetting::ManualCommits,
-            )
+            Joined(&[FIX_LOWEST_UNFINISHED, FIX_AUTO_COMMIT])
         };
         let write = self.attempts.last().map(|attempt| attempt.index);
         diagnosis(

@@ -167,6 +167,7 @@ fn with_record<T>(steps: &str, examine: impl FnOnce(&RecordHistory<'_>) -> T) ->
         attempts: &attempts(&history),
         is_observed: steps.starts_with("observed:"),
         acknowledged: &acknowledged.into(),
+        covering_commit: Default::default(),
     })
 }
 
@@ -522,6 +523,7 @@ fn reordering() {
             attempts,
             is_observed: false,
             acknowledged,
+            covering_commit: Default::default(),
         };
         let found = trail(&earlier).diagnose_reordering(&trail(&later));
         assert_eq!(found.map(|found| found.fix), expected, "{steps}");

@@ -1,6 +1,6 @@
 //! Explains a duplicate of a program that uses transactions.
 
-use super::CheckFix::{self, InWords};
+use super::CheckFix::{self, InWords, Joined};
 use super::{RecordDiagnosis, RecordHistory, WriteAttempt, diagnosis};
 use crate::history::{GroupMetadata, HistoryEntry, HistoryEvent, TransactionEnd};
 
@@ -12,11 +12,13 @@ const FIX_SEND_METADATA: CheckFix = InWords(
     "Pass the consumer's group metadata with the offsets, and abort if they are refused. End an open transaction \
      before the partitions are revoked.",
 );
-const FIX_WITHOUT_METADATA: CheckFix = InWords(
-    "Do not leave a transaction open during a rebalance: finish the polled records and end it before the partitions \
-     are revoked. This client's request has no field for the member, so only a transactional id for each input \
-     partition fences an instance that misses the rebalance.",
-);
+const FIX_WITHOUT_METADATA: CheckFix = Joined(&[
+    FIX_END_FIRST,
+    InWords(
+        "This client's request has no field for the member, so only a transactional id for each input partition fences \
+         an instance that misses the rebalance.",
+    ),
+]);
 
 fn is_rebalance(entry: &HistoryEntry) -> bool {
     matches!(
