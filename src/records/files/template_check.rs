@@ -63,8 +63,9 @@ impl SubjectEncoder {
             respects_formats && (first.is_ok() || verdicts.any(|verdict| verdict != first));
         let check = |texts: &[&str]| self.check_text(&texts.concat(), checks_formats);
 
+        let mut unproven = rounds().skip(usize::from(first.is_ok()));
         let Some((failing, why)) =
-            rounds().find_map(|texts| check(&texts).err().map(|why| (texts, why)))
+            unproven.find_map(|texts| check(&texts).err().map(|why| (texts, why)))
         else {
             return Ok(());
         };

@@ -10,6 +10,7 @@ mod resolve;
 mod write;
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
 
 use apache_avro::Schema;
 use apache_avro::schema::{RecordSchema, UuidSchema};
@@ -28,8 +29,9 @@ const DURATION_FIELDS: [&str; 3] = ["months", "days", "milliseconds"];
 #[derive(Debug)]
 pub struct AvroCodec {
     types: Vec<AvroType>,
-    /// See [`AvroSchema::connect_names`].
-    connect_names: BTreeMap<(String, String), String>,
+    texts: Vec<Arc<str>>,
+    /// Only examples need them, so they are read from `texts` on demand.
+    connect_names: OnceLock<BTreeMap<(String, String), String>>,
 }
 
 #[derive(Debug)]
@@ -111,7 +113,8 @@ impl AvroCodec {
         naming::name_ambiguous_branches(&mut types);
         Ok(AvroCodec {
             types,
-            connect_names: schema.connect_names(),
+            texts: schema.texts.clone(),
+            connect_names: OnceLock::new(),
         })
     }
 }

@@ -33,7 +33,7 @@ pub struct AvroSchema {
     /// The definitions of all named types, those of references included, for resolving `Schema::Ref`.
     pub names: HashMap<Name, Schema>,
     /// The texts of the references, and then that of the root.
-    texts: Vec<Arc<str>>,
+    pub texts: Vec<Arc<str>>,
     mistake: Option<SchemaError>,
 }
 
@@ -52,42 +52,6 @@ pub fn fixed_of(schema: &Schema) -> Option<&FixedSchema> {
 }
 
 impl AvroSchema {
-    /// The `connect.name` of each integer field that has one, by the unqualified name of its record and its own name.
-    ///
-    /// The parser drops the attributes of primitive types, so they are read from the texts.
-    pub fn connect_names(&self) -> BTreeMap<(String, String), String> {
-        let texts = self
-            .texts
-            .iter()
-            .filter(|text| text.contains("connect.name"));
-        let roots: Vec<Value> = texts
-            .filter_map(|text| serde_json::from_str(text).ok())
-            .collect();
-
-        let mut names = BTreeMap::new();
-        let mut pending: Vec<_> = roots.iter().map(|root| ("", "", root)).collect();
-        while let Some((record, field, one)) = pending.pop() {
-            if let Some(name) = one["connect.name"].as_str()
-                && matches!(one["type"].as_str(), Some("int" | "long"))
-            {
-                names.insert((record.to_owned(), field.to_owned()), name.to_owned());
-            }
-
-            let branches = one.as_array().into_iter().flatten();
-            let inner = branches.chain(one.get("items")).chain(one.get("values"));
-            pending.extend(inner.map(|inner| (record, field, inner)));
-
-            let own_name = one["name"]
-                .as_str()
-                .and_then(|name| name.rsplit('.').next());
-            for member in one["fields"].as_array().into_iter().flatten() {
-                let name = member["name"].as_str().unwrap_or_default();
-                pending.push((own_name.unwrap_or_default(), name, &member["type"]));
-            }
-        }
-        names
-    }
-
     pub(crate) fn parse(bundle: &SchemaBundle) -> Result<AvroSchema, SchemaError> {
         let (mut documents, mut texts, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
         let mut reader = AvroDocumentReader::default();
