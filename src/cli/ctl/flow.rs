@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use clap::Args;
 use klar_diagnosis::flow::{
-    FlowDirection, FlowEdge, FlowGraph, FlowProgress, FlowTopic, rate_text, state_of, symptom_of,
+    FlowDirection, FlowEdge, FlowGraph, FlowProgress, FlowTopic, state_of, symptom_of,
 };
 use klar_diagnosis::health::{HealthReport, TopicProgress};
 use klar_diagnosis::problems::{DiagnosedProblem, DiagnosisScope};
-use klar_model::amounts::{count, pluralize};
+use klar_model::amounts::{count, pluralize, rate_text};
 use klar_model::{ClusterSnapshot, one_line};
 use serde_json::{Value, json};
 

@@ -231,7 +231,12 @@ fn groups(views: &[BrokerView<'_>], topics: &[Arc<TopicSnapshot>]) -> Vec<Arc<Gr
             .iter()
             .flat_map(|snapshot| snapshot.groups.iter())
         {
-            let served = is_served(views, topics, "__consumer_offsets", group.offsets_partition);
+            let served = is_served(
+                views,
+                topics,
+                klar_base::OFFSETS_TOPIC,
+                group.offsets_partition,
+            );
             if !served && !found.contains_key(group.group.as_str()) {
                 let mut last = GroupSnapshot::clone(group);
                 last.orphaned = true;
@@ -254,7 +259,12 @@ fn transactions(
             .iter()
             .flat_map(|snapshot| snapshot.transactions.iter());
         for (partition, transaction) in reported {
-            if !is_served(views, topics, "__transaction_state", *partition) {
+            if !is_served(
+                views,
+                topics,
+                klar_base::TRANSACTION_STATE_TOPIC,
+                *partition,
+            ) {
                 found.insert(&transaction.id, transaction);
             }
         }

@@ -22,3 +22,9 @@ pub const MAX_BROKERS: u32 = 10;
 
 /// The topic that holds the cluster's metadata log.
 pub const METADATA_TOPIC: &str = "__cluster_metadata";
+
+/// The topic that group coordinators write.
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+/// The topic that transaction coordinators write.
+pub const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";

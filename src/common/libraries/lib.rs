@@ -12,3 +12,8 @@ pub use dead_letter::{DeadLetter, FailureHeaderSet};
 pub use known_headers::binary_header_number;
 pub use remedies::AdvisedClient;
 pub use settings::ClientSetting;
+
+/// The Kafka Streams instance to which a client belongs, if its id is that of a stream thread.
+pub fn streams_instance(client_id: &str) -> Option<&str> {
+    Some(client_id.split_once("-StreamThread-")?.0)
+}

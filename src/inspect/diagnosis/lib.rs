@@ -64,3 +64,9 @@ pub use replication_plan::ReplicationPlan;
 pub use reset::*;
 pub use reset_sentences::{reset_change_sentence, reset_state_sentence};
 pub use stranded::{ClientTrigger, StrandedCause, StrandedClient, StrandedRoute, stranded_routes};
+
+/// The item, if there is exactly one.
+fn only<T>(items: impl IntoIterator<Item = T>) -> Option<T> {
+    let mut items = items.into_iter();
+    items.next().filter(|_| items.next().is_none())
+}

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_base::word_lists::join_at_most;
+use klar_libraries::streams_instance;
 use klar_model::amounts::pluralize;
 use klar_model::{
     ClientLibrary, ClusterSnapshot, DeliveryState, Failure, GroupMember, GroupResetMode,
@@ -214,7 +215,7 @@ fn is_streams(group: &GroupSnapshot) -> bool {
     let mut members = group.members.iter();
     group.assignor == "stream"
         || group.protocol_type == "streams"
-        || members.any(|member| member.client_id.contains("-StreamThread-"))
+        || members.any(|member| streams_instance(&member.client_id).is_some())
 }
 
 fn refusal(group: &GroupSnapshot) -> Option<Failure> {

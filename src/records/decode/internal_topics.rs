@@ -34,8 +34,8 @@ const DELIVERY_STATES: [&str; 5] = [
 
 pub fn internal_format(topic: &str) -> Option<RecordFormat> {
     match topic {
-        "__consumer_offsets" => Some(RecordFormat::ConsumerOffsets),
-        "__transaction_state" => Some(RecordFormat::TransactionState),
+        klar_base::OFFSETS_TOPIC => Some(RecordFormat::ConsumerOffsets),
+        klar_base::TRANSACTION_STATE_TOPIC => Some(RecordFormat::TransactionState),
         "__share_group_state" => Some(RecordFormat::ShareGroupState),
         _ => None,
     }

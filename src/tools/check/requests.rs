@@ -11,6 +11,7 @@ use std::time::Duration;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, TopicId};
 use klar_cluster::TopicRecord;
 use klar_inject::{RequestResources, TopicNameLookup};
+use klar_libraries::streams_instance;
 use klar_model::{ClientLibrary, RequestEnding};
 use klar_protocol::messages::api_versions::ApiVersionsRequest;
 use klar_protocol::messages::create_topics::CreateTopicsRequest;
@@ -491,7 +492,7 @@ impl RequestTracker {
                 if library != ClientLibrary::Unknown {
                     self.history.libraries.insert(library);
                 }
-                self.history.is_kafka_streams |= request.client_id.contains("-StreamThread-");
+                self.history.is_kafka_streams |= streams_instance(&request.client_id).is_some();
                 if library == ClientLibrary::Librdkafka {
                     self.process.librdkafka_software = Some(format!("{name} {version}"));
                 }

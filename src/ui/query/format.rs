@@ -13,8 +13,7 @@ use jiff::{Timestamp, Zoned};
 use klar_base::ids::{Offset, Time};
 use klar_base::wall_clock::WallTime;
 
-pub use klar_diagnosis::flow::rate_text as rate;
-pub use klar_model::amounts::{bytes, count, pluralize};
+pub use klar_model::amounts::{bytes, count, pluralize, rate_text as rate};
 
 /// A signed whole number with thousands separators.
 pub fn signed(number: i64) -> String {

@@ -94,7 +94,7 @@ pub fn has_transactions(snapshot: &ClusterSnapshot, topic: &TopicSnapshot) -> bo
 pub fn uses_transactions(snapshot: &ClusterSnapshot) -> bool {
     !snapshot.transactions.is_empty()
         || crate::source_profile::SourceProfile::of(snapshot).is_polled
-            && snapshot.topic("__transaction_state").is_some()
+            && snapshot.topic(klar_base::TRANSACTION_STATE_TOPIC).is_some()
 }
 
 /// Why a transaction will not end as it should.

@@ -1,4 +1,4 @@
-//! Formats counts and sizes, the same way in the window and on the command line.
+//! Formats counts, sizes and rates, the same way in the window and on the command line.
 
 /// A whole number with thousands separators: `1,042`.
 pub fn count(number: u64) -> String {
@@ -41,5 +41,19 @@ pub fn bytes(size: u64) -> String {
         format!("{value:.1} {}", UNITS[unit])
     } else {
         format!("{value:.0} {}", UNITS[unit])
+    }
+}
+
+/// A lower rate is written as `0/s`.
+pub const MIN_SHOWN_RATE: f64 = 0.05;
+
+/// Events per second, as the window and `klar ctl` write them: `0/s`, `0.4/s`, `812/s`, `12,400/s`.
+pub fn rate_text(per_second: f64) -> String {
+    if per_second < MIN_SHOWN_RATE || !per_second.is_finite() {
+        "0/s".to_owned()
+    } else if per_second < 9.95 {
+        format!("{per_second:.1}/s")
+    } else {
+        format!("{}/s", count(per_second.round() as u64))
     }
 }

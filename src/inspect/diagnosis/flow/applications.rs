@@ -6,10 +6,11 @@ use klar_base::ids::ProducerId;
 use klar_model::{ConnectionSnapshot, one_line};
 
 use super::client_ids::{chosen_name, is_admin, is_console_tool, language_of};
-use super::graph::{FlowApplication, JoinEvidence, only};
+use super::graph::{FlowApplication, JoinEvidence};
 use super::groups::base_groups;
 use super::identity::{GENERAL_TOOLS, JAVA_LAUNCHERS};
 use super::join::{ClientPlace, JoinedClients, place_of};
+use crate::only;
 use crate::problems::search::is_closed_by_client;
 
 /// A program whose connections were all closed within this time counts as a script.
@@ -130,8 +131,8 @@ fn instance_count(clients: &JoinedClients<'_>, places: usize) -> usize {
     let instances = |members: &[(&str, &str)]| {
         let threads = members
             .iter()
-            .filter_map(|(id, _)| id.split_once("-StreamThread-"));
-        let streams: BTreeSet<&str> = threads.clone().map(|(instance, _)| instance).collect();
+            .filter_map(|(id, _)| klar_libraries::streams_instance(id));
+        let streams: BTreeSet<&str> = threads.clone().collect();
         members.len() - threads.count() + streams.len()
     };
     let members = clients

@@ -1,10 +1,11 @@
 //! The types of the graph, and lookups in it.
 
 use klar_base::ids::{BrokerId, ConnectionId, ProducerId, Time};
-use klar_model::amounts::{count, pluralize};
+use klar_model::amounts::pluralize;
 use serde::Serialize;
 
 use super::client_ids::chosen_name;
+use crate::only;
 use crate::problems::ProblemSubject;
 
 const JOIN_ADVICE: &str = "klar cannot see the processes of some clients, as with containers, so one service may appear as two. \
@@ -278,24 +279,4 @@ impl FlowGraph {
     pub fn edges_of_topic(&self, topic: usize) -> impl Iterator<Item = &FlowEdge> {
         self.edges.iter().filter(move |edge| edge.topic == topic)
     }
-}
-
-/// A lower rate is written as `0/s`.
-pub const MIN_SHOWN_RATE: f64 = 0.05;
-
-/// Events per second, as the window and `klar ctl` write them: `0/s`, `0.4/s`, `812/s`, `12,400/s`.
-pub fn rate_text(per_second: f64) -> String {
-    if per_second < MIN_SHOWN_RATE || !per_second.is_finite() {
-        "0/s".to_owned()
-    } else if per_second < 9.95 {
-        format!("{per_second:.1}/s")
-    } else {
-        format!("{}/s", count(per_second.round() as u64))
-    }
-}
-
-/// The item, if there is exactly one.
-pub(crate) fn only<T>(items: impl IntoIterator<Item = T>) -> Option<T> {
-    let mut items = items.into_iter();
-    items.next().filter(|_| items.next().is_none())
 }

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use super::client_ids::{chosen_name, connector_of};
-use super::graph::{JoinEvidence, only};
+use super::graph::JoinEvidence;
 use super::groups::{ReadingGroup, base_groups};
 use super::join::{ClientPlace, JoinedClients, place_of};
+use crate::only;
 
 /// A process has one of these names if what it runs is unknown.
 pub const INTERPRETERS: &[&str] = &[

@@ -14,13 +14,14 @@ use klar_model::{
 use super::client_ids::{
     chosen_name, connector_of, is_admin, is_connect_storage, is_named_after_group, language_of,
 };
-use super::graph::{JoinEvidence, only};
+use super::graph::JoinEvidence;
 use super::groups::{
     ReadingGroup, base_group, base_groups, groups_by_member, host, reading_groups,
 };
 use super::identity::identity;
 use super::shared_groups::split_by_program;
 use super::short_runs::short_run_pairs;
+use crate::only;
 use crate::problems::search::is_closed_by_client;
 
 /// How long a client without a group stays in the graph after it has ended.

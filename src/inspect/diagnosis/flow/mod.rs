@@ -20,11 +20,7 @@ use std::collections::BTreeMap;
 
 pub use client_ids::chosen_name;
 pub(crate) use client_ids::is_admin;
-pub(crate) use graph::only;
-pub use graph::{
-    FlowApplication, FlowDirection, FlowEdge, FlowGraph, FlowTopic, JoinEvidence, MIN_SHOWN_RATE,
-    rate_text,
-};
+pub use graph::{FlowApplication, FlowDirection, FlowEdge, FlowGraph, FlowTopic, JoinEvidence};
 pub use join::STOPPED_CLIENT_VISIBLE_MS;
 pub(crate) use join::{ClientPlace, place_of};
 use klar_base::ids::Time;

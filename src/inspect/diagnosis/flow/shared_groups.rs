@@ -7,10 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_model::{ClusterSnapshot, ConnectionSnapshot};
 
-use super::graph::{JoinEvidence, only};
+use super::graph::JoinEvidence;
 use super::groups::ReadingGroup;
 use super::identity::{INTERPRETERS, JAVA_LAUNCHERS};
 use super::join::{JoinedClients, place_of};
+use crate::only;
 
 /// One part for each program, if several share a group or each has its own; otherwise `clients` as they are.
 pub fn split_by_program<'a>(

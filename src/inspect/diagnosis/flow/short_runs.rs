@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use klar_base::ids::Time;
 use klar_model::{ConnectionSnapshot, TopicActivity};
 
-use super::graph::only;
+use crate::only;
 
 /// A short run may have to wait for its group's first rebalance.
 const MAX_SHORT_CONNECTION_MS: i64 = 10_000;

@@ -19,7 +19,8 @@ use super::explanations::ProblemIndex;
 use super::group_steps::GroupReading;
 use super::partitions::{PartitionJudge, RECENT_MS};
 use super::{HealthState, ProgressStep, StepOutcome, StepReport, TopicProgress};
-use crate::flow::{FlowDirection, FlowEdge, FlowGraph, only};
+use crate::flow::{FlowDirection, FlowEdge, FlowGraph};
+use crate::only;
 use crate::problems::search::{ProblemSearch, WAIT_LIMIT_MS, duration_text};
 use crate::problems::{
     DENIED, DiagnosedProblem, MISSING_TOPIC, MISSPELT_TOPIC, OFFLINE_PARTITIONS, OPEN_TRANSACTION,

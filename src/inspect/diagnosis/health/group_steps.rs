@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klar_base::OFFSETS_TOPIC;
 use klar_model::GroupSnapshot;
 use klar_model::amounts::pluralize;
 
@@ -20,7 +21,6 @@ use crate::problems::{
     SLOW_PROCESSING, STARTED_AT_END, STUCK_CONSUMER, UNDER_MIN_ISR,
 };
 
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const EXPULSIONS: &[&str] = &[EXPELLED_MEMBER, SLOW_PROCESSING];
 
 pub(super) struct GroupReading<'a> {

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use klar_base::TRANSACTION_STATE_TOPIC;
 use klar_base::word_lists::join_at_most;
 use klar_model::amounts::pluralize;
 use klar_model::{SCHEMAS_TOPIC, TopicSnapshot, TransactionState, TransferDirection};
@@ -10,8 +11,6 @@ use klar_model::{SCHEMAS_TOPIC, TopicSnapshot, TransactionState, TransferDirecti
 use super::{MAX_NAMED, SummaryEvidence, grouped, name_list, name_of};
 use crate::problems::near_name::{is_misspelling, suggestion};
 use crate::problems::topics::was_auto_created;
-
-const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
 
 pub(super) fn topic_lines(evidence: &SummaryEvidence<'_>) -> Vec<String> {
     let snapshot = evidence.snapshot;

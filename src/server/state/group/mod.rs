@@ -91,10 +91,8 @@ pub use topic_pattern::TopicPattern;
 #[cfg(test)]
 mod tests;
 
+pub use klar_base::OFFSETS_TOPIC;
 use klar_base::ids::Time;
-
-/// Kafka's name for the topic coordinators write.
-pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// The longest string in a coordinator's record, whose length is an int16.
 pub const MAX_TEXT_BYTES: usize = i16::MAX as usize;

@@ -30,8 +30,7 @@ pub use transaction::{TransactionMetadata, TxnPartitions, TxnProducer, TxnState}
 #[cfg(test)]
 mod tests;
 
-/// Kafka's name for the topic coordinators write.
-pub const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
+pub use klar_base::TRANSACTION_STATE_TOPIC;
 
 /// First transaction version in which every end of a transaction bumps its producer's epoch.
 pub const EPOCH_BUMP_VERSION: i16 = 2;

@@ -24,7 +24,8 @@ use std::sync::Arc;
 
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
-use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph, MIN_SHOWN_RATE};
+use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph};
+use klar_model::amounts::MIN_SHOWN_RATE;
 use klar_model::{
     ClusterSnapshot, Command, CommandId, CommandProperty, ConnectionSnapshot, ConsumerSnapshot,
     Failure, ProducerSnapshot, SnapshotFocus, TopicSnapshot, TrafficQuery, VisibleRows, shell_word,

@@ -355,7 +355,7 @@ fn draw_topic_row(
     namespace: usize,
 ) {
     // Beside a topic's name, a rate of zero would be misread as "empty".
-    let is_written = view.topic_rate(topic).0 >= klar_diagnosis::flow::MIN_SHOWN_RATE;
+    let is_written = view.topic_rate(topic).0 >= klar_model::amounts::MIN_SHOWN_RATE;
     let label = topic.name.get(namespace..).unwrap_or(&topic.name);
     // A long name is shortened for its rate, but not so far that it cannot be recognized.
     let leaves_room = |rate: &String| {
