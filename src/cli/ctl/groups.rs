@@ -215,7 +215,7 @@ fn protocol_name(protocol: GroupType) -> &'static str {
 }
 
 fn total_lag(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Option<i64> {
-    LagSum::of(&described_lags(snapshot, group)).number()
+    LagSum::of(described_lags(snapshot, group)).number()
 }
 
 /// Prints the group's snapshot, with its `lag` and its `partitions` added.

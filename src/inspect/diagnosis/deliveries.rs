@@ -2,6 +2,7 @@
 //!
 //! A sentence says only what the facts show. "Fetched" never means that the application processed a record.
 
+use std::borrow::Borrow;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
@@ -156,9 +157,8 @@ pub fn described_lags<'a>(
     snapshot: &'a ClusterSnapshot,
     group: &'a GroupSnapshot,
 ) -> Vec<GroupLag<'a>> {
-    let mut lags = group.lags(snapshot);
-    let listed = BTreeSet::from_iter(lags.iter().map(|lag| (lag.topic, lag.partition)));
-    let mut topics = BTreeSet::from_iter(listed.iter().map(|(topic, _)| *topic));
+    let lags = group.lags(snapshot);
+    let mut topics = BTreeSet::from_iter(lags.iter().map(|lag| lag.topic));
     if let Some(delivered) = snapshot.deliveries.group(&group.group) {
         topics.extend(
             delivered
@@ -168,14 +168,25 @@ pub fn described_lags<'a>(
         );
     }
 
-    for topic in topics.into_iter().filter_map(|name| snapshot.topic(name)) {
-        let others = topic.partitions.iter().filter(|log| {
-            log.log_start < log.high_watermark
-                && !listed.contains(&(topic.name.as_str(), log.index))
-        });
-        lags.extend(others.map(|log| GroupLag::new(&topic.name, log, None)));
-    }
+    let topics = topics.into_iter().filter_map(|name| snapshot.topic(name));
+    let others = topics.flat_map(|topic| {
+        let logs = topic
+            .partitions
+            .iter()
+            .filter(|log| log.log_start < log.high_watermark);
+        logs.map(|log| GroupLag::new(&topic.name, log, None))
+    });
+    with_unlisted(lags, others)
+}
+
+/// Adds those of `others` whose partitions are not yet listed, and sorts by topic and index.
+pub(crate) fn with_unlisted<'a>(
+    mut lags: Vec<GroupLag<'a>>,
+    others: impl Iterator<Item = GroupLag<'a>>,
+) -> Vec<GroupLag<'a>> {
+    lags.extend(others);
     lags.sort_by_key(|lag| (lag.topic, lag.partition));
+    lags.dedup_by_key(|lag| (lag.topic, lag.partition));
     lags
 }
 
@@ -194,9 +205,10 @@ pub struct LagSum {
 }
 
 impl LagSum {
-    pub fn of<'a>(lags: impl IntoIterator<Item = &'a GroupLag<'a>>) -> LagSum {
+    pub fn of<'a>(lags: impl IntoIterator<Item = impl Borrow<GroupLag<'a>>>) -> LagSum {
         let mut sum = LagSum::default();
         for lag in lags {
+            let lag: &GroupLag<'_> = lag.borrow();
             match (lag.lag(), lag.committed) {
                 (Some(lag), _) => sum.known = Some(sum.known.unwrap_or(0).saturating_add(lag)),
                 (None, Some(_)) => sum.has_commit_beyond_end = true,

@@ -1,9 +1,10 @@
 //! A group of any type, for the places that list consumer groups and share groups together.
 
 use klar_base::ids::BrokerId;
+use klar_diagnosis::deliveries::LagSum;
 use klar_model::{ClusterSnapshot, GroupSnapshot, ShareGroupSnapshot};
 
-use crate::groups::{can_join, group_type_label, total_lag};
+use crate::groups::{can_join, committed_lags, group_type_label};
 use crate::reported;
 use crate::share_groups::{is_share_group_described, share_lag_text};
 
@@ -111,7 +112,9 @@ impl<'a> AnyGroup<'a> {
     /// The sum of the lags that are known.
     pub fn lag(self, snapshot: &ClusterSnapshot) -> i64 {
         match self {
-            AnyGroup::Consumer(group) => total_lag(group, snapshot),
+            AnyGroup::Consumer(group) => LagSum::of(committed_lags(group, snapshot))
+                .number()
+                .unwrap_or(0),
             AnyGroup::Share(group) => group.lag(snapshot).unwrap_or(0),
         }
     }

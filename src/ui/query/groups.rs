@@ -35,12 +35,6 @@ pub fn transactional_id_label(snapshot: &ClusterSnapshot, producer: ProducerId) 
     found.map_or_else(|| format!("producer {producer}"), |one| one.id.clone())
 }
 
-/// A group's lag, summed over all partitions with a committed offset.
-pub fn total_lag(group: &GroupSnapshot, snapshot: &ClusterSnapshot) -> i64 {
-    let lags = committed_lags(group, snapshot);
-    lags.filter_map(|one| one.lag()).sum()
-}
-
 /// An upper bound on the records the group has yet to receive, over all partitions with a committed offset.
 pub fn total_to_receive(group: &GroupSnapshot, snapshot: &ClusterSnapshot) -> i64 {
     let lags = committed_lags(group, snapshot);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_base::wall_clock::WallTime;
+use klar_diagnosis::deliveries::bound;
 use klar_diagnosis::flow::{FlowApplication, FlowGraph};
 use klar_model::{ClusterSnapshot, ConnectionSnapshot, RecordDelivery, RecordTimeline, one_line};
 
@@ -102,8 +103,7 @@ pub fn place_text(
     group: &RecordDelivery,
 ) -> String {
     let known = (snapshot.deliveries).partition(&group.group, &way.topic, way.partition);
-    let is_bound = known.is_some_and(|known| !known.is_exact);
-    let bound = if is_bound { "up to " } else { "" };
+    let bound = bound(known.is_none_or(|known| known.is_exact));
     match group.waiting_before {
         0 => "it is the next to be fetched".to_owned(),
         1 => format!("{bound}1 record is ahead of it"),

@@ -157,7 +157,7 @@ pub fn has_lag(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> bool {
 
 /// A group's lag; with `≥` while partitions are missing, and in words where no number would be true.
 pub fn lag(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Option<String> {
-    let sum = LagSum::of(&described_lags(snapshot, group));
+    let sum = LagSum::of(described_lags(snapshot, group));
     if has_lag(snapshot, group) {
         return Some(sum.to_string());
     }

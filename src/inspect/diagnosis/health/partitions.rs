@@ -2,7 +2,7 @@
 //!
 //! Without deliveries, as on a remote cluster, only the committed offsets count, and nothing is certain.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, Time};
 use klar_model::{
@@ -13,6 +13,7 @@ use klar_model::{
 
 use super::HealthState::{Blocked, FallingBehind, Idle, Unknown, Waiting, Working};
 use super::{HealthState, PartitionProgress};
+use crate::deliveries::with_unlisted;
 use crate::problems::search::{ProblemSearch, WAIT_LIMIT_MS, duration_text, has_never_committed};
 use crate::problems::stuck::{MAX_COMPARED_PARTITIONS, RepeatedRecord, repeated_record};
 
@@ -120,23 +121,21 @@ pub(super) fn followed_lags<'a>(
     snapshot: &'a ClusterSnapshot,
     group: &'a GroupSnapshot,
 ) -> Vec<GroupLag<'a>> {
-    let mut lags = group.lags(snapshot);
+    let lags = group.lags(snapshot);
     let deliveries = snapshot.deliveries.group(&group.group);
     let Some(deliveries) = deliveries.filter(|_| group.members.is_empty()) else {
         return lags;
     };
 
-    let listed = BTreeSet::from_iter(lags.iter().map(|lag| (lag.topic, lag.partition)));
-    for known in &deliveries.partitions {
-        if known.consumer.is_some()
-            && !listed.contains(&(known.topic.as_str(), known.partition))
-            && let Some(log) = snapshot.partition(&known.topic, known.partition)
-        {
-            lags.push(GroupLag::new(&known.topic, log, None));
-        }
-    }
-    lags.sort_by_key(|lag| (lag.topic, lag.partition));
-    lags
+    let read = deliveries
+        .partitions
+        .iter()
+        .filter(|known| known.consumer.is_some());
+    let others = read.filter_map(|known| {
+        let log = snapshot.partition(&known.topic, known.partition)?;
+        Some(GroupLag::new(&known.topic, log, None))
+    });
+    with_unlisted(lags, others)
 }
 
 /// The first record that the group has yet to commit, or the end if there is none; `None` if klar cannot tell.

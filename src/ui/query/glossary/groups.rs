@@ -321,7 +321,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         ],
         example: |context| {
             let group = context.group()?;
-            let lag = klar_diagnosis::deliveries::LagSum::of(&group.lags(context.snapshot));
+            let lag = klar_diagnosis::deliveries::LagSum::of(group.lags(context.snapshot));
             Some(format!(
                 "{} has a lag of {}",
                 group.group,

@@ -364,7 +364,7 @@ fn connectors_to_brokers<'a>(
 fn whole_lag(snapshot: &ClusterSnapshot, group: AnyGroup<'_>) -> Option<i64> {
     match group {
         AnyGroup::Consumer(one) => {
-            let sum = LagSum::of(&one.lags(snapshot));
+            let sum = LagSum::of(one.lags(snapshot));
             sum.number()
                 .filter(|_| sum.is_whole() && reported::has_lag(snapshot, one))
         }

@@ -4,7 +4,7 @@
 use egui::{Align2, Color32, Rangef, Rect, Ui, pos2, vec2};
 use klar_base::ids::Offset;
 use klar_base::word_lists::join_at_most;
-use klar_diagnosis::deliveries::{is_loss, offsets_text, state_name, unknown_text};
+use klar_diagnosis::deliveries::{bound, is_loss, offsets_text, state_name, unknown_text};
 use klar_model::{
     DeliveryEventKind, DeliveryRange, DeliveryState, PartitionDeliveries, PartitionSnapshot,
     SkipReason, TransactionOutcome,
@@ -228,8 +228,7 @@ pub fn notes(
 }
 
 pub fn amount(records: u64, is_exact: bool) -> String {
-    let bound = if is_exact { "" } else { "up to " };
-    format!("{bound}{}", format::count(records))
+    format!("{}{}", bound(is_exact), format::count(records))
 }
 
 /// A sentence about the records that the group has lost and the partitions that it leaves unread, if there are any.
