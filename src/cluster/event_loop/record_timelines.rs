@@ -1,4 +1,4 @@
-//! Chooses the records whose ways a snapshot has: the focused one, and the matches around it in a search of all topics.
+//! Chooses the records whose timelines a snapshot has: the focused one, and the matches around it in a search of all topics.
 //!
 //! A followed key's path focuses its first record, and has only records that are near that one in their topics.
 
@@ -13,7 +13,7 @@ const MAX_RECORD_TIMELINES: usize = 128;
 const MAX_NEAR_MATCHES: usize = 12;
 
 impl ClusterLoop {
-    /// The focused record's way comes first.
+    /// The focused record's timeline comes first.
     pub(super) fn record_timelines(&self, snapshot: &ClusterSnapshot) -> Vec<Arc<RecordTimeline>> {
         let Some(focused) = &self.focus.record else {
             return Vec::new();
@@ -43,8 +43,8 @@ impl ClusterLoop {
         let near = near.map(|(_, (topic, row))| (*topic, row.partition, row.offset));
         let records = [focused].into_iter().chain(near).take(MAX_RECORD_TIMELINES);
         let ledger = &self.deliveries.ledger;
-        let ways = records
+        let timelines = records
             .filter_map(|(topic, index, offset)| ledger.record_timeline(topic, index, offset));
-        ways.map(Arc::new).collect()
+        timelines.map(Arc::new).collect()
     }
 }

@@ -188,7 +188,7 @@ pub struct ClusterSnapshot {
     #[serde(default, skip_serializing_if = "super::DeliverySnapshot::is_empty")]
     #[doc(hidden)]
     pub deliveries: Arc<super::DeliverySnapshot>,
-    /// The ways of the records that the window asks about.
+    /// The timelines of the records that the window asks about.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
     pub record_timelines: Vec<Arc<super::RecordTimeline>>,

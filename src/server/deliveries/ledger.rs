@@ -82,7 +82,7 @@ impl DeliveryLedger {
         &self.snapshot
     }
 
-    /// A record's way as of the last refresh; `None` if nothing is known about its partition.
+    /// A record's timeline as of the last refresh; `None` if nothing is known about its partition.
     pub fn record_timeline(
         &self,
         topic: &str,

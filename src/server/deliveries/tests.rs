@@ -306,11 +306,15 @@ fn a_steady_consumer_has_committed_fetched_and_waiting_records() {
     );
     assert!(deliveries.is_exact && deliveries.events.is_empty());
 
-    let way = story
+    let timeline = story
         .ledger
         .record_timeline("orders", PartitionIndex(0), Offset(5))
         .unwrap();
-    let times = [way.appended, way.groups[0].fetched, way.groups[0].committed];
+    let times = [
+        timeline.appended,
+        timeline.groups[0].fetched,
+        timeline.groups[0].committed,
+    ];
     assert_eq!(times, [1, 5, 7].map(|ms| Some(Time::from_ms(ms))));
 }
 

@@ -1,4 +1,4 @@
-//! Who wrote a record, and how long each step of its way took, for the record's inspector and a followed key.
+//! Who wrote a record, and how long each step of its timeline took, for the record's inspector and a followed key.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,31 +16,33 @@ const MAX_PRODUCER_US: u64 = 300_000_000;
 /// Timestamps and the offset between klar's clocks are whole milliseconds, so less than this is rounding.
 pub const ROUNDING_US: u64 = 3_000;
 
-/// The way of a record, if it is among these.
+/// The timeline of a record, if it is among these.
 pub fn find<'a>(
-    ways: &'a [Arc<RecordTimeline>],
+    timelines: &'a [Arc<RecordTimeline>],
     topic: &str,
     partition: PartitionIndex,
     offset: Offset,
 ) -> Option<&'a Arc<RecordTimeline>> {
-    let mut ways = ways.iter();
-    ways.find(|way| (way.offset, way.partition, &*way.topic) == (offset, partition, topic))
+    let mut timelines = timelines.iter();
+    timelines.find(|timeline| {
+        (timeline.offset, timeline.partition, &*timeline.topic) == (offset, partition, topic)
+    })
 }
 
 /// The application whose client wrote the record, unless the graph no longer has it or several could be meant.
 pub fn application<'a>(
-    way: &RecordTimeline,
+    timeline: &RecordTimeline,
     graph: &'a FlowGraph,
     snapshot: &ClusterSnapshot,
 ) -> Option<&'a FlowApplication> {
-    let client = way.producer.as_deref()?;
+    let client = timeline.producer.as_deref()?;
     if client.is_own {
         return Some(&graph.applications[graph.application_of_client_id(&client.client_id)?]);
     }
 
     // Without a process, only a connection that was open at the time and has written to the topic can be the client's.
     let has_written = |connection: &ConnectionSnapshot, appended: Time| {
-        let (history, topic) = (&connection.contact, way.topic.as_str());
+        let (history, topic) = (&connection.contact, timeline.topic.as_str());
         connection.since <= appended
             && history.ended.as_ref().is_none_or(|end| end.at >= appended)
             && (history.activity.produced.iter()).any(|written| *written.topic == *topic)
@@ -50,7 +52,9 @@ pub fn application<'a>(
         connection.client_id == client.client_id
             && match client.process {
                 Some(_) => connection.contact.process == client.process,
-                None => way.appended.is_some_and(|at| has_written(connection, at)),
+                None => timeline
+                    .appended
+                    .is_some_and(|at| has_written(connection, at)),
             }
     });
 
@@ -62,15 +66,15 @@ pub fn application<'a>(
 
 /// The application's name, or else the client id with the program that used it.
 pub fn producer_name(
-    way: &RecordTimeline,
+    timeline: &RecordTimeline,
     graph: &FlowGraph,
     snapshot: &ClusterSnapshot,
 ) -> Option<String> {
-    if let Some(application) = application(way, graph, snapshot) {
+    if let Some(application) = application(timeline, graph, snapshot) {
         return Some(application.name.clone());
     }
 
-    let client = way.producer.as_deref()?;
+    let client = timeline.producer.as_deref()?;
     let name = match (&*client.client_id, &client.process) {
         ("", None) => format!("a client on {}", client.host),
         ("", Some(process)) => process.program.clone(),
@@ -99,10 +103,10 @@ pub fn time_in_producer(
 /// Where the record is among the waiting ones of a group.
 pub fn place_text(
     snapshot: &ClusterSnapshot,
-    way: &RecordTimeline,
+    timeline: &RecordTimeline,
     group: &RecordDelivery,
 ) -> String {
-    let known = (snapshot.deliveries).partition(&group.group, &way.topic, way.partition);
+    let known = (snapshot.deliveries).partition(&group.group, &timeline.topic, timeline.partition);
     let bound = bound(known.is_none_or(|known| known.is_exact));
     match group.waiting_before {
         0 => "it is the next to be fetched".to_owned(),

@@ -226,7 +226,7 @@ pub struct DeliveryCounts {
     pub deleted_unfetched: u64,
 }
 
-/// One record's way from its producer to each group. Times are known only for recent records.
+/// One record's timeline, from its producer to each group. Times are known only for recent records.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RecordTimeline {

@@ -1,6 +1,6 @@
 //! The path of a followed key: its records in order, who wrote them, how long each hop took, and who has yet to read them.
 //!
-//! Producers, times and reads come from the records' ways. Without one, only the groups' committed offsets are known.
+//! Producers, times and reads come from the records' timelines. Without one, only the groups' committed offsets are known.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,7 +27,7 @@ pub struct PathStep {
     pub partition: PartitionIndex,
     pub offset: Offset,
     pub timestamp_ms: i64,
-    pub way: Option<Arc<RecordTimeline>>,
+    pub timeline: Option<Arc<RecordTimeline>>,
     pub producer_name: Option<String>,
     application_id: Option<String>,
     /// Where the time before its arrival went.
@@ -40,11 +40,11 @@ impl PathStep {
     }
 
     pub fn appended(&self) -> Option<Time> {
-        self.way.as_ref()?.appended
+        self.timeline.as_ref()?.appended
     }
 
     fn delivery(&self, group: &str) -> Option<&RecordDelivery> {
-        let mut groups = self.way.as_ref()?.groups.iter();
+        let mut groups = self.timeline.as_ref()?.groups.iter();
         groups.find(|delivery| delivery.group == group)
     }
 }
@@ -74,7 +74,7 @@ impl KeyPath {
     pub fn new(
         followed: &FollowedId,
         results: &BrowseSnapshot,
-        ways: &[Arc<RecordTimeline>],
+        timelines: &[Arc<RecordTimeline>],
         graph: &FlowGraph,
         snapshot: &ClusterSnapshot,
     ) -> KeyPath {
@@ -93,17 +93,17 @@ impl KeyPath {
 
         let mut steps = Vec::from_iter(rows.iter().map(|(topic, row)| {
             let topic = graph.topics[*topic].name.clone();
-            let way = record_timeline::find(ways, &topic, row.partition, row.offset);
-            let application =
-                way.and_then(|way| record_timeline::application(way, graph, snapshot));
+            let timeline = record_timeline::find(timelines, &topic, row.partition, row.offset);
+            let application = timeline
+                .and_then(|timeline| record_timeline::application(timeline, graph, snapshot));
             PathStep {
                 topic,
                 partition: row.partition,
                 offset: row.offset,
                 timestamp_ms: row.timestamp_ms,
-                way: way.cloned(),
-                producer_name: way
-                    .and_then(|way| record_timeline::producer_name(way, graph, snapshot)),
+                timeline: timeline.cloned(),
+                producer_name: timeline
+                    .and_then(|timeline| record_timeline::producer_name(timeline, graph, snapshot)),
                 application_id: application.map(|application| application.id.clone()),
                 delays: Vec::new(),
             }
@@ -265,7 +265,7 @@ fn read_progress(
     let groups = graph.applications[edge.application].groups.iter();
     let mut groups = groups.filter(|group| edge.group.as_ref().is_none_or(|own| own == *group));
     let delivery = groups.find_map(|group| step.delivery(group));
-    let Some((way, delivery)) = step.way.as_ref().zip(delivery) else {
+    let Some((timeline, delivery)) = step.timeline.as_ref().zip(delivery) else {
         return match committed_progress(snapshot, edge, step) {
             _ if has_passed_it_on => ReadProgress::Done,
             progress => progress,
@@ -277,7 +277,7 @@ fn read_progress(
         DeliveryState::Fetched if has_passed_it_on => ReadProgress::Done,
         DeliveryState::Fetched => ReadProgress::Waiting("fetched, but not committed".to_owned()),
         DeliveryState::Waiting => {
-            ReadProgress::Waiting(record_timeline::place_text(snapshot, way, delivery))
+            ReadProgress::Waiting(record_timeline::place_text(snapshot, timeline, delivery))
         }
         DeliveryState::Skipped(_) => ReadProgress::Skipped,
         DeliveryState::Unknown => ReadProgress::Unknown,

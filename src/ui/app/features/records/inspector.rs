@@ -12,7 +12,7 @@ use klar_widgets::{self as widgets, header};
 
 use super::fields::{self, InspectedRecord};
 use super::loaded_record::{LoadedRecord, find_detail, selected_address};
-use super::way::TimingChart;
+use super::timing_chart::TimingChart;
 use super::{read_again, reader, written_by};
 use crate::components::key_placement;
 use crate::context::ViewContext;
@@ -96,8 +96,9 @@ fn draw_found(ui: &mut Ui, view: &mut ViewContext<'_>, detail: &RecordDetail) {
         ui.add(egui::Label::new(time.font(theme::mono())).selectable(true));
     });
 
-    let way = written_by::way_of(view, detail);
-    let chart = way.map(|way| TimingChart::new(view.snapshot, detail, way, MAX_LISTED_GROUPS));
+    let timeline = written_by::timeline_of(view, detail);
+    let chart = timeline
+        .map(|timeline| TimingChart::new(view.snapshot, detail, timeline, MAX_LISTED_GROUPS));
     if chart.is_some() || written_by::can_be_traced(view, detail) {
         section(ui, |ui| {
             written_by::draw(ui, view, detail);
@@ -132,7 +133,8 @@ fn draw_consumer_groups(
 ) {
     view.mark_consuming_groups_visible(&record.topic);
     let snapshot = view.snapshot;
-    let delivered = written_by::way_of(view, record).map_or(&[][..], |way| &way.groups);
+    let delivered =
+        written_by::timeline_of(view, record).map_or(&[][..], |timeline| &timeline.groups);
     let groups = snapshot.groups.iter().filter(|group| {
         let found = delivered.binary_search_by(|known| known.group.cmp(&group.group));
         found.is_err()

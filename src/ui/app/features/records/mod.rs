@@ -21,5 +21,5 @@ mod send_back;
 pub mod state;
 pub mod tab;
 mod table;
-mod way;
+mod timing_chart;
 mod written_by;

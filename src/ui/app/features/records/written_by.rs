@@ -49,14 +49,22 @@ pub fn can_be_traced(view: &ViewContext<'_>, record: &RecordDetail) -> bool {
     is_produced(record) && view.is_tracing() && view.snapshot.traffic.is_some()
 }
 
-pub fn way_of<'a>(view: &ViewContext<'a>, record: &RecordDetail) -> Option<&'a RecordTimeline> {
-    let ways = &view.snapshot.record_timelines;
-    let way = record_timeline::find(ways, &record.topic, record.partition, record.offset)?;
-    is_produced(record).then_some(&**way)
+pub fn timeline_of<'a>(
+    view: &ViewContext<'a>,
+    record: &RecordDetail,
+) -> Option<&'a RecordTimeline> {
+    let timelines = &view.snapshot.record_timelines;
+    let timeline =
+        record_timeline::find(timelines, &record.topic, record.partition, record.offset)?;
+    is_produced(record).then_some(&**timeline)
 }
 
 fn name_in_timeline(view: &ViewContext<'_>, record: &RecordDetail) -> Option<String> {
-    record_timeline::producer_name(way_of(view, record)?, &view.recent_flow(), view.snapshot)
+    record_timeline::producer_name(
+        timeline_of(view, record)?,
+        &view.recent_flow(),
+        view.snapshot,
+    )
 }
 
 /// The name of the client that wrote the record, if it is known.

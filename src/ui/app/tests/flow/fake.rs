@@ -129,7 +129,7 @@ fn find_key(snapshot: &mut ClusterSnapshot) {
         (COMPLETED, KEY, 131),
     ]
     .map(row);
-    let way = |(row, service): (&Arc<BrowseRow>, &str)| {
+    let timeline = |(row, service): (&Arc<BrowseRow>, &str)| {
         let mut processes = snapshot
             .connections
             .iter()
@@ -161,7 +161,7 @@ fn find_key(snapshot: &mut ClusterSnapshot) {
         })
     };
     let services = ["web", "order-service", "payment-service"];
-    snapshot.record_timelines = rows.iter().zip(services).map(way).collect();
+    snapshot.record_timelines = rows.iter().zip(services).map(timeline).collect();
     if let Some(browse) = snapshot.browse.as_mut().map(Arc::make_mut) {
         (browse.rows, browse.state) = (rows.into(), BrowseState::Complete);
         (browse.scanned, browse.of, browse.elapsed_ms) = (16_266, 16_266, 40);

@@ -75,11 +75,11 @@ impl PathSearch {
             return;
         }
 
-        // A snapshot has no ways for the path while the search is repeated.
+        // A snapshot has no timelines for the path while the search is repeated.
         let shown = &view.state.features.get::<FlowViewState>().report.path;
-        let mut ways = view.snapshot.record_timelines.clone();
-        ways.extend(shown.steps.iter().filter_map(|step| step.way.clone()));
-        let path = KeyPath::new(&followed, &results, &ways, &graph, view.snapshot);
+        let mut timelines = view.snapshot.record_timelines.clone();
+        timelines.extend(shown.steps.iter().filter_map(|step| step.timeline.clone()));
+        let path = KeyPath::new(&followed, &results, &timelines, &graph, view.snapshot);
 
         // An application that has read the record may have written the next one.
         let is_cheap = results.elapsed_ms <= MAX_REPEATED_SEARCH_MS && !view.profile().is_polled;
@@ -112,7 +112,7 @@ impl PathSearch {
     }
 }
 
-/// Focuses the path's first record unless another is inspected. The cluster adds the ways of the matches around it.
+/// Focuses the path's first record unless another is inspected. The cluster adds the timelines of the matches around it.
 fn ask_for_timelines(view: &mut ViewContext<'_>) {
     let steps = &view.state.features.get::<FlowViewState>().report.path.steps;
     let first = steps.iter().min_by_key(|step| step.timestamp_ms);

@@ -1,4 +1,4 @@
-//! The steps of a record's way in its inspector: in the producer, in replication, and until each group's fetch and commit.
+//! The steps of a record's timeline in its inspector: in the producer, in replication, and until each group's fetch and commit.
 
 use egui::{Align, Layout, Rect, RichText, Sense, Ui, vec2};
 use klar_base::ids::Time;
@@ -41,7 +41,7 @@ struct TimingStage {
     notes: Vec<String>,
 }
 
-/// The stages of a way, which are drawn to one scale.
+/// The stages of a timeline, which are drawn to one scale.
 pub struct TimingChart<'a> {
     writing: TimingStage,
     groups: Vec<(&'a RecordDelivery, TimingStage)>,
@@ -51,13 +51,13 @@ impl<'a> TimingChart<'a> {
     pub fn new(
         snapshot: &ClusterSnapshot,
         record: &RecordDetail,
-        way: &'a RecordTimeline,
+        timeline: &'a RecordTimeline,
         max_groups: usize,
     ) -> TimingChart<'a> {
-        let groups = way.groups.iter().take(max_groups);
-        let groups = groups.map(|group| (group, reading_stage(snapshot, way, group)));
+        let groups = timeline.groups.iter().take(max_groups);
+        let groups = groups.map(|group| (group, reading_stage(snapshot, timeline, group)));
         TimingChart {
-            writing: writing_stage(snapshot, record, way),
+            writing: writing_stage(snapshot, record, timeline),
             groups: groups.collect(),
         }
     }
@@ -116,10 +116,10 @@ impl<'a> TimingChart<'a> {
 fn writing_stage(
     snapshot: &ClusterSnapshot,
     record: &RecordDetail,
-    way: &RecordTimeline,
+    timeline: &RecordTimeline,
 ) -> TimingStage {
     let mut stage = TimingStage::default();
-    let Some(to) = way.appended else {
+    let Some(to) = timeline.appended else {
         stage.notes.push(NO_TIMES.to_owned());
         return stage;
     };
@@ -137,11 +137,11 @@ fn writing_stage(
         Err(why) => format!("The time in the producer is unknown: {why}."),
     });
 
-    match TimingStep::between("In replication", way.appended, way.replicated) {
+    match TimingStep::between("In replication", timeline.appended, timeline.replicated) {
         Some(step) => stage.steps.push(step),
         None => {
-            let log = snapshot.partition(&way.topic, way.partition);
-            let is_pending = log.is_some_and(|log| way.offset >= log.high_watermark);
+            let log = snapshot.partition(&timeline.topic, timeline.partition);
+            let is_pending = log.is_some_and(|log| timeline.offset >= log.high_watermark);
             let note = if is_pending {
                 "It is not replicated yet."
             } else {
@@ -155,10 +155,10 @@ fn writing_stage(
 
 fn reading_stage(
     snapshot: &ClusterSnapshot,
-    way: &RecordTimeline,
+    timeline: &RecordTimeline,
     group: &RecordDelivery,
 ) -> TimingStage {
-    let readable = way.replicated.or(way.appended);
+    let readable = timeline.replicated.or(timeline.appended);
     let steps = [
         TimingStep::between("Waited for a fetch", readable, group.fetched),
         TimingStep::between("Until the commit", group.fetched, group.committed),
@@ -169,9 +169,12 @@ fn reading_stage(
     let note = match group.state {
         DeliveryState::Committed => (!is_complete).then(|| format!("{state}.")),
         DeliveryState::Fetched => Some(format!("{state}, but not committed.")),
-        DeliveryState::Waiting => Some(format!("{state}: {}.", place_text(snapshot, way, group))),
+        DeliveryState::Waiting => Some(format!(
+            "{state}: {}.",
+            place_text(snapshot, timeline, group)
+        )),
         DeliveryState::Skipped(_) => {
-            let cause = skip_sentence(snapshot, way, &group.group);
+            let cause = skip_sentence(snapshot, timeline, &group.group);
             Some(format!("{state}. {}", cause.unwrap_or_default()))
         }
         DeliveryState::Unknown => {
@@ -190,10 +193,15 @@ fn reading_stage(
     }
 }
 
-fn skip_sentence(snapshot: &ClusterSnapshot, way: &RecordTimeline, group: &str) -> Option<String> {
-    let partition = (snapshot.deliveries).partition(group, &way.topic, way.partition)?;
+fn skip_sentence(
+    snapshot: &ClusterSnapshot,
+    timeline: &RecordTimeline,
+    group: &str,
+) -> Option<String> {
+    let partition = (snapshot.deliveries).partition(group, &timeline.topic, timeline.partition)?;
     let event = partition.events.iter().rfind(|event| {
-        matches!(event.kind, DeliveryEventKind::Skipped(_)) && event.offsets.contains(&way.offset)
+        matches!(event.kind, DeliveryEventKind::Skipped(_))
+            && event.offsets.contains(&timeline.offset)
     })?;
     Some(event_text(partition, event))
 }
