@@ -274,10 +274,14 @@ impl FlowReport {
 
 /// `working`, or `blocked: writes refused`.
 fn state_text(progress: Option<&TopicProgress>) -> String {
-    let state = state_of(progress).name();
-    symptom_of(progress).map_or(state.to_owned(), |symptom| {
-        format!("{state}: {}", one_line(symptom))
-    })
+    state_with_symptom(state_of(progress).name(), symptom_of(progress))
+}
+
+fn state_with_symptom(state: &str, symptom: Option<&str>) -> String {
+    match symptom.filter(|symptom| *symptom != state) {
+        Some(symptom) => format!("{state}: {}", one_line(symptom)),
+        None => state.to_owned(),
+    }
 }
 
 fn topic_summary(topic: &FlowTopic) -> String {
@@ -311,6 +315,14 @@ mod tests {
     use klar_diagnosis::flow::FlowApplication;
 
     use super::*;
+
+    #[test]
+    fn a_symptom_that_repeats_its_state_is_left_out() {
+        let behind = "falling behind";
+        assert_eq!(state_with_symptom(behind, Some(behind)), behind);
+        let refused = state_with_symptom("blocked", Some("writes refused"));
+        assert_eq!(refused, "blocked: writes refused");
+    }
 
     #[test]
     fn names_stay_text_and_internal_topics_are_folded_in_mermaid() {
