@@ -13,16 +13,36 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  test:
+  ci:
+    name: ${{ matrix.step }}
+    strategy:
+      fail-fast: false
+      matrix:
+        step: [test, check, clients, compare]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/rust
+        with:
+          cache-key: ${{ matrix.step }}
       - uses: actions/setup-node@v6
+        if: matrix.step == 'clients'
         with:
           node-version: ^20.20
-      - run: .ci/run
+      - name: Cache the foreign clients and Apache Kafka
+        uses: actions/cache@v5
+        if: matrix.step == 'clients' || matrix.step == 'compare'
+        with:
+          path: |
+            ~/.m2/repository
+            ~/.npm
+            ~/.cache/pip
+            ~/.cache/go-build
+            ~/go/pkg/mod
+          key: downloads-${{ matrix.step }}-${{ hashFiles('**/pom.xml', '**/package-lock.json', '**/requirements.txt', '**/go.sum') }}
+          restore-keys: downloads-${{ matrix.step }}-
+      - run: .ci/run ${{ matrix.step }}
 
   # These run what a user types. Only `.ci/run` denies warnings, so a new lint fails none of them.
   systems:

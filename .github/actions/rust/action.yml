@@ -5,6 +5,9 @@ inputs:
   toolchain:
     description: The toolchain, as rustup names it.
     default: 1.95.0
+  cache-key:
+    description: Separates the caches of a matrix whose jobs build different things on the same system.
+    default: ""
 
 runs:
   using: composite
@@ -17,6 +20,7 @@ runs:
         rustup default "$TOOLCHAIN"
     - uses: Swatinem/rust-cache@v2
       with:
+        key: ${{ inputs.cache-key }}
         # Pull requests read the cache of main. Their own would only evict it.
         save-if: ${{ github.ref == 'refs/heads/main' }}
         cache-on-failure: true
