@@ -1,22 +1,30 @@
 //! Whether one topic name is probably a misspelling of another.
 
-const SEPARATORS: [char; 3] = ['.', '_', '-'];
 /// A suggestion may differ by one edit for this many characters, and by [`MAX_EDITS`] in all.
 const CHARS_PER_EDIT: usize = 6;
 const MAX_EDITS: usize = 3;
 /// Shorter words that differ by one letter are often both meant, such as `ping` and `pong`.
 const MIN_MISSPELT_WORD_CHARS: usize = 5;
 
+/// Case and the kind of separator make no difference.
+fn folded(byte: u8) -> u8 {
+    match byte {
+        b'_' | b'-' => b'.',
+        _ => byte.to_ascii_lowercase(),
+    }
+}
+
 fn normalized(name: &str) -> String {
-    name.to_ascii_lowercase().replace(SEPARATORS, ".")
+    String::from_utf8_lossy(&Vec::from_iter(name.bytes().map(folded))).into_owned()
 }
 
 /// The two names without their common beginning and end, and the length of that beginning.
 fn differing_parts<'a>(a: &'a [u8], b: &'a [u8]) -> (&'a [u8], &'a [u8], usize) {
-    let start = a.iter().zip(b).take_while(|(a, b)| a == b).count();
+    let is_same = |&(a, b): &(&u8, &u8)| a == b || folded(*a) == folded(*b);
+    let start = a.iter().zip(b).take_while(is_same).count();
     let (a, b) = (&a[start..], &b[start..]);
     let ends = a.iter().rev().zip(b.iter().rev());
-    let end = ends.take_while(|(a, b)| a == b).count();
+    let end = ends.take_while(is_same).count();
     (&a[..a.len() - end], &b[..b.len() - end], start)
 }
 
@@ -53,31 +61,31 @@ pub(crate) fn is_misspelling(one: &str, other: &str) -> bool {
     if one == other || one.len().abs_diff(other.len()) > 1 {
         return false;
     }
-    let (one, other) = (normalized(one), normalized(other));
+
+    // This runs for every pair of a written and a read topic, so it allocates nothing.
     let (a, b, start) = differing_parts(one.as_bytes(), other.as_bytes());
     let is_one_edit = match (a, b) {
-        ([], []) | ([b'.'], []) | ([], [b'.']) => return true,
+        ([], []) => return true,
+        ([extra], []) | ([], [extra]) if folded(*extra) == b'.' => return true,
         ([_], []) | ([], [_]) => true,
         // In `topicA` and `topicB`, the last letter numbers the topics.
         ([_], [_]) => one
             .as_bytes()
             .get(start + 1)
             .is_some_and(u8::is_ascii_alphabetic),
-        ([a1, a2], [b1, b2]) => (a1, a2) == (b2, b1),
+        ([a1, a2], [b1, b2]) => [*a1, *a2].map(folded) == [*b2, *b1].map(folded),
         _ => false,
     };
-    let longer = if one.len() >= other.len() {
-        &one
-    } else {
-        &other
-    };
+    if !is_one_edit || !a.iter().chain(b).all(u8::is_ascii_alphabetic) {
+        return false;
+    }
+
+    let longer = if one.len() >= other.len() { one } else { other };
     let (before, after) = longer.as_bytes().split_at(start);
     let is_letter = |byte: &&u8| byte.is_ascii_alphabetic();
     let word_chars = before.iter().rev().take_while(is_letter).count()
         + after.iter().take_while(is_letter).count();
-    is_one_edit
-        && a.iter().chain(b).all(u8::is_ascii_alphabetic)
-        && word_chars >= MIN_MISSPELT_WORD_CHARS
+    word_chars >= MIN_MISSPELT_WORD_CHARS
 }
 
 #[cfg(test)]
