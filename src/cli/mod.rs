@@ -226,7 +226,10 @@ impl CliArguments {
         line: impl IntoIterator<Item = impl Into<OsString> + Clone>,
     ) -> Result<CliArguments, clap::Error> {
         let line: Vec<OsString> = line.into_iter().map(Into::into).collect();
-        let matches = usage_errors::parse(grammar, &line)?;
+        // Preparing the help takes several times as long as parsing, and only an error shows it.
+        let mut plain = derived_grammar();
+        let matches = (plain.try_get_matches_from_mut(&line))
+            .or_else(|_| usage_errors::parse(grammar, &line))?;
         let mut arguments = CliArguments::from_arg_matches(&matches)?;
         let nested = std::iter::successors(matches.subcommand(), |(_, below)| below.subcommand());
         arguments.subcommand_names = nested.map(|(name, _)| name.to_owned()).collect();
@@ -234,8 +237,7 @@ impl CliArguments {
         arguments.is_ctl_json = ctl.is_some_and(|ctl| ctl.get_flag("json"));
         if let Some("ctl" | "copy") = matches.subcommand_name() {
             let now = jiff::Zoned::now();
-            arguments.time_assumptions =
-                time_options::assumptions(&derived_grammar(), &matches, &now);
+            arguments.time_assumptions = time_options::assumptions(&plain, &matches, &now);
         }
         if arguments.replay.is_some() && arguments.command.is_some() {
             let why = "--replay opens a window and cannot be used with a subcommand";
