@@ -51,12 +51,18 @@ fn tab<State>(
     window: &mut Harness<'_, State>,
     modifiers: Modifiers,
 ) -> (Option<egui::Id>, Control) {
+    let focused = |window: &Harness<'_, State>| window.ctx.memory(|memory| memory.focused());
+    let before = focused(window);
     window.input_mut().events.extend(press(modifiers, Key::Tab));
-    window.run_steps(2);
+    window.step();
+
+    // The focus needs a second frame to go back, or to start again at the top.
+    if modifiers.shift || focused(window).is_none_or(|now| Some(now) == before) {
+        window.step();
+    }
 
     let node = window.query_all_by(|node| node.is_focused()).last();
-    let focused = window.ctx.memory(|memory| memory.focused());
-    (focused, control(&node.unwrap()))
+    (focused(window), control(&node.unwrap()))
 }
 
 fn is_read_before(first: Rect, second: Rect) -> bool {
