@@ -16,16 +16,18 @@ OTHER_WORKSPACES := tests/bench tests/fuzz dist/appimage/runtime
 LINTS := $(if $(DENY_WARNINGS),-Dwarnings,--cap-lints=warn)
 # One build serves all targets that run tests. Clippy lints klar during that build, so that dependencies are compiled once.
 # Incremental state and line tables would take most of its disk space, and a panic names its line without them.
-TEST_BUILD = RUSTC_WORKSPACE_WRAPPER=$$(cargo clippy --version >/dev/null 2>&1 && echo clippy-driver) CLIPPY_ARGS=$(LINTS) \
-  CARGO_INCREMENTAL=$(or $(CARGO_INCREMENTAL),0) CARGO_PROFILE_DEV_DEBUG=$(or $(CARGO_PROFILE_DEV_DEBUG),false)
+TEST_BUILD = RUSTC_WORKSPACE_WRAPPER="$(CURDIR)/.ci/test-compiler" CLIPPY_ARGS=$(LINTS) \
+  KLAR_LINTER=$$(cargo clippy --version >/dev/null 2>&1 && echo clippy-driver) \
+  CARGO_PROFILE_DEV_INCREMENTAL=false CARGO_PROFILE_DEV_DEBUG=$(or $(CARGO_PROFILE_DEV_DEBUG),false)
 
-.PHONY: help run install uninstall test test-build check check-targets pictures sim plant clients compare failover failover-time soak slow-motion resets bench frames fuzz manual looks screenshots dist licences cargo build-packages
+.PHONY: help run install uninstall test test-one test-build check check-targets pictures sim plant clients compare failover failover-time soak slow-motion resets bench frames fuzz manual looks screenshots dist licences cargo build-packages
 
 help:
 	@echo 'make run      build an unoptimised klar and open the window (without a display: serve)'
 	@echo 'make install  build the faster release, and install it with its desktop entry (PREFIX=~/.local)'
 	@echo 'make uninstall  remove it again, and keep records and settings'
 	@echo 'make test     formatting, clippy, tidy rules and every test'
+	@echo 'make test-one the tests of one crate, built incrementally (CRATE=diagnosis TEST=lag)'
 	@echo 'make check    type-check the headless build, planted bugs, benchmarks and fuzz targets, and package the crates'
 	@echo 'make check-targets  type-check klar and its tests for Windows and macOS'
 	@echo 'make trial-wine, trial-arm64, trial-wayland, trial-ssh  run klar under Wine, QEMU or Weston, or attach through ssh'
@@ -83,12 +85,21 @@ test: build-packages
 	  || $(if $(DENY_WARNINGS),exit,echo "warning: cargo fmt $$packages --check failed" >&2); done
 	@$(TEST_BUILD) .ci/test-workspace
 
+# Only this crate is incremental, so all that it depends on is the build of `make test`. tests/dependencies says why it is selected.
+test-one: PACKAGE = $(if $(filter klar klar-%,$(CRATE)),$(CRATE),klar-$(CRATE))
+test-one: TARGETS = $(if $(PROGRAM),$(if $(filter lib,$(PROGRAM)),--lib,--test $(PROGRAM)),--tests)
+test-one: build-packages
+	@$(if $(CRATE),true,echo 'Name a crate, and a part of the names of its tests: make test-one CRATE=diagnosis TEST=lag' >&2; false)
+	@set -o pipefail; $(TEST_BUILD) cargo test --locked --no-fail-fast --package $(PACKAGE) --package klar-test-dependencies $(TARGETS) \
+	  --config profile.dev.package.$(PACKAGE).incremental=true -- $(TEST) \
+	  | awk '{ print; fflush() } /^test result/ { ran += $$4 + $$6 } END { if (!ran) { print "No test of $(PACKAGE) ran."; exit 1 } }'
+
 # The build of `make test` alone, which .ci/run times and overlaps with downloads.
 test-build: build-packages
 	$(TEST_BUILD) cargo test --locked --workspace --tests --no-run
 
 # Online, this updates the index once per crate, so `make check` tries it offline first.
-PACKAGE_CRATES := cargo package --locked --workspace --exclude klar-testing --no-verify --allow-dirty --quiet
+PACKAGE_CRATES := cargo package --locked --workspace --exclude klar-testing --exclude klar-test-dependencies --no-verify --allow-dirty --quiet
 
 # What `make test` does not compile. A check needs neither librdkafka nor libFuzzer, so their C and C++ are not built.
 check: export CARGO_TARGET_DIR := $(TARGET_DIR)

@@ -751,6 +751,9 @@ fn colours_are_defined_only_in_the_theme() {
     fail_on(broken, "a colour outside src/ui/widgets/theme.rs:");
 }
 
+/// The package in `tests/dependencies`, which has no code.
+const TEST_DEPENDENCIES: &str = "klar-test-dependencies";
+
 struct WorkspaceCrate {
     /// Its group's position in [`GROUPS`].
     depth: usize,
@@ -765,7 +768,8 @@ fn workspace_crates() -> BTreeMap<String, WorkspaceCrate> {
     let src = Path::new(metadata["workspace_root"].as_str().unwrap()).join("src");
 
     let mut crates = BTreeMap::new();
-    for package in metadata["packages"].as_array().unwrap() {
+    let packages = metadata["packages"].as_array().unwrap().iter();
+    for package in packages.filter(|package| package["name"] != TEST_DEPENDENCIES) {
         let manifest = Path::new(package["manifest_path"].as_str().unwrap());
         let folder = manifest.strip_prefix(&src).unwrap_or(Path::new("cli"));
         let depth = GROUPS.iter().position(|group| folder.starts_with(group));
@@ -1011,6 +1015,24 @@ fn the_window_does_not_depend_on_the_brokers() {
     let names = packages(&["--package", "klar-app"]);
     assert!(names.iter().any(|name| name == "klar-source"));
     assert!(!names.iter().any(|name| name == "klar-broker"));
+}
+
+#[test]
+fn the_tests_of_one_crate_get_the_dependencies_of_the_whole_workspace() {
+    let with_features = |selection: &[&str]| -> BTreeSet<String> {
+        let tree = ["tree", "--locked", "--prefix=none", "--format={p} {f}"];
+        let lines = run_cargo(&[&tree, selection].concat()).replace(" (*)", "");
+        let packages = lines.lines().filter(|line| !line.is_empty());
+        packages.map(str::to_owned).collect()
+    };
+
+    let needed = with_features(&["--workspace"]);
+    let selected = with_features(&["--package", TEST_DEPENDENCIES]);
+    assert!(needed.len() > 100);
+    fail_on(
+        needed.difference(&selected).cloned().collect(),
+        "`make test-one` would compile these again; add what asks for them to tests/dependencies/Cargo.toml:",
+    );
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Writes the starting corpus of the fuzz targets, because the bodies are made here already.
 //!
 //! Every message once in its highest version, every codec once, and a short life of a broker. Run it after
-//! a definition changes: `cargo test -p klar-protocol --test protocol -- --ignored`.
+//! a definition changes: `make test-one CRATE=protocol PROGRAM=protocol TEST=--ignored`.
 
 use std::fs;
 use std::path::Path;

@@ -1,7 +1,7 @@
 //! Compares the frames of a recorded run with faults, so that every machine sees the same snapshots.
 //!
 //! `faults.klar` has one snapshot for each of [`SCREENS`] in turn, with the lanes that the window asked for. Record it again
-//! after changing the screens: `cargo test -p klar-app --test window -- --ignored record_the_faults`.
+//! after changing the screens: `make test-one CRATE=app PROGRAM=window TEST='--ignored record_the_faults'`.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
