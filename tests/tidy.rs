@@ -837,16 +837,32 @@ fn all_sources() -> Vec<(String, String)> {
 }
 
 #[test]
-fn every_unit_test_of_the_broker_is_compiled() {
-    let included = fs::read_to_string(root().join("src/server/broker/tests/included.rs")).unwrap();
-    let broken = sources().into_iter().filter_map(|source| {
-        let path = source.path.strip_prefix("broker/")?;
-        let is_included = included.contains(&format!("\"../{path}\""));
-        (source.text.contains("#[test]") && !is_included).then(|| path.to_owned())
-    });
+fn every_unit_test_is_compiled() {
+    let sources = all_sources();
+    let mut broken = Vec::new();
+    for (library, _) in sources.iter().filter(|(path, _)| path.ends_with("lib.rs")) {
+        let folder = library.trim_end_matches("lib.rs");
+        let manifest = fs::read_to_string(root().join(folder).join("Cargo.toml"));
+        let manifest: toml::Table = manifest.unwrap_or_default().parse().unwrap();
+        if manifest.get("lib").and_then(|lib| lib.get("test")) != Some(&false.into()) {
+            continue;
+        }
+
+        let files = sources
+            .iter()
+            .filter_map(|(path, text)| Some((path.strip_prefix(folder)?.replace('\\', "/"), text)));
+        let (tests, code): (Vec<_>, Vec<_>) =
+            files.partition(|(path, _)| path.starts_with("tests/"));
+        for (path, _) in code.iter().filter(|(_, text)| text.contains("#[test]")) {
+            let include = format!("#[path = \"../{path}\"]");
+            if !tests.iter().any(|(_, text)| text.contains(&include)) {
+                broken.push(format!("{folder}{path}"));
+            }
+        }
+    }
     fail_on(
-        broken.collect(),
-        "move these tests to broker/tests, or list the file in its included.rs:",
+        broken,
+        "the crate has `test = false`; move these tests to its tests/, or include the file there:",
     );
 }
 

@@ -106,23 +106,3 @@ impl KeySample {
         })
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn shared_samples_agree_on_the_guess_from_more_keys() {
-        let (mut few, mut many) = (KeySample::default(), KeySample::default());
-        few.add(Some(b"abcd"));
-        for number in [1_i32, 2] {
-            many.add(Some(&number.to_be_bytes()));
-        }
-
-        for (mut first, mut second) in [(few.clone(), many.clone()), (many, few)] {
-            first.share_with(&mut second);
-            assert_eq!(first.format_of(b"abcd"), Some(RecordFormat::Integer));
-            assert_eq!(second.format_of(b"abcd"), Some(RecordFormat::Integer));
-        }
-    }
-}

@@ -1,6 +1,6 @@
 //! Which format a payload is read in, the formats without a schema, and the limits of a tree.
 
-use klar_decode::{FilterVerdict, InputHeaders, RecordInput, node_json, schema_marker};
+use klar_decode::{FilterVerdict, InputHeaders, KeySample, RecordInput, node_json, schema_marker};
 use klar_model::{FieldTreeLimit, FieldValue, FormatChoice, RecordFormat, RecordPart, SchemaType};
 use klar_protocol::encode_versioned;
 use klar_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
@@ -349,5 +349,20 @@ fn the_type_of_a_tree_selects_its_message_among_those_of_the_same_name() {
             .fields
             .unwrap();
         assert_eq!(encode(&tree.nodes[0].type_name), payload);
+    }
+}
+
+#[test]
+fn shared_samples_agree_on_the_guess_from_more_keys() {
+    let (mut few, mut many) = (KeySample::default(), KeySample::default());
+    few.add(Some(b"abcd"));
+    for number in [1_i32, 2] {
+        many.add(Some(&number.to_be_bytes()));
+    }
+
+    for (mut first, mut second) in [(few.clone(), many.clone()), (many, few)] {
+        first.share_with(&mut second);
+        assert_eq!(first.format_of(b"abcd"), Some(RecordFormat::Integer));
+        assert_eq!(second.format_of(b"abcd"), Some(RecordFormat::Integer));
     }
 }

@@ -7,6 +7,9 @@ mod details;
 mod explanations;
 mod filters;
 mod findings;
+#[allow(dead_code)]
+#[path = "../findings/kinds.rs"]
+mod kinds;
 mod pages;
 mod properties;
 mod secrets;
