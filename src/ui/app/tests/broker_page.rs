@@ -9,7 +9,7 @@ use klar_source::SnapshotSource as _;
 
 use crate::cluster::{healthy, orders, palette, show, troubled};
 use crate::fixture::Fixture;
-use crate::harness::{SIZES, Window, check_themes_and_sizes, double_click, open};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, double_click, open, selected, shows};
 use crate::numbers::CheckedWindow;
 use crate::three_brokers::{self, DEAD};
 
@@ -19,10 +19,6 @@ fn page(fixture: &Fixture, broker: BrokerId) -> Window {
 
 fn open_page(window: &mut Window) -> Option<BrokerId> {
     window.state_mut().state_mut().location.open_broker
-}
-
-fn selected(window: &mut Window) -> SelectedItem {
-    window.state_mut().state_mut().location.selection.clone()
 }
 
 #[test]
@@ -321,12 +317,7 @@ fn where_there_is_nothing_to_list_a_sentence_says_why() {
     window.get_by_label("Reading the files…");
     window.state_mut().state_mut().open_broker(BrokerId(1));
     window.run();
-    assert!(
-        window
-            .query_all_by_label_contains("For a running broker, see")
-            .next()
-            .is_some()
-    );
+    assert!(shows(&window, "For a running broker, see"));
 }
 
 #[test]

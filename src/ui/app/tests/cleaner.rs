@@ -4,12 +4,13 @@
 use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable;
-use klar_app::context::state::{DialogKind, SelectedItem, TopicTab, UiState};
+use klar_app::context::state::{DialogKind, TopicTab, UiState};
 use klar_base::ids::*;
 use klar_model::*;
 
 use crate::fixture::{Fixture, NOW_MS, fake_topic, scatter};
 use crate::harness::{SIZES, check_themes_and_sizes, open};
+use crate::values::record_at;
 
 /// The log is clean below this offset.
 const FIRST_DIRTY: Offset = Offset(700);
@@ -76,11 +77,7 @@ fn the_cleaner_across_themes_and_sizes() {
     check_themes_and_sizes("compacted-lanes", &cars(None), |window| {
         let state = window.state_mut().state_mut();
         state.open_topic("cars");
-        state.select(SelectedItem::Record(
-            "cars".into(),
-            PartitionIndex(0),
-            Offset(640),
-        ));
+        state.select(record_at("cars", 0, 640));
     });
     check_themes_and_sizes("compact-now", &cars(None), |window| {
         let state = window.state_mut().state_mut();

@@ -14,6 +14,7 @@ use klar_model::*;
 
 use crate::fixture::Fixture;
 use crate::harness::{SIZES, Window, open, window_on};
+use crate::values::{command_outcome, cut_link, primary_button};
 use crate::{share_groups, three_brokers};
 
 /// The name of a screen with buttons, and how to open it.
@@ -87,14 +88,14 @@ fn apply_sent_commands(fixture: &Fixture) {
         share_groups::fake::add_mailers(snapshot, |_, _| {});
         for (nth, command) in sent.iter().enumerate() {
             apply_command(snapshot, command);
-            snapshot.outcomes.push(CommandOutcome {
-                id: CommandId(nth as u64 + 1),
-                result: Ok(CommandSuccess {
+            snapshot.outcomes.push(command_outcome(
+                nth as u64 + 1,
+                Ok(CommandSuccess {
                     sentence: "Done, as it was asked for.".into(),
                     produced: Some(("orders".into(), PartitionIndex(0), Offset(7))),
                     ..CommandSuccess::default()
                 }),
-            });
+            ));
         }
     });
     let after = klar_source::SnapshotSource::latest(&base);
@@ -122,12 +123,7 @@ fn apply_command(snapshot: &mut ClusterSnapshot, command: &Command) {
                 .brokers
                 .push(three_brokers::broker(&snapshot.brokers[0].clone(), next));
         }
-        Command::CutLink { from, to, .. } => snapshot.links.push(LinkSnapshot {
-            from: *from,
-            to: *to,
-            cut: true,
-            delay_ms: 0,
-        }),
+        Command::CutLink { from, to, .. } => snapshot.links.push(cut_link(*from, *to)),
         Command::HealLinks => snapshot.links.clear(),
         _ => {}
     }
@@ -135,12 +131,7 @@ fn apply_command(snapshot: &mut ClusterSnapshot, command: &Command) {
 
 /// Presses and releases within one frame, as a quick click does.
 fn click_once(window: &mut Window, at: Pos2) {
-    let button = |pressed| egui::Event::PointerButton {
-        pos: at,
-        button: egui::PointerButton::Primary,
-        pressed,
-        modifiers: egui::Modifiers::NONE,
-    };
+    let button = |pressed| primary_button(at, pressed);
     let events = [egui::Event::PointerMoved(at), button(true), button(false)];
     window.input_mut().events.extend(events);
     window.step();
@@ -204,12 +195,8 @@ fn send_record_clicked_three_times_sends_three() {
     let mut window = open_without_history(&fixture, |state| {
         state.open_topic("orders");
         open_produce_panel(state);
-        state
-            .features
-            .get_mut::<ProducePanelState>()
-            .form
-            .value
-            .set_text("hello");
+        let panel = state.features.get_mut::<ProducePanelState>();
+        panel.form.value.set_text("hello");
     });
     let at = window.get_by_label("Send to orders").rect().center();
     for _ in 0..3 {
@@ -240,14 +227,14 @@ fn a_dialogs_buttons_stay_where_they_are_when_it_is_refused() {
     let before = create(&window);
     click_once(&mut window, before.center());
     fixture.edit(|snapshot| {
-        snapshot.outcomes = vec![CommandOutcome {
-            id: CommandId(1),
-            result: Err(Failure {
+        snapshot.outcomes = vec![command_outcome(
+            1,
+            Err(Failure {
                 name: "INVALID_CONFIG (40)".into(),
                 what: "segment.bytes must be at least 1048576".into(),
                 what_to_do: "Correct the configuration named above.".into(),
             }),
-        }];
+        )];
     });
     window.run();
     window.get_by_label("INVALID_CONFIG (40)");
@@ -274,9 +261,7 @@ fn a_kill_moves_no_other_brokers_button() {
     window.step();
     window.step();
     assert_eq!(place(&window), before);
-    for _ in 0..4 {
-        window.step();
-    }
+    window.run_steps(4);
     assert_eq!(place(&window), before);
 }
 

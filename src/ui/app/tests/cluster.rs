@@ -12,14 +12,14 @@ use klar_source::SnapshotSource as _;
 
 use crate::failover_story::LiveWindow;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
-use crate::harness::{SIZES, Window, a_second_later, check_themes_and_sizes, open, press_on_view};
+use crate::harness::{
+    SIZES, Window, a_second_later, check_themes_and_sizes, open, press_on_view, shows, state,
+};
 use crate::three_brokers::{self, DEAD};
 
 pub fn show(window: &mut Window) {
     window.state_mut().state_mut().go_to(ViewKey::Cluster);
-    for _ in 0..4 {
-        window.step();
-    }
+    window.run_steps(4);
 }
 
 /// Like [`show`], with the inspector that a small window folds away.
@@ -166,10 +166,7 @@ fn the_window_opens_with_the_cluster() {
 fn a_healthy_cluster() {
     check_themes_and_sizes("cluster", &healthy(orders(), 3, 3), |window| {
         show(window);
-        window
-            .state_mut()
-            .state_mut()
-            .select(SelectedItem::Partition("orders".into(), PartitionIndex(1)));
+        state(window).select(SelectedItem::Partition("orders".into(), PartitionIndex(1)));
     });
 }
 
@@ -178,10 +175,7 @@ fn a_killed_broker_a_laggard_and_faulty_links() {
     let fixture = three_brokers::shop();
     check_themes_and_sizes("cluster-faults", &fixture, |window| {
         show(window);
-        window
-            .state_mut()
-            .state_mut()
-            .select(SelectedItem::Broker(DEAD));
+        state(window).select(SelectedItem::Broker(DEAD));
     });
 }
 
@@ -259,10 +253,7 @@ pub fn troubled() -> Fixture {
 fn six_brokers_in_every_state() {
     check_themes_and_sizes("cluster-states", &troubled(), |window| {
         show(window);
-        window
-            .state_mut()
-            .state_mut()
-            .select(SelectedItem::Link(BrokerId(1), BrokerId(4)));
+        state(window).select(SelectedItem::Link(BrokerId(1), BrokerId(4)));
     });
 }
 
@@ -364,11 +355,7 @@ fn lanes_have_text_descriptions_and_a_click_selects() {
     window.get_by_label_contains("orders-1 on broker 1: in-sync");
     window.get_by_label_contains("3 behind its leader, leaves the ISR in 6.1 s");
     window.get_by_label_contains("orders-1 on broker 2: offline");
-    assert!(
-        window
-            .query_by_label_contains("payments-0 on broker")
-            .is_none()
-    );
+    assert!(!shows(&window, "payments-0 on broker"));
     window.get_by_label(&lane).click();
     window.run();
     let selected = SelectedItem::Partition("orders".into(), PartitionIndex(1));
@@ -410,11 +397,7 @@ fn clients_are_drawn_beside_the_brokers_if_they_fit() {
     window.get_by_label_contains("Client kcat, connected");
     let mut window = open(&healthy(orders(), 3, 3), SIZES[2], true, |_| {});
     show_with_inspector(&mut window);
-    assert!(
-        window
-            .query_by_label_contains("Client kcat, connected")
-            .is_none()
-    );
+    assert!(!shows(&window, "Client kcat, connected"));
 }
 
 #[test]
@@ -487,10 +470,7 @@ fn links_are_cut_slowed_and_healed_and_a_broker_is_added() {
     let mut window = open(&fixture, SIZES[0], true, |_| {});
     show(&mut window);
     let (a, b) = (BrokerId(1), BrokerId(3));
-    window
-        .state_mut()
-        .state_mut()
-        .select(SelectedItem::Link(a, b));
+    state(&mut window).select(SelectedItem::Link(a, b));
     window.run();
     window.get_by_label("Cut 1→3 of link 1–3").click();
     window.run();

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use egui::{Color32, Shape};
 use egui_kittest::kittest::Queryable;
-use klar_app::context::state::ViewKey;
 use klar_base::ids::{BrokerId, Time};
 use klar_model::*;
 use klar_widgets::theme::DARK;
@@ -13,29 +12,18 @@ use klar_widgets::theme::DARK;
 use crate::cluster::{healthy_with, show};
 use crate::fault_cards::killed;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
-use crate::harness::{SIZES, Window, check_themes_and_sizes, open, save_screenshot};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, open_cluster, save_screenshot};
 use crate::legibility::texts_within;
 use crate::numbers::frame::FrameContent;
 use crate::three_brokers::{DEAD, shop_with};
+use crate::values::{cut_link, push_event};
 
 fn orders_with(change: impl Fn(&mut ClusterSnapshot) + 'static) -> Fixture {
     healthy_with(vec![fake_topic("orders", 3, 1_042, 50.0)], 3, 3, change)
 }
 
-fn open_cluster(fixture: &Fixture) -> Window {
-    open(fixture, SIZES[0], true, |state| {
-        state.go_to(ViewKey::Cluster)
-    })
-}
-
 fn add_event(snapshot: &mut ClusterSnapshot, ms_ago: i64, kind: EventKind) {
-    snapshot.event_number += 1;
-    snapshot.events.push(Arc::new(ClusterEvent {
-        number: snapshot.event_number,
-        time: Time::from_ms(NOW_MS - ms_ago),
-        broker: Some(DEAD),
-        kind,
-    }));
+    push_event(snapshot, Time::from_ms(NOW_MS - ms_ago), Some(DEAD), kind);
 }
 
 /// Broker 2 was killed, and is back in sync.
@@ -108,12 +96,7 @@ fn a_full_disk_has_its_own_steps() {
 #[test]
 fn a_cut_link_that_fences_nobody_leads_with_its_consequence() {
     let window = open_cluster(&orders_with(|snapshot| {
-        snapshot.links = vec![LinkSnapshot {
-            from: DEAD,
-            to: BrokerId(3),
-            cut: true,
-            delay_ms: 0,
-        }];
+        snapshot.links = vec![cut_link(DEAD, BrokerId(3))];
     }));
     window.get_by_label_contains("Writes to orders-1 and orders-2 with acks=all are blocked. ");
 }

@@ -33,11 +33,11 @@ fn a_copied_command_names_the_data_directory() {
 
 #[test]
 fn a_command_that_a_notice_suggests_names_the_data_directory() {
-    let failure = Failure {
-        name: "Broker 2 is down".into(),
-        what: "It was killed".into(),
-        what_to_do: "Start it again: `klar ctl restart 2`".into(),
-    };
+    let failure = Failure::new(
+        "Broker 2 is down",
+        "It was killed",
+        "Start it again: `klar ctl restart 2`",
+    );
     check_themes_and_sizes("notice-command", &groups::shop(), |window: &mut Window| {
         in_data_dir(window.state_mut().state_mut());
         let now = WallTime::from_ms(crate::fixture::NOW_MS);

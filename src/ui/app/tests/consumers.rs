@@ -19,8 +19,9 @@ use crate::cluster::palette;
 use crate::failover_story::LiveWindow;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::groups;
-use crate::harness::{SIZES, Window, check_themes_and_sizes, open, type_over};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, open, shows, type_over};
 use crate::legibility::is_fully_visible;
+use crate::values::{command_outcome, create_topic};
 
 fn plan() -> ConsumerPlan {
     ConsumerPlan {
@@ -251,24 +252,16 @@ fn members_are_started_from_the_keyboard() {
         fixture.commands(),
         [StartConsumersRequest::new(plan, 1).into_command()]
     );
-    let refused = Failure {
-        name: "TOO_MANY_CONSUMERS".into(),
-        what: "64 consumers run already".into(),
-        what_to_do: "Stop one first.".into(),
-    };
+    let refused = Failure::new(
+        "TOO_MANY_CONSUMERS",
+        "64 consumers run already",
+        "Stop one first.",
+    );
     fixture.edit(move |snapshot| {
-        snapshot.outcomes = vec![CommandOutcome {
-            id: CommandId(1),
-            result: Err(refused.clone()),
-        }];
+        snapshot.outcomes = vec![command_outcome(1, Err(refused.clone()))];
     });
     window.run();
-    assert!(
-        window
-            .query_all_by_label_contains("64 consumers run already")
-            .next()
-            .is_some()
-    );
+    assert!(shows(&window, "64 consumers run already"));
     type_over(&mut window, "Group id", "billing");
     window.key_press(Key::Escape);
     window.run();
@@ -548,12 +541,7 @@ fn a_reset_stops_klars_own_members_and_starts_them_again() {
 #[test]
 fn members_share_crash_and_make_way_for_a_reset() {
     let mut stage = LiveWindow::open(1);
-    stage.send(Command::CreateTopic {
-        name: "orders".into(),
-        partitions: 2,
-        replication_factor: 1,
-        configs: Vec::new(),
-    });
+    stage.send(create_topic("orders", 2, 1, &[]));
     stage.wait_until("a topic", |p| p.topics.iter().any(|t| t.name == "orders"));
     for partition in [0, 1].map(PartitionIndex) {
         stage.send(Command::Produce(ProduceOne {

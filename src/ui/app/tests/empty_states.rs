@@ -86,9 +86,7 @@ fn every_filter_says_what_it_looked_for_and_is_cleared_by_one_click() {
         type_over(&mut window, field, "zebra");
         window.get_by_label_contains("has “zebra” in its ");
         window.get_by_label("Clear the filter").click();
-        for _ in 0..4 {
-            window.step();
-        }
+        window.run_steps(4);
         assert!(
             window.query_by_label_contains("zebra").is_none(),
             "{view:?}"

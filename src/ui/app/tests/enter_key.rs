@@ -8,6 +8,7 @@ use klar_model::Command;
 
 use crate::fixture::Fixture;
 use crate::harness::{SIZES, Window, open};
+use crate::open_forms::key_event;
 use crate::three_brokers;
 
 fn with_dialog(fixture: &Fixture, dialog: &DialogKind) -> Window {
@@ -75,13 +76,7 @@ fn holding_enter_in_the_palette_confirms_nothing() {
         window.event(Event::Text(action.into()));
         window.run();
         for _ in 0..6 {
-            window.event(Event::Key {
-                key: Key::Enter,
-                physical_key: None,
-                pressed: true,
-                repeat: false,
-                modifiers: Modifiers::NONE,
-            });
+            window.event(key_event(Key::Enter, Modifiers::NONE, true));
             window.run();
         }
         window.get_by_label("Cancel");

@@ -18,7 +18,7 @@ use klar_source::SnapshotSource as _;
 use crate::cluster::palette;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::groups::{commit, group, member};
-use crate::harness::{SIZES, Window, a_second_later, check_themes_and_sizes, open};
+use crate::harness::{SIZES, Window, a_second_later, check_themes_and_sizes, open, state};
 use crate::legibility::is_fully_visible;
 
 /// A producer whose transaction has been open for 8.2 seconds.
@@ -72,12 +72,8 @@ fn at_a_rate(state: &mut UiState) {
     send_many(state);
     state.features.get_mut::<ProducePanelState>().form.key =
         BytesField::from_text("bike-{int 1 20}");
-    state
-        .features
-        .get_mut::<ProducePanelState>()
-        .form
-        .value
-        .set_text("{n}");
+    let panel = state.features.get_mut::<ProducePanelState>();
+    panel.form.value.set_text("{n}");
 }
 
 fn scroll_to(window: &mut Window, label: &str) {
@@ -89,9 +85,7 @@ fn scroll_to(window: &mut Window, label: &str) {
 fn transactions_across_themes_and_sizes() {
     check_themes_and_sizes("produce-transactions", &Fixture::shop(), |window| {
         at_a_rate(window.state_mut().state_mut());
-        window
-            .state_mut()
-            .state_mut()
+        state(window)
             .features
             .get_mut::<ProducePanelState>()
             .form
@@ -103,18 +97,10 @@ fn transactions_across_themes_and_sizes() {
     check_themes_and_sizes("produce-by-hand", &shop(), |window| {
         let state = window.state_mut().state_mut();
         at_a_rate(state);
-        state
-            .features
-            .get_mut::<ProducePanelState>()
-            .form
-            .transactions
-            .enabled = true;
-        state
-            .features
-            .get_mut::<ProducePanelState>()
-            .form
-            .transactions
-            .end_mode = TransactionEndMode::Manual;
+        let panel = state.features.get_mut::<ProducePanelState>();
+        panel.form.transactions.enabled = true;
+        let panel = state.features.get_mut::<ProducePanelState>();
+        panel.form.transactions.end_mode = TransactionEndMode::Manual;
         window.run();
         scroll_to(window, "manual");
     });
@@ -265,10 +251,7 @@ fn pending_offsets_across_themes_and_sizes() {
 fn pending_offsets_are_shown_apart_from_committed_ones() {
     let fixture = Fixture::new(vec![fake_topic("orders", 3, 1_042, 50.0)]).with_groups(ledger);
     let mut window = open(&fixture, SIZES[0], true, offsets);
-    window
-        .state_mut()
-        .state_mut()
-        .select(SelectedItem::Group("ledger".into()));
+    state(&mut window).select(SelectedItem::Group("ledger".into()));
     window.run();
     let end = fixture.latest().topics[0].partitions[0].high_watermark.0;
     let [committed, pending, end] = [end - 30, end - 12, end].map(signed);

@@ -26,6 +26,7 @@ use crate::harness::{
     window_on,
 };
 use crate::legibility::problems;
+use crate::values::{cut_link, push_event};
 
 const SIZES: [Vec2; 4] = [
     Vec2::new(1000.0, 700.0),
@@ -40,7 +41,7 @@ const MAX_SHOWN_SNAPSHOTS: usize = 8;
 
 /// A source whose snapshot the test replaces.
 #[derive(Clone)]
-struct ScriptedSource(Rc<RefCell<Arc<ClusterSnapshot>>>);
+pub struct ScriptedSource(pub Rc<RefCell<Arc<ClusterSnapshot>>>);
 
 impl SnapshotSource for ScriptedSource {
     fn latest(&self) -> Arc<ClusterSnapshot> {
@@ -248,13 +249,7 @@ fn counting_down(state: BrokerState) -> Fixture {
             _ => (EventKind::BrokerKilled { cause }, Some(at(-130))),
         };
         snapshot.brokers[1].state = state.clone();
-        snapshot.event_number += 1;
-        snapshot.events.push(Arc::new(ClusterEvent {
-            number: snapshot.event_number,
-            time: at(-134),
-            broker: Some(dead),
-            kind,
-        }));
+        push_event(snapshot, at(-134), Some(dead), kind);
         let session = BrokerSessionSnapshot::new(dead, at(100), lost);
         snapshot.quorum.as_mut().unwrap().sessions = vec![session];
         snapshot.producers = vec![ProducerSnapshot {
@@ -342,13 +337,7 @@ fn split_with_a_waiting_producer() -> Fixture {
             cause: String::new(),
         };
         for (ms, kind) in [(-2_000, cut_off), (-1_300, fenced), (-1_288, elected)] {
-            snapshot.event_number += 1;
-            snapshot.events.push(Arc::new(ClusterEvent {
-                number: snapshot.event_number,
-                time: at(ms),
-                broker: Some(BrokerId(1)),
-                kind,
-            }));
+            push_event(snapshot, at(ms), Some(BrokerId(1)), kind);
         }
 
         snapshot.splits = vec![NetworkSplit::new(vec![old], false)];
@@ -434,12 +423,7 @@ fn a_notice_does_not_cover_the_fault_card() {
 fn cut_links_slow_motion_and_a_loading_coordinator_move_nothing() {
     let topics = || vec![fake_topic(TOPIC, 3, 1_042, 50.0)];
     let troubled = healthy_with(topics(), 5, 3, |snapshot| {
-        let cut = |to| LinkSnapshot {
-            from: BrokerId(2),
-            to: BrokerId(to),
-            cut: true,
-            delay_ms: 0,
-        };
+        let cut = |to| cut_link(BrokerId(2), BrokerId(to));
         snapshot.links = [1, 3, 4, 5].map(cut).into();
         snapshot.pace.slowdown = 50;
         snapshot.pace.replication_frozen = true;

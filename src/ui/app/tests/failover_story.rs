@@ -4,7 +4,6 @@
 //! It uses five brokers, because with three the quorum survives only one failure. With `KLAR_PICTURES` set, each step
 //! is saved to `target/pictures/`; otherwise nothing is, since no two runs are alike.
 
-use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -24,6 +23,7 @@ use crate::harness::{
     themes_and_sizes, window_on,
 };
 use crate::pinned_source::PinnedSource;
+use crate::values::create_topic;
 
 pub const TOPIC: &str = "orders";
 
@@ -64,14 +64,24 @@ impl LiveWindow {
 
     pub fn with_settings(brokers: u32, settings: Vec<(String, String)>) -> LiveWindow {
         LiveWindow::on(ClusterConfig {
-            data_dir: None,
-            listen: Ipv4Addr::LOCALHOST.into(),
-            port: 0,
             brokers: Some(brokers),
             durability: Durability::Memory,
             settings,
-            stay_after_crash: false,
+            ..ClusterConfig::default()
         })
+    }
+
+    /// The Cluster view of three brokers, once a producer has written some records to a topic with one partition.
+    pub fn with_flowing_orders(replicas: i16) -> LiveWindow {
+        let mut live = LiveWindow::open(3);
+        live.window.state_mut().state_mut().go_to(ViewKey::Cluster);
+        live.send(create_topic(TOPIC, 1, replicas, &[]));
+        live.wait_until("the topic", |now| in_sync(now) == replicas as usize);
+        live.send(Command::StartProducer(orders_gen()));
+        live.wait_until("some records", |now| {
+            now.producers.iter().any(|one| one.acked > 5)
+        });
+        live
     }
 
     pub fn on(config: ClusterConfig) -> LiveWindow {
@@ -245,12 +255,7 @@ fn killing_brokers_shows_failover_refused_writes_and_recovery() {
     let session = ("broker.session.timeout.ms".into(), "3000".into());
     let mut stage = LiveWindow::with_settings(5, vec![session]);
     let orders = SelectedItem::Partition(TOPIC.into(), PartitionIndex(0));
-    stage.send(Command::CreateTopic {
-        name: TOPIC.into(),
-        partitions: 1,
-        replication_factor: 3,
-        configs: vec![("min.insync.replicas".into(), "2".into())],
-    });
+    stage.send(create_topic(TOPIC, 1, 3, &[("min.insync.replicas", "2")]));
     stage.wait_until("the topic", |snapshot| in_sync(snapshot) == 3);
     stage.send(Command::StartProducer(orders_gen()));
     stage.window.state_mut().state_mut().select(orders.clone());

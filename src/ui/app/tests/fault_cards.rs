@@ -17,6 +17,7 @@ use crate::harness::{
 };
 use crate::legibility::problems_within;
 use crate::three_brokers::{log_of, shop_with};
+use crate::values::{cut_link, push_event};
 
 const HEADLINE: &str = "3 partitions are under-replicated. Broker 2 was killed. Broker 3 took over after 3.0 s. No acknowledged records were lost.";
 
@@ -60,13 +61,12 @@ fn after_power_loss() -> Fixture {
             (None, lost(2, second, second + 47)),
         ];
         for (nth, (broker, kind)) in told.into_iter().enumerate() {
-            snapshot.event_number += 1;
-            snapshot.events.push(std::sync::Arc::new(ClusterEvent {
-                number: snapshot.event_number,
-                time: Time::from_ms(NOW_MS - 900 + nth as i64),
+            push_event(
+                snapshot,
+                Time::from_ms(NOW_MS - 900 + nth as i64),
                 broker,
                 kind,
-            }));
+            );
         }
     })
 }
@@ -119,12 +119,7 @@ fn a_fault_card_across_themes_and_sizes() {
 fn brokers_scroll_rather_than_overlap_in_a_very_low_window() {
     let fixture = shop_with(|snapshot| {
         snapshot.pace.slowdown = 100;
-        snapshot.links = vec![LinkSnapshot {
-            from: BrokerId(1),
-            to: BrokerId(3),
-            cut: true,
-            delay_ms: 0,
-        }];
+        snapshot.links = vec![cut_link(BrokerId(1), BrokerId(3))];
         snapshot.loading = vec![CoordinatorLoad {
             broker: BrokerId(1),
             topic: "__consumer_offsets".into(),

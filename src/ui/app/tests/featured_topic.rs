@@ -12,7 +12,7 @@ use klar_model::*;
 use crate::cluster::{healthy, healthy_with, orders, show};
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::groups;
-use crate::harness::{SIZES, Window, a_second_later, check_themes_and_sizes, open};
+use crate::harness::{SIZES, Window, a_second_later, check_themes_and_sizes, open, shows};
 
 const ORDERS: &str = "com.acme.shop.orders.created.v1";
 const PAYMENTS: &str = "com.acme.shop.payments.requested.v1";
@@ -122,11 +122,7 @@ fn the_busiest_topic_is_drawn_as_large_as_if_it_were_alone_with_its_clients_only
     let heads = window.query_all_by_label_contains("leads 6 of its 18 replicas");
     assert_eq!(heads.count(), 3);
     window.get_by_label_contains("Group order-service, ");
-    assert!(
-        window
-            .query_by_label_contains("Group payment-service")
-            .is_none()
-    );
+    assert!(!shows(&window, "Group payment-service"));
 }
 
 #[test]
@@ -224,11 +220,7 @@ fn clients_with_the_same_id_get_a_box_each_with_their_rate() {
         texts[1].starts_with("writes ") && texts[1] != "writes 0/s",
         "{texts:?}"
     );
-    assert!(
-        window
-            .query_by_label_contains("Client billing.py")
-            .is_none()
-    );
+    assert!(!shows(&window, "Client billing.py"));
     click(&mut window, &format!("Draw {PAYMENTS}"));
     window.get_by_label_contains("Client billing.py");
     assert!(window.query_by_label_contains("Client web.py").is_none());

@@ -24,7 +24,7 @@ fn control(node: &Node<'_>) -> Control {
     (node.role(), node.label().unwrap_or_default())
 }
 
-fn press(modifiers: Modifiers, key: Key) -> Vec<Event> {
+pub fn press(modifiers: Modifiers, key: Key) -> Vec<Event> {
     Vec::from([true, false].map(|pressed| key_event(key, modifiers, pressed)))
 }
 

@@ -7,16 +7,17 @@ use egui::accesskit::Role;
 use egui::{Key, Modifiers};
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{DialogKind, SelectedItem, ViewKey};
-use klar_base::ids::{Offset, PartitionIndex};
+use klar_base::ids::PartitionIndex;
 use klar_query::glossary;
 use regex::Regex;
 
 use crate::cluster::{healthy, show};
 use crate::fixture::Fixture;
 use crate::groups::{commit, group, member};
-use crate::harness::{SIZES, Window, check_themes_and_sizes, open};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, open, shows};
 use crate::legibility::problems_within;
 use crate::three_brokers::shop_with;
+use crate::values::record_at;
 
 /// Labels that an engineer who has never seen Kafka understands, or that appear next to their term.
 const EVERYDAY: &[&str] = &[
@@ -240,11 +241,7 @@ fn a_label_is_reached_and_its_card_closed_with_the_keyboard() {
     window.get_by_label_contains("Consumers read only up to here");
     window.key_press(Key::Escape);
     window.run();
-    assert!(
-        window
-            .query_by_label_contains("Consumers read only up to here")
-            .is_none()
-    );
+    assert!(!shows(&window, "Consumers read only up to here"));
     // It closed the card and nothing else.
     let selected = window.state_mut().state_mut().location.selection.clone();
     assert_eq!(
@@ -259,9 +256,7 @@ fn a_pointer_over_a_label_shows_the_same() {
     on_partition(&mut window);
     let at = window.get_by_label("Leader epoch").rect().center();
     window.hover_at(at);
-    for _ in 0..4 {
-        window.step();
-    }
+    window.run_steps(4);
     window.get_by_label("Here: orders-1 is in epoch 5.");
 }
 
@@ -320,11 +315,7 @@ fn terms_have_examples_in_a_cluster_that_is_used() {
     let fixture = cluster();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
-        state.select(SelectedItem::Record(
-            "orders".into(),
-            PartitionIndex(0),
-            Offset(900),
-        ));
+        state.select(record_at("orders", 0, 900));
     });
     window.run();
     let snapshot = klar_source::SnapshotSource::latest(&fixture);

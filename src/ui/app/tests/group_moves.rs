@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use egui::{Key, Pos2, vec2};
 use egui_kittest::kittest::Queryable as _;
-use klar_app::context::state::{PlaybackPosition, SelectedItem};
+use klar_app::context::state::PlaybackPosition;
 use klar_app::features::groups::state::open_reset;
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_model::GroupResetMode::{Live, WhenStopped};
@@ -13,9 +13,11 @@ use klar_source::SnapshotSource as _;
 
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::groups::{commit, group};
+use crate::harness::shows;
 use crate::harness::*;
 use crate::problems::{click, with_mistakes};
 use crate::remote::fake;
+use crate::values::record_at;
 use crate::whole_log::skewed;
 
 fn reset(group: &str, offsets: &[(i32, i64)], mode: GroupResetMode) -> Command {
@@ -59,18 +61,10 @@ fn report(fixture: &Fixture, group: &str, state: GroupResetState) {
     });
 }
 
-fn shows(window: &Window, text: &str) -> bool {
-    window.query_all_by_label_contains(text).next().is_some()
-}
-
 fn select_record(window: &mut Window, offset: i64) {
     let state = window.state_mut().state_mut();
     state.open_log("orders");
-    state.select(SelectedItem::Record(
-        "orders".into(),
-        PartitionIndex(1),
-        Offset(offset),
-    ));
+    state.select(record_at("orders", 1, offset));
 }
 
 fn drag(window: &mut Window, from: Pos2, to: Pos2) {

@@ -16,7 +16,8 @@ use klar_source::SnapshotSource as _;
 
 use crate::cluster::palette;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
-use crate::harness::{SIZES, Window, check_themes_and_sizes, open};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, open, selected, state};
+use crate::values::{command_outcome, push_event};
 
 /// How many milliseconds ago c2 left the group, and came back.
 const LEFT_MS: i64 = 126_000;
@@ -231,13 +232,7 @@ pub fn shop_groups(snapshot: &mut ClusterSnapshot) {
     ];
     for (ms, kind) in changes {
         if ms <= snapshot.time.as_ms() {
-            snapshot.event_number += 1;
-            snapshot.events.push(Arc::new(ClusterEvent {
-                number: snapshot.event_number,
-                time: Time::from_ms(ms),
-                broker: Some(BrokerId(1)),
-                kind,
-            }));
+            push_event(snapshot, Time::from_ms(ms), Some(BrokerId(1)), kind);
         }
     }
 }
@@ -282,10 +277,6 @@ fn page(fixture: &Fixture, tab: GroupTab) -> Window {
         state.open_group("billing");
         state.location.group_tab = tab;
     })
-}
-
-fn selected(window: &mut Window) -> SelectedItem {
-    window.state_mut().state_mut().location.selection.clone()
 }
 
 #[test]
@@ -579,13 +570,13 @@ fn a_reset_is_previewed_and_can_be_undone() {
     let applied = commit(vec![moved(1, Offset(128)), moved(2, Offset(128))]);
     assert_eq!(fixture.commands(), [applied]);
     fixture.edit(|snapshot| {
-        snapshot.outcomes = vec![CommandOutcome {
-            id: CommandId(1),
-            result: Ok(CommandSuccess {
+        snapshot.outcomes = vec![command_outcome(
+            1,
+            Ok(CommandSuccess {
                 sentence: "Reset 2 offsets of group billing.".into(),
                 ..CommandSuccess::default()
             }),
-        }];
+        )];
     });
     window.run();
     window
@@ -619,10 +610,7 @@ fn a_time_is_looked_up_before_anything_is_moved() {
             offsets: offsets.clone(),
             ..CommandSuccess::default()
         };
-        snapshot.outcomes = vec![CommandOutcome {
-            id: CommandId(1),
-            result: Ok(done),
-        }];
+        snapshot.outcomes = vec![command_outcome(1, Ok(done))];
     });
     // A relative time stays where it was when it was entered.
     fixture.set_now_ms(NOW_MS + 1_000);
@@ -636,9 +624,7 @@ fn a_time_is_looked_up_before_anything_is_moved() {
 
     // The offsets belong neither to an invalid time nor to one whose lookup is still running.
     for time in ["10 min ag", "22:16"] {
-        window
-            .state_mut()
-            .state_mut()
+        state(&mut window)
             .features
             .get_mut::<OffsetResetForm>()
             .time = time.into();

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 
 use egui::{Theme, Ui, UiBuilder, Vec2};
 use egui_kittest::Harness;
-use egui_kittest::kittest::Queryable as _;
+use egui_kittest::kittest::{NodeT as _, Queryable as _};
 use klar_app::App;
 use klar_app::context::record_copy::RecordCopy;
-use klar_app::context::state::{ThemeChoice, UiState, ViewKey};
+use klar_app::context::state::{SelectedItem, ThemeChoice, UiState, ViewKey};
 use klar_app::features::produce::state::open_produce_copy;
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
@@ -17,6 +17,7 @@ use klar_widgets::theme;
 use crate::fixture::{Fixture, NOW_MS};
 use crate::legibility;
 use crate::raster::CpuRasterizer;
+use crate::values::primary_button;
 
 /// A window under test.
 pub type Window = Harness<'static, App>;
@@ -160,9 +161,7 @@ pub fn click_at(window: &mut Window, at: egui::Pos2) {
 /// Lets more than a second pass. Within a second of a click, no control changes its meaning and no command is sent
 /// twice.
 pub fn a_second_later(window: &mut Window) {
-    for _ in 0..5 {
-        window.step();
-    }
+    window.run_steps(5);
 }
 
 /// Presses a key with the shortcut scope on the view, as after a click in it.
@@ -188,12 +187,7 @@ pub fn type_over(window: &mut Window, field: &str, text: &str) {
 pub fn double_click(window: &mut Window, at: egui::Pos2) {
     window.hover_at(at);
     window.run();
-    let clicks = [true, false, true, false].map(|pressed| egui::Event::PointerButton {
-        pos: at,
-        button: egui::PointerButton::Primary,
-        pressed,
-        modifiers: egui::Modifiers::NONE,
-    });
+    let clicks = [true, false, true, false].map(|pressed| primary_button(at, pressed));
     window.input_mut().events.extend(clicks);
     window.run();
 }
@@ -261,4 +255,26 @@ pub fn open_produce(state: &mut UiState, record: klar_model::ProduceOne) {
             ..RecordCopy::default()
         },
     );
+}
+
+pub fn state(window: &mut Window) -> &mut UiState {
+    window.state_mut().state_mut()
+}
+
+pub fn shows(window: &Window, text: &str) -> bool {
+    window.query_all_by_label_contains(text).next().is_some()
+}
+
+pub fn open_cluster(fixture: &Fixture) -> Window {
+    open(fixture, SIZES[0], true, |state| {
+        state.go_to(ViewKey::Cluster)
+    })
+}
+
+pub fn selected(window: &mut Window) -> SelectedItem {
+    window.state_mut().state_mut().location.selection.clone()
+}
+
+pub fn is_disabled(window: &Window, button: &str) -> bool {
+    window.get_by_label(button).accesskit_node().is_disabled()
 }

@@ -122,9 +122,7 @@ fn three_brokers_with_a_thousand_partitions() {
     check_themes_and_sizes("cluster-heatmap-three", &fixture, |window| {
         show(window);
         window.hover_at(heatmap_of(window, 1).left_top() + egui::vec2(90.0, 45.0));
-        for _ in 0..4 {
-            window.step();
-        }
+        window.run_steps(4);
     });
 }
 

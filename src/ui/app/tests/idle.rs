@@ -4,7 +4,6 @@
 //! The window is driven as the desktop would: a frame is drawn only when one is requested.
 
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::Ipv4Addr;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
@@ -19,6 +18,7 @@ use klar_source::SnapshotSource as _;
 use klar_widgets::theme;
 
 use crate::harness::SIZES;
+use crate::values::create_topic;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Twice this time covers the brokers' idle traffic before a rest, and the round of requests after it.
@@ -45,12 +45,10 @@ impl Desktop {
         let dir = tempfile::tempdir().unwrap();
         let cluster = Cluster::start(ClusterConfig {
             data_dir: Some(dir.path().to_owned()),
-            listen: Ipv4Addr::LOCALHOST.into(),
-            port: 0,
             brokers: Some(brokers),
             durability: Durability::Os,
-            settings: Vec::new(),
             stay_after_crash: true,
+            ..ClusterConfig::default()
         })
         .unwrap();
         let ctx = egui::Context::default();
@@ -177,12 +175,7 @@ fn in_sync(snapshot: &ClusterSnapshot) -> bool {
 #[test]
 fn inter_broker_requests_draw_no_frame_but_changes_do() {
     let mut desktop = Desktop::open(3);
-    let create = Command::CreateTopic {
-        name: "orders".into(),
-        partitions: 3,
-        replication_factor: 3,
-        configs: Vec::new(),
-    };
+    let create = create_topic("orders", 3, 3, &[]);
     desktop.wait_until("the cluster", |p| p.controller.is_some());
     desktop.source.send(create).unwrap();
     desktop.wait_until("the topic", in_sync);

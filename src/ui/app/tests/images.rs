@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use egui_kittest::kittest::Queryable;
-use klar_app::context::state::{DialogKind, ImageKind, ViewKey};
+use klar_app::context::state::{DialogKind, ImageKind};
 use klar_app::shell::image_export::{ANIMATION_SIZE, DIAGRAM_SIZE};
 use klar_diagnosis::failover::{Failover, FailoverStage};
 use klar_model::Command;
@@ -13,7 +13,7 @@ use klar_source::SnapshotSource as _;
 use klar_widgets::theme::ColorTheme;
 
 use crate::cluster::{healthy, palette, show};
-use crate::failover_story::{LiveWindow, TOPIC, in_sync, orders_gen};
+use crate::failover_story::LiveWindow;
 use crate::fixture::{Fixture, fake_topic};
 use crate::harness::{
     SIZES, Window, check_themes_and_sizes, open, screen_text, screenshot_path,
@@ -143,19 +143,7 @@ fn without_a_failover_the_dialog_says_how_to_get_one() {
 
 #[test]
 fn a_real_failover_is_saved_as_an_animation() {
-    let mut live = LiveWindow::open(3);
-    live.window.state_mut().state_mut().go_to(ViewKey::Cluster);
-    live.send(Command::CreateTopic {
-        name: TOPIC.into(),
-        partitions: 1,
-        replication_factor: 3,
-        configs: Vec::new(),
-    });
-    live.wait_until("the topic", |snapshot| in_sync(snapshot) == 3);
-    live.send(Command::StartProducer(orders_gen()));
-    live.wait_until("some records", |now| {
-        now.producers.iter().any(|one| one.acked > 5)
-    });
+    let mut live = LiveWindow::with_flowing_orders(3);
     kill_a_leader(&mut live);
 
     let dir = tempfile::tempdir().unwrap();

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use egui::{Key, Modifiers, OutputCommand};
-use egui_kittest::kittest::{NodeT as _, Queryable as _};
+use egui_kittest::kittest::Queryable as _;
 use klar_app::context::state::{DialogKind, TrafficTab, UiState, ViewKey};
 use klar_app::features::traffic::injection_form::{
     CheckedRule, FrequencyChoice, InjectionForm, ctl_arguments,
@@ -13,8 +13,7 @@ use klar_app::features::traffic::state::open_inject_dialog;
 use klar_app::shell::toggle_presenter_mode;
 use klar_base::ids::{BrokerId, Time};
 use klar_model::{
-    ClusterSnapshot, Command, DetailLevel, InjectionRule, InjectionSnapshot, LinkSnapshot,
-    ProducerPlan,
+    ClusterSnapshot, Command, DetailLevel, InjectionRule, InjectionSnapshot, ProducerPlan,
 };
 use klar_source::SnapshotSource as _;
 use klar_widgets::theme;
@@ -22,10 +21,11 @@ use klar_widgets::theme;
 use crate::failover_story::{LiveWindow, orders_gen};
 use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::{
-    SIZES, Window, a_second_later, check_themes_and_sizes, open, press_on_view, save_and_check,
-    save_screenshot, type_over,
+    SIZES, Window, a_second_later, check_themes_and_sizes, is_disabled, open, press_on_view,
+    save_and_check, save_screenshot, state, type_over,
 };
 use crate::lessons::ScriptedCluster;
+use crate::values::{create_topic, cut_link};
 use crate::{legibility, three_brokers};
 
 const NOT_LEADER: &str = "NOT_LEADER_OR_FOLLOWER";
@@ -49,10 +49,6 @@ fn add_rules(snapshot: &mut ClusterSnapshot) {
 
 fn with_rules() -> Fixture {
     three_brokers::shop_with(add_rules)
-}
-
-fn state(window: &mut Window) -> &mut UiState {
-    window.state_mut().state_mut()
 }
 
 fn click(window: &mut Window, label: &str) {
@@ -165,12 +161,7 @@ fn a_rule_that_cannot_be_armed_is_refused_in_place() {
     open_inject_dialog(state(&mut window), &misfit);
     window.run();
     window.get_by_label(&klar_inject::resolve_rule(&misfit).unwrap_err().sentence());
-    assert!(
-        window
-            .get_by_label("Arm rule")
-            .accesskit_node()
-            .is_disabled()
-    );
+    assert!(is_disabled(&window, "Arm rule"));
 
     click(&mut window, "Delay");
     type_over(&mut window, "Delay in milliseconds", "soon");
@@ -347,12 +338,7 @@ fn healing_also_removes_the_rules_and_says_so() {
 
     let fixture = three_brokers::shop_with(|snapshot| {
         add_rules(snapshot);
-        snapshot.links = vec![LinkSnapshot {
-            from: BrokerId(1),
-            to: BrokerId(3),
-            cut: true,
-            delay_ms: 0,
-        }];
+        snapshot.links = vec![cut_link(BrokerId(1), BrokerId(3))];
     });
     open(&fixture, SIZES[0], true, |_| {}).get_by_label("Undo: Heal links, remove injection rules");
 }
@@ -408,12 +394,7 @@ fn without_rules_the_tab_offers_the_presets() {
 fn a_rule_from_the_dialog_hits_a_real_producer() {
     let mut live = LiveWindow::open(1);
     live.wait_until("a controller", |snapshot| snapshot.controller.is_some());
-    live.send(Command::CreateTopic {
-        name: "orders".into(),
-        partitions: 1,
-        replication_factor: 1,
-        configs: Vec::new(),
-    });
+    live.send(create_topic("orders", 1, 1, &[]));
     live.wait_until("the topic", |snapshot| snapshot.topic("orders").is_some());
     open_inject_dialog(state(&mut live.window), &not_leader());
     live.window.run_steps(4);

@@ -19,11 +19,13 @@ use klar_app::features::schemas::state::edit_schema;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_base::typed_time::INVALID_TIME;
 use klar_connection::{ClusterAccess, parse_addresses};
-use klar_model::{Command, CommandId, CommandOutcome, CommandSuccess};
+use klar_model::{Command, CommandSuccess};
 
 use self::Step::{Choose, Click, Spoil, Type};
 use crate::fixture::Fixture;
 use crate::harness::{SIZES, open, screen_text};
+use crate::open_forms::key_event;
+use crate::values::command_outcome;
 use crate::{focus_order, groups, open_forms, schemas, three_brokers};
 
 #[derive(Clone, Copy)]
@@ -193,13 +195,7 @@ fn replace_text<State>(window: &mut Harness<'_, State>, field: &str, text: &str)
         focused
     });
 
-    let press = |key, modifiers| Event::Key {
-        key,
-        physical_key: None,
-        pressed: true,
-        repeat: false,
-        modifiers,
-    };
+    let press = |key, modifiers| key_event(key, modifiers, true);
     window.input_mut().events.extend([
         press(Key::A, Modifiers::COMMAND),
         press(Key::Backspace, Modifiers::NONE),
@@ -356,10 +352,7 @@ fn no_panel_acts_on_an_invalid_field() {
                 offsets: vec![("orders".into(), PartitionIndex(0), Offset(20_000))],
                 ..CommandSuccess::default()
             });
-            snapshot.outcomes = vec![CommandOutcome {
-                id: CommandId(1),
-                result,
-            }];
+            snapshot.outcomes = vec![command_outcome(1, result)];
         });
 
         !passes(&fixture, panel_steps(*panel), |state| {

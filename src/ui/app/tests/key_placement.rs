@@ -7,6 +7,7 @@ use klar_model::{Command, PartitionBy, ProduceOne};
 use klar_source::SnapshotSource as _;
 
 use crate::failover_story::LiveWindow;
+use crate::values::create_topic;
 
 const PARTITIONS: i32 = 3;
 
@@ -27,13 +28,7 @@ pub fn run(live: &mut LiveWindow, commands: impl IntoIterator<Item = Command>) {
 /// Opens the Produce panel on a topic with the keys `c-0` to `c-29`, each in the partition that `place` gives.
 fn with_keys(place: impl Fn(i32, &[u8]) -> PartitionIndex) -> LiveWindow {
     let mut live = LiveWindow::open(1);
-    let create = Command::CreateTopic {
-        name: "orders".into(),
-        partitions: PARTITIONS,
-        replication_factor: 1,
-        configs: Vec::new(),
-    };
-    run(&mut live, [create]);
+    run(&mut live, [create_topic("orders", PARTITIONS, 1, &[])]);
 
     let records = (0..30).map(|number| {
         let key = format!("c-{number}").into_bytes();

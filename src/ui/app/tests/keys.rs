@@ -16,7 +16,9 @@ use klar_widgets::theme::{ColorTheme, size};
 
 use crate::cluster::{healthy, palette, show};
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
-use crate::harness::{SIZES, Window, a_second_later, open, save_screenshot, themes_and_sizes};
+use crate::harness::{
+    SIZES, Window, a_second_later, open, save_screenshot, shows, themes_and_sizes,
+};
 use crate::legibility::problems_within;
 use crate::three_brokers::log_of;
 use crate::{consumers, groups};
@@ -152,9 +154,7 @@ fn records_of_cars(window: &mut Window) {
         ..TopicViewOptions::default()
     };
     state.set_topic_options("cars", choices);
-    for _ in 0..4 {
-        window.step();
-    }
+    window.run_steps(4);
 }
 
 #[test]
@@ -307,11 +307,7 @@ fn producers_are_left_and_groups_right_of_the_brokers() {
     assert!(east.right() < card.left() && card.right() < archive.left());
     window.get_by_label_contains("Group alerts, reads cars · 2 members, lag 0");
     window.get_by_label_contains("Client python app, connected to brokers 1, 2 and 3");
-    assert!(
-        window
-            .query_by_label_contains("Client klar-consumer")
-            .is_none()
-    );
+    assert!(!shows(&window, "Client klar-consumer"));
     window.get_by_label_contains(writes).click();
     window.run();
     let selected = window.state_mut().state_mut().location.selection.clone();

@@ -13,7 +13,8 @@ use klar_model::{ClusterSnapshot, Command, ProducerPlan};
 use klar_source::SnapshotSource as _;
 
 use crate::failover_story::{LiveWindow, in_sync, orders_gen, partition};
-use crate::harness::screen_text;
+use crate::harness::{screen_text, state};
+use crate::values::create_topic;
 
 /// A cluster with a topic as a client creates it, to which the user's producer `orders-gen` has written two records.
 fn with_topic(name: &str) -> LiveWindow {
@@ -26,12 +27,7 @@ fn with_topic(name: &str) -> LiveWindow {
     live.wait_until("three brokers", |now| {
         now.brokers.iter().filter(|one| one.is_in_use()).count() == 3
     });
-    live.send(Command::CreateTopic {
-        name: name.into(),
-        partitions: 1,
-        replication_factor: 1,
-        configs: Vec::new(),
-    });
+    live.send(create_topic(name, 1, 1, &[]));
     live.wait_until("the topic", |now| now.topic(name).is_some());
     live.send(Command::StartProducer(ProducerPlan {
         topic: name.into(),
@@ -48,12 +44,7 @@ fn with_topic(name: &str) -> LiveWindow {
 
 fn wait_for_phase(live: &mut LiveWindow, phase: Option<LessonPhase>) {
     live.wait_for_window("the lesson's phase", |window| {
-        let active = window
-            .state_mut()
-            .state_mut()
-            .features
-            .get::<LessonController>()
-            .active();
+        let active = state(window).features.get::<LessonController>().active();
         active.map(|active| active.run.phase()) == phase
     });
 }
@@ -138,12 +129,7 @@ fn a_lessons_failover_leaves_no_card_and_the_users_leader_and_selection_return()
     let mut live = LiveWindow::with_settings(3, vec![session]);
     let (broker, topic) = (BrokerId(2), "orders".to_owned());
     let leader = |now: &ClusterSnapshot| partition(now).and_then(|one| one.leader);
-    live.send(Command::CreateTopic {
-        name: topic.clone(),
-        partitions: 1,
-        replication_factor: 3,
-        configs: Vec::new(),
-    });
+    live.send(create_topic(&topic, 1, 3, &[]));
     live.wait_until("the topic", |now| in_sync(now) == 3);
     live.send(Command::ElectLeader {
         topic: topic.clone(),

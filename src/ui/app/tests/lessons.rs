@@ -25,7 +25,7 @@ use crate::failover_story::LiveWindow;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::groups::group;
 use crate::harness::{
-    SIZES, Window, a_second_later, open, save_screenshot, step_until_text, themes_and_sizes,
+    SIZES, Window, a_second_later, open, save_screenshot, state, step_until_text, themes_and_sizes,
     type_over,
 };
 use crate::legibility::problems;
@@ -157,10 +157,6 @@ fn click_lesson(window: &mut Window, name: &str) {
     window.run();
     window.get_by_label_contains(&begins).click();
     window.run();
-}
-
-fn state(window: &mut Window) -> &mut UiState {
-    window.state_mut().state_mut()
 }
 
 fn shown(window: &mut Window) -> Option<LessonPhase> {

@@ -66,9 +66,7 @@ fn small(dark: bool) -> Window {
 }
 
 fn a_few_frames(window: &mut Window) {
-    for _ in 0..4 {
-        window.step();
-    }
+    window.run_steps(4);
 }
 
 fn assert_matches_golden(window: &mut Window, name: &str, part: Rect) {

@@ -91,6 +91,7 @@ mod traffic;
 mod traffic_panels;
 mod transactions;
 mod typing;
+mod values;
 mod what_if;
 mod whole_labels;
 mod whole_log;

@@ -10,7 +10,9 @@ use klar_app::shell::location_changes::switch_view;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_widgets::theme::size;
 
-use crate::harness::{SIZES, Window, a_second_later, open, save_and_check, themes_and_sizes};
+use crate::harness::{
+    SIZES, Window, a_second_later, open, save_and_check, state, themes_and_sizes,
+};
 use crate::legibility::{shortened_texts, texts_within};
 use crate::shop::{self, ORDERS, REQUESTED};
 
@@ -35,10 +37,6 @@ const PAGES: [PageSetup; 7] = [
 
 fn record() -> SelectedItem {
     SelectedItem::Record(ORDERS.into(), PartitionIndex(2), Offset(1_207))
-}
-
-fn state(window: &mut Window) -> &mut UiState {
-    window.state_mut().state_mut()
 }
 
 fn sidebar(window: &mut Window) -> Vec<String> {

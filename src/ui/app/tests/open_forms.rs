@@ -12,11 +12,12 @@ use klar_app::context::state::{
 use klar_app::features::lessons::state::begin_lesson;
 use klar_app::features::produce::state::ProducePanelState;
 use klar_base::ids::{BrokerId, PartitionIndex, ProducerId};
-use klar_model::{Command, LinkSnapshot};
+use klar_model::Command;
 
 use crate::fixture::Fixture;
 use crate::harness::{SIZES, Window, window_on};
 use crate::three_brokers;
+use crate::values::{cut_link, primary_button};
 
 const FIRST: PartitionIndex = PartitionIndex(0);
 
@@ -102,12 +103,7 @@ impl KeyTestSetup {
     fn new() -> KeyTestSetup {
         let fixture = three_brokers::shop_with(|snapshot| {
             snapshot.pace.slowdown = 10;
-            snapshot.links = vec![LinkSnapshot {
-                from: BrokerId(1),
-                to: BrokerId(2),
-                cut: true,
-                delay_ms: 0,
-            }];
+            snapshot.links = vec![cut_link(BrokerId(1), BrokerId(2))];
         });
         let mut app = App::new(Box::new(fixture.clone()), None).with_frozen_clock();
         app.state_mut().go_to(ViewKey::Cluster);
@@ -298,11 +294,6 @@ fn a_letter_that_arrives_with_a_click_into_a_field_breaks_nothing() {
     let mut setup = KeyTestSetup::new();
     let field = setup.window.get_by_role(egui::Role::TextInput);
     let pos = field.rect().center();
-    let click = [true, false].map(|pressed| Event::PointerButton {
-        pos,
-        button: egui::PointerButton::Primary,
-        pressed,
-        modifiers: Modifiers::NONE,
-    });
+    let click = [true, false].map(|pressed| primary_button(pos, pressed));
     assert_eq!(setup.send([click.to_vec(), typed("k")].concat()), []);
 }

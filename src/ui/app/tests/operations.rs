@@ -2,15 +2,16 @@
 //! diagram agree with the fault's report.
 
 use egui_kittest::kittest::Queryable;
-use klar_app::context::state::{DialogKind, ViewKey};
+use klar_app::context::state::DialogKind;
 use klar_base::ids::BrokerId;
 use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::cluster::{healthy_with, palette, show};
-use crate::failover_story::{LiveWindow, TOPIC, in_sync, orders_gen, partition};
+use crate::failover_story::{LiveWindow, in_sync, partition};
 use crate::fixture::{Fixture, fake_topic};
 use crate::harness::{SIZES, check_themes_and_sizes, open};
+use crate::values::cut_link;
 
 type SnapshotChange = fn(&mut ClusterSnapshot);
 
@@ -25,12 +26,7 @@ fn with_an_empty_broker() -> Fixture {
 #[test]
 fn a_partition_counts_as_offline_before_the_controller_notices() {
     let cut: SnapshotChange = |snapshot| {
-        snapshot.links.push(LinkSnapshot {
-            from: BrokerId(2),
-            to: BrokerId(3),
-            cut: true,
-            delay_ms: 0,
-        });
+        snapshot.links.push(cut_link(BrokerId(2), BrokerId(3)));
     };
     let cases: [(SnapshotChange, usize, usize); 6] = [
         (|_| {}, 0, 0),
@@ -138,19 +134,7 @@ fn the_palette_isolates_a_broker_and_rebalances_leaders() {
 /// On real brokers, the producer stays connected to the isolated leader, so the election alone restores nothing.
 #[test]
 fn an_isolated_leader_blocks_writes_until_it_is_reconnected() {
-    let mut live = LiveWindow::open(3);
-    live.window.state_mut().state_mut().go_to(ViewKey::Cluster);
-    live.send(Command::CreateTopic {
-        name: TOPIC.into(),
-        partitions: 1,
-        replication_factor: 3,
-        configs: Vec::new(),
-    });
-    live.wait_until("the topic", |snapshot| in_sync(snapshot) == 3);
-    live.send(Command::StartProducer(orders_gen()));
-    live.wait_until("some records", |now| {
-        now.producers.iter().any(|one| one.acked > 5)
-    });
+    let mut live = LiveWindow::with_flowing_orders(3);
     let leader = |snapshot: &ClusterSnapshot| partition(snapshot).and_then(|one| one.leader);
     let broker = leader(&live.source.latest()).unwrap();
 

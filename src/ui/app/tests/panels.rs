@@ -7,7 +7,7 @@ use klar_app::features::produce::form::{BytesField, FieldEncoding, HeaderInput};
 use klar_app::features::produce::state::{
     ProducePanelState, open_produce_panel, produce_into, send_many,
 };
-use klar_base::ids::{Offset, PartitionIndex, ProducerId};
+use klar_base::ids::ProducerId;
 use klar_model::*;
 use klar_source::SnapshotSource as _;
 
@@ -17,16 +17,14 @@ use crate::harness::{
 };
 use crate::legibility::is_fully_visible;
 use crate::schemas::choose;
+use crate::values::{command_outcome, record_at};
 
 fn outcome(id: u64, result: Result<&str, Failure>) -> CommandOutcome {
     let result = result.map(|sentence| CommandSuccess {
         sentence: sentence.into(),
         ..CommandSuccess::default()
     });
-    CommandOutcome {
-        id: CommandId(id),
-        result,
-    }
+    command_outcome(id, result)
 }
 
 fn refused() -> Failure {
@@ -44,9 +42,8 @@ fn produce_panel_across_themes_and_sizes() {
         state.open_topic("orders");
         open_produce_panel(state);
         state.features.get_mut::<ProducePanelState>().form.key.text = "bike-17".into();
-        state
-            .features
-            .get_mut::<ProducePanelState>()
+        let panel = state.features.get_mut::<ProducePanelState>();
+        panel
             .form
             .value
             .set_text("{\n  \"order\": 80118,\n  \"sku\": \"bike-17\"\n}");
@@ -274,12 +271,8 @@ fn one_record_has_its_placeholders_filled_in() {
         state.open_topic("orders");
         open_produce_panel(state);
         state.features.get_mut::<ProducePanelState>().form.key = BytesField::from_text("bike-{n}");
-        state
-            .features
-            .get_mut::<ProducePanelState>()
-            .form
-            .value
-            .set_text(r#"{"at": {now_ms}, "tags": {}}"#);
+        let panel = state.features.get_mut::<ProducePanelState>();
+        panel.form.value.set_text(r#"{"at": {now_ms}, "tags": {}}"#);
         state.features.get_mut::<ProducePanelState>().form.headers = vec![HeaderInput {
             key: BytesField::from_text("try"),
             value: BytesField::from_text("no. {n}"),
@@ -382,12 +375,8 @@ fn the_produce_button_keeps_what_is_typed_and_takes_the_topic() {
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
         state.features.get_mut::<ProducePanelState>().form.topic = "payments".into();
-        state
-            .features
-            .get_mut::<ProducePanelState>()
-            .form
-            .value
-            .set_text("typed");
+        let panel = state.features.get_mut::<ProducePanelState>();
+        panel.form.value.set_text("typed");
     });
     window
         .get_by_role_and_label(Role::Button, "Produce")
@@ -450,12 +439,8 @@ fn selecting_something_shows_it_in_place_of_the_produce_panel() {
     let mut window = open(&Fixture::shop(), SIZES[0], true, |state| {
         crate::topics::lanes_of("orders")(state);
         open_produce_panel(state);
-        state
-            .features
-            .get_mut::<ProducePanelState>()
-            .form
-            .value
-            .set_text("typed");
+        let panel = state.features.get_mut::<ProducePanelState>();
+        panel.form.value.set_text("typed");
     });
     window.get_by_label("Send to orders");
     let canvas = window.get_by_label_contains("Log lanes of orders").rect();
@@ -599,15 +584,9 @@ fn a_truncated_record_cannot_be_produced_again() {
     });
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
-        state.select(SelectedItem::Record(
-            "orders".into(),
-            PartitionIndex(1),
-            Offset(940),
-        ));
+        state.select(record_at("orders", 1, 940));
     });
-    for _ in 0..4 {
-        window.step();
-    }
+    window.run_steps(4);
     window.get_by_label("Edit a copy").click();
     window.run();
     assert_eq!(window.state_mut().state_mut().form_panel, None);

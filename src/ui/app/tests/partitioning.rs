@@ -1,6 +1,6 @@
 //! The dialog that previews another partitioning, on a real broker and on fake snapshots.
 
-use egui_kittest::kittest::{NodeT as _, Queryable as _};
+use egui_kittest::kittest::Queryable as _;
 use klar_app::context::state::{DialogKind, SelectedItem};
 use klar_base::ids::KeyHash;
 use klar_model::{
@@ -9,8 +9,9 @@ use klar_model::{
 };
 
 use crate::failover_story::LiveWindow;
-use crate::harness::{SIZES, open};
+use crate::harness::{SIZES, is_disabled, open};
 use crate::key_placement::run;
+use crate::values::create_topic;
 
 /// The fixture's preview: 62,000 records spread evenly, and one key with 38,000.
 pub fn preview_of(request: &PartitioningRequest) -> PartitioningPreview {
@@ -50,13 +51,7 @@ pub fn preview_of(request: &PartitioningRequest) -> PartitioningPreview {
 /// Opens the dialog on 50 records placed by CRC-32, of which 20 have the key `bigshop`. Each has its own `id`.
 fn with_orders(partitions: i32) -> LiveWindow {
     let mut live = LiveWindow::open(1);
-    let create = Command::CreateTopic {
-        name: "orders".into(),
-        partitions,
-        replication_factor: 1,
-        configs: Vec::new(),
-    };
-    run(&mut live, [create]);
+    run(&mut live, [create_topic("orders", partitions, 1, &[])]);
 
     let records = (0..50).map(|number| {
         let key = if number < 20 {
@@ -135,12 +130,7 @@ fn the_palette_opens_it_on_a_locked_cluster_which_cannot_add() {
     window.run();
 
     window.get_by_label_contains("of the keys would move.");
-    assert!(
-        window
-            .get_by_label("Add 1 partition")
-            .accesskit_node()
-            .is_disabled()
-    );
+    assert!(is_disabled(&window, "Add 1 partition"));
     assert_eq!(fixture.commands(), []);
 }
 

@@ -6,16 +6,17 @@ use klar_app::context::state::{SelectedItem, ViewKey};
 use klar_app::features::lessons::state::LessonController;
 use klar_app::shell::shown_input::ShownInput;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
-use klar_model::{Command, CommandId, CommandOutcome, CommandSuccess, Failure};
+use klar_model::{Command, CommandSuccess, Failure};
 use klar_widgets::theme;
 
 use crate::cluster::healthy_with;
 use crate::fixture::{Fixture, fake_topic};
-use crate::harness::{Window, open, press_on_view, save_and_check};
+use crate::harness::{Window, open, press_on_view, save_and_check, state};
 use crate::legibility::problems;
 use crate::lessons::at_a_question;
-use crate::open_forms::typed;
+use crate::open_forms::{key_event, typed};
 use crate::three_brokers;
+use crate::values::command_outcome;
 
 /// The resolutions of a lecture hall's and a meeting room's projector.
 const PROJECTORS: [Vec2; 2] = [Vec2::new(1920.0, 1080.0), Vec2::new(1280.0, 720.0)];
@@ -28,9 +29,7 @@ const CAPITAL_HEIGHT: f32 = 0.73;
 fn present(fixture: &Fixture, size: Vec2, dark: bool) -> Window {
     let mut window = open(fixture, size, dark, |state| state.go_to(ViewKey::Cluster));
     window.key_press(Key::F5);
-    for _ in 0..4 {
-        window.step();
-    }
+    window.run_steps(4);
     window
 }
 
@@ -90,19 +89,14 @@ fn f5_and_escape_end_it_and_everything_is_as_before() {
 fn keys_are_shown_with_what_they_do_and_nothing_that_is_typed() {
     let fixture = three_brokers::shop();
     let mut window = present(&fixture, PROJECTORS[1], true);
-    window
-        .state_mut()
-        .state_mut()
-        .select(SelectedItem::Broker(BrokerId(1)));
+    state(&mut window).select(SelectedItem::Broker(BrokerId(1)));
     press_on_view(&mut window, Modifiers::NONE, Key::K);
     let kill = Command::KillBroker {
         broker: BrokerId(1),
     };
     assert_eq!(fixture.commands(), [kill]);
     window.get_by_label("kill broker 1");
-    for _ in 0..9 {
-        window.step();
-    }
+    window.run_steps(9);
     assert!(
         window.query_by_label("kill broker 1").is_none(),
         "two seconds are over"
@@ -174,9 +168,7 @@ fn a_click_is_ringed_for_a_moment() {
     window.step();
     assert!(is_ringed(&window));
     window.drop_at(at);
-    for _ in 0..4 {
-        window.step();
-    }
+    window.run_steps(4);
     assert!(!is_ringed(&window));
 }
 
@@ -185,10 +177,7 @@ fn presenter_in_both_themes_on_both_projectors() {
     for dark in [true, false] {
         for size in PROJECTORS {
             let mut window = present(&three_brokers::shop(), size, dark);
-            window
-                .state_mut()
-                .state_mut()
-                .select(SelectedItem::Broker(BrokerId(3)));
+            state(&mut window).select(SelectedItem::Broker(BrokerId(3)));
             press_on_view(&mut window, Modifiers::SHIFT, Key::K);
             save_and_check(&mut window, "presenter", dark, size);
             let mut window = at_a_question(size, dark);
@@ -206,13 +195,7 @@ fn presenter_in_both_themes_on_both_projectors() {
 
 /// Types each key and `Enter`, all within one frame.
 fn send_keys(window: &mut Window, keys: &[&str]) {
-    let enter = [true, false].map(|pressed| egui::Event::Key {
-        key: Key::Enter,
-        physical_key: None,
-        pressed,
-        repeat: false,
-        modifiers: Modifiers::NONE,
-    });
+    let enter = [true, false].map(|pressed| key_event(Key::Enter, Modifiers::NONE, pressed));
     for key in keys {
         window
             .input_mut()
@@ -292,10 +275,7 @@ fn only_an_acknowledged_record_enters_its_partition() {
             _ => (98, "\"abc\" was written to orders-98 at offset 910."),
         };
         let answer = |window: &mut Window, id, result| {
-            let outcome = CommandOutcome {
-                id: CommandId(id),
-                result,
-            };
+            let outcome = command_outcome(id, result);
             fixture.edit(move |snapshot| snapshot.outcomes = vec![outcome.clone()]);
             window.run_steps(6);
         };

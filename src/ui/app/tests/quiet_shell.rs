@@ -13,9 +13,12 @@ use klar_source::SnapshotSource as _;
 use klar_widgets::theme::{DARK, size};
 
 use crate::fixture::{Fixture, NOW_MS};
-use crate::harness::{SIZES, Window, a_second_later, check_themes_and_sizes, open, press_on_view};
+use crate::harness::{
+    SIZES, Window, a_second_later, check_themes_and_sizes, open, press_on_view, state,
+};
 use crate::legibility::texts_within;
 use crate::three_brokers;
+use crate::values::command_outcome;
 
 fn timeline_rect(window: &Window) -> Rect {
     window.get_by_label_contains("Timeline: ").rect()
@@ -123,10 +126,7 @@ fn the_frame_does_not_repeat_a_kill() {
         [Command::KillBroker { .. }]
     ));
     let mut done = (*fixture.latest()).clone();
-    done.outcomes = vec![CommandOutcome {
-        id: CommandId(1),
-        result: Ok(CommandSuccess::default()),
-    }];
+    done.outcomes = vec![command_outcome(1, Ok(CommandSuccess::default()))];
     fixture.edit(move |snapshot| snapshot.clone_from(&done));
     window.run();
     assert_eq!(window.state_mut().notices_mut().shown(), []);
@@ -195,10 +195,7 @@ fn empty_tabs_and_internal_ids_are_hidden_until_they_are_asked_for() {
     }
 
     window.get_by_label("Internal ids").click();
-    window
-        .state_mut()
-        .state_mut()
-        .open_tab("orders", TopicTab::Transactions);
+    state(&mut window).open_tab("orders", TopicTab::Transactions);
     window.run();
     window.get_by_label("Topic id");
     window.get_by_label("Transactions");

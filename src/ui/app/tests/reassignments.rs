@@ -15,6 +15,7 @@ use crate::cluster::{healthy, palette, show};
 use crate::failover_story::{LiveWindow, TOPIC, in_sync, orders_gen, partition};
 use crate::fixture::{FakeTopic, Fixture, fake_topic};
 use crate::harness::{SIZES, Window, a_second_later, check_themes_and_sizes, open, press_on_view};
+use crate::values::create_topic;
 
 const FIRST: PartitionIndex = PartitionIndex(0);
 
@@ -281,12 +282,7 @@ fn a_finished_move_can_be_undone() {
 #[test]
 fn a_real_replica_moves_and_comes_back() {
     let mut stage = LiveWindow::with_settings(4, klar_testing::steady_settings());
-    stage.send(Command::CreateTopic {
-        name: TOPIC.into(),
-        partitions: 1,
-        replication_factor: 3,
-        configs: Vec::new(),
-    });
+    stage.send(create_topic(TOPIC, 1, 3, &[]));
     stage.wait_until("the topic", |snapshot| in_sync(snapshot) == 3);
     stage.send(Command::StartProducer(orders_gen()));
     stage.wait_until("some records", |p| {

@@ -17,6 +17,7 @@ use crate::harness::{
     SIZES, Window, a_second_later, check_themes_and_sizes, open, settle_on_text, step_until,
     type_over,
 };
+use crate::values::command_outcome;
 
 fn transfer(id: u64, way: TransferDirection, state: TransferState) -> TransferSnapshot {
     TransferSnapshot {
@@ -190,10 +191,7 @@ fn a_failure_is_shown_once_until_it_is_closed() {
     for transfers in [Vec::new(), vec![failed]] {
         fixture.edit(move |snapshot| {
             snapshot.transfers.clone_from(&transfers);
-            snapshot.outcomes = vec![CommandOutcome {
-                id: CommandId(1),
-                result: Err(wrong_line()),
-            }];
+            snapshot.outcomes = vec![command_outcome(1, Err(wrong_line()))];
         });
         a_second_later(&mut window);
         // `get` fails if there is a second match.
@@ -437,10 +435,7 @@ fn a_new_topic_is_created_before_records_are_written_to_it() {
         "{sent:?}"
     );
     fixture.edit(|snapshot| {
-        snapshot.outcomes = vec![CommandOutcome {
-            id: CommandId(1),
-            result: Ok(CommandSuccess::default()),
-        }];
+        snapshot.outcomes = vec![command_outcome(1, Ok(CommandSuccess::default()))];
     });
     window.run();
     let sent = fixture.commands();

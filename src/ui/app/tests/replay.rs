@@ -9,7 +9,7 @@ use klar_app::context::shortcut_scope::ShortcutScope;
 use klar_app::context::state::{DialogKind, PlaybackPosition, SelectedItem, ThemeChoice, ViewKey};
 use klar_app::shell::actions::ACTION_TABLE;
 use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex, Time};
-use klar_model::{BrokerState, ClusterEvent, ClusterSnapshot, EventKind};
+use klar_model::{BrokerState, ClusterSnapshot, EventKind};
 use klar_source::SnapshotSource as _;
 use klar_source::recorded::RecordedSource;
 use klar_source::recording::SnapshotRecording;
@@ -21,6 +21,7 @@ use crate::harness::{
     step_until_text, themes_and_sizes, type_over, window_on,
 };
 use crate::legibility;
+use crate::values;
 
 /// When the second broker is killed, and when another broker takes over its partitions.
 const KILLED_MS: i64 = NOW_MS + 6_000;
@@ -53,13 +54,7 @@ fn dying() -> Fixture {
 }
 
 fn push_event(snapshot: &mut ClusterSnapshot, at_ms: i64, kind: EventKind) {
-    snapshot.event_number += 1;
-    snapshot.events.push(Arc::new(ClusterEvent {
-        number: snapshot.event_number,
-        time: Time::from_ms(at_ms),
-        broker: Some(DEAD),
-        kind,
-    }));
+    values::push_event(snapshot, Time::from_ms(at_ms), Some(DEAD), kind);
 }
 
 fn elect(snapshot: &mut ClusterSnapshot) {

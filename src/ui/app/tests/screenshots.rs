@@ -27,6 +27,7 @@ use crate::harness::{SIZES, Window, settle_on_text};
 use crate::images::{kill_a_leader, save_image};
 use crate::open_forms::typed;
 use crate::record_browser::shop::ORDER_SCHEMA;
+use crate::values::create_topic;
 
 /// How long the shop runs before a screenshot, which is the span that the timeline shows.
 const WARM_UP: Duration = Duration::from_secs(60);
@@ -484,12 +485,12 @@ fn running_shop() -> LiveWindow {
 /// Creates two topics, their producers, and two groups that read them, one of which cannot keep up.
 fn open_shop(stage: &mut LiveWindow) {
     for (name, partitions) in [("orders", 3), ("payments", 2)] {
-        stage.send(Command::CreateTopic {
-            name: name.into(),
+        stage.send(create_topic(
+            name,
             partitions,
-            replication_factor: 3,
-            configs: vec![("min.insync.replicas".into(), "2".into())],
-        });
+            3,
+            &[("min.insync.replicas", "2")],
+        ));
     }
     stage.wait_until("two topics, everything in sync", |snapshot| {
         let partitions = snapshot.topics.iter().flat_map(|topic| &topic.partitions);

@@ -17,6 +17,7 @@ use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::{
     SIZES, Window, a_second_later, open, save_and_check, themes_and_sizes, type_over,
 };
+use crate::problems::click;
 use crate::remote::fake::make_remote;
 
 const NOW: Time = Time(NOW_MS * 1_000);
@@ -226,12 +227,6 @@ fn remote_shop(security: SecuritySnapshot) -> Fixture {
 
 fn on_tab(fixture: &Fixture, tab: SecurityTab) -> Window {
     open(fixture, SIZES[0], true, |state| state.open_security(tab))
-}
-
-fn click(window: &mut Window, label: &str) {
-    a_second_later(window);
-    window.get_by_label(label).click();
-    window.run();
 }
 
 fn sent(fixture: &Fixture) -> Vec<SecurityCommand> {

@@ -12,15 +12,13 @@ use klar_model::*;
 
 use crate::fixture::Fixture;
 use crate::harness::*;
+use crate::values::command_outcome;
 
 /// Lets every command that was sent so far succeed.
 pub fn acknowledge(window: &mut Window, fixture: &Fixture) {
     let count = fixture.commands().len() as u64;
     fixture.add_edit(move |snapshot| {
-        let outcome = |id| CommandOutcome {
-            id: CommandId(id),
-            result: Ok(CommandSuccess::default()),
-        };
+        let outcome = |id| command_outcome(id, Ok(CommandSuccess::default()));
         snapshot.outcomes = (1..=count).map(outcome).collect();
     });
     window.run_steps(3);
@@ -31,10 +29,7 @@ fn complete(window: &mut Window, fixture: &Fixture, id: u64, result: Result<&str
         sentence: sentence.into(),
         ..CommandSuccess::default()
     });
-    let outcome = CommandOutcome {
-        id: CommandId(id),
-        result,
-    };
+    let outcome = command_outcome(id, result);
     fixture.edit(move |snapshot| snapshot.outcomes.push(outcome.clone()));
     window.run();
 }
@@ -97,13 +92,13 @@ fn a_record_that_is_written_twice_in_a_row_names_both_copies() {
     let send = |window: &mut Window, offset: u32| {
         press_send(window);
         let produced = ("orders".into(), PartitionIndex(2), Offset(offset.into()));
-        let outcome = CommandOutcome {
-            id: CommandId(offset.into()),
-            result: Ok(CommandSuccess {
+        let outcome = command_outcome(
+            offset.into(),
+            Ok(CommandSuccess {
                 produced: Some(produced),
                 ..CommandSuccess::default()
             }),
-        };
+        );
         fixture.add_edit(move |snapshot| snapshot.outcomes.push(outcome.clone()));
         window.run_steps(3);
     };

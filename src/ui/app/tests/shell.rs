@@ -11,7 +11,8 @@ use klar_base::wall_clock::WallTime;
 use klar_model::{Command, Failure, ListenerPort, ListenerSnapshot};
 
 use crate::fixture::{Fixture, NOW_MS};
-use crate::harness::{SIZES, Window, check_themes_and_sizes, open};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, open, state};
+use crate::values::{command_outcome, primary_button};
 
 #[test]
 fn topics_across_themes_and_sizes() {
@@ -50,10 +51,7 @@ fn shortcut_sheet_across_themes_and_sizes() {
 #[test]
 fn the_selected_broker_is_shown_in_the_inspector() {
     check_themes_and_sizes("broker", &Fixture::shop(), |window| {
-        window
-            .state_mut()
-            .state_mut()
-            .select(SelectedItem::Broker(BrokerId(1)));
+        state(window).select(SelectedItem::Broker(BrokerId(1)));
     });
 }
 
@@ -383,13 +381,13 @@ fn a_deletion_that_can_be_undone_is_reported_once() {
     crate::cluster::palette(&mut window, "delete this topic");
     fixture.edit(|snapshot| {
         snapshot.deleting = vec![("payments".into(), snapshot.time.plus_ms(7_400))];
-        snapshot.outcomes = vec![klar_model::CommandOutcome {
-            id: klar_model::CommandId(1),
-            result: Ok(klar_model::CommandSuccess {
+        snapshot.outcomes = vec![command_outcome(
+            1,
+            Ok(klar_model::CommandSuccess {
                 sentence: "Topic payments goes in 10 s.".into(),
                 ..klar_model::CommandSuccess::default()
             }),
-        }];
+        )];
     });
     window.run();
     assert!(confirmations(&mut window).is_empty());
@@ -429,12 +427,7 @@ fn a_small_window_folds_the_empty_inspector_and_a_click_moves_nothing() {
         let at = before.lerp_inside([x, 0.5]);
         window.hover_at(at);
         window.step();
-        let click = [true, false].map(|pressed| egui::Event::PointerButton {
-            pos: at,
-            button: egui::PointerButton::Primary,
-            pressed,
-            modifiers: Modifiers::NONE,
-        });
+        let click = [true, false].map(|pressed| primary_button(at, pressed));
         window.input_mut().events.extend(click);
         window.run_steps(3);
         assert_ne!(

@@ -1,24 +1,18 @@
 //! Tests of topics with one replica: the warning before a kill, the explanation after it, and the offer to replicate.
 
 use egui_kittest::kittest::Queryable;
-use klar_app::context::state::{DialogKind, SelectedItem, ViewKey};
+use klar_app::context::state::{DialogKind, SelectedItem};
 use klar_base::ids::BrokerId;
 use klar_model::*;
 
 use crate::cluster::{healthy, healthy_with, orders, palette, show};
-use crate::failover_story::{LiveWindow, TOPIC, in_sync, orders_gen, partition};
+use crate::failover_story::{LiveWindow, in_sync, partition};
 use crate::fixture::Fixture;
-use crate::harness::{SIZES, Window, a_second_later, check_themes_and_sizes, open};
+use crate::harness::{SIZES, a_second_later, check_themes_and_sizes, open, open_cluster};
 
 const OFFER: &str = "Replicate to three brokers";
 const RISK: &str =
     "2 topics have only one replica. If you kill a broker, their partitions there go offline.";
-
-fn open_cluster(fixture: &Fixture) -> Window {
-    open(fixture, SIZES[0], true, |state| {
-        state.go_to(ViewKey::Cluster)
-    })
-}
 
 fn with_a_killed_broker() -> Fixture {
     healthy_with(orders(), 3, 1, |snapshot| {
@@ -96,19 +90,7 @@ fn a_topics_inspector_makes_the_offer_too() {
 /// On real brokers: the first kill takes the topic offline, and after replicating, the second does not.
 #[test]
 fn a_topic_that_went_offline_is_replicated_and_survives_the_next_kill() {
-    let mut live = LiveWindow::open(3);
-    live.window.state_mut().state_mut().go_to(ViewKey::Cluster);
-    live.send(Command::CreateTopic {
-        name: TOPIC.into(),
-        partitions: 1,
-        replication_factor: 1,
-        configs: Vec::new(),
-    });
-    live.wait_until("the topic", |snapshot| in_sync(snapshot) == 1);
-    live.send(Command::StartProducer(orders_gen()));
-    live.wait_until("some records", |now| {
-        now.producers.iter().any(|one| one.acked > 5)
-    });
+    let mut live = LiveWindow::with_flowing_orders(1);
     let leader = |snapshot: &ClusterSnapshot| partition(snapshot).and_then(|one| one.leader);
     let broker = leader(&klar_source::SnapshotSource::latest(&live.source)).unwrap();
 

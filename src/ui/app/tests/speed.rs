@@ -13,9 +13,9 @@ use klar_app::context::state::{
 use klar_app::features::flow::state::FlowViewState;
 use klar_app::features::records::state::{RecordsRequest, request_from_records};
 use klar_app::features::traffic::state::{TrafficViewState, open_request};
-use klar_base::ids::{Offset, PartitionIndex};
+use klar_base::ids::PartitionIndex;
 use klar_cluster::Cluster;
-use klar_model::{Command, MAX_BROWSE_ROWS};
+use klar_model::MAX_BROWSE_ROWS;
 use klar_query::isolation::LogPerspective;
 use klar_source::SnapshotSource;
 use klar_widgets::theme;
@@ -27,6 +27,7 @@ use crate::remote;
 use crate::share_groups::fake as share_fake;
 use crate::topics::{at, lanes_of};
 use crate::traffic::fake::FAILED;
+use crate::values::{create_topic, record_at};
 
 /// Frames measured, after those that fill caches.
 const FRAMES: usize = if cfg!(debug_assertions) { 1 } else { 300 };
@@ -365,12 +366,7 @@ fn frame_cost_of_reading_a_large_record() {
 /// Prints the slowest frame from opening a record until it is shown, and then what scrolling costs.
 fn measure_reader(name: &str, form: ValueFormat, value: &str) {
     let cluster = Cluster::with_brokers(1).unwrap();
-    let topic = Command::CreateTopic {
-        name: "orders".into(),
-        partitions: 1,
-        replication_factor: 1,
-        configs: vec![("max.message.bytes".into(), "16000000".into())],
-    };
+    let topic = create_topic("orders", 1, 1, &[("max.message.bytes", "16000000")]);
     cluster.run(topic).unwrap();
     cluster.produce("orders", "o-1", value).unwrap();
 
@@ -383,11 +379,7 @@ fn measure_reader(name: &str, form: ValueFormat, value: &str) {
     }
 
     let state = app.state_mut();
-    state.select(SelectedItem::Record(
-        "orders".into(),
-        PartitionIndex(0),
-        Offset(0),
-    ));
+    state.select(record_at("orders", 0, 0));
     (state.preferences.body, state.location.shows_reader) = (form, true);
     let (opened, mut frame, mut slowest) = (Instant::now(), WARM_UP, Duration::ZERO);
     klar_testing::eventually_ok("the whole record", || {

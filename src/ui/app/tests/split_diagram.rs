@@ -16,6 +16,7 @@ use crate::failover_story::LiveWindow;
 use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::{SIZES, Window, check_themes_and_sizes, open, save_screenshot, screen_text};
 use crate::keys::cars_on;
+use crate::values::cut_link;
 
 const OLD_LEADER: BrokerId = BrokerId(1);
 const FIRST: PartitionIndex = PartitionIndex(0);
@@ -49,12 +50,7 @@ fn split(brokers: i32, from_clients: bool) -> Fixture {
                 let both_ways = [(*inside, outside), (outside, *inside)];
                 snapshot
                     .links
-                    .extend(both_ways.map(|(from, to)| LinkSnapshot {
-                        from,
-                        to,
-                        cut: true,
-                        delay_ms: 0,
-                    }));
+                    .extend(both_ways.map(|(from, to)| cut_link(from, to)));
             }
         }
         snapshot.splits = vec![NetworkSplit::new(cut_off, from_clients)];

@@ -127,11 +127,11 @@ fn a_scene_that_failed_says_why_and_can_be_tried_again() {
     let mut window = start(&fixture, SIZES[0]);
     click(&mut window, "Load: Web shop");
     fixture.edit(|snapshot| {
-        snapshot.outcomes = first_outcome(Err(Failure {
-            name: "TIME_STANDS_STILL".into(),
-            what: "nothing can be created while time is paused".into(),
-            what_to_do: "Resume it".into(),
-        }));
+        snapshot.outcomes = first_outcome(Err(Failure::new(
+            "TIME_STANDS_STILL",
+            "nothing can be created while time is paused",
+            "Resume it",
+        )));
     });
     a_second_later(&mut window);
     assert_eq!(view(&mut window), ViewKey::Start);

@@ -11,7 +11,8 @@ use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::fixture::{Fixture, NOW_MS};
-use crate::harness::{SIZES, Window, check_themes_and_sizes, open};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, open, state};
+use crate::values::push_event;
 
 pub const DEAD: BrokerId = BrokerId(2);
 
@@ -252,13 +253,12 @@ fn push_events(
     events: impl IntoIterator<Item = (i64, i32, EventKind)>,
 ) {
     for (before_ms, by, kind) in events {
-        snapshot.event_number += 1;
-        snapshot.events.push(Arc::new(ClusterEvent {
-            number: snapshot.event_number,
-            time: Time::from_ms(NOW_MS - before_ms),
-            broker: Some(BrokerId(by)),
+        push_event(
+            snapshot,
+            Time::from_ms(NOW_MS - before_ms),
+            Some(BrokerId(by)),
             kind,
-        }));
+        );
     }
 }
 
@@ -272,9 +272,7 @@ pub fn log_of(window: &mut Window, topic: &str, selected: SelectedItem) {
     state.set_topic_options(topic, choices);
     LogRequests::of(state).topic_to_zoom_in = Some(topic.into());
     state.select(selected);
-    for _ in 0..4 {
-        window.step();
-    }
+    window.run_steps(4);
 }
 
 fn orders_1() -> SelectedItem {
@@ -284,10 +282,7 @@ fn orders_1() -> SelectedItem {
 #[test]
 fn topics_while_a_broker_is_dead() {
     check_themes_and_sizes("cluster-topics", &shop(), |window| {
-        window
-            .state_mut()
-            .state_mut()
-            .select(SelectedItem::Broker(DEAD));
+        state(window).select(SelectedItem::Broker(DEAD));
     });
 }
 

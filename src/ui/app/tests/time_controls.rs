@@ -10,6 +10,7 @@ use klar_source::SnapshotSource as _;
 use crate::cluster::{healthy, orders, palette, show};
 use crate::fixture::Fixture;
 use crate::harness::{SIZES, a_second_later, check_themes_and_sizes, open, press_on_view};
+use crate::values::primary_button;
 
 fn held() -> Vec<HeldMessage> {
     let fetch = |from, to, answer| HeldMessage {
@@ -81,12 +82,7 @@ fn a_tap_within_one_frame_moves_the_speed_slider() {
     let pos = slider.left_center() + egui::vec2(1.0, 0.0);
     window.hover_at(pos);
     window.run();
-    let button = |pressed| egui::Event::PointerButton {
-        pos,
-        button: egui::PointerButton::Primary,
-        pressed,
-        modifiers: egui::Modifiers::NONE,
-    };
+    let button = |pressed| primary_button(pos, pressed);
     window.input_mut().events.extend([true, false].map(button));
     window.run();
     assert_eq!(fixture.commands(), [Command::SlowTime { times: 1_000 }]);

@@ -9,20 +9,18 @@ use klar_app::context::state::{
 use klar_app::features::topics::state::LogRequests;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{
-    BrowseFrom, BrowseState, Command, CommandId, CommandOutcome, CommandSuccess, Failure,
-    SearchAction, SearchSlot,
+    BrowseFrom, BrowseState, Command, CommandSuccess, Failure, SearchAction, SearchSlot,
 };
 
 use crate::fixture::{Fixture, fake_topic};
 use crate::harness::{SIZES, Window, open, save_and_check, themes_and_sizes};
+use crate::values::command_outcome;
 
 /// The number of frames until requested data is in a snapshot and drawn.
 const FRAMES: usize = 4;
 
 fn settle(window: &mut Window) {
-    for _ in 0..FRAMES {
-        window.step();
-    }
+    window.run_steps(FRAMES);
 }
 
 /// Opens a topic's tab before the first frame.
@@ -65,7 +63,7 @@ fn record(topic: &str, partition: i32, offset: i64) -> SelectedItem {
     SelectedItem::Record(topic.into(), PartitionIndex(partition), Offset(offset))
 }
 
-fn select(selection: SelectedItem) -> impl Fn(&mut Window) {
+pub fn select(selection: SelectedItem) -> impl Fn(&mut Window) {
     move |window| window.state_mut().state_mut().select(selection.clone())
 }
 
@@ -334,18 +332,18 @@ fn s_opens_the_config_and_a_refused_value_stays_in_its_field() {
     settle(&mut window);
     window.get_by_label("Change segment.bytes").click();
     settle(&mut window);
-    let mut result = Err(Failure {
-        name: "INVALID_CONFIG (40)".into(),
-        what: "segment.bytes must be at least 1048576.".into(),
-        what_to_do: String::new(),
-    });
+    let mut result = Err(Failure::new(
+        "INVALID_CONFIG (40)",
+        "segment.bytes must be at least 1048576.",
+        "",
+    ));
     for id in [1, 2] {
         window.get_by_label("Save").click();
         settle(&mut window);
-        let outcome = CommandOutcome {
-            id: CommandId(id),
-            result: std::mem::replace(&mut result, Ok(CommandSuccess::default())),
-        };
+        let outcome = command_outcome(
+            id,
+            std::mem::replace(&mut result, Ok(CommandSuccess::default())),
+        );
         fixture.edit(move |snapshot| snapshot.outcomes = vec![outcome.clone()]);
         settle(&mut window);
         assert_eq!(window.query_by_label("Save").is_some(), id == 1);

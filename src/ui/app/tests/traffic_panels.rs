@@ -11,7 +11,7 @@ use klar_base::ids::{BrokerId, Time};
 use klar_model::*;
 
 use crate::fixture::{Fixture, NOW_MS};
-use crate::harness::{SIZES, Window, check_themes_and_sizes, open};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, open, state};
 use crate::legibility::texts_within;
 
 const CLIENT: &str = "checkout";
@@ -106,10 +106,6 @@ pub fn open_sequence(state: &mut UiState) {
         ..TrafficFilter::default()
     };
     open_traffic(state, filter, TrafficTab::Sequence);
-}
-
-fn state(window: &mut Window) -> &mut UiState {
-    window.state_mut().state_mut()
 }
 
 fn visible_apis(window: &Window) -> Vec<String> {

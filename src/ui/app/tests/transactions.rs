@@ -18,8 +18,11 @@ use klar_query::isolation::LogPerspective;
 use crate::cluster::healthy_with;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::groups::{commit, group, member};
-use crate::harness::{SIZES, Window, a_second_later, open, save_screenshot, themes_and_sizes};
+use crate::harness::{
+    SIZES, Window, a_second_later, open, save_screenshot, shows, themes_and_sizes,
+};
 use crate::legibility::problems;
+use crate::topics::select;
 
 /// The batches and the marker of one transaction, as distances from the log's end.
 pub struct FakeTransaction {
@@ -253,15 +256,9 @@ fn at(tab: TopicTab, seen_by: LogPerspective) -> impl Fn(&mut UiState) {
     }
 }
 
-fn settle(window: &mut Window) {
-    for _ in 0..4 {
-        window.step();
-    }
-}
-
 fn log(fixture: &Fixture, seen_by: LogPerspective) -> Window {
     let mut window = open(fixture, SIZES[0], true, at(TopicTab::Log, seen_by));
-    settle(&mut window);
+    window.run_steps(4);
     window
 }
 
@@ -275,18 +272,14 @@ fn screenshots(
     let mut found = Vec::new();
     for (dark, size) in themes_and_sizes() {
         let mut window = open(fixture, size, dark, &setup);
-        settle(&mut window);
+        window.run_steps(4);
         act(&mut window);
-        settle(&mut window);
+        window.run_steps(4);
         save_screenshot(&mut window, view, dark, size);
         let here = problems(&window).into_iter();
         found.extend(here.map(|fault| format!("{size:?}: {fault}")));
     }
     assert!(found.is_empty(), "{view}:\n{}", found.join("\n"));
-}
-
-fn select(selection: SelectedItem) -> impl Fn(&mut Window) {
-    move |window| window.state_mut().state_mut().select(selection.clone())
 }
 
 fn shop_3() -> SelectedItem {
@@ -436,7 +429,7 @@ fn a_lane_says_what_blocks_consumers_and_what_they_received() {
 fn the_isolation_level_is_chosen_beside_the_tabs_and_remembered() {
     let mut window = log(&store(), LogPerspective::Everyone);
     window.get_by_label("read_committed").click();
-    settle(&mut window);
+    window.run_steps(4);
     let seen_by = |window: &mut Window| {
         window
             .state_mut()
@@ -450,11 +443,11 @@ fn the_isolation_level_is_chosen_beside_the_tabs_and_remembered() {
         "hidden from this consumer"
     ));
     window.key_press(Key::U);
-    settle(&mut window);
+    window.run_steps(4);
     assert_eq!(seen_by(&mut window), LogPerspective::ReadUncommitted);
     // Topics without transactions have no such choice.
     window.state_mut().state_mut().open_topic("orders");
-    settle(&mut window);
+    window.run_steps(4);
     assert!(window.query_by_label("read_committed").is_none());
 }
 
@@ -477,12 +470,12 @@ fn a_click_on_a_span_selects_its_transaction() {
         a_second_later(&mut window);
     }
     assert_eq!(found, shop_3());
-    settle(&mut window);
+    window.run_steps(4);
     window.get_by_label("aborted by the coordinator in 51.8 s");
     window.get_by_label_contains("is blocked on payments-0 and payments-1, 23 offsets behind.");
     // Escape leads back to the topic, not out of it.
     window.key_press(Key::Escape);
-    settle(&mut window);
+    window.run_steps(4);
     let state = window.state_mut().state_mut();
     assert_eq!(
         state.location.selection,
@@ -496,9 +489,9 @@ fn its_records_are_a_click_away() {
     let fixture = store();
     let mut window = log(&fixture, LogPerspective::Everyone);
     select(shop_3())(&mut window);
-    settle(&mut window);
+    window.run_steps(4);
     window.get_by_label("Open records").click();
-    settle(&mut window);
+    window.run_steps(4);
     let state = window.state_mut().state_mut();
     let records = state.topic_options("payments").records;
     assert_eq!(
@@ -524,7 +517,7 @@ fn aborting_asks_first() {
     };
     assert!(!fixture.commands().contains(&abort), "it asks");
     window.get_by_label("Abort transaction").click();
-    settle(&mut window);
+    window.run_steps(4);
     assert_eq!(fixture.commands().last(), Some(&abort));
 }
 
@@ -532,22 +525,22 @@ fn aborting_asks_first() {
 fn a_hanging_transaction_stands_out_and_is_aborted_everywhere() {
     let fixture = hanging();
     let mut window = open(&fixture, SIZES[0], true, |state| state.open_transactions());
-    settle(&mut window);
+    window.run_steps(4);
     window.get_by_label_contains("2 transactions are hanging: no coordinator will end them");
     window.get_by_label("Transactions 2");
     window
         .get_by_label_contains("Transaction shop-2, hanging")
         .click();
-    settle(&mut window);
+    window.run_steps(4);
     assert_eq!(
         window.state_mut().state_mut().location.selection,
         SelectedItem::OrphanedTransaction(ProducerId(4_002))
     );
     window.get_by_label_contains("No coordinator knows about this open transaction");
     window.get_by_label("Abort").click();
-    settle(&mut window);
+    window.run_steps(4);
     window.get_by_label("Abort transaction").click();
-    settle(&mut window);
+    window.run_steps(4);
     let commands = fixture.commands().into_iter();
     let markers: Vec<i32> = commands
         .filter_map(|command| match command {
@@ -571,18 +564,14 @@ fn the_palette_and_the_filter_find_a_transaction() {
     window.run();
     assert_eq!(window.state_mut().state_mut().location.selection, shop_3());
     window.key_press(Key::G);
-    settle(&mut window);
+    window.run_steps(4);
     let state = window.state_mut().state_mut();
     assert_eq!(
         (state.location.view, state.location.clients_tab),
         (ViewKey::Clients, ClientsTab::Transactions)
     );
     crate::harness::type_over(&mut window, "Filter by client or group", "shop-2");
-    assert!(
-        window
-            .query_by_label_contains("Transaction shop-1, ")
-            .is_none()
-    );
+    assert!(!shows(&window, "Transaction shop-1, "));
     window.get_by_label_contains("Transaction shop-2, aborted");
 }
 
@@ -593,17 +582,17 @@ fn views_without_transactions_say_why() {
     });
     window.get_by_label_contains("No transactions yet");
     window.get_by_label("Produce in transactions").click();
-    settle(&mut window);
+    window.run_steps(4);
     let state = window.state_mut().state_mut();
     assert_eq!(state.form_panel, Some(FormPanel::Produce));
     window.get_by_label("Transaction timeout in milliseconds");
     let mut window = open(&store(), SIZES[0], true, |state| {
         state.open_tab("orders", TopicTab::Transactions);
     });
-    settle(&mut window);
+    window.run_steps(4);
     window.get_by_label_contains("No transaction is open in orders");
     window.get_by_label("Show all topics").click();
-    settle(&mut window);
+    window.run_steps(4);
     assert_eq!(
         window.state_mut().state_mut().location.view,
         ViewKey::Clients
@@ -622,7 +611,7 @@ fn a_transaction_of_the_past_is_seen_and_cannot_be_aborted() {
     window.get_by_label("Abort");
     let looking = PlaybackPosition::at(Time::from_ms(NOW_MS + 1_500));
     window.state_mut().state_mut().show_past(looking);
-    settle(&mut window);
+    window.run_steps(4);
     assert!(crate::legibility::is_fully_visible(
         &window,
         "shop-3 open 9.7 s"

@@ -10,11 +10,13 @@ use klar_app::context::state::{
 use klar_app::features::produce::state::ProducePanelState;
 use klar_app::shell::dialogs::PaletteMode;
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_model::{Command, LinkSnapshot};
+use klar_model::Command;
 use klar_widgets::theme::ColorTheme;
 
 use crate::fixture::Fixture;
-use crate::harness::{SIZES, Window, a_second_later, open, save_screenshot};
+use crate::focus_order::press;
+use crate::harness::{SIZES, Window, a_second_later, open, save_screenshot, state};
+use crate::values::cut_link;
 use crate::{groups, three_brokers};
 
 const BROKER: BrokerId = BrokerId(3);
@@ -25,19 +27,10 @@ fn open_shop() -> (Fixture, Window) {
         snapshot.pace.slowdown = 10;
         snapshot.pace.paused = true;
         snapshot.groups = vec![groups::group("billing", Vec::new()).into()];
-        snapshot.links = vec![LinkSnapshot {
-            from: BrokerId(1),
-            to: BrokerId(2),
-            cut: true,
-            delay_ms: 0,
-        }];
+        snapshot.links = vec![cut_link(BrokerId(1), BrokerId(2))];
     });
     let window = open(&fixture, SIZES[1], true, |_| {});
     (fixture, window)
-}
-
-fn state(window: &mut Window) -> &mut UiState {
-    window.state_mut().state_mut()
 }
 
 /// The commands that do more than read.
@@ -45,17 +38,6 @@ fn changes(fixture: &Fixture) -> Vec<Command> {
     let mut commands = fixture.commands();
     commands.retain(|command| !matches!(command, Command::Search(_) | Command::ControlSearch(_)));
     commands
-}
-
-fn press(modifiers: Modifiers, key: Key) -> Vec<Event> {
-    let event = |pressed| Event::Key {
-        key,
-        physical_key: None,
-        pressed,
-        repeat: false,
-        modifiers,
-    };
-    vec![event(true), event(false)]
 }
 
 fn typed(character: char) -> Vec<Event> {

@@ -1,16 +1,16 @@
 //! The *What if…* menu: its offers, its line below the diagram, and where it is unavailable.
 
-use egui_kittest::kittest::{NodeT as _, Queryable};
+use egui_kittest::kittest::Queryable;
 use klar_app::context::state::ViewKey;
 use klar_app::features::lessons;
 use klar_app::features::lessons::state::begin_lesson;
-use klar_model::Command;
 use klar_source::SnapshotSource as _;
 use klar_testing::steady_settings;
 
 use crate::failover_story::LiveWindow;
-use crate::harness::{SIZES, a_second_later, open};
+use crate::harness::{SIZES, a_second_later, is_disabled, open};
 use crate::three_brokers;
+use crate::values::create_topic;
 
 const MENU: &str = "What if…";
 
@@ -23,12 +23,7 @@ fn click(live: &mut LiveWindow, label: &str) {
 #[test]
 fn a_question_loads_the_demo_moves_nothing_and_asks_before_it_affects_others() {
     let mut live = LiveWindow::with_settings(3, steady_settings());
-    live.send(Command::CreateTopic {
-        name: "payroll".to_owned(),
-        partitions: 1,
-        replication_factor: 3,
-        configs: Vec::new(),
-    });
+    live.send(create_topic("payroll", 1, 3, &[]));
     live.wait_until("the user's topic", |now| now.topic("payroll").is_some());
     live.window.state_mut().state_mut().go_to(ViewKey::Cluster);
 
@@ -70,10 +65,5 @@ fn the_menu_says_why_it_is_unavailable_during_a_lesson() {
     window.run_steps(3);
 
     window.get_by_label("An experiment is using the cluster. Leave it first.");
-    assert!(
-        window
-            .get_by_label("What if a rack fails?")
-            .accesskit_node()
-            .is_disabled()
-    );
+    assert!(is_disabled(&window, "What if a rack fails?"));
 }

@@ -8,7 +8,7 @@ use klar_widgets::theme::size;
 
 use crate::fixture::Fixture;
 use crate::group_health::billing;
-use crate::harness::{SIZES, Window, check_themes_and_sizes, open};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, open, state};
 use crate::legibility::{elided_within, is_fully_visible, texts_within};
 use crate::{groups, three_brokers};
 
@@ -56,10 +56,7 @@ fn clients_show_their_names() {
 #[test]
 fn segments_show_what_tells_their_files_apart() {
     check_whole("whole-segments", &Fixture::shop(), |window| {
-        window
-            .state_mut()
-            .state_mut()
-            .open_tab("orders", TopicTab::Segments);
+        state(window).open_tab("orders", TopicTab::Segments);
     });
 }
 

@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 use egui::{Key, Rect, Shape, Vec2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
-use klar_app::context::state::{DialogKind, SelectedItem, UiState, ViewKey};
+use klar_app::context::state::{DialogKind, SelectedItem, ViewKey};
 use klar_app::features::flow::diagram::MAX_NODES;
 use klar_app::features::flow::state::FlowViewState;
 use klar_model::CreatedResources;
@@ -19,14 +19,11 @@ use klar_query::scenes::SCENES;
 use self::fake::{KEY, MISSPELT};
 use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::{
-    SIZES, Window, a_second_later, check_themes_and_sizes, open, save_screenshot, type_over,
+    SIZES, Window, a_second_later, check_themes_and_sizes, open, save_screenshot, shows, state,
+    type_over,
 };
 use crate::legibility::{is_fully_visible, texts_within};
 use crate::shop::{COMPLETED, ORDERS, REQUESTED};
-
-fn state(window: &mut Window) -> &mut UiState {
-    window.state_mut().state_mut()
-}
 
 fn show(window: &mut Window) {
     state(window).go_to(ViewKey::Flow);
@@ -253,11 +250,7 @@ fn flow_searches_once_for_a_trace_id_and_again_when_the_record_has_moved_on() {
     fixture.set_now_ms(NOW_MS + 1);
     a_second_later(&mut window);
     assert_eq!(fixture.searches().len(), 2);
-    assert!(
-        window
-            .query_by_label_contains("Waiting for accounting")
-            .is_none()
-    );
+    assert!(!shows(&window, "Waiting for accounting"));
     window.get_by_label_contains("+14 ms: ").click();
     window.run();
     assert_eq!(

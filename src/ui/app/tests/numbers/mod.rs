@@ -20,7 +20,6 @@ mod tables;
 
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -141,12 +140,10 @@ impl CheckedWindow {
     pub fn with_settings(dir: &Path, settings: Vec<(String, String)>) -> CheckedWindow {
         let cluster = Cluster::start(ClusterConfig {
             data_dir: Some(dir.to_path_buf()),
-            listen: Ipv4Addr::LOCALHOST.into(),
-            port: 0,
             brokers: Some(3),
             durability: Durability::Os,
             settings,
-            stay_after_crash: false,
+            ..ClusterConfig::default()
         })
         .unwrap();
         let source = LiveSource::new(cluster.link.clone());

@@ -13,14 +13,15 @@ use std::time::Duration;
 
 use klar_app::App;
 use klar_base::ids::BrokerId;
-use klar_model::{ClusterSnapshot, Command, CommandId, SnapshotFocus};
+use klar_model::{ClusterSnapshot, Command};
+use klar_source::SnapshotSource as _;
 use klar_source::recording::{SnapshotStreamReader, SnapshotStreamWriter};
-use klar_source::{SnapshotSource, SourceCapabilities};
 
 use super::{
     CheckedWindow, SCREENS, TOPIC, all_in_sync, assert_frame_matches, draw_screen, partitions,
     producer, topic,
 };
+use crate::failover_demo::ScriptedSource;
 use crate::harness::{SIZES, window_on};
 
 /// How long a screen is shown before it is recorded, so that its lanes can arrive.
@@ -31,28 +32,6 @@ fn recording_path() -> PathBuf {
     Path::new(&root).join("tests/numbers/faults.klar")
 }
 
-/// A source whose snapshot changes only when the test replaces it.
-#[derive(Clone)]
-struct SteppedSource(Rc<RefCell<Arc<ClusterSnapshot>>>);
-
-impl SnapshotSource for SteppedSource {
-    fn latest(&self) -> Arc<ClusterSnapshot> {
-        Arc::clone(&self.0.borrow())
-    }
-
-    fn set_focus(&self, _focus: SnapshotFocus) {}
-
-    fn send(&self, _command: Command) -> Option<CommandId> {
-        None
-    }
-
-    fn abilities(&self) -> SourceCapabilities {
-        SourceCapabilities::ALL
-    }
-
-    fn on_news(&self, _wake: Box<dyn Fn() + Send + Sync>) {}
-}
-
 #[test]
 fn every_number_in_a_frame_matches_the_snapshot() {
     let bytes = fs::read(recording_path()).unwrap();
@@ -60,7 +39,7 @@ fn every_number_in_a_frame_matches_the_snapshot() {
     let snapshots: Vec<_> = std::iter::from_fn(|| reader.read().unwrap()).collect();
     assert!(is_at_rest(snapshots.last().unwrap()), "the run is complete");
 
-    let source = SteppedSource(Rc::new(RefCell::new(Arc::clone(&snapshots[0]))));
+    let source = ScriptedSource(Rc::new(RefCell::new(Arc::clone(&snapshots[0]))));
     let app = App::new(Box::new(source.clone()), None).with_frozen_clock();
     let mut window = window_on(app, SIZES[0], true);
     let mut compared = BTreeMap::new();

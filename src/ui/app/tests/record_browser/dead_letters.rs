@@ -9,8 +9,9 @@ use klar_query::dead_letters::{FILLING_MS, filling_text};
 
 use super::shop::{order_id, order_json};
 use super::*;
-use crate::harness::settle_on_text;
+use crate::harness::{is_disabled, settle_on_text};
 use crate::pinned_source::PinnedSource;
+use crate::values::record_at;
 
 const CAUSE: &str = "com.acme.UnknownSkuException\n\tat com.acme.Billing.price(Billing.java:41)";
 
@@ -56,11 +57,7 @@ fn cluster_with_dead_letters() -> Cluster {
 
 fn read_letter(window: &mut Window, offset: i64, text: &str) {
     let state = state(window);
-    state.select(SelectedItem::Record(
-        "parked".into(),
-        PartitionIndex(0),
-        Offset(offset),
-    ));
+    state.select(record_at("parked", 0, offset));
     state.location.shows_reader = true;
     settle_on_text(window, text);
 }
@@ -116,11 +113,7 @@ fn the_inspector_says_why_a_record_failed_and_opens_the_root_cause() {
     state(window).open_tab("parked", TopicTab::Records);
     settle_on_text(window, ", UnknownSkuException, ");
 
-    state(window).select(SelectedItem::Record(
-        "parked".into(),
-        PartitionIndex(0),
-        Offset(0),
-    ));
+    state(window).select(record_at("parked", 0, 0));
     settle_on_text(window, "UnknownSkuException: no price for SKU-7731");
     settle_on_text(window, "Show the original: orders, partition 0, offset 0");
 
@@ -192,12 +185,7 @@ fn an_edited_dead_letter_returns_to_its_origin_as_an_ordinary_record() {
         window,
         "neither key nor value; its original is at orders-2, offset 7",
     );
-    assert!(
-        window
-            .get_by_label("Edit and send back")
-            .accesskit_node()
-            .is_disabled()
-    );
+    assert!(is_disabled(window, "Edit and send back"));
 
     select_record(window, "failed", 0, 0);
     click(window, "Edit and send back");

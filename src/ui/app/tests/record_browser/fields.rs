@@ -12,6 +12,7 @@ use klar_query::format;
 use super::shop::{TRACE_ID, UNDECODABLE, avro_shop, decode_whole};
 use super::*;
 use crate::fixture::NOW_MS;
+use crate::values::record_at;
 
 fn tree_of(json: &str) -> FieldTree {
     decode_whole(json).value.unwrap().fields.unwrap()
@@ -208,11 +209,7 @@ fn only_the_visible_rows_of_a_huge_record_are_laid_out() {
         }
     });
     let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.select(SelectedItem::Record(
-            "orders".into(),
-            PartitionIndex(0),
-            Offset(980),
-        ));
+        state.select(record_at("orders", 0, 980));
     });
     a_second_later(&mut window);
     assert!(window.query_all_by_role(Role::TreeItem).count() < 30);
@@ -234,11 +231,7 @@ fn a_recorded_record_without_fields_is_decoded_by_the_window() {
         }));
     });
     let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.select(SelectedItem::Record(
-            "orders".into(),
-            PartitionIndex(0),
-            Offset(980),
-        ));
+        state.select(record_at("orders", 0, 980));
     });
     for second in 1..=3 {
         fixture.set_now_ms(NOW_MS + second * 1_000);

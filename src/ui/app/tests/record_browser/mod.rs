@@ -22,15 +22,11 @@ use klar_model::Command;
 
 use crate::fixture::Fixture;
 use crate::harness::{
-    SIZES, Window, a_second_later, open, save_and_check, themes_and_sizes, type_over,
+    SIZES, Window, a_second_later, open, save_and_check, shows, state, themes_and_sizes, type_over,
 };
 
 const FILTER: &str = "Filter records";
 const OSLO: &str = r#"value.total > 100 && value.customer.city == "Oslo""#;
-
-fn state(window: &mut Window) -> &mut UiState {
-    window.state_mut().state_mut()
-}
 
 fn open_records_in(fixture: &Fixture, size: Vec2, dark: bool) -> Window {
     let mut window = open(fixture, size, dark, |state| {
@@ -99,8 +95,4 @@ fn field_columns(window: &Window) -> Vec<String> {
         .map(|label| label.replace("Column ", ""))
         .filter(|name| !name.starts_with("time (") && !others.contains(&name.as_str()))
         .collect()
-}
-
-fn shows(window: &Window, text: &str) -> bool {
-    window.query_all_by_label_contains(text).next().is_some()
 }

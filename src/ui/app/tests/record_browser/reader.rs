@@ -11,15 +11,12 @@ use klar_model::{
     DETAIL_BYTES, ProduceOne, RecordLookup, RegistryCommand, SchemaSource, SchemaType,
 };
 
+use super::rows::press;
 use super::shop::{avro_shop, order_json, order_schema};
 use super::*;
 use crate::harness::{settle_on_text, step_until};
 use crate::pinned_source::PinnedSource;
-
-fn press(window: &mut Window, modifiers: Modifiers, key: Key) {
-    window.key_press_modifiers(modifiers, key);
-    a_second_later(window);
-}
+use crate::values::{create_topic, record_at};
 
 #[track_caller]
 fn press_until(window: &mut Window, key: Key, text: &str) {
@@ -35,12 +32,7 @@ fn find(window: &mut Window, text: &str) {
 
 fn cluster_with_orders(brokers: u32) -> Cluster {
     let cluster = Cluster::with_brokers(brokers).unwrap();
-    let topic = Command::CreateTopic {
-        name: "orders".into(),
-        partitions: 1,
-        replication_factor: 1,
-        configs: vec![("max.message.bytes".into(), "8000000".into())],
-    };
+    let topic = create_topic("orders", 1, 1, &[("max.message.bytes", "8000000")]);
     cluster.run(topic).unwrap();
     cluster
 }
@@ -61,11 +53,7 @@ fn read(source: &PinnedSource, tab: TopicTab, offset: i64) -> Window {
         source.drawn().topic("orders").is_some()
     });
     state(&mut window).open_tab("orders", tab);
-    state(&mut window).select(SelectedItem::Record(
-        "orders".into(),
-        PartitionIndex(0),
-        Offset(offset),
-    ));
+    state(&mut window).select(record_at("orders", 0, offset));
     press_until(&mut window, Key::Enter, "Text of the record");
     window
 }
@@ -181,11 +169,7 @@ fn the_reader_fits_small_windows_and_gives_the_width_back() {
 fn the_log_fits_beside_the_reader() {
     let mut window = open(&Fixture::shop(), SIZES[2], true, |state| {
         state.open_log("orders");
-        state.select(SelectedItem::Record(
-            "orders".into(),
-            PartitionIndex(0),
-            Offset(980),
-        ));
+        state.select(record_at("orders", 0, 980));
     });
     press_until(&mut window, Key::Enter, "Text of the record");
     press_until(&mut window, Key::ArrowUp, "partition 0, offset 979");
@@ -343,11 +327,7 @@ fn values_beyond_the_snapshots_limits_are_read_to_their_end() {
             .partition("orders", PartitionIndex(0))
             .is_some_and(|partition| partition.high_watermark == Offset(3))
     });
-    state(&mut window).select(SelectedItem::Record(
-        "orders".into(),
-        PartitionIndex(0),
-        Offset(2),
-    ));
+    state(&mut window).select(record_at("orders", 0, 2));
     step_until(&mut window, "a copy of the whole value", |_| {
         matches!(source.drawn().record.as_deref(), Some(RecordLookup::Found(copy))
         if (copy.offset, copy.value_len) == (Offset(2), long.len() as u64))

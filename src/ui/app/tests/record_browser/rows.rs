@@ -12,7 +12,7 @@ use crate::fixture::NOW_MS;
 use crate::harness::{double_click, settle_on_text, step_until};
 use crate::pinned_source::PinnedSource;
 
-fn press(window: &mut Window, modifiers: Modifiers, key: Key) {
+pub fn press(window: &mut Window, modifiers: Modifiers, key: Key) {
     window.key_press_modifiers(modifiers, key);
     a_second_later(window);
 }

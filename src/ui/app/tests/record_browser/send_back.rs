@@ -8,8 +8,9 @@ use klar_cluster::Cluster;
 use klar_model::*;
 
 use super::*;
-use crate::harness::{double_click, settle_on_text, step_until};
+use crate::harness::{double_click, is_disabled, settle_on_text, step_until};
 use crate::pinned_source::PinnedSource;
+use crate::values::command_outcome;
 
 /// The fixture's outcomes of dry runs.
 pub fn previews(commands: &[Command]) -> impl Iterator<Item = CommandOutcome> {
@@ -17,13 +18,13 @@ pub fn previews(commands: &[Command]) -> impl Iterator<Item = CommandOutcome> {
         .iter()
         .zip(1..)
         .filter_map(|(command, id)| match command {
-            Command::Resend(request) if request.dry_run => Some(CommandOutcome {
-                id: CommandId(id),
-                result: Ok(CommandSuccess {
+            Command::Resend(request) if request.dry_run => Some(command_outcome(
+                id,
+                Ok(CommandSuccess {
                     resend: Some(Arc::new(preview_of(request))),
                     ..CommandSuccess::default()
                 }),
-            }),
+            )),
             _ => None,
         })
 }
@@ -75,10 +76,6 @@ fn requests(fixture: &Fixture, dry_run: bool) -> Vec<ResendRequest> {
             _ => None,
         });
     requests.collect()
-}
-
-fn is_disabled(window: &Window, button: &str) -> bool {
-    window.get_by_label(button).accesskit_node().is_disabled()
 }
 
 /// Lists a transfer for the request, which was cancelled if it has a `rest`.

@@ -1,7 +1,7 @@
 //! Tests of a remote cluster's lock, and of the typed name that every destructive command requires.
 
 use egui::{Key, Modifiers};
-use egui_kittest::kittest::{NodeT, Queryable};
+use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{DialogKind, ViewKey};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_base::wall_clock::WallTime;
@@ -13,13 +13,8 @@ use klar_source::SnapshotSource;
 use super::fake::{FIRST, shop, unlocked};
 use super::{assert_shows, open, painted, screenshots};
 use crate::fixture::NOW_MS;
-use crate::harness::{Window, a_second_later, press_on_view, type_over};
-
-pub fn click(window: &mut Window, label: &str) {
-    a_second_later(window);
-    window.get_by_label(label).click();
-    window.run();
-}
+use crate::harness::{Window, a_second_later, is_disabled, press_on_view, type_over};
+use crate::problems::click;
 
 fn confirm(window: &mut Window, name: &str) {
     type_over(window, "Name to confirm", name);
@@ -45,12 +40,7 @@ fn a_locked_cluster_disables_writing_and_says_why() {
     press_on_view(&mut window, Modifiers::SHIFT, Key::Delete);
     window.state_mut().state_mut().go_to(ViewKey::Topics);
     window.run();
-    assert!(
-        window
-            .get_by_label("Produce")
-            .accesskit_node()
-            .is_disabled()
-    );
+    assert!(is_disabled(&window, "Produce"));
     window.get_by_label("Produce").hover();
     a_second_later(&mut window);
     assert_shows(&window, "This cluster is read-only.");
@@ -211,12 +201,7 @@ fn the_confirmation_shows_before_and_after_and_forgets_a_cancelled_name() {
     click(&mut window, "Cancel");
     a_second_later(&mut window);
     crate::cluster::palette(&mut window, "empty this topic");
-    assert!(
-        window
-            .get_by_label("Empty topic")
-            .accesskit_node()
-            .is_disabled()
-    );
+    assert!(is_disabled(&window, "Empty topic"));
     // The unlock expires while the dialog is open.
     let locked = shop(DetailLevel::Sizes, |_| {}).latest();
     fixture.edit(move |snapshot| snapshot.clone_from(&locked));

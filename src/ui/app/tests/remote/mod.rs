@@ -23,7 +23,7 @@ use klar_source::recording::SnapshotRecorder;
 
 use self::fake::{FIRST, blank, failure, large, shop};
 use crate::fixture::{Fixture, NOW_MS};
-use crate::harness::{SIZES, Window, save_screenshot, screenshots_are_wanted, window_on};
+use crate::harness::{SIZES, Window, save_screenshot, screenshots_are_wanted, state, window_on};
 
 type Show = fn(&mut UiState);
 
@@ -253,12 +253,7 @@ fn a_cluster_that_does_not_answer_says_why() {
     let mut window = open(&connecting, "log");
     assert_shows(&window, "Connecting…");
     assert_eq!(
-        window
-            .state_mut()
-            .state_mut()
-            .location
-            .open_topic
-            .as_deref(),
+        state(&mut window).location.open_topic.as_deref(),
         Some("orders")
     );
 

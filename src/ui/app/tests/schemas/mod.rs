@@ -8,7 +8,7 @@ mod remote;
 use std::sync::Arc;
 
 use egui::{Key, Role};
-use egui_kittest::kittest::{NodeT as _, Queryable as _};
+use egui_kittest::kittest::Queryable as _;
 use klar_app::App;
 use klar_app::context::state::{DialogKind, TopicTab, UiState, ViewKey};
 use klar_app::features::schemas::query::{SchemaLineKind, check_new_version, list_version};
@@ -20,7 +20,8 @@ use klar_source::SnapshotSource as _;
 
 use crate::fixture::{Fixture, fake_topic};
 use crate::harness::{
-    SIZES, Window, a_second_later, check_themes_and_sizes, open, settle_on_text, type_over,
+    SIZES, Window, a_second_later, check_themes_and_sizes, is_disabled, open, settle_on_text,
+    shows, state, type_over,
 };
 
 const ID: &str = r#"{"name":"id","type":"string"}"#;
@@ -102,18 +103,6 @@ pub fn choose(window: &mut Window, list: &str, entry: &str) {
     a_second_later(window);
     window.get_all_by_label(entry).last().unwrap().click();
     a_second_later(window);
-}
-
-fn shows(window: &Window, text: &str) -> bool {
-    window.query_all_by_label_contains(text).next().is_some()
-}
-
-fn is_disabled(window: &Window, label: &str) -> bool {
-    window.get_by_label(label).accesskit_node().is_disabled()
-}
-
-fn state(window: &mut Window) -> &mut UiState {
-    window.state_mut().state_mut()
 }
 
 fn on_list(state: &mut UiState) {

@@ -167,11 +167,8 @@ fn only_the_edited_part_of_a_copy_is_encoded_and_keeps_its_version() {
     let fixture = shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         open_produce_copy(state, copy);
-        state
-            .features
-            .get_mut::<ProducePanelState>()
-            .form
-            .edit_topic("payments");
+        let panel = state.features.get_mut::<ProducePanelState>();
+        panel.form.edit_topic("payments");
     });
 
     click(&mut window, "Send to payments");

@@ -13,7 +13,10 @@ use klar_app::context::state::{ShareGroupTab, ThemeChoice, UiState};
 use klar_model::{Command, ShareCommand};
 
 use crate::fixture::Fixture;
-use crate::harness::{SIZES, Window, a_second_later, save_and_check, themes_and_sizes, window_on};
+use crate::harness::{
+    SIZES, Window, a_second_later, save_and_check, state, themes_and_sizes, window_on,
+};
+use crate::problems::click;
 
 fn open_as(
     fixture: &Fixture,
@@ -54,21 +57,10 @@ fn on_tab(tab: ShareGroupTab) -> impl Fn(&mut UiState) {
 }
 
 #[track_caller]
-fn click(window: &mut Window, name: &str) {
-    a_second_later(window);
-    window.get_by_label(name).click();
-    window.run();
-}
-
-#[track_caller]
 fn click_containing(window: &mut Window, part: &str) {
     a_second_later(window);
     window.get_by_label_contains(part).click();
     window.run();
-}
-
-fn state(window: &mut Window) -> &mut UiState {
-    window.state_mut().state_mut()
 }
 
 fn alter(name: &str, value: Option<&str>) -> Command {

@@ -9,18 +9,14 @@ use klar_model::*;
 use super::state;
 use crate::failover_story::LiveWindow;
 use crate::harness::{SIZES, save_screenshot};
+use crate::values::create_topic;
 
 #[test]
 fn a_refused_write_is_listed_and_explained_and_a_record_finds_its_request() {
     let mut live = LiveWindow::open(1);
     live.wait_until("a controller", |snapshot| snapshot.controller.is_some());
     state(&mut live.window).go_to(ViewKey::Traffic);
-    live.send(Command::CreateTopic {
-        name: "orders".into(),
-        partitions: 1,
-        replication_factor: 1,
-        configs: Vec::new(),
-    });
+    live.send(create_topic("orders", 1, 1, &[]));
     let rule = InjectionRule::error("NOT_ENOUGH_REPLICAS").api("Produce");
     live.send(Command::Inject(Box::new(rule.times(1))));
     live.wait_until("the topic and the rule", |snapshot| {

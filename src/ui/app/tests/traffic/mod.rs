@@ -7,7 +7,7 @@ mod writer;
 use egui::accesskit::Role;
 use egui::{Event, Key, Modifiers, Pos2, Rect, Shape, vec2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
-use klar_app::context::state::{DialogKind, SelectedItem, TrafficTab, UiState, ViewKey};
+use klar_app::context::state::{DialogKind, SelectedItem, TrafficTab, ViewKey};
 use klar_app::features::traffic::state::{TrafficViewState, open_request};
 use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex};
 use klar_model::*;
@@ -16,6 +16,7 @@ use klar_widgets::theme;
 
 use self::fake::{FAILED, FIRST_WRITTEN, RETRY, serve_ids, shop};
 use crate::fixture::Fixture;
+use crate::harness::state;
 use crate::harness::*;
 use crate::legibility::{is_fully_visible, texts_within};
 
@@ -32,10 +33,6 @@ fn settle(window: &mut Window) {
     for _ in 0..3 {
         window.run();
     }
-}
-
-fn state(window: &mut Window) -> &mut UiState {
-    window.state_mut().state_mut()
 }
 
 fn click(window: &mut Window, label: &str) {
