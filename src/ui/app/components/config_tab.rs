@@ -77,9 +77,7 @@ impl ConfigTab {
         self.observe_result(view);
         ui.horizontal(|ui| {
             let field = search_field(ui, &mut self.filter, "Filter configs", size::FILTER);
-            if view.state.keyboard.take_filter_focus() {
-                field.request_focus();
-            }
+            view.state.keyboard.offer_filter_focus(&field);
             ui.checkbox(&mut self.only_overridden, "Overrides only");
         });
         ui.add_space(space::XS);

@@ -66,9 +66,14 @@ pub fn draw_confirm_buttons_if(
         if clicked && can {
             run(view);
         }
-        if widgets::button(ui, "Cancel").clicked() {
-            view.state.dialog = None;
-        }
+        dismiss_button(ui, view, "Cancel");
     });
     draw_command_failure(ui, view);
+}
+
+/// A button that only closes the dialog.
+pub fn dismiss_button(ui: &mut Ui, view: &mut ViewContext<'_>, label: &str) {
+    if widgets::button(ui, label).clicked() {
+        view.state.dialog = None;
+    }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use egui::{Popup, Ui};
 use klar_base::ids::{KeyHash, Offset, TopicId};
-use klar_diagnosis::key_routing::{self, KeyRoute};
+use klar_diagnosis::key_routing::{self, KeyRoute, describe};
 use klar_model::{
     Command, HashVerdict, KeyHashChoice, KeyPlacement, PartitionSnapshot, SampleCoverage,
     TopicSnapshot,
@@ -266,16 +266,13 @@ pub fn draw_explanation(
             match key_routing::hash_warning(&placement, hash, key, is_tombstone) {
                 Some(warning) => (formula, Some(warning)),
                 None if is_chosen || count <= 1 => (formula, None),
-                None => (
-                    format!("{formula} {}", key_routing::describe(&placement)),
-                    None,
-                ),
+                None => (format!("{formula} {}", describe(&placement)), None),
             }
         }
         Ok(KeyRoute::Seen(partition)) => (
             format!(
                 "Partition {partition}, which already has this key. {}",
-                key_routing::describe(&placement)
+                describe(&placement)
             ),
             None,
         ),

@@ -20,6 +20,13 @@ impl KeyboardState {
         std::mem::take(&mut self.focus_filter)
     }
 
+    /// Focuses the view's filter field, if `/` has asked for it.
+    pub fn offer_filter_focus(&mut self, field: &egui::Response) {
+        if self.take_filter_focus() {
+            field.request_focus();
+        }
+    }
+
     pub fn take_row_step(&mut self) -> i32 {
         std::mem::take(&mut self.row_step)
     }

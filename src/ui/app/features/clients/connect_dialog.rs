@@ -10,6 +10,7 @@ use klar_query::snippets::{DEFAULT_TOPIC, SNIPPETS};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, space};
 
+use crate::components::dialog_buttons::dismiss_button;
 use crate::components::registry_address::copy_address;
 use crate::components::sample_program::{draw_code, draw_install_hint, snippet_index};
 use crate::context::ViewContext;
@@ -60,9 +61,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         if widgets::primary_button(ui, "Copy code").clicked() {
             view.copy(program, "Code copied");
         }
-        if widgets::button(ui, "Close").clicked() {
-            view.state.dialog = None;
-        }
+        dismiss_button(ui, view, "Close");
         let is_secured = needs.protocol.has_tls() || needs.protocol.has_sasl();
         if is_secured && needs.client_files.is_none() {
             widgets::small(ui, "Replace the values in <angle brackets>.");

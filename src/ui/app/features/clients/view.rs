@@ -94,9 +94,7 @@ impl MainView for ClientsView {
                 "Filter by client or group",
                 240.0,
             );
-            if view.state.keyboard.take_filter_focus() {
-                field.request_focus();
-            }
+            view.state.keyboard.offer_filter_focus(&field);
         });
         ui.add_space(space::XS);
         let filter = view.state.location.filters.clients.clone();

@@ -277,7 +277,6 @@ pub(super) fn protocol_fields(ui: &mut Ui, form: &mut ConsumeForm) {
     hint(ui, text);
 }
 
-/// A field for a number, and its unit.
 pub(super) fn offset_reset_field(ui: &mut Ui, form: &mut ConsumeForm) {
     labeled_row(ui, "Start", |ui| {
         let all = [

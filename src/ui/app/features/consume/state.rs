@@ -58,22 +58,16 @@ pub fn open_consume_panel(state: &mut UiState, snapshot: &ClusterSnapshot) {
 
 /// Opens the consume panel on this topic.
 pub fn consume_from(state: &mut UiState, topic: &str) {
-    state
-        .features
-        .get_mut::<ConsumePanelState>()
-        .form
-        .prefill_for_topic(topic);
+    let panel = state.features.get_mut::<ConsumePanelState>();
+    panel.form.prefill_for_topic(topic);
     show_consume_form(state);
 }
 
 /// Opens the consume panel for one more member of this group.
 pub fn add_member(state: &mut UiState, snapshot: &ClusterSnapshot, group: &str) {
     if let Some(group) = AnyGroup::find(snapshot, group) {
-        state
-            .features
-            .get_mut::<ConsumePanelState>()
-            .form
-            .prefill_for_group(group);
+        let panel = state.features.get_mut::<ConsumePanelState>();
+        panel.form.prefill_for_group(group);
     }
     show_consume_form(state);
 }
@@ -82,11 +76,8 @@ fn show_consume_form(state: &mut UiState) {
     state.consume_panel.shows_form = true;
     state.consume_panel.focuses_form = true;
     state.keyboard.scope = ShortcutScope::Elsewhere;
-    state
-        .features
-        .get_mut::<ConsumePanelState>()
-        .unfolded_fields
-        .clear();
+    let panel = state.features.get_mut::<ConsumePanelState>();
+    panel.unfolded_fields.clear();
 }
 
 /// Sends a command that starts consumers. The new tab confirms it, so only a failure gets a notice.

@@ -60,11 +60,8 @@ pub const ACTIONS: &[UiAction] = &[
         shortcut: None,
         is_enabled: |view| newest_copy_where(view, |line| !line.is_running()).is_some(),
         run: |view| {
-            view.state
-                .features
-                .get_mut::<CopyList>()
-                .lines
-                .retain(CopyStatusLine::is_running)
+            let copies = view.state.features.get_mut::<CopyList>();
+            copies.lines.retain(CopyStatusLine::is_running)
         },
     },
 ];

@@ -50,11 +50,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         ui.add_space(space::S);
     }
     if let Some(index) = closed {
-        view.state
-            .features
-            .get_mut::<CopyList>()
-            .lines
-            .remove(index);
+        let copies = view.state.features.get_mut::<CopyList>();
+        copies.lines.remove(index);
     }
 }
 

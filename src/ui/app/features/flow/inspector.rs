@@ -73,10 +73,8 @@ fn draw_following(ui: &mut Ui, view: &mut ViewContext<'_>, followed: &FollowedId
     widgets::small_wrapped(ui, &report.status);
     if view.present.is_none() && followed.query().is_some() {
         ui.horizontal_wrapped(|ui| {
-            view.state
-                .features
-                .get_mut::<FlowViewState>()
-                .searches_again |= widgets::small_link(ui, "Search again").clicked();
+            let flow = view.state.features.get_mut::<FlowViewState>();
+            flow.searches_again |= widgets::small_link(ui, "Search again").clicked();
             if is_key && widgets::small_link(ui, "Also in values and headers").clicked() {
                 view.state.follow(followed.anywhere(), None);
             }

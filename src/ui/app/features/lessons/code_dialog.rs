@@ -5,6 +5,7 @@ use klar_lessons::CONSOLE_TOOLS;
 use klar_widgets as widgets;
 
 use super::state::LessonController;
+use crate::components::dialog_buttons::dismiss_button;
 use crate::components::sample_program::{self, draw_code};
 use crate::context::ViewContext;
 
@@ -20,9 +21,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         .cloned()
     else {
         widgets::paragraph(ui, "The experiment has ended.");
-        if widgets::button(ui, "Close").clicked() {
-            view.state.dialog = None;
-        }
+        dismiss_button(ui, view, "Close");
         return;
     };
     let programs: Vec<(&str, &str)> = lesson.code.programs().collect();
@@ -71,8 +70,6 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         if widgets::primary_button(ui, "Copy code").clicked() {
             view.copy(program, "Code copied");
         }
-        if widgets::button(ui, "Close").clicked() {
-            view.state.dialog = None;
-        }
+        dismiss_button(ui, view, "Close");
     });
 }

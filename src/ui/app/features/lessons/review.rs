@@ -116,10 +116,8 @@ pub(super) fn route_lesson_input(state: &mut UiState, input: LessonInput) {
         }
         _ => input,
     };
-    state
-        .features
-        .get_mut::<LessonController>()
-        .handle_input(input);
+    let controller = state.features.get_mut::<LessonController>();
+    controller.handle_input(input);
 }
 
 fn handle_review_input(state: &mut UiState, input: LessonInput) {

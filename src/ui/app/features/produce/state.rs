@@ -178,11 +178,8 @@ pub fn write_in_transactions(state: &mut UiState, topic: Option<&str>) {
         None => open_produce_panel(state),
     }
     send_many(state);
-    state
-        .features
-        .get_mut::<ProducePanelState>()
-        .many
-        .wants_transactions = true;
+    let panel = state.features.get_mut::<ProducePanelState>();
+    panel.many.wants_transactions = true;
 }
 
 /// Turns the open produce panel to *Send many*.

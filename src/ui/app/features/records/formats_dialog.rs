@@ -6,6 +6,7 @@ use klar_widgets::theme::{size, space};
 use klar_widgets::{self as widgets, PropertyList};
 
 use super::state::{set_topic_formats, topic_formats};
+use crate::components::dialog_buttons::dismiss_button;
 use crate::components::file_field::{FileField, FilePurpose};
 use crate::context::ViewContext;
 
@@ -69,9 +70,7 @@ impl TopicFormatsDialog {
                 set_topic_formats(view.state, view.snapshot, topic, formats);
                 view.state.dialog = None;
             }
-            if widgets::button(ui, "Cancel").clicked() {
-                view.state.dialog = None;
-            }
+            dismiss_button(ui, view, "Cancel");
         });
     }
 }

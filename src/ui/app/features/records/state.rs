@@ -48,10 +48,8 @@ pub fn open_all_topics(state: &mut UiState) {
 /// Searches the records of all topics for exactly this text.
 pub fn find_in_all_topics(state: &mut UiState, text: &str) {
     open_all_topics(state);
-    state
-        .features
-        .get_mut::<RecordBrowserState>()
-        .all_topics_filter = Some(literal_filter(text));
+    let browser = state.features.get_mut::<RecordBrowserState>();
+    browser.all_topics_filter = Some(literal_filter(text));
 }
 
 /// Saves a topic's formats, evicting the oldest choice if there are too many.

@@ -169,10 +169,10 @@ fn reading_stage(
     let note = match group.state {
         DeliveryState::Committed => (!is_complete).then(|| format!("{state}.")),
         DeliveryState::Fetched => Some(format!("{state}, but not committed.")),
-        DeliveryState::Waiting => Some(format!(
-            "{state}: {}.",
-            place_text(snapshot, timeline, group)
-        )),
+        DeliveryState::Waiting => {
+            let place = place_text(snapshot, timeline, group);
+            Some(format!("{state}: {place}."))
+        }
         DeliveryState::Skipped(_) => {
             let cause = skip_sentence(snapshot, timeline, &group.group);
             Some(format!("{state}. {}", cause.unwrap_or_default()))

@@ -60,11 +60,8 @@ pub fn timeline_of<'a>(
 }
 
 fn name_in_timeline(view: &ViewContext<'_>, record: &RecordDetail) -> Option<String> {
-    record_timeline::producer_name(
-        timeline_of(view, record)?,
-        &view.recent_flow(),
-        view.snapshot,
-    )
+    let timeline = timeline_of(view, record)?;
+    record_timeline::producer_name(timeline, &view.recent_flow(), view.snapshot)
 }
 
 /// The name of the client that wrote the record, if it is known.

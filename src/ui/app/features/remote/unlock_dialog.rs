@@ -5,7 +5,7 @@ use klar_model::{Command, MAX_UNLOCKED_MIN};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, space};
 
-use crate::components::dialog_buttons::draw_command_failure;
+use crate::components::dialog_buttons::{dismiss_button, draw_command_failure};
 use crate::context::ViewContext;
 
 const DURATION_CHOICES_MIN: [u32; 3] = [5, 15, MAX_UNLOCKED_MIN];
@@ -31,9 +31,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
                 view.send_from_dialog(Command::Unlock { minutes });
             }
         }
-        if widgets::button(ui, "Cancel").clicked() {
-            view.state.dialog = None;
-        }
+        dismiss_button(ui, view, "Cancel");
     });
     draw_command_failure(ui, view);
 }

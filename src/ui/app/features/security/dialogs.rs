@@ -10,7 +10,7 @@ use klar_widgets::{self as widgets, PropertyList};
 use super::forms::{AclForm, DEFAULT_ENTITY, QUOTA_KEYS, QuotaForm, UserForm, operations_of};
 use super::query::lockout_warning;
 use crate::components::dialog_buttons::{
-    draw_command_failure, draw_confirm_buttons, is_command_pending,
+    dismiss_button, draw_command_failure, draw_confirm_buttons, is_command_pending,
 };
 use crate::context::ViewContext;
 
@@ -192,9 +192,7 @@ fn draw_buttons(
     ui.horizontal(|ui| {
         let can = command.is_ok() && !is_command_pending(view);
         let is_clicked = widgets::primary_button_if(ui, can, text).clicked();
-        if widgets::button(ui, "Cancel").clicked() {
-            view.state.dialog = None;
-        }
+        dismiss_button(ui, view, "Cancel");
         match command {
             Ok(command) if is_clicked => {
                 view.send_from_dialog(Command::Security(Box::new(command)))

@@ -5,7 +5,7 @@ use klar_model::{Command, StartFrom};
 use klar_widgets as widgets;
 use klar_widgets::theme::space;
 
-use crate::components::dialog_buttons::{draw_command_failure, is_command_pending};
+use crate::components::dialog_buttons::{dismiss_button, draw_command_failure, is_command_pending};
 use crate::components::file_field::{FileField, FilePurpose, home_dir};
 use crate::context::ViewContext;
 
@@ -99,9 +99,7 @@ impl StartFileDialogs {
         let buttons = ui.horizontal(|ui| {
             let can = !self.file.is_empty() && !is_command_pending(view);
             let clicked = widgets::primary_button_if(ui, can, text).clicked();
-            if widgets::button(ui, "Cancel").clicked() {
-                view.state.dialog = None;
-            }
+            dismiss_button(ui, view, "Cancel");
             clicked
         });
         buttons.inner

@@ -77,9 +77,7 @@ impl MainView for StorageView {
             ui.add_space(space::S);
             let field =
                 widgets::search_field(ui, &mut view.state.location.filters.storage, hint, 240.0);
-            if view.state.keyboard.take_filter_focus() {
-                field.request_focus();
-            }
+            view.state.keyboard.offer_filter_focus(&field);
         });
         if !view.profile().knows_logs {
             let filter = view.state.location.filters.storage.clone();

@@ -10,6 +10,7 @@ use klar_query::format;
 use klar_widgets as widgets;
 use klar_widgets::theme::space;
 
+use crate::components::dialog_buttons::dismiss_button;
 use crate::components::file_field::{FileField, FilePurpose, timestamped_path};
 use crate::components::file_write::DialogFileWrite;
 use crate::context::ViewContext;
@@ -59,9 +60,7 @@ impl ExportEventsDialog {
             if widgets::primary_button_if(ui, can, "Export").clicked() {
                 self.export(view, events);
             }
-            if widgets::button(ui, "Cancel").clicked() {
-                view.state.dialog = None;
-            }
+            dismiss_button(ui, view, "Cancel");
         });
     }
 

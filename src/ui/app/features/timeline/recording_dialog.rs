@@ -7,6 +7,7 @@ use klar_source::recording::RecordingAppendix;
 use klar_widgets as widgets;
 use klar_widgets::theme::space;
 
+use crate::components::dialog_buttons::dismiss_button;
 use crate::components::file_field::{FileField, FilePurpose, timestamped_path};
 use crate::components::file_write::DialogFileWrite;
 use crate::context::ViewContext;
@@ -64,9 +65,7 @@ impl SaveRecordingDialog {
             if widgets::primary_button_if(ui, can, "Save").clicked() {
                 self.save(view);
             }
-            if widgets::button(ui, "Cancel").clicked() {
-                view.state.dialog = None;
-            }
+            dismiss_button(ui, view, "Cancel");
         });
     }
 

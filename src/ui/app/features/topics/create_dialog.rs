@@ -5,7 +5,7 @@ use klar_widgets as widgets;
 use klar_widgets::config_value::{unit_examples, value_to_send};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
-use crate::components::dialog_buttons::{draw_command_failure, is_command_pending};
+use crate::components::dialog_buttons::{dismiss_button, draw_command_failure, is_command_pending};
 use crate::components::forms::create_topic::{CreateTopicForm, broker_count, fault_tolerance_text};
 use crate::context::ViewContext;
 
@@ -89,9 +89,7 @@ impl CreateTopicDialog {
             {
                 view.send_from_dialog(command);
             }
-            if widgets::button(ui, "Cancel").clicked() {
-                view.state.dialog = None;
-            }
+            dismiss_button(ui, view, "Cancel");
         });
         draw_command_failure(ui, view);
     }

@@ -7,7 +7,7 @@ use klar_query::format;
 use klar_widgets as widgets;
 use klar_widgets::theme::ColorTheme;
 
-use crate::components::dialog_buttons::draw_confirm_buttons;
+use crate::components::dialog_buttons::{dismiss_button, draw_confirm_buttons};
 use crate::context::ViewContext;
 
 /// Asks before every record of a topic is deleted: that cannot be undone.
@@ -98,9 +98,7 @@ pub(super) fn topic_or_notice(
         let theme = ColorTheme::of(ui);
         let text = format!("Topic {name} was deleted.");
         ui.add(Label::new(RichText::new(text).color(theme.muted)));
-        if widgets::button(ui, "Close").clicked() {
-            view.state.dialog = None;
-        }
+        dismiss_button(ui, view, "Close");
     }
     topic
 }

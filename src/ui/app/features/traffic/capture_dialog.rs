@@ -9,6 +9,7 @@ use klar_query::format;
 use klar_widgets as widgets;
 use klar_widgets::theme::space;
 
+use crate::components::dialog_buttons::dismiss_button;
 use crate::components::file_field::{FileField, FilePurpose, timestamped_path};
 use crate::components::file_write::DialogFileWrite;
 use crate::context::ViewContext;
@@ -60,9 +61,7 @@ impl SaveCaptureDialog {
             if widgets::primary_button_if(ui, can, "Save").clicked() {
                 self.save(view);
             }
-            if widgets::button(ui, "Cancel").clicked() {
-                view.state.dialog = None;
-            }
+            dismiss_button(ui, view, "Cancel");
         });
     }
 

@@ -11,7 +11,7 @@ use super::injection_form::{FaultChoice, FrequencyChoice, InjectionForm, ctl_arg
 use super::query::injections::{connected_clients, prediction};
 use super::state::TrafficViewState;
 use crate::components::armed_rules::MAKE_REQUESTS_FAIL;
-use crate::components::dialog_buttons::{draw_command_failure, is_command_pending};
+use crate::components::dialog_buttons::{dismiss_button, draw_command_failure, is_command_pending};
 use crate::context::ViewContext;
 
 /// The most names that a field suggests.
@@ -41,9 +41,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     widgets::title(ui, MAKE_REQUESTS_FAIL);
     if let Some(reason) = why_unavailable(view) {
         widgets::paragraph(ui, reason);
-        if widgets::button(ui, "Close").clicked() {
-            view.state.dialog = None;
-        }
+        dismiss_button(ui, view, "Close");
         return;
     }
     widgets::paragraph(ui, "See what your application does when Kafka misbehaves.");
@@ -308,9 +306,7 @@ fn draw_prediction_and_buttons(ui: &mut Ui, view: &mut ViewContext<'_>) {
     ui.horizontal(|ui| {
         let can_arm = rule.is_some() && !is_command_pending(view);
         let arm = widgets::primary_button_if(ui, can_arm, "Arm rule");
-        if widgets::button(ui, "Cancel").clicked() {
-            view.state.dialog = None;
-        }
+        dismiss_button(ui, view, "Cancel");
         let copy = widgets::button_if(
             ui,
             rule.is_some(),

@@ -48,10 +48,8 @@ pub fn open_request(state: &mut UiState, request: RequestSelection) {
         ..TrafficFilter::default()
     };
     open_traffic(state, everything, TrafficTab::Requests);
-    state
-        .features
-        .get_mut::<TrafficViewState>()
-        .needs_fresh_pause = true;
+    let traffic = state.features.get_mut::<TrafficViewState>();
+    traffic.needs_fresh_pause = true;
     state.preferences.inspector_open = true;
     select_request(state, request);
 }

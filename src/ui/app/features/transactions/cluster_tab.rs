@@ -49,11 +49,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, wanted: &str) -> bool {
     lines.retain(|line| line.matches_filter(wanted));
     if lines.is_empty() {
         let searched_fields = "its transactional id, client or topics";
-        return widgets::empty_state(
-            ui,
-            &no_filter_match("transaction", wanted, searched_fields),
-            true,
-        );
+        let no_match = no_filter_match("transaction", wanted, searched_fields);
+        return widgets::empty_state(ui, &no_match, true);
     }
     lines.sort_by_cached_key(TransactionTableRow::sort_key);
     draw_table(ui, view, &snapshot, &lines);

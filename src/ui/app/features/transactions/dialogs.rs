@@ -6,7 +6,7 @@ use klar_model::Command;
 use klar_query::transactions::OpenTransactionInfo;
 use klar_widgets as widgets;
 
-use crate::components::dialog_buttons::draw_confirm_buttons;
+use crate::components::dialog_buttons::{dismiss_button, draw_confirm_buttons};
 use crate::context::ViewContext;
 
 /// Asks before the transaction of a transactional id is aborted.
@@ -89,7 +89,5 @@ fn abort_commands(open: &OpenTransactionInfo<'_>) -> Vec<Command> {
 fn draw_already_ended(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
     let sentence = format!("The transaction of {name} has already ended, or is ending.");
     widgets::paragraph(ui, &sentence);
-    if widgets::button(ui, "Close").clicked() {
-        view.state.dialog = None;
-    }
+    dismiss_button(ui, view, "Close");
 }

@@ -65,11 +65,8 @@ pub const ACTIONS: &[UiAction] = &[
         run: |view| {
             let ended = view.snapshot.transfers.iter();
             let ended = ended.filter(|one| !is_running(one)).map(|one| one.id);
-            view.state
-                .features
-                .get_mut::<DismissedTransfers>()
-                .ids
-                .extend(ended);
+            let dismissed = view.state.features.get_mut::<DismissedTransfers>();
+            dismissed.ids.extend(ended);
         },
     },
 ];
@@ -117,11 +114,8 @@ pub fn show_imported_records(view: &mut ViewContext<'_>, transfer: &TransferSnap
     view.state.open_topic(topic);
     view.state
         .navigate(NavigationTarget::FreshRecords(topic.to_owned()));
-    view.state
-        .features
-        .get_mut::<DismissedTransfers>()
-        .ids
-        .insert(transfer.id);
+    let dismissed = view.state.features.get_mut::<DismissedTransfers>();
+    dismissed.ids.insert(transfer.id);
 }
 
 /// Copies the path of the exported file.

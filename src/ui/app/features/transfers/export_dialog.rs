@@ -12,6 +12,7 @@ use klar_widgets::time_field::field_hint;
 use super::export_form::{
     ExportFileType, ExportForm, FILE_TYPES, RangeBoundInput, RangeBoundKind, max_record_count,
 };
+use crate::components::dialog_buttons::dismiss_button;
 use crate::components::file_field::{FileField, FilePurpose, timestamped_path};
 use crate::components::forms::filter_check::{FILTER_HINT, FilterSyntaxCheck};
 use crate::context::ViewContext;
@@ -137,9 +138,7 @@ impl ExportRecordsDialog {
             {
                 self.export(view, plan);
             }
-            if widgets::button(ui, "Cancel").clicked() {
-                view.state.dialog = None;
-            }
+            dismiss_button(ui, view, "Cancel");
         });
         self.draw_overwrite_prompt(ui, view);
     }

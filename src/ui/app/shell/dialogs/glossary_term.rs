@@ -4,6 +4,7 @@ use egui::Ui;
 use klar_query::glossary;
 use klar_widgets as widgets;
 
+use crate::components::dialog_buttons::dismiss_button;
 use crate::context::ViewContext;
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, term: &str) {
@@ -15,7 +16,5 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, term: &str) {
             .example_context(view.snapshot, view.now);
         widgets::glossary_card(ui, word, &here);
     }
-    if widgets::button(ui, "Close").clicked() {
-        view.state.dialog = None;
-    }
+    dismiss_button(ui, view, "Close");
 }

@@ -10,6 +10,7 @@ use klar_query::format;
 use klar_widgets::theme::space;
 use klar_widgets::{self as widgets, status_line};
 
+use crate::components::dialog_buttons::dismiss_button;
 use crate::components::file_field::{FileField, FilePurpose, timestamped_path};
 use crate::components::file_write::DialogFileWrite;
 use crate::context::ViewContext;
@@ -79,9 +80,7 @@ impl SaveImageDialog {
             if widgets::primary_button_if(ui, can, "Save").clicked() {
                 self.save(view, kind);
             }
-            if widgets::button(ui, "Cancel").clicked() {
-                view.state.dialog = None;
-            }
+            dismiss_button(ui, view, "Cancel");
             if let Some((_, progress)) = self.export.as_ref().filter(|_| self.is_saving()) {
                 status_line::progress_bar(ui, progress.fraction(), "the image");
                 widgets::muted(ui, &format!("{:.0} %", progress.fraction() * 100.0));

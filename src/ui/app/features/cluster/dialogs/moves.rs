@@ -11,7 +11,7 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use crate::components::cluster_operations::perform;
-use crate::components::dialog_buttons::{draw_command_failure, is_command_pending};
+use crate::components::dialog_buttons::{dismiss_button, draw_command_failure, is_command_pending};
 use crate::context::ViewContext;
 use crate::features::cluster::query::reassignment::ReassignmentPreview;
 use crate::features::cluster::reassignment_actions::start_reassignment;
@@ -82,9 +82,7 @@ impl ReassignDialogs {
             if widgets::primary_button_if(ui, can, "Move").clicked() {
                 start_reassignment(view, name, partition, &target);
             }
-            if widgets::button(ui, "Cancel").clicked() {
-                view.state.dialog = None;
-            }
+            dismiss_button(ui, view, "Cancel");
             if let Some(why) = blocker {
                 widgets::muted(ui, &why);
             }
@@ -210,9 +208,7 @@ pub fn draw_move_leader(
         draw_candidate(ui, view, name, partition, replica.broker);
     }
     ui.add_space(space::S);
-    if widgets::button(ui, "Cancel").clicked() {
-        view.state.dialog = None;
-    }
+    dismiss_button(ui, view, "Cancel");
 }
 
 fn draw_candidate(
@@ -262,7 +258,5 @@ fn draw_partition_missing(
     let text = format!("{topic}-{index} no longer exists.");
     let text = RichText::new(text).font(theme::body());
     ui.add(Label::new(text.color(ColorTheme::of(ui).muted)));
-    if widgets::button(ui, "Close").clicked() {
-        view.state.dialog = None;
-    }
+    dismiss_button(ui, view, "Close");
 }

@@ -7,7 +7,7 @@ use klar_query::format;
 use klar_query::replicas::is_up;
 use klar_widgets::{self as widgets, theme};
 
-use crate::components::dialog_buttons::draw_confirm_buttons;
+use crate::components::dialog_buttons::{dismiss_button, draw_confirm_buttons};
 use crate::context::ViewContext;
 
 const MAX_NAMED_PARTITIONS: usize = 4;
@@ -30,9 +30,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, broker: BrokerId) {
         | RemovalBlocker::IsVoter
         | RemovalBlocker::HasReplicas { .. } => {
             ui.add_space(theme::space::S);
-            if widgets::button(ui, "Close").clicked() {
-                view.state.dialog = None;
-            }
+            dismiss_button(ui, view, "Close");
         }
     }
 }

@@ -15,7 +15,7 @@ use klar_widgets::theme::{ColorTheme, size, space};
 
 use super::stable_plan::StablePlan;
 use crate::components::cluster_operations::replicate_label;
-use crate::components::dialog_buttons::draw_confirm_buttons;
+use crate::components::dialog_buttons::{dismiss_button, draw_confirm_buttons};
 use crate::context::ViewContext;
 
 #[derive(Default)]
@@ -31,9 +31,7 @@ impl ReplicateTopicsDialog {
         if plan.assignments.is_empty() {
             widgets::paragraph(ui, "No partition has only one replica.");
             ui.add_space(space::S);
-            if widgets::button(ui, "Close").clicked() {
-                view.state.dialog = None;
-            }
+            dismiss_button(ui, view, "Close");
             return;
         }
         widgets::paragraph(

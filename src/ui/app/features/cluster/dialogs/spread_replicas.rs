@@ -7,7 +7,7 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::stable_plan::StablePlan;
-use crate::components::dialog_buttons::draw_confirm_buttons;
+use crate::components::dialog_buttons::{dismiss_button, draw_confirm_buttons};
 use crate::context::ViewContext;
 
 #[derive(Default)]
@@ -25,9 +25,7 @@ impl SpreadReplicasDialog {
                 "No replica needs to move: the running brokers cannot share them more evenly.",
             );
             ui.add_space(space::S);
-            if widgets::button(ui, "Close").clicked() {
-                view.state.dialog = None;
-            }
+            dismiss_button(ui, view, "Close");
             return;
         }
         widgets::paragraph(

@@ -97,9 +97,7 @@ impl ClusterOverview {
             let width = (ui.available_width() / 5.0).clamp(least, most);
             let field =
                 widgets::search_field(ui, &mut view.state.location.filters.cluster, hint, width);
-            if view.state.keyboard.take_filter_focus() {
-                field.request_focus();
-            }
+            view.state.keyboard.offer_filter_focus(&field);
             self.is_filtering =
                 field.has_focus() || !view.state.location.filters.cluster.is_empty();
             ui.with_layout(Layout::right_to_left(Align::Center), |ui| {

@@ -152,11 +152,8 @@ fn draw_brokers_tab(ui: &mut Ui, view: &mut ViewContext<'_>, wanted: &str) -> bo
     };
     let shown: Vec<&BrokerSnapshot> = snapshot.brokers.iter().filter(matches).collect();
     if shown.is_empty() {
-        return widgets::empty_state(
-            ui,
-            &no_filter_match("broker", wanted, "its id, address, rack or state"),
-            true,
-        );
+        let no_match = no_filter_match("broker", wanted, "its id, address, rack or state");
+        return widgets::empty_state(ui, &no_match, true);
     }
     let current = shown
         .iter()
@@ -261,11 +258,8 @@ fn draw_partition_list(
     wanted: &str,
 ) -> bool {
     if shown.is_empty() {
-        return widgets::empty_state(
-            ui,
-            &no_filter_match("topic in this list", wanted, "its name"),
-            true,
-        );
+        let no_match = no_filter_match("topic in this list", wanted, "its name");
+        return widgets::empty_state(ui, &no_match, true);
     }
     if shown.len() > MAX_LISTED_PARTITIONS {
         let most = format::count(MAX_LISTED_PARTITIONS as u64);
@@ -314,11 +308,8 @@ fn draw_quorum_tab(ui: &mut Ui, view: &mut ViewContext<'_>, wanted: &str) -> boo
     let matches = |one: &&QuorumReplica| format!("{} {}", one.broker, status(one)).contains(wanted);
     let shown: Vec<&QuorumReplica> = quorum.replicas.iter().filter(matches).collect();
     if shown.is_empty() {
-        return widgets::empty_state(
-            ui,
-            &no_filter_match("node", wanted, "its id or status"),
-            true,
-        );
+        let no_match = no_filter_match("node", wanted, "its id or status");
+        return widgets::empty_state(ui, &no_match, true);
     }
     let ago = |ms: Option<u64>| {
         let words = ms.map(format::duration_ms);

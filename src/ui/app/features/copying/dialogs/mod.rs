@@ -20,6 +20,7 @@ use self::plan::{CopyPlanReview, PlanReviewAction};
 use super::actions::MOVE;
 use super::form::{MoveTopicsForm, SliceForm};
 use super::state::{CopyList, CopyStatusLine, journal_dir};
+use crate::components::dialog_buttons::dismiss_button;
 use crate::components::forms::filter_check::FilterSyntaxCheck;
 use crate::components::registry_address::draw_confirmation_request;
 use crate::context::ViewContext;
@@ -108,10 +109,8 @@ impl CopyDialogs {
                     self.start_planning(view, planned.line.order, true)
                 }
                 Some(PlanReviewAction::Start) => {
-                    view.state
-                        .features
-                        .get_mut::<CopyList>()
-                        .begin(planned.line);
+                    let copies = view.state.features.get_mut::<CopyList>();
+                    copies.begin(planned.line);
                     view.state.dialog = None;
                 }
             }
@@ -166,9 +165,7 @@ impl CopyDialogs {
         ui.add_space(space::S);
         ui.horizontal(|ui| {
             let clicked = widgets::primary_button_if(ui, order.is_ok(), "Show the plan").clicked();
-            if widgets::button(ui, "Cancel").clicked() {
-                view.state.dialog = None;
-            }
+            dismiss_button(ui, view, "Cancel");
             match order {
                 Ok(order) if clicked => self.start_planning(view, order, false),
                 Ok(_) => {

@@ -100,9 +100,7 @@ fn draw_filter_row(ui: &mut Ui, view: &mut ViewContext<'_>, diagram: &FlowDiagra
         "Filter by name",
         measures::FILTER_FIELD,
     );
-    if view.state.keyboard.take_filter_focus() {
-        field.request_focus();
-    }
+    view.state.keyboard.offer_filter_focus(&field);
     let omitted = omitted(diagram);
     if !omitted.is_empty() {
         let advice = format!("{omitted}Filter, or focus on a node.");

@@ -176,9 +176,7 @@ impl GroupList {
                     "Filter groups",
                     width,
                 );
-                if view.state.keyboard.take_filter_focus() {
-                    field.request_focus();
-                }
+                view.state.keyboard.offer_filter_focus(&field);
             });
         });
         ui.add_space(space::S);

@@ -101,10 +101,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, draw_cluster: DrawClusterDi
         Some(diagram) => apply_diagram_output(view, diagram),
         None => view.focus.lanes.push(lane_request(topic)),
     }
-    view.state
-        .features
-        .get_mut::<LessonController>()
-        .set_form(form);
+    let controller = view.state.features.get_mut::<LessonController>();
+    controller.set_form(form);
     if let Some((partition, offset)) = clicked_record {
         view.state
             .select(SelectedItem::Record(topic.name.clone(), partition, offset));

@@ -13,7 +13,7 @@ use klar_widgets::theme::{size, space};
 
 use super::{ResendAction, preview, whole_topic};
 use crate::components::abandoned_runs::AbandonedRuns;
-use crate::components::dialog_buttons::show_failure;
+use crate::components::dialog_buttons::{dismiss_button, show_failure};
 use crate::components::key_placement;
 use crate::components::topic_drop_down::topic_drop_down;
 use crate::components::transfer_offers::import_blocker;
@@ -278,9 +278,7 @@ impl ResendDialog {
                 view.state.dialog = None;
             }
         }
-        if widgets::button(ui, "Cancel").clicked() {
-            view.state.dialog = None;
-        }
+        dismiss_button(ui, view, "Cancel");
         if run.is_some_and(|run| run.sent.failure().is_some())
             && widgets::button(ui, "Check again").clicked()
         {

@@ -138,11 +138,8 @@ impl ResendOffer {
             });
         }
 
-        view.state
-            .features
-            .get_mut::<RecordBrowserState>()
-            .resend
-            .choices = choices;
+        let browser = view.state.features.get_mut::<RecordBrowserState>();
+        browser.resend.choices = choices;
         view.state.dialog = Some(DialogKind::ResendRecords(topic.clone()));
     }
 }

@@ -112,9 +112,7 @@ impl SubjectList {
                     "Filter subjects",
                     width,
                 );
-                if view.state.keyboard.take_filter_focus() {
-                    field.request_focus();
-                }
+                view.state.keyboard.offer_filter_focus(&field);
             });
         });
     }

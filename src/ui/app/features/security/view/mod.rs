@@ -104,9 +104,7 @@ impl SecurityView {
                 "Filter",
                 FILTER_WIDTH,
             );
-            if view.state.keyboard.take_filter_focus() {
-                field.request_focus();
-            }
+            view.state.keyboard.offer_filter_focus(&field);
             let Some(add) = tables::add_label(tab).filter(|_| view.shows_write_controls()) else {
                 return;
             };

@@ -124,9 +124,7 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, shown: usize) {
         let text = &mut view.state.location.filters.timeline.text;
         let width = (ui.available_width() * 0.28).min(200.0);
         let field = widgets::search_field(ui, text, "Filter events", width);
-        if view.state.keyboard.take_filter_focus() {
-            field.request_focus();
-        }
+        view.state.keyboard.offer_filter_focus(&field);
         filter::draw_subject_selector(ui, view);
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
             let all = view.snapshot.events.len();

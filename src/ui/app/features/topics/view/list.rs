@@ -319,9 +319,7 @@ impl TopicList {
                     "Filter topics",
                     width,
                 );
-                if view.state.keyboard.take_filter_focus() {
-                    field.request_focus();
-                }
+                view.state.keyboard.offer_filter_focus(&field);
             });
         });
         ui.add_space(space::S);

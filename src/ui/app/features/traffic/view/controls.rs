@@ -88,9 +88,7 @@ fn draw_filter(ui: &mut Ui, view: &mut ViewContext<'_>) {
     if field.changed() {
         traffic.set_filter_text(text);
     }
-    if view.state.keyboard.take_filter_focus() {
-        field.request_focus();
-    }
+    view.state.keyboard.offer_filter_focus(&field);
     if !field.has_focus() {
         field.on_hover_text(FILTER_HELP);
     }

@@ -46,10 +46,8 @@ impl MainView for TrafficView {
             widgets::placeholder(ui, why, None);
             return;
         }
-        view.state
-            .features
-            .get_mut::<TrafficViewState>()
-            .is_drawn_this_frame = true;
+        let traffic = view.state.features.get_mut::<TrafficViewState>();
+        traffic.is_drawn_this_frame = true;
         draw_title_and_tabs(ui, view);
         if view.state.location.traffic_tab.shows_requests() {
             controls::draw(ui, view);

@@ -19,7 +19,7 @@ use klar_widgets::theme::{self, ColorTheme, space};
 
 use super::file_sample::{self, FileSample};
 use super::import_form::ImportForm;
-use crate::components::dialog_buttons::{draw_command_failure, is_command_pending};
+use crate::components::dialog_buttons::{dismiss_button, draw_command_failure, is_command_pending};
 use crate::components::file_field::{FileField, FilePurpose};
 use crate::components::forms::create_topic::MAX_PARTITIONS;
 use crate::components::key_placement::{self, MissingRoute};
@@ -334,9 +334,7 @@ impl ImportRecordsDialog {
                     None => self.start_import(view),
                 }
             }
-            if widgets::button(ui, "Cancel").clicked() {
-                view.state.dialog = None;
-            }
+            dismiss_button(ui, view, "Cancel");
             if let Some(why) = blocker {
                 widgets::muted(ui, &why);
             }

@@ -95,9 +95,7 @@ impl BrokerPage {
                 let width = (ui.available_width() - space::L).clamp(0.0, 180.0);
                 let field =
                     widgets::search_field(ui, &mut view.state.location.filters.broker, hint, width);
-                if view.state.keyboard.take_filter_focus() {
-                    field.request_focus();
-                }
+                view.state.keyboard.offer_filter_focus(&field);
             });
         });
     }

@@ -92,11 +92,8 @@ fn draw_log_dirs(
         .filter(|dir| dir.path.to_lowercase().contains(wanted));
     let shown: Vec<_> = shown.map(|dir| (broker.id, dir)).collect();
     if shown.is_empty() {
-        return widgets::empty_state(
-            ui,
-            &no_filter_match("log directory", wanted, "its path"),
-            true,
-        );
+        let no_match = no_filter_match("log directory", wanted, "its path");
+        return widgets::empty_state(ui, &no_match, true);
     }
     log_directories::draw_directories(ui, view, &shown);
     false
