@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
+use klar_base::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
 use klar_model::{
     BrokerFiles, BrokerSnapshot, BrokerState, BrowseSnapshot, CheckStatus, ClusterEvent,
     ClusterSnapshot, ClusterTotals, CommandOutcome, ConnectionSnapshot, ConsumerSnapshot,
@@ -231,12 +232,7 @@ fn groups(views: &[BrokerView<'_>], topics: &[Arc<TopicSnapshot>]) -> Vec<Arc<Gr
             .iter()
             .flat_map(|snapshot| snapshot.groups.iter())
         {
-            let served = is_served(
-                views,
-                topics,
-                klar_base::OFFSETS_TOPIC,
-                group.offsets_partition,
-            );
+            let served = is_served(views, topics, OFFSETS_TOPIC, group.offsets_partition);
             if !served && !found.contains_key(group.group.as_str()) {
                 let mut last = GroupSnapshot::clone(group);
                 last.orphaned = true;
@@ -259,12 +255,7 @@ fn transactions(
             .iter()
             .flat_map(|snapshot| snapshot.transactions.iter());
         for (partition, transaction) in reported {
-            if !is_served(
-                views,
-                topics,
-                klar_base::TRANSACTION_STATE_TOPIC,
-                *partition,
-            ) {
+            if !is_served(views, topics, TRANSACTION_STATE_TOPIC, *partition) {
                 found.insert(&transaction.id, transaction);
             }
         }

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use klar_base::OFFSETS_TOPIC;
 use klar_base::ids::PartitionIndex;
 use klar_broker::BrokerStateSnapshot;
 use klar_model::{SHARE_STATE_TOPIC, ShareGroupSnapshot, SharePartitionSnapshot, TopicSnapshot};
@@ -98,7 +99,7 @@ fn coordinated_groups<'a>(
     let mut found = BTreeMap::new();
     for alive in [false, true] {
         for group in snapshots(views, alive).flat_map(|snapshot| snapshot.share_groups.iter()) {
-            let has_coordinator = |index| is_served(views, topics, "__consumer_offsets", index);
+            let has_coordinator = |index| is_served(views, topics, OFFSETS_TOPIC, index);
             if alive || !group.offsets_partition.is_some_and(has_coordinator) {
                 found.insert(group.group.as_str(), (group, !alive));
             }

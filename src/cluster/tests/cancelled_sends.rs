@@ -4,6 +4,7 @@ use klar_base::ids::PartitionIndex;
 use klar_cluster::Cluster;
 use klar_model::*;
 
+use crate::record_search::create_topic;
 use crate::steady::steady_cluster;
 
 fn record(value: &str) -> Command {
@@ -39,13 +40,7 @@ fn next_offset(cluster: &Cluster) -> i64 {
 #[test]
 fn a_record_that_is_cancelled_before_it_leaves_is_never_written() {
     let cluster = steady_cluster(3);
-    let create = Command::CreateTopic {
-        name: "a".into(),
-        partitions: 1,
-        replication_factor: 1,
-        configs: Vec::new(),
-    };
-    cluster.run(create).unwrap();
+    cluster.run(create_topic("a", 1, 1, &[])).unwrap();
     let leader = |snapshot: &ClusterSnapshot| snapshot.partition("a", PartitionIndex(0))?.leader;
     let snapshot = cluster.wait_until("a has a leader", |snapshot| leader(snapshot).is_some());
     let broker = leader(&snapshot.unwrap()).unwrap();

@@ -12,12 +12,7 @@ use crate::steady::steady_cluster;
 /// timestamps `p` and `p + 3`.
 fn unreplicated_cluster() -> (Cluster, BrokerId) {
     let cluster = steady_cluster(3);
-    let create = Command::CreateTopic {
-        name: "a".into(),
-        partitions: 3,
-        replication_factor: 1,
-        configs: vec![("retention.ms".into(), "-1".into())],
-    };
+    let create = create_topic("a", 3, 1, &[("retention.ms", "-1")]);
     cluster.run(create).unwrap();
 
     for timestamp_ms in 0..6 {
@@ -71,6 +66,23 @@ fn expect(cluster: &Cluster, state: &BrowseState, timestamps: &[i64], missing: &
     assert!(reached.is_ok(), "{:?}", cluster.snapshot().unwrap().browse);
 }
 
+pub fn create_topic(
+    name: &str,
+    partitions: i32,
+    replication_factor: i16,
+    configs: &[(&str, &str)],
+) -> Command {
+    let configs = configs
+        .iter()
+        .map(|&(key, value)| (key.into(), value.into()));
+    Command::CreateTopic {
+        name: name.into(),
+        partitions,
+        replication_factor,
+        configs: configs.collect(),
+    }
+}
+
 #[test]
 fn a_returning_partition_is_merged_into_a_full_page() {
     let (cluster, leader) = unreplicated_cluster();
@@ -104,12 +116,7 @@ fn a_search_of_all_topics_is_not_complete_without_an_offline_partition() {
 #[test]
 fn emptying_a_compacted_topic_frees_its_segments() {
     let cluster = steady_cluster(3);
-    let create = Command::CreateTopic {
-        name: "a".into(),
-        partitions: 1,
-        replication_factor: 3,
-        configs: vec![("cleanup.policy".into(), "compact".into())],
-    };
+    let create = create_topic("a", 1, 3, &[("cleanup.policy", "compact")]);
     cluster.run(create).unwrap();
     cluster.produce("a", "old", "v").unwrap();
 
@@ -138,13 +145,7 @@ fn a_topic_with_an_offline_partition_is_not_emptied_in_part() {
     offline.unwrap();
 
     // Once both brokers have a record of a newer topic, their metadata shows a-1 as offline too.
-    let create = Command::CreateTopic {
-        name: "b".into(),
-        partitions: 1,
-        replication_factor: 2,
-        configs: Vec::new(),
-    };
-    cluster.run(create).unwrap();
+    cluster.run(create_topic("b", 1, 2, &[])).unwrap();
     produce(&cluster, "b", 0, 0);
 
     let refused = cluster

@@ -6,16 +6,12 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_cluster::Cluster;
 use klar_model::*;
 
+use crate::record_search::create_topic;
 use crate::steady::steady_cluster;
 
 fn cluster_with_topic(partitions: i32) -> Cluster {
     let cluster = steady_cluster(1);
-    let create = Command::CreateTopic {
-        name: "a".into(),
-        partitions,
-        replication_factor: 1,
-        configs: vec![("retention.ms".into(), "-1".into())],
-    };
+    let create = create_topic("a", partitions, 1, &[("retention.ms", "-1")]);
     cluster.run(create).unwrap();
     cluster
 }

@@ -8,6 +8,8 @@ use klar_model::*;
 use klar_source::recording::{SnapshotRecorder, SnapshotRecording};
 use klar_testing::TIMEOUT;
 
+use crate::as_user::assert_fails;
+
 const FIRST: PartitionIndex = PartitionIndex(0);
 
 /// Heartbeats are frequent, so that members get their partitions soon. Locks and sessions outlast any test.
@@ -106,12 +108,6 @@ fn await_held(cluster: &Cluster, id: u64, offset: i64, delivery: i16) -> Arc<Clu
 fn await_state(cluster: &Cluster, id: u64, state: ConsumerState) -> Arc<ClusterSnapshot> {
     let is_there = |now: &ClusterSnapshot| consumer(now, id).state == state;
     cluster.wait_until(&format!("{state:?}"), is_there).unwrap()
-}
-
-#[track_caller]
-fn assert_fails(cluster: &Cluster, command: Command, expected: &str) {
-    let error = cluster.run(command).unwrap_err().to_string();
-    assert!(error.contains(expected), "{error}");
 }
 
 #[test]

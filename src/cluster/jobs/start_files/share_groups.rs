@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use klar_base::OFFSETS_TOPIC;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_client::admin_requests::{GROUP_RESOURCE, SOURCE_GROUP, describe_configs};
 use klar_client::{ClientError, RawRequest};
@@ -72,7 +73,7 @@ async fn read_configs(
 
 /// Whether the coordinators have loaded everything. Before that, a group would seem to have no start offsets.
 fn are_coordinators_ready(snapshot: &ClusterSnapshot) -> bool {
-    let topics = ["__consumer_offsets", SHARE_STATE_TOPIC].map(|name| snapshot.topic(name));
+    let topics = [OFFSETS_TOPIC, SHARE_STATE_TOPIC].map(|name| snapshot.topic(name));
     let mut topics = topics.into_iter().flatten();
     snapshot.loading.is_empty() && topics.all(|topic| plan::has_all_leaders(topic))
 }
