@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use klar_diagnosis::{LiveResetPreview, ResetRow};
+use klar_diagnosis::{LiveResetPreview, ResetRow, reset_state_sentence};
 use klar_model::{
     ClusterSnapshot, Command, Failure, GroupReset, GroupResetMode, GroupResetState, one_line,
 };
@@ -90,7 +90,7 @@ pub fn run(
         .transpose()?;
     let sentence = reset
         .as_ref()
-        .map_or(DRY_RUN.to_owned(), klar_diagnosis::reset_state_sentence);
+        .map_or(DRY_RUN.to_owned(), reset_state_sentence);
     let failure = reset.as_ref().and_then(failure_of);
 
     if is_json() {
@@ -152,11 +152,8 @@ fn failure_of(reset: &GroupReset) -> Option<Failure> {
             "`klar ctl events` will show when it does.",
         ));
     }
-    reset.state.is_trouble().then(|| {
-        Failure::new(
-            "NOT_CONFIRMED",
-            klar_diagnosis::reset_state_sentence(reset),
-            "",
-        )
-    })
+    reset
+        .state
+        .is_trouble()
+        .then(|| Failure::new("NOT_CONFIRMED", reset_state_sentence(reset), ""))
 }

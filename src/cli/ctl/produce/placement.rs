@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use klar_base::ids::{KeyHash, PartitionIndex};
-use klar_diagnosis::key_routing::{self, KeyRoute};
+use klar_diagnosis::key_routing::{self, KeyRoute, describe};
 use klar_model::{Command, CommandSuccess, HashVerdict, KeyHashChoice, one_line};
 
 use super::ProduceArguments;
@@ -54,13 +54,8 @@ impl ProducePlacement {
             HashVerdict::Undecided(_) | HashVerdict::NoKeys
         );
         let is_fallback = is_auto && is_open && decided.partition.is_none();
-        decided.warning = warning.or(is_fallback.then(|| {
-            format!(
-                "{} klar uses {}.",
-                key_routing::describe(&sample),
-                decided.hash
-            )
-        }));
+        let fallback = || format!("{} klar uses {}.", describe(&sample), decided.hash);
+        decided.warning = warning.or(is_fallback.then(fallback));
         if let Some(warning) = &decided.warning {
             eprintln!("klar: warning: {}", one_line(warning));
         }
