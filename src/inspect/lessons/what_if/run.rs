@@ -157,13 +157,13 @@ impl WhatIfRun {
 
         match self.phase {
             WhatIfPhase::Preparing => {
-                if self.arrange("Getting ready", PREPARATION, now, send) {
+                if self.run_stages("Getting ready", PREPARATION, now, send) {
                     self.write_script(now);
                 }
             }
             WhatIfPhase::Acting => self.act(now, send),
             WhatIfPhase::PuttingBack => {
-                if self.arrange("Putting it back", self.setup.restoration(), now, send) {
+                if self.run_stages("Putting it back", self.setup.restoration(), now, send) {
                     self.phase = WhatIfPhase::Done;
                 }
             }
@@ -211,7 +211,7 @@ impl WhatIfRun {
     }
 
     /// Takes the next step of the first stage that has one. Returns true if none has.
-    fn arrange(
+    fn run_stages(
         &mut self,
         title: &str,
         stages: &[Stage],
