@@ -7,7 +7,7 @@ use klar_protocol::ApiKey;
 use klar_protocol::messages::produce::ProduceResponse;
 
 use crate::client::{Client, produce_request, request, serving_leader};
-use crate::program::{Klar, LONGER_SESSION, eventually, fresh_dir};
+use crate::program::{Klar, LONGER_SESSION, eventually, fresh_dir, words};
 
 fn start_three_brokers(dir: &tempfile::TempDir) -> Klar {
     let path = dir.path().to_str().unwrap();
@@ -728,15 +728,9 @@ fn replicas_are_spread_to_an_added_broker_with_their_records() {
 fn requests_that_are_sent_at_once_get_their_responses_in_order() {
     let dir = fresh_dir();
     let klar = start_three_brokers(&dir);
-    klar.ctl_ok(&[
-        "topics",
-        "create",
-        "t",
-        "--partitions",
-        "1",
-        "--replication-factor",
-        "3",
-    ]);
+    klar.ctl_ok(&words(
+        "topics create t --partitions 1 --replication-factor 3",
+    ));
     let mut client = Client::connect(&serving_leader(&addresses(&klar)[0], "t")).unwrap();
     // Among the requests that can be pipelined are large ones, those without a response, and those of another API.
     let value = |n: i64| vec![n as u8; if n % 4 == 0 { 200_000 } else { 10 }];

@@ -1,6 +1,6 @@
 //! Tests `klar ctl`, which has the same commands and snapshots as the window.
 
-use crate::program::{Klar, command, eventually, fresh_dir};
+use crate::program::{Klar, command, eventually, fresh_dir, words};
 
 #[test]
 fn topics_are_made_changed_and_removed() {
@@ -10,13 +10,7 @@ fn topics_are_made_changed_and_removed() {
     let listed = klar.ctl_ok(&["topics", "list"]);
     assert!(listed.starts_with("orders\t3 partitions"), "{listed}");
     klar.ctl_ok(&["topics", "add-partitions", "orders", "5"]);
-    klar.ctl_ok(&[
-        "topics",
-        "alter",
-        "orders",
-        "--config",
-        "retention.ms=60000",
-    ]);
+    klar.ctl_ok(&words("topics alter orders --config retention.ms=60000"));
     let topic = &klar.snapshot()["topics"][0];
     assert_eq!(topic["partitions"].as_array().unwrap().len(), 5);
     let retention = topic["configs"]
@@ -57,13 +51,7 @@ fn retention_is_applied_at_once_when_asked_for() {
 fn a_topic_is_compacted_at_once_when_asked_for() {
     for durability in ["os", "memory"] {
         let klar = Klar::with(&["--port", "0", "--ephemeral", "--durability", durability]);
-        klar.ctl_ok(&[
-            "topics",
-            "create",
-            "t",
-            "--config",
-            "cleanup.policy=compact",
-        ]);
+        klar.ctl_ok(&words("topics create t --config cleanup.policy=compact"));
         klar.ctl_ok(&["topics", "create", "u"]);
         for value in ["a", "b", "c"] {
             klar.ctl_ok(&["produce", "t", "--key", "k", "--value", value]);

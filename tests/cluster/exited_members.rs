@@ -12,7 +12,7 @@ use klar_protocol::messages::join_group::{JoinGroupRequest, JoinGroupRequestProt
 use serde_json::Value;
 
 use crate::client::request;
-use crate::program::{Klar, eventually, fresh_dir};
+use crate::program::{Klar, eventually, fresh_dir, words};
 
 /// Sessions do not expire within a test.
 const SESSION_MS: i32 = 600_000;
@@ -67,13 +67,7 @@ fn start(dir: &std::path::Path) -> Klar {
 
     // This also makes the coordinator ready.
     klar.ctl_ok(&["produce", "orders", "--value", "one"]);
-    klar.ctl_ok(&[
-        "groups",
-        "reset",
-        "billing",
-        "--topic=orders",
-        "--to-latest",
-    ]);
+    klar.ctl_ok(&words("groups reset billing --topic=orders --to-latest"));
     klar
 }
 
@@ -160,13 +154,7 @@ fn only_a_member_that_may_still_run_needs_a_confirmation() {
     }
 
     klar.ctl_ok(&["groups", "remove-member", "billing", "instance-a"]);
-    klar.ctl_ok(&[
-        "groups",
-        "remove-member",
-        "billing",
-        "cluster-test",
-        "--yes",
-    ]);
+    klar.ctl_ok(&words("groups remove-member billing cluster-test --yes"));
     wait_for_members(&klar, 0);
 }
 

@@ -7,7 +7,7 @@ use klar_connection::ClusterAccess;
 use klar_model::{Command, HashVerdict};
 use serde_json::Value;
 
-use crate::program::{Klar, fresh_dir};
+use crate::program::{Klar, ctl, fresh_dir};
 use crate::remote::watcher::Watcher;
 
 /// Returns whether the command has succeeded, its output and its error output.
@@ -19,10 +19,6 @@ fn run(klar: &Klar, line: &str) -> (bool, String, String) {
         text(output.stdout),
         text(output.stderr),
     )
-}
-
-fn ctl(klar: &Klar, line: &str) -> String {
-    klar.ctl_ok(&Vec::from_iter(line.split(' ')))
 }
 
 /// Imports the keys `c-0` to `c-39`. The column `turn` counts 0, 1, 2, 0, …

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::client::{Client, produce_request};
 use crate::live::LiveCluster;
-use crate::program::{Klar, command, fresh_dir};
+use crate::program::{Klar, command, fresh_dir, words};
 
 /// 5 MB of text that ends in a word.
 fn document(last_word: &str) -> String {
@@ -48,13 +48,7 @@ fn text(path: &Path) -> &str {
 fn a_large_record_is_imported_exported_searched_copied_and_compacted() {
     let (dir, other_dir, files) = (fresh_dir(), fresh_dir(), fresh_dir());
     let (klar, target) = (Klar::on(dir.path()), Klar::on(other_dir.path()));
-    klar.ctl_ok(&[
-        "topics",
-        "create",
-        "t",
-        "--config",
-        "cleanup.policy=compact",
-    ]);
+    klar.ctl_ok(&words("topics create t --config cleanup.policy=compact"));
     let (input, output) = (
         files.path().join("in.jsonl"),
         files.path().join("out.jsonl"),

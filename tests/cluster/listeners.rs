@@ -35,7 +35,7 @@ fn advertised(at: &str) -> Vec<String> {
 }
 
 /// The open ports of a listener, by broker.
-fn ports(klar: &Klar, listener: usize) -> Vec<u64> {
+pub fn ports(klar: &Klar, listener: usize) -> Vec<u64> {
     let shown = klar.snapshot()["listeners"][listener]["ports"].clone();
     let ports = shown.as_array().unwrap().iter();
     ports.map(|port| port["opened"].as_u64().unwrap()).collect()

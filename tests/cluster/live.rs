@@ -1,6 +1,5 @@
 //! The embedded cluster as the window sees it.
 
-use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -31,12 +30,10 @@ impl LiveCluster {
     pub fn on(data_dir: Option<PathBuf>, durability: Durability) -> LiveCluster {
         let cluster = Cluster::start(ClusterConfig {
             data_dir,
-            listen: Ipv4Addr::LOCALHOST.into(),
-            port: 0,
             brokers: Some(1),
             durability,
             settings: steady_settings(),
-            stay_after_crash: false,
+            ..ClusterConfig::default()
         })
         .unwrap();
         let source = LiveSource::new(cluster.link.clone());

@@ -5,16 +5,12 @@ use std::process::Stdio;
 
 use serde_json::{Value, json};
 
-use crate::program::{Klar, LONGER_SESSION, command, eventually};
+use crate::program::{Klar, LONGER_SESSION, command, ctl, eventually};
 
 const EPOCH_MS: i64 = 1_700_000_000_000;
 
 fn serve() -> Klar {
     Klar::with(&["--ephemeral", "--port=0", "--brokers=1", LONGER_SESSION])
-}
-
-fn ctl(klar: &Klar, line: &str) -> String {
-    klar.ctl_ok(&Vec::from_iter(line.split(' ')))
 }
 
 /// Creates a topic with records in these partitions and at these seconds. Each value is the record's index.

@@ -4,15 +4,11 @@ use klar_connection::ClusterAccess;
 use klar_model::PartitioningRequest;
 use serde_json::{Value, json};
 
-use crate::program::{Klar, fresh_dir};
+use crate::program::{Klar, ctl, fresh_dir};
 use crate::remote::watcher::Watcher;
 
 const OLD_MS: i64 = 1_500_000_000_000;
 const NEW_MS: i64 = 1_600_000_000_000;
-
-fn ctl(klar: &Klar, line: &str) -> String {
-    klar.ctl_ok(&Vec::from_iter(line.split(' ')))
-}
 
 /// Creates a topic, and imports records of a key, a field `city` and a timestamp.
 fn write(

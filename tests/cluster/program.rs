@@ -168,3 +168,12 @@ pub fn command() -> Command {
     command.env_remove("DISPLAY").env_remove("WAYLAND_DISPLAY");
     command
 }
+
+pub fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
+/// [`Klar::ctl_ok`] for arguments without spaces.
+pub fn ctl(klar: &Klar, line: &str) -> String {
+    klar.ctl_ok(&words(line))
+}

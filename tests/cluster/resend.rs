@@ -11,12 +11,8 @@ use klar_protocol::records::batches;
 use serde_json::{Value, json};
 
 use crate::client::{Client, fetch_request};
-use crate::program::{Klar, command, eventually};
+use crate::program::{Klar, command, ctl, eventually};
 use crate::remote::watcher::Watcher;
-
-fn ctl(klar: &Klar, line: &str) -> String {
-    klar.ctl_ok(&Vec::from_iter(line.split(' ')))
-}
 
 fn run(klar: &Klar, command: Command) {
     klar.ctl_ok(&["run", &json!(command).to_string()]);

@@ -10,6 +10,7 @@ use klar_protocol::{ApiKey, WireWriter};
 use serde_json::{Value, json};
 
 use crate::client::{Client, produce_request};
+use crate::listeners::ports;
 use crate::program::{Klar, command, fresh_dir};
 use crate::tls::{KEYS, address, dial, expect_connection};
 
@@ -22,12 +23,6 @@ fn log_in(file: &Path) {
 
 fn read(dir: &Path, name: &str) -> String {
     fs::read_to_string(dir.join("secure").join(name)).unwrap()
-}
-
-fn ports(klar: &Klar, listener: usize) -> Vec<u64> {
-    let ports = klar.snapshot()["listeners"][listener]["ports"].clone();
-    let ports = ports.as_array().unwrap().iter();
-    ports.map(|port| port["opened"].as_u64().unwrap()).collect()
 }
 
 fn files_below(dir: &Path) -> Vec<PathBuf> {

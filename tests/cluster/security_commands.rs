@@ -9,20 +9,12 @@ use klar_protocol::{ApiKey, ErrorCode};
 use serde_json::{Value, json};
 
 use crate::client::{Client, produce_request, request};
-use crate::program::{Klar, command, eventually, fresh_dir};
+use crate::program::{Klar, command, ctl, eventually, fresh_dir, words};
 use crate::tls::{address, dial};
-
-fn words(line: &str) -> Vec<&str> {
-    line.split(' ').collect()
-}
 
 fn start(options: &str) -> Klar {
     let line = format!("--port 0 --ephemeral --durability memory {options}");
     Klar::with(&words(&line))
-}
-
-fn ctl(klar: &Klar, line: &str) -> String {
-    klar.ctl_ok(&words(line))
 }
 
 /// What a command prints on stderr, after checking whether it succeeds.

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::program::{Klar, eventually, fresh_dir};
+use crate::program::{Klar, eventually, fresh_dir, words};
 
 /// Heartbeats are frequent, so that members get their partitions soon. Locks and sessions outlast any test.
 pub const SETTINGS: [(&str, &str); 8] = [
@@ -46,10 +46,6 @@ fn start(dir: &Path) -> Klar {
     arguments.push("--set=group.share.min.record.lock.duration.ms=1000");
     arguments.extend(settings.iter().map(String::as_str));
     Klar::with(&arguments)
-}
-
-fn words(line: &str) -> Vec<&str> {
-    line.split(' ').collect()
 }
 
 fn ctl(klar: &Klar, line: &str) -> String {

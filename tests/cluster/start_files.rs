@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::client::Client;
-use crate::program::{Klar, command, eventually, fresh_dir};
+use crate::program::{Klar, command, eventually, fresh_dir, words};
 
 const ORDERS: &str = r#"
 brokers = 3
@@ -128,14 +128,7 @@ fn a_reset_leaves_what_the_file_describes_and_nothing_else() {
         klar.ctl_ok(&["topics", "create", "left-over", "--partitions", "6"]);
         klar.ctl_ok(&["produce", "orders", "--value", "more"]);
         klar.ctl_ok(&["groups", "reset", "billing", "--to-latest"]);
-        klar.ctl_ok(&[
-            "groups",
-            "reset",
-            "new-group",
-            "--to-latest",
-            "--topic",
-            "orders",
-        ]);
+        klar.ctl_ok(&words("groups reset new-group --to-latest --topic orders"));
         klar.ctl_ok(&["slow", "1", "2", "1"]);
         let said = klar.ctl_ok(&["reset", "--yes"]);
         println!("round {round}: {said}");
@@ -217,15 +210,7 @@ fn an_exported_cluster_applied_to_an_empty_one_gives_the_same() {
     let dir = fresh_dir();
     let file = write_start_file(dir.path());
     let first = Klar::with(&["--port", "0", "--ephemeral", "--start", &file]);
-    first.ctl_ok(&[
-        "groups",
-        "reset",
-        "billing",
-        "--to-offset",
-        "1",
-        "--topic",
-        "orders",
-    ]);
+    first.ctl_ok(&words("groups reset billing --to-offset 1 --topic orders"));
     let exported = dir.path().join("again.toml");
     let exported = exported.to_str().unwrap();
     let said = first.ctl_ok(&["export", exported, "--records", "100"]);

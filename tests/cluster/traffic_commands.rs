@@ -9,7 +9,7 @@ use klar_protocol::{ApiKey, ErrorCode};
 use serde_json::{Value, json};
 
 use crate::client::{Client, produce_request};
-use crate::program::{Klar, command, eventually, fresh_dir};
+use crate::program::{Klar, command, ctl, eventually, fresh_dir, words};
 
 /// One broker with the topics `orders` and `audit`, and a client that is connected to it.
 fn start() -> (Klar, Client) {
@@ -20,14 +20,6 @@ fn start() -> (Klar, Client) {
     client.auto_create_topic("orders");
     client.auto_create_topic("audit");
     (klar, client)
-}
-
-fn words(line: &str) -> Vec<&str> {
-    line.split(' ').collect()
-}
-
-fn ctl(klar: &Klar, line: &str) -> String {
-    klar.ctl_ok(&words(line))
 }
 
 /// The exit code and stderr of a command that must print nothing on stdout.

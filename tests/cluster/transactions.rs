@@ -6,7 +6,7 @@ use std::process::Stdio;
 use klar::inspect::{Command, ConsumerMode, ConsumerPlan, IsolatedPlan, Isolation, ReadFrom};
 use serde_json::Value;
 
-use crate::program::{Klar, LONGER_SESSION, command, eventually, fresh_dir};
+use crate::program::{Klar, LONGER_SESSION, command, eventually, fresh_dir, words};
 
 /// The values that `klar ctl consume` prints, in order.
 fn values(klar: &Klar, topic: &str, isolation: &str) -> Vec<String> {
@@ -137,13 +137,9 @@ fn a_file_is_committed_as_a_whole_or_not_at_all() {
     );
     assert_eq!(committed(&klar, "orders").len(), 1_000);
     // A record that the topic would refuse is found before anything is sent.
-    klar.ctl_ok(&[
-        "topics",
-        "alter",
-        "orders",
-        "--config",
-        "max.message.bytes=2000",
-    ]);
+    klar.ctl_ok(&words(
+        "topics alter orders --config max.message.bytes=2000",
+    ));
     let long = "x".repeat(5_000);
     std::fs::write(&path, format!("short\n{long}\nshort\n")).unwrap();
     let refused = error_of(&klar, &[&file[..], &transaction].concat());

@@ -7,7 +7,7 @@ use std::process::{Child, Output, Stdio};
 use serde_json::Value;
 
 use crate::client::Client;
-use crate::program::{Klar, command, eventually, fresh_dir};
+use crate::program::{Klar, command, eventually, fresh_dir, words};
 
 /// Writes a file and returns its path.
 fn file(dir: &Path, name: &str, text: &str) -> String {
@@ -183,13 +183,9 @@ fn a_wrong_record_is_named_before_anything_is_written() {
     assert_eq!(read(&klar, "cut").len(), 2);
 
     // A compacted topic needs keys.
-    klar.ctl_ok(&[
-        "topics",
-        "create",
-        "states",
-        "--config",
-        "cleanup.policy=compact",
-    ]);
+    klar.ctl_ok(&words(
+        "topics create states --config cleanup.policy=compact",
+    ));
     let text = "{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":null,\"value\":\"2\"}\n";
     let path = file(written.path(), "states.jsonl", text);
     let said = error_of(&klar.ctl(&["produce", "states", "--file", &path]));
@@ -487,13 +483,9 @@ fn a_timestamp_that_the_topic_would_refuse_is_found_before_anything_is_sent() {
         said.starts_with("1,000 records") && said.contains("Skipped 1 "),
         "{said}"
     );
-    klar.ctl_ok(&[
-        "topics",
-        "create",
-        "stamped",
-        "--config",
-        "message.timestamp.type=LogAppendTime",
-    ]);
+    klar.ctl_ok(&words(
+        "topics create stamped --config message.timestamp.type=LogAppendTime",
+    ));
     let said = klar.ctl_ok(&["produce", "stamped", "--file", &path]);
     assert!(said.starts_with("1,001 records"), "{said}");
 }
@@ -502,13 +494,7 @@ fn a_timestamp_that_the_topic_would_refuse_is_found_before_anything_is_sent() {
 fn sizes_are_checked_as_the_broker_checks_them() {
     let dir = fresh_dir();
     let klar = Klar::on(dir.path());
-    klar.ctl_ok(&[
-        "topics",
-        "create",
-        "t",
-        "--config",
-        "max.message.bytes=2000",
-    ]);
+    klar.ctl_ok(&words("topics create t --config max.message.bytes=2000"));
     // A batch adds 70 bytes to such a value. Together the short lines are larger than a batch may be.
     let with_line = |bytes: usize| {
         let text = format!("{}{}\n", "a short line\n".repeat(500), "x".repeat(bytes));

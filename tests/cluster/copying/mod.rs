@@ -20,7 +20,7 @@ use klar_protocol::records::{BatchBuilder, CompressionCodec};
 use tempfile::TempDir;
 
 use crate::client::{Client, produce_request};
-use crate::program::{Klar, command, eventually, fresh_dir};
+use crate::program::{Klar, command, eventually, fresh_dir, words};
 use crate::steady::steady_cluster;
 
 /// In 2023, so topics of these tests need `retention.ms=-1`.
@@ -345,15 +345,7 @@ fn the_command_copies_committed_records_once_it_is_confirmed() {
         ]);
     }
     // After the aborted record, on its marker.
-    klar.ctl_ok(&[
-        "groups",
-        "reset",
-        "billing",
-        "--topic",
-        "orders",
-        "--to-offset",
-        "3",
-    ]);
+    klar.ctl_ok(&words("groups reset billing --topic orders --to-offset 3"));
     let copy = |more: &[&str]| {
         let line = [
             "copy",

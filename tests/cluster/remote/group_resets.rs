@@ -7,7 +7,7 @@ use klar_model::*;
 use serde_json::{Value, json};
 
 use super::outside::open;
-use crate::program::Klar;
+use crate::program::{Klar, words};
 
 const SETTINGS: [(&str, &str); 2] = [
     ("group.consumer.min.heartbeat.interval.ms", "100"),
@@ -168,12 +168,9 @@ fn a_remote_reset_needs_the_lock_open_and_waits_for_the_members_to_leave() {
 #[test]
 fn ctl_succeeds_only_once_the_group_has_fetched() {
     // The first reset must create `__consumer_offsets` within its limit, however busy the disk is.
-    let klar = Klar::with(&[
-        "--ephemeral",
-        "--port=0",
-        "--brokers=1",
-        "--durability=memory",
-    ]);
+    let klar = Klar::with(&words(
+        "--ephemeral --port=0 --brokers=1 --durability=memory",
+    ));
     let ctl = |line: &str| klar.ctl_ok(&Vec::from_iter(line.split(' ')));
     let live = |options: &str| -> Value {
         let line = format!("--json groups reset g --topic a --to-earliest --live {options}");

@@ -98,11 +98,7 @@ impl SurveyHarness {
                     .on_disconnected(self.now, link, "connection refused")
             }
             Some(Fault::WrongPassword) => {
-                let failure = Failure {
-                    name: "WRONG_PASSWORD".into(),
-                    what: String::new(),
-                    what_to_do: String::new(),
-                };
+                let failure = Failure::new("WRONG_PASSWORD", "", "");
                 self.survey.on_dial_failed(self.now, link, failure, true);
             }
             _ => {
