@@ -5,7 +5,6 @@
 //! It adds no events and has its own random stream, so it does not change a run.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, ProducerId, Time};
@@ -20,13 +19,13 @@ use rand::Rng as _;
 use rand::rngs::SmallRng;
 
 use crate::checkers::fetch_sniffer::{FetchSniffer, LogRecordId, SniffedDelivery};
-use crate::checkers::invariants::{ClusterInvariants, RECORD_BYTES, segments};
+use crate::checkers::invariants::{ClusterInvariants, RECORD_BYTES, log_dir, segments};
 use crate::checkers::txn_invariants::marker_is_commit;
 use crate::report::SimCounters;
 use crate::rng::stream;
 use crate::schedule::SimSchedule;
 use crate::world::START;
-use crate::world::node::{DATA_DIR, SimNodes};
+use crate::world::node::SimNodes;
 
 const PURPOSE: u64 = 910;
 const MAX_REPORT_INTERVAL_MS: i64 = 600;
@@ -244,9 +243,7 @@ impl DeliveryChecker {
         }
 
         let (mut log, mut open) = (LogRecords::new(), BTreeMap::<ProducerId, Vec<_>>::new());
-        let (name, index) = replica.1;
-        let dir = format!("{DATA_DIR}/broker-{leader}/{name}-{index}");
-        for (_, file) in segments(&nodes[&leader].disk, Path::new(&dir)).ok()? {
+        for (_, file) in segments(&nodes[&leader].disk, Some(&log_dir(leader, &replica.1))) {
             for batch in batches(&file).map_while(Result::ok) {
                 let header = batch.header();
                 let mut records = batch.records(RECORD_BYTES).ok()?;

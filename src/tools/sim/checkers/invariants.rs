@@ -17,7 +17,7 @@ use crate::checkers::isr_invariants;
 use crate::checkers::leader_terms::LeaderTerms;
 use crate::history::{ClientHistory, SimPartitionId};
 use crate::schedule::SimSchedule;
-use crate::world::node::SimNodes;
+use crate::world::node::{DATA_DIR, SimNodes};
 
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const STATE_TOPIC: &str = "__transaction_state";
@@ -210,15 +210,14 @@ impl ClusterInvariants {
             };
             let topics = snapshot.topics.iter().filter(|topic| is_compacted(topic));
             compacted.extend(topics.map(|topic| topic.name.clone()));
-            let (topic, index) = metadata_partition();
-            let dir = format!("/d/broker-{id}/{topic}-{index}");
-            match read_log(&node.disk, Path::new(&dir)) {
+            let dir = log_dir(*id, &metadata_partition());
+            match read_log(&node.disk, &dir) {
                 Ok(log) => {
                     let replica = (*id, snapshot.quorum.high_watermark, log);
                     let copies = replicas.entry(metadata_partition()).or_default();
                     copies.push(replica);
                 }
-                Err(what) => return Some(("D5", format!("{dir}: {what}"))),
+                Err(what) => return Some(("D5", format!("{}: {what}", dir.display()))),
             }
             for topic in snapshot.topics.iter() {
                 for partition in &topic.partitions {
@@ -232,19 +231,18 @@ impl ClusterInvariants {
                     if partition.trouble.is_some() || self.corrupted.contains(&name) {
                         continue;
                     }
-                    let dir = format!("/d/broker-{id}/{}-{}", topic.name, partition.index);
+                    let dir = log_dir(*id, &name.1);
                     let log = if is_compacted(topic) {
-                        read_records(&node.disk, Path::new(&dir))
+                        read_records(&node.disk, &dir)
                     } else {
-                        read_log(&node.disk, Path::new(&dir))
+                        read_log(&node.disk, &dir)
                     };
                     match log {
                         Ok(log) => {
-                            let name = (topic.name.clone(), partition.index);
                             let replica = (*id, partition.high_watermark, log);
-                            replicas.entry(name).or_default().push(replica);
+                            replicas.entry(name.1).or_default().push(replica);
                         }
-                        Err(what) => return Some(("D5", format!("{dir}: {what}"))),
+                        Err(what) => return Some(("D5", format!("{}: {what}", dir.display()))),
                     }
                 }
             }
@@ -277,7 +275,6 @@ impl ClusterInvariants {
     /// Notes the guarantees that an event ends or restores, here and in the history.
     pub fn on_broker_event(
         &mut self,
-
         from: BrokerId,
         kind: &EventKind,
         schedule: &SimSchedule,
@@ -344,28 +341,37 @@ fn metadata_partition() -> SimPartitionName {
     ("__cluster_metadata".to_owned(), PartitionIndex(0))
 }
 
-/// The segment files of a log with their contents, in the order of their offsets.
-pub(crate) fn segments(disk: &MemoryDisk, dir: &Path) -> Result<Vec<(PathBuf, Bytes)>, String> {
-    let read = |path: PathBuf| {
-        let file = read_file(disk, &path).map_err(|error| error.to_string())?;
-        Ok((path, file))
-    };
-    files(disk, dir, "log").into_iter().map(read).collect()
+/// The directory of a broker's replica.
+pub(crate) fn log_dir(broker: BrokerId, (topic, index): &SimPartitionName) -> PathBuf {
+    format!("{DATA_DIR}/broker-{broker}/{topic}-{index}").into()
 }
 
-fn files(disk: &MemoryDisk, dir: &Path, extension: &str) -> Vec<PathBuf> {
-    let mut paths = disk.paths();
-    paths.retain(|path| {
-        path.parent() == Some(dir) && path.extension().is_some_and(|e| e == extension)
-    });
-    paths
+/// The segment files of one log in the order of their offsets, or all on the disk, each with its contents.
+///
+/// Injected faults do not apply here, so a file that cannot be read is the simulator's own mistake, and fails the run.
+pub(crate) fn segments(
+    disk: &MemoryDisk,
+    log: Option<&Path>,
+) -> impl Iterator<Item = (PathBuf, Bytes)> {
+    let mut reader = disk.clone();
+    files(disk, log, "log").map(move |path| {
+        let file = reader.read_at(&path, 0, usize::MAX);
+        (path, file.expect("a disk can read the files that it lists"))
+    })
+}
+
+fn files(disk: &MemoryDisk, dir: Option<&Path>, extension: &str) -> impl Iterator<Item = PathBuf> {
+    disk.paths().into_iter().filter(move |path| {
+        path.extension().is_some_and(|ending| ending == extension)
+            && (dir.is_none() || path.parent() == dir)
+    })
 }
 
 /// Every batch in the segment files of a log, by base offset; or what is wrong with them.
 fn read_log(disk: &MemoryDisk, dir: &Path) -> Result<BTreeMap<Offset, BatchDigest>, String> {
     let mut found = BTreeMap::new();
     let mut end = (Offset::ZERO, LeaderEpoch::NONE);
-    for (path, file) in segments(disk, dir)? {
+    for (path, file) in segments(disk, Some(dir)) {
         for batch in batches(&file) {
             let batch = batch.map_err(|error| format!("{}: {error}", path.display()))?;
             let header = *batch.header();
@@ -394,7 +400,7 @@ fn is_compacted(topic: &TopicSnapshot) -> bool {
 fn read_records(disk: &MemoryDisk, dir: &Path) -> Result<BTreeMap<Offset, BatchDigest>, String> {
     let mut found = BTreeMap::new();
     let mut end = None;
-    for (path, file) in segments(disk, dir)? {
+    for (path, file) in segments(disk, Some(dir)) {
         for batch in batches(&file) {
             let batch = batch.map_err(|error| format!("{}: {error}", path.display()))?;
             let header = *batch.header();
@@ -425,13 +431,7 @@ fn read_records(disk: &MemoryDisk, dir: &Path) -> Result<BTreeMap<Offset, BatchD
 
 /// Whether segments remain that were merged into another one, because the disk failed to remove them.
 fn has_unfinished_merge(disk: &MemoryDisk, dir: &Path) -> bool {
-    !files(disk, dir, "merged").is_empty()
-}
-
-pub(crate) fn read_file(disk: &MemoryDisk, path: &Path) -> std::io::Result<Bytes> {
-    let mut disk = disk.clone();
-    let len = disk.len(path)?;
-    disk.read_at(path, 0, usize::try_from(len).unwrap_or(usize::MAX))
+    files(disk, Some(dir), "merged").next().is_some()
 }
 
 /// How two replicas differ below both high watermarks.

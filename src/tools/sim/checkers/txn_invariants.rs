@@ -12,7 +12,7 @@ use klar_model::{Durability, OpenTransaction, PartitionSnapshot};
 use klar_protocol::records::{BatchView, ControlType, batches};
 use klar_storage::MemoryDisk;
 
-use crate::checkers::invariants::{InvariantFailure, SimPartitionName, read_file};
+use crate::checkers::invariants::{InvariantFailure, SimPartitionName, log_dir, segments};
 use crate::clients::{SimClient, SimWorkload};
 use crate::faults::wall_clock::SimWallClock;
 use crate::history::{ClientHistory, SimPartitionId};
@@ -78,7 +78,7 @@ impl<'a> TxnInvariants<'a> {
             }
             let open = shown.open_transactions.iter().find(|open| {
                 let mut written = self.wall_clock.times_showing(self.now, open.last_written_at());
-                late.is_some_and(|late| written.all(|at| at < late)) && !self.may_hang(disk, &name, open)
+                late.is_some_and(|late| written.all(|at| at < late)) && !self.may_hang(broker, disk, &name, open)
             })?;
             let (producer, index) = (open.producer_id, shown.index);
             let what = format!("{topic}-{index}: the transaction of producer {producer} stays open");
@@ -113,20 +113,31 @@ impl<'a> TxnInvariants<'a> {
         if !self.txn_state_is_intact() {
             return true;
         }
-        let mut ends = BTreeMap::new();
-        let open = self.find_in_led_partitions(nodes, |_, disk, topic, shown| {
-            let name = (topic.to_owned(), shown.index);
+
+        let oldest = |shown: &PartitionSnapshot| {
             let open = shown.open_transactions.iter();
-            let hanging = open.filter(|open| self.may_hang(disk, &name, open));
+            open.min_by_key(|open| open.first).copied()
+        };
+        let elections = &self.history.transactions.last_unclean_election;
+        let mut ends = BTreeMap::new();
+        let unstable = self.find_in_led_partitions(nodes, |_, _, topic, shown| {
+            let name = (topic.to_owned(), shown.index);
+            let hanging = oldest(shown).filter(|_| elections.contains_key(&name));
             // Records beyond the high watermark count, because the final consumers will get them.
-            let end = hanging
-                .map(|open| open.first)
-                .min()
-                .unwrap_or(shown.log_end);
+            let end = hanging.map_or(shown.log_end, |open| open.first);
             ends.insert(name, end);
             (shown.last_stable < end).then_some(())
         });
-        open.is_none() && self.everything_is_transformed(clients, &ends)
+        if unstable.is_some() || !self.everything_is_transformed(clients, &ends) {
+            return false;
+        }
+
+        // This comes last, because it reads the logs.
+        let owed_marker = self.find_in_led_partitions(nodes, |broker, disk, topic, shown| {
+            let name = (topic.to_owned(), shown.index);
+            oldest(shown).filter(|open| !self.may_hang(broker, disk, &name, open))
+        });
+        owed_marker.is_none()
     }
 
     fn everything_is_transformed(
@@ -156,28 +167,26 @@ impl<'a> TxnInvariants<'a> {
     }
 
     /// Whether an unclean election may have lost a transaction's marker. It then stays open, as in Kafka.
-    fn may_hang(&self, disk: &MemoryDisk, name: &SimPartitionName, open: &OpenTransaction) -> bool {
+    fn may_hang(
+        &self,
+        broker: BrokerId,
+        disk: &MemoryDisk,
+        name: &SimPartitionName,
+        open: &OpenTransaction,
+    ) -> bool {
         let Some(elected) = self.history.transactions.last_unclean_election.get(name) else {
             return false;
         };
 
         // A write since the election is owed a marker. The log's epochs decide, because a replica that truncates replays
         // its batches, and then reports the time of the replay as their last write.
-        let is_later_write = |batch: BatchView<'_>| {
+        let is_earlier = |batch: BatchView<'_>| {
             let header = batch.header();
-            header.producer_id == open.producer_id && header.leader_epoch >= *elected
+            header.producer_id != open.producer_id || header.leader_epoch < *elected
         };
-        let folder = format!("{}-{}", name.0, name.1);
-        let mut segments = disk.paths().into_iter().filter(|path| {
-            path.extension().is_some_and(|ending| ending == "log")
-                && path
-                    .parent()
-                    .is_some_and(|parent| parent.ends_with(&folder))
-        });
-        !segments.any(|path| {
-            read_file(disk, &path)
-                .is_ok_and(|file| batches(&file).map_while(Result::ok).any(is_later_write))
-        })
+        // What cannot be decoded may be such a write, so it excuses nothing.
+        segments(disk, Some(&log_dir(broker, name)))
+            .all(|(_, file)| batches(&file).all(|batch| batch.is_ok_and(is_earlier)))
     }
 
     /// Calls `check` with every partition as its leader reports it, and returns the first result.
@@ -210,12 +219,7 @@ impl<'a> TxnInvariants<'a> {
         }
         let mut kinds: BTreeMap<(ProducerId, ProducerEpoch), (bool, PathBuf)> = BTreeMap::new();
         for (id, node) in nodes {
-            let segments = node.disk.paths().into_iter();
-            let segments = segments.filter(|path| path.extension().is_some_and(|e| e == "log"));
-            for path in segments {
-                let Ok(file) = read_file(&node.disk, &path) else {
-                    continue;
-                };
+            for (path, file) in segments(&node.disk, None) {
                 for batch in batches(&file).map_while(Result::ok) {
                     let Some(committed) = marker_is_commit(&batch) else {
                         continue;

@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 use klar_base::ids::{BrokerId, Offset, Time};
 use klar_model::Durability;
 use klar_protocol::records::batches;
-use klar_storage::{Disk as _, MemoryDisk, recovery_points};
+use klar_storage::{MemoryDisk, recovery_points};
 use rand::Rng as _;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 
-use crate::checkers::invariants::SimPartitionName;
+use crate::checkers::invariants::{SimPartitionName, segments};
 use crate::plan::cluster::MAX_REPLICAS;
 use crate::schedule::{ScheduledFault, SimFault, SimSchedule};
 use crate::world::SimWorld;
@@ -85,19 +85,11 @@ fn flip_random_bit(
     dir: &Path,
     end: Offset,
 ) -> Option<String> {
-    let paths = disk.paths();
-    let mut segments = paths.iter().filter(|path| path.parent() == Some(dir));
-    let segments: Vec<&PathBuf> = segments
-        .by_ref()
-        .filter(|path| path.extension().is_some_and(|ending| ending == "log"))
-        .collect();
-    let path = segments.choose(rng)?;
-    let mut reader = disk.clone();
-    let len = reader.len(path).ok()?;
-    let file = reader.read_at(path, 0, usize::try_from(len).ok()?).ok()?;
+    let segments = Vec::from_iter(segments(disk, Some(dir)));
+    let (path, file) = segments.choose(rng)?;
     let mut at = 0;
     let mut found = Vec::new();
-    for batch in batches(&file).map_while(Result::ok) {
+    for batch in batches(file).map_while(Result::ok) {
         if batch.header().last_offset() < end {
             found.push((at, batch.bytes().len(), batch.header().base_offset));
         }

@@ -9,7 +9,7 @@ use klar_storage::MemoryDisk;
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 
-use crate::checkers::invariants::{InvariantFailure, read_file};
+use crate::checkers::invariants::{InvariantFailure, segments};
 use crate::rng::stream;
 use crate::schedule::{SimClockJump, SimSchedule};
 use crate::world::START;
@@ -100,10 +100,7 @@ impl SimWallClock {
 
     /// Describes a batch on a disk whose timestamp the wall clock has never shown.
     fn find_foreign_timestamp(&self, now: Time, disk: &MemoryDisk) -> Option<String> {
-        let segments = disk.paths().into_iter();
-        let mut segments = segments.filter(|path| path.extension().is_some_and(|e| e == "log"));
-        segments.find_map(|path| {
-            let file = read_file(disk, &path).ok()?;
+        segments(disk, None).find_map(|(path, file)| {
             let intact = batches(&file)
                 .map_while(Result::ok)
                 .take_while(|batch| batch.crc_ok());
