@@ -5,9 +5,11 @@
 //! It adds no events and has its own random stream, so it does not change a run.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
-use klar_base::ids::{BrokerId, ProducerId, Time};
+use bytes::Bytes;
+use klar_base::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionIndex, ProducerId, Time, TopicId};
 use klar_broker::{Broker, BrokerStateSnapshot};
 use klar_deliveries::{DeliveryLedger, LedgerView};
 use klar_model::{
@@ -18,7 +20,7 @@ use klar_protocol::records::batches;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
 
-use crate::checkers::fetch_sniffer::{FetchSniffer, LogRecordId, SniffedDelivery};
+use crate::checkers::fetch_sniffer::{FetchSniffer, GroupPartitionId, LogRecordId, SniffedDelivery};
 use crate::checkers::invariants::{ClusterInvariants, RECORD_BYTES, log_dir, segments};
 use crate::checkers::txn_invariants::marker_is_commit;
 use crate::report::SimCounters;
@@ -30,13 +32,13 @@ use crate::world::node::SimNodes;
 const PURPOSE: u64 = 910;
 const MAX_REPORT_INTERVAL_MS: i64 = 600;
 const MAX_CHECK_INTERVAL_MS: i64 = 6_000;
-/// The share of records that may end as unknown in a run that lost neither facts nor records.
+/// The share of knowable records that may end as unknown in a run that lost neither facts nor records.
 const MAX_UNKNOWN_PERCENT: u64 = 5;
-/// A member that a live reset has removed may go on fetching on a new connection, which nothing ties to its group.
-const MAX_UNKNOWN_PERCENT_WITH_RESETS: u64 = 25;
 
 /// The records and markers of a log, each with whether it counts: markers and aborted records do not.
 type LogRecords = BTreeMap<LogRecordId, bool>;
+
+type SparseResponse = (Option<LeaderEpoch>, Range<Offset>);
 
 pub(crate) struct DeliveryChecker {
     pub sniffer: FetchSniffer,
@@ -47,6 +49,8 @@ pub(crate) struct DeliveryChecker {
     next_check: Time,
     rng: SmallRng,
     has_lost_facts: bool,
+    /// The responses that lacked compacted records, each with the leader epoch that its sender had last reported.
+    sparse_responses: BTreeMap<(TopicId, PartitionIndex), Vec<SparseResponse>>,
 }
 
 impl DeliveryChecker {
@@ -61,7 +65,18 @@ impl DeliveryChecker {
             next_check: START.plus_ms(MAX_CHECK_INTERVAL_MS / 2),
             rng: stream(schedule.seed, PURPOSE),
             has_lost_facts: false,
+            sparse_responses: BTreeMap::new(),
         })
+    }
+
+    /// Call this when a broker writes a response to a connection.
+    pub fn on_sent(&mut self, from: BrokerId, to: ConnectionId, frame: &Bytes) {
+        for (id, index, offsets) in self.sniffer.on_sent(to, frame) {
+            let reported = self.snapshots.get(&from).map(|(_, snapshot)| &snapshot.topics);
+            let topic = reported.and_then(|topics| topics.iter().find(|topic| topic.id == id));
+            let epoch = topic.and_then(|topic| Some(topic.partition(index)?.leader_epoch));
+            self.sparse_responses.entry((id, index)).or_default().push((epoch, offsets));
+        }
     }
 
     /// Takes the reports that are due. Returns whether a check is due, and then all brokers have reported.
@@ -172,9 +187,15 @@ impl DeliveryChecker {
                     let (name, index) = (&topic.name, partition.index);
                     let key = (group.clone(), topic.id, index);
                     let sent = self.sniffer.deliveries.get(&key);
-                    let Some(stated) = self.ledger.snapshot().partition(group, name, index) else {
-                        let missing = sent.map_or(0, |_| in_log);
-                        (records, unknown) = (records + missing, unknown + missing);
+                    let stated = self.ledger.snapshot().partition(group, name, index);
+                    if is_end && (stated.is_some() || sent.is_some()) {
+                        for (offset, _) in self.knowable_records(&key, partition, &log) {
+                            let state = stated.and_then(|stated| stated.state_at(offset));
+                            records += 1;
+                            unknown += u64::from(matches!(state, None | Some(DeliveryState::Unknown)));
+                        }
+                    }
+                    let Some(stated) = stated else {
                         continue;
                     };
 
@@ -186,11 +207,6 @@ impl DeliveryChecker {
                     counters.add("deliveries seen as skipped", counts.skipped);
                     counters.add("deliveries seen as fetched again", counts.fetched_again);
                     counters.add("deliveries seen as unknown", counts.unknown);
-                    // What a former leader sent of a compacted log is rightly unknown.
-                    if partition.cleaning.is_none() {
-                        (records, unknown) =
-                            (records + in_log, unknown + counts.unknown.min(in_log));
-                    }
                 }
             }
         }
@@ -199,6 +215,29 @@ impl DeliveryChecker {
             return self.check_unknown_share(records, unknown, counters);
         }
         Ok(())
+    }
+
+    /// The records of a log whose state for a group follows from what the brokers report.
+    fn knowable_records(&self, key: &GroupPartitionId, partition: &PartitionSnapshot, log: &LogRecords) -> Vec<LogRecordId> {
+        // Until a group has fetched, any other consumer could be its own, and the final consumer is sent every record.
+        if self.sniffer.is_reset_and_unserved(&key.0) {
+            return Vec::new();
+        }
+
+        // A removed member may fetch on a new connection, which nothing ties to its group.
+        let sent = self.sniffer.deliveries.get(key);
+        let is_sent_only_to_removed = |id: &LogRecordId| {
+            let delivery = sent.and_then(|sent| sent.get(id));
+            delivery.is_some_and(|delivery| delivery.times_sent == delivery.times_sent_to_removed)
+        };
+
+        // Each replica is compacted by itself, so this leader may have records that a former one left out.
+        let sparse = self.sparse_responses.get(&(key.1, key.2)).into_iter().flatten();
+        let former = sparse.filter(|(epoch, _)| *epoch < Some(partition.leader_epoch));
+        let may_be_left_out = |id: &LogRecordId| former.clone().any(|(_, offsets)| offsets.contains(&id.0));
+
+        let records = log.iter().filter(|(_, counts)| **counts).map(|(id, _)| *id);
+        records.filter(|id| !is_sent_only_to_removed(id) && !may_be_left_out(id)).collect()
     }
 
     /// Keeps a ledger that calls everything unknown from passing.
@@ -215,14 +254,7 @@ impl DeliveryChecker {
         counters.add(&name, records);
         counters.add(&format!("{name}, unknown"), unknown);
 
-        let max_percent = match counters.get("fault: live reset") {
-            0 => MAX_UNKNOWN_PERCENT,
-            _ => MAX_UNKNOWN_PERCENT_WITH_RESETS,
-        };
-        // Until a group has fetched, any other consumer could be its own.
-        let has_not_read =
-            counters.get("fault: live reset") > 0 && counters.get("group polls checked") == 0;
-        if !has_losses && !has_not_read && unknown * 100 > records * max_percent {
+        if !has_losses && unknown * 100 > records * MAX_UNKNOWN_PERCENT {
             let stated = self.ledger.snapshot();
             return Err(format!("{unknown} of {records} are unknown: {stated:?}"));
         }

@@ -1,11 +1,13 @@
-//! Inspects the Fetch traffic of group members, to know what each group was sent and what reached it.
+//! Inspects the clients' Fetch traffic, to know what each group was sent, what reached it, and what no broker can tell.
 //!
 //! It reads only the frames, so it does not depend on what the brokers report.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, LeaderEpoch, Offset, PartitionIndex, TopicId};
+use klar_protocol::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use klar_protocol::messages::fetch::{FetchRequest, FetchResponse};
 use klar_protocol::records::batches;
 use klar_protocol::request::decode_header;
@@ -22,6 +24,8 @@ pub(crate) type LogRecordId = (Offset, LeaderEpoch);
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct SniffedDelivery {
     pub times_sent: u32,
+    /// How many of these went to a member that a live reset had removed, and that had not rejoined yet.
+    pub times_sent_to_removed: u32,
     pub is_received: bool,
 }
 
@@ -31,12 +35,32 @@ pub(crate) struct FetchSniffer {
     /// By connection and correlation id.
     in_flight: BTreeMap<(ConnectionId, i32), SniffedFetch>,
     pub deliveries: BTreeMap<GroupPartitionId, BTreeMap<LogRecordId, SniffedDelivery>>,
+    /// The groups that were reset live.
+    reset: BTreeSet<String>,
+    /// The groups of which a member has received a partition's response, even an empty one.
+    served: BTreeSet<String>,
+    /// The clients that a live reset has removed, until they ask to join again.
+    removed: BTreeSet<usize>,
+    /// Whether a topic is compacted. Only then do the consumers without a group matter.
+    has_compaction: bool,
 }
 
+/// The offsets of a response from which compaction had removed records.
+pub(crate) type SparseOffsets = (TopicId, PartitionIndex, Range<Offset>);
+
 struct SniffedFetch {
-    group: String,
+    group: Option<String>,
+    is_by_removed_member: bool,
     version: i16,
     request: FetchRequest,
+}
+
+struct SniffedPartition {
+    topic: TopicId,
+    index: PartitionIndex,
+    /// Every offset that its batches cover, whether or not compaction has left a record there.
+    records: Vec<LogRecordId>,
+    is_sparse: bool,
 }
 
 impl FetchSniffer {
@@ -55,77 +79,143 @@ impl FetchSniffer {
             groups: groups.collect(),
             in_flight: BTreeMap::new(),
             deliveries: BTreeMap::new(),
+            reset: BTreeSet::new(),
+            served: BTreeSet::new(),
+            removed: BTreeSet::new(),
+            has_compaction: (0..).zip(&schedule.topics).any(|(at, _)| schedule.compacts(at)),
         }
     }
 
+    pub fn on_live_reset(&mut self, group: &str, has_removed_members: bool) {
+        self.reset.insert(group.to_owned());
+        if has_removed_members {
+            let members = self.groups.iter().filter(|(_, own)| *own == group);
+            self.removed.extend(members.map(|(number, _)| number));
+            for fetch in self.in_flight.values_mut() {
+                fetch.is_by_removed_member |= fetch.group.as_deref() == Some(group);
+            }
+        }
+    }
+
+    /// Whether a group was reset live, and none of its members has ever completed a fetch.
+    pub fn is_reset_and_unserved(&self, group: &str) -> bool {
+        self.reset.contains(group) && !self.served.contains(group)
+    }
+
     pub fn on_request(&mut self, id: ConnectionId, caller: ConnectionOwner, frame: &Bytes) {
-        let mut reader = WireReader::new(frame.clone());
-        if let ConnectionOwner::Client { number, .. } = caller
-            && let Some(group) = self.groups.get(&number)
-            && let Ok(header) = decode_header(&mut reader)
-            && header.api_key == ApiKey::Fetch
-        {
-            let request = FetchRequest::decode(&mut reader, header.api_version);
-            let fetch = SniffedFetch {
-                group: group.clone(),
-                version: header.api_version,
-                request: request.expect("a client encoded it"),
-            };
-            self.in_flight.insert((id, header.correlation_id), fetch);
+        let ConnectionOwner::Client { number, .. } = caller else {
+            return;
+        };
+        let (group, mut reader) = (self.groups.get(&number), WireReader::new(frame.clone()));
+        if group.is_none() && !self.has_compaction {
+            return;
+        }
+
+        let header = decode_header(&mut reader).expect("a client encoded it");
+        let version = header.api_version;
+        match header.api_key {
+            ApiKey::Fetch => {
+                let request = FetchRequest::decode(&mut reader, version);
+                let fetch = SniffedFetch {
+                    group: group.cloned(),
+                    is_by_removed_member: self.removed.contains(&number),
+                    version,
+                    request: request.expect("a client encoded it"),
+                };
+                self.in_flight.insert((id, header.correlation_id), fetch);
+            }
+            ApiKey::JoinGroup => _ = self.removed.remove(&number),
+            ApiKey::ConsumerGroupHeartbeat => {
+                let request = ConsumerGroupHeartbeatRequest::decode(&mut reader, version);
+                if request.expect("a client encoded it").member_epoch == 0 {
+                    self.removed.remove(&number);
+                }
+            }
+            _ => {}
         }
     }
 
     /// Call this when a broker writes a response to a connection.
-    pub fn on_sent(&mut self, id: ConnectionId, frame: &Bytes) {
-        self.update_records(id, frame, |delivery| delivery.times_sent += 1);
+    pub fn on_sent(&mut self, id: ConnectionId, frame: &Bytes) -> Vec<SparseOffsets> {
+        let mut sparse = Vec::new();
+        let Some(fetch) = request_key(id, frame).and_then(|key| self.in_flight.get(&key)) else {
+            return sparse;
+        };
+
+        for partition in fetch.decode_response(frame) {
+            let (topic, index, records) = (partition.topic, partition.index, partition.records);
+            if let (true, Some(first), Some(last)) = (partition.is_sparse, records.first(), records.last()) {
+                sparse.push((topic, index, first.0..last.0 + 1));
+            }
+            if let Some(group) = fetch.group.as_ref().filter(|_| !records.is_empty()) {
+                let deliveries = self.deliveries.entry((group.clone(), topic, index)).or_default();
+                for record in records {
+                    let delivery = deliveries.entry(record).or_default();
+                    delivery.times_sent += 1;
+                    delivery.times_sent_to_removed += u32::from(fetch.is_by_removed_member);
+                }
+            }
+        }
+        sparse
     }
 
     /// Call this when a response reaches its client.
     pub fn on_received(&mut self, id: ConnectionId, frame: &Bytes) {
-        if let Some(key) = self.update_records(id, frame, |delivery| delivery.is_received = true) {
-            self.in_flight.remove(&key);
-        }
-    }
+        let fetch = request_key(id, frame).and_then(|key| self.in_flight.remove(&key));
+        let Some(fetch @ SniffedFetch { group: Some(group), .. }) = &fetch else {
+            return;
+        };
 
-    /// If the frame responds to a member's Fetch, updates each record in it and returns the request's key.
-    fn update_records(
-        &mut self,
-        id: ConnectionId,
-        frame: &Bytes,
-        update: fn(&mut SniffedDelivery),
-    ) -> Option<(ConnectionId, i32)> {
-        let key = (id, i32::from_be_bytes(*frame.first_chunk()?));
-        let fetch = self.in_flight.get(&key)?;
-        let mut reader = WireReader::new(frame.clone());
-        let decoded = response::decode_header(&mut reader, ApiKey::Fetch, fetch.version)
-            .and_then(|_| FetchResponse::decode(&mut reader, fetch.version));
-
-        for topic in decoded.expect("a broker encoded it").responses {
-            for partition in topic.partitions {
-                let index = partition.partition_index;
-                let records = partition.records.map(|ranges| ranges.joined());
-                let Some(records) = records.filter(|records| !records.is_empty()) else {
-                    continue;
-                };
-                let from = fetch.offset(topic.topic_id, index);
-                let name = (fetch.group.clone(), topic.topic_id, PartitionIndex(index));
-                let deliveries = self.deliveries.entry(name).or_default();
-
-                // A consumer drops what precedes its offset in the first batch, and a last batch that is cut off.
-                for batch in batches(&records).map_while(Result::ok) {
-                    let header = batch.header();
-                    for offset in header.base_offset.0.max(from)..header.next_offset().0 {
-                        let record = (Offset(offset), header.leader_epoch);
-                        update(deliveries.entry(record).or_default());
-                    }
+        for partition in fetch.decode_response(frame) {
+            if !fetch.is_by_removed_member {
+                self.served.insert(group.clone());
+            }
+            let name = (group.clone(), partition.topic, partition.index);
+            if let Some(deliveries) = self.deliveries.get_mut(&name) {
+                for record in partition.records {
+                    deliveries.entry(record).or_default().is_received = true;
                 }
             }
         }
-        Some(key)
     }
 }
 
+fn request_key(id: ConnectionId, response: &Bytes) -> Option<(ConnectionId, i32)> {
+    Some((id, i32::from_be_bytes(*response.first_chunk()?)))
+}
+
 impl SniffedFetch {
+    /// The partitions without an error.
+    fn decode_response(&self, frame: &Bytes) -> Vec<SniffedPartition> {
+        let mut reader = WireReader::new(frame.clone());
+        let decoded = response::decode_header(&mut reader, ApiKey::Fetch, self.version)
+            .and_then(|_| FetchResponse::decode(&mut reader, self.version));
+
+        let mut partitions = Vec::new();
+        for topic in decoded.expect("a broker encoded it").responses {
+            for partition in topic.partitions.into_iter().filter(|partition| partition.error_code == 0) {
+                let from = self.offset(topic.topic_id, partition.partition_index);
+                let bytes = partition.records.map(|ranges| ranges.joined()).unwrap_or_default();
+
+                // A consumer drops what precedes its offset in the first batch, and a last batch that is cut off.
+                let (mut records, mut is_sparse) = (Vec::new(), false);
+                for batch in batches(&bytes).map_while(Result::ok) {
+                    let header = batch.header();
+                    let offsets = header.base_offset.0.max(from)..header.next_offset().0;
+                    records.extend(offsets.map(|offset| (Offset(offset), header.leader_epoch)));
+                    is_sparse |= header.record_count <= header.last_offset_delta;
+                }
+                partitions.push(SniffedPartition {
+                    topic: topic.topic_id,
+                    index: PartitionIndex(partition.partition_index),
+                    records,
+                    is_sparse,
+                });
+            }
+        }
+        partitions
+    }
+
     fn offset(&self, topic_id: TopicId, index: i32) -> i64 {
         let topics = self.request.topics.iter();
         let topics = topics.filter(|topic| topic.topic_id == topic_id);

@@ -147,6 +147,11 @@ impl SimWorld {
         self.drive(coordinator, |broker, now| {
             broker.reset_group(now, token, &request)
         });
+        let views = self.coordinator_views(group);
+        if let Some(checker) = &mut self.deliveries {
+            let has_removed_members = views.iter().any(|view| view.members.is_empty());
+            checker.sniffer.on_live_reset(&request.group, has_removed_members);
+        }
         if let Some(ms) = kill_after_ms {
             self.queue
                 .push_in_ms(ms, SimEvent::KillCoordinator(coordinator));

@@ -123,7 +123,7 @@ impl SimWorld {
                 .push_in_ms(0, SimEvent::CloseLateCommit(from, to));
         }
         if let Some(checker) = &mut self.deliveries {
-            checker.sniffer.on_sent(to, &frame);
+            checker.on_sent(from, to, &frame);
         }
         if let Some(answer) = self.sniffer.on_response(to, &frame, &mut self.counters) {
             self.trace.event(self.queue.now, &[15, to.0], None, || {
