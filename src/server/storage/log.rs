@@ -47,7 +47,7 @@ pub struct Log {
     /// Damage that lies in no segment: files that are missing.
     pub(super) gaps: Vec<DamagedRange>,
     pub(super) epochs: LeaderEpochCache,
-    /// The checkpoint on disk may list truncated epochs. It must be rewritten before the next append.
+    /// The checkpoint on disk may list truncated epochs, or was removed. It must be rewritten before the next append.
     pub(super) epoch_checkpoint_stale: bool,
     pub(super) producers: ProducerStateTable,
     /// The most recently read aborted indexes of sealed segments, by base offset.

@@ -186,7 +186,7 @@ impl LogRecovery<'_> {
         // moves its start.
         let restarts_empty = files.is_empty() || self.log.log_end() < self.log.log_start;
         self.recover_log_end(recovery_point, &mut report)?;
-        self.recover_epochs(epochs, restarts_empty);
+        self.recover_epochs(epochs, restarts_empty)?;
         report.rebuilt += self.log.rebuild_producers(self.disk, now)?;
         let end = self.log.log_end();
         self.log.cleaner.truncate_cleaner_checkpoint(
@@ -252,7 +252,11 @@ impl LogRecovery<'_> {
     }
 
     /// Combines the checkpoint's leader epochs with those found in later batches.
-    fn recover_epochs(&mut self, known: Option<LeaderEpochCache>, restarts_empty: bool) {
+    fn recover_epochs(
+        &mut self,
+        known: Option<LeaderEpochCache>,
+        restarts_empty: bool,
+    ) -> Result<(), StorageError> {
         let end = if restarts_empty {
             Offset::ZERO
         } else {
@@ -261,8 +265,9 @@ impl LogRecovery<'_> {
         let mut epochs = known.clone().unwrap_or_default();
         self.log.epoch_checkpoint_stale = epochs.truncate_from_end(end);
         self.log.epochs.truncate_from_end(end);
+        let mut lacks_epochs = false;
         for (epoch, offset) in self.log.epochs.starts() {
-            epochs.assign(*epoch, *offset);
+            lacks_epochs |= epochs.assign(*epoch, *offset);
         }
         epochs.truncate_from_start(self.log.log_start);
         self.log.epochs = epochs;
@@ -273,7 +278,23 @@ impl LogRecovery<'_> {
             // must be removed from the file before the first append.
             let written = self.log.write_epochs(self.disk);
             self.log.record_write_result(&written);
+            if written.is_err() && lacks_epochs && known.is_some() {
+                self.remove_epoch_checkpoint()?;
+            }
         }
+        Ok(())
+    }
+
+    /// Call when the checkpoint lacks an epoch and cannot be rewritten. The next sync moves the recovery point past that
+    /// epoch's batches, and a later start would take them for damage. A missing checkpoint is rebuilt instead.
+    fn remove_epoch_checkpoint(&mut self) -> Result<(), StorageError> {
+        let path = self.log.dir.join(EPOCHS_FILE);
+        self.disk
+            .remove(&path)
+            .map_err(StorageError::io("remove", &path))?;
+        self.log.sync.paths.insert(self.log.dir.clone());
+        self.log.epoch_checkpoint_stale = true;
+        Ok(())
     }
 }
 

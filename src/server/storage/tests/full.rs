@@ -155,6 +155,31 @@ fn a_log_opens_on_a_full_disk_and_writes_its_indexes_once_there_is_room() {
 }
 
 #[test]
+fn an_epoch_that_could_not_be_checkpointed_at_a_start_is_no_damage_once_it_is_synced() {
+    let (mut memory, mut log, _) = filled(cold(), 1);
+    let path = dir().join("leader-epoch-checkpoint");
+    let lagging = get_file(&mut memory, &path);
+    log.append(
+        &mut memory,
+        NOW,
+        batch(1, b"x", 0),
+        LeaderEpoch(EPOCH.0 + 1),
+    )
+    .unwrap();
+    put_file(&mut memory, &path, &lagging);
+
+    let (mut disk, plan) = on(&memory);
+    refuse(&plan, DiskOperation::Write, "", None);
+    let (mut reopened, _) = open(&mut disk, cold(), unclean(0));
+    reopened.sync_now(&mut disk).unwrap();
+
+    let (mut last, report) = open(&mut memory, cold(), unclean(reopened.recovery_point().0));
+    assert!(report.damages.is_empty(), "{report:?}");
+    assert_eq!(last.epochs(), log.epochs());
+    assert_eq!(read_all(&mut memory, &mut last, Offset(0)).len(), 2);
+}
+
+#[test]
 fn a_truncation_that_could_not_shorten_a_sealed_segment_is_completed_later() {
     let (memory, mut log, stored) = filled(cold(), 30);
     let (mut disk, plan) = on(&memory);
