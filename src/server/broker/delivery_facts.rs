@@ -38,6 +38,8 @@ pub enum DeliveryFact {
     Appended(PartitionKey, AppendedOffsets),
     /// A leader's high watermark has advanced.
     Replicated(PartitionKey, Offset),
+    /// The cleaner has begun on a replica, which may lack records from now on even if the run never ends.
+    CompactionBegun(PartitionKey),
     /// A fetch without records is reported only if it is at a new offset.
     Sent(ConnectionId, PartitionKey, SentOffsets),
     /// A fetch has arrived at an offset that a live reset watches.

@@ -189,18 +189,18 @@ impl DeliveryLedger {
                     AppendedContent::Marker { .. } => None,
                 };
                 let writer = writer.and_then(|id| self.brokers.get(&broker)?.connections.get(&id));
+                let writer = writer.map(|open| &open.connection);
                 let log = &mut stale_partition_mut(&mut self.partitions, key, time).log;
-                log.on_appended(
-                    time,
-                    appended,
-                    writer.map(|open| &open.connection),
-                    max_times,
-                );
+                log.on_appended(time, appended, writer, max_times);
             }
             DeliveryFact::Replicated(key, high_watermark) => {
                 if let Some(partition) = self.partitions.get_mut(&key) {
                     partition.log.on_replicated(time, high_watermark, max_times);
                 }
+            }
+            DeliveryFact::CompactionBegun(key) => {
+                let log = &mut stale_partition_mut(&mut self.partitions, key, time).log;
+                log.is_compacted = true;
             }
             DeliveryFact::Sent(id, key, sent) => {
                 let (partition, read) =

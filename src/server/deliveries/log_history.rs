@@ -25,7 +25,8 @@ pub struct LogHistory {
     pub last_stable: Offset,
     /// The highest end that a snapshot or a write has shown since the last truncation.
     pub end: Offset,
-    is_compacted: bool,
+    /// A cleaner has begun on any replica. No snapshot can tell: a run may be interrupted, and replicas copy its result.
+    pub is_compacted: bool,
     first_write: Option<Offset>,
     /// A broker has lost facts at some time. They may have named groups and members that the ledger never saw.
     pub has_lost_facts: bool,
@@ -79,12 +80,7 @@ impl LogHistory {
     pub fn on_snapshot(&mut self, log: &PartitionSnapshot, leader_reported: Option<Time>) -> bool {
         let bounds = |known: &LogHistory| {
             let offsets = (known.start, known.high_watermark, known.last_stable);
-            (
-                offsets,
-                known.is_compacted,
-                known.pending_loss,
-                known.hidden.forgotten_below,
-            )
+            (offsets, known.pending_loss, known.hidden.forgotten_below)
         };
         let before = bounds(self);
 
@@ -92,9 +88,6 @@ impl LogHistory {
         self.high_watermark = log.high_watermark.max(self.start);
         self.last_stable = log.last_stable.clamp(self.start, self.high_watermark);
         self.end = self.end.max(log.log_end).max(self.high_watermark);
-        self.is_compacted |= log.cleaning.as_ref().is_some_and(|cleaning| {
-            cleaning.first_dirty > log.log_start || cleaning.progress.is_some()
-        });
         if self.pending_loss.is_some() {
             self.lost_below = self.end;
             self.pending_loss

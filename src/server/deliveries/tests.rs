@@ -570,6 +570,17 @@ fn offsets_that_got_other_records_are_unknown() {
 }
 
 #[test]
+fn counts_are_upper_bounds_once_any_replica_begins_to_compact() {
+    let mut story = PartitionStory::with_records(10);
+    story.join(10, "billing");
+    assert!(story.deliveries("billing").is_exact);
+
+    story.reporter = Some(BrokerId(2));
+    story.report(DeliveryFact::CompactionBegun(story.key()));
+    assert!(!story.deliveries("billing").is_exact);
+}
+
+#[test]
 fn records_that_an_unclean_election_brings_back_were_not_fetched() {
     let mut story = PartitionStory::with_records(10);
     (story.epoch, story.log.end) = (LeaderEpoch(1), 6);
