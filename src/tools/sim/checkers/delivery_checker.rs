@@ -9,7 +9,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klar_base::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionIndex, ProducerId, Time, TopicId};
+use klar_base::ids::{
+    BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionIndex, ProducerId, Time, TopicId,
+};
 use klar_broker::{Broker, BrokerStateSnapshot};
 use klar_deliveries::{DeliveryLedger, LedgerView};
 use klar_model::{
@@ -20,7 +22,9 @@ use klar_protocol::records::batches;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
 
-use crate::checkers::fetch_sniffer::{FetchSniffer, GroupPartitionId, LogRecordId, SniffedDelivery};
+use crate::checkers::fetch_sniffer::{
+    FetchSniffer, GroupPartitionId, LogRecordId, SniffedDelivery,
+};
 use crate::checkers::invariants::{ClusterInvariants, RECORD_BYTES, log_dir, segments};
 use crate::checkers::txn_invariants::marker_is_commit;
 use crate::report::SimCounters;
@@ -72,10 +76,16 @@ impl DeliveryChecker {
     /// Call this when a broker writes a response to a connection.
     pub fn on_sent(&mut self, from: BrokerId, to: ConnectionId, frame: &Bytes) {
         for (id, index, offsets) in self.sniffer.on_sent(to, frame) {
-            let reported = self.snapshots.get(&from).map(|(_, snapshot)| &snapshot.topics);
+            let reported = self
+                .snapshots
+                .get(&from)
+                .map(|(_, snapshot)| &snapshot.topics);
             let topic = reported.and_then(|topics| topics.iter().find(|topic| topic.id == id));
             let epoch = topic.and_then(|topic| Some(topic.partition(index)?.leader_epoch));
-            self.sparse_responses.entry((id, index)).or_default().push((epoch, offsets));
+            self.sparse_responses
+                .entry((id, index))
+                .or_default()
+                .push((epoch, offsets));
         }
     }
 
@@ -192,7 +202,8 @@ impl DeliveryChecker {
                         for (offset, _) in self.knowable_records(&key, partition, &log) {
                             let state = stated.and_then(|stated| stated.state_at(offset));
                             records += 1;
-                            unknown += u64::from(matches!(state, None | Some(DeliveryState::Unknown)));
+                            unknown +=
+                                u64::from(matches!(state, None | Some(DeliveryState::Unknown)));
                         }
                     }
                     let Some(stated) = stated else {
@@ -218,7 +229,12 @@ impl DeliveryChecker {
     }
 
     /// The records of a log whose state for a group follows from what the brokers report.
-    fn knowable_records(&self, key: &GroupPartitionId, partition: &PartitionSnapshot, log: &LogRecords) -> Vec<LogRecordId> {
+    fn knowable_records(
+        &self,
+        key: &GroupPartitionId,
+        partition: &PartitionSnapshot,
+        log: &LogRecords,
+    ) -> Vec<LogRecordId> {
         // Until a group has fetched, any other consumer could be its own, and the final consumer is sent every record.
         if self.sniffer.is_reset_and_unserved(&key.0) {
             return Vec::new();
@@ -232,12 +248,19 @@ impl DeliveryChecker {
         };
 
         // Each replica is compacted by itself, so this leader may have records that a former one left out.
-        let sparse = self.sparse_responses.get(&(key.1, key.2)).into_iter().flatten();
+        let sparse = self
+            .sparse_responses
+            .get(&(key.1, key.2))
+            .into_iter()
+            .flatten();
         let former = sparse.filter(|(epoch, _)| *epoch < Some(partition.leader_epoch));
-        let may_be_left_out = |id: &LogRecordId| former.clone().any(|(_, offsets)| offsets.contains(&id.0));
+        let may_be_left_out =
+            |id: &LogRecordId| former.clone().any(|(_, offsets)| offsets.contains(&id.0));
 
         let records = log.iter().filter(|(_, counts)| **counts).map(|(id, _)| *id);
-        records.filter(|id| !is_sent_only_to_removed(id) && !may_be_left_out(id)).collect()
+        records
+            .filter(|id| !is_sent_only_to_removed(id) && !may_be_left_out(id))
+            .collect()
     }
 
     /// Keeps a ledger that calls everything unknown from passing.

@@ -60,7 +60,8 @@ struct SniffedPartition {
     index: PartitionIndex,
     /// Every offset that its batches cover, whether or not compaction has left a record there.
     records: Vec<LogRecordId>,
-    is_sparse: bool,
+    /// From the requested offset to its end, if some offset there has no record.
+    sparse: Option<Range<Offset>>,
 }
 
 impl FetchSniffer {
@@ -82,7 +83,9 @@ impl FetchSniffer {
             reset: BTreeSet::new(),
             served: BTreeSet::new(),
             removed: BTreeSet::new(),
-            has_compaction: (0..).zip(&schedule.topics).any(|(at, _)| schedule.compacts(at)),
+            has_compaction: (0..)
+                .zip(&schedule.topics)
+                .any(|(at, _)| schedule.compacts(at)),
         }
     }
 
@@ -144,11 +147,12 @@ impl FetchSniffer {
 
         for partition in fetch.decode_response(frame) {
             let (topic, index, records) = (partition.topic, partition.index, partition.records);
-            if let (true, Some(first), Some(last)) = (partition.is_sparse, records.first(), records.last()) {
-                sparse.push((topic, index, first.0..last.0 + 1));
-            }
+            sparse.extend(partition.sparse.map(|offsets| (topic, index, offsets)));
             if let Some(group) = fetch.group.as_ref().filter(|_| !records.is_empty()) {
-                let deliveries = self.deliveries.entry((group.clone(), topic, index)).or_default();
+                let deliveries = self
+                    .deliveries
+                    .entry((group.clone(), topic, index))
+                    .or_default();
                 for record in records {
                     let delivery = deliveries.entry(record).or_default();
                     delivery.times_sent += 1;
@@ -162,7 +166,12 @@ impl FetchSniffer {
     /// Call this when a response reaches its client.
     pub fn on_received(&mut self, id: ConnectionId, frame: &Bytes) {
         let fetch = request_key(id, frame).and_then(|key| self.in_flight.remove(&key));
-        let Some(fetch @ SniffedFetch { group: Some(group), .. }) = &fetch else {
+        let Some(
+            fetch @ SniffedFetch {
+                group: Some(group), ..
+            },
+        ) = &fetch
+        else {
             return;
         };
 
@@ -193,23 +202,32 @@ impl SniffedFetch {
 
         let mut partitions = Vec::new();
         for topic in decoded.expect("a broker encoded it").responses {
-            for partition in topic.partitions.into_iter().filter(|partition| partition.error_code == 0) {
+            for partition in topic
+                .partitions
+                .into_iter()
+                .filter(|partition| partition.error_code == 0)
+            {
                 let from = self.offset(topic.topic_id, partition.partition_index);
-                let bytes = partition.records.map(|ranges| ranges.joined()).unwrap_or_default();
+                let bytes = partition
+                    .records
+                    .map(|ranges| ranges.joined())
+                    .unwrap_or_default();
 
                 // A consumer drops what precedes its offset in the first batch, and a last batch that is cut off.
-                let (mut records, mut is_sparse) = (Vec::new(), false);
+                let (mut records, mut end, mut is_sparse) = (Vec::new(), Offset(from), false);
                 for batch in batches(&bytes).map_while(Result::ok) {
                     let header = batch.header();
                     let offsets = header.base_offset.0.max(from)..header.next_offset().0;
                     records.extend(offsets.map(|offset| (Offset(offset), header.leader_epoch)));
-                    is_sparse |= header.record_count <= header.last_offset_delta;
+                    is_sparse |=
+                        header.base_offset > end || header.record_count <= header.last_offset_delta;
+                    end = header.next_offset();
                 }
                 partitions.push(SniffedPartition {
                     topic: topic.topic_id,
                     index: PartitionIndex(partition.partition_index),
                     records,
-                    is_sparse,
+                    sparse: is_sparse.then_some(Offset(from)..end),
                 });
             }
         }

@@ -150,7 +150,9 @@ impl SimWorld {
         let views = self.coordinator_views(group);
         if let Some(checker) = &mut self.deliveries {
             let has_removed_members = views.iter().any(|view| view.members.is_empty());
-            checker.sniffer.on_live_reset(&request.group, has_removed_members);
+            checker
+                .sniffer
+                .on_live_reset(&request.group, has_removed_members);
         }
         if let Some(ms) = kill_after_ms {
             self.queue
