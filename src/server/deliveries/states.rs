@@ -27,6 +27,8 @@ pub struct StateEvidence<'a> {
     frontier: Offset,
     /// The offsets that it has passed without being sent them, each with the index of the jump that explains them.
     skips: Vec<(Range<Offset>, usize)>,
+    /// The first jump past offsets that were only possibly fetched. It explains them if that doubt is lifted.
+    doubtful_jump: Option<usize>,
 }
 
 impl<'a> StateEvidence<'a> {
@@ -67,6 +69,7 @@ impl<'a> StateEvidence<'a> {
                 .unwrap_or_default()
                 .clamp(log.start, log.high_watermark),
             skips: Vec::new(),
+            doubtful_jump: None,
         };
         evidence.find_skips();
         evidence
@@ -86,6 +89,10 @@ impl<'a> StateEvidence<'a> {
             if from < to {
                 self.skips
                     .extend(covered.gaps(from..to).into_iter().map(|gap| (gap, index)));
+                let mut possible = self.sent.possibly_fetched.within(from..to);
+                if possible.any(|offsets| !self.sent.fetched.gaps(offsets).is_empty()) {
+                    self.doubtful_jump.get_or_insert(index);
+                }
                 from = to;
             }
         }
@@ -97,8 +104,13 @@ impl<'a> StateEvidence<'a> {
         let jumps = self.entry.jumps.iter().enumerate();
         let mut is_needed =
             Vec::from_iter(jumps.map(|(index, jump)| index == last && jump.to > self.frontier));
-        for (_, index) in &self.skips {
-            is_needed[*index] = true;
+        for index in self
+            .skips
+            .iter()
+            .map(|(_, index)| *index)
+            .chain(self.doubtful_jump)
+        {
+            is_needed[index] = true;
         }
         is_needed
     }

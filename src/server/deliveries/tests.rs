@@ -581,6 +581,26 @@ fn counts_are_upper_bounds_once_any_replica_begins_to_compact() {
 }
 
 #[test]
+fn a_reset_explains_what_it_passed_once_another_consumer_is_ruled_out() {
+    let mut story = PartitionStory::with_records(10);
+    story.join(10, "billing");
+    story.connect(20);
+    story.fetch(20, 0..10);
+    story.commit(None, "billing", 6);
+    assert_eq!(story.states("billing"), [(Unknown, 10)]);
+
+    story.fetch(10, 0..2);
+    assert_eq!(
+        story.states("billing"),
+        [
+            (Committed, 2),
+            (Skipped(SkipReason::Reset), 4),
+            (Waiting, 4)
+        ]
+    );
+}
+
+#[test]
 fn records_that_an_unclean_election_brings_back_were_not_fetched() {
     let mut story = PartitionStory::with_records(10);
     (story.epoch, story.log.end) = (LeaderEpoch(1), 6);
