@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use klar_model::{ClientProcess, ClusterSnapshot, ConnectionSnapshot};
-use klar_os::{has_exited, process_start};
+use klar_model::{ClientProcess, ClusterSnapshot, ConnectionSnapshot, one_line};
+use klar_os::{has_exited, process_start, socket_owners};
 use klar_protocol::ApiKey;
 use klar_runtime::HoldPoint;
 use klar_traffic::CapturedRequest;
@@ -57,7 +57,13 @@ impl ProgramConnections {
     }
 
     /// `is_work` says whether the request has an entry in the history.
-    pub fn on_request(&mut self, point: HoldPoint, request: &ProgramRequest<'_>, is_work: bool) {
+    pub fn on_request(
+        &mut self,
+        point: HoldPoint,
+        request: &ProgramRequest<'_>,
+        is_work: bool,
+        snapshot: &ClusterSnapshot,
+    ) {
         let connection = self
             .connections
             .entry(key_of(request.captured))
@@ -74,8 +80,12 @@ impl ProgramConnections {
         connection.is_at_broker = point == HoldPoint::Arrived;
         connection.is_fetching = connection.is_at_broker && request.format.api == ApiKey::Fetch;
         connection.polls += u64::from(is_poll && connection.is_at_broker);
+        let is_first_work = is_work && !connection.has_worked;
         connection.has_worked |= is_work;
 
+        if is_first_work && self.running_owner().is_none() {
+            self.look_up_owner(request.captured, snapshot);
+        }
         if is_work && !self.are_client_ids_shared {
             self.working_client_ids.insert(request.client_id.clone());
         }
@@ -115,17 +125,45 @@ impl ProgramConnections {
     }
 
     /// A process that is older than klar is a daemon or a proxy. It may serve the next instance too, and so shows nothing.
-    fn note_owners(&mut self, snapshot: &ClusterSnapshot) {
-        let own_start = self.own_start;
-        let is_instance = |owner: &Arc<ClientProcess>| {
-            has_exited(owner.id) || own_start.is_some() && process_start(owner.id) > own_start
-        };
+    fn is_instance(&self, process_id: u32) -> bool {
+        has_exited(process_id)
+            || self.own_start.is_some() && process_start(process_id) > self.own_start
+    }
 
+    /// Finds the process while its request waits. The cluster looks in the background, and a kill may come before it has.
+    fn look_up_owner(&mut self, captured: &CapturedRequest, snapshot: &ClusterSnapshot) {
+        let ports = snapshot
+            .listeners
+            .iter()
+            .flat_map(|listener| &listener.ports);
+        let ends: Vec<_> = ports
+            .filter(|port| port.broker == captured.broker)
+            .map(|port| {
+                (
+                    captured.address,
+                    (captured.address.ip(), port.opened).into(),
+                )
+            })
+            .collect();
+
+        for owner in socket_owners(&ends) {
+            if self.is_instance(owner.process_id) {
+                let process = ClientProcess {
+                    id: owner.process_id,
+                    program: one_line(&owner.program.name).into_owned(),
+                    language: owner.program.language.to_owned(),
+                };
+                self.owners.insert(process.id, Arc::new(process));
+            }
+        }
+    }
+
+    fn note_owners(&mut self, snapshot: &ClusterSnapshot) {
         let all = (self.among(&snapshot.connections)).chain(self.among(&snapshot.gone));
         let working = all.filter(|(.., tracked)| tracked.has_worked);
         let owners = working.filter_map(|(shown, ..)| shown.contact.process.clone());
         let mut owners: BTreeMap<_, _> = owners.map(|owner| (owner.id, owner)).collect();
-        owners.retain(|id, owner| !self.owners.contains_key(id) && is_instance(owner));
+        owners.retain(|id, _| !self.owners.contains_key(id) && self.is_instance(*id));
         self.owners.append(&mut owners);
     }
 

@@ -415,7 +415,7 @@ impl<'a> ScenarioRun<'a> {
             HoldPoint::Handled => self.tracker.on_outcome(self.began.elapsed(), &request),
         };
         self.connections
-            .on_request(held.point, &request, !entries.is_empty());
+            .on_request(held.point, &request, !entries.is_empty(), &self.snapshot);
         let mut new = self.tracker.history.entries[entries.clone()].iter();
         let is_rebalance = self.breakpoint == Some(RequestBreakpoint::ReadOrRebalance)
             && request.announces_rebalance();
