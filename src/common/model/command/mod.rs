@@ -3,6 +3,7 @@
 //! A released variant cannot gain a field, so a new one carries one `#[non_exhaustive]` request. `superseded` converts the
 //! variants that such a request has replaced.
 
+mod browse;
 mod requests;
 mod superseded;
 mod table;
@@ -13,6 +14,7 @@ use std::sync::Arc;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use serde::{Deserialize, Serialize};
 
+pub use self::browse::{BrowseFrom, BrowseQuery, MAX_BROWSE_ROWS};
 pub use self::requests::*;
 pub use self::table::{CommandEffect, CommandProperty};
 use super::{
@@ -555,59 +557,6 @@ impl ProducerPlan {
 
 /// The highest rate for one of klar's own producers, in records per second.
 pub const MAX_PRODUCER_RATE: f64 = 200_000.0;
-
-/// Where a browse begins.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum BrowseFrom {
-    /// The newest records first, going back.
-    #[default]
-    Newest,
-    Earliest,
-    Offset(Offset),
-    /// Milliseconds since the Unix epoch.
-    TimeMs(i64),
-    /// Only records that arrive from now on, until paused.
-    LiveTail,
-}
-
-/// A search through a topic's records, run by klar's own consumer over the Kafka protocol.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct BrowseQuery {
-    pub topic: String,
-    /// `None` is all partitions.
-    pub partition: Option<PartitionIndex>,
-    pub from: BrowseFrom,
-    /// Case-insensitive text looked for; empty matches everything.
-    pub filter: String,
-    pub in_key: bool,
-    pub in_value: bool,
-    pub in_headers: bool,
-    /// Stops after this many matches (at most [`MAX_BROWSE_ROWS`]); `BrowseMore` continues.
-    pub limit: usize,
-}
-
-impl BrowseQuery {
-    #[doc(hidden)]
-    pub fn differs_only_in_start(&self, other: &BrowseQuery) -> bool {
-        let mut moved = self.clone();
-        moved.from = other.from;
-        moved == *other
-    }
-
-    /// Whether the search for `next` takes over this one's rows, because only Live was switched on or off.
-    #[doc(hidden)]
-    pub fn is_live_switch(&self, next: &BrowseQuery) -> bool {
-        let is_switch = match self.from {
-            BrowseFrom::LiveTail => next.from == BrowseFrom::Newest,
-            _ => next.from == BrowseFrom::LiveTail,
-        };
-        is_switch && self.differs_only_in_start(next)
-    }
-}
-
-/// The most rows that a browse keeps. A live tail drops its oldest rows beyond this.
-pub const MAX_BROWSE_ROWS: usize = 5_000;
 
 /// The result of a command, with the command's id.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
