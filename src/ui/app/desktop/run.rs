@@ -15,7 +15,6 @@ use klar_widgets::theme::{self, size};
 
 use super::placement::fit_to_screen;
 use crate::context::state::notices::NoticePolicy;
-use crate::features::lessons::state::begin_lesson;
 use crate::{App, ClusterConnectionConfig, MainWindow, SavedClusters};
 
 /// What a Debian-like system needs for the window, beyond a display.
@@ -209,7 +208,7 @@ pub fn run_with_quit_handler(
     }
     app.resume_registry();
     if let Some(lesson) = &options.lesson {
-        begin_lesson(app.state_mut(), lesson);
+        app.begin_lesson(lesson);
     }
     let size = app.window_size();
     let viewport = egui::ViewportBuilder::default()

@@ -4,6 +4,7 @@ pub mod actions;
 pub mod attachment;
 mod banner;
 mod check_status;
+mod closing;
 pub mod clusters;
 pub mod dialogs;
 mod followed_key;

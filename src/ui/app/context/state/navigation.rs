@@ -51,7 +51,7 @@ pub enum NavigationTarget {
     FreshPathSearch,
     Request(RequestSelection),
     Requests(Box<TrafficFilter>),
-    /// An entry of its own in the history for this frame's change, even if that stays on the page.
+    /// This frame's change gets a new entry in the history, even if the page stays the same.
     NewHistoryEntry,
     /// Presenter mode, or the ordinary window if that mode is on.
     PresenterMode,
