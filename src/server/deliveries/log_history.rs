@@ -25,7 +25,7 @@ pub struct LogHistory {
     pub last_stable: Offset,
     /// The highest end that a snapshot or a write has shown since the last truncation.
     pub end: Offset,
-    /// A cleaner has begun on any replica. No snapshot can tell: a run may be interrupted, and replicas copy its result.
+    /// A cleaner has begun on any replica. No snapshot shows that: a run may be interrupted, and replicas copy its result.
     pub is_compacted: bool,
     first_write: Option<Offset>,
     /// A broker has lost facts at some time. They may have named groups and members that the ledger never saw.

@@ -27,8 +27,8 @@ pub struct StateEvidence<'a> {
     frontier: Offset,
     /// The offsets that it has passed without being sent them, each with the index of the jump that explains them.
     skips: Vec<(Range<Offset>, usize)>,
-    /// The first jump past offsets that were only possibly fetched. It explains them if that doubt is lifted.
-    doubtful_jump: Option<usize>,
+    /// The jumps past offsets that were only possibly fetched. They explain them if that doubt is lifted.
+    doubtful_jumps: Vec<usize>,
 }
 
 impl<'a> StateEvidence<'a> {
@@ -69,7 +69,7 @@ impl<'a> StateEvidence<'a> {
                 .unwrap_or_default()
                 .clamp(log.start, log.high_watermark),
             skips: Vec::new(),
-            doubtful_jump: None,
+            doubtful_jumps: Vec::new(),
         };
         evidence.find_skips();
         evidence
@@ -91,7 +91,7 @@ impl<'a> StateEvidence<'a> {
                     .extend(covered.gaps(from..to).into_iter().map(|gap| (gap, index)));
                 let mut possible = self.sent.possibly_fetched.within(from..to);
                 if possible.any(|offsets| !self.sent.fetched.gaps(offsets).is_empty()) {
-                    self.doubtful_jump.get_or_insert(index);
+                    self.doubtful_jumps.push(index);
                 }
                 from = to;
             }
@@ -104,13 +104,9 @@ impl<'a> StateEvidence<'a> {
         let jumps = self.entry.jumps.iter().enumerate();
         let mut is_needed =
             Vec::from_iter(jumps.map(|(index, jump)| index == last && jump.to > self.frontier));
-        for index in self
-            .skips
-            .iter()
-            .map(|(_, index)| *index)
-            .chain(self.doubtful_jump)
-        {
-            is_needed[index] = true;
+        let explaining = self.skips.iter().map(|(_, index)| index);
+        for index in explaining.chain(&self.doubtful_jumps) {
+            is_needed[*index] = true;
         }
         is_needed
     }

@@ -586,8 +586,10 @@ fn a_reset_explains_what_it_passed_once_another_consumer_is_ruled_out() {
     story.join(10, "billing");
     story.connect(20);
     story.fetch(20, 0..10);
-    story.commit(None, "billing", 6);
-    assert_eq!(story.states("billing"), [(Unknown, 10)]);
+    for offset in [3, 6] {
+        story.commit(None, "billing", offset);
+        assert_eq!(story.states("billing"), [(Unknown, 10)]);
+    }
 
     story.fetch(10, 0..2);
     assert_eq!(
