@@ -1,4 +1,4 @@
-//! Inspects the clients' Fetch traffic, to know what each group was sent, what reached it, and what no broker can tell.
+//! Inspects the clients' Fetch traffic, to know what each group was sent, what reached it, and what no broker can report.
 //!
 //! It reads only the frames, so it does not depend on what the brokers report.
 
@@ -100,7 +100,7 @@ impl FetchSniffer {
         }
     }
 
-    /// Whether a group was reset live, and none of its members has ever completed a fetch.
+    /// Whether a group was reset live, and no member has ever completed a fetch while it belonged to the group.
     pub fn is_reset_and_unserved(&self, group: &str) -> bool {
         self.reset.contains(group) && !self.served.contains(group)
     }

@@ -149,7 +149,8 @@ impl SimWorld {
         });
         let views = self.coordinator_views(group);
         if let Some(checker) = &mut self.deliveries {
-            let has_removed_members = views.iter().any(|view| view.members.is_empty());
+            let own = views.iter().find(|view| view.coordinator == coordinator);
+            let has_removed_members = own.is_some_and(|view| view.members.is_empty());
             checker
                 .sniffer
                 .on_live_reset(&request.group, has_removed_members);
