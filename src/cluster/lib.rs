@@ -58,6 +58,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+pub use client_processes::processes_of;
 pub use embedded::{ClusterError, InjectionHandle, TIME_LIMIT, TopicRecord};
 #[doc(inline)]
 pub use klar_base::MAX_BROKERS;

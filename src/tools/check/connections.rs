@@ -7,8 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use klar_model::{ClientProcess, ClusterSnapshot, ConnectionSnapshot, one_line};
-use klar_os::{has_exited, process_start, socket_owners};
+use klar_cluster::processes_of;
+use klar_model::{ClientProcess, ClusterSnapshot, ConnectionSnapshot};
+use klar_os::{has_exited, process_start};
 use klar_protocol::ApiKey;
 use klar_runtime::HoldPoint;
 use klar_traffic::CapturedRequest;
@@ -83,7 +84,7 @@ impl ProgramConnections {
         let is_first_work = is_work && !connection.has_worked;
         connection.has_worked |= is_work;
 
-        if is_first_work && self.running_owner().is_none() {
+        if is_first_work {
             self.look_up_owner(request.captured, snapshot);
         }
         if is_work && !self.are_client_ids_shared {
@@ -146,13 +147,8 @@ impl ProgramConnections {
             })
             .collect();
 
-        for owner in socket_owners(&ends) {
-            if self.is_instance(owner.process_id) {
-                let process = ClientProcess {
-                    id: owner.process_id,
-                    program: one_line(&owner.program.name).into_owned(),
-                    language: owner.program.language.to_owned(),
-                };
+        for (process, _) in processes_of(&ends) {
+            if self.is_instance(process.id) {
                 self.owners.insert(process.id, Arc::new(process));
             }
         }
