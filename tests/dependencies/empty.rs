@@ -1,1 +1,3 @@
 //! Empty on purpose: see Cargo.toml.
+
+fn main() {}
