@@ -40,6 +40,7 @@ fn set_authorizer(cluster: &Cluster, is_on: bool) {
     cluster.run(command).unwrap();
 }
 
+#[track_caller]
 pub fn assert_fails(cluster: &Cluster, command: Command, expected: &str) {
     let error = cluster.run(command).unwrap_err().to_string();
     assert!(error.contains(expected), "{error}");
