@@ -215,8 +215,8 @@ impl Log {
 
     /// Writes the leader epoch checkpoint.
     ///
-    /// A checkpoint that lags the batches is harmless, so it is synced with them. One that lists truncated epochs would
-    /// be wrong once other batches replace them, so it is synced at once.
+    /// A checkpoint that lags the batches above the recovery point is harmless, so it is synced with them. One that lists
+    /// truncated epochs would be wrong once other batches replace them, so it is synced at once, as is one that was removed.
     pub(super) fn write_epochs(&mut self, disk: &mut dyn Disk) -> Result<(), StorageError> {
         let path = self.dir.join(EPOCHS_FILE);
         let checkpoint = self.epochs.to_file();
