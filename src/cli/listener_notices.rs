@@ -1,6 +1,5 @@
 //! What klar prints about its listeners when it starts: who else can connect, and how to use the one of `--secure`.
 
-use std::io::Write as _;
 use std::path::Path;
 
 use klar_model::{ClusterSnapshot, ListenerSnapshot, one_line, open_to_others, shell_word};
@@ -31,11 +30,7 @@ pub fn print(snapshot: &ClusterSnapshot) {
         ));
     }
     if let Some(open) = open_where(true, &[true]) {
-        let _ = writeln!(
-            std::io::stderr(),
-            "{} Clients must authenticate, over TLS.",
-            one_line(&open)
-        );
+        eprintln!("{} Clients must authenticate, over TLS.", one_line(&open));
     }
     let mut listeners = snapshot.listeners.iter();
     if let Some((listener, files)) =
@@ -45,17 +40,12 @@ pub fn print(snapshot: &ClusterSnapshot) {
         let dir = Path::new(&files.kcat_config)
             .parent()
             .map(Path::to_string_lossy);
-        let _ = writeln!(
-            std::io::stderr(),
-            "klar: {name} serves SASL_SSL on {ports}, for the user {user}."
-        );
-        let _ = writeln!(
-            std::io::stderr(),
+        eprintln!("klar: {name} serves SASL_SSL on {ports}, for the user {user}.");
+        eprintln!(
             "klar: the CA, the password and files for Java, librdkafka and kcat are in {}",
             one_line(&dir.unwrap_or_default())
         );
-        let _ = writeln!(
-            std::io::stderr(),
+        eprintln!(
             "klar: try it: kcat -F {} -L",
             shell_word(&files.kcat_config)
         );
@@ -85,8 +75,8 @@ fn warn_in_red(sentence: &str) {
     // Listener names come from a start file, so they must be escaped.
     let sentence = one_line(sentence);
     if super::print::uses_colours() {
-        let _ = writeln!(std::io::stderr(), "\x1b[31m{sentence}\x1b[0m");
+        eprintln!("\x1b[31m{sentence}\x1b[0m");
     } else {
-        let _ = writeln!(std::io::stderr(), "{sentence}");
+        eprintln!("{sentence}");
     }
 }

@@ -57,6 +57,7 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Command, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use ctl::{cluster_choice, help};
+use klar_runtime::stderr_queue;
 use klar_storage::DumpError;
 use options::GlobalOptions;
 use print::EscapingWriter;
@@ -391,6 +392,18 @@ pub fn main() -> ExitCode {
     // The brokers' messages would bury the lines of a check.
     let is_check = matches!(arguments.command, Some(CliCommand::Check(_)));
     print::write_logs_to_stderr(if is_check { "klar=error" } else { "klar=info" });
+
+    // Brokers and windows must not wait for stderr. Other commands do wait, so that they drop nothing.
+    let queues_stderr = matches!(
+        arguments.command,
+        None | Some(CliCommand::Serve(_) | CliCommand::Attach(_) | CliCommand::Check(_))
+    );
+    if queues_stderr && let Err(error) = stderr_queue::start() {
+        eprintln!("klar: cannot start a thread: {error}");
+        return ExitCode::FAILURE;
+    }
+    let _last_lines = stderr_queue::FlushOnDrop;
+
     match arguments.command {
         Some(CliCommand::Serve(serve)) => serve::run_with(&arguments.options, &serve),
         Some(CliCommand::Ctl(ctl)) => {

@@ -6,6 +6,7 @@ use std::io::{self, ErrorKind, IsTerminal as _, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use klar_model::{CommandSuccess, one_line, plain_json, plain_text};
+use klar_runtime::stderr_queue::StderrLogWriter;
 use serde::Serialize;
 use tracing_subscriber::EnvFilter;
 use unicode_width::UnicodeWidthStr as _;
@@ -45,8 +46,8 @@ pub fn write_logs_to_stderr(default_filter: &str) {
         EnvFilter::try_from_env("KLAR_LOG").unwrap_or_else(|_| EnvFilter::new(default_filter));
     tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(std::io::stderr)
-        // Reporting a failed write would panic if stderr is a closed pipe.
+        .with_writer(|| StderrLogWriter)
+        // These would bypass the queue, and panic if stderr is a closed pipe.
         .log_internal_errors(false)
         .with_target(false)
         .with_ansi(uses_colours())

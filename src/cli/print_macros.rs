@@ -1,9 +1,9 @@
 //! Replaces the standard print macros throughout the command line, because those panic on a closed pipe (`2>&1 | head`).
 
-/// A failed write is ignored, since there is nowhere left to report it.
+/// Keeps its place among the lines of the log.
 macro_rules! eprint {
     ($($arguments:tt)*) => {{
-        let _ = std::io::Write::write_fmt(&mut std::io::stderr(), format_args!($($arguments)*));
+        klar_runtime::stderr_queue::write_message(&std::fmt::format(format_args!($($arguments)*)));
     }};
 }
 
@@ -18,6 +18,7 @@ macro_rules! println {
     ($($arguments:tt)*) => {
         if let Err(error) = $crate::cli::print::print_unescaped(&format!($($arguments)*)) {
             eprintln!("klar: {error}");
+            klar_runtime::stderr_queue::flush();
             std::process::exit(1);
         }
     };

@@ -9,6 +9,7 @@ use klar_model::{
     ClientLocation, Command, FailureKind, ListenerSnapshot, RegistryCommand, Route,
     SecurityCommand, one_line,
 };
+use klar_runtime::stderr_queue::{self, BLOCKED_OUTPUT_TIMEOUT};
 use serde::Serialize;
 
 use super::initial_topics;
@@ -79,7 +80,7 @@ pub fn run_with(options: &GlobalOptions, arguments: &ServeArguments) -> ExitCode
 }
 
 fn fail(error: &str) -> ExitCode {
-    let _ = writeln!(std::io::stderr(), "klar: {}", one_line(error));
+    eprintln!("klar: {}", one_line(error));
     ExitCode::FAILURE
 }
 
@@ -182,7 +183,7 @@ pub fn wait_for_exit(cluster: Cluster) -> ExitCode {
     match cluster.wait() {
         ClusterEnd::Stopped => ExitCode::SUCCESS,
         ClusterEnd::Crashed { message } => {
-            let _ = writeln!(std::io::stderr(), "klar: the broker crashed: {message}");
+            eprintln!("klar: the broker crashed: {message}");
             ExitCode::from(EXIT_CRASHED)
         }
     }
@@ -203,14 +204,29 @@ fn print_ready(cluster: &Cluster) {
         registry: snapshot.registry.as_ref().map(|registry| &*registry.url),
         listeners: listeners.collect(),
     };
-    let mut stdout = std::io::stdout().lock();
-    let printed = serde_json::to_writer(&mut stdout, &line)
-        .map_err(std::io::Error::from)
-        .and_then(|()| writeln!(stdout))
-        .and_then(|()| stdout.flush());
-    if let Err(error) = printed {
+
+    // Whoever reads the ready line finds the warnings of the start on stderr.
+    stderr_queue::flush();
+    if let Err(error) = print_in_background(&line) {
         tracing::warn!("could not print the ready line: {error}");
     }
+}
+
+/// A blocked stdout gets the line later, and does not keep klar from exiting.
+fn print_in_background(line: &ReadyLine<'_>) -> std::io::Result<()> {
+    let line = serde_json::to_string(line)?;
+    let (done, printed) = std::sync::mpsc::sync_channel(1);
+    let print = move || {
+        let mut stdout = std::io::stdout().lock();
+        let _ = done.send(writeln!(stdout, "{line}").and_then(|()| stdout.flush()));
+    };
+
+    std::thread::Builder::new()
+        .name("stdout".into())
+        .spawn(print)?;
+    printed
+        .recv_timeout(BLOCKED_OUTPUT_TIMEOUT)
+        .unwrap_or(Ok(()))
 }
 
 /// The address for this machine, or else for the containers to which the listener advertises itself.

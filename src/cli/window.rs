@@ -265,6 +265,7 @@ pub fn watch_check(
             drop(cluster);
             // After Ctrl-C or Cmd-Q, the main thread is still inside the window's loop.
             if !is_closed.load(Ordering::Relaxed) {
+                klar_runtime::stderr_queue::flush();
                 klar_os::exit_immediately(status.into());
             }
             status

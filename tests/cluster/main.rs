@@ -5,6 +5,8 @@
 mod activity;
 mod advice;
 mod attach;
+#[cfg(unix)]
+mod blocked_output;
 mod brokers;
 mod check;
 mod client;

@@ -1,7 +1,7 @@
 //! The lines that `klar check` prints: one for each scenario, the explanation of a failure, and a status line while it runs.
 
 use std::cell::Cell;
-use std::io::{IsTerminal as _, Write as _};
+use std::io::IsTerminal as _;
 use std::path::Path;
 
 use klar_check::{
@@ -72,17 +72,18 @@ impl ProgressPrinter {
     /// A failure to print must not end the check, whose exit status still counts.
     fn print_line(&self, line: &str) {
         if self.uses_stderr {
-            let _ = writeln!(std::io::stderr(), "{line}");
+            eprintln!("{line}");
         } else {
+            // The status line must be erased first.
+            klar_runtime::stderr_queue::flush();
             let _ = print_line(line);
         }
     }
 
     fn show_status_line(&self, line: &str) {
-        let mut stderr = std::io::stderr();
-        if stderr.is_terminal() {
+        if std::io::stderr().is_terminal() {
             let width = self.status_chars.replace(line.chars().count());
-            let _ = write!(stderr, "{line:width$}\r");
+            eprint!("{line:width$}\r");
         }
     }
 }

@@ -14,6 +14,7 @@
 //! - A kill stops all output and resets every socket (`kill`). A dead broker's ports stay reserved (`listener`).
 //! - All clocks of a cluster follow one time scale, which can be slowed and paused (`clock`). Time in which a broker's thread
 //!   could not run is measured (`stalls`), and every broker extends its timeouts by it. Quiet brokers rest together (`rests`).
+//! - No broker waits for its log to be read (`stderr_queue`).
 //!
 //! Reading order: `broker_thread`, `driver`, `transport`, `connection`, `handshake`, `intercept`, `peers`, `flush`, `snapshots`.
 
@@ -39,6 +40,7 @@ mod rests;
 mod slot;
 mod snapshots;
 mod stalls;
+pub mod stderr_queue;
 mod tls;
 mod transport;
 
