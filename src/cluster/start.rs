@@ -331,6 +331,7 @@ fn wait_until_ready(
         match failed {
             Some(message) if !brokers.any_alive() => return Err(StartError::Broker(message)),
             None if brokers.all_joined() => {
+                brokers.report_recovery(&events);
                 return Ok((brokers, events, reports));
             }
             _ => {}
@@ -446,6 +447,7 @@ impl ClusterThreadContext {
             },
         };
         if exit.load(std::sync::atomic::Ordering::Acquire) {
+            klar_runtime::stderr_queue::flush();
             klar_os::exit_immediately(i32::from(end != ClusterEnd::Stopped));
         }
         end

@@ -138,3 +138,37 @@ fn memory_keeps_nothing() {
     produce(&klar, 1);
     assert_eq!(read_all(&klar).len(), 1);
 }
+
+/// Only Linux has a boot id that is independent of the clock.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_start_after_sigkill_warns_of_a_loss_only_if_the_machine_has_restarted() {
+    for brokers in ["--brokers=1", "--brokers=3"] {
+        let dir = fresh_dir();
+        let path = dir.path().to_str().unwrap();
+        let start = || Klar::with(&["--port=0", "--data-dir", path, brokers, LONGER_SESSION]);
+        let klar = start();
+        klar.ctl_ok(&["topics", "create", "t"]);
+        klar.ctl_ok(&["produce", "t", "--value", "v"]);
+        assert_eq!(events(&klar, "cluster_recovered").len(), 0);
+        klar.kill();
+
+        let klar = start();
+        assert_eq!(klar.ctl_ok(&["consume", "t"]).lines().count(), 1);
+        let listed = klar.ctl_ok(&["events"]);
+        assert_eq!(
+            listed.matches("lost no committed records").count(),
+            1,
+            "{listed}"
+        );
+        assert!(!listed.contains("may be lost"), "{listed}");
+        klar.kill();
+
+        std::fs::write(dir.path().join("last-run"), "1 os another-boot\n").unwrap();
+        let klar = start();
+        let recovery = eventually("the recovery is reported", || {
+            events(&klar, "cluster_recovered").pop()
+        });
+        assert_eq!(recovery["is_loss_possible"], true);
+    }
+}

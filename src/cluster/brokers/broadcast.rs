@@ -21,6 +21,17 @@ impl BrokerSupervisor {
         self.running().filter_map(queue).collect()
     }
 
+    /// Sends an order that has no response to every broker that has a thread.
+    pub(super) fn notify_all(&self, order: impl Fn() -> BrokerThreadCommand) {
+        for (id, member) in &self.members {
+            if let Some(thread) = &member.thread
+                && let Err(error) = thread.commands.try_send(order())
+            {
+                tracing::debug!("cannot send {:?} to broker {id}: {error}", order());
+            }
+        }
+    }
+
     /// Sends an order to every running broker, and reports `to_result` once all have responded or stopped.
     pub(super) fn broadcast<T: 'static>(
         &self,

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use klar_base::METADATA_TOPIC;
 use klar_base::ids::{Offset, PartitionIndex};
@@ -39,6 +39,8 @@ pub struct DataLoss {
     /// The number of truncated files.
     pub files: u32,
     pub bytes: u64,
+    /// Whether any replica lost records, even if another one still has them.
+    pub has_shortened_replica: bool,
     /// The partitions in which every replica lost records, sorted by name.
     pub partitions: Vec<LostRecords>,
     /// The first error that kept a file from being truncated.
@@ -90,6 +92,8 @@ impl PowerLossInput {
                 Ok(tails) => {
                     loss.files += u32::try_from(tails.len()).unwrap_or(u32::MAX);
                     loss.bytes += tails.iter().map(|tail| tail.bytes).sum::<u64>();
+                    loss.has_shortened_replica |=
+                        tails.iter().any(|tail| holds_records(&tail.path));
                 }
                 Err(error) => loss.record_error(&error),
             }
@@ -146,6 +150,14 @@ impl PowerLossInput {
     }
 }
 
+/// Whether a file is a segment of a partition other than the metadata log.
+fn holds_records(path: &Path) -> bool {
+    let is_metadata = path
+        .parent()
+        .is_some_and(|dir| dir.ends_with(format!("{METADATA_TOPIC}-0")));
+    !is_metadata && path.extension().is_some_and(|extension| extension == "log")
+}
+
 impl DataLoss {
     fn record_error(&mut self, error: &io::Error) {
         self.error.get_or_insert_with(|| error.to_string());
@@ -169,6 +181,15 @@ pub fn spawn_truncation(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_segments_of_topics_hold_records() {
+        assert!(holds_records(Path::new("broker-1/t-0/00.log")));
+        assert!(!holds_records(Path::new("broker-1/t-0/00.index")));
+        assert!(!holds_records(Path::new(
+            "broker-1/__cluster_metadata-0/00.log"
+        )));
+    }
 
     #[test]
     fn nothing_is_lost_if_one_replica_keeps_the_longest_log() {

@@ -10,6 +10,7 @@ mod compact_now;
 mod data_loss;
 mod files;
 pub mod idle_traffic;
+mod log_integrity;
 pub mod member;
 pub mod offline_logs;
 pub mod ports;
@@ -47,6 +48,7 @@ use klar_runtime::{
     BrokerThreadEvent, ListenSockets, PeerDirectory, ReservedPort, RestBoard, TimeScale,
 };
 use klar_storage::{BrokerDir, RealDisk, SavedPorts, StorageError};
+use log_integrity::LogIntegrity;
 use member::{BrokerView, ManagedBroker, bootstrap, connect_address};
 use offline_logs::{BackgroundResult, spawn_file_listing, spawn_log_scan};
 use power_loss::PendingPowerLoss;
@@ -83,6 +85,7 @@ pub struct BrokerSupervisor {
     events: Vec<(Option<BrokerId>, EventKind)>,
     /// Set while a simulated power loss is in progress.
     power_loss: Option<PendingPowerLoss>,
+    log_integrity: LogIntegrity,
     /// Replaces the authorizer of the settings, once a command has set one or turned it off.
     authorizer_override: Option<Option<AuthorizerSettings>>,
     /// Replaces the racks of the settings, for brokers that start while it is set.
@@ -97,6 +100,7 @@ impl BrokerSupervisor {
         background: mpsc::Sender<BackgroundResult>,
     ) -> BrokerSupervisor {
         BrokerSupervisor {
+            log_integrity: LogIntegrity::load(&config),
             config,
             members: BTreeMap::new(),
             neighbours: watch::channel(Arc::default()).0,
@@ -149,6 +153,10 @@ impl BrokerSupervisor {
         listeners: ListenSockets,
         expected_brokers: usize,
     ) -> std::io::Result<()> {
+        // Whichever broker is the controller reports the elections that follow.
+        let are_logs_intact = self.log_integrity.is_intact();
+        self.notify_all(|| BrokerThreadCommand::SetLogsIntact(are_logs_intact));
+
         let settings = self.launch_settings();
         let Some(member) = self.members.get_mut(&id) else {
             return Ok(());
@@ -184,6 +192,7 @@ impl BrokerSupervisor {
             tls_servers: config.listeners.tls_servers(),
             storage: std::mem::replace(&mut member.storage, config.new_storage()),
             authorizer_override: self.authorizer_override.clone(),
+            are_logs_intact,
             seed: entropy::random_u64(),
             connections_allowed: config.max_connections,
             expected_brokers,
@@ -205,6 +214,9 @@ impl BrokerSupervisor {
             }
             BrokerThreadEvent::Joined { known } => {
                 member.joined = true;
+                if known && self.all_joined() {
+                    self.log_integrity.set_intact(true);
+                }
                 self.complete_pending(broker, BrokerMilestone::Joined { known });
                 BrokerUpdate::Joined
             }
@@ -313,15 +325,7 @@ impl BrokerSupervisor {
     }
 
     pub fn forget_client_activity(&self) {
-        for (id, member) in &self.members {
-            if let Some(thread) = &member.thread
-                && let Err(error) = thread
-                    .commands
-                    .try_send(BrokerThreadCommand::ForgetClientActivity)
-            {
-                tracing::debug!("cannot clear the client activity of broker {id}: {error}");
-            }
-        }
+        self.notify_all(|| BrokerThreadCommand::ForgetClientActivity);
     }
 
     pub fn request_snapshot(

@@ -140,6 +140,7 @@ impl BrokerSupervisor {
         let Some(power_loss) = self.power_loss.take() else {
             return;
         };
+        self.log_integrity.on_power_loss(loss);
         self.events.push((
             None,
             EventKind::PlugPulled {

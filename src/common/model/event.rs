@@ -51,6 +51,13 @@ pub enum EventKind {
         logs: u32,
         recovered_bytes: u64,
     },
+    /// The cluster has started, and these brokers had not stopped cleanly.
+    #[doc(hidden)]
+    ClusterRecovered {
+        brokers: Vec<BrokerId>,
+        /// Whether committed records may be lost, as after a power loss.
+        is_loss_possible: bool,
+    },
     BrokerStopped {
         cause: String,
     },

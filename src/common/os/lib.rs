@@ -27,7 +27,7 @@ pub use app_nap::disable_app_nap;
 pub use keyring::DesktopKeyring;
 pub use program_names::ProgramName;
 pub use socket_owners::{
-    SocketEnds, SocketOwner, has_exited, process_start, running_program, socket_owners,
+    SocketEnds, SocketOwner, boot_id, has_exited, process_start, running_program, socket_owners,
 };
 pub use tcp::{check_no_listener, connect_tcp};
 pub use this::files::{

@@ -341,6 +341,12 @@ impl Broker {
         self.change_count += 1;
     }
 
+    /// Declares whether all brokers are known to have kept their committed records, even after an unclean shutdown.
+    /// The return of a partition's last leader is then not reported as an unclean election.
+    pub fn set_logs_intact(&mut self, are_intact: bool) {
+        self.node.are_logs_intact = are_intact;
+    }
+
     /// Declares that this broker starts as one of `brokers` brokers. Call it before any other input.
     pub fn start_with_cluster(&mut self, brokers: usize) {
         self.control.start_with_cluster(brokers);

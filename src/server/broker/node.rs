@@ -41,6 +41,8 @@ pub(super) struct BrokerNode {
     pub folds_case: bool,
     /// Whether `replica.selector.class` is set, so that consumers may fetch from followers (KIP-392).
     pub has_replica_selector: bool,
+    /// Whether the driver knows that no broker's shutdown has lost committed records. Only events depend on it.
+    pub are_logs_intact: bool,
     pub rng: SmallRng,
     /// How far the wall clock is ahead of cluster time, as the driver has reported it.
     pub wall_history: WallHistory,
@@ -80,6 +82,7 @@ impl BrokerNode {
             folds_case,
             has_replica_selector: selector.is_some_and(|class| !class.trim().is_empty()),
             rng,
+            are_logs_intact: false,
             wall_history: WallHistory::new(wall_offset),
             peers: PeerRequests::default(),
             loopback: LoopbackQueue::default(),

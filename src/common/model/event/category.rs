@@ -96,6 +96,7 @@ impl EventKind {
             BrokerStarted { .. }
             | BrokerStopped { .. }
             | BrokerAdded { .. }
+            | ClusterRecovered { .. }
             | PortsTaken { .. }
             | BrokerRegistered { .. }
             | BrokerUnregistered { .. }

@@ -58,6 +58,10 @@ impl EventKind {
             | InjectionAdded { .. }
             | InjectionFired { .. }
             | CheckStep { is_fault: true, .. }
+            | ClusterRecovered {
+                is_loss_possible: true,
+                ..
+            }
             | PortsTaken { .. }
             | MachineOverloaded { .. }
             | LimitReached { .. }

@@ -122,3 +122,15 @@ pub(crate) fn describe_archiving(group: &str, records: &str, cause: ArchiveCause
         cause.description()
     )
 }
+
+pub(super) fn describe_recovery(brokers: &[BrokerId], is_loss_possible: bool) -> String {
+    let consequence = if is_loss_possible {
+        "The newest records may be lost, for example if the machine lost power."
+    } else {
+        "It lost no committed records."
+    };
+    format!(
+        "Recovered from an unclean shutdown of {}. {consequence}",
+        crate::named_brokers(brokers)
+    )
+}

@@ -2,7 +2,7 @@
 
 use super::event_phrases::{
     broker_list, bytes, describe_archiving, describe_expired_locks, describe_fencing,
-    describe_lost_offsets, describe_power_loss, offsets_of, ports_are,
+    describe_lost_offsets, describe_power_loss, describe_recovery, offsets_of, ports_are,
 };
 use crate::amounts::{count, pluralize};
 use crate::{EventKind, named_brokers, one_line};
@@ -34,6 +34,10 @@ impl EventKind {
                 if *clean { "a clean" } else { "an unclean" },
                 checked_logs(*logs, *recovered_bytes),
             ),
+            ClusterRecovered {
+                brokers,
+                is_loss_possible,
+            } => describe_recovery(brokers, *is_loss_possible),
             BrokerStopped { cause } => format!("Stopped: {cause}."),
             BrokerCrashed { message } => format!("Crashed: {message}"),
             BrokerKilled { cause } => {

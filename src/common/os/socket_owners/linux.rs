@@ -94,6 +94,11 @@ pub fn process_start(id: u32) -> Option<u64> {
     stat_field(id, 19)
 }
 
+pub fn boot_id() -> Option<String> {
+    let id = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+    Some(id.trim().to_owned()).filter(|id| !id.is_empty())
+}
+
 /// A number in a process's `stat`, where its state has index 0.
 fn stat_field(id: u32, index: usize) -> Option<u64> {
     let stat = fs::read_to_string(process_dir(id).join("stat")).ok()?;

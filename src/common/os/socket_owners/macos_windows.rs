@@ -57,6 +57,12 @@ pub fn process_start(id: u32) -> Option<u64> {
     })
 }
 
+pub fn boot_id() -> Option<String> {
+    // Windows derives the time from its uptime, so the last second varies.
+    let tens_of_seconds = System::boot_time().ok()? / 10;
+    (tens_of_seconds > 0).then(|| tens_of_seconds.to_string())
+}
+
 /// Whether one listing has each process. A zombie does not count, and a listing that fails has none.
 pub fn are_listed(ids: [u32; 2]) -> [bool; 2] {
     let Ok(mut system) = System::new() else {

@@ -88,6 +88,11 @@ pub fn process_start(process_id: u32) -> Option<u64> {
     system::process_start(process_id)
 }
 
+/// A value that changes when the machine restarts. Outside Linux, it can also change with the clock.
+pub fn boot_id() -> Option<String> {
+    system::boot_id()
+}
+
 /// An IPv6 socket shows an IPv4 address as a mapped one.
 fn canonical(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(address.ip().to_canonical(), address.port())

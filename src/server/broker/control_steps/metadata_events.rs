@@ -67,7 +67,8 @@ fn report_partition_change(
     let after = before.with_change(change);
     if let Some(cause) = cause {
         let place = (topic.name.clone(), index);
-        for kind in partition_change_events(place, &before, &after, change, cause) {
+        let unclean = may_lose_records(&broker.node, &before, change);
+        for kind in partition_change_events(place, &before, &after, unclean, cause) {
             if metadata_events.admit(cause) {
                 broker.node.emit_event(kind);
             }
@@ -162,16 +163,27 @@ fn isr_removal_reason(
     }
 }
 
+/// Whether a change elects a leader that may lack committed records.
+fn may_lose_records(node: &BrokerNode, before: &PartitionImage, change: &PartitionChange) -> bool {
+    if change.recovery != Some(LeaderRecovery::Recovering) {
+        return false;
+    }
+
+    // The controller must assume that an unclean shutdown lost records (KIP-966), but a kill loses none.
+    let elected = change.leader.flatten();
+    let was_last_leader = elected.is_some_and(|leader| before.last_known_elr == [leader]);
+    !(was_last_leader && node.are_logs_intact)
+}
+
 /// The events with which the controller reports a change to one partition.
 fn partition_change_events(
     (topic, partition): (String, klar_base::ids::PartitionIndex),
     before: &PartitionImage,
     after: &PartitionImage,
-    change: &PartitionChange,
+    unclean: bool,
     cause: &str,
 ) -> Vec<EventKind> {
     let mut emitted = Vec::new();
-    let unclean = change.recovery == Some(LeaderRecovery::Recovering);
     if after.leader != before.leader || unclean {
         emitted.push(EventKind::LeaderElected {
             topic: topic.clone(),

@@ -116,6 +116,51 @@ fn refused_produces_are_counted_by_whoever_refuses_them() {
     );
 }
 
+fn start_with_intact_logs(cluster: &mut TestCluster, id: BrokerId, are_intact: bool) {
+    cluster.start(id);
+    cluster.with(id, |broker, _| broker.set_logs_intact(are_intact));
+}
+
+#[test]
+fn the_last_leaders_return_warns_of_a_loss_unless_the_logs_are_intact() {
+    for (are_intact, warnings) in [(true, 0), (false, 1)] {
+        let (mut cluster, _) = with_orders();
+        for id in ALL {
+            cluster.kill(id);
+        }
+        for id in ALL {
+            start_with_intact_logs(&mut cluster, id, are_intact);
+        }
+        cluster.pass_ms(10_000);
+
+        let leader = cluster.leader(ALL[0], "orders").unwrap();
+        assert_eq!(cluster.fetch(leader, "orders").1, 2);
+        assert_eq!(events_containing(&cluster, "may be lost").len(), warnings);
+    }
+}
+
+#[test]
+fn electing_a_replica_that_was_out_of_sync_warns_although_the_logs_are_intact() {
+    let mut cluster = TestCluster::with_settings(&[("unclean.leader.election.enable", "true")]);
+    cluster.wait_until_all_live();
+    cluster.create(ALL[0], "orders", 2);
+    let replicas = cluster.partition(ALL[0], "orders").unwrap().replica_nodes;
+    let leader = BrokerId(replicas[0]);
+    let follower = BrokerId(replicas[1]);
+    for id in ALL {
+        cluster.with(id, |broker, _| broker.set_logs_intact(true));
+    }
+
+    cluster.kill(follower);
+    cluster.pass_ms(10_000);
+    assert_eq!(cluster.produce(leader, "orders", &["lost"]), (0, 0));
+    cluster.kill(leader);
+    start_with_intact_logs(&mut cluster, follower, true);
+    cluster.pass_ms(10_000);
+
+    assert_eq!(events_containing(&cluster, "may be lost").len(), 1);
+}
+
 /// The positions of the events of one kind, in emission order.
 fn positions(cluster: &TestCluster, of: fn(&EventKind) -> bool) -> Vec<usize> {
     let notes = cluster.emitted.iter().enumerate();

@@ -373,6 +373,7 @@ fn real_broker() -> (BrokerThread, mpsc::Receiver<BrokerReport>, ReservedPort) {
         tls_servers: BTreeMap::new(),
         storage: StorageMode::Memory(MemoryFiles::default()),
         authorizer_override: None,
+        are_logs_intact: false,
         seed: 1,
         expected_brokers: 1,
         connections_allowed: 10,

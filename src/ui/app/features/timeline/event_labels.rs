@@ -20,6 +20,7 @@ pub fn short_label(event: &ClusterEvent) -> String {
     };
     match &event.kind {
         BrokerStarted { .. } => format!("{who} started"),
+        ClusterRecovered { .. } => "recovered from an unclean shutdown".to_owned(),
         BrokerStopped { .. } => format!("{who} stopped"),
         BrokerCrashed { .. } => format!("{who} crashed"),
         BrokerKilled { .. } => format!("{who} killed"),

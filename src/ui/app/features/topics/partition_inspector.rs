@@ -159,7 +159,7 @@ fn draw_facts(ui: &mut Ui, partition: &PartitionSnapshot, min_isr: Option<&str>)
             facts.text("Moving", &reassignment::description(partition));
         }
         if partition.recovering {
-            let words = "uncleanly: records may be lost";
+            let words = "from outside the ISR, and still recovering";
             facts.coloured("Elected", words, theme.bad);
         }
         facts.mono("Log start", &or_unknown(number(partition.log_start.0)));
