@@ -226,6 +226,12 @@ pub fn install(project: &str, home: &str) -> io::Result<PathBuf> {
     let (pom, home) = (root.join(project), root.join(home));
     let wanted = fs::read_to_string(&pom)?;
     let libs = home.join("libs");
+
+    // Another test program may be installing it at this moment.
+    fs::create_dir_all(home.parent().unwrap_or(root))?;
+    let one_at_a_time = fs::File::create(home.with_extension("lock"))?;
+    one_at_a_time.lock()?;
+
     // Record what was installed, so that a change of version triggers a new download.
     let done = home.join("done.xml");
     if fs::read_to_string(&done).is_ok_and(|done| done == wanted) {

@@ -141,6 +141,8 @@ fn rust() {
         .args(["test", "--target-dir"])
         .arg(root.join("tests/clients/.installed/example-rust"))
         .current_dir(root.join("docs/examples/rust"))
+        .env("CARGO_PROFILE_DEV_DEBUG", "false")
+        .env("CARGO_PROFILE_DEV_INCREMENTAL", "false")
         .env_remove("RUSTC_WORKSPACE_WRAPPER")
         .status();
     assert!(tested.unwrap().success());

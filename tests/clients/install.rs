@@ -6,7 +6,6 @@ use std::fs;
 use std::hash::{Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
 
 /// One client: what it needs from the system, the files that pin its version, the shell commands that
 /// install it into the current directory, and the driver's command line. `$DRIVERS` is where the drivers are.
@@ -266,8 +265,13 @@ const CLIENTS: &[ClientPackage] = &[
     },
 ];
 
-/// Only one installation runs at a time, because apt and the package caches do not allow concurrent use.
-static INSTALLING: Mutex<()> = Mutex::new(());
+#[test]
+#[ignore = "only installs: make test-all runs it before the tests"]
+fn every_client() {
+    for client in CLIENTS {
+        installed(client);
+    }
+}
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -313,7 +317,7 @@ pub fn driver(client: &str) -> Command {
 
 /// The command that runs one of Apache Kafka's own programs by its main class.
 pub fn tool(class: &str) -> Command {
-    program("tools", class)
+    small_java_program("tools", class)
 }
 
 /// The command that runs Kafka Connect in one process.
@@ -481,10 +485,8 @@ pub fn script(name: &str) -> Command {
 
 /// The directory of an installed client.
 fn installed(client: &ClientPackage) -> PathBuf {
-    let _one_at_a_time = INSTALLING.lock().unwrap_or_else(PoisonError::into_inner);
-    let home = root()
-        .join("tests/clients/.installed")
-        .join(client.names[client.names.len() - 1]);
+    let all = root().join("tests/clients/.installed");
+    let home = all.join(client.names[client.names.len() - 1]);
     let stamp = home.join("stamp");
     let wanted = wanted_stamp(client);
     for (program, packages) in client.programs {
@@ -495,9 +497,20 @@ fn installed(client: &ClientPackage) -> PathBuf {
             );
         }
     }
-    if fs::read_to_string(&stamp).is_ok_and(|found| found == wanted) {
+
+    let is_installed = || fs::read_to_string(&stamp).is_ok_and(|found| found == wanted);
+    if is_installed() {
         return home;
     }
+
+    // The package caches do not allow concurrent use, neither by threads nor by other test programs.
+    fs::create_dir_all(&all).unwrap();
+    let one_at_a_time = fs::File::create(all.join("lock")).unwrap();
+    one_at_a_time.lock().unwrap();
+    if is_installed() {
+        return home;
+    }
+
     let _ = fs::remove_dir_all(&home);
     fs::create_dir_all(&home).unwrap();
     eprintln!("installing {}", client.names.join(", "));

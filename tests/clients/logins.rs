@@ -73,7 +73,9 @@ fn klar_logs_in_to_apache_kafka_or_says_why_not() {
     }
     apache.kill(3);
     let [second, third] = [2, 3].map(|node| apache.address(node, "SASL_SSL"));
-    let file = apache.client_properties();
+    let login = fs::read_to_string(apache.client_properties()).unwrap();
+    let file = home.path().join("client.properties");
+    fs::write(&file, login + "socket.connection.setup.timeout.ms=120000").unwrap();
     assert_eq!(outcome(&third, &file), "Connection refused");
     assert_eq!(outcome(&format!("{third},{second}"), &file), "in");
 }

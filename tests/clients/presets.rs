@@ -14,6 +14,7 @@ use regex::Regex;
 
 use crate::broker::{BROKERS, ClusterUnderTest};
 use crate::install;
+use crate::mistakes::contains_any;
 use cell::{CellEvidence, CellOutcome, TableCell};
 
 /// A client and the settings that it runs with.
@@ -265,7 +266,7 @@ fn run_row(
             CellWorkload::IdempotentSend | CellWorkload::Transaction
         );
         let is_applicable = !needs_idempotence || row.idempotence != IdempotenceSupport::Missing;
-        if !is_applicable || !name.contains(&filter) {
+        if !is_applicable || !contains_any(&name, &filter) {
             texts.push("n/a".to_owned());
             continue;
         }

@@ -37,6 +37,8 @@ const SETTINGS: &[&str] = &[
     // Sequences wait for a transaction to time out, and for the cleaner.
     "transaction.abort.timed.out.transaction.cleanup.interval.ms=200",
     "log.cleaner.backoff.ms=200",
+    // Kafka's cleaner clears this buffer for each log, and the default is 128 MiB.
+    "log.cleaner.dedupe.buffer.size=2097152",
     // Others wait for a share group's locks and members to time out.
     "group.share.min.record.lock.duration.ms=1000",
     "group.share.min.session.timeout.ms=1000",

@@ -5,6 +5,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -167,6 +169,10 @@ func places(ctx context.Context, client *kgo.Client, topic string, partitions []
 	return from, left, nil
 }
 
+func isLeaderChange(err error) bool {
+	return errors.Is(err, kerr.NotLeaderForPartition) || errors.Is(err, kerr.LeaderNotAvailable) || errors.Is(err, kerr.OffsetNotAvailable)
+}
+
 // each hands on the committed records of partitions in the order they come, to the end or to limit records (0: no limit).
 func each(ctx context.Context, bootstrap, topic string, partitions []int32, start string, limit int, take func(*kgo.Record)) error {
 	client, err := newFranzClient(
@@ -181,6 +187,11 @@ func each(ctx context.Context, bootstrap, topic string, partitions []int32, star
 	}
 	defer client.Close()
 	from, left, err := places(ctx, client, topic, partitions, start)
+	// A restarted broker takes its partitions back at any moment, and kadm then returns the error.
+	for isLeaderChange(err) && ctx.Err() == nil {
+		time.Sleep(200 * time.Millisecond)
+		from, left, err = places(ctx, client, topic, partitions, start)
+	}
 	if err != nil {
 		return err
 	}
