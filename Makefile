@@ -16,17 +16,18 @@ OTHER_WORKSPACES := tests/bench tests/fuzz dist/appimage/runtime
 LINTS := $(if $(DENY_WARNINGS),-Dwarnings,--cap-lints=warn)
 # One build serves all targets that run tests. Clippy lints klar during that build, so that dependencies are compiled once.
 # Incremental state and line tables would take most of its disk space, and a panic names its line without them.
+SMALL_BUILD = CARGO_PROFILE_DEV_INCREMENTAL=false CARGO_PROFILE_DEV_DEBUG=$(or $(CARGO_PROFILE_DEV_DEBUG),false)
 TEST_BUILD = RUSTC_WORKSPACE_WRAPPER="$(CURDIR)/.ci/test-compiler" CLIPPY_ARGS=$(LINTS) \
-  KLAR_LINTER=$$(cargo clippy --version >/dev/null 2>&1 && echo clippy-driver) \
-  CARGO_PROFILE_DEV_INCREMENTAL=false CARGO_PROFILE_DEV_DEBUG=$(or $(CARGO_PROFILE_DEV_DEBUG),false)
+  KLAR_LINTER=$$(cargo clippy --version >/dev/null 2>&1 && echo clippy-driver) $(SMALL_BUILD)
 
-.PHONY: help run install uninstall test test-one test-build check check-targets pictures sim plant clients compare failover failover-time soak slow-motion resets bench frames fuzz manual looks screenshots dist licences cargo build-packages
+.PHONY: help run install uninstall test test-all test-one test-build check check-targets pictures sim plant clients compare failover failover-time soak slow-motion resets bench frames fuzz manual looks screenshots dist licences cargo build-packages
 
 help:
 	@echo 'make run      build an unoptimised klar and open the window (without a display: serve)'
 	@echo 'make install  build the faster release, and install it with its desktop entry (PREFIX=~/.local)'
 	@echo 'make uninstall  remove it again, and keep records and settings'
-	@echo 'make test     formatting, clippy, tidy rules and every test'
+	@echo 'make test     formatting, clippy, tidy rules and every test that needs no other program'
+	@echo 'make test-all clients, compare, check-targets, plant, trial-x11 and a short fuzz; continues a stopped run (ARGS=compare for one)'
 	@echo 'make test-one the tests of one crate, built incrementally (CRATE=diagnosis TEST=lag)'
 	@echo 'make check    type-check the headless build, planted bugs, benchmarks and fuzz targets, and package the crates'
 	@echo 'make check-targets  type-check klar and its tests for Windows and macOS'
@@ -85,6 +86,9 @@ test: build-packages
 	  || $(if $(DENY_WARNINGS),exit,echo "warning: cargo fmt $$packages --check failed" >&2); done
 	@$(TEST_BUILD) .ci/test-workspace
 
+test-all: build-packages
+	@.ci/test-all $(ARGS)
+
 # Only this crate is incremental, so all that it depends on is the build of `make test`. tests/dependencies says why it is selected.
 test-one: PACKAGE = $(if $(filter klar klar-%,$(CRATE)),$(CRATE),klar-$(CRATE))
 test-one: TARGETS = $(if $(PROGRAM),$(if $(filter lib,$(PROGRAM)),--lib,--test $(PROGRAM)),--tests)
@@ -94,9 +98,9 @@ test-one: build-packages
 	  --config profile.dev.package.$(PACKAGE).incremental=true -- $(TEST) \
 	  | awk '{ print; fflush() } /^test result/ { ran += $$4 + $$6 } END { if (!ran) { print "No test of $(PACKAGE) ran."; exit 1 } }'
 
-# The build of `make test` alone, which .ci/run times and overlaps with downloads.
+# The build of `make test` alone, which .ci/run times and overlaps with downloads. ARGS selects other test programs.
 test-build: build-packages
-	$(TEST_BUILD) cargo test --locked --workspace --tests --no-run
+	$(TEST_BUILD) cargo test --locked --workspace $(or $(ARGS),--tests) --no-run
 
 # Online, this updates the index once per crate, so `make check` tries it offline first.
 PACKAGE_CRATES := cargo package --locked --workspace --exclude klar-testing --exclude klar-test-dependencies --no-verify --allow-dirty --quiet
@@ -116,15 +120,19 @@ pictures: build-packages
 	KLAR_PICTURES=.png cargo test --profile sim --locked -p klar-app --test window -- $(ARGS)
 	$(if $(ARGS),true,cargo test --profile sim --locked -p klar-app --test window -- --ignored colour_blind)
 
+# One build serves `make sim` and `make plant`. Only `klar plant` turns a planted bug on.
+BUILD_SIMULATOR := cargo build --locked --profile sim --config .cargo/sim.toml --no-default-features --features plants --bin klar
+
 # Without FROM each run tries fresh seeds; its first line says which. A failing schedule is kept under target/ with the line that replays it.
 sim: build-packages
-	cargo build --locked --profile sim --no-default-features --bin klar
+	$(BUILD_SIMULATOR)
 	@mkdir -p "$(TARGET_DIR)/seeds"; from=$(or $(FROM),$$(date +%s)000); echo "klar sim --from $$from"; \
 	  "$(TARGET_DIR)/sim/klar" sim --seeds $(or $(SEEDS),300) --from $$from \
 	  --keep "$(TARGET_DIR)/seeds" $(ARGS)
 
 plant: build-packages
-	cargo run --locked --profile sim --no-default-features --features plants --bin klar -- plant $(ARGS)
+	$(BUILD_SIMULATOR)
+	"$(TARGET_DIR)/sim/klar" plant $(ARGS)
 
 # Loads in real time want the machine for themselves. With `--workspace`, these reuse what `make test` has built.
 clients: build-packages
@@ -138,17 +146,19 @@ compare: build-packages
 	@.ci/packages default-jre-headless=java maven=mvn
 	KLAR_COMPARE=$(or $(MINUTES),3) $(TEST_BUILD) cargo test --locked --workspace --test compare -- $(ARGS)
 
+# These run the release. If KLAR_BIN names the program, the build of `make test` is enough to drive it.
+TIMED_CLIENTS = $(if $(KLAR_BIN),$(TEST_BUILD) cargo test --workspace,cargo test --release --no-default-features) --locked --test clients
+
 failover: build-packages
-	KLAR_FAILOVER_SECONDS=$(or $(SECONDS),600) cargo test --release --locked --no-default-features --test clients \
+	KLAR_FAILOVER_SECONDS=$(or $(SECONDS),600) $(TIMED_CLIENTS) \
 	  failover::for_the_given_time -- --ignored --exact --nocapture
 
 failover-time: build-packages
-	KLAR_FAILOVER_ROUNDS=$(or $(ROUNDS),9) KLAR_FAILOVER_REST_SECONDS=$(or $(REST),0) \
-	  cargo test --release --locked --no-default-features --test clients \
+	KLAR_FAILOVER_ROUNDS=$(or $(ROUNDS),9) KLAR_FAILOVER_REST_SECONDS=$(or $(REST),0) $(TIMED_CLIENTS) \
 	  failover_time::with_default_settings -- --ignored --exact --nocapture
 
 soak: build-packages
-	KLAR_SOAK_SECONDS=$(or $(SECONDS),3600) cargo test --release --locked --no-default-features --test clients \
+	KLAR_SOAK_SECONDS=$(or $(SECONDS),3600) $(TIMED_CLIENTS) \
 	  soak::for_the_given_time -- --ignored --exact --nocapture
 
 slow-motion: build-packages
@@ -192,7 +202,7 @@ dist: build-packages
 	dist/run $(ARGS)
 
 check-targets: build-packages
-	.ci/check-targets $(or $(ARGS),--workspace --all-targets)
+	$(SMALL_BUILD) .ci/check-targets $(or $(ARGS),--workspace --all-targets)
 
 # KLAR_BIN names a program for that system, and skips the build.
 TRIALS := trial-x11 trial-wine trial-arm64 trial-wayland trial-ssh
