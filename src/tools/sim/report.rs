@@ -5,6 +5,9 @@ use std::fmt;
 
 use crate::checkers::log_checker::HistoryAnomaly;
 
+/// A violation's description is cut off here when it is displayed.
+const MAX_DISPLAYED_CHARS: usize = 400;
+
 #[derive(Debug, Clone, PartialEq)]
 pub struct SimReport {
     pub seed: u64,
@@ -162,6 +165,28 @@ impl SimViolation {
 
 impl fmt::Display for SimViolation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "event {}: {}", self.event, self.what)
+        write!(f, "event {}: ", self.event)?;
+        match self.what.char_indices().nth(MAX_DISPLAYED_CHARS) {
+            Some((end, _)) => write!(f, "{}… (--trace prints the rest)", &self.what[..end]),
+            None => f.write_str(&self.what),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_long_description_is_cut_off() {
+        let shown = "→".repeat(MAX_DISPLAYED_CHARS);
+        for (rest, ending) in [("", ""), ("→", "… (--trace prints the rest)")] {
+            let violation = SimViolation {
+                event: 7,
+                kind: "C6".to_owned(),
+                what: format!("{shown}{rest}"),
+            };
+            assert_eq!(violation.to_string(), format!("event 7: {shown}{ending}"));
+        }
     }
 }

@@ -229,7 +229,7 @@ impl DeliveryChecker {
 
                     check_ranges(stated, partition, &log)
                         .and_then(|()| self.check_records(&key, stated, &log, counters))
-                        .map_err(|what| format!("{group} in {name}-{index}: {what}: {stated:?}"))?;
+                        .map_err(|what| format!("{what}; {}", describe(group, stated)))?;
                     let counts = stated.counts();
                     counters.add("deliveries checked", in_log);
                     counters.add("deliveries seen as skipped", counts.skipped);
@@ -359,8 +359,13 @@ impl DeliveryChecker {
         counters.add(&format!("{name}, unknown"), unknown);
 
         if !has_losses && !self.has_shared_ids && unknown * 100 > records * MAX_UNKNOWN_PERCENT {
-            let stated = self.ledger.snapshot();
-            return Err(format!("{unknown} of {records} are unknown: {stated:?}"));
+            let mut parts = vec![format!("{unknown} of {records} records are unknown")];
+            for group in &self.ledger.snapshot().groups {
+                let partitions = group.partitions.iter();
+                let doubtful = partitions.filter(|stated| stated.unknown_reason.is_some());
+                parts.extend(doubtful.map(|stated| describe(&group.group, stated)));
+            }
+            return Err(parts.join("; "));
         }
         Ok(())
     }
@@ -402,6 +407,21 @@ impl DeliveryChecker {
         });
         Some(log)
     }
+}
+
+/// A group's states in one partition, as one line.
+fn describe(group: &str, stated: &PartitionDeliveries) -> String {
+    let mut parts = Vec::new();
+    for range in &stated.ranges {
+        let Range { start, end } = range.offsets;
+        parts.push(format!("{start}..{end} {:?}", range.state));
+    }
+    parts.extend(stated.committed.map(|offset| format!("commit {offset}")));
+    parts.extend(stated.position.map(|offset| format!("position {offset}")));
+    parts.extend(stated.unknown_reason.map(|reason| format!("{reason:?}")));
+
+    let parts = parts.join(", ");
+    format!("{group} in {}-{}: {parts}", stated.topic, stated.partition)
 }
 
 /// The ranges cover the log without gaps, and exact counts are those of the log.
