@@ -29,10 +29,10 @@ pub struct PartitionClaim {
     pub renewed: Time,
     /// When the member last got the partition without having it; `None` if the ledger may have missed that.
     pub acquired: Option<Time>,
-    /// When the member lost the partition.
+    /// When the member got an assignment without the partition.
     pub revoked: Option<Time>,
-    /// Whether the member is no longer in the group.
-    pub has_left: bool,
+    /// Since when the group's snapshots have lacked the member.
+    pub unlisted: Option<Time>,
     /// The committed offset and the log's end when it was renewed.
     pub committed: Option<Offset>,
     pub log_end: Offset,
@@ -45,7 +45,7 @@ impl PartitionClaim {
 
     pub fn until(&self) -> Option<Time> {
         if self.is_assignment() {
-            self.revoked
+            self.revoked.into_iter().chain(self.unlisted).min()
         } else {
             self.connection.closed()
         }
@@ -98,7 +98,7 @@ impl PartitionClaims {
         if let Some(index) = same {
             let earlier = self.0.remove(index);
             added.since = added.since.min(earlier.since);
-            if earlier.revoked.is_none() {
+            if earlier.until().is_none() {
                 added.acquired = earlier.acquired;
             }
         } else if self.0.len() == MAX_CLAIMS {

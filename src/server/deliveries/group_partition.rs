@@ -114,7 +114,7 @@ pub struct GroupPartition {
     pub pending_commits: Vec<PendingCommit>,
     /// The time of the last commit that is no longer pending.
     pub explained_until: Time,
-    /// The highest of the commits that are no longer pending.
+    /// The highest of the commits that are no longer pending, or were reported late.
     pub highest_commit: Option<Offset>,
     pub last_reset: Option<(Time, Option<Offset>)>,
     pub followed_reset: Option<FollowedReset>,
@@ -151,6 +151,9 @@ impl GroupPartition {
         if let (ClaimKind::Assigned(_), Some(reset)) = (&kind, &mut self.followed_reset) {
             reset.on_assigned(time, connection);
         }
+        for takeover in self.takeovers() {
+            takeover.on_claim(time, &kind);
+        }
 
         // A member that has outlived klar's restart is in the group's first snapshot, or is heard of before it.
         let is_observed = (self.last_commit.is_some() || self.predates_start)
@@ -162,7 +165,7 @@ impl GroupPartition {
             renewed: time,
             acquired: is_observed.then_some(time),
             revoked: None,
-            has_left: false,
+            unlisted: None,
             committed: self.last_commit.flatten(),
             log_end,
         });
@@ -182,12 +185,17 @@ impl GroupPartition {
 
     pub fn on_commit(&mut self, mut commit: PendingCommit, max_times: usize) {
         commit.before = self.last_commit.replace(commit.offset).flatten();
-        if commit.offset == commit.before && commit.is_by_consumer {
-            return;
-        }
-
         for takeover in self.takeovers() {
             takeover.on_commit(&commit);
+        }
+
+        // A former coordinator may report after the new one. Its commit must not wait behind the later ones.
+        let mut pending = self.pending_commits.iter();
+        if pending.any(|other| other.time > commit.time) {
+            self.highest_commit = self.highest_commit.max(commit.offset);
+        }
+        if commit.offset == commit.before && commit.is_by_consumer {
+            return;
         }
 
         // A deleted group has no further snapshot that could say so.
@@ -421,8 +429,9 @@ impl GroupPartition {
         });
 
         let mut claims = self.claims.0.iter();
-        let is_predecessor_member =
-            claims.any(|claim| Some(&claim.kind) == self.last_member.as_ref() && !claim.has_left);
+        let is_predecessor_member = claims.any(|claim| {
+            Some(&claim.kind) == self.last_member.as_ref() && claim.unlisted.is_none()
+        });
 
         match seek.from {
             _ if is_reset => RefetchReason::Reset,

@@ -42,7 +42,7 @@ pub struct LogHistory {
     pub producers: RecentRanges<Arc<ClientConnection>>,
     pub appended: RecentRanges<Time>,
     pub replicated: RecentRanges<Time>,
-    /// Responses from which compaction had removed records, and the epoch of the first. Another replica may still have them.
+    /// Responses from which compaction had removed records, and their epoch. Another replica may still have them.
     sent_with_gaps: Option<(LeaderEpoch, OffsetSet)>,
     epochs: BTreeMap<LeaderEpoch, EpochOffsets>,
     undecided: VecDeque<UndecidedBatches>,
@@ -128,7 +128,12 @@ impl LogHistory {
             self.overwrite_sent(*start, LeaderEpoch(epoch.0 - 1));
         }
 
-        let is_former = |(epoch, _): &mut (LeaderEpoch, _)| *epoch < log.leader_epoch;
+        self.overwrite_gaps_before(log.leader_epoch);
+    }
+
+    /// The leader of this epoch may have the records that earlier ones left out.
+    fn overwrite_gaps_before(&mut self, current: LeaderEpoch) {
+        let is_former = |(epoch, _): &mut (LeaderEpoch, _)| *epoch < current;
         if let Some((_, offsets)) = self.sent_with_gaps.take_if(is_former) {
             self.overwritten.insert_all(&offsets);
         }
@@ -271,11 +276,15 @@ impl LogHistory {
 
         if sent.has_gaps {
             self.is_stored_part_dense = false;
+            self.overwrite_gaps_before(sent.leader_epoch);
             let (epoch, offsets) = self
                 .sent_with_gaps
                 .get_or_insert((sent.leader_epoch, OffsetSet::default()));
-            *epoch = sent.leader_epoch.min(*epoch);
-            offsets.insert(sent.offsets.clone());
+            if sent.leader_epoch == *epoch {
+                offsets.insert(sent.offsets.clone());
+            } else {
+                self.overwritten.insert(sent.offsets.clone());
+            }
         }
 
         let epoch = self.epoch_mut(sent.leader_epoch);
@@ -452,6 +461,26 @@ mod tests {
             history.on_snapshot(&new_leaders_log(end), Some(Time(reported)));
         }
         assert_eq!(history.observed_from(), Offset(9));
+    }
+
+    #[test]
+    fn only_the_gaps_of_a_former_leader_are_in_doubt_whoever_reports_first() {
+        for responses in [[(0, 0..5), (1, 5..9)], [(1, 5..9), (0, 0..5)]] {
+            let mut history = LogHistory::default();
+            for (epoch, offsets) in responses {
+                history.on_sent(&SentOffsets {
+                    offsets: Offset(offsets.start)..Offset(offsets.end),
+                    leader_epoch: LeaderEpoch(epoch),
+                    markers_from: None,
+                    has_gaps: true,
+                    isolation: None,
+                    codec: None,
+                });
+            }
+
+            history.on_snapshot(&new_leaders_log(9), None);
+            assert_eq!(history.overwritten.ranges(), [Offset(0)..Offset(5)]);
+        }
     }
 
     #[test]

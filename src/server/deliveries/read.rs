@@ -51,6 +51,7 @@ pub struct FetchSequence {
     /// The time of the response before the last, if any. The last fetch may have waited since then, and outlived its client.
     pub previous_response_at: Time,
     pub last_response_at: Time,
+    pub last_response_from: Offset,
 }
 
 /// The fetches at an offset that a live reset watches.
@@ -155,6 +156,7 @@ impl ConnectionRead {
             self.begin_sequence(time, offsets.clone());
         } else if let Some(sequence) = self.sequences.last_mut().filter(|_| !offsets.is_empty()) {
             sequence.offsets.end = offsets.end;
+            sequence.last_response_from = offsets.start;
             sequence.previous_response_at = std::mem::replace(&mut sequence.last_response_at, time);
         }
 
@@ -185,6 +187,7 @@ impl ConnectionRead {
             *next = next.start.min(oldest.start)..next.end.max(oldest.end);
         }
         self.sequences.push(FetchSequence {
+            last_response_from: offsets.start,
             offsets,
             previous_response_at: time,
             last_response_at: time,

@@ -1,10 +1,13 @@
 //! What a consumer was sent beyond its last commit does not count for its successor, because clients fetch ahead and
 //! drop their buffers. A consumer that only reconnects or follows a leader keeps its buffer, and is no successor.
+//!
+//! A member is never its own predecessor: the reports do not show whether it has noticed that it lost a partition.
 
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, Time};
 
+use crate::claims::{ClaimKind, PartitionClaim};
 use crate::connection::ClientConnection;
 use crate::group_partition::{GroupPartition, PendingCommit};
 use crate::log_history::LogHistory;
@@ -15,10 +18,49 @@ use crate::read::{ConnectionRead, FetchSeek};
 #[derive(Debug, Clone)]
 pub struct PartitionTakeover {
     time: Time,
-    /// Who took over, and since when it has had the partition; `None` for a reset.
-    successor: Option<(Arc<ClientConnection>, Time)>,
+    /// `None` for a reset.
+    successor: Option<SuccessorConsumer>,
     /// The passed offsets that only earlier consumers were sent, or may have been before klar started.
     pub dropped: OffsetSet,
+}
+
+#[derive(Debug, Clone)]
+struct SuccessorConsumer {
+    connection: Arc<ClientConnection>,
+    member: Option<ClaimKind>,
+    /// When the member first had the partition. Before that, its client may have been another member.
+    since: Time,
+}
+
+impl SuccessorConsumer {
+    /// `None` if the ledger has not seen the member get the partition by `time`, or cannot tell what it was sent itself.
+    fn identify(
+        entry: &GroupPartition,
+        connection: &Arc<ClientConnection>,
+        assignment: Option<&PartitionClaim>,
+        time: Time,
+    ) -> Option<SuccessorConsumer> {
+        let since = assignment.map_or(Time::default(), |claim| claim.since);
+        let acquired = match assignment {
+            Some(claim) => Some(claim.acquired.filter(|acquired| *acquired <= time)?),
+            None => None,
+        };
+
+        // What its own closed connections were sent cannot be separated from the rest.
+        if let Some(folded) = &entry.folded.latest {
+            let is_own = folded.time >= since && folded.connection.may_be_same_client(connection);
+            let may_hide_own = acquired.is_some_and(|acquired| folded.time >= acquired);
+            if is_own || may_hide_own {
+                return None;
+            }
+        }
+
+        Some(SuccessorConsumer {
+            connection: Arc::clone(connection),
+            member: assignment.map(|claim| claim.kind.clone()),
+            since,
+        })
+    }
 }
 
 impl PartitionTakeover {
@@ -33,36 +75,30 @@ impl PartitionTakeover {
         let connection = read.connection();
         let claims = entry.claims.covering(read);
         let assignments = claims.filter(|claim| claim.is_assignment() && claim.since <= seek.time);
-        let acquired = match assignments.max_by_key(|claim| claim.acquired) {
-            Some(claim) => claim.acquired.filter(|acquired| *acquired <= seek.time)?,
+        let assignment = assignments.max_by_key(|claim| claim.acquired);
+        if assignment.is_none() {
             // Without members, only another process or client id shows that the consumer is a new one.
-            None if consumers(entry, reads).all(|other| other.may_be_same_client(connection)) => {
+            let is_same = consumers(entry, reads).all(|other| other.may_be_same_client(connection));
+            // Such a consumer often keeps its offsets elsewhere, and resumes among what was fetched.
+            if is_same || Some(seek.to) <= sent_end_before(entry, reads, seek.time) {
                 return None;
             }
-            // Such a consumer often keeps its offsets elsewhere, and resumes among what was fetched.
-            None if Some(seek.to) <= sent_end_before(entry, reads, seek.time) => return None,
-            None => Time::default(),
-        };
+        }
+        let successor = SuccessorConsumer::identify(entry, connection, assignment, seek.time)?;
 
-        // What its own closed connections were sent cannot be separated from the rest.
-        let has_folded_read = entry.folded.latest.as_ref().is_some_and(|folded| {
-            folded.time >= acquired
-                && (acquired > Time::default() || folded.connection.may_be_same_client(connection))
-        });
         // Without a commit, all records from before klar's start wait, so the first member since then skips them.
         let is_first_member = entry.predates_start
             && log.has_all_facts()
-            && acquired > Time::default()
+            && assignment.is_some()
             && sent_end_before(entry, reads, seek.time).is_none();
         let passed = match committed {
-            _ if has_folded_read => return None,
             Some(committed) => (committed, seek.to),
             None if is_first_member => (Offset::ZERO, seek.to.min(log.observed_from())),
             None => return None,
         };
         Some(PartitionTakeover {
             time: seek.time,
-            successor: Some((Arc::clone(connection), acquired)),
+            successor: Some(successor),
             dropped: uncommitted(entry, seek.time, passed, reads, log)?,
         })
     }
@@ -80,10 +116,9 @@ impl PartitionTakeover {
             .0
             .iter()
             .filter(|claim| claim.is_assignment() && claim.connection == *committer);
-        let acquired = own
-            .filter_map(|claim| claim.acquired)
-            .max()
-            .filter(|acquired| *acquired <= commit.time)?;
+        let assignment = own.max_by_key(|claim| claim.acquired)?;
+        let successor =
+            SuccessorConsumer::identify(entry, committer, Some(assignment), commit.time)?;
 
         // The same client may have processed the records before it got the partition again.
         let mut earlier = reads
@@ -94,7 +129,7 @@ impl PartitionTakeover {
         let is_beyond_sent = commit.offset > sent_end_before(entry, reads, commit.time);
         if earlier.any(|fetch| {
             fetch.connection.may_be_same_client(committer)
-                && (fetch.time >= acquired || !is_beyond_sent)
+                && (Some(fetch.time) >= assignment.acquired || !is_beyond_sent)
         }) {
             return None;
         }
@@ -102,7 +137,7 @@ impl PartitionTakeover {
         let moved = (commit.before?, commit.offset?);
         Some(PartitionTakeover {
             time: commit.time,
-            successor: Some((Arc::clone(committer), acquired)),
+            successor: Some(successor),
             dropped: uncommitted(entry, commit.time, moved, reads, log)?,
         })
     }
@@ -137,22 +172,36 @@ impl PartitionTakeover {
         }
     }
 
+    /// A former coordinator may report the successor's assignment after the new one has.
+    pub fn on_claim(&mut self, time: Time, kind: &ClaimKind) {
+        if let Some(successor) = &mut self.successor
+            && successor.member.as_ref() == Some(kind)
+        {
+            successor.since = successor.since.min(time);
+        }
+    }
+
     /// Withdraws what the successor itself was sent, and what any of the group's reads has asked for since.
     pub fn withdraw_refetched(&mut self, reads: &[&ConnectionRead]) {
+        let mut doubtful = Vec::new();
         for read in reads {
             let successor = self.successor.as_ref();
-            let own = successor.filter(|(own, _)| own.may_be_same_client(read.connection()));
+            let own = successor.filter(|own| own.connection.may_be_same_client(read.connection()));
+            let since = own.map_or(self.time, |own| own.since);
             for sequence in &read.sequences {
-                // On an older connection, the last response may be to a fetch that the predecessor left waiting.
-                let is_since = |acquired: Time| {
-                    sequence.previous_response_at >= acquired
-                        || read.began >= acquired && sequence.last_response_at >= acquired
-                };
-                if sequence.previous_response_at >= self.time
-                    || own.is_some_and(|(_, acquired)| is_since(*acquired))
-                {
+                if sequence.previous_response_at >= since {
                     self.dropped.remove(sequence.offsets.clone());
+                } else if own.is_some() && sequence.last_response_at >= since {
+                    doubtful.push(sequence.last_response_from..sequence.offsets.end);
                 }
+            }
+        }
+
+        // A single response may be to a fetch that the predecessor left waiting. It can extend a skip, but begins none.
+        doubtful.sort_by_key(|response| response.start);
+        for response in doubtful {
+            if !self.dropped.contains(Offset(response.start.0 - 1)) {
+                self.dropped.remove(response);
             }
         }
     }

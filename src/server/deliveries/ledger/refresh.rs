@@ -233,7 +233,7 @@ impl DeliveryLedger {
                     if entry.committed.is_some() {
                         entry.on_existing_offset(entry.committed);
                     }
-                    revoke_claims_of_former_members(entry, &members, group.since.min(now), now);
+                    follow_members(entry, &members, group.since.min(now), now);
                 }
             }
         }
@@ -390,20 +390,19 @@ fn topics_of(group: &GroupSnapshot) -> BTreeSet<&str> {
 
 /// A member that has timed out gets no last assignment. One that was assigned after `changed` is missing only because
 /// the snapshot is older.
-fn revoke_claims_of_former_members(
-    entry: &mut GroupPartition,
-    members: &BTreeSet<&str>,
-    changed: Time,
-    now: Time,
-) {
+fn follow_members(entry: &mut GroupPartition, members: &BTreeSet<&str>, changed: Time, now: Time) {
     for claim in &mut entry.claims.0 {
+        let ClaimKind::Assigned(member) = &claim.kind else {
+            continue;
+        };
+
         // The snapshot's time has whole milliseconds.
-        if let ClaimKind::Assigned(member) = &claim.kind
-            && !members.contains(&**member)
-            && claim.renewed < changed.plus_ms(1)
-        {
-            claim.revoked.get_or_insert(now);
-            claim.has_left = true;
+        let is_snapshot_newer = claim.renewed < changed.plus_ms(1);
+        if members.contains(&**member) {
+            // A new coordinator still has the members whose removal was not replicated.
+            claim.unlisted = None;
+        } else if is_snapshot_newer {
+            claim.unlisted.get_or_insert(now);
         }
     }
 }

@@ -53,6 +53,25 @@ fn two_members_of_one_process_are_both_the_groups() {
 }
 
 #[test]
+fn a_removed_member_reads_for_its_group_only_if_a_coordinator_lists_it_again() {
+    for (is_listed_again, expected) in [(true, Fetched), (false, Unknown)] {
+        let mut story = PartitionStory::with_records(10);
+        story.join(10, "billing");
+        story.fetch(10, 0..0);
+        story.report(DeliveryFact::Closed(ConnectionId(10)));
+        let members = std::mem::take(&mut story.members);
+        story.refresh();
+
+        if is_listed_again {
+            story.members = members;
+        }
+        story.connect(11);
+        story.fetch(11, 0..10);
+        assert_eq!(story.states("billing"), [(expected, 10)]);
+    }
+}
+
+#[test]
 fn lost_facts_leave_no_doubt_about_later_records_or_later_groups() {
     let mut story = PartitionStory::default();
     story.ledger.on_broker_down(BROKER, story.now, true);

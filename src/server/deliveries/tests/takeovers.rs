@@ -14,6 +14,26 @@ impl PartitionStory {
         story
     }
 
+    /// Reports what a former coordinator did at an earlier time.
+    fn report_late(&mut self, time: Time, facts: impl FnOnce(&mut PartitionStory)) {
+        let now = std::mem::replace(&mut self.now, time);
+        facts(self);
+        self.now = now;
+    }
+
+    /// Lets time pass in which nothing is reported, and returns its start.
+    fn pause(&mut self) -> Time {
+        let start = self.now;
+        self.now = start.plus_ms(10);
+        start
+    }
+
+    /// The consumer continues on another connection.
+    fn reconnect(&mut self, from: u64, to: u64) {
+        self.report(DeliveryFact::Closed(ConnectionId(from)));
+        self.connect(to);
+    }
+
     /// klar starts with 47 records, of which 43 are committed, and one more is written.
     fn restarted() -> PartitionStory {
         let mut story = PartitionStory {
@@ -184,6 +204,93 @@ fn a_fetch_that_the_predecessor_left_waiting_hides_nothing() {
         story.states("billing"),
         [(Committed, 5), (SEEK, 37), (Fetched, 3)]
     );
+}
+
+#[test]
+fn a_single_response_on_the_predecessors_connection_begins_no_skip() {
+    let mut story = PartitionStory::fetched_ahead(5);
+    story.members.clear();
+    story.assign(10, "billing", Vec::new());
+    story.join(11, "billing");
+    story.fetch(10, 5..35);
+    story.reconnect(10, 12);
+    story.fetch(12, 35..45);
+
+    assert_eq!(story.states("billing"), [(Committed, 5), (Fetched, 40)]);
+}
+
+#[test]
+fn a_member_is_not_its_own_predecessor() {
+    for is_folded in [false, true] {
+        let mut story = PartitionStory::with_records(45);
+        story.join(10, "billing");
+        story.connect(11);
+        story.fetch(11, 0..35);
+        story.commit(Some(10), "billing", 5);
+        story.reconnect(11, 12);
+        if is_folded {
+            story.states("billing");
+        }
+
+        story.assign(10, "billing", Vec::new());
+        story.assign(10, "billing", vec![story.key()]);
+        story.fetch(12, 35..45);
+        assert_eq!(story.states("billing"), [(Committed, 5), (Fetched, 40)]);
+    }
+}
+
+#[test]
+fn a_member_that_gets_a_partition_back_skips_what_another_fetched_ahead() {
+    let mut story = PartitionStory::fetched_ahead(5);
+    story.assign(10, "billing", Vec::new());
+    story.join(20, "billing");
+    story.fetch(20, 5..35);
+    story.leave(20, "billing");
+    story.states("billing");
+
+    story.assign(10, "billing", vec![story.key()]);
+    story.fetch(10, 45..45);
+    assert_eq!(story.states("billing"), [(Committed, 5), (SEEK, 40)]);
+}
+
+#[test]
+fn an_assignment_that_is_reported_late_leaves_no_skip() {
+    for is_refreshed in [false, true] {
+        let mut story = PartitionStory::fetched_ahead(35);
+        story.leave(10, "billing");
+        let assigned = story.pause();
+        story.connect(21);
+        story.fetch(21, 5..35);
+        story.reconnect(21, 22);
+        story.join(20, "billing");
+        story.fetch(22, 35..45);
+        if is_refreshed {
+            story.refresh();
+        }
+
+        story.report_late(assigned, |story| {
+            story.assign(20, "billing", vec![story.key()])
+        });
+        assert_eq!(story.states("billing"), [(Committed, 5), (Fetched, 40)]);
+    }
+}
+
+#[test]
+fn a_commit_that_is_reported_late_leaves_no_skip() {
+    for is_refreshed in [false, true] {
+        let mut story = PartitionStory::fetched_ahead(35);
+        let committed = story.pause();
+        story.assign(10, "billing", Vec::new());
+        story.join(20, "billing");
+        story.fetch(20, 35..45);
+        story.commit(Some(20), "billing", 35);
+        if is_refreshed {
+            story.refresh();
+        }
+
+        story.report_late(committed, |story| story.commit(Some(10), "billing", 35));
+        assert_eq!(story.states("billing"), [(Committed, 35), (Fetched, 10)]);
+    }
 }
 
 #[test]
