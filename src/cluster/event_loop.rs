@@ -381,6 +381,10 @@ impl ClusterLoop {
 
     fn run_local(&mut self, id: CommandId, command: LocalCommand) {
         match command {
+            // A broker that started now would miss the order to stop. A reset in progress restarts those that it finds stopped.
+            LocalCommand::Broker(_) | LocalCommand::Brokers(_) if self.shutdown.has_begun() => {
+                self.complete_command(CommandResult::failed(id, stopping_failure()));
+            }
             // A broker that is being removed must not start: its directory is set aside when the controller agrees.
             LocalCommand::Broker(BrokerCommand::Restart(broker))
                 if self.removing.values().any(|leaving| *leaving == broker) =>

@@ -140,6 +140,20 @@ fn error_names_the_action_the_cause_and_the_cluster_state() -> Result<(), Cluste
 }
 
 #[test]
+fn no_broker_starts_once_the_cluster_is_stopping() -> Result<(), ClusterError> {
+    let broker = BrokerId(2);
+    for command in [Command::RestartBroker { broker }, Command::AddBroker] {
+        let cluster = Cluster::with_brokers(3)?;
+        cluster.link.stop("the test is over");
+        cluster.link.send(command);
+
+        let waiter = std::thread::spawn(move || cluster.wait());
+        klar_testing::wait_until("the cluster stops", || waiter.is_finished());
+    }
+    Ok(())
+}
+
+#[test]
 fn a_dropped_cluster_leaves_no_brokers_and_no_directory() -> Result<(), ClusterError> {
     // Another test could get an ephemeral port as soon as it is closed.
     let ports = [PortBlock::claim(), PortBlock::claim()];
