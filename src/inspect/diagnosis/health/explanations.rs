@@ -38,6 +38,8 @@ const UNASSIGNED_PARTITIONS: &str = "unassigned-partitions";
 /// polls, commits, and resumes paused partitions.
 /// Title: "Records are waiting for billing" or "billing is waiting"
 pub const WAITING: &str = "waiting";
+/// The fix for a wait in which only the last record is uncommitted.
+pub(crate) const ONE_SHORT_FIX: &str = "Check that it commits the offset of the processed record plus one. If it does, look at its log.";
 /// The most partitions, topics or subscriptions that a text names.
 const MAX_NAMED: usize = 6;
 /// A partition with this many times the lag of all others together is hot, even if its member's other ones lag too.
@@ -231,7 +233,7 @@ pub(super) fn wait(
         text += " No member has that partition.";
         "Check that all members have the same subscription."
     } else if stalled.waiting() == 1 && lag.committed == stalled.next {
-        "Check that it commits the offset of the processed record plus one. If it does, look at its log."
+        ONE_SHORT_FIX
     } else {
         "If it should be reading, check that it polls, commits, and resumes what it has paused. Its log and its threads show what it waits for."
     };

@@ -37,7 +37,7 @@ pub use connect_statuses::{ConnectStatus, ConnectStatusTracker, StatusSpan};
 use consumers::ConsumerSurvey;
 pub use doctor::ClientVerdict;
 use explanations::ProblemIndex;
-pub(crate) use explanations::different_subscriptions;
+pub(crate) use explanations::{ONE_SHORT_FIX, different_subscriptions};
 pub use explanations::{WAITING, has_cause};
 pub use intended::may_be_intended;
 pub(crate) use intended::{accepts_skip, is_intended};

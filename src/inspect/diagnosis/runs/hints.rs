@@ -17,7 +17,7 @@ use super::report::span_text;
 use super::story::RunStory;
 use super::tracker::SAME_EXIT_US;
 use crate::flow::{chosen_name, is_admin};
-use crate::health::{WAITING, has_cause, has_remedy, refusal_fix};
+use crate::health::{ONE_SHORT_FIX, WAITING, has_cause, has_remedy, refusal_fix};
 use crate::problems::near_name::{is_misspelling, suggestion};
 use crate::problems::search::ProblemSearch;
 use crate::problems::topics::was_auto_created;
@@ -34,6 +34,8 @@ const SAME_START_US: u64 = 50_000;
 /// Fewer records without keys often share a batch, and so a partition.
 const MIN_RECORDS_TO_SPREAD: u64 = 500;
 
+const COMMIT_ONE_SHORT: &str = "commit-one-short";
+
 type HintRule = fn(&ProblemSearch<'_>, &RunStory<'_>) -> Option<RunHint>;
 
 /// The kinds and their rules, from the strongest evidence to the weakest. The last column has the kinds of problems that
@@ -44,7 +46,7 @@ const HINT_RULES: &[(&str, HintRule, &[&str])] = &[
     ("ended-after-close", ended_after_close, &[]),
     ("ended-in-transaction", ended_in_transaction, &[]),
     ("stopped-at-record", reading::stopped_at_record, &[WAITING, NO_COMMITS]),
-    ("commit-one-short", reading::commit_one_short, &[WAITING]),
+    (COMMIT_ONE_SHORT, reading::commit_one_short, &[WAITING]),
     ("minimum-fetch-size", reading::minimum_fetch_size, &[]),
     ("similar-topic", similar_topic, &[]),
     ("offset-out-of-range", reading::offset_out_of_range, &[]),
@@ -179,6 +181,12 @@ fn add_hint(hint: DiagnosedProblem, has_ended: bool, problems: &mut Vec<Diagnose
     });
 
     match related.min_by_key(|problem| problem.severity) {
+        // The hint explains all of this wait, so its card stays as it was and only becomes a warning.
+        Some(wait) if hint.kind == COMMIT_ONE_SHORT && wait.fix == ONE_SHORT_FIX => {
+            wait.title = hint.title;
+            wait.text = hint.text;
+            wait.fix = hint.fix;
+        }
         Some(vague) if [WAITING, NO_COMMITS].contains(&&*vague.kind) && vague.fix != hint.fix => {
             vague.text = format!("{} {}: {}", vague.text, hint.title, hint.text);
             vague.fix = hint.fix;

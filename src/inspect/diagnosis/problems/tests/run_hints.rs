@@ -1,7 +1,9 @@
 //! Each hint on the facts of one run, beside the healthy run that looks most like it.
 
+use super::deliveries::{fetch_up_to, update_deliveries};
 use super::runs::{of_program, tracked};
 use super::*;
+use crate::health::HealthMonitor;
 use crate::runs::{RunTracker, is_hint};
 
 const PARTITION: PartitionIndex = PartitionIndex(0);
@@ -135,6 +137,28 @@ fn an_ended_consumer_has_the_hint_of_its_start_its_commits_and_its_records() {
             part,
         );
     }
+}
+
+#[test]
+fn a_commit_that_stays_one_short_keeps_its_one_card() {
+    let member = consumer(0, None, &[0, 49], None);
+    let mut snapshot = tracked(&mut RunTracker::default(), vec![member]);
+    commit(&mut snapshot, 49);
+    fetch_up_to(&mut snapshot, 50);
+    update_deliveries(&mut snapshot);
+    let hint = find_problems(&snapshot, NOW).remove(0);
+    assert_eq!(hint.kind, "commit-one-short");
+
+    let mut monitor = HealthMonitor::default();
+    for _ in 0..100 {
+        snapshot.time = snapshot.time.plus_ms(1_000);
+        monitor.observe(&mut snapshot);
+
+        let problems = find_problems(&snapshot, snapshot.time);
+        let cards = problems.iter().map(|card| (&card.title, &card.text));
+        assert_eq!(Vec::from_iter(cards), [(&hint.title, &hint.text)]);
+    }
+    assert!(find_problems(&snapshot, snapshot.time)[0].is_counted());
 }
 
 #[test]
