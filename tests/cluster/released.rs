@@ -18,6 +18,7 @@ use klar_cluster::sources::LiveSource;
 use klar_connection::ClusterAccess;
 use klar_lessons::{Lesson, LessonPhase, LessonRun};
 use klar_protocol::ApiKey;
+use klar_protocol::messages::api_versions::ApiVersionsRequest;
 use klar_protocol::messages::fetch::FetchRequest;
 use klar_protocol::messages::find_coordinator::FindCoordinatorRequest;
 use klar_protocol::messages::heartbeat::HeartbeatRequest;
@@ -128,6 +129,16 @@ fn three_brokers_of_f257af35_open_whole() {
     opens_whole("f257af35/three-brokers");
 }
 
+#[test]
+fn one_broker_of_14d1cea1_opens_whole() {
+    opens_whole("14d1cea1/one-broker");
+}
+
+#[test]
+fn three_brokers_of_14d1cea1_open_whole() {
+    opens_whole("14d1cea1/three-brokers");
+}
+
 /// The log has the registrations of four brokers and the removal of the last one, as records 0 and 1.
 #[test]
 fn brokers_under_kafkas_record_numbers_are_kept() {
@@ -179,6 +190,11 @@ fn schemas_security_and_share_groups_of_c0413407_are_kept() {
 #[test]
 fn schemas_security_and_share_groups_of_f257af35_are_kept() {
     expect_schemas_security_and_share_groups("f257af35");
+}
+
+#[test]
+fn schemas_security_and_share_groups_of_14d1cea1_are_kept() {
+    expect_schemas_security_and_share_groups("14d1cea1");
 }
 
 /// The directories hold what `later.toml` creates, and the share consumer has accepted all five jobs.
@@ -314,6 +330,27 @@ fn the_recording_of_a_failover_by_f257af35_opens_whole() {
         { "committed": 1 },
     ] }] });
     assert!(includes(&deliveries, &expected), "{deliveries}");
+}
+
+/// The same steps again, with a third program that only asked for the topic.
+#[test]
+fn the_recording_of_a_failover_by_14d1cea1_opens_with_its_runs() {
+    let recording = SnapshotRecording::open(&released("14d1cea1/failover.klar")).unwrap();
+    assert_eq!((recording.len(), recording.damage()), (28, None));
+    assert!(recording.first_fault().is_some());
+    assert_eq!(recording.appendix().records.len(), 4);
+
+    let last = recording.snapshot(27).unwrap();
+    let (_, page) = last.traffic.as_ref().unwrap().view.as_ref().unwrap();
+    assert_eq!(page.requests.len(), 34);
+
+    let runs = json!(klar_diagnosis::runs::recent_runs(&last, last.time));
+    let expected = json!([
+        { "name": "checkout", "written": { "orders": 4 }, "hint": null },
+        { "name": "billing", "fetched": { "orders": 4 }, "hint": null },
+        { "name": "refund.py", "hint": "ended-without-write" },
+    ]);
+    assert!(includes(&runs, &expected), "{runs}");
 }
 
 #[test]
@@ -733,12 +770,18 @@ fn commands_of_f257af35_keep_their_output() {
     assert_output_is_compatible("f257af35", &["start.toml", "records.csv", "later.toml"]);
 }
 
+#[test]
+fn commands_of_14d1cea1_keep_their_output() {
+    assert_output_is_compatible("14d1cea1", &["start.toml", "records.csv", "later.toml"]);
+}
+
 /// Runs a release's commands in a data directory that has these of its files. `{other}` is another cluster's address.
 fn assert_output_is_compatible(release: &str, files: &[&str]) {
     let other = klar::Cluster::with_brokers(1).unwrap();
     let script = fs::read_to_string(released(release).join("ctl.json")).unwrap();
     let script = script.replace("{other}", other.bootstrap());
     let has_deliveries = script.contains(".deliveries");
+    let has_runs = script.contains(".runs");
     let script: Vec<ReleasedCommand> = serde_json::from_str(&script).unwrap();
     let dir = fresh_dir();
     for file in files {
@@ -752,6 +795,11 @@ fn assert_output_is_compatible(release: &str, files: &[&str]) {
         if written.command == "sim --seeds 2 --from 1" && release != "format-1" {
             continue;
         }
+        // A fetch that is held gives its run a hint. The earlier one may have ended with its broker.
+        if has_runs && written.command == "ctl findings --json" {
+            visitors.push(waiting_consumer(&klar));
+        }
+
         // The cluster may still be busy with the command before.
         eventually_ok(&written.command, || written.try_on(&klar));
         if written
@@ -840,11 +888,22 @@ fn read_by_a_group(klar: &Klar) {
     klar.ctl_ok(&["run", &stop]);
 }
 
-/// Returns a client that has requested metadata.
+/// Returns a client that has named its library and requested metadata.
 fn metadata_client(klar: &Klar) -> Client {
     let first = klar.ready.bootstrap.split(',').next().unwrap();
     let mut client = Client::connect(first).unwrap();
-    client.leader("orders");
+    let versions = ApiVersionsRequest {
+        client_software_name: "cluster-test".into(),
+        client_software_version: "1".into(),
+        ..ApiVersionsRequest::default()
+    };
+    client
+        .call(ApiKey::ApiVersions, 3, |writer| {
+            versions.encode(writer, 3).unwrap()
+        })
+        .unwrap();
+
+    client.try_leader("orders");
     client
 }
 
@@ -946,7 +1005,8 @@ fn client_of_each_broker(klar: &Klar) -> Vec<Client> {
 /// A client that has read records and looked up a group, and whose next fetch stays in flight.
 fn waiting_consumer(klar: &Klar) -> Client {
     let mut client = eventually("the leader serves records", || {
-        let mut client = Client::connect(&metadata_client(klar).leader("orders")).unwrap();
+        let leader = metadata_client(klar).try_leader("orders")?;
+        let mut client = Client::connect(&leader).ok()?;
         client.try_read_all("orders").map(|_| client)
     });
     let find = FindCoordinatorRequest {

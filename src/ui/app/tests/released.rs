@@ -70,6 +70,14 @@ fn the_location_and_the_saved_entries_of_c0413407_are_kept() {
 }
 
 #[test]
+fn the_projects_and_the_closing_choice_of_14d1cea1_are_kept() {
+    let preferences = read_whole("14d1cea1");
+    assert_eq!(preferences.recent_projects.len(), 1);
+    assert_eq!(preferences.keeps_running, Some(false));
+    assert_eq!(preferences.locations.len(), 1);
+}
+
+#[test]
 fn a_cluster_that_732e46f_saved_is_found() {
     let saved = SavedClusters::load_beside(Some(&settings_of("732e46f")));
     assert_eq!(saved.load_error, None);
