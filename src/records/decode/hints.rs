@@ -1,5 +1,7 @@
 //! Says what bytes probably are that klar cannot decode, and what it needs.
 
+use crate::primitive::as_plain_text;
+
 const AVRO_HINT: &str = "Probably Avro without a schema id: choose its .avsc file.";
 pub const PROTOBUF_HINT: &str =
     "Probably Protobuf: choose its .proto file to see the names of the fields.";
@@ -42,9 +44,25 @@ pub fn describe_bytes(payload: &[u8], is_topic_like_avro: Option<bool>) -> Optio
         {
             "Probably written field by field with Kafka's Struct or Java's DataOutput, which only its own code can read."
         }
+        bytes if is_cut_utf8(bytes) => "Probably UTF-8 text that is cut inside a character.",
         _ if is_topic_like_avro.unwrap_or_else(|| looks_like_avro(payload)) => AVRO_HINT,
         _ => return None,
     })
+}
+
+/// Whether the payload is text, except for a part of a character at its start or its end.
+fn is_cut_utf8(payload: &[u8]) -> bool {
+    let is_continuation = |byte: &&u8| matches!(**byte, 0x80..=0xbf);
+    let start = payload.iter().take(3).take_while(is_continuation).count();
+    let rest = &payload[start..];
+
+    let len = match str::from_utf8(rest) {
+        Err(error) if error.error_len().is_none() => error.valid_up_to(),
+        // Before mere ASCII, such a byte is more likely the tag of a binary format.
+        Ok(text) if start > 0 && !text.is_ascii() => text.len(),
+        _ => return false,
+    };
+    len >= MIN_STRING_BYTES && as_plain_text(&rest[..len]).is_some()
 }
 
 /// Whether the payload has a string as Avro writes it: twice its length, and then that many characters.

@@ -389,3 +389,20 @@ fn a_plain_line_that_would_come_back_as_other_bytes_is_refused() {
     let printed = one.ok(&["consume", "counts", "--decode", "--format", "lines"]);
     assert_eq!(printed, "7\n");
 }
+
+#[test]
+fn cut_utf8_is_explained_even_after_other_binary_values() {
+    let one = RegistryKlar::start();
+    for value in [
+        &b"\xff\xfeh\0i\0"[..],
+        b"\xff\0\xff",
+        b"Viele Gr\xc3\xbc\xc3",
+    ] {
+        one.produce_bytes("notes", b"k", value, &[]);
+    }
+
+    let output = one.klar.ctl(&["consume", "notes", "--decode"]);
+    let notes = String::from_utf8(output.stderr).unwrap();
+    assert!(notes.contains("read as UTF-16"), "{notes}");
+    assert!(notes.contains("cut inside a character"), "{notes}");
+}

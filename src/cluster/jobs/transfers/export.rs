@@ -288,7 +288,7 @@ impl RunningExport {
                 "{undecodable} could not be decoded; the output has the reason and the bytes."
             ));
         }
-        sentences.extend(self.notes.sentences.iter().flatten().cloned());
+        sentences.extend(self.notes.sentences());
         if let Some(failure) = &self.inexact_line {
             sentences.push(format!("{}; --format jsonl keeps the bytes.", failure.what));
         }
@@ -309,11 +309,26 @@ impl RunningExport {
 /// What the output does not say about its keys and values: how they were converted, or what unreadable ones probably are.
 #[derive(Default)]
 struct FormatNotes {
-    is_checked: [bool; 2],
-    sentences: [Option<String>; 2],
+    /// For keys and for values.
+    converted: [FormatNote; 2],
+    unreadable: [FormatNote; 2],
+}
+
+#[derive(Default)]
+struct FormatNote {
+    checked_records: usize,
+    sentence: Option<String>,
 }
 
 impl FormatNotes {
+    /// The most records that are decoded a second time in search of one note.
+    const MAX_CHECKED_RECORDS: usize = 100;
+
+    fn sentences(&self) -> impl Iterator<Item = String> {
+        let notes = self.converted.iter().chain(&self.unreadable);
+        notes.filter_map(|note| note.sentence.clone())
+    }
+
     async fn add(
         &mut self,
         decoder: &mut TopicDecoder,
@@ -321,29 +336,33 @@ impl FormatNotes {
         written: &[DecodedPayload; 2],
     ) -> Result<(), Failure> {
         for part in [RecordPart::Key, RecordPart::Value] {
-            let is_binary = match &written[part as usize] {
-                DecodedPayload::Json(decoded) => decoded.format == RecordFormat::Bytes,
-                other => *other == DecodedPayload::Bytes,
+            let note = match &written[part as usize] {
+                DecodedPayload::Json(decoded) if decoded.format == RecordFormat::Bytes => {
+                    &mut self.converted[part as usize]
+                }
+                DecodedPayload::Bytes => &mut self.unreadable[part as usize],
+                _ => continue,
             };
-            if !is_binary || std::mem::replace(&mut self.is_checked[part as usize], true) {
+            if note.sentence.is_some() || note.checked_records == Self::MAX_CHECKED_RECORDS {
                 continue;
             }
+            note.checked_records += 1;
 
             let decoded = decoder
                 .call(|decoder| decoder.decode(record, FieldTreeLimit::ROW))
                 .await?;
             let (name, decoded) = (part.name(), decoded.part(part));
-            self.sentences[part as usize] =
+            note.sentence =
                 decoded.and_then(|decoded| match (&decoded.hint, &decoded.conversion) {
                     (Some(hint), _) => Some(format!(
                         "Some {name}s are unreadable (see --{name}-format). {hint}"
                     )),
                     (None, Some(steps)) if decoded.is_guess => Some(format!(
-                        "The first binary {name} was read as {steps} (guessed)."
+                        "The first converted {name} was read as {steps} (guessed)."
                     )),
                     (None, steps) => steps
                         .as_ref()
-                        .map(|steps| format!("The first binary {name} was read as {steps}.")),
+                        .map(|steps| format!("The first converted {name} was read as {steps}.")),
                 });
         }
         Ok(())

@@ -120,6 +120,39 @@ fn inflating_stops_at_the_limit() {
 }
 
 #[test]
+fn utf8_that_is_cut_inside_a_character_gets_a_hint() {
+    let is_called_cut = |value: &[u8]| {
+        let decoded = TestDecoder::automatic().decode(&record(value), FieldTreeLimit::ROW);
+        decoded
+            .hint
+            .is_some_and(|hint| hint.contains("cut inside a character"))
+    };
+
+    for text in [
+        "Grüße aus Köln: é€😀, schöne Grüße",
+        r#"{"grüße":"é€😀, schöne Grüße"}"#,
+    ] {
+        for cut in text.find('é').unwrap()..=text.find(',').unwrap() {
+            for piece in <[&[u8]; 2]>::from(text.as_bytes().split_at(cut)) {
+                assert_eq!(
+                    is_called_cut(piece),
+                    !text.is_char_boundary(cut),
+                    "{piece:?}"
+                );
+            }
+        }
+    }
+
+    for other in [
+        &b"\x01\x02 binary \xc3"[..],
+        b"K\xc3\xb6ln \xff damaged",
+        b"\x8f tagged text",
+    ] {
+        assert!(!is_called_cut(other), "{other:?}");
+    }
+}
+
+#[test]
 fn a_value_is_a_number_only_among_numbers() {
     let avro = ["Annabel", "Carla", "Dan", "Erik", "Frederick"]
         .map(|name| [&[2, 2 * name.len() as u8], name.as_bytes(), b"\xf4\x03"].concat());
