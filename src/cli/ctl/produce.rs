@@ -308,6 +308,15 @@ fn produce(
     }
 }
 
+/// Names the format that `auto` has chosen. It goes to stderr, because scripts read stdout.
+fn print_chosen_format(part: RecordPart, format: &str) {
+    eprintln!(
+        "klar: note: --{}-format auto chose {}",
+        part.name(),
+        one_line(format)
+    );
+}
+
 fn look_up_encoders(dir: &Path, subjects: &RecordSubjects) -> Result<RecordEncoders, CtlError> {
     let look_up = |command| match execute(dir, command) {
         Err(CtlError::Failed(failure)) => Ok(Err(failure)),

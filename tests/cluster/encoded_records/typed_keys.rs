@@ -63,3 +63,48 @@ fn every_form_of_produce_follows_the_topics_keys_or_warns() {
         assert!(one.stored(topic, "key").contains(&Some(typed.into())));
     }
 }
+
+#[test]
+fn auto_names_the_chosen_formats_on_stderr() {
+    let one = RegistryKlar::start();
+    one.produce_bytes(
+        "packed",
+        &7_i64.to_be_bytes(),
+        b"\x81\xa5total\xcd\x01\x19",
+        &[],
+    );
+    let file = one.file("packed.jsonl", r#"{"key": "8", "value": {"total": 300}}"#);
+
+    let auto = [
+        "produce",
+        "packed",
+        "--key-format",
+        "auto",
+        "--value-format",
+        "auto",
+    ];
+    for form in [
+        &["--key", "8", "--value", r#"{"total":300}"#][..],
+        &[
+            "--key",
+            "{n}",
+            "--value",
+            r#"{"total":300}"#,
+            "--count",
+            "2",
+        ],
+        &["--file", &file],
+    ] {
+        let output = one.klar.ctl(&[&auto[..], form].concat());
+        assert!(output.status.success(), "{output:?}");
+        assert!(!String::from_utf8_lossy(&output.stdout).contains("chose"));
+
+        let notes = String::from_utf8_lossy(&output.stderr);
+        for note in [
+            "--key-format auto chose long",
+            "--value-format auto chose MessagePack",
+        ] {
+            assert_eq!(notes.matches(note).count(), 1, "{form:?}: {notes}");
+        }
+    }
+}

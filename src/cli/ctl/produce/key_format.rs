@@ -1,5 +1,6 @@
 //! Which bytes `klar ctl produce` gives typed keys: `--key-format`, and the warning if the topic's keys have others.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -85,7 +86,12 @@ impl ProduceKeys {
             .as_ref()
             .and_then(|sample| sample.stored.clone());
         match (format, stored) {
-            (Some(format), Some(stored)) => keys.encoding = Some(KeyEncoding { format, stored }),
+            (Some(format), Some(stored)) => {
+                if format == FormatChoice::Auto {
+                    print_chosen_formats(&TypedKeyEncoder::new(&stored), typed);
+                }
+                keys.encoding = Some(KeyEncoding { format, stored });
+            }
             (Some(_), None) => return Err(unsupported_by_older_klar("--key-format")),
             (None, Some(stored)) => {
                 keys.warning = warning(dir, &TypedKeyEncoder::new(&stored), subjects, typed);
@@ -103,6 +109,16 @@ pub fn check_options(arguments: &ProduceArguments) -> Result<(), CtlError> {
         return Err(CtlError::Usage(why.into()));
     }
     Ok(())
+}
+
+/// In a mixed topic, each known key keeps its own format.
+fn print_chosen_formats(topic_keys: &TypedKeyEncoder, typed: &[impl AsRef<[u8]>]) {
+    let formats = typed
+        .iter()
+        .filter_map(|key| topic_keys.automatic_format(key.as_ref()));
+    for format in BTreeSet::from_iter(formats) {
+        super::print_chosen_format(RecordPart::Key, format);
+    }
 }
 
 fn refusal(why: String) -> CtlError {

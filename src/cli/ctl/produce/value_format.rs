@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use klar_decode::TypedValueEncoder;
 use klar_files::value_format_failure;
-use klar_model::{Command, Failure, FormatChoice, StoredValues, ValueSampleRequest};
+use klar_model::{Command, Failure, FormatChoice, RecordPart, StoredValues, ValueSampleRequest};
 
 use super::ProduceArguments;
 use crate::cli::control_client::execute;
@@ -38,7 +38,12 @@ pub fn sample(
     let values = done.key_placement.and_then(|sample| sample.values.clone());
     let values = values.ok_or_else(|| unsupported_by_older_klar("--value-format"))?;
     match TypedValueEncoder::new(Arc::clone(&values)).label() {
-        Ok(_) => Ok(Some(values)),
+        Ok(label) => {
+            if arguments.value_format == Some(FormatChoice::Auto) {
+                super::print_chosen_format(RecordPart::Value, label);
+            }
+            Ok(Some(values))
+        }
         Err(why) => Err(CtlError::Failed(Failure {
             what_to_do: "Name the format or the schema's file with --value-format".into(),
             ..value_format_failure(why.to_owned())

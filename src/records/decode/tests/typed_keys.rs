@@ -203,3 +203,12 @@ fn a_named_format_needs_no_agreement_of_the_topic() {
         );
     }
 }
+
+#[test]
+fn in_a_mixed_topic_only_a_known_key_has_an_automatic_format() {
+    let mixed = topic([long(1), long(2), spaced(3)]);
+    assert_eq!(mixed.automatic_format(b"1"), Some("long"));
+    assert_eq!(mixed.automatic_format(&spaced(3)), Some("JSON"));
+    assert_eq!(mixed.automatic_format(b"4"), None);
+    assert_eq!(topic([long(1)]).automatic_format(b"4"), Some("long"));
+}

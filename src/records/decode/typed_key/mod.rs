@@ -255,6 +255,19 @@ impl TypedKeyEncoder {
         }
     }
 
+    /// The name of the format that [`FormatChoice::Auto`] gives a typed key; `None` if it is refused, or is not text.
+    pub fn automatic_format(&self, typed: &[u8]) -> Option<&str> {
+        let text = as_plain_text(typed)?;
+        self.encode(&FormatChoice::Auto, typed).ok()?;
+
+        // A new key is accepted only if all forms have the same name.
+        let form = match self.same_keys(text) {
+            [(form, _), ..] => form,
+            [] => self.forms.keys().next()?,
+        };
+        Some(&form.name)
+    }
+
     /// Writes a key like those with a wanted format. The outer error says that they disagree, and the inner one that
     /// there are none or that the text fits none.
     fn follow(
