@@ -65,7 +65,9 @@ pub use schema_file::{find_message_file, load_schema_files, read_schema_file};
 pub use subject_encoder::SubjectEncoder;
 pub use template_check::{check_template_text, example_texts};
 pub use time_warnings::TimeWarnings;
-pub use varying::{DEFAULT_DISTINCT_KEYS, is_template, key_template, value_template};
+pub use varying::{
+    DEFAULT_DISTINCT_KEYS, base64_key_template, is_template, key_template, value_template,
+};
 pub use writer::{DecodedPayload, RecordWriter, is_export_line};
 
 /// Bytes of a file's beginning that [`sample`] needs; the whole file if it is shorter.

@@ -5,6 +5,8 @@
 
 use std::ops::Range;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
 use klar_base::ids::Time;
 use klar_client::RecordTemplate;
 use klar_decode::{FieldDomain, json_tokens};
@@ -107,6 +109,34 @@ pub fn key_template(
     let fitting = templates.find(|template| fits(template, encoder, now));
     fitting
         .ok_or_else(|| format!("no field of the key can take {distinct} values; choose fewer keys"))
+}
+
+/// Like [`key_template`] for a binary key in Base64. The keys keep its length and its beginning, including a UUID's version.
+///
+/// # Errors
+/// The key is not Base64, or is too short for so many values.
+pub fn base64_key_template(typed: &str, distinct: u32) -> Result<String, String> {
+    let bytes = STANDARD_NO_PAD.decode(typed.trim_end_matches('='));
+    let bytes = bytes.map_err(|_| "the key is not Base64")?;
+    if distinct <= 1 {
+        return Ok(typed.to_owned());
+    }
+
+    // Digits are Base64 too, so a counter of fixed width can replace characters. The last one may have unused bits.
+    let count = i64::from(distinct);
+    let mut digits = 1;
+    while 9 * 10_i64.pow(digits - 1) < count {
+        digits += 1;
+    }
+    let end = bytes.len() * 8 / 6;
+    let Some(start) = end.checked_sub(digits as usize) else {
+        return Err(format!(
+            "the key is too short to count {distinct} values; choose fewer keys"
+        ));
+    };
+
+    let counter = cycle(10_i64.pow(digits - 1), count);
+    Ok(format!("{}{counter}{}", &typed[..start], &typed[end..]))
 }
 
 /// Whether the text has placeholders, even invalid ones.

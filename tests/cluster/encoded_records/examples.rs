@@ -52,3 +52,20 @@ fn a_choice_that_does_not_fit_prevents_all_records() {
     assert_has(&error, &["SCHEMA_MISMATCH", "field seconds", "`2.5`"]);
     assert!(!one.has_topic("visits"));
 }
+
+#[test]
+fn examples_count_distinct_binary_keys() {
+    let one = RegistryKlar::start();
+    let produce =
+        "produce raw --example --value v1 --key //////8= --key-format bytes --keys 12 --count 30";
+    one.ok(&Vec::from_iter(produce.split(' ')));
+
+    let mut keys = Vec::from_iter(one.stored("raw", "key").into_iter().flatten());
+    keys.sort();
+    keys.dedup();
+    assert_eq!(keys.len(), 12);
+    assert!(
+        keys.iter()
+            .all(|key| key.len() == 5 && key.starts_with(&[0xff; 3]))
+    );
+}

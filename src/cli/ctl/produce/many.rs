@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 use klar_client::RecordTemplate;
 use klar_cluster::clients::with_write_report;
 use klar_files::{
-    DEFAULT_DISTINCT_KEYS, RecordEncoders, example_texts, is_template, key_template,
-    value_template, with_encoding,
+    DEFAULT_DISTINCT_KEYS, RecordEncoders, base64_key_template, example_texts, is_template,
+    key_template, value_template, with_encoding,
 };
 use klar_model::{
-    Command, CommandSuccess, EndTransaction, Failure, MAX_PRODUCER_RATE, ProducerPlan,
-    ProducerSnapshot, RecordPart, RecordSubjects, SubjectChoice,
+    Command, CommandSuccess, EndTransaction, Failure, FormatChoice, MAX_PRODUCER_RATE,
+    ProducerPlan, ProducerSnapshot, RecordPart, RecordSubjects, SubjectChoice,
 };
 use klar_runtime::ClusterClock;
 
@@ -212,7 +212,10 @@ fn templates(
         Some(0) => None,
         count => {
             let count = count.unwrap_or(DEFAULT_DISTINCT_KEYS);
-            let template = key_template(key, count, encoders.for_part(RecordPart::Key), now);
+            let template = match arguments.key_format {
+                Some(FormatChoice::Bytes) => base64_key_template(key, count),
+                _ => key_template(key, count, encoders.for_part(RecordPart::Key), now),
+            };
             Some(template.map_err(|why| CtlError::Usage(format!("--keys {count}: {why}")))?)
         }
     };

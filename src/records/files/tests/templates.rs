@@ -3,7 +3,10 @@
 use klar_base::ids::Time;
 use klar_model::{RecordPart, ResolvedSchema, SchemaType};
 
-use crate::{SubjectEncoder, check_template_text, key_template, parse_subject, value_template};
+use crate::{
+    SubjectEncoder, base64_key_template, check_template_text, key_template, parse_subject,
+    value_template,
+};
 
 const NOW: Time = Time(1_790_000_000_000_000);
 const AVRO: &str = r#"{"type": "record", "name": "Order", "fields": [
@@ -189,4 +192,23 @@ fn keys_count_in_a_field_that_their_schema_leaves_free() {
         r#""X{int 100 149 cycle}""#
     );
     assert!(key("", 901, Some(&code)).is_err());
+}
+
+#[test]
+fn binary_keys_count_in_the_last_whole_characters_of_their_base64() {
+    for (typed, count, expected) in [
+        ("/w==", 1, Some("/w==")),
+        ("/w==", 9, Some("{int 1 9 cycle}w==")),
+        ("/w==", 10, None),
+        ("//8", 90, Some("{int 10 99 cycle}8")),
+        ("////", 91, Some("/{int 100 190 cycle}")),
+        (
+            "fJ5meXQlQN6US+B/wfkK5w==",
+            u32::MAX,
+            Some("fJ5meXQlQN6{int 1000000000 5294967294 cycle}w=="),
+        ),
+        ("clé", 2, None),
+    ] {
+        assert_eq!(base64_key_template(typed, count).ok().as_deref(), expected);
+    }
 }

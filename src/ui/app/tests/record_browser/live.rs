@@ -233,13 +233,11 @@ fn an_accent_in_a_copy_of_ascii_is_latin1_like_the_older_values() {
     assert_eq!(written.unwrap(), b"[\"Zo\xeb\"]");
 }
 
-#[test]
-fn many_copies_keep_a_binary_key_or_count_in_its_format() {
+/// Opens *Send many* for two copies of a record with this key.
+fn open_many_copies(key: &[u8]) -> (Cluster, Window) {
     let cluster = Cluster::with_brokers(1).unwrap();
     cluster.create_topic("orders", 1).unwrap();
-    cluster
-        .produce("orders", 7_i64.to_be_bytes(), "first")
-        .unwrap();
+    cluster.produce("orders", key, "first").unwrap();
     let mut window = open_orders(&cluster);
     settle_on_text(&mut window, ", first");
     window.get_by_label_contains(", first").click();
@@ -247,7 +245,12 @@ fn many_copies_keep_a_binary_key_or_count_in_its_format() {
     click(&mut window, "Edit a copy");
     click(&mut window, "Send many…");
     type_over(&mut window, "Stop after this many records", "2");
+    (cluster, window)
+}
 
+#[test]
+fn many_copies_keep_a_binary_key_or_count_in_its_format() {
+    let (cluster, mut window) = open_many_copies(&7_i64.to_be_bytes());
     let keys = || {
         let records = cluster.records("orders").unwrap().into_iter();
         Vec::from_iter(
@@ -266,4 +269,42 @@ fn many_copies_keep_a_binary_key_or_count_in_its_format() {
         step_until(&mut window, "the records", |_| keys().len() == total);
     }
     assert_eq!(keys(), [7, 7, 7, 1, 2]);
+}
+
+#[test]
+fn many_copies_count_from_a_binary_uuid_or_an_opaque_key() {
+    let uuid = 0x7c9e_6679_7425_40de_944b_e07f_c1f9_0ae7_u128.to_be_bytes();
+    for model in [&uuid[..], b"\xff\0\xfe\x01\xfd", b"\xff\0"] {
+        let (cluster, mut window) = open_many_copies(model);
+        settle_on_text(&mut window, "The key is Base64 for");
+        for distinct in ["0", "2"] {
+            type_over(&mut window, "Number of distinct keys", distinct);
+        }
+        type_over(&mut window, "Stop after this many records", "3");
+        settle_on_text(&mut window, "The key is Base64 for");
+        window.get_by_label("Send 3 records").click_accesskit();
+
+        let keys = written_keys(&mut window, &cluster, 4);
+        assert_ne!(keys[1], keys[2]);
+        assert_eq!(keys[1], keys[3]);
+        for key in keys {
+            assert_eq!(key.len(), model.len());
+            assert!(key.starts_with(&model[..model.len() - 2]));
+        }
+    }
+}
+
+#[test]
+fn many_copies_with_a_ready_template_get_its_key_as_text() {
+    let (cluster, mut window) = open_many_copies(b"\xff\0\xfe");
+    settle_on_text(&mut window, "The key is Base64 for");
+    click(&mut window, "Sensor");
+    window.get_by_label("Send 2 records").click_accesskit();
+    assert!(written_keys(&mut window, &cluster, 3)[2].starts_with(b"sensor-"));
+}
+
+fn written_keys(window: &mut Window, cluster: &Cluster, count: usize) -> Vec<Vec<u8>> {
+    let records = || cluster.records("orders").unwrap();
+    step_until(window, "the records", |_| records().len() == count);
+    Vec::from_iter(records().into_iter().map(|record| record.key.unwrap()))
 }

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use klar_base::ids::Time;
 use klar_decode::json_tokens;
 use klar_files::{
-    DEFAULT_DISTINCT_KEYS, TimeWarnings, check_template_text, is_template, key_template,
-    value_template,
+    DEFAULT_DISTINCT_KEYS, TimeWarnings, base64_key_template, check_template_text, is_template,
+    key_template, value_template,
 };
 use klar_model::FormatChoice;
 use klar_schema::shortened;
@@ -44,6 +44,8 @@ pub struct SendManyDraft {
     pub is_edited: bool,
     /// The key that the others are modelled on.
     model_key: String,
+    /// The same for keys in Base64.
+    binary_model_key: Vec<u8>,
 }
 
 #[derive(Debug)]
@@ -101,7 +103,7 @@ impl FormWithSchemas {
         }
 
         let typed_key = form.key.template_text().map(str::to_owned);
-        // A template is text, and nothing says how the bytes of a binary key may vary, so all records get this key.
+        // A template is text, and nothing says how the bytes of a binary key may vary, so all records get this key at first.
         if form.key.encoding == FieldEncoding::Hex
             && let Ok(Some(bytes)) = form.key.bytes("Key")
             && !bytes.is_empty()
@@ -117,9 +119,10 @@ impl FormWithSchemas {
             key_problem: None,
             is_edited: false,
             model_key: String::new(),
+            binary_model_key: Vec::new(),
         };
-        if draft.form.key_format == Some(FormatChoice::Bytes) {
-            // Most binary keys are numbers.
+        if draft.has_base64_keys() {
+            // The other binary formats are mostly numbers.
             draft.model_key = "1".to_owned();
         } else if let Some(key) = typed_key.filter(|key| !is_template(key)) {
             (draft.model_key, draft.distinct_keys) = (key, DEFAULT_DISTINCT_KEYS.to_string());
@@ -183,6 +186,7 @@ impl SendManyDraft {
             key_problem: None,
             is_edited: true,
             model_key: String::new(),
+            binary_model_key: Vec::new(),
         }
     }
 
@@ -193,24 +197,58 @@ impl SendManyDraft {
             return;
         }
 
-        let encoder = self.form.subjects.key.encoder().map(Arc::as_ref);
-        let template =
-            parse_within("Distinct keys", &self.distinct_keys, 0..=u32::MAX).and_then(|count| {
-                match count {
-                    0 => Ok(String::new()),
-                    _ => key_template(&self.model_key, count, encoder, now)
-                        .map_err(|why| format!("Key: {why}")),
-                }
-            });
+        // The key is remembered, because a count of 0 empties its field.
+        if let Some(key) = self.first_binary_key(now) {
+            self.binary_model_key = key;
+        }
+
+        let template = self.distinct_count().and_then(|count| {
+            self.counting_template(count, now)
+                .map_err(|why| format!("Key: {why}"))
+        });
         match template {
-            Ok(template) => {
-                self.form.key = BytesField::from_text(&template);
-                // Counted keys are not Base64.
-                if let Some(format @ FormatChoice::Bytes) = &mut self.form.key_format {
-                    *format = FormatChoice::Auto;
-                }
-            }
+            Ok(template) => self.form.key = BytesField::from_text(&template),
             Err(why) => self.key_problem = Some(why),
+        }
+    }
+
+    fn distinct_count(&self) -> Result<u32, String> {
+        parse_within("Distinct keys", &self.distinct_keys, 0..=u32::MAX)
+    }
+
+    fn counting_template(&self, count: u32, now: Time) -> Result<String, String> {
+        if count == 0 {
+            return Ok(String::new());
+        }
+        if self.has_base64_keys() {
+            return base64_key_template(&STANDARD.encode(&self.binary_model_key), count);
+        }
+
+        let encoder = self.form.subjects.key.encoder().map(Arc::as_ref);
+        key_template(&self.model_key, count, encoder, now)
+    }
+
+    pub fn has_base64_keys(&self) -> bool {
+        self.form.key_format == Some(FormatChoice::Bytes)
+    }
+
+    fn first_binary_key(&self, now: Time) -> Option<Vec<u8>> {
+        let text = &self.form.key.text;
+        if !self.has_base64_keys() || text.is_empty() {
+            return None;
+        }
+
+        let filled = klar_source::expand_template(text, 0, now, 0).ok()?;
+        let base64 = filled.as_deref().unwrap_or(text).trim_end_matches('=');
+        STANDARD_NO_PAD.decode(base64).ok()
+    }
+
+    /// Makes a binary key count as 1, 2, 3 in the topic's format, if it has the width of a number.
+    pub fn prefer_number_keys(&mut self, now: Time) {
+        let width = self.first_binary_key(now).map(|key| key.len());
+        if matches!(width, Some(2 | 4 | 8)) && self.distinct_count().is_ok() {
+            self.form.key_format = Some(FormatChoice::Auto);
+            self.model_key = "1".to_owned();
         }
     }
 

@@ -1,14 +1,13 @@
 //! The fields of *Send many*, and its preview.
 
 use egui::{Response, Ui};
-use klar_base::ids::Time;
-use klar_model::{ProducerPlan, one_line};
+use klar_model::{FormatChoice, ProducerPlan, one_line};
 use klar_widgets as widgets;
 use klar_widgets::text_view::TextView;
 use klar_widgets::theme::{self, ColorTheme, space};
 
 use super::draft::{PREVIEW_RECORDS, PreviewRecord, SendManyDraft};
-use crate::components::key_format;
+use crate::components::key_format::{self, MissingKeyBytes};
 use crate::context::ViewContext;
 use crate::features::produce::form::ProduceForm;
 use crate::features::produce::templates::{PLACEHOLDERS, TEMPLATES};
@@ -18,7 +17,12 @@ use crate::features::produce::{settings, transaction_fields};
 const OTHER_FIELDS_HEIGHT: f32 = 410.0;
 const MIN_TEMPLATE_HEIGHT: f32 = 90.0;
 
-pub fn draw_amounts(ui: &mut Ui, draft: &mut SendManyDraft, takes_focus: bool, now: Time) {
+pub fn draw_amounts(
+    ui: &mut Ui,
+    view: &ViewContext<'_>,
+    draft: &mut SendManyDraft,
+    takes_focus: bool,
+) {
     widgets::property_list(ui, |facts| {
         facts.field("Stop after", |ui| {
             let name = "Stop after this many records";
@@ -34,7 +38,7 @@ pub fn draw_amounts(ui: &mut Ui, draft: &mut SendManyDraft, takes_focus: bool, n
         facts.field("Distinct keys", |ui| {
             let name = "Number of distinct keys";
             if draw_amount(ui, &mut draft.distinct_keys, name, "in turn", "as below").changed() {
-                draft.apply_distinct_keys(now);
+                count_keys(view, draft);
             }
         });
         facts.field("Key", |ui| {
@@ -44,6 +48,20 @@ pub fn draw_amounts(ui: &mut Ui, draft: &mut SendManyDraft, takes_focus: bool, n
             }
         });
     });
+}
+
+fn count_keys(view: &ViewContext<'_>, draft: &mut SendManyDraft) {
+    let now = view.wall_time().as_time();
+    let number = key_format::encode(view, &draft.form.topic, &FormatChoice::Auto, b"1");
+    let may_have_numbers = match number {
+        Ok(bytes) => bytes != b"1",
+        Err(missing) => missing == MissingKeyBytes::Sampling,
+    };
+
+    if may_have_numbers {
+        draft.prefer_number_keys(now);
+    }
+    draft.apply_distinct_keys(now);
 }
 
 fn draw_amount(ui: &mut Ui, text: &mut String, name: &str, unit: &str, if_empty: &str) -> Response {
@@ -83,6 +101,10 @@ pub fn draw_value(
         for template in TEMPLATES {
             let link = widgets::small_link(ui, template.name);
             if link.on_hover_text("Use this template").clicked() {
+                // The template's key is text, even if it would pass for Base64.
+                if draft.has_base64_keys() {
+                    draft.form.key_format = None;
+                }
                 draft.set_key_template(template.key);
                 draft.set_value_template(template.value);
                 editor.replace_text(template.value.to_owned());

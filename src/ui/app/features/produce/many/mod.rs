@@ -87,7 +87,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &mut ProducePanelSta
     area.auto_shrink([false, false])
         .max_height(height)
         .show(ui, |ui| {
-            fields::draw_amounts(ui, draft, std::mem::take(&mut panel.wants_focus), now);
+            fields::draw_amounts(ui, view, draft, std::mem::take(&mut panel.wants_focus));
             let notes_top = ui.cursor().top();
             key_bytes::draw_note(ui, view, &mut draft.form);
             value_format::draw_note(ui, view, &draft.form);
