@@ -11,6 +11,7 @@ use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_protocol::messages::envelope::EnvelopeRequest;
 use klar_protocol::{ApiKey, WireReader, response};
 use klar_replica::IsrProposalId;
+use klar_state::metadata::MetadataImage;
 use klar_state::share_state::SharePartitionKey;
 use klar_state::txn::TxnMarker;
 
@@ -18,19 +19,11 @@ use crate::effect::PeerChannel;
 use crate::partition_key::PartitionKey;
 use crate::request::RequestContext;
 
-/// The timeout of a request to the controller. On a busy disk the controller is slow without being dead, and
-/// disconnecting from it would look like this broker's own death.
-const CONTROL_TIMEOUT_MS: i64 = 2_000;
-/// How long a follower's fetch may take beyond its `max_wait_ms`.
-const REPLICA_FETCH_TIMEOUT_MS: i64 = 1_500;
+/// Kafka's `request.timeout.ms` and `replica.socket.timeout.ms`. A shorter timeout would turn a slow link into a cut one.
+/// No failover waits for it, because a request also ends when its receiver is fenced or replaced as the controller.
+pub(crate) const PEER_REQUEST_TIMEOUT_MS: i64 = 30_000;
+/// A forwarded request must fail early enough for its client to try another broker.
 const FORWARD_REQUEST_TIMEOUT_MS: i64 = 10_000;
-
-/// The timeout of a request about a transaction, whose receiver may wait for its replicas.
-const TXN_REQUEST_TIMEOUT_MS: i64 = 2_000;
-/// The timeout of a request to a share coordinator, which may wait a second for its shard and five for its replicas.
-const SHARE_STATE_TIMEOUT_MS: i64 = 7_000;
-const END_OFFSETS_TIMEOUT_MS: i64 = 5_000;
-const DEAD_LETTERS_TIMEOUT_MS: i64 = 10_000;
 
 /// What a request to another broker is for.
 #[derive(Debug)]
@@ -131,13 +124,14 @@ impl PeerRequestPurpose {
     fn timeout_ms(&self) -> Option<i64> {
         match self.channel() {
             PeerChannel::Quorum | PeerChannel::Metadata => None,
-            PeerChannel::Control => Some(CONTROL_TIMEOUT_MS),
-            PeerChannel::Replica => Some(REPLICA_FETCH_TIMEOUT_MS),
             PeerChannel::Forward => Some(FORWARD_REQUEST_TIMEOUT_MS),
-            PeerChannel::Markers | PeerChannel::TxnVerification => Some(TXN_REQUEST_TIMEOUT_MS),
-            PeerChannel::ShareState => Some(SHARE_STATE_TIMEOUT_MS),
-            PeerChannel::EndOffsets => Some(END_OFFSETS_TIMEOUT_MS),
-            PeerChannel::DeadLetters => Some(DEAD_LETTERS_TIMEOUT_MS),
+            PeerChannel::Control
+            | PeerChannel::Replica
+            | PeerChannel::Markers
+            | PeerChannel::TxnVerification
+            | PeerChannel::ShareState
+            | PeerChannel::EndOffsets
+            | PeerChannel::DeadLetters => Some(PEER_REQUEST_TIMEOUT_MS),
         }
     }
 }
@@ -230,6 +224,24 @@ impl PeerRequests {
     pub fn postpone_peer_deadlines(&mut self, by_us: u64) {
         for request in self.in_flight.values_mut() {
             request.deadline = request.deadline.map(|deadline| deadline.plus_us(by_us));
+        }
+    }
+
+    /// Makes the requests to fenced brokers time out now. Such a broker leads and coordinates nothing, so waiting for its
+    /// response would only delay the retry at its successor.
+    pub fn expire_requests_to_fenced(&mut self, now: Time, image: &MetadataImage) {
+        for ((to, channel), request) in &mut self.in_flight {
+            // A fenced broker can still vote and be the controller.
+            let is_for_controller = matches!(
+                channel,
+                PeerChannel::Quorum
+                    | PeerChannel::Metadata
+                    | PeerChannel::Control
+                    | PeerChannel::Forward
+            );
+            if !is_for_controller && image.broker(*to).is_none_or(|broker| broker.fenced) {
+                request.deadline = Some(now);
+            }
         }
     }
 

@@ -15,9 +15,7 @@ use crate::control_steps::snapshots::write_metadata_snapshot_if_due;
 use crate::coordinator_steps::groups::drive_groups;
 use crate::coordinator_steps::live_resets::complete_live_resets;
 use crate::coordinator_steps::share_groups::drive_share_operations;
-use crate::coordinator_steps::share_state::{
-    create_share_state_topic_if_needed, send_share_state_requests,
-};
+use crate::coordinator_steps::share_state::create_share_state_topic_if_needed;
 use crate::coordinator_steps::waits::send_committed_coordinator_responses;
 use crate::delivery_tracking::record_high_watermarks;
 use crate::disk_checks::report_disk_change;
@@ -66,7 +64,11 @@ fn run_pending_work(broker: &mut Broker, now: Time) {
     }
     notify_coordinators_of_leadership(broker);
     drive_share_requests(broker, now);
-    send_share_state_requests(broker, now);
+
+    // This comes last, so that a request to a share coordinator carries all that it can.
+    broker
+        .share_persister
+        .send_ready_requests(&mut broker.node, now);
 }
 
 /// Runs the pending work of the quorum, the controller and replication.

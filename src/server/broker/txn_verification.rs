@@ -5,7 +5,7 @@
 //! response confirms that. Produce and TxnOffsetCommit use the same function, [`TxnVerifications::verify_txn_writes`],
 //! and wait for the result.
 //!
-//! A request to the coordinator that fails with a retriable error is repeated until the client's request times out. If
+//! A request to the coordinator that fails with a retriable error is repeated for up to a second. If
 //! the transaction ends meanwhile, the records sent for it must not begin the next one.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +22,7 @@ use klar_storage::{FirstSequence, MarkerAppend};
 use crate::effect::PeerChannel;
 use crate::node::BrokerNode;
 use crate::partition_key::PartitionKey;
-use crate::peers::PeerRequestPurpose;
+use crate::peers::{PEER_REQUEST_TIMEOUT_MS, PeerRequestPurpose};
 use crate::replicas::ReplicaManager;
 use crate::replicas::roles::find_partition_mut;
 use crate::request::RequestContext;
@@ -84,6 +84,7 @@ pub struct PendingVerification {
     pub phase: VerificationPhase,
     /// The error to return if the coordinator never responds.
     pub last_error: ErrorCode,
+    /// No retry begins after this. A request that is under way is awaited, however slow the link to the coordinator is.
     pub deadline: Time,
     /// On a strict broker, until when CONCURRENT_TRANSACTIONS is retried. No other error is.
     pub strict_retry_deadline: Option<Time>,
@@ -219,7 +220,7 @@ impl TxnVerifications {
             return Vec::new();
         }
         for pending in self.by_connection.values_mut() {
-            if pending.deadline <= now && pending.phase != VerificationPhase::Done {
+            if pending.deadline <= now && matches!(pending.phase, VerificationPhase::Due(_)) {
                 pending.deny_unverified(pending.last_error);
             }
         }
@@ -262,8 +263,9 @@ impl TxnVerifications {
         let all_pending = self.by_connection.values();
         let wakeups = all_pending.filter_map(|pending| match pending.phase {
             VerificationPhase::Due(at) => Some(at.min(pending.deadline)),
-            VerificationPhase::Queued | VerificationPhase::InFlight => Some(pending.deadline),
-            VerificationPhase::Done => None,
+            VerificationPhase::Queued | VerificationPhase::InFlight | VerificationPhase::Done => {
+                None
+            }
         });
         wakeups.min()
     }
@@ -364,6 +366,11 @@ impl TxnVerifications {
             held_bytes: 0,
         };
         self.by_connection.insert(connection, pending);
+
+        // A request that is parked for a retry must outlast the verification.
+        context
+            .wait_deadline
+            .update(|deadline| Some(deadline?.plus_ms(PEER_REQUEST_TIMEOUT_MS)));
         None
     }
 

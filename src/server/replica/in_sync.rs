@@ -7,9 +7,7 @@
 use klar_base::ids::{BrokerEpoch, BrokerId, Offset, Time};
 use klar_base::plants::{PlantedBug, is_planted};
 
-/// How long the high watermark waits for a follower that has caught up and is about to join. It is a fraction of the
-/// time between an idle follower's fetches, because it matters only under load, where fetches follow each other at
-/// once.
+/// How much longer than the time between its last two fetches the high watermark waits for a follower that is about to join.
 const JOIN_WAIT_MS: i64 = 250;
 
 /// A broker's registration according to the committed metadata.
@@ -52,6 +50,8 @@ pub(super) struct FollowerProgress {
     pub log_end: Option<Offset>,
     log_start: Offset,
     last_fetch: Time,
+    /// The time between its last two fetches. Under load, that is the round trip of its link.
+    fetch_interval_us: u64,
     leader_end_at_last_fetch: Offset,
     caught_up: Option<Time>,
     pub registration: Option<ReplicaRegistration>,
@@ -68,6 +68,7 @@ impl FollowerProgress {
             log_end: None,
             log_start: Offset::NONE,
             last_fetch: now,
+            fetch_interval_us: 0,
             leader_end_at_last_fetch: Offset(i64::MAX),
             // An ISR member gets a full lag time for its first fetch.
             caught_up: in_isr.then_some(now),
@@ -95,6 +96,7 @@ impl FollowerProgress {
         }
         self.log_end = Some(fetch_offset);
         self.log_start = log_start;
+        self.fetch_interval_us = now.since_us(self.last_fetch);
         self.last_fetch = now;
         self.leader_end_at_last_fetch = leader_end;
     }
@@ -192,14 +194,16 @@ impl FollowerProgress {
     pub fn is_joining(&self, now: Time, leader_end: Offset, lag_ms: i64) -> bool {
         !self.in_maximal_isr()
             && self.log_end.is_some()
-            && now < self.join_deadline()
+            && now < self.join_deadline(lag_ms)
             && self.is_eligible()
             && self.is_caught_up(now, leader_end, lag_ms)
     }
 
     /// When the high watermark no longer waits for it to join.
-    pub fn join_deadline(&self) -> Time {
-        self.last_fetch.plus_ms(JOIN_WAIT_MS)
+    pub fn join_deadline(&self, lag_ms: i64) -> Time {
+        let next_fetch = self.last_fetch.plus_us(self.fetch_interval_us);
+        let lag_ends = self.caught_up.unwrap_or(self.last_fetch).plus_ms(lag_ms);
+        next_fetch.plus_ms(JOIN_WAIT_MS).min(lag_ends.plus_us(1))
     }
 
     /// When it drops out of the ISR if it does not fetch again.

@@ -302,7 +302,7 @@ impl PartitionLeader {
             .followers
             .iter()
             .filter(|f| held_back && f.is_joining(now, self.log_end, lag_ms))
-            .map(FollowerProgress::join_deadline)
+            .map(|follower| follower.join_deadline(lag_ms))
             .min();
         if self.in_flight {
             return timeout;

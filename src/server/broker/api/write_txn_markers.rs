@@ -30,9 +30,6 @@ use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_en
 use crate::responses::finish_request;
 use crate::state::Broker;
 
-/// How long a coordinator's request waits for replicas. After that the response says which partitions are not done, so
-/// that the others are not held up.
-const COORDINATOR_TIMEOUT_MS: i64 = 1_000;
 /// Bytes of a marker in the log.
 const MARKER_BYTES: usize = 78;
 
@@ -84,11 +81,9 @@ pub(super) fn handle(
             }
         }
     }
-    let timeout_ms = if by_operator {
-        broker.node.config_number("request.timeout.ms")
-    } else {
-        COORDINATOR_TIMEOUT_MS
-    };
+
+    // A retry appends the markers again, so a timeout below the replicas' round trip would never let a transaction end.
+    let timeout_ms = broker.node.config_number("request.timeout.ms");
     complete_or_delay_txn_markers(
         &mut broker.replicas,
         &mut broker.parked,

@@ -261,6 +261,9 @@ pub(crate) fn on_registration_response(
 
 /// Handles changed broker registrations. A broker that finds its own registration fenced sends a heartbeat at once.
 pub(super) fn on_registrations_changed(broker: &mut Broker, now: Time) {
+    let node = &mut broker.node;
+    node.peers.expire_requests_to_fenced(now, &node.image);
+
     broker.replicas.touch_lost_replicas();
     broker.replicas.handle_stray_dirs_once(
         &mut broker.node,

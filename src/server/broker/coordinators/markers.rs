@@ -108,7 +108,6 @@ impl TxnCoordinator {
                     Some(ErrorCode::None | ErrorCode::InvalidProducerEpoch) => {
                         tracker.on_written(marker, target);
                     }
-                    Some(ErrorCode::RequestTimedOut) => tracker.on_timed_out(now, marker, target),
                     _ => tracker.on_failed(now, marker, target),
                 }
             }

@@ -11,7 +11,7 @@ use crate::request::RequestContext;
 use crate::share_sessions::ShareMemberKey;
 
 /// How long an acknowledgement waits for the share coordinator. Clients time a request out after 30 s by default.
-const ACKNOWLEDGE_TIMEOUT_MS: i64 = 10_000;
+const ACKNOWLEDGE_TIMEOUT_MS: i64 = 25_000;
 
 /// A share request, with what is known of its response. It is complete when it neither fetches nor has unstored
 /// acknowledgements.

@@ -78,6 +78,7 @@ impl QuorumNode {
             return FollowerStep::Nothing;
         };
         follower.on_leader_response(now, wait_ms);
+        self.has_round_timed_out = false;
         if offset != log.end() {
             return FollowerStep::Nothing;
         }

@@ -68,6 +68,10 @@ pub use snapshots::{
     SnapshotFetchDecision, SnapshotId,
 };
 
+/// How many times longer a response may take after an election round has timed out. The timeout has closed the connections,
+/// and a new one costs a round trip, which Apache Kafka does not count against the request.
+const RECONNECT_TIMEOUT_FACTOR: i64 = 3;
+
 /// One broker's part in the metadata quorum. See the module for how to drive it.
 #[derive(Debug)]
 pub struct QuorumNode {
@@ -79,6 +83,8 @@ pub struct QuorumNode {
     channels: PeerChannels,
     rng: SmallRng,
     rounds: u64,
+    /// Whether an election round has timed out since the last contact with a leader, which suggests slow links.
+    has_round_timed_out: bool,
     /// A clean stop has begun: this broker stands for no election any more.
     stopping: bool,
     /// The election state that the owner was last asked to persist.
@@ -106,6 +112,7 @@ impl QuorumNode {
             channels: PeerChannels::default(),
             rng: SmallRng::seed_from_u64(seed),
             rounds: 0,
+            has_round_timed_out: false,
             stopping: false,
             persisted: saved,
             reported_leader: (None, saved.epoch),
@@ -305,7 +312,8 @@ impl QuorumNode {
     }
 
     fn new_follower_state(&mut self, now: Time, leader: BrokerId) -> FollowerRoleState {
-        let wait_ms = self.config.fetch_timeout_ms + self.random_backoff_ms();
+        let wait_ms =
+            self.response_timeout_ms(self.config.fetch_timeout_ms) + self.random_backoff_ms();
         self.channels.retry_now(leader, QuorumChannel::Fetch);
         FollowerRoleState {
             leader,
@@ -384,6 +392,14 @@ impl QuorumNode {
             _ => self.rng.random_range(0..=max_ms.max(0)),
         };
         self.unattached_for(now, wait_ms)
+    }
+
+    fn response_timeout_ms(&self, usual_ms: i64) -> i64 {
+        if self.has_round_timed_out {
+            usual_ms * RECONNECT_TIMEOUT_FACTOR
+        } else {
+            usual_ms
+        }
     }
 
     /// A random part of `controller.quorum.election.backoff.max.ms`.

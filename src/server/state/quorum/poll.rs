@@ -134,14 +134,19 @@ impl QuorumNode {
     }
 
     fn handle_role_timeout(&mut self, now: Time, log: &dyn LogView) {
-        match self.role_timeout() {
-            Some((until, action)) if until <= now => match action {
-                RoleTimeoutAction::StartPreVote { lost } => self.become_prospective(now, log, lost),
-                RoleTimeoutAction::BackOff => self.back_off(now),
-                RoleTimeoutAction::LoseLeader(leader) => self.on_fetch_timeout(now, log, leader),
-                RoleTimeoutAction::StepDown => self.step_down(now),
-            },
-            _ => {}
+        let Some((_, action)) = self.role_timeout().filter(|(until, _)| *until <= now) else {
+            return;
+        };
+
+        self.has_round_timed_out |= matches!(
+            self.role,
+            QuorumRole::Prospective(_) | QuorumRole::Candidate(_)
+        );
+        match action {
+            RoleTimeoutAction::StartPreVote { lost } => self.become_prospective(now, log, lost),
+            RoleTimeoutAction::BackOff => self.back_off(now),
+            RoleTimeoutAction::LoseLeader(leader) => self.on_fetch_timeout(now, log, leader),
+            RoleTimeoutAction::StepDown => self.step_down(now),
         }
     }
 
@@ -208,7 +213,7 @@ impl QuorumNode {
             QuorumChannel::Election => self.config.request_timeout_ms,
             QuorumChannel::Fetch => self.config.fetch_timeout_ms + self.fetch_wait_ms(),
         };
-        let until = now.plus_ms(timeout_ms);
+        let until = now.plus_ms(self.response_timeout_ms(timeout_ms));
         self.channels
             .on_sent(to, scheduled.channel, in_flight, until);
         self.actions.push(QuorumAction::Send { to, request });

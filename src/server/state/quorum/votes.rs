@@ -15,6 +15,7 @@ use klar_protocol::messages::begin_quorum_epoch::{
 };
 use klar_protocol::messages::end_quorum_epoch::{EndQuorumEpochRequest, EndQuorumEpochResponse};
 use klar_protocol::messages::vote::{VoteRequest, VoteResponse};
+use rand::Rng as _;
 
 use super::requests::{self, ElectionResponse, EpochAnnouncement, VoteSolicitation};
 use super::{
@@ -260,7 +261,14 @@ impl QuorumNode {
 
     fn new_round(&mut self, now: Time, lost_leader: Option<BrokerId>) -> ElectionRound {
         self.rounds += 1;
-        let wait_ms = self.config.election_timeout_ms + self.random_backoff_ms();
+
+        // Over slow links the short backoff cannot separate two candidates, so later rounds vary as much as Kafka's.
+        let jitter_ms = if self.has_round_timed_out {
+            self.rng.random_range(0..=self.config.election_timeout_ms)
+        } else {
+            self.random_backoff_ms()
+        };
+        let wait_ms = self.config.election_timeout_ms + jitter_ms;
         ElectionRound {
             number: self.rounds,
             granted: BTreeSet::from([self.config.local_id]),
@@ -275,6 +283,7 @@ impl QuorumNode {
             unreachable!("only a candidate is elected: {:?}", self.role.name());
         };
         let granting_voters = std::mem::take(&mut round.granted);
+        self.has_round_timed_out = false;
         let leader_state = LeaderRoleState::new(now, log.end());
         self.transition_to(self.epoch, self.voted_for, QuorumRole::Leader(leader_state));
         let epoch = self.epoch;

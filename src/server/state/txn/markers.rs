@@ -14,9 +14,6 @@ use super::transaction::{TransactionMetadata, TxnProducer, TxnState};
 const MAX_PER_REQUEST: usize = 2_000;
 /// Milliseconds after which a partition whose marker could not be written is tried again.
 const RETRY_MS: i64 = 50;
-/// The backoff after a partition's replicas were too slow. It is longer, because all markers of a request complete
-/// together and the others must not keep waiting for these.
-const SLOW_RETRY_MS: i64 = 1_000;
 
 /// A partition, by its topic's name and its index.
 pub type MarkerTarget = (String, i32);
@@ -190,22 +187,14 @@ impl MarkerQueue {
 
     /// Resends a marker whose write failed or has an unknown outcome.
     pub fn on_failed(&mut self, now: Time, marker: &TxnMarker, target: &MarkerTarget) {
-        self.send_again(now.plus_ms(RETRY_MS), marker, target);
-    }
-
-    /// Resends a marker that was not replicated in time, after a longer backoff.
-    pub fn on_timed_out(&mut self, now: Time, marker: &TxnMarker, target: &MarkerTarget) {
-        self.send_again(now.plus_ms(SLOW_RETRY_MS), marker, target);
-    }
-
-    fn send_again(&mut self, at: Time, marker: &TxnMarker, target: &MarkerTarget) {
         let key = marker.key();
         let ending = self.pending.get(&key);
         let wanted = ending.is_some_and(|ending| ending.remaining.contains(target));
         if wanted && self.is_current(marker) {
             let waiting = self.unsent.entry(target.clone()).or_default();
             waiting.insert(key);
-            self.not_before.insert(target.clone(), at);
+            self.not_before
+                .insert(target.clone(), now.plus_ms(RETRY_MS));
         }
     }
 
