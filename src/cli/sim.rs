@@ -38,7 +38,7 @@ pub struct SimArguments {
     #[arg(long, value_name = "S", default_value_t = 1)]
     from: u64,
     /// The workload: cluster, rot, replicas, groups, resets, compaction, transactions,
-    /// transactions-disk, shares, shared-ids, rests, swarm, calm, kills, disk, net
+    /// transactions-disk, shares, shared-ids, rests, slow-links, swarm, calm, kills, disk, net
     #[arg(long, value_name = "NAME", default_value = PROFILES[0].name, value_parser = parse_profile)]
     profile: SimProfile,
     /// Threads [default: one per core]
@@ -214,7 +214,7 @@ impl SimRunTotals {
         let mut last_progress = Instant::now();
         for (report, twice) in results {
             if let Some(violation) = report.violations.first() {
-                eprintln!("klar: seed {} fails: {}", report.seed, violation.what);
+                eprintln!("klar: seed {} fails at {violation}", report.seed);
             }
             self.add(report, twice);
             if last_progress.elapsed() > PROGRESS_INTERVAL {

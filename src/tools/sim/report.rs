@@ -3,8 +3,6 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::checkers::log_checker::HistoryAnomaly;
-
 /// A violation's description is cut off here when it is displayed.
 const MAX_DISPLAYED_CHARS: usize = 400;
 
@@ -150,16 +148,6 @@ impl SimCounters {
         self.counts
             .iter()
             .map(|(name, count)| (name.as_str(), *count))
-    }
-}
-
-impl SimViolation {
-    pub(super) fn from_anomaly(event: u64, anomaly: &HistoryAnomaly) -> SimViolation {
-        SimViolation {
-            event,
-            kind: format!("{:?}", anomaly.kind),
-            what: anomaly.to_string(),
-        }
     }
 }
 

@@ -248,6 +248,11 @@ pub enum SimFault {
         wire: LinkFaults,
         for_ms: i64,
     },
+    /// The links between brokers are slow in both directions until everything is healed.
+    SlowLinks {
+        delay_ms: u64,
+        spares_controller: bool,
+    },
     /// A group member leaves or crashes, and a new one replaces it.
     Member { member: u32, leaves: bool },
     /// A running group is moved to `percent` of what has been read of each partition. Its coordinator may be killed next.
@@ -462,6 +467,7 @@ impl SimFault {
             | SimFault::SlowSync { broker, .. } => Some(*broker),
             SimFault::PowerLoss { .. }
             | SimFault::Wire { .. }
+            | SimFault::SlowLinks { .. }
             | SimFault::Client { .. }
             | SimFault::Member { .. }
             | SimFault::LiveReset { .. }
@@ -487,6 +493,7 @@ impl SimFault {
             SimFault::Wire { wire, .. } if wire.held => "hold",
             SimFault::Wire { wire, .. } if wire.drop_per_mille > 0 => "lossy wire",
             SimFault::Wire { .. } => "slow wire",
+            SimFault::SlowLinks { .. } => "slow links",
             SimFault::Reset { .. } => "connections reset",
             SimFault::Disk {
                 verb: SimDiskOperation::Sync,

@@ -44,6 +44,15 @@ fn brokers_rest_and_survive_the_faults_that_wake_them() {
 }
 
 #[test]
+fn clients_make_progress_over_slow_links() {
+    for seed in 1..=4 {
+        let report = run(&plan(seed, profile("slow-links")), TraceOptions::default());
+        assert!(report.passed(), "seed {seed}: {:?}", report.violations);
+        assert_eq!(report.counters.get("progress over slow links checked"), 1);
+    }
+}
+
+#[test]
 fn runs_pass_while_the_wall_clock_jumps_both_ways() {
     for name in ["transactions", "shares"] {
         let mut schedule = plan(1, profile(name));

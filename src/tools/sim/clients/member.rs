@@ -78,7 +78,7 @@ impl SimGroupMember {
         let links = client_config(
             schedule.brokers,
             plan.client_id.as_ref().unwrap_or(&name),
-            1_000,
+            schedule.client_timeout_ms(1_000),
         );
         let group_id = format!("group-{}", plan.group);
         let mut config = GroupConsumerConfig::new(links, &group_id, &[]);

@@ -64,7 +64,7 @@ impl SimShareConsumer {
         let links = client_config(
             schedule.brokers,
             &format!("share-consumer-{name}"),
-            REQUEST_TIMEOUT_MS,
+            schedule.client_timeout_ms(REQUEST_TIMEOUT_MS),
         );
         let topics = (0..)
             .zip(&schedule.topics)

@@ -54,7 +54,11 @@ pub(crate) fn new_member(
     group: u32,
     number: u32,
 ) -> GroupConsumer {
-    let links = client_config(schedule.brokers, &format!("transformer-{number}"), 1_000);
+    let links = client_config(
+        schedule.brokers,
+        &format!("transformer-{number}"),
+        schedule.client_timeout_ms(1_000),
+    );
     let topics = schedule.topics.first().map(|topic| topic.name.as_str());
     let topics: Vec<&str> = topics.into_iter().collect();
     let mut config = GroupConsumerConfig::new(links, &format!("transformers-{group}"), &topics);
@@ -71,9 +75,9 @@ pub(crate) fn new_member(
             assignors: vec![PartitionAssignor::Range],
         },
     };
-    config.session_timeout_ms = SESSION_MS;
+    config.session_timeout_ms = schedule.client_timeout_ms(SESSION_MS.into()) as i32;
     config.heartbeat_interval_ms = SESSION_MS / 4;
-    config.max_poll_interval_ms = MAX_POLL_INTERVAL_MS;
+    config.max_poll_interval_ms = schedule.client_timeout_ms(MAX_POLL_INTERVAL_MS.into()) as i32;
     config.max_poll_records = MAX_POLL_RECORDS;
     config.reset = OffsetReset::Earliest;
     config.commit = CommitPolicy::Never;

@@ -4,6 +4,7 @@ pub(crate) mod bit_rot;
 pub(crate) mod full_disk;
 pub(crate) mod live_resets;
 pub(crate) mod rests;
+pub(crate) mod slow_links;
 pub(crate) mod wall_clock;
 
 use std::io;
@@ -135,6 +136,11 @@ impl SimWorld {
         self.counters.count(&format!("fault: {}", fault.kind()));
         let line = || format!("fault {number}: {fault:?}");
         self.trace.event(now, &[9, number as u64], None, line);
+
+        self.apply_fault(number, fault);
+    }
+
+    fn apply_fault(&mut self, number: usize, fault: SimFault) {
         match fault {
             SimFault::Kill { broker, down_ms } => self.kill(broker, down_ms),
             SimFault::KillInDisk {
@@ -160,6 +166,10 @@ impl SimWorld {
                 self.net.links.change(from, to, |w| *w = wire);
                 self.queue.push_in_ms(for_ms, SimEvent::FaultEnds(number));
             }
+            SimFault::SlowLinks {
+                delay_ms,
+                spares_controller,
+            } => self.slow_links(delay_ms, spares_controller),
             SimFault::Reset { broker } => self.net.reset_connections_to(&mut self.queue, broker),
             SimFault::Disk {
                 broker,

@@ -19,7 +19,7 @@ use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 
 use self::profiles::{SimFaultKind, SimProfile};
-use crate::faults::{bit_rot, full_disk, live_resets, rests, wall_clock};
+use crate::faults::{bit_rot, full_disk, live_resets, rests, slow_links, wall_clock};
 use crate::rng::stream;
 use crate::schedule::{
     ScheduledFault, SimConsumerPlan, SimDiskError, SimDiskOperation, SimFault, SimProducerPlan,
@@ -86,6 +86,9 @@ pub fn plan(seed: u64, profile: &SimProfile) -> SimSchedule {
         rests::plan(&mut schedule, FIRST_FAULT_MS);
     }
     wall_clock::plan_jumps(&mut schedule);
+    if profile.name == slow_links::PROFILE {
+        slow_links::plan(&mut schedule);
+    }
     schedule
 }
 

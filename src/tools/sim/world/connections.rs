@@ -19,8 +19,8 @@ use crate::rng::{between, stream};
 use crate::schedule::SimSchedule;
 use crate::world::queue::{EventQueue, SimEvent};
 
-/// How long a broker waits for a connection to another one, milliseconds.
-const CONNECT_TIMEOUT_MS: i64 = 1_000;
+/// How long a broker waits for a connection to another one, as in the runtime.
+const CONNECT_TIMEOUT_MS: i64 = 10_000;
 /// The range of the delay of a duplicated request, in microseconds.
 const LATE_US: (u64, u64) = (20_000, 1_500_000);
 const PURPOSE: u64 = 2;

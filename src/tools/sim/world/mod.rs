@@ -322,6 +322,8 @@ impl SimWorld {
                 self.drive(at, |broker, now| broker.on_disconnected(now, id))
             }
             SimEvent::RestChanged(id) => self.drive(id, |_, _| {}),
+            SimEvent::ObserveProgress => self.observe_progress(),
+            SimEvent::CheckProgress(before) => self.check_progress(&before),
             SimEvent::Heal => self.heal(),
             SimEvent::Deadline => {
                 let what = self.progress().describe_backlog();
@@ -361,11 +363,11 @@ impl SimWorld {
             let taken = log_checker::count_lost_to_power_loss(&self.history);
             self.counters.add("acks taken by a power loss", taken);
         }
-        let event = self.trace.events();
         let found = log_checker::check(&self.history, guarantees).into_iter();
         let found = found.chain(txn_checker::check(&self.history, guarantees));
-        self.violations
-            .extend(found.map(|anomaly| SimViolation::from_anomaly(event, &anomaly)));
+        for anomaly in found {
+            self.report_violation(&format!("{:?}", anomaly.kind), anomaly.to_string());
+        }
         if let Some(terms) = &self.invariants.leader_terms {
             let failure = share_checker::check(&self.schedule, &self.history, terms);
             self.report_failure(failure);

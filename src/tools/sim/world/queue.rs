@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use klar_base::ids::{BrokerId, ConnectionId, Time};
 
+use crate::report::SimCounters;
 use crate::schedule::SimSchedule;
 use crate::world::START;
 use crate::world::connections::{BrokerMessage, CallerMessage};
@@ -22,6 +23,10 @@ pub(crate) enum SimEvent {
     CreateTopic(u32),
     Fault(usize),
     FaultEnds(usize),
+    /// The time begins in which clients must make progress over slow links.
+    ObserveProgress,
+    /// That time ends. These are the counters from its beginning.
+    CheckProgress(SimCounters),
     /// A broker that was in this incarnation starts again.
     Restart(BrokerId, u32),
     KillCoordinator(BrokerId),
