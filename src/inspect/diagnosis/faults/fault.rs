@@ -17,6 +17,7 @@ use super::milestone::{FailoverMilestone, FailureDetection};
 use super::queries::{is_external_producer, is_internal, led_by, min_insync_replicas};
 use super::reads::InterruptedReads;
 use super::recovery::RecoveryTimes;
+use super::slow_link::SlowControllerLink;
 use super::stranded::StrandedClients;
 use crate::PartitionAvailability;
 
@@ -41,7 +42,7 @@ pub enum FaultKind {
     Cut {
         from: BrokerId,
     },
-    /// The controller fenced the broker although no fault was injected.
+    /// The controller fenced the broker although it was running, and none of its links was cut.
     Silent,
     /// A power loss: all brokers died at once, and files were truncated to what was synced.
     Plug {
@@ -261,13 +262,17 @@ impl TrackedFault {
         })
     }
 
-    /// A broker that fell silent by itself is reported only if its partitions lost their leader, and a cut link only
+    /// A broker that fell silent by itself is reported only if its partitions lost their leader, and a cut or slow link only
     /// once it got a broker fenced.
     pub(super) fn is_reportable(&self) -> bool {
         match self.kind {
-            FaultKind::Silent => !self.outages.is_empty(),
+            FaultKind::Silent if self.slow_link().is_none() => !self.outages.is_empty(),
             _ => !(self.is_suspicion() && self.failures.is_undetected()),
         }
+    }
+
+    pub(super) fn slow_link(&self) -> Option<SlowControllerLink> {
+        self.failures.last()?.slow_link
     }
 
     /// Gives up a broker that a new fault hits. This fault goes on if another of its brokers is still out.

@@ -18,6 +18,7 @@ mod queries;
 mod reads;
 mod recovery;
 mod report;
+mod slow_link;
 mod stranded;
 mod timeline;
 
@@ -39,6 +40,7 @@ pub use phrases::{format_elapsed, list, timeout_and_default, whole_seconds};
 pub use progress::{FailoverProgress, KILL_STEP_LABELS, ProgressState, ProgressStep};
 pub(crate) use report::SESSION_TIMEOUT_KEY;
 pub use report::{FaultReport, SETTINGS};
+use slow_link::SlowControllerLink;
 pub use timeline::{AvailabilityPeriod, FaultStep, LeaderAvailability};
 
 /// The earlier name of [`count`](klar_model::amounts::count).
@@ -144,6 +146,7 @@ impl FaultTracker {
             self.track_split(event, &split, snapshots);
         } else if let Some((kind, broker, began)) = self.detect_fault(event, snapshots) {
             let mut failure = BrokerFailure::new(broker, kind, began);
+            failure.slow_link = SlowControllerLink::from_event(event, snapshot);
             if let FaultKind::Cut { .. } = failure.kind {
                 let is_isolated = snapshot.brokers.len() > 2 && snapshot.is_isolated(broker);
                 let split = NetworkSplit::new(vec![broker], false);
@@ -304,7 +307,7 @@ impl FaultTracker {
         }
     }
 
-    /// Handles the fencing of a broker that was not stopped or paused. The cause is a cut link or a slow machine.
+    /// Handles the fencing of a broker that was not stopped or paused. The cause is a cut or slow link, or a slow machine.
     fn fault_from_fencing(
         &mut self,
         event: &ClusterEvent,

@@ -19,7 +19,10 @@ fn describe_failure(failure: &BrokerFailure, subject: &str, were: &str) -> Strin
         (FaultKind::Crashed { .. }, _) => "crashed".to_owned(),
         (FaultKind::Stopped, _) => format!("{were} stopped cleanly"),
         (FaultKind::Paused, _) => format!("{were} paused"),
-        (FaultKind::Silent, _) => "stopped sending heartbeats".to_owned(),
+        (FaultKind::Silent, _) => match failure.slow_link {
+            Some(link) => link.describe_fencing(),
+            None => "stopped sending heartbeats".to_owned(),
+        },
         (FaultKind::Plug { .. }, _) => "lost power".to_owned(),
         (FaultKind::Cut { from }, None) => format!("lost the link to broker {from}"),
         (FaultKind::Cut { .. }, Some(split)) if !split.brokers.contains(&failure.broker) => {

@@ -20,7 +20,7 @@ pub(super) const MIN_ISR_KEY: &str = "min.insync.replicas";
 /// The settings that fault reports mention.
 pub const SETTINGS: [&str; 3] = [SESSION_TIMEOUT_KEY, UNCLEAN_ELECTION_KEY, MIN_ISR_KEY];
 /// Apache Kafka's default for [`SESSION_TIMEOUT_KEY`].
-const KAFKA_DEFAULT_SESSION_MS: i64 = 9_000;
+pub(super) const KAFKA_DEFAULT_SESSION_MS: i64 = 9_000;
 /// The most names that are listed. Beyond that, only a count is given.
 pub(super) const MAX_LISTED: usize = 3;
 /// The most characters shown of a crash message.
@@ -377,6 +377,10 @@ impl TrackedFault {
     }
 
     fn explain_timeout(&self, missed: &FailureDetection) -> String {
+        if let Some(link) = self.slow_link() {
+            return link.explain();
+        }
+
         let timeout = match missed.timeout_ms {
             KAFKA_DEFAULT_SESSION_MS => {
                 format!("{SESSION_TIMEOUT_KEY} ({KAFKA_DEFAULT_SESSION_MS})")

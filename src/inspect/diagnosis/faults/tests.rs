@@ -2,6 +2,7 @@
 
 mod recovery;
 mod several_brokers;
+mod slow_link;
 mod stranded;
 
 use klar_base::ids::{BrokerEpoch, ConnectionId, LeaderEpoch, Offset, PartitionIndex, ProducerId};

@@ -10,6 +10,7 @@ use klar_model::{BrokerState, ClusterSnapshot, NetworkSplit};
 
 use super::FaultKind;
 use crate::faults::milestone::FailureDetection;
+use crate::faults::slow_link::SlowControllerLink;
 
 /// What happened to one broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,6 +22,7 @@ pub(in crate::faults) struct BrokerFailure {
     pub time: Time,
     /// Set if all links to the other side were cut. A broker outside it is on the side with fewer controllers.
     pub split: Option<NetworkSplit>,
+    pub slow_link: Option<SlowControllerLink>,
     /// The broker's epoch before it failed. It has a newer one after a restart.
     pub epoch: Option<BrokerEpoch>,
     pub led_user_partitions: bool,
@@ -44,6 +46,7 @@ impl BrokerFailure {
             first_kind: None,
             time,
             split: None,
+            slow_link: None,
             epoch: None,
             led_user_partitions: false,
             lost_leadership: false,
