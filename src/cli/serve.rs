@@ -161,7 +161,7 @@ pub fn start_on(
     request.config.stay_after_crash = has_window;
     let ports = options.port.map_or(ports, |_| PortChoice::Configured);
     let cluster = Cluster::start_with(request.config, ports, &request.extras)?;
-    // Whoever reads the ready line may stop klar at once, so the signal handlers are installed first.
+    // A program that reads the ready line may stop klar at once, so the signal handlers are installed first.
     cluster.stop_on_signals();
     listener_notices::print(&cluster.link.latest());
     for (name, password) in request.scram_users {
@@ -205,7 +205,7 @@ fn print_ready(cluster: &Cluster) {
         listeners: listeners.collect(),
     };
 
-    // Whoever reads the ready line finds the warnings of the start on stderr.
+    // A program that reads the ready line finds the warnings of the start on stderr.
     stderr_queue::flush();
     if let Err(error) = print_in_background(&line) {
         tracing::warn!("could not print the ready line: {error}");

@@ -1,4 +1,4 @@
-//! Writes to stderr on a thread of its own, so that a blocked terminal or a full pipe stops no other thread.
+//! Writes to stderr on a separate thread, so that a blocked terminal or a full pipe stops no other thread.
 //!
 //! Lines keep their order. Those that find the queue full are dropped, and their number is reported in their place.
 //! Until [`start`] is called, every thread writes for itself.

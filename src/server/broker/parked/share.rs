@@ -10,8 +10,8 @@ use crate::partition_key::PartitionKey;
 use crate::request::RequestContext;
 use crate::share_sessions::ShareMemberKey;
 
-/// How long an acknowledgement waits for the share coordinator. Clients time a request out after 30 s by default.
-const ACKNOWLEDGE_TIMEOUT_MS: i64 = 25_000;
+/// How long an acknowledgement waits for the share coordinator: as long as the persister tries, and less than a client does.
+const ACKNOWLEDGE_TIMEOUT_MS: i64 = 15_000;
 
 /// A share request, with what is known of its response. It is complete when it neither fetches nor has unstored
 /// acknowledgements.
