@@ -6,6 +6,8 @@ use super::report::{KAFKA_DEFAULT_SESSION_MS, SESSION_TIMEOUT_KEY};
 
 /// Apache Kafka 4.4 keeps a broker with this delay each way. With 1000 ms, its metadata fetches time out, and it is fenced too.
 const MAX_DELAY_KAFKA_TOLERATES_MS: u64 = 500;
+/// Kafka's default for `controller.quorum.fetch.timeout.ms`.
+const KAFKA_FETCH_TIMEOUT_MS: u64 = 2_000;
 
 /// The slow link between a broker and the controller that declared it dead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,7 +46,7 @@ impl SlowControllerLink {
         if self.would_kafka_keep_broker() {
             let kafka_s = KAFKA_DEFAULT_SESSION_MS / 1_000;
             format!(
-                "missed klar\u{2019}s {session_ms} ms session over a slow link (Kafka waits {kafka_s} s, and would keep it)"
+                "exceeded klar\u{2019}s {session_ms} ms session timeout over a slow link (Kafka waits {kafka_s} s, and would not fence it)"
             )
         } else {
             "missed its heartbeats over a slow link to the controller".to_owned()
@@ -54,7 +56,7 @@ impl SlowControllerLink {
     pub fn explain(self) -> String {
         let round_trip_ms = 2 * self.delay_ms;
         let session_ms = self.session_timeout_ms;
-        let comparison = if self.would_kafka_keep_broker() {
+        let comparison = if round_trip_ms < KAFKA_FETCH_TIMEOUT_MS {
             format!("With --strict, klar has Kafka\u{2019}s default of {KAFKA_DEFAULT_SESSION_MS}.")
         } else {
             "In Kafka too, a broker loses the controller when a metadata fetch takes over 2 s."

@@ -1,7 +1,7 @@
 //! Produce within a transaction. Before anything is appended, the transaction's coordinator has to know the partitions.
 //!
 //! From version 12 on, the partition's leader adds them to the transaction (KIP-890). Older clients add them
-//! themselves, and the leader verifies that with the coordinator. The request waits for its response.
+//! themselves, and the leader verifies that with the coordinator. The request waits for the coordinator's response.
 //!
 //! Differs from Apache Kafka: a request also waits while the transaction's coordinator changes, instead of being
 //! answered NOT_ENOUGH_REPLICAS at once.

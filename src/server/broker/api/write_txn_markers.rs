@@ -23,6 +23,7 @@ use crate::delivery_facts::{AppendedContent, AppendedOffsets, DeliveryFact};
 use crate::node::BrokerNode;
 use crate::parked::markers::{AppendedMarker, DelayedTxnMarkers, MarkerKey};
 use crate::parked::{ParkedRequest, ParkedRequests};
+use crate::peers::PEER_REQUEST_TIMEOUT_MS;
 use crate::replicas::ReplicaManager;
 use crate::replicas::partition::PartitionRole;
 use crate::replicas::roles::find_partition_mut;
@@ -30,6 +31,9 @@ use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_en
 use crate::responses::finish_request;
 use crate::state::Broker;
 
+/// How long a coordinator's request waits for replicas. A retry appends the markers again, so a timeout below the replicas'
+/// round trip would never let a transaction end. The response must still arrive before the coordinator disconnects.
+const COORDINATOR_TIMEOUT_MS: i64 = PEER_REQUEST_TIMEOUT_MS - 5_000;
 /// Bytes of a marker in the log.
 const MARKER_BYTES: usize = 78;
 
@@ -82,8 +86,11 @@ pub(super) fn handle(
         }
     }
 
-    // A retry appends the markers again, so a timeout below the replicas' round trip would never let a transaction end.
-    let timeout_ms = broker.node.config_number("request.timeout.ms");
+    let timeout_ms = if by_operator {
+        broker.node.config_number("request.timeout.ms")
+    } else {
+        COORDINATOR_TIMEOUT_MS
+    };
     complete_or_delay_txn_markers(
         &mut broker.replicas,
         &mut broker.parked,

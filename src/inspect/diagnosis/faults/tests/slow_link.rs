@@ -19,7 +19,7 @@ fn fence_behind_slow_link(to: i32, delay_ms: u64) -> FaultFixture {
 fn the_report_says_that_kafka_would_keep_the_broker() {
     let report = fence_behind_slow_link(1, 500).report();
 
-    let sentence = "Broker 2 missed klar\u{2019}s 700 ms session over a slow link (Kafka waits 9 s, and would keep it).";
+    let sentence = "Broker 2 exceeded klar\u{2019}s 700 ms session timeout over a slow link (Kafka waits 9 s, and would not fence it).";
     assert!(report.headline.contains(sentence), "{report:?}");
     assert!(
         report
