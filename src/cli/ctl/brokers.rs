@@ -187,7 +187,7 @@ pub fn run(dir: &Path, subcommand: BrokerControlCommand) -> Result<(), CtlError>
             Command::RemoveBroker { broker }
         }
         Cut { from, to } => cut_command(&from, to)?,
-        Slow { a, b, delay_ms } => Command::SlowLink { a, b, delay_ms },
+        Slow { a, b, delay_ms } => return slow_link(dir, a, b, delay_ms),
         Speed { speed } => Command::SlowTime { times: speed.0 },
         Time { what } => match what {
             TimeAction::Pause => Command::PauseTime,
@@ -223,6 +223,33 @@ pub fn run(dir: &Path, subcommand: BrokerControlCommand) -> Result<(), CtlError>
         } => Command::CancelMove { topic, partition },
     };
     execute_and_print(dir, command)
+}
+
+fn slow_link(dir: &Path, a: BrokerId, b: BrokerId, delay_ms: u32) -> Result<(), CtlError> {
+    let warning = fencing_warning(&fetch_snapshot(dir)?, [a, b], delay_ms);
+    execute_and_print(dir, Command::SlowLink { a, b, delay_ms })?;
+    if let Some(warning) = warning {
+        eprintln!("klar: warning: {warning}");
+    }
+    Ok(())
+}
+
+/// Warns if a link leads to the controller, and this delay can let a broker's session expire.
+fn fencing_warning(
+    snapshot: &ClusterSnapshot,
+    ends: [BrokerId; 2],
+    delay_ms: u32,
+) -> Option<String> {
+    let controller = snapshot.controller.filter(|id| ends.contains(id))?;
+    let broker = ends.into_iter().find(|id| *id != controller)?;
+    let mut settings = snapshot.broker(controller)?.settings.iter();
+    let (name, value, _) = settings.find(|(name, ..)| name == "broker.session.timeout.ms")?;
+    let session_ms: u32 = value.parse().ok()?;
+
+    // A heartbeat may wait for another request, so two round trips must fit into the session.
+    (delay_ms.saturating_mul(4) >= session_ms).then(|| {
+        format!("broker {controller} is the controller, and may now fence broker {broker}, because {name} is {session_ms}")
+    })
 }
 
 fn on_target(dir: &Path, target: BrokerOrRack, action: BrokerAction) -> Result<Command, CtlError> {
@@ -285,5 +312,29 @@ fn parse_speed(text: &str) -> Result<SlowdownFactor, String> {
     match times {
         Ok(times) if whole && (1..=MAX_SLOWDOWN).contains(&times) => Ok(SlowdownFactor(times)),
         _ => Err(format!("write 1 for real time, or 1/2 to 1/{MAX_SLOWDOWN}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_model::BrokerSnapshot;
+
+    use super::*;
+
+    #[test]
+    fn only_a_long_delay_to_the_controller_gets_a_warning() {
+        let mut controller = BrokerSnapshot::running(BrokerId(1));
+        controller.settings = vec![("broker.session.timeout.ms".into(), "700".into(), false)];
+        let snapshot = ClusterSnapshot {
+            controller: Some(controller.id),
+            brokers: vec![controller],
+            ..ClusterSnapshot::default()
+        };
+        let warning =
+            |ends: [i32; 2], delay_ms| fencing_warning(&snapshot, ends.map(BrokerId), delay_ms);
+
+        assert!(warning([2, 1], 500).is_some_and(|text| text.contains("fence broker 2")));
+        assert_eq!(warning([2, 1], 50), None);
+        assert_eq!(warning([2, 3], 500), None);
     }
 }
