@@ -29,7 +29,7 @@ use klar_model::{ClusterSnapshot, DetailLevel, PartitionSnapshot, TopicSnapshot}
 pub use progress::{FlowProgress, state_of, symptom_of};
 
 /// How Kafka Streams ends the names of its internal topics, which begin with `application.id`.
-const STREAMS_SUFFIXES: [&str; 4] = [
+pub(crate) const STREAMS_SUFFIXES: [&str; 4] = [
     "-changelog",
     "-repartition",
     "-subscription-registration-topic",

@@ -12,6 +12,7 @@ use klar_model::{
 
 use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubject};
 use super::search::{AFTER_EXIT_MS, ProblemSearch, client_subject, connection_name};
+use super::topics::is_created_by_streams;
 use super::{
     DENIED, DiagnosedConnections, MISSING_TOPIC, NO_REQUESTS, REJECTED, UNREACHABLE_BROKERS,
 };
@@ -115,6 +116,7 @@ pub(super) fn add_past_missing_topics(
                 && one.subject.client_id.as_ref() == Some(&finding.client_id)
         });
         let topic = finding.topic.as_deref();
+        let topic = topic.filter(|name| !is_created_by_streams(&finding.client_id, name));
         if !is_listed && topic.is_some_and(|name| search.snapshot.topic(name).is_none()) {
             let mut problem = from_finding(search, finding);
             problem.escape_texts();

@@ -14,6 +14,7 @@ use super::search::{
     DiagnosedClient, ProblemSearch, SETTLING_MS, client_subject, is_unwritten, subscriptions,
 };
 use super::{DiagnosedConnections, MISSING_TOPIC, MISSPELT_TOPIC};
+use crate::flow::STREAMS_SUFFIXES;
 
 /// A program that asks less often only checks whether the topic exists.
 const MIN_FAILED_LOOKUPS: u64 = 3;
@@ -51,6 +52,14 @@ pub(super) fn find(
     find_misspelt(search, &subscribers, problems);
 }
 
+/// Kafka Streams asks for its internal topics from its start, and creates them only during its first rebalance.
+pub(super) fn is_created_by_streams(client_id: &str, topic: &str) -> bool {
+    client_id.contains("-StreamThread-")
+        && STREAMS_SUFFIXES
+            .iter()
+            .any(|suffix| topic.ends_with(suffix))
+}
+
 /// The traced requests of a client for a missing topic.
 fn traffic_finding<'a>(
     search: &ProblemSearch<'a>,
@@ -84,6 +93,7 @@ fn find_failed_lookups(
         let earlier = history.activity.missing_topics.iter().map(String::as_str);
         let mut topics: BTreeSet<&str> = last.chain(earlier).collect();
         topics.retain(|topic| search.snapshot.topic(topic).is_none());
+        topics.retain(|topic| !is_created_by_streams(client.client_id, topic));
         for topic in topics {
             requesters.entry(topic).or_default().push(connection);
         }

@@ -273,6 +273,22 @@ fn a_missing_topic_is_an_error_only_for_a_producer() {
 }
 
 #[test]
+fn kafka_streams_waits_for_a_missing_input_but_not_for_a_topic_that_it_creates() {
+    for (topic, is_listed) in [("refunds", true), ("counts-words-repartition", false)] {
+        let mut snapshot = producer(RefusalKind::Final, &[], &[]);
+        snapshot.connections[0].client_id = "counts-1-StreamThread-1-consumer".into();
+        snapshot.connections[0].contact.asked[0].api = "ApiVersions".into();
+        asks_for(&mut snapshot.connections[0], topic, 3);
+
+        let problems = HealthReport::of(&snapshot, NOW, DiagnosisScope::External).problems;
+        let has_warning = problems
+            .iter()
+            .any(|problem| problem.kind == "missing-topic");
+        assert_eq!(has_warning, is_listed, "{problems:?}");
+    }
+}
+
+#[test]
 fn metadata_alone_shows_no_direction() {
     for (api, direction) in [
         ("Metadata", None),
