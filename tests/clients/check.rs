@@ -113,9 +113,12 @@ impl CheckedProgram {
         let only = self.mistake.as_ref().map(|mistake| mistake.scenario);
         let (folder, _) = self.name.split_once('_').unwrap();
         let home = install::home(&format!("check-{folder}"));
-        let only = only.map_or(String::new(), |scenario| format!("--only {scenario}"));
+        // A restart of the cluster can cost a correct Java program most of the default minute.
+        let scope = only.map_or("--timeout 3m".to_owned(), |scenario| {
+            format!("--only {scenario}")
+        });
         let script = format!(
-            "PATH=$PWD/venv/bin:$PATH exec \"$0\" check --json --start \"$1\" --report-dir \"$2\" {} {only} -- {}",
+            "PATH=$PWD/venv/bin:$PATH exec \"$0\" check --json --start \"$1\" --report-dir \"$2\" {} {scope} -- {}",
             self.options, self.command
         );
         let started = Instant::now();
