@@ -158,6 +158,24 @@ mod tests {
     }
 
     #[test]
+    fn only_files_of_version_1_rule_out_a_loss() {
+        let samples =
+            PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/released/last-run-1");
+        let boot_id = Some("6f1c2b7e-94d3-4a58-b0e6-3d7a5c81f942");
+        for (name, durability) in [("os", Os), ("batch", Batch)] {
+            let sample = std::fs::read_to_string(samples.join(name)).unwrap();
+            let dir = tempfile::tempdir().unwrap();
+            let path = dir.path().join("last-run");
+
+            std::fs::write(&path, &sample).unwrap();
+            assert!(open(&dir, durability, boot_id).is_intact(), "{name}");
+
+            std::fs::write(&path, sample.replacen('1', "2", 1)).unwrap();
+            assert!(!open(&dir, durability, boot_id).is_intact(), "{name}");
+        }
+    }
+
+    #[test]
     fn a_loss_is_ruled_out_by_the_same_boot_or_by_synced_acks() {
         for (runs, boot_before, boot_now, is_intact) in [
             (&[Os][..], Some("a"), Some("a"), true),
