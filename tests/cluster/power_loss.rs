@@ -157,7 +157,7 @@ fn a_start_after_sigkill_warns_of_a_loss_only_if_the_machine_has_restarted() {
         assert_eq!(klar.ctl_ok(&["consume", "t"]).lines().count(), 1);
         let listed = klar.ctl_ok(&["events"]);
         assert_eq!(
-            listed.matches("lost no committed records").count(),
+            listed.matches("No committed records were lost.").count(),
             1,
             "{listed}"
         );

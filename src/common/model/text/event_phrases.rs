@@ -127,7 +127,7 @@ pub(super) fn describe_recovery(brokers: &[BrokerId], is_loss_possible: bool) ->
     let consequence = if is_loss_possible {
         "The newest records may be lost, for example if the machine lost power."
     } else {
-        "It lost no committed records."
+        "No committed records were lost."
     };
     format!(
         "Recovered from an unclean shutdown of {}. {consequence}",
