@@ -130,7 +130,7 @@ impl BrokerSupervisor {
         self.publish_peers();
     }
 
-    /// Publishes the brokers' addresses and the link states to every broker.
+    /// Publishes the brokers' addresses, the link states and the logs' integrity to every broker.
     fn publish_peers(&self) {
         let addresses = self.members.iter();
         let addresses =
@@ -139,6 +139,7 @@ impl BrokerSupervisor {
             addresses: addresses.collect(),
             links: self.links.clone(),
             hold_policy: self.time_control.hold_policy(),
+            are_logs_intact: self.log_integrity.is_intact(),
         }));
     }
 
@@ -153,9 +154,8 @@ impl BrokerSupervisor {
         listeners: ListenSockets,
         expected_brokers: usize,
     ) -> std::io::Result<()> {
-        // Whichever broker is the controller reports the elections that follow.
-        let are_logs_intact = self.log_integrity.is_intact();
-        self.notify_all(|| BrokerThreadCommand::SetLogsIntact(are_logs_intact));
+        // Whichever broker is the controller reports the elections that follow, and must know whether the logs are intact.
+        self.publish_peers();
 
         let settings = self.launch_settings();
         let Some(member) = self.members.get_mut(&id) else {
@@ -192,7 +192,6 @@ impl BrokerSupervisor {
             tls_servers: config.listeners.tls_servers(),
             storage: std::mem::replace(&mut member.storage, config.new_storage()),
             authorizer_override: self.authorizer_override.clone(),
-            are_logs_intact,
             seed: entropy::random_u64(),
             connections_allowed: config.max_connections,
             expected_brokers,

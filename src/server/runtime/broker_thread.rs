@@ -75,8 +75,6 @@ pub struct BrokerThreadConfig {
     pub storage: StorageMode,
     /// Replaces the authorizer of the settings; `Some(None)` turns it off.
     pub authorizer_override: Option<Option<AuthorizerSettings>>,
-    /// See [`Broker::set_logs_intact`].
-    pub are_logs_intact: bool,
     pub seed: u64,
     /// The limit on open connections.
     pub connections_allowed: usize,
@@ -148,8 +146,6 @@ pub enum BrokerThreadCommand {
     },
     /// The cluster has been reset.
     ForgetClientActivity,
-    /// Call [`Broker::set_logs_intact`].
-    SetLogsIntact(bool),
     /// Stop cleanly, after handing leaderships over if other brokers keep running.
     Stop {
         cause: String,
@@ -410,7 +406,6 @@ fn open(
     if let Some(settings) = start.authorizer_override.clone() {
         broker.set_authorizer(settings);
     }
-    broker.set_logs_intact(start.are_logs_intact);
     broker.start_with_cluster(start.expected_brokers);
     let peer_directory = start.peer_directory.clone();
     let (cleaner, cleanings) = CleanerQueue::new();
@@ -493,9 +488,6 @@ async fn handle_commands(
             Some(BrokerThreadCommand::ForgetClientActivity) => {
                 // A broker that has crashed reports no activity.
                 let _ = driver.drive(|broker, _| broker.forget_client_activity());
-            }
-            Some(BrokerThreadCommand::SetLogsIntact(are_intact)) => {
-                let _ = driver.drive(|broker, _| broker.set_logs_intact(are_intact));
             }
             Some(BrokerThreadCommand::ApplyRetention { topic, deleted }) => {
                 let bytes =

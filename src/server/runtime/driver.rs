@@ -149,6 +149,7 @@ impl BrokerDriver {
             let mut broker = self.broker.borrow_mut();
             let (now, wall_offset) = self.clock.now_with_wall_offset();
             broker.set_wall_offset(now, wall_offset);
+            broker.set_logs_intact(self.peers.are_logs_intact());
             if let Some(stalled_us) = self.stalls.take_stalled_us(now) {
                 broker.on_stall(now, stalled_us);
             }

@@ -43,6 +43,8 @@ pub struct PeerDirectory {
     pub links: LinkTable,
     /// What else holds messages between them back. A change applies just as soon.
     pub hold_policy: HoldPolicy,
+    /// Whether all brokers are known to have kept their committed records. A change applies to the broker's next input.
+    pub are_logs_intact: bool,
 }
 
 impl PeerDirectory {
@@ -145,6 +147,10 @@ impl PeerConnections {
             kill_switch,
             on_event: Box::new(on_event),
         })
+    }
+
+    pub fn are_logs_intact(&self) -> bool {
+        self.peer_directory.borrow().are_logs_intact
     }
 
     pub fn is_cut_off_from_clients(&self) -> bool {

@@ -122,6 +122,21 @@ fn run(test: impl Future<Output = ()>) {
     runtime.unwrap().block_on(test);
 }
 
+#[test]
+fn a_broker_sees_the_latest_state_of_the_logs_without_handling_a_command() {
+    run(async {
+        let fixture = PeerFixture::with_address(None);
+        assert!(!fixture.peers.are_logs_intact());
+
+        for are_intact in [true, false] {
+            fixture
+                .peer_directory
+                .send_modify(|known| Arc::make_mut(known).are_logs_intact = are_intact);
+            assert_eq!(fixture.peers.are_logs_intact(), are_intact);
+        }
+    });
+}
+
 /// A frame in two parts.
 fn framed(body: &[u8]) -> Vec<Bytes> {
     let length = u32::try_from(body.len()).unwrap().to_be_bytes();
@@ -373,7 +388,6 @@ fn real_broker() -> (BrokerThread, mpsc::Receiver<BrokerReport>, ReservedPort) {
         tls_servers: BTreeMap::new(),
         storage: StorageMode::Memory(MemoryFiles::default()),
         authorizer_override: None,
-        are_logs_intact: false,
         seed: 1,
         expected_brokers: 1,
         connections_allowed: 10,
