@@ -10,10 +10,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use klar_base::ids::{BrokerId, Time, TopicId};
+use klar_base::ids::{BrokerId, TopicId};
 use klar_broker::security_configs::{AUTHORIZER_CLASS_NAME, is_removed_authorizer};
 use klar_broker::{BrokerSettings, asks_for_strict, ignored_with_reasons};
-use klar_model::{Durability, EventKind, STANDARD_AUTHORIZER, SnapshotFocus, one_line, shell_word};
+use klar_model::{Durability, STANDARD_AUTHORIZER, SnapshotFocus, one_line, shell_word};
 use klar_runtime::{
     BindError, BrokerExit, BrokerReport, ClusterClock, ListenSockets, connections_allowed,
     raise_limit,
@@ -25,7 +25,7 @@ use tokio::sync::{mpsc, watch};
 use super::blocking::wait;
 use super::brokers::member::bootstrap;
 use super::brokers::offline_logs::{BACKGROUND_QUEUE_CAPACITY, BackgroundResult};
-use super::brokers::{BrokerSupervisor, BrokerUpdate, SharedBrokerConfig, ports};
+use super::brokers::{BrokerSupervisor, BrokerUpdate, SharedBrokerConfig, StartupEvents, ports};
 use super::clients::connections::EVENT_QUEUE_CAPACITY;
 use super::control::ControlServer;
 use super::discovery::DiscoveryEntry;
@@ -312,12 +312,12 @@ type ReportReceiver = mpsc::Receiver<BrokerReport>;
 fn wait_until_ready(
     mut brokers: BrokerSupervisor,
     mut reports: ReportReceiver,
-) -> Result<(BrokerSupervisor, Vec<StartupEvent>, ReportReceiver), StartError> {
-    let mut events = Vec::new();
+) -> Result<(BrokerSupervisor, StartupEvents, ReportReceiver), StartError> {
+    let mut events = StartupEvents::default();
     let mut failed: Option<String> = None;
     while let Some(report) = wait(reports.recv()) {
         match brokers.on_report(report) {
-            BrokerUpdate::Event(broker, time, kind) => events.push((broker, time, kind)),
+            BrokerUpdate::Event(broker, time, kind) => events.push(broker, time, kind),
             BrokerUpdate::Stopped(
                 _,
                 BrokerExit::Failed { message } | BrokerExit::Crashed { message },
@@ -408,14 +408,11 @@ fn launch(
 /// The running brokers, and the receivers for their reports.
 struct StartedBrokers {
     brokers: BrokerSupervisor,
-    /// The events that the brokers emitted during startup.
-    startup_events: Vec<StartupEvent>,
+    startup_events: StartupEvents,
     reports: ReportReceiver,
     background_results: mpsc::Receiver<BackgroundResult>,
     interception: RequestInterception,
 }
-
-type StartupEvent = (BrokerId, Time, EventKind);
 
 /// Everything that moves to the cluster's thread.
 struct ClusterThreadContext {
@@ -474,7 +471,7 @@ impl ClusterThreadContext {
             self.requests.clone(),
         );
         event_loop.stay_after_crash(self.stay_after_crash);
-        for (broker, time, kind) in started.startup_events {
+        for (broker, time, kind) in started.startup_events.kept {
             event_loop.record_event(Some(broker), time, kind);
         }
         let acceptor = control.listen();

@@ -148,7 +148,7 @@ fn a_start_after_sigkill_warns_of_a_loss_only_if_the_machine_has_restarted() {
         let path = dir.path().to_str().unwrap();
         let start = || Klar::with(&["--port=0", "--data-dir", path, brokers, LONGER_SESSION]);
         let klar = start();
-        klar.ctl_ok(&["topics", "create", "t"]);
+        klar.ctl_ok(&["topics", "create", "t", "--partitions", "6"]);
         klar.ctl_ok(&["produce", "t", "--value", "v"]);
         assert_eq!(events(&klar, "cluster_recovered").len(), 0);
         klar.kill();
@@ -170,5 +170,7 @@ fn a_start_after_sigkill_warns_of_a_loss_only_if_the_machine_has_restarted() {
             events(&klar, "cluster_recovered").pop()
         });
         assert_eq!(recovery["is_loss_possible"], true);
+        let listed = klar.ctl_ok(&["events"]);
+        assert!(listed.matches("Unclean election").count() <= 1, "{listed}");
     }
 }

@@ -6,12 +6,12 @@
 
 use std::path::PathBuf;
 
-use klar_base::ids::{BrokerId, Time};
+use klar_base::ids::BrokerId;
 use klar_model::{Durability, EventKind};
 use klar_storage::BrokerDir;
 
 use super::data_loss::DataLoss;
-use super::{BrokerSupervisor, SharedBrokerConfig};
+use super::{BrokerSupervisor, SharedBrokerConfig, StartupEvents};
 
 const LAST_RUN_FILE: &str = "last-run";
 const MAX_FILE_BYTES: usize = 256;
@@ -106,8 +106,12 @@ impl LogIntegrity {
 
 impl BrokerSupervisor {
     /// Reports once what it means that brokers of a starting cluster had not stopped cleanly.
-    pub fn report_recovery(&mut self, startup_events: &[(BrokerId, Time, EventKind)]) {
+    pub fn report_recovery(&mut self, startup_events: &StartupEvents) {
+        self.events
+            .extend(startup_events.summary().map(|kind| (None, kind)));
+
         let mut brokers: Vec<BrokerId> = startup_events
+            .kept
             .iter()
             .filter(|(_, _, kind)| matches!(kind, EventKind::BrokerStarted { clean: false, .. }))
             .map(|(broker, _, _)| *broker)
@@ -118,6 +122,7 @@ impl BrokerSupervisor {
 
         brokers.sort();
         let has_evidence = startup_events
+            .kept
             .iter()
             .any(|(_, _, kind)| suggests_loss(kind));
         let is_loss_possible = has_evidence || !self.log_integrity.was_intact_at_start;

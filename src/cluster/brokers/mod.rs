@@ -21,6 +21,7 @@ mod retention_now;
 mod several;
 mod shared_config;
 mod splits;
+mod startup_events;
 pub mod time_control;
 mod update;
 
@@ -54,6 +55,7 @@ use offline_logs::{BackgroundResult, spawn_file_listing, spawn_log_scan};
 use power_loss::PendingPowerLoss;
 pub use retention_now::RetentionResults;
 pub use shared_config::SharedBrokerConfig;
+pub use startup_events::{StartupEvents, log_if_unclean_election};
 use time_control::{TimeChange, TimeCommand, TimeControl};
 use tokio::sync::{mpsc, oneshot, watch};
 pub use update::BrokerUpdate;

@@ -4,7 +4,7 @@ use klar_base::ids::BrokerId;
 use klar_runtime::BrokerReport;
 
 use super::ClusterLoop;
-use crate::brokers::BrokerUpdate;
+use crate::brokers::{BrokerUpdate, log_if_unclean_election};
 
 impl ClusterLoop {
     pub(super) fn on_report(&mut self, report: BrokerReport) {
@@ -13,6 +13,7 @@ impl ClusterLoop {
             BrokerUpdate::Ready(broker) => self.on_ready(broker),
             BrokerUpdate::Joined | BrokerUpdate::HeldMessagesChanged => {}
             BrokerUpdate::Event(broker, time, kind) => {
+                log_if_unclean_election(broker, &kind);
                 self.follow_disk_event(broker, &kind);
                 self.record_event(Some(broker), time, kind);
             }

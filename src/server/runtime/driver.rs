@@ -538,7 +538,10 @@ impl BrokerDriver {
     }
 
     fn emit_event(&self, time: Time, kind: EventKind) {
-        tracing::info!("broker {}: {}", self.reports.broker, kind.sentence());
+        // The cluster logs unclean elections, because it sums up those of its start.
+        if !matches!(kind, EventKind::LeaderElected { unclean: true, .. }) {
+            tracing::info!("broker {}: {}", self.reports.broker, kind.sentence());
+        }
         if !self.report(BrokerThreadEvent::Event { time, kind }) {
             tracing::warn!("dropped an event: the report queue is full");
         }
