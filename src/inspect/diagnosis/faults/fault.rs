@@ -27,6 +27,8 @@ const MAX_TRACKED_PARTITIONS: usize = 512;
 const RELAPSE_WINDOW_US: u64 = 3_000_000;
 /// Once a failover is over, a further failure joins its fault for this long after it began. In microseconds.
 const JOIN_WINDOW_US: u64 = 120_000_000;
+/// A fault that is over keeps its card in front of a slow link that fences a broker this soon after it began.
+const RECENT_FAULT_US: u64 = 30_000_000;
 
 /// What happened to the brokers.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -273,6 +275,22 @@ impl TrackedFault {
 
     pub(super) fn slow_link(&self) -> Option<SlowControllerLink> {
         self.failures.last()?.slow_link
+    }
+
+    /// Whether a slow link got a broker fenced, and that has neither lost records nor stranded a client.
+    pub(super) fn is_only_slow_link(&self) -> bool {
+        let is_slow_link = self.kind == FaultKind::Silent && self.slow_link().is_some();
+        is_slow_link && self.lost.is_empty() && self.stranded.is_empty()
+    }
+
+    /// Whether the card of an earlier fault stays in front of this one's. A slow link fences its broker again and again,
+    /// which must not hide a failure that is unfinished or recent.
+    #[doc(hidden)]
+    pub fn yields_to(&self, earlier: &TrackedFault) -> bool {
+        let is_recent = self.began.since_us(earlier.began) < RECENT_FAULT_US;
+        self.is_only_slow_link()
+            && !earlier.is_only_slow_link()
+            && (earlier.is_ongoing() || is_recent)
     }
 
     /// Gives up a broker that a new fault hits. This fault goes on if another of its brokers is still out.

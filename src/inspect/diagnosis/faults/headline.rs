@@ -13,6 +13,10 @@ impl TrackedFault {
 
     /// The headline above a row of steps, which already shows the recovery.
     pub(super) fn short_headline(&self) -> String {
+        // A slow link's summary is long, and the steps show the takeover too.
+        if self.is_only_slow_link() {
+            return join_sentences([self.worst_consequence(), self.current_summary()]);
+        }
         self.headline_with(String::new())
     }
 

@@ -20,7 +20,7 @@ fn describe_failure(failure: &BrokerFailure, subject: &str, were: &str) -> Strin
         (FaultKind::Stopped, _) => format!("{were} stopped cleanly"),
         (FaultKind::Paused, _) => format!("{were} paused"),
         (FaultKind::Silent, _) => match failure.slow_link {
-            Some(link) => link.describe_fencing(),
+            Some(link) => link.describe_fencing().to_owned(),
             None => "stopped sending heartbeats".to_owned(),
         },
         (FaultKind::Plug { .. }, _) => "lost power".to_owned(),

@@ -41,15 +41,11 @@ impl SlowControllerLink {
     }
 
     /// What happened to the broker, as the predicate of a sentence.
-    pub fn describe_fencing(self) -> String {
-        let session_ms = self.session_timeout_ms;
+    pub fn describe_fencing(self) -> &'static str {
         if self.would_kafka_keep_broker() {
-            let kafka_s = KAFKA_DEFAULT_SESSION_MS / 1_000;
-            format!(
-                "exceeded klar\u{2019}s {session_ms} ms session timeout over a slow link (Kafka waits {kafka_s} s, and would not fence it)"
-            )
+            "was fenced over a slow link (Kafka would keep it)"
         } else {
-            "missed its heartbeats over a slow link to the controller".to_owned()
+            "was fenced over a slow link to the controller"
         }
     }
 

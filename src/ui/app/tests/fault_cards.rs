@@ -15,7 +15,7 @@ use crate::harness::{
     SIZES, Window, a_second_later, check_themes_and_sizes, double_click, open, save_screenshot,
     themes_and_sizes,
 };
-use crate::legibility::{problems_within, texts_within};
+use crate::legibility::{elided_within, problems_within, texts_within};
 use crate::three_brokers::{log_of, shop_with};
 use crate::values::{cut_link, push_event};
 
@@ -113,6 +113,56 @@ fn check_readable(name: &str, began: &str, fixture: &Fixture) {
 fn a_fault_card_across_themes_and_sizes() {
     check_readable("fault-card", "Broker 2 was killed.", &killed());
     check_readable("fault-card-lost", "lost power", &after_power_loss());
+}
+
+/// The controller, broker 1, fences broker 3 behind a slow link.
+fn fence_behind_slow_link(snapshot: &mut ClusterSnapshot) {
+    let controller = BrokerId(1);
+    let subject = BrokerId(3);
+    let slow_link = |from, to| LinkSnapshot {
+        from,
+        to,
+        cut: false,
+        delay_ms: 500,
+    };
+    snapshot.links = vec![
+        slow_link(controller, subject),
+        slow_link(subject, controller),
+    ];
+
+    let unheard = EventKind::BrokerUnheard {
+        subject,
+        lost: None,
+        waited_ms: 700,
+        timeout_ms: 700,
+    };
+    let cause = "its session timed out".to_owned();
+    for kind in [unheard, EventKind::BrokerFenced { subject, cause }] {
+        push_event(
+            snapshot,
+            Time::from_ms(NOW_MS - 100),
+            Some(controller),
+            kind,
+        );
+    }
+}
+
+#[test]
+fn the_card_of_a_slow_link_stays_behind_a_kill_and_fits_a_small_window() {
+    let fixture = killed();
+    let mut window = open(&fixture, SIZES[2], true, |_| {});
+    show(&mut window);
+    fixture.add_edit(fence_behind_slow_link);
+    window.run();
+
+    let cards = &mut window.state_mut().state_mut().fault_cards;
+    assert_eq!(cards.count(), 2);
+    assert_eq!(cards.fault().unwrap().summary(), "Broker 2 was killed.");
+
+    cards.show_next();
+    window.run();
+    let card = card(&window, "Broker 3 was fenced over a slow link");
+    assert_eq!(elided_within(&window, card), Vec::<String>::new());
 }
 
 #[test]

@@ -19,7 +19,7 @@ fn fence_behind_slow_link(to: i32, delay_ms: u64) -> FaultFixture {
 fn the_report_says_that_kafka_would_keep_the_broker() {
     let report = fence_behind_slow_link(1, 500).report();
 
-    let sentence = "Broker 2 exceeded klar\u{2019}s 700 ms session timeout over a slow link (Kafka waits 9 s, and would not fence it).";
+    let sentence = "Broker 2 was fenced over a slow link (Kafka would keep it).";
     assert!(report.headline.contains(sentence), "{report:?}");
     assert!(
         report
@@ -52,4 +52,28 @@ fn a_slow_link_to_another_broker_is_not_blamed() {
         headline.contains("Broker 2 stopped sending heartbeats."),
         "{headline}"
     );
+}
+
+#[test]
+fn a_slow_link_yields_to_a_kill_that_is_unfinished_or_recent() {
+    let newest = |cluster: &mut FaultFixture| {
+        cluster.observe();
+        cluster.faults.reportable().next().expect("a fault").clone()
+    };
+    let mut slow_link = newest(&mut fence_behind_slow_link(1, 500));
+    let mut cluster = FaultFixture::new(Acks::All);
+    cluster.kill();
+    let mut kill = newest(&mut cluster);
+    assert!(!kill.yields_to(&slow_link));
+    assert!(!slow_link.yields_to(&slow_link));
+
+    for (is_over, after_ms, yields) in [
+        (false, 60_000, true),
+        (true, 5_000, true),
+        (true, 60_000, false),
+    ] {
+        kill.superseded = is_over;
+        slow_link.began = kill.began.plus_ms(after_ms);
+        assert_eq!(slow_link.yields_to(&kill), yields, "{is_over} {after_ms}");
+    }
 }

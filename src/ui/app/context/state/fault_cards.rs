@@ -23,7 +23,7 @@ pub struct FaultCards {
     history: VecDeque<FaultHistoryEntry>,
     /// The moment of the past that is shown; `None` is the present.
     moment: Option<Time>,
-    /// The number of the visible fault; `None` is the newest.
+    /// The number of the fault that the user chose to see.
     shown: Option<u64>,
     newest: u64,
     /// When the latest fault began, even if it was dismissed.
@@ -46,7 +46,7 @@ struct FaultHistoryEntry {
 }
 
 impl FaultCards {
-    /// Processes the newest snapshot, once per frame. A new fault becomes the visible one.
+    /// Processes the newest snapshot, once per frame. A new fault becomes the visible one, unless it yields to another.
     pub fn observe(&mut self, snapshot: &Arc<ClusterSnapshot>) {
         // A card needs the brokers' own events.
         if !SourceProfile::of(snapshot).knows_events {
@@ -159,7 +159,17 @@ impl FaultCards {
     pub fn visible_index(&self) -> usize {
         let mut all = self.cards();
         let shown = self.shown.and_then(|n| all.position(|one| one.number == n));
-        shown.unwrap_or(0)
+        shown.unwrap_or_else(|| self.default_index())
+    }
+
+    /// The newest fault that yields to no earlier one, or that is being replayed.
+    fn default_index(&self) -> usize {
+        let replayed = self.replayed.as_ref().map(|(fault, _)| fault.number);
+        let in_front = self.cards().enumerate().position(|(index, fault)| {
+            let mut earlier = self.cards().skip(index + 1);
+            replayed == Some(fault.number) || !earlier.any(|other| fault.yields_to(other))
+        });
+        in_front.unwrap_or(0)
     }
 
     pub fn count(&self) -> usize {
@@ -181,6 +191,7 @@ impl FaultCards {
     /// Shows the next older fault, wrapping around to the newest.
     pub fn show_next(&mut self) {
         let next = self.cards().nth(self.visible_index() + 1);
+        let next = next.or_else(|| self.cards().next());
         self.shown = next.map(|fault| fault.number);
     }
 
