@@ -44,7 +44,7 @@ pub struct SendManyDraft {
     pub is_edited: bool,
     /// The key that the others are modelled on.
     model_key: String,
-    /// The same for keys in Base64.
+    /// The bytes that keys in Base64 are modelled on.
     binary_model_key: Vec<u8>,
 }
 

@@ -50,6 +50,7 @@ pub fn draw_amounts(
     });
 }
 
+/// Applies the number of distinct keys. Binary keys count as numbers, unless the topic is known to have none.
 fn count_keys(view: &ViewContext<'_>, draft: &mut SendManyDraft) {
     let now = view.wall_time().as_time();
     let number = key_format::encode(view, &draft.form.topic, &FormatChoice::Auto, b"1");
