@@ -44,6 +44,10 @@ pub fn describe_bytes(payload: &[u8], is_topic_like_avro: Option<bool>) -> Optio
         {
             "Probably written field by field with Kafka's Struct or Java's DataOutput, which only its own code can read."
         }
+        // In Latin-1, most accented letters are bytes that begin a character of UTF-8.
+        [text @ .., _] if text.is_ascii() && is_cut_utf8(payload) => {
+            "Probably text in Latin-1, or UTF-8 that is cut inside a character."
+        }
         bytes if is_cut_utf8(bytes) => "Probably UTF-8 text that is cut inside a character.",
         _ if is_topic_like_avro.unwrap_or_else(|| looks_like_avro(payload)) => AVRO_HINT,
         _ => return None,

@@ -153,6 +153,15 @@ fn utf8_that_is_cut_inside_a_character_gets_a_hint() {
 }
 
 #[test]
+fn one_high_byte_after_ascii_may_also_be_latin_1() {
+    let decoded = TestDecoder::automatic().decode(&record(b"caf\xe9"), FieldTreeLimit::ROW);
+    assert_eq!(
+        decoded.hint.as_deref(),
+        Some("Probably text in Latin-1, or UTF-8 that is cut inside a character.")
+    );
+}
+
+#[test]
 fn a_value_is_a_number_only_among_numbers() {
     let avro = ["Annabel", "Carla", "Dan", "Erik", "Frederick"]
         .map(|name| [&[2, 2 * name.len() as u8], name.as_bytes(), b"\xf4\x03"].concat());
