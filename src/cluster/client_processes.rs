@@ -47,6 +47,7 @@ fn look_up(announced: &Receiver<ProcessLookup>, updates: &mpsc::Sender<ClusterRe
     let (mut rested_at, mut batch) = (Instant::now(), Vec::new());
     while let Some(first) = batch.pop().or_else(|| announced.recv().ok()) {
         let began = Instant::now();
+        let cpu_time_before = klar_os::thread_cpu_time();
         batch.push(first);
         batch.extend(announced.try_iter().take(MAX_QUEUED_CONNECTIONS));
         let ends = Vec::from_iter(
@@ -64,7 +65,8 @@ fn look_up(announced: &Receiver<ProcessLookup>, updates: &mpsc::Sender<ClusterRe
             }
         }
 
-        let took = began.elapsed();
+        // On a busy machine, most of the elapsed time is spent waiting for a core. Resting for that would miss connections.
+        let took = klar_os::thread_cpu_time().saturating_sub(cpu_time_before);
         rested_at = rested_at.max(began) + took + (took * THROTTLE_FACTOR).min(MAX_REST);
         let rest = rested_at.saturating_duration_since(Instant::now() + MAX_OWED_REST);
 

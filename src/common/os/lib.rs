@@ -43,7 +43,7 @@ pub use this::pointer::ScreenPointer;
 pub use this::process::{
     PORT_RESERVATION, StopSignals, bind, disable_connect_retries, exit_immediately,
     keep_freed_buffers, leave_own_console, open_files, raise_open_files, shows_colours,
-    without_console,
+    thread_cpu_time, without_console,
 };
 pub use this::process_tree::{ProcessTree, program_command, shell_command};
 #[cfg(unix)]
@@ -78,6 +78,15 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
     use super::*;
+
+    #[test]
+    fn a_thread_counts_only_its_own_cpu_time() {
+        let work = std::time::Duration::from_millis(100);
+        while thread_cpu_time() < work {}
+
+        let of_new_thread = std::thread::spawn(thread_cpu_time).join().unwrap();
+        assert!(of_new_thread < work);
+    }
 
     #[test]
     fn bytes_are_read_and_written_at_an_offset() {

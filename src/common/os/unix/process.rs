@@ -3,8 +3,10 @@
 use std::io::{self, IsTerminal as _};
 use std::process::Command;
 use std::task::Poll;
+use std::time::Duration;
 
 use rlimit::Resource;
+use rustix::time::{ClockId, clock_gettime};
 use socket2::{SockAddr, Socket};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -27,6 +29,11 @@ pub fn keep_freed_buffers() {
         // SAFETY: the call takes no pointer, and a value that it refuses changes nothing.
         unsafe { libc::mallopt(parameter, mebibytes << 20) };
     }
+}
+
+/// How long the calling thread has run on a processor.
+pub fn thread_cpu_time() -> Duration {
+    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }
 
 /// Ends the process from any thread. With glibc, it skips the exit handlers of libraries, because those of the graphics

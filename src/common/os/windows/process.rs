@@ -6,9 +6,11 @@ use std::os::windows::process::CommandExt as _;
 use std::process::Command;
 use std::ptr::null_mut;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use socket2::{SockAddr, Socket};
 use tokio::signal::windows::{ctrl_break, ctrl_c, ctrl_close, ctrl_shutdown};
+use windows_sys::Win32::Foundation::FILETIME;
 use windows_sys::Win32::Networking::WinSock::{
     SIO_TCP_INITIAL_RTO, SO_EXCLUSIVEADDRUSE, SOL_SOCKET, TCP_INITIAL_RTO_NO_SYN_RETRANSMISSIONS,
     TCP_INITIAL_RTO_PARAMETERS, WSAEACCES, WSAIoctl, setsockopt,
@@ -17,12 +19,24 @@ use windows_sys::Win32::System::Console::{
     ENABLE_VIRTUAL_TERMINAL_PROCESSING, FreeConsole, GetConsoleMode, GetConsoleProcessList,
     SetConsoleMode,
 };
-use windows_sys::Win32::System::Threading::CREATE_NO_WINDOW;
+use windows_sys::Win32::System::Threading::{CREATE_NO_WINDOW, GetCurrentThread, GetThreadTimes};
 
 use crate::PortReservation;
 
 /// Two sockets can share a port only if any other program may bind it too.
 pub const PORT_RESERVATION: PortReservation = PortReservation::WhileClosed;
+
+/// Windows counts in timer ticks of about 16 ms, so only the sum of many short spans is right.
+pub fn thread_cpu_time() -> Duration {
+    let mut times = [FILETIME::default(); 4];
+    let [created, exited, kernel, user] = &mut times;
+    // SAFETY: the handle is always valid, and the pointers are to four distinct values that outlive the call.
+    unsafe { GetThreadTimes(GetCurrentThread(), created, exited, kernel, user) };
+
+    let hundreds_of_ns =
+        |time: &FILETIME| u64::from(time.dwHighDateTime) << 32 | u64::from(time.dwLowDateTime);
+    Duration::from_nanos((hundreds_of_ns(kernel) + hundreds_of_ns(user)) * 100)
+}
 
 /// Polls for one kind of console event.
 type ConsoleEventPoll = Box<dyn FnMut(&mut Context<'_>) -> Poll<Option<()>> + Send>;
