@@ -283,9 +283,13 @@ impl<'a> ProblemSearch<'a> {
             return false;
         };
         let is_restarted = self.snapshot.connections.iter().any(|open| {
-            // A failed handshake has no client id to compare.
+            // A failed handshake has no client id to compare, and a connection without a request may be about to fail too.
             let is_same_client = match first.requests {
-                0 => first.program().is_some() && first.program() == open.program(),
+                0 => {
+                    open.requests > 0
+                        && first.program().is_some()
+                        && first.program() == open.program()
+                }
                 _ => open.client_id == first.client_id && !open.is_of_other_program(first),
             };
             let other_run = self

@@ -110,7 +110,9 @@ impl RunTracker {
                 .remove(&connection.key())
                 .and_then(|id| self.index_of(id));
             match run.filter(|index| {
-                self.runs[*index].process.is_some() || connection.contact.process.is_none()
+                self.runs[*index].process.is_some()
+                    || connection.contact.process.is_none()
+                        && self.find_living_run(connection, has_exited).is_none()
             }) {
                 Some(index) => self.add(index, connection),
                 None => new.push(connection),
@@ -124,7 +126,8 @@ impl RunTracker {
         new.sort_by_key(|connection| (connection.contact.process.is_none(), connection.since));
         for &connection in &new {
             if let Some(index) = self
-                .find_run(connection, &connected)
+                .find_living_run(connection, has_exited)
+                .or_else(|| self.find_run(connection, &connected))
                 .or_else(|| self.start_run(connection))
             {
                 self.add(index, connection);
@@ -162,6 +165,31 @@ impl RunTracker {
 
     fn run_mut(&mut self, index: usize) -> &mut ClientRun {
         Arc::make_mut(&mut Arc::make_mut(&mut self.runs)[index])
+    }
+
+    /// The run of a short connection whose process was not found in time, if it has a client id that the user chose and
+    /// only one living process uses. So a service that keeps reconnecting stays one run on a busy machine.
+    fn find_living_run(
+        &self,
+        connection: &ConnectionSnapshot,
+        has_exited: &dyn Fn(&ClientProcess) -> bool,
+    ) -> Option<usize> {
+        // A failed handshake has no id, and fits only a run whose handshakes have all failed.
+        let is_distinctive =
+            chosen_name(&connection.client_id).is_some() || connection.requests == 0;
+        if connection.contact.process.is_some() || !is_short(connection) || !is_distinctive {
+            return None;
+        }
+
+        let is_alive = |run: &ClientRun| match (run.process.as_deref(), run.state) {
+            (None, _) | (_, RunState::Exited) => false,
+            (Some(_), RunState::Connected) => true,
+            (Some(process), _) => !has_exited(process),
+        };
+        only((0..self.runs.len()).filter(|index| {
+            let run = &self.runs[*index];
+            run.started <= connection.since && has_same_client(run, connection) && is_alive(run)
+        }))
     }
 
     fn find_run(
@@ -204,11 +232,7 @@ impl RunTracker {
             &connection.contact,
             self.closed.get(&connection.key()).copied(),
         );
-        let is_short = history
-            .ended
-            .as_ref()
-            .is_some_and(|end| end.at.since_us(connection.since) < SAME_EXIT_US);
-        if history.process.is_some() || !is_short || !connection.did_real_work() {
+        if history.process.is_some() || !is_short(connection) || !connection.did_real_work() {
             return;
         }
 
@@ -411,6 +435,12 @@ pub(super) fn is_at_limit(runs: &[Arc<ClientRun>], run: &ClientRun) -> bool {
 fn belongs_to_run(connection: &ConnectionSnapshot) -> bool {
     let has_failed = connection.contact.ended.is_some() && !connection.was_closed_unused();
     !connection.own && !connection.is_from_broker() && (connection.requests > 0 || has_failed)
+}
+
+/// Whether it has closed so soon that the lookup of its process may have come too late.
+fn is_short(connection: &ConnectionSnapshot) -> bool {
+    let end = connection.contact.ended.as_ref();
+    end.is_some_and(|end| end.at.since_us(connection.since) < SAME_EXIT_US)
 }
 
 /// The brokers that have more connections than a snapshot lists.

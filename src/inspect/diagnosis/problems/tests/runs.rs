@@ -229,3 +229,51 @@ fn a_run_is_named_like_its_client_unless_its_clients_differ() {
         assert_eq!(snapshot.runs[0].name, name);
     }
 }
+
+#[test]
+fn a_short_connection_without_a_process_joins_the_only_living_run_with_its_chosen_id() {
+    let other = (2, "shop.py");
+    #[rustfmt::skip]
+    let cases = [
+        ("a service that reconnects", "shop", vec![SHOP], false, 8, 1),
+        ("a default id", "rdkafka", vec![SHOP], false, 8, 2),
+        ("its process has exited", "shop", vec![SHOP], true, 8, 2),
+        ("a long connection", "shop", vec![SHOP], false, 2, 2),
+        ("two processes fit", "shop", vec![SHOP, other], false, 8, 3),
+    ];
+    for (case, client_id, processes, has_exited, ended_s, runs) in cases {
+        let named = |connection| ConnectionSnapshot {
+            client_id: client_id.into(),
+            ..connection
+        };
+        let earlier = (1..).zip(processes);
+        let earlier = earlier.map(|(id, process)| named(of_program(id, process, 15, Some(14))));
+
+        // The connection is first seen open, and gets a run until it is known to be short.
+        let mut tracker = RunTracker::default();
+        let mut snapshot = system("payments");
+        tracker.on_closed(earlier.collect());
+        snapshot.connections = vec![named(of_program(9, UNKNOWN, 9, None))];
+        tracker.complete_snapshot(&mut snapshot, &|_| has_exited);
+        tracker.on_closed(vec![named(of_program(9, UNKNOWN, 9, Some(ended_s)))]);
+        snapshot.connections.clear();
+        tracker.complete_snapshot(&mut snapshot, &|_| has_exited);
+
+        assert_eq!(snapshot.runs.len(), runs, "{case}");
+    }
+}
+
+#[test]
+fn a_rejected_client_stays_rejected_during_its_next_handshake() {
+    let mut connections = vec![of_program(1, SHOP, 5, None), of_program(2, SHOP, 1, None)];
+    for connection in &mut connections {
+        connection.client_id.clear();
+        connection.requests = 0;
+        connection.contact.asked.clear();
+    }
+    let reason = CloseReason::ForeignProtocol(ForeignProtocol::Tls);
+    end(&mut connections[0], ago(5), &reason.to_string());
+
+    let problems = find_problems(&tracked(&mut RunTracker::default(), connections), NOW);
+    assert_eq!(problems[0].kind, REJECTED);
+}
