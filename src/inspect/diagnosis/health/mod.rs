@@ -30,6 +30,7 @@ use crate::flow::{FlowDirection, FlowEdge, FlowGraph};
 use crate::problems::search::ProblemSearch;
 use crate::problems::{
     DiagnosedProblem, DiagnosisScope, ProblemSeverity, detect, finish_list, partial_reader,
+    remove_consequences,
 };
 use crate::runs::{RunStory, add_hints, stalled_groups};
 pub(crate) use access::{OR_METADATA_ONLY, unreachable_severity};
@@ -71,6 +72,7 @@ impl HealthReport {
     pub fn of(snapshot: &ClusterSnapshot, now: Time, scope: DiagnosisScope) -> HealthReport {
         let mut report = HealthReport::of_moment(snapshot, now, scope);
         lasting::apply(&mut report, snapshot, now);
+        remove_consequences(&mut report.problems);
         intended::apply(&mut report, snapshot);
         stopped::apply(&mut report);
         report

@@ -10,6 +10,7 @@ use klar_model::{
     AwaitedMember, EventKind, ExitedMember, GroupReset, GroupResetState, GroupSnapshot,
 };
 
+use super::consequences::CONSUMER_FAILURES;
 use super::problem::{DiagnosedProblem, ProblemLink};
 use super::search::{DiagnosedClient, ProblemSearch, client_name, duration_text};
 use super::{EXPELLED_MEMBER, REBALANCE_LOOP, REBALANCE_WAITS, SLOW_PROCESSING, STUCK_CONSUMER};
@@ -72,9 +73,7 @@ pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProbl
 
     // Expulsions and crashes cause rebalances, which a fixed member id would not cure.
     let explained: BTreeSet<_> = (problems.iter())
-        .filter(|problem| {
-            [EXPELLED_MEMBER, SLOW_PROCESSING, STUCK_CONSUMER].contains(&problem.kind.as_str())
-        })
+        .filter(|problem| CONSUMER_FAILURES.contains(&problem.kind.as_str()))
         .map(|problem| problem.subject.group.clone())
         .collect();
     problems.retain(|problem| {

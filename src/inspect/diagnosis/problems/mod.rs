@@ -5,8 +5,10 @@
 //! [`DiagnosisScope`] decides which clients can have problems.
 //!
 //! `problem` has the types and `search` what the rules share. The rules are in `stuck`, `waiting`, `topics`,
-//! `members`, `skipped`, `uncommitted`, `unusual_reading`, `unavailable` and `reported`.
+//! `members`, `skipped`, `uncommitted`, `unusual_reading`, `unavailable` and `reported`. `consequences` removes
+//! the advice that another problem explains.
 
+mod consequences;
 mod members;
 pub(crate) mod near_name;
 pub(crate) mod partial_reader;
@@ -27,6 +29,7 @@ mod waiting;
 use klar_base::ids::Time;
 use klar_model::{ClientDiagnosis, ClusterSnapshot, ConnectionSnapshot};
 
+pub(crate) use consequences::{is_about_same_client, remove_consequences};
 pub use problem::{DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubject};
 use search::ProblemSearch;
 pub use suspects::{SuspectRecord, suspect_records};
@@ -74,6 +77,7 @@ pub(crate) const REBALANCE_WAITS: &str = "rebalance-waits";
 /// valid login.
 /// Title: "shop was rejected"
 pub(crate) const REJECTED: &str = "rejected";
+pub(crate) const SHORT_LIVED_CONSUMERS: &str = "short-lived-consumers";
 /// The group moved past records that its consumer never fetched, or they were deleted first. Reset its offsets to read
 /// them. If retention deleted them, raise it.
 /// Title: "billing skipped records"

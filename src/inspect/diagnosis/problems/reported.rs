@@ -14,7 +14,8 @@ use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubj
 use super::search::{AFTER_EXIT_MS, ProblemSearch, client_subject, connection_name};
 use super::topics::is_created_by_streams;
 use super::{
-    DENIED, DiagnosedConnections, MISSING_TOPIC, NO_REQUESTS, REJECTED, UNREACHABLE_BROKERS,
+    DENIED, DiagnosedConnections, MISSING_TOPIC, NO_REQUESTS, REJECTED, SHORT_LIVED_CONSUMERS,
+    UNREACHABLE_BROKERS,
 };
 use crate::health::{OR_METADATA_ONLY, unreachable_severity};
 
@@ -23,7 +24,7 @@ const ADVICE: &[&str] = &[
     "key-in-many-partitions",
     "commit-per-record",
     "producer-per-record",
-    "short-lived-consumers",
+    SHORT_LIVED_CONSUMERS,
     "tiny-batches",
     "tight-polling",
     "metadata-storm",

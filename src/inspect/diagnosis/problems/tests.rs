@@ -4,6 +4,7 @@
 
 mod advice;
 mod broker_failures;
+mod consequences;
 mod consumer_steps;
 mod deliveries;
 mod live_reset;

@@ -17,12 +17,13 @@ use super::report::span_text;
 use super::story::RunStory;
 use super::tracker::SAME_EXIT_US;
 use crate::flow::{chosen_name, is_admin};
-use crate::health::{ONE_SHORT_FIX, WAITING, has_cause, has_remedy, refusal_fix};
+use crate::health::{ONE_SHORT_FIX, WAITING, has_remedy, refusal_fix};
 use crate::problems::near_name::{is_misspelling, suggestion};
 use crate::problems::search::ProblemSearch;
 use crate::problems::topics::was_auto_created;
 use crate::problems::{
     DiagnosedProblem, NO_COMMITS, ProblemLink, ProblemSeverity, ProblemSubject, STARTED_AT_END,
+    is_about_same_client,
 };
 
 /// Fewer records in step with a linger may be chance.
@@ -39,7 +40,7 @@ const COMMIT_ONE_SHORT: &str = "commit-one-short";
 type HintRule = fn(&ProblemSearch<'_>, &RunStory<'_>) -> Option<RunHint>;
 
 /// The kinds and their rules, from the strongest evidence to the weakest. The last column has the kinds of problems that
-/// are about the same cause, beside those that are counted and name a cause.
+/// take the hint in, because they are about the same cause.
 #[rustfmt::skip]
 const HINT_RULES: &[(&str, HintRule, &[&str])] = &[
     ("ended-after-error", ended_after_error, &[]),
@@ -133,7 +134,7 @@ pub(super) fn hint_of(
     })
 }
 
-/// Adds the hints of each application's latest runs, so that one cause has one entry in the list.
+/// Adds the hints of each application's latest runs. `remove_consequences` drops those that a counted problem explains.
 pub(crate) fn add_hints(
     search: &ProblemSearch<'_>,
     stories: &[RunStory<'_>],
@@ -172,12 +173,10 @@ fn add_hint(hint: DiagnosedProblem, has_ended: bool, problems: &mut Vec<Diagnose
     let rules = HINT_RULES.iter().filter(|(kind, ..)| *kind == hint.kind);
     let related_kinds = rules.flat_map(|(.., kinds)| *kinds);
     // The wait of a group is about its present members.
-    let has_same_cause = |problem: &DiagnosedProblem| {
-        problem.is_counted() && has_cause(problem)
-            || !has_ended && related_kinds.clone().any(|kind| *kind == problem.kind)
-    };
     let related = problems.iter_mut().filter(|problem| {
-        has_same_cause(problem) && have_same_subject(&problem.subject, &hint.subject)
+        !has_ended
+            && related_kinds.clone().any(|kind| *kind == problem.kind)
+            && is_about_same_client(&problem.subject, &hint.subject)
     });
 
     match related.min_by_key(|problem| problem.severity) {
@@ -194,20 +193,6 @@ fn add_hint(hint: DiagnosedProblem, has_ended: bool, problems: &mut Vec<Diagnose
         Some(_) => {}
         None => problems.push(hint),
     }
-}
-
-fn have_same_subject(problem: &ProblemSubject, hint: &ProblemSubject) -> bool {
-    let is_same_client = problem
-        .connections
-        .iter()
-        .any(|key| hint.connections.contains(key))
-        || problem.connections.is_empty() && problem.group.is_some() && problem.group == hint.group;
-    is_same_client
-        && problem
-            .topic
-            .as_ref()
-            .zip(hint.topic.as_ref())
-            .is_none_or(|(own, other)| own == other)
 }
 
 fn ended_after_error(search: &ProblemSearch<'_>, story: &RunStory<'_>) -> Option<RunHint> {

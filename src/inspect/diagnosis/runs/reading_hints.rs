@@ -185,7 +185,7 @@ fn stalled(
     Some(RunHint {
         label: "has stopped fetching".to_owned(),
         fact,
-        cause: "Its deserializer may throw, or its handler has not returned. Its log and its threads show which.".to_owned(),
+        cause: "Its deserializer may throw, its handler may not have returned, or it may have paused the partition. Its log and its threads show which.".to_owned(),
         link: Some(record_link(&address.topic, address.partition, address.offset)),
         topic: Some(address.topic),
         group: stop.group.map(str::to_owned),
@@ -383,6 +383,14 @@ pub(super) fn resumed_at_end(search: &ProblemSearch<'_>, story: &RunStory<'_>) -
     })?;
 
     let (group, topic) = (reading.group()?, reading.topic);
+
+    // A consumer that joins a running group takes over from the other members, and nobody expects it to read their records.
+    let own_members = usize::from(story.ended.is_none());
+    let known = search.snapshot.group(group);
+    if known.is_some_and(|known| known.members.len() > own_members) {
+        return None;
+    }
+
     let fact = format!(
         "It resumed at the commit of its group {group}, which was the end of {topic}, and got nothing."
     );

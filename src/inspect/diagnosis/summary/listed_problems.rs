@@ -43,6 +43,7 @@ pub(super) fn lines(
     current.extend(early);
     current.retain(|problem| is_covered(evidence, problem));
     add_hints(search, stories, &mut current);
+    problems::remove_consequences(&mut current);
     current.retain(|problem| {
         report
             .intended

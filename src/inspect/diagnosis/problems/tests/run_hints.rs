@@ -348,3 +348,17 @@ fn a_group_on_another_topic_does_not_explain_a_start_at_the_end() {
     connection.contact.facts.positions[0].lookup = None;
     assert_hint(&hint(connection, None), "");
 }
+
+#[test]
+fn a_member_that_joins_a_running_group_is_not_told_to_rewind() {
+    for (members, hints) in [(1, 1), (2, 0)] {
+        let joined = consumer(50, Some(50), &[], None);
+        let mut snapshot = tracked(&mut RunTracker::default(), vec![joined]);
+        let group = group(&mut snapshot);
+        group.members = vec![group.members[0].clone(); members];
+
+        let problems = find_problems(&snapshot, NOW);
+        let rewinds = problems.iter().filter(|hint| hint.kind == "resumed-at-end");
+        assert_eq!(rewinds.count(), hints);
+    }
+}
