@@ -185,6 +185,7 @@ enum CellVerdict {
     Symptom,
     LooksHealthy,
     WrongAdvice,
+    TwoCards,
     Blinks,
 }
 
@@ -242,7 +243,7 @@ impl<'a> MistakeRun<'a> {
         });
     }
 
-    /// Wrong advice counts whenever it was given. The symptom and the cause must still be there at the end.
+    /// Wrong advice and a second card count whenever they were shown. The symptom and the cause must still be there at the end.
     fn verdict(&self, library: &str, foreign_settings: &str) -> CellVerdict {
         let mistake = self.mistake;
         let has_kind =
@@ -262,6 +263,17 @@ impl<'a> MistakeRun<'a> {
             .any(|health| health.findings.iter().any(is_wrong))
         {
             return CellVerdict::WrongAdvice;
+        }
+
+        let has_two_cards = |health: &PrintedHealth| {
+            let findings = health.findings.iter();
+            findings
+                .filter(|finding| !has_kind(finding, &mistake.also))
+                .count()
+                > 1
+        };
+        if self.history.iter().any(has_two_cards) {
+            return CellVerdict::TwoCards;
         }
 
         // A client that fails its handshake is no application, so it has no progress.
