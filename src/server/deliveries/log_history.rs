@@ -109,6 +109,7 @@ impl LogHistory {
 
         let overwritten = self.overwritten.ranges().to_vec();
         self.follow_leaders(log);
+        self.drop_unseen_truncations(&log.epochs);
         self.drop_replaced_epochs(&log.epochs)
             || before != bounds(self)
             || overwritten != self.overwritten.ranges()
@@ -343,6 +344,26 @@ impl LogHistory {
         self.overwritten.insert(from..sent_end.unwrap_or(from));
     }
 
+    /// If the facts about an epoch's first write are lost, only its start in the log shows which earlier writes it replaced.
+    fn drop_unseen_truncations(&mut self, starts: &[(LeaderEpoch, Offset)]) {
+        for &(epoch, start) in starts {
+            let is_seen = self.end_of_epoch(LeaderEpoch(epoch.0 - 1)) <= start;
+            if start >= self.lost_below || is_seen {
+                continue;
+            }
+
+            for (_, earlier) in self.epochs.range_mut(..epoch) {
+                if earlier.first_write.is_some() && earlier.last_write >= start {
+                    earlier.last_write = Offset(start.0 - 1);
+                    self.producers.truncate(start);
+                    self.appended.truncate(start);
+                    self.hidden.truncate(start);
+                    self.hidden.forgotten_below = self.hidden.forgotten_below.max(self.end);
+                }
+            }
+        }
+    }
+
     /// An unclean election can bring back older records in place of an epoch's, without any write at their offsets.
     fn drop_replaced_epochs(&mut self, starts: &[(LeaderEpoch, Offset)]) -> bool {
         let replaced = Vec::from_iter(self.epochs.iter_mut().filter_map(|(epoch, known)| {
@@ -480,6 +501,28 @@ mod tests {
 
             history.on_snapshot(&new_leaders_log(9), None);
             assert_eq!(history.overwritten.ranges(), [Offset(0)..Offset(5)]);
+        }
+    }
+
+    #[test]
+    fn a_marker_that_was_replaced_while_facts_were_lost_hides_nothing() {
+        for (epoch_start, records) in [(5, 9), (6, 3)] {
+            let mut history = aborted_transaction();
+            history.on_facts_lost(Time(20));
+            let log = PartitionSnapshot {
+                epochs: [
+                    (LeaderEpoch(0), Offset(0)),
+                    (LeaderEpoch(1), Offset(epoch_start)),
+                ]
+                .into(),
+                ..new_leaders_log(9)
+            };
+
+            history.on_snapshot(&log, Some(Time(21)));
+            assert_eq!(
+                history.hidden.count_records(&(Offset(0)..Offset(9))),
+                records
+            );
         }
     }
 
