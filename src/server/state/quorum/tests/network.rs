@@ -730,8 +730,11 @@ impl Network {
         {
             *heard = now;
         }
-        let most = self.random.random_range(1..400);
         let whole = self.nodes[&id].disk.read_snapshot(asked.id);
+
+        // Chunks grow with the snapshot, so that its round trips alone never use up the time to settle.
+        let bytes = whole.as_ref().map_or(0, |whole| whole.len());
+        let most = self.random.random_range(1..400.max(bytes / 10));
         let piece = whole.ok_or(ErrorCode::SnapshotNotFound).map(|whole| {
             let from = usize::try_from(asked.position).unwrap();
             let below = whole.len().min(from + most);
