@@ -119,6 +119,12 @@ impl PeerChannels {
         }
     }
 
+    /// Whether the last request failed, so that the next one needs a new connection.
+    pub fn has_failed(&self, peer: BrokerId, channel: QuorumChannel) -> bool {
+        let channel = self.channels.get(&(peer, channel));
+        channel.is_some_and(|channel| channel.failures > 0)
+    }
+
     /// Whether a request is in flight.
     pub fn is_busy(&self, peer: BrokerId, channel: QuorumChannel) -> bool {
         self.free_at(peer, channel, Time(0)).is_none()

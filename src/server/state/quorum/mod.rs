@@ -68,8 +68,8 @@ pub use snapshots::{
     SnapshotFetchDecision, SnapshotId,
 };
 
-/// How many times longer a response may take after an election round has timed out. The timeout has closed the connections,
-/// and a new one costs a round trip, which Apache Kafka does not count against the request.
+/// How many times longer a response may take after a request or an election round has timed out. The timeout has closed the
+/// connection, and a new one costs a round trip, which Apache Kafka does not count against the request.
 const RECONNECT_TIMEOUT_FACTOR: i64 = 3;
 
 /// One broker's part in the metadata quorum. See the module for how to drive it.
@@ -312,8 +312,7 @@ impl QuorumNode {
     }
 
     fn new_follower_state(&mut self, now: Time, leader: BrokerId) -> FollowerRoleState {
-        let wait_ms =
-            self.response_timeout_ms(self.config.fetch_timeout_ms) + self.random_backoff_ms();
+        let wait_ms = self.first_fetch_timeout_ms() + self.random_backoff_ms();
         self.channels.retry_now(leader, QuorumChannel::Fetch);
         FollowerRoleState {
             leader,
@@ -394,11 +393,12 @@ impl QuorumNode {
         self.unattached_for(now, wait_ms)
     }
 
-    fn response_timeout_ms(&self, usual_ms: i64) -> i64 {
+    /// How long a leader's first response may take: a follower has to connect before it can fetch.
+    fn first_fetch_timeout_ms(&self) -> i64 {
         if self.has_round_timed_out {
-            usual_ms * RECONNECT_TIMEOUT_FACTOR
+            self.config.fetch_timeout_ms * RECONNECT_TIMEOUT_FACTOR
         } else {
-            usual_ms
+            self.config.fetch_timeout_ms + self.config.request_timeout_ms
         }
     }
 

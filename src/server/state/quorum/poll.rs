@@ -11,12 +11,13 @@ use super::role::{FollowerRoleState, QuorumRole, ResignedState};
 use super::snapshots::SnapshotFetchProgress;
 use super::{
     LogView, QuorumAction, QuorumChannel, QuorumFetchRequest, QuorumNode, QuorumRequest,
-    SnapshotChunkRequest,
+    RECONNECT_TIMEOUT_FACTOR, SnapshotChunkRequest,
 };
 
 const IMMEDIATELY: Time = Time(i64::MIN);
-/// The leader delays a fetch with nothing new for the fetch timeout divided by this.
-const FETCH_WAIT_DIVISOR: i64 = 2;
+/// The leader delays a fetch with nothing new for the fetch timeout divided by this, which gives Kafka's 500 ms. The rest of
+/// the timeout is left for the round trip.
+const FETCH_WAIT_DIVISOR: i64 = 4;
 
 /// A request to send once it is due and its channel is free.
 struct ScheduledSend {
@@ -209,11 +210,17 @@ impl QuorumNode {
         if let QuorumRole::Leader(leader_state) = &mut self.role {
             leader_state.begin_sent_at.insert(to, now);
         }
+        let is_reconnecting =
+            self.has_round_timed_out || self.channels.has_failed(to, scheduled.channel);
         let timeout_ms = match scheduled.channel {
+            QuorumChannel::Election if is_reconnecting => {
+                self.config.request_timeout_ms * RECONNECT_TIMEOUT_FACTOR
+            }
             QuorumChannel::Election => self.config.request_timeout_ms,
-            QuorumChannel::Fetch => self.config.fetch_timeout_ms + self.fetch_wait_ms(),
+            // A follower that has heard from its leader gives up sooner, by its role's timeout.
+            QuorumChannel::Fetch => self.first_fetch_timeout_ms(),
         };
-        let until = now.plus_ms(self.response_timeout_ms(timeout_ms));
+        let until = now.plus_ms(timeout_ms);
         self.channels
             .on_sent(to, scheduled.channel, in_flight, until);
         self.actions.push(QuorumAction::Send { to, request });

@@ -11,7 +11,7 @@ use crate::quorum::follower::common_end;
 use crate::quorum::requests::{self, ElectionResponse, VoteSolicitation};
 use crate::quorum::{
     ElectionState, QuorumAction, QuorumChannel, QuorumConfig, QuorumFetchDecision,
-    QuorumFetchRequest, QuorumFetchResponse, QuorumNode, SnapshotChunkRequest,
+    QuorumFetchRequest, QuorumFetchResponse, QuorumNode, QuorumRequest, SnapshotChunkRequest,
     SnapshotChunkResponse, SnapshotId,
 };
 
@@ -405,4 +405,42 @@ fn send_random_snapshot_input(
     };
     quorum.on_snapshot_response(now, disk, peer, &told);
     quorum.on_log_changed(now, disk);
+}
+
+/// Whether the member closes a connection to `OTHER` when it wakes at this time.
+fn disconnects_at(quorum: &mut QuorumNode, disk: &TestLog, ms: i64) -> bool {
+    quorum.on_tick(Time::from_ms(ms), disk);
+    let mut actions = quorum.take_actions().into_iter();
+    actions.any(|action| matches!(action, QuorumAction::Disconnect { to: OTHER, .. }))
+}
+
+#[test]
+fn a_first_fetch_has_time_to_connect_and_to_wait_over_a_round_trip_of_a_second() {
+    let (mut quorum, disk) = member();
+    let begin = requests::begin_epoch_request("klar", ME, OTHER, LeaderEpoch(6));
+    quorum.on_begin_quorum_epoch(Time(0), &disk, &begin);
+    let max_wait_ms = quorum
+        .take_actions()
+        .into_iter()
+        .find_map(|action| match action {
+            QuorumAction::Send {
+                request: QuorumRequest::Fetch(fetch),
+                ..
+            } => Some(fetch.max_wait_ms),
+            _ => None,
+        });
+    assert_eq!(max_wait_ms, Some(500));
+
+    assert!(!disconnects_at(&mut quorum, &disk, 2_600));
+    assert_eq!(quorum.leader(), Some(OTHER));
+    assert!(disconnects_at(&mut quorum, &disk, 3_200));
+    assert_eq!(quorum.leader(), None);
+}
+
+#[test]
+fn an_announcement_that_timed_out_gets_time_for_a_new_connection() {
+    let (mut quorum, disk) = leader();
+    assert!(disconnects_at(&mut quorum, &disk, 2_000));
+    assert!(!disconnects_at(&mut quorum, &disk, 2_100));
+    assert!(!disconnects_at(&mut quorum, &disk, 3_900));
 }
