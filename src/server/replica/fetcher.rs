@@ -2,6 +2,7 @@
 //!
 //! Usage: call [`ReplicaFetcher::set_position`] whenever a follower's fetch position changes;
 //! [`ReplicaFetcher::remove`] for a partition that has nothing to fetch or follows another leader;
+//! [`ReplicaFetcher::remove_until_synced`] for one that may fetch again after its sync;
 //! [`ReplicaFetcher::next_request`] when nothing is in flight; and exactly one of [`ReplicaFetcher::on_response`],
 //! [`ReplicaFetcher::on_lost`] and [`ReplicaFetcher::abandon`] for each request.
 //!
@@ -29,6 +30,8 @@ pub type FetcherPartitionKey = (TopicId, PartitionIndex);
 const FIRST_BACKOFF_MS: i64 = 20;
 /// The backoff after many failures (`replica.fetch.backoff.ms` in Kafka).
 const MAX_BACKOFF_MS: i64 = 1_000;
+/// How long the next request waits for syncs, so that a stuck one does not keep the other partitions from fetching.
+const MAX_SYNC_WAIT_MS: i64 = 500;
 const NO_SESSION: i32 = 0;
 /// Session epoch of a request that begins a session.
 const FIRST_EPOCH: i32 = 0;
@@ -81,6 +84,9 @@ pub struct ReplicaFetcher {
     in_flight_since: Option<Time>,
     failures: u32,
     retry_at: Option<Time>,
+    /// The partitions whose syncs the next request waits for, at most until `sync_deadline`.
+    syncing: BTreeSet<FetcherPartitionKey>,
+    sync_deadline: Time,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -102,6 +108,8 @@ impl ReplicaFetcher {
             in_flight_since: None,
             failures: 0,
             retry_at: None,
+            syncing: BTreeSet::new(),
+            sync_deadline: Time(0),
         }
     }
 
@@ -124,17 +132,29 @@ impl ReplicaFetcher {
         };
         // A partition that is added again is replaced in the session instead of removed.
         self.forgotten.remove(&key);
+        self.syncing.remove(&key);
     }
 
     /// Stops fetching a partition. Its part of a response in flight is dropped.
     pub fn remove(&mut self, key: FetcherPartitionKey) {
         self.changed.remove(&key);
+        self.syncing.remove(&key);
         if self.entries.remove(&key).is_some_and(|e| e.sent.is_some()) {
             self.forgotten.insert(key);
         }
     }
 
-    /// The next request, if there is something to fetch, nothing is in flight and no backoff is running.
+    /// Stops fetching a partition while its records are synced, and lets the next request wait for its new position. A
+    /// request without it would have to be abandoned a moment later, and a new connection costs a round trip.
+    pub fn remove_until_synced(&mut self, now: Time, key: FetcherPartitionKey) {
+        if self.entries.contains_key(&key) {
+            self.remove(key);
+            self.syncing.insert(key);
+            self.sync_deadline = now.plus_ms(MAX_SYNC_WAIT_MS);
+        }
+    }
+
+    /// The next request, if there is something to fetch, nothing is in flight, and it waits for no backoff or sync.
     pub fn next_request(
         &mut self,
         now: Time,
@@ -142,7 +162,7 @@ impl ReplicaFetcher {
         broker_epoch: BrokerEpoch,
         limits: ReplicaFetchLimits,
     ) -> Option<FetchRequest> {
-        let waits = self.in_flight_since.is_some() || self.retry_at.is_some_and(|at| now < at);
+        let waits = self.in_flight_since.is_some() || self.next_wakeup().is_some_and(|at| now < at);
         if waits || self.entries.is_empty() {
             return None;
         }
@@ -167,6 +187,7 @@ impl ReplicaFetcher {
         }
         self.in_flight_since = Some(now);
         self.retry_at = None;
+        self.syncing.clear();
         Some(FetchRequest {
             replica_state: ReplicaState {
                 replica_id: me.0,
@@ -242,9 +263,13 @@ impl ReplicaFetcher {
         self.in_flight_since
     }
 
-    /// When to call [`ReplicaFetcher::next_request`] again after a failure.
+    /// When to call [`ReplicaFetcher::next_request`] again after a failure, or if a sync does not end.
     pub fn next_wakeup(&self) -> Option<Time> {
-        self.retry_at.filter(|_| !self.entries.is_empty())
+        if self.entries.is_empty() {
+            return None;
+        }
+        let sync_deadline = (!self.syncing.is_empty()).then_some(self.sync_deadline);
+        self.retry_at.max(sync_deadline)
     }
 
     /// The partitions that are being fetched.
@@ -492,6 +517,43 @@ mod tests {
         assert_eq!(named_partitions(&anew), [(1, 0, 11), (1, 1, 0)]);
         fetcher.set_position(key(1, 1), position(2, 0));
         assert!(fetcher.delays_first_fetch());
+    }
+
+    /// A fetcher of two partitions, of which the second has got records and syncs them.
+    fn syncing_fetcher() -> ReplicaFetcher {
+        let mut fetcher = ReplicaFetcher::new(BrokerId(1));
+        fetcher.set_position(key(1, 0), position(5, 10));
+        fetcher.set_position(key(1, 1), position(5, 10));
+        let _ = request(&mut fetcher, Time(0));
+        fetcher
+            .on_response(Time(0), response(9, &[(1, 1)]))
+            .unwrap();
+        fetcher.remove_until_synced(Time(0), key(1, 1));
+        fetcher
+    }
+
+    #[test]
+    fn the_next_request_waits_for_a_sync_instead_of_being_abandoned() {
+        let mut fetcher = syncing_fetcher();
+        assert!(request(&mut fetcher, Time(0)).is_none());
+
+        fetcher.set_position(key(1, 1), position(5, 12));
+        assert!(!fetcher.delays_first_fetch());
+        let next = request(&mut fetcher, Time::from_ms(5)).unwrap();
+        assert_eq!(named_partitions(&next), [(1, 1, 12)]);
+        assert!(next.forgotten_topics_data.is_empty());
+    }
+
+    #[test]
+    fn a_stuck_sync_holds_up_the_other_partitions_only_once() {
+        let mut fetcher = syncing_fetcher();
+        let deadline = Time::from_ms(MAX_SYNC_WAIT_MS);
+        assert_eq!(fetcher.next_wakeup(), Some(deadline));
+        assert!(request(&mut fetcher, deadline).is_some());
+
+        fetcher.on_response(deadline, response(9, &[])).unwrap();
+        fetcher.remove_until_synced(deadline, key(1, 1));
+        assert!(request(&mut fetcher, deadline).is_some());
     }
 
     #[test]

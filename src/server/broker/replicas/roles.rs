@@ -416,12 +416,14 @@ impl ReplicaManager {
                 // With group commit, a fetch offset is this replica's promise that everything below is synced.
                 let is_synced_enough = !syncs_first || log.recovery_point() >= log.log_end();
                 let position = follower.fetch_position(now, ReplicaLogView::from(log));
-                let position = position.filter(|_| is_synced_enough && is_intact);
+                let position = position.filter(|_| is_intact);
                 match position {
-                    Some(position) => fetcher.set_position(name, position),
-                    None => fetcher.remove(name),
+                    Some(position) if is_synced_enough => fetcher.set_position(name, position),
+                    Some(_) if !log.sync_failed() => fetcher.remove_until_synced(now, name),
+                    _ => fetcher.remove(name),
                 }
-                let later = position.is_none().then(|| follower.next_wakeup()).flatten();
+                let is_fetching = position.is_some() && is_synced_enough;
+                let later = (!is_fetching).then(|| follower.next_wakeup()).flatten();
                 // A time in the past means that it waits for a sync, whose completion touches the partition.
                 self.timers.set(key, later.filter(|at| *at > now));
             }
