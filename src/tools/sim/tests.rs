@@ -45,7 +45,8 @@ fn brokers_rest_and_survive_the_faults_that_wake_them() {
 
 #[test]
 fn clients_make_progress_over_slow_links() {
-    for seed in 1..=4 {
+    // The large seeds have an idle quorum, syncing followers, and a share group with few locks.
+    for seed in (1..=4).chain([1_140_022_019, 1_140_022_011, 1_140_022_013]) {
         let report = run(&plan(seed, profile("slow-links")), TraceOptions::default());
         assert!(report.passed(), "seed {seed}: {:?}", report.violations);
         assert_eq!(report.counters.get("progress over slow links checked"), 1);

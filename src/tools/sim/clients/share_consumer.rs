@@ -14,6 +14,7 @@ use rand::rngs::SmallRng;
 
 use crate::clients::payload;
 use crate::clients::{WorkloadContext, client_config};
+use crate::faults::slow_links;
 use crate::history::shares::{ObservedAcknowledgement, ObservedDelivery};
 use crate::history::{ConsumerPoll, SimPartitionId};
 use crate::plan::share_groups::share_group_id;
@@ -39,6 +40,7 @@ pub(crate) struct SimShareConsumer {
     rng: SmallRng,
     /// From this time on it accepts every record at once.
     calm_from: Time,
+    abandons_poison: bool,
     /// The records that it has yet to acknowledge, by the time at which it will and their delivery id.
     held: BTreeMap<(Time, u64), ShareDelivery>,
     /// The index in the history of each delivery id.
@@ -84,6 +86,8 @@ impl SimShareConsumer {
             name,
             rng: stream(schedule.seed, FIRST_PURPOSE + u64::from(name)),
             calm_from,
+            // A poison record holds the start offset for several lock durations, and so stops a group with few locks.
+            abandons_poison: schedule.profile != slow_links::PROFILE,
             held: BTreeMap::new(),
             observed: BTreeMap::new(),
             busy_until: None,
@@ -234,7 +238,7 @@ impl SimShareConsumer {
                 self.violations.push(("damage", what));
                 continue;
             };
-            if now < self.calm_from && value.is_multiple_of(POISON_EVERY) {
+            if self.abandons_poison && now < self.calm_from && value.is_multiple_of(POISON_EVERY) {
                 self.consumer.abandon(&record.delivery);
                 continue;
             }
