@@ -5,13 +5,17 @@
 //! is written again and changes nothing. In `__consumer_offsets` a marker also commits or discards a group's pending
 //! offsets.
 //!
+//! A coordinator has one request in flight per leader, so a wait here delays all its other transactions. Unlike in Apache
+//! Kafka, it therefore soon gets REQUEST_TIMED_OUT for a partition whose replicas are slow. Its retries neither wait nor
+//! append: they only ask whether the marker is replicated by now.
+//!
 //! Differs from Apache Kafka: a marker without a producer id or epoch gets INVALID_REQUEST.
 
 use std::collections::BTreeMap;
 
 use klar_base::ids::{ConnectionId, LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, Time};
 use klar_model::EventKind;
-use klar_protocol::messages::write_txn_markers::WriteTxnMarkersRequest;
+use klar_protocol::messages::write_txn_markers::{WritableTxnMarker, WriteTxnMarkersRequest};
 use klar_protocol::records::EndMarker;
 use klar_protocol::{ErrorCode, WireReader};
 use klar_state::group::OFFSETS_TOPIC;
@@ -23,7 +27,6 @@ use crate::delivery_facts::{AppendedContent, AppendedOffsets, DeliveryFact};
 use crate::node::BrokerNode;
 use crate::parked::markers::{AppendedMarker, DelayedTxnMarkers, MarkerKey};
 use crate::parked::{ParkedRequest, ParkedRequests};
-use crate::peers::PEER_REQUEST_TIMEOUT_MS;
 use crate::replicas::ReplicaManager;
 use crate::replicas::partition::PartitionRole;
 use crate::replicas::roles::find_partition_mut;
@@ -31,9 +34,8 @@ use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_en
 use crate::responses::finish_request;
 use crate::state::Broker;
 
-/// How long a coordinator's request waits for replicas. A retry appends the markers again, so a timeout below the replicas'
-/// round trip would never let a transaction end. The response must still arrive before the coordinator disconnects.
-const COORDINATOR_TIMEOUT_MS: i64 = PEER_REQUEST_TIMEOUT_MS - 5_000;
+/// How long a coordinator's request waits for the replicas of the markers that it has appended.
+const COORDINATOR_TIMEOUT_MS: i64 = 100;
 /// Bytes of a marker in the log.
 const MARKER_BYTES: usize = 78;
 
@@ -54,18 +56,19 @@ pub(super) fn handle(
         watched: Vec::new(),
     };
     for entry in &request.markers {
-        let marker = MarkerAppend {
-            producer: ProducerId(entry.producer_id),
-            epoch: ProducerEpoch(entry.producer_epoch),
-            end: EndMarker {
-                committed: entry.transaction_result,
-                coordinator_epoch: LeaderEpoch(entry.coordinator_epoch),
-            },
-            transaction_version: entry.transaction_version,
-        };
+        let marker = requested_marker(entry);
         for topic in &entry.topics {
             for index in &topic.partition_indexes {
                 let marker_key = (entry.producer_id, topic.name.clone(), *index);
+                if !by_operator
+                    && let Some(retried) = find_retried_marker(broker, &marker, &marker_key)
+                {
+                    broker
+                        .txn_verifications
+                        .deny_writes_after_marker(retried.key, &marker);
+                    wait.pending.push(retried);
+                    continue;
+                }
                 match append_txn_marker(broker, context.now, &marker, &marker_key) {
                     Ok(written) => {
                         if by_operator && !entry.transaction_result {
@@ -97,6 +100,42 @@ pub(super) fn handle(
         wait,
         context.now.plus_ms(timeout_ms),
     )
+}
+
+fn requested_marker(entry: &WritableTxnMarker) -> MarkerAppend {
+    MarkerAppend {
+        producer: ProducerId(entry.producer_id),
+        epoch: ProducerEpoch(entry.producer_epoch),
+        end: EndMarker {
+            committed: entry.transaction_result,
+            coordinator_epoch: LeaderEpoch(entry.coordinator_epoch),
+        },
+        transaction_version: entry.transaction_version,
+    }
+}
+
+/// Finds a marker that an earlier request appended without learning its outcome.
+fn find_retried_marker(
+    broker: &Broker,
+    marker: &MarkerAppend,
+    marker_key: &MarkerKey,
+) -> Option<AppendedMarker> {
+    let (_, name, index) = marker_key;
+    let key = (broker.node.image.topic_by_name(name)?.id, *index);
+    let partition = broker.replicas.partition(key)?;
+    let log = partition.log.as_ref()?;
+    let end_offset = partition
+        .unconfirmed_markers
+        .find(log, partition.leader_epoch, marker)?;
+
+    Some(AppendedMarker {
+        marker_key: marker_key.clone(),
+        key,
+        leader_epoch: partition.leader_epoch,
+        end_offset,
+        txn_first_offset: None,
+        is_retry: true,
+    })
 }
 
 /// Appends a marker to one partition.
@@ -136,6 +175,11 @@ fn append_txn_marker(
             return Err(append_error_code(&error));
         }
     };
+    let end_offset = appended.last + 1;
+    partition
+        .unconfirmed_markers
+        .insert(leader_epoch, *marker, end_offset);
+
     // A marker does not count as a client's record.
     broker
         .replicas
@@ -154,7 +198,7 @@ fn append_txn_marker(
         }
     } else {
         let written = AppendedOffsets {
-            offsets: appended.base..appended.last + 1,
+            offsets: appended.base..end_offset,
             leader_epoch,
             content: AppendedContent::Marker {
                 producer,
@@ -169,8 +213,9 @@ fn append_txn_marker(
         marker_key: marker_key.clone(),
         key,
         leader_epoch,
-        end_offset: appended.last + 1,
+        end_offset,
         txn_first_offset,
+        is_retry: false,
     })
 }
 
@@ -202,7 +247,7 @@ fn complete_or_delay_txn_markers(
     deadline: Time,
 ) -> HandlerResult {
     resolve_pending_txn_markers(replicas, &mut wait);
-    if wait.pending.is_empty() {
+    if wait.is_complete() {
         return wait.into_response();
     }
     let connection = wait.context.connection;
@@ -217,10 +262,16 @@ fn complete_or_delay_txn_markers(
     Ok(Disposition::Parked)
 }
 
-fn resolve_pending_txn_markers(replicas: &ReplicaManager, wait: &mut DelayedTxnMarkers) {
+fn resolve_pending_txn_markers(replicas: &mut ReplicaManager, wait: &mut DelayedTxnMarkers) {
     for entry in std::mem::take(&mut wait.pending) {
         match replicas.replication_status(entry.key, entry.leader_epoch, entry.end_offset) {
             Some(outcome) => {
+                if let Some(partition) = find_partition_mut(&mut replicas.topics, entry.key) {
+                    let producer = ProducerId(entry.marker_key.0);
+                    partition
+                        .unconfirmed_markers
+                        .remove(producer, entry.end_offset);
+                }
                 let error = outcome.err().unwrap_or(ErrorCode::None);
                 wait.results.insert(entry.marker_key, error);
             }
@@ -250,14 +301,8 @@ fn check_delayed_txn_markers(broker: &mut Broker, connection: ConnectionId, expi
     let Some(ParkedRequest::TxnMarkers(mut wait)) = broker.parked.unpark(connection) else {
         return;
     };
-    resolve_pending_txn_markers(&broker.replicas, &mut wait);
-    if expired {
-        for entry in std::mem::take(&mut wait.pending) {
-            wait.results
-                .insert(entry.marker_key, ErrorCode::RequestTimedOut);
-        }
-    }
-    if !wait.pending.is_empty() {
+    resolve_pending_txn_markers(&mut broker.replicas, &mut wait);
+    if !expired && !wait.is_complete() {
         let waiting = ParkedRequest::TxnMarkers(wait);
         return broker.parked.park(connection, deadline, waiting);
     }

@@ -34,10 +34,23 @@ pub(crate) struct AppendedMarker {
     pub end_offset: Offset,
     /// The first offset of the transaction that it ended, if one was open.
     pub txn_first_offset: Option<Offset>,
+    /// Whether an earlier request appended it.
+    pub is_retry: bool,
 }
 
 impl DelayedTxnMarkers {
-    pub(crate) fn into_response(self) -> HandlerResult {
+    /// Whether the response is due. A marker that was too slow once does not hold up the others again.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.pending.iter().all(|marker| marker.is_retry)
+    }
+
+    /// The markers that are still pending get REQUEST_TIMED_OUT.
+    pub(crate) fn into_response(mut self) -> HandlerResult {
+        for marker in self.pending {
+            self.results
+                .insert(marker.marker_key, ErrorCode::RequestTimedOut);
+        }
+
         let context = &self.context;
         let mut markers: Vec<WritableTxnMarkerResult> = Vec::new();
         for ((producer_id, name, partition_index), error) in self.results {

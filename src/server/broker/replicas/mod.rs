@@ -25,6 +25,7 @@ pub(crate) mod roles;
 mod strays;
 mod timers;
 mod topics;
+mod unconfirmed_markers;
 mod waiters;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -15,6 +15,7 @@ use klar_state::metadata::TopicSettings;
 use klar_storage::{Log, LogConfig, LogOpenMode};
 
 use super::cleaning::PartitionCleaningStats;
+use super::unconfirmed_markers::UnconfirmedMarkers;
 use crate::partition_key::PartitionKey;
 
 /// The key that stands for the metadata log where a partition is expected. No topic has this id.
@@ -98,6 +99,7 @@ pub struct HostedPartition {
     pub watchers: BTreeSet<ConnectionId>,
     /// The delayed produce and DeleteRecords requests that wait for this partition's replicas.
     pub ack_waiters: BTreeSet<ConnectionId>,
+    pub unconfirmed_markers: UnconfirmedMarkers,
 }
 
 /// The result of the last search for dead letters, and the partition's state at that time.
@@ -145,6 +147,7 @@ impl HostedPartition {
             open_error: None,
             watchers: BTreeSet::new(),
             ack_waiters: BTreeSet::new(),
+            unconfirmed_markers: UnconfirmedMarkers::default(),
         }
     }
 
@@ -168,6 +171,7 @@ impl HostedPartition {
             open_error: Some(open_error),
             watchers: BTreeSet::new(),
             ack_waiters: BTreeSet::new(),
+            unconfirmed_markers: UnconfirmedMarkers::default(),
         }
     }
 

@@ -2,7 +2,8 @@
 //! off, which older clients allow, so that no coordinator is involved.
 
 use bytes::Bytes;
-use klar_base::ids::{ConnectionId, ProducerEpoch, ProducerId};
+use klar_base::ids::{BrokerId, ConnectionId, ProducerEpoch, ProducerId};
+use klar_broker::ConnectionIdentity;
 use klar_model::{Durability, EventKind, SnapshotFocus};
 use klar_protocol::messages::describe_producers as described;
 use klar_protocol::messages::fetch::{FetchRequest, FetchResponse, PartitionData};
@@ -10,8 +11,9 @@ use klar_protocol::messages::list_offsets as listed;
 use klar_protocol::messages::produce::{ProduceRequest, ProduceResponse};
 use klar_protocol::messages::write_txn_markers as marked;
 use klar_protocol::records::BatchBuilder;
-use klar_protocol::{ApiKey, WireWriter};
+use klar_protocol::{ApiKey, ErrorCode, WireWriter};
 
+use crate::cluster::TestCluster;
 use crate::rig::{TestBroker, ask, batch, fetch_request, idempotent, produce_request, values};
 
 const UNVERIFIED: (&str, &str) = ("transaction.partition.verification.enable", "false");
@@ -556,4 +558,91 @@ fn the_markers_and_aborted_records_after_a_consumers_last_record_are_reported() 
         let span = &consumer.unwrap().contact.reads.marker_spans[0];
         assert_eq!((span.from.0, span.to.0), expected);
     }
+}
+
+/// The leader of "t", a hung follower of it, and a topic that only the leader has.
+fn with_a_hung_follower() -> (TestCluster, BrokerId, BrokerId, String) {
+    let mut cluster =
+        TestCluster::with_settings(&[UNVERIFIED, ("broker.session.timeout.ms", "9000")]);
+    cluster.wait_until_all_live();
+    cluster.create(BrokerId(1), "t", 3);
+    let leader = cluster.leader(BrokerId(1), "t").unwrap();
+    let healthy = (0..9)
+        .map(|number| format!("healthy-{number}"))
+        .find(|name| {
+            cluster.create(leader, name, 1);
+            cluster.leader(leader, name) == Some(leader)
+        });
+
+    let controller = cluster.snapshot(leader).quorum.leader;
+    let mut brokers = (1..=3).map(BrokerId);
+    cluster.hung = brokers.find(|id| *id != leader && Some(*id) != controller);
+    let follower = cluster.hung.unwrap();
+    (cluster, leader, follower, healthy.unwrap())
+}
+
+/// Commits in `healthy` and in "t", as a coordinator does. Returns their error codes, and how long the response took.
+fn mark_as_coordinator(
+    cluster: &mut TestCluster,
+    leader: BrokerId,
+    healthy: &str,
+) -> ([ErrorCode; 2], u64) {
+    let client = cluster.connect(leader);
+    cluster.identify(client, ConnectionIdentity::Broker);
+    let mut both = marker(7, 0, true);
+    both.topics.push(marked::WritableTxnMarkerTopic {
+        name: healthy.to_owned(),
+        partition_indexes: vec![0],
+    });
+    let request = marked::WriteTxnMarkersRequest {
+        markers: vec![both],
+    };
+
+    let sent_at = cluster.now;
+    let response: marked::WriteTxnMarkersResponse = ask!(
+        cluster,
+        client,
+        WriteTxnMarkers,
+        2,
+        request,
+        marked::WriteTxnMarkersResponse
+    );
+    let topics = &response.markers[0].topics;
+    let errors =
+        [0, 1].map(|at| ErrorCode::from_code(topics[at].partitions[0].error_code).unwrap());
+    (errors, cluster.now.since_us(sent_at) / 1_000)
+}
+
+#[test]
+fn a_marker_that_waits_for_a_follower_holds_up_no_other_and_is_appended_once() {
+    let (mut cluster, leader, follower, healthy) = with_a_hung_follower();
+    let only_healthy = [ErrorCode::None, ErrorCode::RequestTimedOut];
+    assert_eq!(
+        mark_as_coordinator(&mut cluster, leader, &healthy),
+        (only_healthy, 100)
+    );
+    assert_eq!(
+        mark_as_coordinator(&mut cluster, leader, &healthy),
+        (only_healthy, 0)
+    );
+
+    cluster.kill(follower);
+    cluster.wait_for("the marker is replicated", |cluster| {
+        mark_as_coordinator(cluster, leader, &healthy).0 == [ErrorCode::None; 2]
+    });
+    assert_eq!(cluster.fetch(leader, "t").1, 1);
+}
+
+#[test]
+fn an_unconfirmed_marker_does_not_stand_in_for_that_of_the_next_transaction() {
+    let (mut cluster, leader, follower, healthy) = with_a_hung_follower();
+    mark_as_coordinator(&mut cluster, leader, &healthy);
+    cluster.kill(follower);
+    assert_eq!(cluster.write_in_transaction_at(leader, (7, 0), "t"), 0);
+
+    assert_eq!(
+        mark_as_coordinator(&mut cluster, leader, &healthy).0,
+        [ErrorCode::None; 2]
+    );
+    assert_eq!(cluster.fetch(leader, "t").1, 3);
 }
