@@ -57,7 +57,7 @@ pub const PLANTED_BUGS: &[PlantedBugCase] = &[
     case(PlantedBug::IgnoresMinInsync, "ignores-min-insync", "H3", "replicas", 100),
     case(PlantedBug::NoEpochFence, "no-epoch-fence", "E4", "replicas", 60),
     case(PlantedBug::AssumesPositions, "assumes-positions", "H3", "replicas", 20),
-    case(PlantedBug::JoinsBelow, "isr-growth-below-epoch-start", "H4", "replicas", 20),
+    case(PlantedBug::JoinsBelow, "isr-growth-below-epoch-start", "H4", "replicas", 100),
     case(PlantedBug::RollsBackUnknown, "ambiguous-alter-rolled-back", "E7", "replicas", 20),
     case(PlantedBug::KeepsDamaged, "damaged-copy-kept", "D1", "rot", 100),
     case(PlantedBug::NoIncarnationFence, "stale-incarnation-accepted", "E6", "replicas", 20),
