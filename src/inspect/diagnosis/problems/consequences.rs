@@ -47,9 +47,14 @@ pub(crate) fn is_about_same_client(problem: &ProblemSubject, hint: &ProblemSubje
     let has_same_group =
         problem.connections.is_empty() && problem.group.is_some() && problem.group == hint.group;
     // The brokers soon forget the connections of a client that keeps retrying. A hint has only an id that the user chose.
-    let has_same_id = hint.client_id.is_some() && hint.client_id == problem.client_id;
+    let has_same_id = hint.client_id.is_some()
+        && hint.client_id == problem.client_id
+        && may_be_same(problem.group.as_deref(), hint.group.as_deref());
 
-    let topics = problem.topic.as_ref().zip(hint.topic.as_ref());
     (has_same_connection || has_same_group || has_same_id)
-        && topics.is_none_or(|(own, other)| own == other)
+        && may_be_same(problem.topic.as_deref(), hint.topic.as_deref())
+}
+
+fn may_be_same(name: Option<&str>, other: Option<&str>) -> bool {
+    name.zip(other).is_none_or(|(name, other)| name == other)
 }

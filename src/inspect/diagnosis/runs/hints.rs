@@ -265,8 +265,22 @@ fn error_cause(search: &ProblemSearch<'_>, story: &RunStory<'_>, error: &RunErro
     cause.to_owned()
 }
 
-fn ended_after_close(_: &ProblemSearch<'_>, story: &RunStory<'_>) -> Option<RunHint> {
-    let end = cut_off(story).filter(|_| story.run.ended().is_some())?;
+fn ended_after_close(search: &ProblemSearch<'_>, story: &RunStory<'_>) -> Option<RunHint> {
+    let run = story.run;
+    let end = cut_off(story).filter(|_| run.ended().is_some())?;
+
+    // A failed handshake whose process was missed names nobody, and may be an attempt of a program that has this hint too.
+    let has_same_end = |other: &ClientRun| {
+        let other_end = other.totals.last_cut_off.as_ref();
+        other.process.is_some()
+            && other.host == run.host
+            && other_end.is_some_and(|other_end| other_end.why == end.why)
+    };
+    let is_anonymous = run.process.is_none() && run.client_ids.is_empty();
+    if is_anonymous && search.snapshot.runs.iter().any(|other| has_same_end(other)) {
+        return None;
+    }
+
     let cause = match end.reason() {
         CloseReason::UnsupportedVersion { .. } => OLD_VERSION_REMEDY,
         CloseReason::BrokerDown | CloseReason::Injected { .. } => {

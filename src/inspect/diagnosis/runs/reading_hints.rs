@@ -385,9 +385,9 @@ pub(super) fn resumed_at_end(search: &ProblemSearch<'_>, story: &RunStory<'_>) -
     let (group, topic) = (reading.group()?, reading.topic);
 
     // A consumer that joins a running group takes over from the other members, and nobody expects it to read their records.
-    let own_members = usize::from(story.ended.is_none());
+    let is_member = story.ended.is_none() || story.totals.facts.left_group_at.is_none();
     let known = search.snapshot.group(group);
-    if known.is_some_and(|known| known.members.len() > own_members) {
+    if known.is_some_and(|known| known.members.len() > usize::from(is_member)) {
         return None;
     }
 

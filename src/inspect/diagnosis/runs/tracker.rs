@@ -181,10 +181,10 @@ impl RunTracker {
             return None;
         }
 
-        let is_alive = |run: &ClientRun| match (run.process.as_deref(), run.state) {
-            (None, _) | (_, RunState::Exited) => false,
-            (Some(_), RunState::Connected) => true,
-            (Some(process), _) => !has_exited(process),
+        // A run's state is that of the last snapshot, and its process may have exited since.
+        let is_alive = |run: &ClientRun| {
+            let process = run.process.as_deref();
+            run.state != RunState::Exited && process.is_some_and(|process| !has_exited(process))
         };
         only((0..self.runs.len()).filter(|index| {
             let run = &self.runs[*index];

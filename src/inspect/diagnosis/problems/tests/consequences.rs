@@ -44,13 +44,17 @@ fn advice_is_left_out_only_beside_its_own_cause() {
 
 #[test]
 fn a_chosen_client_id_connects_a_hint_to_its_cause() {
-    for (client_id, cards) in [(Some("shop"), 1), (None, 2)] {
+    for (client_id, group, cards) in [
+        (Some("shop"), None, 1),
+        (None, None, 2),
+        (Some("shop"), Some("audit"), 2),
+    ] {
         let mut problems = vec![
             card(DENIED, ProblemSeverity::Error, "shop"),
             card("ended-after-error", ProblemSeverity::Advice, "shop"),
         ];
+        problems[1].subject.group = group.map(str::to_owned);
         for problem in &mut problems {
-            problem.subject.group = None;
             problem.subject.client_id = client_id.map(str::to_owned);
         }
 

@@ -264,6 +264,44 @@ fn a_short_connection_without_a_process_joins_the_only_living_run_with_its_chose
 }
 
 #[test]
+fn a_quick_rerun_does_not_join_its_exited_predecessor() {
+    let mut connections = vec![
+        of_program(1, SHOP, 15, Some(14)),
+        of_program(2, UNKNOWN, 9, Some(8)),
+    ];
+    for connection in &mut connections {
+        connection.client_id = "shop".into();
+    }
+    assert_eq!(
+        tracked(&mut RunTracker::default(), connections).runs.len(),
+        2
+    );
+}
+
+#[test]
+fn a_rejection_without_a_process_has_no_hint_beside_the_same_one_of_a_known_program() {
+    for (program, hints) in [(SHOP, 0), (UNKNOWN, 1)] {
+        let mut connections = vec![
+            of_program(1, UNKNOWN, 200, None),
+            of_program(2, program, 100, None),
+        ];
+        for connection in &mut connections {
+            connection.client_id.clear();
+            connection.requests = 0;
+            connection.contact.asked.clear();
+            let reason = CloseReason::ForeignProtocol(ForeignProtocol::Tls);
+            let at = connection.since;
+            end(connection, at, &reason.to_string());
+        }
+
+        let snapshot = tracked(&mut RunTracker::default(), connections);
+        let runs = recent_runs(&snapshot, NOW);
+        let unnamed = runs.iter().filter(|run| run.process_id.is_none());
+        assert_eq!(unnamed.filter(|run| run.hint.is_some()).count(), hints);
+    }
+}
+
+#[test]
 fn a_rejected_client_stays_rejected_during_its_next_handshake() {
     let mut connections = vec![of_program(1, SHOP, 5, None), of_program(2, SHOP, 1, None)];
     for connection in &mut connections {
