@@ -109,8 +109,9 @@ impl LogHistory {
 
         let overwritten = self.overwritten.ranges().to_vec();
         self.follow_leaders(log);
-        self.drop_unseen_truncations(&log.epochs);
+        let was_truncated = self.drop_unseen_truncations(&log.epochs);
         self.drop_replaced_epochs(&log.epochs)
+            || was_truncated
             || before != bounds(self)
             || overwritten != self.overwritten.ranges()
     }
@@ -345,7 +346,9 @@ impl LogHistory {
     }
 
     /// If the facts about an epoch's first write are lost, only its start in the log shows which earlier writes it replaced.
-    fn drop_unseen_truncations(&mut self, starts: &[(LeaderEpoch, Offset)]) {
+    /// Returns whether there were any.
+    fn drop_unseen_truncations(&mut self, starts: &[(LeaderEpoch, Offset)]) -> bool {
+        let mut was_truncated = false;
         for &(epoch, start) in starts {
             let is_seen = self.end_of_epoch(LeaderEpoch(epoch.0 - 1)) <= start;
             if start >= self.lost_below || is_seen {
@@ -359,9 +362,11 @@ impl LogHistory {
                     self.appended.truncate(start);
                     self.hidden.truncate(start);
                     self.hidden.forgotten_below = self.hidden.forgotten_below.max(self.end);
+                    was_truncated = true;
                 }
             }
         }
+        was_truncated
     }
 
     /// An unclean election can bring back older records in place of an epoch's, without any write at their offsets.
