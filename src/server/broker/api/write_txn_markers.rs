@@ -2,11 +2,10 @@
 //!
 //! A transaction coordinator sends it once it has decided. An operator may send it, too, to abort a hanging transaction
 //! (`kafka-transactions.sh abort`). The response is sent once all in-sync replicas have the markers. A repeated marker
-//! is written again and changes nothing. In `__consumer_offsets` a marker also commits or discards a group's pending
-//! offsets.
+//! changes nothing. In `__consumer_offsets` a marker also commits or discards a group's pending offsets.
 //!
-//! A coordinator has one request in flight per leader, so a wait here delays all its other transactions. Unlike in Apache
-//! Kafka, it therefore soon gets REQUEST_TIMED_OUT for a partition whose replicas are slow. Its retries neither wait nor
+//! A coordinator has one request in flight per leader, so a wait here delays all its other transactions.
+//! It therefore soon gets REQUEST_TIMED_OUT for a partition whose replicas are slow. Its retries neither wait nor
 //! append: they only ask whether the marker is replicated by now.
 //!
 //! Differs from Apache Kafka: a marker without a producer id or epoch gets INVALID_REQUEST.

@@ -416,7 +416,7 @@ impl ReplicaManager {
                 // With group commit, a fetch offset is this replica's promise that everything below is synced.
                 let is_synced_enough = !syncs_first || log.recovery_point() >= log.log_end();
                 let position = follower.fetch_position(now, ReplicaLogView::from(log));
-                let position = position.filter(|_| is_intact);
+                let position = if is_intact { position } else { None };
                 match position {
                     Some(position) if is_synced_enough => fetcher.set_position(name, position),
                     Some(_) if !log.sync_failed() => fetcher.remove_until_synced(now, name),

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use klar_base::ids::{LeaderEpoch, Offset, ProducerId};
 use klar_storage::{Log, MarkerAppend};
 
-/// At most one marker per producer: the last one that it got in this leader epoch.
+/// At most one marker per producer: the last one that it got in this leader epoch. A coordinator asks until it has the outcome,
+/// so the transactions that are completing limit their number.
 #[derive(Debug, Default)]
 pub(crate) struct UnconfirmedMarkers {
     leader_epoch: LeaderEpoch,
