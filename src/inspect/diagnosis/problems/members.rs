@@ -7,7 +7,8 @@ use klar_base::ids::Time;
 use klar_libraries::ClientSetting;
 use klar_model::amounts::pluralize;
 use klar_model::{
-    AwaitedMember, EventKind, ExitedMember, GroupReset, GroupResetState, GroupSnapshot,
+    AwaitedMember, ConnectionSnapshot, EventKind, ExitedMember, GroupReset, GroupResetState,
+    GroupSnapshot,
 };
 
 use super::consequences::CONSUMER_FAILURES;
@@ -23,6 +24,8 @@ const MAX_ORDINARY_REBALANCE_MS: i64 = 30_000;
 const RECOVERY_MS: i64 = 10_000;
 /// A stuck consumer that has left its group this often on one connection counts as expelled.
 const MIN_REPEATED_LEAVES: u64 = 3;
+/// So does one whose commit came after its leave on this many connections.
+const MIN_LATE_COMMITS: usize = 2;
 /// Two expulsions within this time are a problem even if the group commits in between.
 const EXPULSION_REMEMBERED_MS: i64 = 180_000;
 
@@ -81,8 +84,8 @@ pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProbl
     });
 }
 
-/// The better explanation of a stuck consumer that keeps leaving its group on one connection. librdkafka does that at its
-/// poll timeout, without giving a reason, and under load those requests may not be traced.
+/// The better explanation of a stuck consumer that keeps leaving its group although it goes on working. librdkafka does that
+/// at its poll timeout, without giving a reason, and under load those requests may not be traced.
 fn silent_poll_timeouts(
     search: &ProblemSearch<'_>,
     stuck: &DiagnosedProblem,
@@ -93,19 +96,20 @@ fn silent_poll_timeouts(
         .as_ref()
         .filter(|_| stuck.kind == STUCK_CONSUMER)?;
     let group = search.snapshot.group(name)?;
-    let leaves = (search.clients_of(group))
-        .flat_map(DiagnosedClient::open_connections)
-        .filter(|connection| connection.contact.activity.groups.contains(name))
-        .map(|connection| connection.successes("LeaveGroup"))
-        .find(|leaves| *leaves >= MIN_REPEATED_LEAVES)?;
+    let client = search.library_of(group);
+    if !client.library.has_poll_interval() {
+        return None;
+    }
+    let stuck_since = search.snapshot.cluster_time_at(stuck.first_seen);
+    let evidence = unintended_leaves(search, group, stuck_since)?;
 
     Some(DiagnosedProblem {
         title: format!("{name} keeps leaving its group"),
         label: "keeps leaving its group".to_owned(),
         text: format!(
-            "It has left its group {leaves} times without disconnecting, and receives the same records again. It probably does not poll in time."
+            "{evidence}, and receives the same records again. It probably does not poll in time."
         ),
-        fix: search.library_of(group).remedy(
+        fix: client.remedy(
             "Do less work between two polls, or allow more time",
             ClientSetting::ProcessingTime,
         ),
@@ -114,6 +118,44 @@ fn silent_poll_timeouts(
         first_seen: stuck.first_seen,
         ..search.group_problem(EXPELLED_MEMBER, &[name], group)
     })
+}
+
+/// The beginning of a sentence about the leaves that did not close a consumer, if there are enough of them.
+fn unintended_leaves(
+    search: &ProblemSearch<'_>,
+    group: &GroupSnapshot,
+    since: Time,
+) -> Option<String> {
+    let is_of_group = |connection: &&ConnectionSnapshot| {
+        connection.contact.activity.groups.contains(&group.group)
+    };
+    let leaves = (search.clients_of(group))
+        .flat_map(DiagnosedClient::open_connections)
+        .filter(is_of_group)
+        .map(|connection| connection.successes("LeaveGroup"))
+        .find(|leaves| *leaves >= MIN_REPEATED_LEAVES);
+    if let Some(leaves) = leaves {
+        return Some(format!(
+            "It has left its group {leaves} times without disconnecting"
+        ));
+    }
+
+    // A consumer that is closed commits before it leaves, and one that fails on a record does not commit that at all.
+    let has_committed_late = |connection: &&ConnectionSnapshot| {
+        let mut refusals = connection.contact.activity.refusals.iter();
+        connection.successes("LeaveGroup") > 0
+            && refusals.any(|refusal| {
+                refusal.api == "OffsetCommit"
+                    && refusal.error == "UNKNOWN_MEMBER_ID"
+                    && refusal.last >= since
+            })
+    };
+    let late = (search.clients_of(group))
+        .flat_map(DiagnosedClient::all_connections)
+        .filter(is_of_group)
+        .filter(has_committed_late);
+    (late.count() >= MIN_LATE_COMMITS)
+        .then(|| "It has repeatedly tried to commit after it had left its group".to_owned())
 }
 
 fn waiting_rebalance(

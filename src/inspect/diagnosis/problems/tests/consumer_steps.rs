@@ -480,8 +480,14 @@ fn a_record_in_another_format_explains_a_stall() {
 
 #[test]
 fn leaving_again_and_again_on_one_connection_rules_out_a_bad_record() {
-    for (requests, kind) in [(1, STUCK_CONSUMER), (4, EXPELLED_MEMBER)] {
+    for (requests, software, kind) in [
+        (1, "librdkafka 2.6", STUCK_CONSUMER),
+        (4, "librdkafka 2.6", EXPELLED_MEMBER),
+        // It has no poll interval, so the program has stopped its consumer.
+        (4, "kgo 1.18", STUCK_CONSUMER),
+    ] {
         let mut snapshot = retrying(5, ago(40), NOW);
+        snapshot.connections[0].software = software.into();
         snapshot.connections[0]
             .contact
             .asked
@@ -492,6 +498,31 @@ fn leaving_again_and_again_on_one_connection_rules_out_a_bad_record() {
                 errors: 0,
                 last_error: None,
             });
+        assert_eq!(only(&snapshot).kind, kind);
+    }
+}
+
+#[test]
+fn commits_after_leaving_rule_out_a_bad_record() {
+    for (refused_s, kind) in [
+        (&[20][..], STUCK_CONSUMER),
+        (&[30, 20], EXPELLED_MEMBER),
+        (&[90, 80], STUCK_CONSUMER),
+    ] {
+        let mut snapshot = retrying(5, ago(40), NOW);
+        for (id, seconds) in (2..).zip(refused_s) {
+            let mut closed = connection(id);
+            closed.contact.asked[0].api = "LeaveGroup".into();
+            closed.contact.activity.on_refused(RequestRefusal {
+                api: "OffsetCommit".into(),
+                error: "UNKNOWN_MEMBER_ID".into(),
+                kind: RefusalKind::Transitional,
+                ..RequestRefusal::at(ago(*seconds))
+            });
+            end(&mut closed, ago(*seconds), "");
+            snapshot.gone.push(closed);
+        }
+
         assert_eq!(only(&snapshot).kind, kind);
     }
 }
