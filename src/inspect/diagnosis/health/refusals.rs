@@ -253,11 +253,14 @@ impl<'a> LastingRefusal<'a> {
         (report, format!("{} refused", self.noun()))
     }
 
-    /// The error and the topic that identify its problem. A producer is fenced for all its topics.
+    /// The error and the topic that identify its problem. A producer or a member is fenced for all its topics.
     pub fn cause(&self) -> (&str, Option<&str>) {
         let series = &self.series;
         if series.injected_by.is_none() && FENCING_ERRORS.contains(&&*series.error) {
             return (FENCING_ERRORS[0], None);
+        }
+        if series.injected_by.is_none() && series.error == "FENCED_INSTANCE_ID" {
+            return (&series.error, None);
         }
         (&series.error, series.topic.as_deref())
     }

@@ -203,6 +203,23 @@ fn a_fenced_producer_has_one_problem_whichever_requests_fail() {
     assert_eq!((after.id, after.subject), (before.id, before.subject));
 }
 
+#[test]
+fn a_fenced_member_has_one_problem_for_its_heartbeats_and_its_commits() {
+    let mut snapshot = system("payments");
+    for (api, topic) in [("Heartbeat", None), ("OffsetCommit", Some("payments"))] {
+        let activity = &mut snapshot.connections[0].contact.activity;
+        activity.on_refused(RequestRefusal {
+            api: api.into(),
+            topic: topic.map(Into::into),
+            error: "FENCED_INSTANCE_ID".into(),
+            kind: RefusalKind::Final,
+            ..RequestRefusal::at(ago(1))
+        });
+    }
+
+    assert_eq!(only(&snapshot).kind, "refused-request");
+}
+
 fn silent_client(advertised: &str) -> ClusterSnapshot {
     let mut snapshot = producer(RefusalKind::Final, &[], &[]);
     let history = &mut snapshot.connections[0].contact;
