@@ -1,5 +1,7 @@
 //! Consumers that work and still get nothing: they have no partitions, or wait for a transaction.
 
+use std::collections::BTreeSet;
+
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
 use klar_libraries::ClientSetting;
@@ -56,8 +58,8 @@ fn idle_members(search: &ProblemSearch<'_>, group: &GroupSnapshot) -> Option<Dia
     );
     let (text, fix) = match partitions {
         0 => (
-            "Its subscription matches no topic.".to_owned(),
-            "Correct the pattern, or create the topic.".to_owned(),
+            "Its subscription names or matches no topic.".to_owned(),
+            "If it subscribes by a pattern, correct that or create the topic. A program that only writes needs no consumer.".to_owned(),
         ),
         // No assignor leaves an only member without partitions.
         _ if members == 1 => (
@@ -78,8 +80,8 @@ fn idle_members(search: &ProblemSearch<'_>, group: &GroupSnapshot) -> Option<Dia
         ),
     };
 
-    // While other members read, the idle ones may be standbys.
-    let severity = if idle < members {
+    // While other members read, the idle ones may be standbys. Frameworks such as NestJS also give a producer a consumer.
+    let severity = if idle < members || partitions == 0 && is_run_writing(search, group) {
         ProblemSeverity::Advice
     } else {
         ProblemSeverity::Warning
@@ -94,6 +96,18 @@ fn idle_members(search: &ProblemSearch<'_>, group: &GroupSnapshot) -> Option<Dia
         subject: search.group_subject(group, None),
         links: vec![ProblemLink::Group(name.clone())],
         ..search.group_problem(IDLE_MEMBER, &[name], group)
+    })
+}
+
+/// Whether a program with a member in the group has written records.
+fn is_run_writing(search: &ProblemSearch<'_>, group: &GroupSnapshot) -> bool {
+    let members = search
+        .clients_of(group)
+        .flat_map(DiagnosedClient::open_connections);
+    let runs = BTreeSet::from_iter(members.filter_map(|connection| connection.contact.run));
+    search.snapshot.connections.iter().any(|connection| {
+        let history = &connection.contact;
+        !history.activity.produced.is_empty() && history.run.is_some_and(|run| runs.contains(&run))
     })
 }
 

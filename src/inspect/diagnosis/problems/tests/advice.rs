@@ -1,4 +1,4 @@
-//! The advice about a consumer that reads only some partitions, and problems that are marked as intended.
+//! The advice about a consumer that reads only some partitions or none, and problems that are marked as intended.
 
 use super::*;
 use crate::health::{HealthMonitor, HealthState};
@@ -46,6 +46,26 @@ fn reading_only_some_partitions_is_advice_once_every_fetch_is_known() {
         let mut snapshot = reading(&[0, 2]);
         edit(&mut snapshot.connections[1]);
         assert!(!ids(&snapshot).contains(&problem.id));
+    }
+}
+
+#[test]
+fn an_empty_subscription_is_only_advice_for_a_program_that_writes() {
+    for (writing_run, severity) in [(1, ProblemSeverity::Advice), (2, ProblemSeverity::Warning)] {
+        let mut snapshot = system("payments");
+        let member = &mut group(&mut snapshot).members[0];
+        member.subscribed.clear();
+        member.assigned.clear();
+        snapshot.connections[0].contact.run = Some(RunId(1));
+
+        let mut producer = connection(2);
+        producer.contact.run = Some(RunId(writing_run));
+        producer.contact.activity.groups.clear();
+        producer.contact.activity.produced = activity("payments");
+        snapshot.connections.push(producer);
+
+        let problem = only(&snapshot);
+        assert_eq!((&*problem.kind, problem.severity), (IDLE_MEMBER, severity));
     }
 }
 
