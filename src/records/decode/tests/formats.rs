@@ -154,7 +154,9 @@ fn utf8_that_is_cut_inside_a_character_gets_a_hint() {
 
 #[test]
 fn one_high_byte_after_ascii_may_also_be_latin_1() {
-    let decoded = TestDecoder::automatic().decode(&record(b"caf\xe9"), FieldTreeLimit::ROW);
+    // Without a sample, the value would be read as Latin-1.
+    let utf8 = Vec::from_iter((0..20).map(|index| format!("Grüße aus Köln {index}").into_bytes()));
+    let decoded = sampled(&utf8).decode(&record(b"a small caf\xe9"), FieldTreeLimit::ROW);
     assert_eq!(
         decoded.hint.as_deref(),
         Some("Probably text in Latin-1, or UTF-8 that is cut inside a character.")
