@@ -102,14 +102,6 @@ impl ContainerEngine {
         succeed(self.command(&["load", "-i"]).arg(archive));
     }
 
-    /// Whether the Docker socket is served by podman.
-    pub fn is_podman(&self) -> bool {
-        let version = self.command(&["version"]).output().unwrap();
-        stdout_of_success(&version)
-            .to_lowercase()
-            .contains("podman")
-    }
-
     /// A `docker` command or, if only that is installed, a `podman` command with the same arguments.
     pub fn command(&self, arguments: &[&str]) -> Command {
         let paths = std::env::var_os("PATH").unwrap_or_default();

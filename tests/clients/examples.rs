@@ -52,15 +52,7 @@ impl ExampleProject {
 
     fn with_a_container(&self) {
         if let Some(engine) = ContainerEngine::get() {
-            let copy = self.copy("container");
-            if self.name == "node" && engine.is_podman() {
-                // The module waits until every port is forwarded that podman names, and podman names also those that
-                // the image exposes.
-                let image = "KafkaContainer(\"klar:0.1.3\")";
-                let exposed = format!("{image}.withExposedPorts(9092)");
-                edit(&copy.join("container.test.js"), image, &exposed);
-            }
-            self.run(&copy, self.container, Some(engine));
+            self.run(&self.copy("container"), self.container, Some(engine));
         }
     }
 
