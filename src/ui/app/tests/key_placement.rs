@@ -197,12 +197,6 @@ fn the_import_dialog_warns_of_named_partitions_in_a_filled_and_an_empty_topic() 
 
 /// Types a key into Overview's card and presses `Enter`.
 fn send_from_card(live: &mut LiveWindow, key: &str) {
-    type_into_card(live, key);
-    live.window.key_press(egui::Key::Enter);
-    live.window.step();
-}
-
-fn type_into_card(live: &mut LiveWindow, key: &str) {
     state(&mut live.window).close_panels();
     state(&mut live.window).open_overview("orders");
     live.window
@@ -212,6 +206,8 @@ fn type_into_card(live: &mut LiveWindow, key: &str) {
 
     live.window.key_press(egui::Key::P);
     live.window.event(egui::Event::Text(key.into()));
+    live.window.key_press(egui::Key::Enter);
+    live.window.step();
 }
 
 #[test]
@@ -219,9 +215,8 @@ fn the_card_follows_the_topics_hash() {
     let mut live = with_keys(|_, key| crc32(key));
     let home = crc32(b"c-23");
 
-    type_into_card(&mut live, "c-23");
+    send_from_card(&mut live, "c-23");
     live.wait_for_text(&format!("CRC-32(c-23) mod 3 = {home}"));
-    live.window.key_press(egui::Key::Enter);
     live.wait_for_text(&format!("✓ orders-{home}@"));
     live.close();
 }
