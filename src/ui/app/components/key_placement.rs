@@ -108,7 +108,10 @@ fn renew_sample(view: &mut ViewContext<'_>, topic: &TopicSnapshot, wants_keys: b
         .samples
         .remove(name);
     let known = known.filter(|known| {
-        known.shape == shape && (known.written == written || known.needed_in_frame + 1 >= frame)
+        let is_in_use = known.needed_in_frame + 1 >= frame;
+        // The sample of an empty topic would place the next key by the default hash.
+        let has_evidence = known.written != 0 || known.has_keys();
+        known.shape == shape && (known.written == written || is_in_use && has_evidence)
     });
     let mut sample = known.unwrap_or(TopicKeySample {
         shape,
@@ -158,8 +161,10 @@ fn renew_sample(view: &mut ViewContext<'_>, topic: &TopicSnapshot, wants_keys: b
     samples.insert(name.to_owned(), sample);
 }
 
+/// A snapshot may be older than a topic's first records, so only the log shows that it is empty. A paused cluster
+/// can be neither sampled nor written to.
 fn needs_sample(view: &ViewContext<'_>, topic: &TopicSnapshot) -> bool {
-    topic.partitions.len() > 1 && !is_empty(view, topic)
+    topic.partitions.len() > 1 && !(view.snapshot.pace.paused && is_empty(view, topic))
 }
 
 pub fn is_empty(view: &ViewContext<'_>, topic: &TopicSnapshot) -> bool {
@@ -171,6 +176,11 @@ pub fn is_empty(view: &ViewContext<'_>, topic: &TopicSnapshot) -> bool {
 }
 
 impl TopicKeySample {
+    fn has_keys(&self) -> bool {
+        let placement = self.placement.as_ref();
+        placement.is_some_and(|placement| !placement.keys.is_empty())
+    }
+
     fn observe(&mut self, view: &ViewContext<'_>) {
         let snapshot = view.newest().snapshot;
         let Some(sent) = &mut self.sent else { return };

@@ -52,6 +52,7 @@ impl SnapshotSource for FixedSnapshotSource {
 pub struct LiveWindow {
     cluster: Cluster,
     pub source: LiveSource,
+    pub pinned: PinnedSource,
     pub window: Window,
     /// The snapshots seen so far, for the curves in the screenshots.
     pub seen: Vec<Arc<ClusterSnapshot>>,
@@ -92,6 +93,7 @@ impl LiveWindow {
         LiveWindow {
             cluster,
             source,
+            pinned,
             window,
             seen: Vec::new(),
         }

@@ -31,7 +31,12 @@ pub fn run(live: &mut LiveWindow, commands: impl IntoIterator<Item = Command>) {
 fn with_keys(place: impl Fn(i32, &[u8]) -> PartitionIndex) -> LiveWindow {
     let mut live = LiveWindow::open(1);
     run(&mut live, [create_topic("orders", PARTITIONS, 1, &[])]);
+    write_keys(&mut live, place);
+    produce_into(live.window.state_mut().state_mut(), "orders");
+    live
+}
 
+fn write_keys(live: &mut LiveWindow, place: impl Fn(i32, &[u8]) -> PartitionIndex) {
     let records = (0..30).map(|number| {
         let key = format!("c-{number}").into_bytes();
         let mut record = ProduceOne {
@@ -43,9 +48,7 @@ fn with_keys(place: impl Fn(i32, &[u8]) -> PartitionIndex) -> LiveWindow {
         record.key = Some(key);
         Command::Produce(record)
     });
-    run(&mut live, records);
-    produce_into(live.window.state_mut().state_mut(), "orders");
-    live
+    run(live, records);
 }
 
 fn panel(live: &mut LiveWindow) -> &mut ProducePanelState {
@@ -218,6 +221,22 @@ fn the_card_follows_the_topics_hash() {
     send_from_card(&mut live, "c-23");
     live.wait_for_text(&format!("CRC-32(c-23) mod 3 = {home}"));
     live.wait_for_text(&format!("✓ orders-{home}@"));
+    live.close();
+}
+
+#[test]
+fn the_card_follows_keys_that_are_newer_than_the_snapshot() {
+    let mut live = LiveWindow::open(1);
+    run(&mut live, [create_topic("orders", PARTITIONS, 1, &[])]);
+    live.wait_until("the leaders", |now| {
+        let topic = now.topic("orders");
+        topic.is_some_and(|topic| topic.partitions.iter().all(|log| log.has_live_leader()))
+    });
+    live.pinned.outdated.replace(Some(live.source.latest()));
+    write_keys(&mut live, |_, key| crc32(key));
+
+    send_from_card(&mut live, "c-23");
+    live.wait_for_text(&format!("orders-{}@", crc32(b"c-23")));
     live.close();
 }
 

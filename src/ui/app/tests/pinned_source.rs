@@ -26,6 +26,8 @@ pub struct PinnedSource {
     is_drawing: Rc<Cell<bool>>,
     /// While this is set, the window gets no new snapshot, and so no outcome.
     pub is_held: Rc<Cell<bool>>,
+    /// While this is set, new snapshots have its topics, as if the brokers had not reported since.
+    pub outdated: Rc<RefCell<Option<Arc<ClusterSnapshot>>>>,
 }
 
 impl PinnedSource {
@@ -35,6 +37,7 @@ impl PinnedSource {
             source: Rc::new(source),
             is_drawing: Rc::default(),
             is_held: Rc::default(),
+            outdated: Rc::default(),
         }
     }
 
@@ -62,7 +65,11 @@ impl PinnedSource {
                 && ui.ctx().current_pass_index() == 0
                 && ui.input(|input| input.raw.events.is_empty())
             {
-                pinned.drawn.replace(pinned.source.latest());
+                let mut latest = pinned.source.latest();
+                if let Some(outdated) = &*pinned.outdated.borrow() {
+                    Arc::make_mut(&mut latest).topics = outdated.topics.clone();
+                }
+                pinned.drawn.replace(latest);
             }
             pinned.is_drawing.set(true);
             harness::draw(ui, app);
