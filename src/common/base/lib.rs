@@ -1,6 +1,7 @@
 //! The types that every other crate of klar uses. *Pure.*
 //!
 //! `ids` gives offsets, epochs, ids and times a type each, and `wall_clock` relates cluster time to the machine's clock.
+//! `offset_gaps` lists the offsets of a log that hold no record.
 //! `links` describes network faults between brokers as data. `typed_time` and `typed_amounts` parse the times and
 //! durations that users type, and `word_lists` joins the lists in messages. `event_cause` has the causes that a log or the
 //! cluster reports and the window tells apart. `plants` holds the planted bugs. They are enabled by a Cargo feature and never
@@ -11,6 +12,7 @@
 pub mod event_cause;
 pub mod ids;
 pub mod links;
+pub mod offset_gaps;
 pub mod plants;
 pub mod typed_amounts;
 pub mod typed_time;

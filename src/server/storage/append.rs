@@ -202,10 +202,11 @@ impl Log {
         self.segments
             .active_mut()
             .on_append(now, header, latest, interval);
-        let aborted_txn =
-            BatchView::first(batch).map(|batch| self.producers.on_append(&batch, now));
-        if let Ok(Some(aborted)) = aborted_txn {
-            self.segments.record_aborted(aborted);
+        if let Ok(batch) = BatchView::first(batch) {
+            self.gap_index.on_append(&batch);
+            if let Some(aborted) = self.producers.on_append(&batch, now) {
+                self.segments.record_aborted(aborted);
+            }
         }
         self.last_append = now;
         Ok(())

@@ -11,7 +11,7 @@
 //! Reading order: `disk` (files, memory, failures), `format` (the checksummed envelope of klar's own files), `offset_index` and
 //! `time_index`, `scan` (which bytes of a segment are valid), `segment`, `segment_list`, `tail` (the newest batches, still in
 //! memory), `epochs`, `producers`, `snapshots`, `transactions` and `aborted` (a log's state besides records), `log` with
-//! `append`, `read`, `consumer_read`, `times`, `segment_age`, `recovery`, `retention`, `truncation` and `sync`, `cleaner` (compaction), then
+//! `append`, `read`, `consumer_read`, `times`, `segment_age`, `recovery`, `retention`, `truncation`, `sync` and `gap_index`, `cleaner` (compaction), then
 //! `broker_dir` (lock, identity, checkpoints) and `dump`.
 
 mod aborted;
@@ -28,6 +28,7 @@ mod error;
 mod extent;
 mod first_sequences;
 mod format;
+mod gap_index;
 mod log;
 mod offset_index;
 mod partition_metadata;

@@ -22,6 +22,7 @@ use super::disk::{Disk, SyncMode, replace};
 use super::epochs::LeaderEpochCache;
 use super::error::StorageError;
 use super::format;
+use super::gap_index::GapIndex;
 use super::offset_index::SegmentSummary;
 use super::producers::ProducerStateTable;
 use super::scan::DamagedRange;
@@ -52,6 +53,7 @@ pub struct Log {
     /// The checkpoint on disk may list truncated epochs, or was removed. It must be rewritten before the next append.
     pub(super) epoch_checkpoint_stale: bool,
     pub(super) producers: ProducerStateTable,
+    pub(super) gap_index: GapIndex,
     /// The most recently read aborted indexes of sealed segments, by base offset.
     pub(super) aborted_cache: VecDeque<(Offset, Vec<AbortedTransaction>)>,
     /// The topic id, until it has been written to the log's directory.

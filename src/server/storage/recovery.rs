@@ -22,6 +22,7 @@ use super::disk::{DirEntryInfo, Disk};
 use super::epochs::LeaderEpochCache;
 use super::error::StorageError;
 use super::format::{self, FieldReader};
+use super::gap_index::GapIndex;
 use super::log::{
     EPOCHS_FILE, LOG_START_FILE, Log, LogNotice, LogOpenMode, LogState, RecoveryReport,
     SNAPSHOT_EXT,
@@ -102,6 +103,7 @@ impl Log {
             epochs: LeaderEpochCache::default(),
             epoch_checkpoint_stale: false,
             producers: ProducerStateTable::default(),
+            gap_index: GapIndex::default(),
             aborted_cache: VecDeque::new(),
             unwritten_topic_id: None,
             tail: TailCache::new(config.tail_budget.clone()),

@@ -7,6 +7,7 @@ use klar_base::wall_clock::WallTime;
 
 use super::disk::{Disk, SyncMode, replace_by_prefix};
 use super::error::{ReadError, StorageError};
+use super::gap_index::GapIndex;
 use super::log::{Log, write_log_start};
 use super::producers::ProducerStateTable;
 use super::retention::{remove_indexes, remove_segment};
@@ -73,6 +74,7 @@ impl Log {
                 .truncate_cleaner_checkpoint(disk, &log.dir, &mut log.sync, start)?;
             log.tail.clear();
             log.aborted_cache.clear();
+            log.gap_index = GapIndex::default();
             log.sync.generation += 1;
             for segment in log.segments.iter() {
                 remove_segment(disk, &log.dir, segment.summary.base)?;
@@ -115,6 +117,7 @@ impl LogTruncation<'_> {
         self.log.log_start = self.log.log_start.min(end);
         self.log.tail.clear();
         self.log.aborted_cache.clear();
+        self.log.gap_index = GapIndex::default();
         self.log.sync.generation += 1;
         self.log.sync.recovery_point = self.log.sync.recovery_point.min(end);
         while self.log.segments.len() > 1 && self.log.segments.active().summary.base >= end {

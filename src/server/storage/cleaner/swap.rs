@@ -21,6 +21,7 @@ use crate::aux_files::read_file;
 use crate::disk::{DirEntryInfo, Disk, SyncMode, TEMP_SUFFIX, replace};
 use crate::error::StorageError;
 use crate::format::{self, FieldReader};
+use crate::gap_index::GapIndex;
 use crate::log::Log;
 use crate::retention::{remove_indexes, remove_segment};
 use crate::segment::{
@@ -46,6 +47,11 @@ pub(crate) struct CleanerState {
 }
 
 impl CleanerState {
+    /// Whether it may have removed records from this offset on.
+    pub fn has_cleaned_beyond(&self, offset: Offset) -> bool {
+        self.swaps > 0 || self.first_dirty > offset
+    }
+
     /// Ends the run under way, because segments change.
     pub fn interrupt(&mut self) {
         self.current_run = None;
@@ -342,6 +348,7 @@ impl Log {
             self.cleaner.unfinished_merge = Some((base, superseded));
         }
         self.aborted_cache.clear();
+        self.gap_index = GapIndex::default();
         if self.tail.first_offset().is_some_and(|first| first < end) {
             // Cached aborted records would be served without their entry in the aborted index.
             self.tail.clear();

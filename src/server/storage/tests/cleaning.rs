@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+use klar_base::offset_gaps::GapKind;
 use klar_base::wall_clock::WallTime;
 use klar_protocol::records::{
     BatchBuilder, BatchHeader, BatchView, CompressionCodec, DeleteHorizon, EndMarker, GapMarker,
@@ -847,6 +848,8 @@ proptest! {
             let (left, _) = contents(&mut disk, &mut log);
             prop_assert!(left.iter().all(|(offset, record)| all[offset] == *record));
             let end = log.log_end().0;
+            let removed = (0..end).map(|offset| (!left.contains_key(&offset)).then_some(GapKind::Empty));
+            prop_assert_eq!(gap_kinds(&mut disk, &mut log), Vec::from_iter(removed));
             for from in [0, end / 3, end * 2 / 3] {
                 prop_assert_eq!(latest_by_key(&left, from), latest_by_key(&all, from));
             }

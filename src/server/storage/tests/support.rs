@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+use klar_base::offset_gaps::{GapCounts, GapKind};
 use klar_base::wall_clock::WallTime;
 use klar_protocol::records::{BatchBuilder, batches};
 
@@ -114,6 +115,21 @@ pub fn filled_with(config: LogConfig, count: usize, len: usize) -> (MemoryDisk, 
     let stored = read_all(&mut disk, &mut log, Offset::ZERO);
     assert_eq!(stored.len(), count);
     (disk, log, stored)
+}
+
+/// What each offset from 0 on lacks, once the log has been indexed one read at a time.
+pub fn gap_kinds(disk: &mut dyn Disk, log: &mut Log) -> Vec<Option<GapKind>> {
+    while log.has_unindexed_offsets() {
+        log.index_gaps(disk, &mut 1);
+    }
+
+    let gaps = log.offset_gaps();
+    let kind_of = |offset| {
+        let counts = gaps.count(&(Offset(offset)..Offset(offset + 1)));
+        let mut kinds = [GapKind::Empty, GapKind::Aborted, GapKind::Unknown].into_iter();
+        kinds.find(|kind| counts == GapCounts::of(*kind, 1))
+    };
+    (0..log.log_end().0).map(kind_of).collect()
 }
 
 /// Overwrites a file.

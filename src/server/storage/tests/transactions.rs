@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+use klar_base::offset_gaps::GapKind;
 use klar_base::wall_clock::WallTime;
 use klar_protocol::records::{BatchBuilder, EndMarker, set_base};
 use proptest::prelude::*;
@@ -73,6 +74,13 @@ fn a_log_knows_its_transactions_after_every_kind_of_start() {
         assert_eq!((open.len(), open[0].producer.0, open[0].first.0), (1, 3, 7));
         assert!(log.has_open_transaction(ProducerId(3), ProducerEpoch(0)));
         assert!(!log.has_open_transaction(ProducerId(3), ProducerEpoch(1)));
+
+        let mut gaps = [None; 10];
+        gaps[0..2].fill(Some(GapKind::Aborted));
+        gaps[4..6].fill(Some(GapKind::Aborted));
+        gaps[6] = Some(GapKind::Empty);
+        gaps[9] = Some(GapKind::Empty);
+        assert_eq!(gap_kinds(disk, log), gaps, "{what}");
     };
     check(&mut log, &mut disk, "as written");
     let state = log.close_clean(&mut disk).unwrap();
@@ -94,6 +102,29 @@ fn a_log_knows_its_transactions_after_every_kind_of_start() {
             assert_eq!(log.last_stable(Offset(11)), Offset(11), "{what}");
         }
     }
+}
+
+#[test]
+fn a_truncated_marker_aborts_nothing_and_deleted_offsets_are_unknown_after_that() {
+    let mut disk = MemoryDisk::new();
+    let mut log = fresh(&mut disk, cold());
+    log.append(&mut disk, NOW, transactional(1, 0, 0, 3), EPOCH)
+        .unwrap();
+    log.append_marker(&mut disk, NOW, &marker(1, 0, false, 1), EPOCH)
+        .unwrap();
+    log.set_log_start(&mut disk, Offset(1)).unwrap();
+    assert_eq!(
+        gap_kinds(&mut disk, &mut log)[..3],
+        [Some(GapKind::Aborted); 3]
+    );
+
+    log.truncate_to(&mut disk, NOW, Offset(3)).unwrap();
+    let unread = log.offset_gaps().count(&(Offset(0)..Offset(3)));
+    assert_eq!(unread.unknown, 3);
+    assert_eq!(
+        gap_kinds(&mut disk, &mut log),
+        [Some(GapKind::Unknown), None, None]
+    );
 }
 
 #[test]
