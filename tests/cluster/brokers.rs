@@ -721,7 +721,7 @@ fn replicas_are_spread_to_an_added_broker_with_their_records() {
         klar.ctl_ok(&["spread-replicas"]).trim(),
         "No replica needs to move."
     );
-    assert!(klar.ctl_ok(&["topics", "list"]).contains("≈6 records"));
+    assert!(klar.ctl_ok(&["topics", "list"]).contains("\t6 records"));
 }
 
 #[test]

@@ -53,12 +53,12 @@ fn the_connections_of_a_client_are_one_application_that_stays_after_it_ends() {
     assert!(text.starts_with("application\tcluster-test\t"), "{text}");
     assert!(text.contains("\n  writes\torders\t"), "{text}");
     assert!(
-        text.contains("topic\torders\t1 partition · ≈3 records"),
+        text.contains("topic\torders\t1 partition · 3 records"),
         "{text}"
     );
     let mermaid = klar.ctl_ok(&["flow", "--mermaid"]);
     assert!(
-        mermaid.contains("  t0[\"orders<br>1 partition · ≈3 records\"]"),
+        mermaid.contains("  t0[\"orders<br>1 partition · 3 records\"]"),
         "{mermaid}"
     );
     assert!(mermaid.contains("  a0 -->|\""), "{mermaid}");

@@ -10,7 +10,7 @@ use klar_diagnosis::group_order::inactive_groups_text;
 use klar_diagnosis::health::{HealthReport, TopicProgress};
 use klar_diagnosis::problems::{DiagnosedProblem, DiagnosisScope};
 use klar_model::amounts::{count, pluralize, rate_text};
-use klar_model::{ClusterSnapshot, one_line};
+use klar_model::{ClusterSnapshot, RecordCount, one_line};
 use serde_json::{Value, json};
 
 use crate::cli::error::CtlError;
@@ -274,7 +274,8 @@ impl FlowReport {
             "state": state_of(self.progress.of_application(at)), "symptom": symptom_of(self.progress.of_application(at)),
         }));
         let topics = graph.topics.iter().zip(&self.topic_problems).map(|(one, found)| json!({
-            "name": one.name, "exists": one.exists, "partitions": one.partitions, "records": one.records,
+            "name": one.name, "exists": one.exists, "partitions": one.partitions,
+            "records": one.records.map(RecordCount::most), "records_are_exact": one.records.map(RecordCount::is_exact),
             "internal_to": one.internal_to.map(id), "retry_of": one.retry_of.map(|at| &graph.topics[at].name),
             "problems": problems(found),
         }));
@@ -308,8 +309,7 @@ fn topic_summary(topic: &FlowTopic) -> String {
     let partitions = pluralize(topic.partitions as u64, "partition");
     match topic.records {
         _ if !topic.exists => "does not exist".to_owned(),
-        // These are offsets, of which compaction and transaction markers leave some without a record.
-        Some(records) => format!("{partitions} · ≈{}", pluralize(records, "record")),
+        Some(records) => format!("{partitions} · {records}"),
         None => partitions,
     }
 }

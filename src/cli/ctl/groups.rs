@@ -7,7 +7,6 @@ mod live_reset;
 mod members;
 mod reset_plan;
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
 use clap::{Args, Subcommand};
@@ -15,9 +14,9 @@ use klar_base::OFFSETS_TOPIC;
 use klar_base::ids::PartitionIndex;
 use klar_diagnosis::deliveries::{LagSum, counts_text, described_lags, event_text};
 use klar_diagnosis::group_order::{inactive_groups_text, sort_groups};
-use klar_diagnosis::{ResetRow, reset_effect};
+use klar_diagnosis::{ResetEffect, ResetRow};
 use klar_model::{
-    ClusterSnapshot, Command, GroupLag, GroupSnapshot, GroupType, NamedPartition, TopicSnapshot,
+    ClusterSnapshot, Command, GroupLag, GroupSnapshot, GroupType, RecordCount, RecordCounter,
 };
 use serde_json::{Value, json};
 
@@ -28,8 +27,8 @@ use crate::cli::confirmation::require_confirmation;
 use crate::cli::control_client::{execute, execute_and_print, fetch_snapshot};
 use crate::cli::error::CtlError;
 use crate::cli::print::{
-    DRY_RUN, counted, is_json, labelled, or_dash, print_as_json, print_line, print_section,
-    print_table, shows_tables,
+    DRY_RUN, counted, dash_if_empty, is_json, labelled, or_dash, print_as_json, print_line,
+    print_section, print_table, shows_tables,
 };
 use crate::cli::time_options::parse_timestamp;
 use crate::cli::value_parsers::parse_topic_partition;
@@ -42,7 +41,7 @@ pub enum GroupsCommand {
         #[arg(long)]
         all: bool,
     },
-    /// Print a group's members, and each partition with committed offset, log end, lag, owner, the records still to receive and its deliveries
+    /// Print a group's members, and each partition with committed offset, high watermark, lag, owner, the records still to receive and its deliveries
     Describe { group: String },
     /// Reset a group's committed offsets, and print them before and after
     Reset {
@@ -203,22 +202,6 @@ fn no_such_group(name: &str) -> CtlError {
     CtlError::NotFound("GROUP_ID_NOT_FOUND", format!("group {name} does not exist"))
 }
 
-/// Every partition that the group has committed, owns or subscribes to.
-fn group_partitions(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> BTreeSet<NamedPartition> {
-    let committed = group.offsets.iter().map(|o| (o.topic.clone(), o.partition));
-    let assigned = group.members.iter().flat_map(|member| member.owned());
-    let assigned = assigned.flat_map(|a| a.partitions.iter().map(|p| (a.topic.clone(), *p)));
-    let subscribed = group.members.iter().flat_map(|member| &member.subscribed);
-    let topics = subscribed.filter_map(|name| snapshot.topic(name));
-    let subscribed = topics.flat_map(|topic| topic_partitions(topic));
-    committed.chain(assigned).chain(subscribed).collect()
-}
-
-fn topic_partitions(topic: &TopicSnapshot) -> impl Iterator<Item = NamedPartition> {
-    let partitions = topic.partitions.iter();
-    partitions.map(|partition| (topic.name.clone(), partition.index))
-}
-
 fn protocol_name(protocol: GroupType) -> &'static str {
     match protocol {
         GroupType::Classic => "classic",
@@ -330,6 +313,7 @@ fn describe(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Result<(), Ctl
 }
 
 fn describe_partitions(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Result<(), CtlError> {
+    let counter = snapshot.record_counter_of(&group.group);
     let rows = described_lags(snapshot, group).into_iter().map(|lag| {
         let known = snapshot
             .deliveries
@@ -340,7 +324,7 @@ fn describe_partitions(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Res
             labelled("end", lag.end),
             labelled("lag", or_dash(lag.lag())),
             or_dash(lag.owner.map(|member| &member.client_id)),
-            to_receive_text(&lag),
+            to_receive_text(counter, &lag),
             or_dash(known.map(|known| counts_text(known.counts(), known.is_exact))),
         ]
     });
@@ -367,27 +351,39 @@ fn describe_partitions(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Res
 }
 
 /// Describes how many records a group will receive from a partition.
-fn to_receive_text(lag: &GroupLag<'_>) -> String {
-    let Some(up_to) = lag.to_receive() else {
-        let all = (lag.end - lag.log_start).max(0);
-        return format!("no committed offset: up to {all} if auto.offset.reset is earliest");
+fn to_receive_text(counter: RecordCounter<'_>, lag: &GroupLag<'_>) -> String {
+    let Some(records) = counter.to_receive(lag) else {
+        let all = counter.count(lag.topic, lag.partition, lag.log_start..lag.end);
+        let all = plain_amount(all);
+        return format!("no committed offset: {all} if auto.offset.reset is earliest");
     };
-    match lag.deleted() {
-        _ if lag.lag().is_none() => "the committed offset is beyond the end".to_owned(),
-        Some(1) => format!("receives up to {up_to}, 1 was deleted before it was committed"),
-        Some(deleted @ 2..) => {
-            format!("receives up to {up_to}, {deleted} were deleted before they were committed")
-        }
-        _ => format!("receives up to {up_to}"),
+    if lag.lag().is_none() {
+        return "the committed offset is beyond the end".to_owned();
     }
+
+    let receives = format!("receives {}", plain_amount(records));
+    let deleted = counter.deleted(lag);
+    let amount = plain_amount(deleted);
+    match deleted.most() {
+        0 => receives,
+        1 => format!("{receives}, {amount} was deleted before it was committed"),
+        _ => format!("{receives}, {amount} were deleted before they were committed"),
+    }
+}
+
+/// `1000` or `up to 1000`, without the separators that a script would have to remove.
+fn plain_amount(records: RecordCount) -> String {
+    format!("{}{}", records.prefix(), records.most())
 }
 
 pub fn reset_json(snapshot: &ClusterSnapshot, group: &str, rows: &[ResetRow]) -> Value {
     Value::from_iter(rows.iter().map(|row| {
-        let (skipped, reread) = reset_effect(snapshot, group, row);
+        let effect = ResetEffect::of(snapshot, group, row);
         json!({
             "topic": row.topic, "partition": row.partition, "before": row.now, "after": row.becomes,
-            "skipped": skipped, "reread": reread,
+            "skipped": effect.skipped.most(), "reread": effect.repeated.most(),
+            "possibly_skipped": effect.possibly_skipped.most(),
+            "is_exact": (effect.skipped + effect.repeated).is_exact(),
         })
     }))
 }
@@ -403,13 +399,16 @@ pub fn print_reset(
         return print_as_json(&json!({"sentence": outcome, "partitions": partitions}));
     }
     let rows = rows.iter().map(|row| {
-        let change = match reset_effect(snapshot, group, row) {
-            _ if row.possibly_skipped() > 0 => format!("skip up to {}", row.possibly_skipped()),
-            (0, 0) => "-".to_owned(),
-            (0, again) => format!("re-read {again}"),
-            (skipped, 0) => format!("skip {skipped}"),
-            (skipped, again) => format!("skip {skipped}, re-read {again}"),
-        };
+        let effect = ResetEffect::of(snapshot, group, row);
+        let changes = [
+            ("skip", effect.skipped + effect.possibly_skipped),
+            ("re-read", effect.repeated),
+        ];
+        let changes = changes
+            .into_iter()
+            .filter(|(_, records)| !records.is_zero());
+        let changes = changes.map(|(verb, records)| format!("{verb} {}", plain_amount(records)));
+        let change = dash_if_empty(&Vec::from_iter(changes).join(", ")).to_owned();
         vec![
             format!("{}-{}", row.topic, row.partition),
             labelled("now", or_dash(row.now)),
@@ -449,7 +448,7 @@ mod tests {
 
     use clap::Parser as _;
     use klar_base::ids::Offset;
-    use klar_model::PartitionSnapshot;
+    use klar_model::{PartitionSnapshot, TopicSnapshot};
     use serde_json::{Value, json};
 
     use super::reset_plan::rows;
@@ -491,19 +490,20 @@ mod tests {
             ..PartitionSnapshot::default()
         };
         for (committed, said) in [
-            (Some(4_200), "receives up to 800"),
+            (Some(4_200), "receives 800"),
             (Some(5_001), "the committed offset is beyond the end"),
             (
                 Some(1_000),
-                "receives up to 1000, 3000 were deleted before they were committed",
+                "receives 1000, 3000 were deleted before they were committed",
             ),
             (
                 None,
-                "no committed offset: up to 1000 if auto.offset.reset is earliest",
+                "no committed offset: 1000 if auto.offset.reset is earliest",
             ),
         ] {
             let lag = GroupLag::new("t", &partition, committed.map(Offset));
-            assert_eq!(to_receive_text(&lag), said);
+            let snapshot = ClusterSnapshot::default();
+            assert_eq!(to_receive_text(snapshot.record_counter(None), &lag), said);
         }
     }
 
@@ -541,13 +541,13 @@ mod tests {
     fn a_reset_covers_the_partitions_of_the_group_or_the_named_ones() {
         let (first, second) = ((0, None), (1, Some(5)));
         for (line, rows) in [
-            ("billing --to-offset -1", Ok(vec![second])),
+            ("billing --to-offset -1", Ok(vec![first, second])),
             (
                 "billing --to-latest --topic orders",
                 Ok(vec![first, second]),
             ),
             ("billing --to-latest --partition orders-0", Ok(vec![first])),
-            ("new --from-group billing", Ok(vec![(1, None)])),
+            ("new --from-group billing", Ok(vec![first, (1, None)])),
             ("new --to-latest --topic orders", Ok(vec![first, (1, None)])),
             (
                 "new --to-latest --topic pays",

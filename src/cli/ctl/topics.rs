@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use clap::Subcommand;
-use klar_model::amounts::pluralize;
 use klar_model::{ClusterSnapshot, Command, CommandSuccess, Failure, FailureKind, TopicSnapshot};
 use serde_json::{Value, json};
 
@@ -93,7 +92,8 @@ pub fn run(dir: &Path, topics: TopicsCommand) -> Result<(), CtlError> {
     let command = match topics {
         TopicsCommand::List => return list(&fetch_snapshot(dir)?),
         TopicsCommand::Describe { name } => {
-            return describe(find_topic(&fetch_snapshot(dir)?, &name)?);
+            let snapshot = fetch_snapshot(dir)?;
+            return describe(&snapshot, find_topic(&snapshot, &name)?);
         }
         TopicsCommand::Create {
             name,
@@ -183,9 +183,9 @@ fn confirm(dir: &Path, action: &str, name: &str, yes: bool) -> Result<(), CtlErr
     if yes || !is_interactive() {
         return Ok(());
     }
-    let records = record_count(find_topic(&fetch_snapshot(dir)?, name)?);
-    let records = pluralize(records.unsigned_abs(), "record");
-    confirm_on_terminal(&format!("{action} topic {name} (≈{records})?"), yes)
+    let snapshot = fetch_snapshot(dir)?;
+    let records = snapshot.topic_records(find_topic(&snapshot, name)?);
+    confirm_on_terminal(&format!("{action} topic {name} ({records})?"), yes)
 }
 
 fn find_topic<'a>(
@@ -203,27 +203,24 @@ fn find_topic<'a>(
 }
 
 /// Counts offsets, so transaction markers and compacted records are included.
-fn record_count(topic: &TopicSnapshot) -> i64 {
-    let partitions = topic.partitions.iter();
-    partitions.map(|one| one.log_end - one.log_start).sum()
-}
-
 fn own_configs(topic: &TopicSnapshot) -> BTreeMap<String, String> {
     let own = topic.configs.iter().filter(|config| config.set);
     own.map(|config| (config.name.to_string(), config.value.clone()))
         .collect()
 }
 
-fn topic_row(topic: &TopicSnapshot) -> Vec<String> {
+fn topic_row(snapshot: &ClusterSnapshot, topic: &TopicSnapshot) -> Vec<String> {
+    let records = snapshot.topic_records(topic);
     vec![
         topic.name.clone(),
         counted(topic.partitions.len(), "partition"),
         topic.id.to_string(),
-        format!("≈{}", counted(record_count(topic), "record")),
+        format!("{}{}", records.prefix(), counted(records.most(), "record")),
     ]
 }
 
-fn topic_json(topic: &TopicSnapshot) -> Value {
+fn topic_json(snapshot: &ClusterSnapshot, topic: &TopicSnapshot) -> Value {
+    let records = snapshot.topic_records(topic);
     let partitions = topic.partitions.iter().map(|one| {
         let replicas = Vec::from_iter(one.replicas.iter().map(|replica| replica.broker));
         json!({
@@ -234,7 +231,8 @@ fn topic_json(topic: &TopicSnapshot) -> Value {
     });
     json!({
         "name": topic.name, "id": topic.id, "internal": topic.internal,
-        "replication_factor": topic.replication_factor, "records": record_count(topic),
+        "replication_factor": topic.replication_factor,
+        "records": records.most(), "records_are_exact": records.is_exact(),
         "configs": own_configs(topic), "partitions": Vec::from_iter(partitions),
     })
 }
@@ -242,16 +240,19 @@ fn topic_json(topic: &TopicSnapshot) -> Value {
 fn list(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
     let mut topics = snapshot.topics.iter();
     if is_json() {
-        return topics.try_for_each(|topic| print_as_json(&topic_json(topic)));
+        return topics.try_for_each(|topic| print_as_json(&topic_json(snapshot, topic)));
     }
-    print_table(TOPIC_HEADINGS, topics.map(|topic| topic_row(topic)))
+    print_table(
+        TOPIC_HEADINGS,
+        topics.map(|topic| topic_row(snapshot, topic)),
+    )
 }
 
-fn describe(topic: &TopicSnapshot) -> Result<(), CtlError> {
+fn describe(snapshot: &ClusterSnapshot, topic: &TopicSnapshot) -> Result<(), CtlError> {
     if is_json() {
-        return print_as_json(&topic_json(topic));
+        return print_as_json(&topic_json(snapshot, topic));
     }
-    print_table(TOPIC_HEADINGS, [topic_row(topic)])?;
+    print_table(TOPIC_HEADINGS, [topic_row(snapshot, topic)])?;
     let configs = own_configs(topic).into_iter();
     let configs = configs.map(|(name, value)| vec![format!("{name}={value}")]);
     print_section(Some("config"), &["config"], configs)?;

@@ -20,7 +20,6 @@ impl ClusterLoop {
         };
 
         if let Some(topic) = snapshot.topic(&search.query.topic) {
-            let ledger = &self.deliveries.ledger;
             let BrowseSnapshot { rows, aborted, .. } = Arc::make_mut(&mut search);
             let positions = rows.iter().map(|row| (row.partition, row.offset));
             aborted.extend(positions.filter(|&(index, offset)| {
@@ -28,8 +27,8 @@ impl ClusterLoop {
                 if log.is_none_or(|log| offset < log.last_stable) {
                     return false;
                 }
-                let (_, count) = ledger.count_aborted((topic.id, index.0), offset..offset + 1);
-                count > 0
+                let gaps = snapshot.gap_counts(&topic.name, index, &(offset..offset + 1));
+                gaps.aborted > 0
             }));
             aborted.sort_unstable();
             aborted.dedup();

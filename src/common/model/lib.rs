@@ -96,6 +96,8 @@ pub use records::labels::*;
 pub use records::omissions::*;
 #[doc(hidden)]
 pub use records::partitioning::*;
+#[doc(hidden)]
+pub use records::record_count::*;
 pub use records::resend::*;
 pub use records::schemas::*;
 pub use records::selection::*;

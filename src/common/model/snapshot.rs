@@ -6,6 +6,7 @@ use std::sync::Arc;
 use klar_base::ids::{
     BrokerEpoch, BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId,
 };
+use klar_base::offset_gaps::OffsetGaps;
 use serde::{Deserialize, Serialize};
 
 use super::static_str::{self, StaticStr};
@@ -540,6 +541,10 @@ pub struct PartitionSnapshot {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[doc(hidden)]
     pub may_have_markers: bool,
+    /// The offsets that hold no record. A remote cluster and older recordings do not report them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub gaps: Option<OffsetGaps>,
     /// Set only for a compacted topic.
     #[serde(default)]
     pub cleaning: Option<CleaningSnapshot>,

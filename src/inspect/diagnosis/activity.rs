@@ -311,10 +311,9 @@ fn delivery_states(
         DeliveryState::Waiting => ConsumptionState::Waiting,
         DeliveryState::Unknown => ConsumptionState::Unknown,
         DeliveryState::Skipped(reason) => {
-            let event = partition
-                .events
-                .iter()
-                .rfind(|event| event.offsets.contains(&range.offsets.start));
+            let event = partition.events.iter().rfind(|event| {
+                event.offsets.start < range.offsets.end && range.offsets.start < event.offsets.end
+            });
             if is_loss(reason, event.and_then(|event| event.committed)) {
                 ConsumptionState::Lost
             } else {

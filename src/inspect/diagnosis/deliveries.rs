@@ -186,21 +186,15 @@ pub fn is_loss(reason: SkipReason, committed: Option<Offset>) -> bool {
     }
 }
 
-/// The group's partitions, and the other partitions of their topics that have records.
+/// The group's partitions, and those with records in the topics that it has read without a commit.
 pub fn described_lags<'a>(
     snapshot: &'a ClusterSnapshot,
     group: &'a GroupSnapshot,
 ) -> Vec<GroupLag<'a>> {
     let lags = group.lags(snapshot);
-    let mut topics = BTreeSet::from_iter(lags.iter().map(|lag| lag.topic));
-    if let Some(delivered) = snapshot.deliveries.group(&group.group) {
-        topics.extend(
-            delivered
-                .partitions
-                .iter()
-                .map(|known| known.topic.as_str()),
-        );
-    }
+    let delivered = snapshot.deliveries.group(&group.group);
+    let partitions = delivered.iter().flat_map(|delivered| &delivered.partitions);
+    let topics = BTreeSet::from_iter(partitions.map(|known| known.topic.as_str()));
 
     let topics = topics.into_iter().filter_map(|name| snapshot.topic(name));
     let others = topics.flat_map(|topic| {

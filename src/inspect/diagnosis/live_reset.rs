@@ -4,7 +4,6 @@
 //! A broker knows what it has sent, but not what the application has processed, so uncommitted work is an upper bound.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_base::word_lists::join_at_most;
@@ -12,8 +11,10 @@ use klar_libraries::streams_instance;
 use klar_model::amounts::pluralize;
 use klar_model::{
     ClientLibrary, ClusterSnapshot, DeliveryState, Failure, GroupMember, GroupResetMode,
-    GroupSnapshot, GroupType, PartitionDeliveries, one_line,
+    GroupSnapshot, GroupType, PartitionDeliveries, RecordCount, one_line,
 };
+
+use crate::{ResetEffect, ResetRow};
 
 const MAX_NAMED_PARTITIONS: usize = 3;
 const COOPERATIVE_ASSIGNOR: &str = "cooperative-sticky";
@@ -29,17 +30,12 @@ const TRANSACTION_WARNING: &str = "The application commits offsets in transactio
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LiveResetPreview {
     pub members: usize,
-    /// Records below the committed offsets that are delivered again.
-    pub repeated: i64,
-    /// How many of those the group had skipped, so that they are no repetition for it.
-    pub recovered: i64,
-    pub skipped: i64,
-    /// Records before the new offsets, in partitions where the group has neither a commit nor a known position.
-    pub possibly_skipped: i64,
+    /// The sum over the moved partitions.
+    pub effect: ResetEffect,
     /// Records of the moved partitions that were sent but not committed, and are delivered again.
-    pub uncommitted: i64,
+    pub uncommitted: RecordCount,
     /// The same for the other partitions, if the members give those up too.
-    pub uncommitted_elsewhere: i64,
+    pub uncommitted_elsewhere: RecordCount,
     pub warnings: Vec<String>,
     /// Why the coordinator would refuse the reset at this moment.
     pub refusal: Option<Failure>,
@@ -66,6 +62,8 @@ impl LiveResetPreview {
             .collect();
         let keeps_others = keeps_other_partitions(group, mode);
 
+        let counter = snapshot.record_counter_of(&group.group);
+        let mut effects = Vec::new();
         let mut without_offset = Vec::new();
         for lag in group.lags(snapshot) {
             let target = targets.get(&(lag.topic, lag.partition)).copied();
@@ -83,30 +81,29 @@ impl LiveResetPreview {
             };
 
             let known = (snapshot.deliveries).partition(&group.group, lag.topic, lag.partition);
-            let start = start.max(lag.log_start);
             let committed = lag.committed.or_else(|| first_unskipped(known?));
-            if committed.is_none() {
-                preview.possibly_skipped += (start.min(lag.end) - lag.log_start).max(0);
-            }
-            let committed = committed.unwrap_or(start).min(lag.end).max(lag.log_start);
+            let reached = known.and_then(|known| known.position).unwrap_or(lag.end);
+            let first = start.max(lag.log_start).max(committed.unwrap_or(start));
             // A remote cluster's members stop by themselves, so their work is not cut short.
-            let interrupted = lag.owner.filter(|_| mode != GroupResetMode::WhenStopped);
-            let reached = known
-                .and_then(|known| known.position)
-                .unwrap_or(lag.end)
-                .min(lag.end);
-            let uncommitted = interrupted.map_or(0, |_| (reached - start.max(committed)).max(0));
+            let is_interrupted = lag.owner.is_some() && mode != GroupResetMode::WhenStopped;
+            let uncommitted = if is_interrupted {
+                counter.count(lag.topic, lag.partition, first..reached.min(lag.end))
+            } else {
+                RecordCount::ZERO
+            };
+
             if target.is_some() {
-                preview.repeated += (committed - start).max(0);
-                preview.recovered +=
-                    known.map_or(0, |known| skipped_within(known, start..committed));
-                preview.skipped += (start.min(lag.end) - committed).max(0);
+                let place = (lag.topic.to_owned(), lag.partition);
+                let mut row = ResetRow::new(place, committed, lag.log_start, lag.end);
+                row.becomes = target;
+                effects.push(ResetEffect::of(snapshot, &group.group, &row));
                 preview.uncommitted += uncommitted;
             } else {
                 preview.uncommitted_elsewhere += uncommitted;
             }
         }
 
+        preview.effect = effects.into_iter().sum();
         if !without_offset.is_empty() {
             preview.warnings.push(format!(
                 "The group may lose its position in {}, where it has no committed offset. auto.offset.reset then decides \
@@ -118,44 +115,40 @@ impl LiveResetPreview {
     }
 
     pub fn sentence(&self) -> String {
-        let records = |count: i64| pluralize(count.unsigned_abs(), "record");
-        let uncommitted = |count: i64| pluralize(count.unsigned_abs(), "uncommitted record");
+        let records = |count: u64| pluralize(count, "record");
+        let uncommitted = |count: u64| pluralize(count, "uncommitted record");
+        let effect = &self.effect;
 
-        let mut sentences = Vec::new();
-        if self.recovered > 0 {
-            let records = records(self.recovered);
-            sentences.push(format!("Delivers {records} that the group had skipped."));
-        }
-        if self.repeated > self.recovered {
-            sentences.push(format!(
-                "Repeats {}.",
-                records(self.repeated - self.recovered)
-            ));
-        }
-        if self.skipped > 0 {
-            sentences.push(format!("Skips {}.", records(self.skipped)));
-        }
-        if self.possibly_skipped > 0 {
-            let records = records(self.possibly_skipped);
-            sentences.push(format!(
-                "Skips up to {records} where the group has no commit."
-            ));
-        }
-        sentences.extend(match (self.uncommitted, self.uncommitted_elsewhere) {
-            (0, 0) => sentences
-                .is_empty()
-                .then(|| "Repeats no records.".to_owned()),
-            (here, 0) => Some(format!("Up to {} may be repeated.", uncommitted(here))),
-            (0, other) => Some(format!(
-                "Up to {} on other partitions may be repeated.",
-                uncommitted(other)
-            )),
-            (here, other) => Some(format!(
-                "Up to {} may be repeated, and {} on other partitions.",
-                uncommitted(here),
-                records(other)
-            )),
-        });
+        let parts = [
+            ("Delivers", effect.recovered, " that the group had skipped"),
+            ("Repeats", effect.reread(), ""),
+            ("Skips", effect.skipped, ""),
+            (
+                "Skips",
+                effect.possibly_skipped,
+                " where the group has no commit",
+            ),
+        ];
+        let parts = parts.into_iter().filter(|(_, count, _)| !count.is_zero());
+        let mut sentences =
+            Vec::from_iter(parts.map(|(verb, count, rest)| format!("{verb} {count}{rest}.")));
+        sentences.extend(
+            match (self.uncommitted.most(), self.uncommitted_elsewhere.most()) {
+                (0, 0) => sentences
+                    .is_empty()
+                    .then(|| "Repeats no records.".to_owned()),
+                (here, 0) => Some(format!("Up to {} may be repeated.", uncommitted(here))),
+                (0, other) => Some(format!(
+                    "Up to {} on other partitions may be repeated.",
+                    uncommitted(other)
+                )),
+                (here, other) => Some(format!(
+                    "Up to {} may be repeated, and {} on other partitions.",
+                    uncommitted(here),
+                    records(other)
+                )),
+            },
+        );
         sentences.join(" ")
     }
 }
@@ -211,15 +204,6 @@ fn first_unskipped(known: &PartitionDeliveries) -> Option<Offset> {
     let first = ranges.find(|range| !matches!(range.state, DeliveryState::Skipped(_)));
     let start = first.map(|range| range.offsets.start).or(known.position);
     start.filter(|_| known.position.is_some())
-}
-
-/// How many of these offsets the group is known to have skipped.
-pub fn skipped_within(known: &PartitionDeliveries, offsets: Range<Offset>) -> i64 {
-    (known.ranges.iter())
-        .filter(|range| matches!(range.state, DeliveryState::Skipped(_)))
-        .map(|range| range.offsets.end.min(offsets.end) - range.offsets.start.max(offsets.start))
-        .map(|overlap| overlap.max(0))
-        .sum()
 }
 
 /// What the reset may do to the application.

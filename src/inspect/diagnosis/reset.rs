@@ -1,10 +1,13 @@
 //! The target offsets of a group's reset, computed the same way for the window and for `klar ctl groups reset`.
 
 use std::collections::BTreeMap;
+use std::iter::Sum;
+use std::ops::Range;
 
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{
-    ClusterSnapshot, Command, GroupResetMode, NamedPartition, RelativeMove, ShareRecordState,
+    ClusterSnapshot, Command, DeliveryState, GroupResetMode, NamedPartition, RecordCount,
+    RecordCounter, RelativeMove, SharePartitionSnapshot, ShareRecordState,
 };
 
 /// The target of an offset reset.
@@ -115,39 +118,101 @@ pub fn reset_group_command(group: &str, mode: GroupResetMode, rows: &[ResetRow])
     }
 }
 
-/// How many unfinished records a reset skips, and how many finished ones it delivers again. A share group may
-/// have finished records above its start offset.
-pub fn reset_effect(snapshot: &ClusterSnapshot, group: &str, row: &ResetRow) -> (i64, i64) {
-    let (Some(now), Some(becomes), Some(moved)) = (row.now, row.becomes, row.skipped()) else {
-        return (0, 0);
-    };
-    let (skipped, again) = (moved.max(0), (-moved).max(0));
-    let group = snapshot.share_group(group);
-    let Some(state) = group.and_then(|group| group.partition(&row.topic, row.partition)) else {
-        return (skipped, again);
-    };
-    let finished = state
-        .lag(snapshot)
-        .map_or(0, |lag| (row.end - now - lag).max(0));
-    let finished_below = |end: Offset| {
-        if end >= row.end {
-            return finished;
+/// What a reset does in one partition, in the records that the group would receive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct ResetEffect {
+    pub skipped: RecordCount,
+    /// The records before the new offset where the group has no commit, so that it may have read any or none.
+    pub possibly_skipped: RecordCount,
+    /// The records below the committed offset that are delivered after the reset.
+    pub repeated: RecordCount,
+    /// How many of those the group had skipped, so that they are no repetition for it.
+    pub recovered: RecordCount,
+}
+
+impl ResetEffect {
+    pub fn of(snapshot: &ClusterSnapshot, group: &str, row: &ResetRow) -> ResetEffect {
+        let counter = snapshot.record_counter_of(group);
+        let count = |offsets| counter.count(&row.topic, row.partition, offsets);
+        let within_log = |offset: Offset| offset.min(row.end).max(row.log_start);
+        let Some(becomes) = row.becomes.filter(|at| *at != Offset::NONE).map(within_log) else {
+            return ResetEffect::default();
+        };
+        let Some(now) = row.now.map(within_log) else {
+            return ResetEffect {
+                possibly_skipped: count(row.log_start..becomes).as_bound(),
+                ..ResetEffect::default()
+            };
+        };
+
+        let known = (snapshot.deliveries).partition(group, &row.topic, row.partition);
+        let ranges = known.iter().flat_map(|known| &known.ranges);
+        let recovered = ranges
+            .filter(|range| matches!(range.state, DeliveryState::Skipped(_)))
+            .map(|range| count(range.offsets.start.max(becomes)..range.offsets.end.min(now)));
+        let mut effect = ResetEffect {
+            skipped: count(now..becomes),
+            possibly_skipped: RecordCount::ZERO,
+            repeated: count(becomes..now),
+            recovered: recovered.sum(),
+        };
+
+        // A share group may have finished records above its start offset.
+        let shared = snapshot.share_group(group);
+        if let Some(state) = shared.and_then(|group| group.partition(&row.topic, row.partition)) {
+            let finished = |offsets| finished_records(snapshot, counter, state, offsets);
+            let passed = finished(now..becomes);
+            effect.skipped = effect.skipped.without(passed);
+            effect.repeated += finished(now.max(becomes)..row.end);
         }
-        let ranges = state.ranges.iter().filter(|range| {
-            matches!(
-                range.state,
-                ShareRecordState::Acknowledged | ShareRecordState::Archived { .. }
-            )
+        effect
+    }
+
+    /// The records that the group has had, and gets again.
+    pub fn reread(&self) -> RecordCount {
+        self.repeated.without(self.recovered)
+    }
+}
+
+impl Sum for ResetEffect {
+    fn sum<I: Iterator<Item = ResetEffect>>(effects: I) -> ResetEffect {
+        effects.fold(ResetEffect::default(), |sum, next| ResetEffect {
+            skipped: sum.skipped + next.skipped,
+            possibly_skipped: sum.possibly_skipped + next.possibly_skipped,
+            repeated: sum.repeated + next.repeated,
+            recovered: sum.recovered + next.recovered,
+        })
+    }
+}
+
+/// The records among these offsets that a share group has finished.
+fn finished_records(
+    snapshot: &ClusterSnapshot,
+    counter: RecordCounter<'_>,
+    state: &SharePartitionSnapshot,
+    offsets: Range<Offset>,
+) -> RecordCount {
+    let count = |offsets| counter.count(&state.topic, state.partition, offsets);
+    let finished = state.ranges.iter().filter(|range| {
+        matches!(
+            range.state,
+            ShareRecordState::Acknowledged | ShareRecordState::Archived { .. }
+        )
+    });
+    let listed = finished
+        .clone()
+        .map(|range| count(range.first.max(offsets.start)..(range.last + 1).min(offsets.end)));
+
+    // The lag also accounts for ranges that are not listed, as on a remote cluster, but not for where they are.
+    let log = snapshot.partition(&state.topic, state.partition);
+    let listed_offsets: i64 = finished.map(|range| range.last + 1 - range.first).sum();
+    let unlisted = (log.zip(state.start_offset).zip(state.lag(snapshot)))
+        .filter(|((log, _), _)| offsets.start < offsets.end && offsets.end >= log.high_watermark)
+        .map_or(0, |((log, start), lag)| {
+            log.high_watermark - start - lag - listed_offsets
         });
-        ranges
-            .map(|range| (end.min(range.last + 1) - now.max(range.first)).max(0))
-            .sum::<i64>()
-    };
-    let (deleted, passed) = (finished_below(row.log_start), finished_below(becomes));
-    (
-        (skipped - (passed - deleted)).max(0),
-        again + (finished - passed).max(0),
-    )
+    let is_whole = state.start_offset >= Some(offsets.start);
+    listed.sum::<RecordCount>() + RecordCount::new(unlisted.max(0).unsigned_abs(), is_whole)
 }
 
 #[cfg(test)]

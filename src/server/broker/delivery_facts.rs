@@ -49,8 +49,6 @@ pub enum DeliveryFact {
     Appended(PartitionKey, AppendedOffsets),
     /// A leader's high watermark has advanced.
     Replicated(PartitionKey, Offset),
-    /// The cleaner has begun on a replica, which may lack records from now on even if the run never ends.
-    CompactionBegun(PartitionKey),
     /// A fetch without records is reported only if it is at a new offset.
     Sent(ConnectionId, PartitionKey, SentOffsets),
     /// A fetch has arrived at an offset that a live reset watches.
@@ -117,8 +115,6 @@ pub struct SentOffsets {
     /// From the fetch offset to the end of the response.
     pub offsets: Range<Offset>,
     pub leader_epoch: LeaderEpoch,
-    /// Where the markers and aborted records at the end of the response begin.
-    pub markers_from: Option<Offset>,
     /// Whether compaction has removed some of these records from this replica.
     pub has_gaps: bool,
     pub isolation: Option<Isolation>,

@@ -163,13 +163,23 @@ impl Broker {
         sampler.sample(now, &mut self.replicas, &mut *self.node.disk)
     }
 
-    /// Builds the broker's current snapshot, with log contents for what `focus` names.
-    pub fn build_snapshot(&mut self, now: Time, focus: &SnapshotFocus) -> BrokerStateSnapshot {
+    /// Marks the topics whose snapshots must be renewed although they have not changed.
+    fn prepare_topics(&mut self, focus: &SnapshotFocus) {
         for lanes in &focus.lanes {
             if let Some(topic) = self.node.image.topic_by_name(&lanes.topic) {
                 self.replicas.snapshot_changes.mark_topic_changed(topic.id);
             }
         }
+
+        let gaps = &mut self.snapshot_cache.gaps;
+        let has_work_left = gaps.index(&mut self.replicas, &mut *self.node.disk);
+        // A change makes the driver take another snapshot.
+        self.change_count += u64::from(has_work_left);
+    }
+
+    /// Builds the broker's current snapshot, with log contents for what `focus` names.
+    pub fn build_snapshot(&mut self, now: Time, focus: &SnapshotFocus) -> BrokerStateSnapshot {
+        self.prepare_topics(focus);
         let topics = self
             .snapshot_cache
             .snapshot_topics(&self.node, &mut self.replicas, now);

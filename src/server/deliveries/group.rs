@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use klar_base::ids::Time;
 use klar_broker::PartitionKey;
-use klar_model::{GroupDeliveries, GroupSnapshot};
+use klar_model::{GroupDeliveries, GroupSnapshot, Isolation};
 
 use crate::claims::ClaimKind;
 use crate::connection::ClientConnection;
@@ -30,6 +30,10 @@ pub struct GroupLedger {
     pub published: Option<Arc<GroupDeliveries>>,
     /// Whether a read has ever fallen under one of its claims.
     pub has_fetched: bool,
+    /// That of its latest fetch, with the time.
+    isolation: Option<(Time, Isolation)>,
+    /// One partition has shown something that its others have yet to take into account.
+    pub is_outdated: bool,
     /// It has committed without a member, so its consumers may have read before anything named the group.
     pub is_self_assigned: bool,
     clients: Vec<Arc<ClientConnection>>,
@@ -78,6 +82,17 @@ impl GroupLedger {
             self.has_forgotten_clients = true;
         }
         self.clients.push(Arc::clone(connection));
+    }
+
+    /// Takes note of a partition's latest fetch, and returns the isolation level of the group's.
+    pub fn on_isolation(&mut self, fetched: Option<(Time, Isolation)>) -> Option<Isolation> {
+        let time = |known: Option<(Time, Isolation)>| known.map(|(time, _)| time);
+        let level = |known: Option<(Time, Isolation)>| known.map(|(_, level)| level);
+        if time(fetched) > time(self.isolation) {
+            self.is_outdated |= level(fetched) != level(self.isolation);
+            self.isolation = fetched;
+        }
+        level(self.isolation)
     }
 
     pub fn on_coordinated(&mut self, time: Time) {

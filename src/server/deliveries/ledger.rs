@@ -205,10 +205,6 @@ impl DeliveryLedger {
                     partition.log.on_replicated(time, high_watermark, max_times);
                 }
             }
-            DeliveryFact::CompactionBegun(key) => {
-                let log = &mut stale_partition_mut(&mut self.partitions, key, time).log;
-                log.is_compacted = true;
-            }
             DeliveryFact::Sent(id, key, sent) => {
                 let (partition, read) =
                     self.follow_read((broker, id), key, (time, sent.offsets.start));

@@ -9,12 +9,12 @@ use klar_broker::delivery_facts::{AppendedContent, AppendedOffsets, SentOffsets}
 use klar_model::PartitionSnapshot;
 
 use crate::connection::ClientConnection;
-use crate::hidden_offsets::HiddenOffsets;
+use crate::log_gaps::LogGaps;
 use crate::offset_set::OffsetSet;
 use crate::recent_ranges::RecentRanges;
 
 const MAX_EPOCHS: usize = 64;
-/// If more batches wait for their markers, the counts below the oldest become upper bounds.
+/// If more batches wait for their markers, the oldest are no longer known to be in an open transaction.
 const MAX_UNDECIDED_RANGES: usize = 4_096;
 const MAX_RECENT_MARKERS: usize = 32;
 
@@ -25,18 +25,13 @@ pub struct LogHistory {
     pub last_stable: Offset,
     /// The highest end that a snapshot or a write has shown since the last truncation.
     pub end: Offset,
-    /// A cleaner has begun on any replica. No snapshot shows that: a run may be interrupted, and replicas copy its result.
-    pub is_compacted: bool,
     pub first_write: Option<Offset>,
     pub loss: Option<FactLoss>,
-    /// Whether every offset that was written before klar started holds a record.
-    pub is_stored_part_dense: bool,
     /// Brokers have lost facts about the offsets below this.
     lost_below: Offset,
     /// When facts were lost, if no leader has said since how far the log reaches.
     pending_loss: Option<Time>,
-    last_marker: Time,
-    pub hidden: HiddenOffsets,
+    pub gaps: LogGaps,
     /// The offsets that were sent to a consumer and then got other records.
     pub overwritten: OffsetSet,
     pub producers: RecentRanges<Arc<ClientConnection>>,
@@ -47,10 +42,6 @@ pub struct LogHistory {
     epochs: BTreeMap<LeaderEpoch, EpochOffsets>,
     undecided: VecDeque<UndecidedBatches>,
     markers: VecDeque<RecentMarker>,
-    /// When a new leader first wrote, until its predecessors have reported up to that time.
-    leader_changed: Option<Time>,
-    /// The markers since then, by offset. An earlier one may still be reported, and decide on the same batches.
-    deferred_markers: BTreeMap<Offset, (Time, ProducerId, bool)>,
 }
 
 /// A broker has lost facts. They may have named members that the ledger never saw, and that read on for a while.
@@ -90,7 +81,7 @@ impl LogHistory {
     pub fn on_snapshot(&mut self, log: &PartitionSnapshot, leader_reported: Option<Time>) -> bool {
         let bounds = |known: &LogHistory| {
             let offsets = (known.start, known.high_watermark, known.last_stable);
-            (offsets, known.pending_loss, known.hidden.forgotten_below)
+            (offsets, known.pending_loss)
         };
         let before = bounds(self);
 
@@ -103,25 +94,16 @@ impl LogHistory {
             self.pending_loss
                 .take_if(|lost| leader_reported >= Some(*lost));
         }
-        if leader_reported >= Some(self.last_marker) {
-            self.drop_unreplicated_markers(log);
-        }
+        let have_gaps_changed = self.gaps.on_snapshot(log);
 
         let overwritten = self.overwritten.ranges().to_vec();
         self.follow_leaders(log);
         let was_truncated = self.drop_unseen_truncations(&log.epochs);
         self.drop_replaced_epochs(&log.epochs)
             || was_truncated
+            || have_gaps_changed
             || before != bounds(self)
             || overwritten != self.overwritten.ranges()
-    }
-
-    /// A marker that a new leader lacks aborts nothing. Until that leader writes, only its log end shows this.
-    fn drop_unreplicated_markers(&mut self, log: &PartitionSnapshot) {
-        let mut since_election = self.epochs.range(log.leader_epoch..);
-        if since_election.all(|(_, offsets)| offsets.first_write.is_none()) {
-            self.hidden.truncate(log.log_end);
-        }
     }
 
     /// Finds what earlier leaders have sent that differs from the present log, even if the facts about its writes are lost.
@@ -170,14 +152,6 @@ impl LogHistory {
         self.lost_below.max(self.first_write.unwrap_or(self.end))
     }
 
-    pub fn are_counts_exact(&self) -> bool {
-        let mut exact_from = self.hidden.forgotten_below;
-        if !(self.is_stored_part_dense && self.has_all_facts()) {
-            exact_from = exact_from.max(self.observed_from());
-        }
-        self.start == self.high_watermark || exact_from <= self.start && !self.is_compacted
-    }
-
     /// The batches of the transactions that have not ended.
     pub fn undecided_offsets(&self) -> impl Iterator<Item = &Range<Offset>> {
         self.undecided.iter().map(|batches| &batches.offsets)
@@ -196,10 +170,6 @@ impl LogHistory {
         max_times: usize,
     ) {
         let mut offsets = appended.offsets;
-        let is_first_write = self.epoch_mut(appended.leader_epoch).first_write.is_none();
-        if is_first_write && self.first_write.is_some() {
-            self.leader_changed = self.leader_changed.max(Some(time));
-        }
         self.note_write(appended.leader_epoch, offsets.start);
         // A former leader may report late, and its last writes may not have survived.
         offsets.end = offsets.end.min(self.end_of_epoch(appended.leader_epoch));
@@ -226,36 +196,7 @@ impl LogHistory {
             AppendedContent::Marker {
                 producer,
                 is_committed,
-            } => {
-                self.last_marker = self.last_marker.max(time);
-                self.deferred_markers
-                    .insert(offsets.start, (time, producer, is_committed));
-                self.hidden.insert(offsets);
-                if self.leader_changed.is_none()
-                    || self.deferred_markers.len() > MAX_UNDECIDED_RANGES
-                {
-                    self.apply_markers();
-                }
-            }
-        }
-    }
-
-    /// All replicas have reported up to `settled`. Returns whether markers still wait for a report.
-    pub fn on_settled(&mut self, settled: Time) -> bool {
-        if self
-            .leader_changed
-            .take_if(|changed| *changed <= settled)
-            .is_some()
-        {
-            self.apply_markers();
-        }
-        !self.deferred_markers.is_empty()
-    }
-
-    fn apply_markers(&mut self) {
-        while let Some((offset, (time, producer, is_committed))) = self.deferred_markers.pop_first()
-        {
-            self.on_marker(time, producer, offset, is_committed);
+            } => self.on_marker(time, producer, offsets.start, is_committed),
         }
     }
 
@@ -272,12 +213,8 @@ impl LogHistory {
 
         let (end, survived_end) = (sent.offsets.end, self.end_of_epoch(sent.leader_epoch));
         self.overwritten.insert(survived_end..end);
-        if let Some(from) = sent.markers_from {
-            self.hidden.insert(from..end.min(survived_end));
-        }
 
         if sent.has_gaps {
-            self.is_stored_part_dense = false;
             self.overwrite_gaps_before(sent.leader_epoch);
             let (epoch, offsets) = self
                 .sent_with_gaps
@@ -325,12 +262,10 @@ impl LogHistory {
 
         if self.end_of_epoch(epoch) == Offset(i64::MAX) {
             self.end = offset;
-            self.hidden.truncate(offset);
             self.producers.truncate(offset);
             self.appended.truncate(offset);
             self.replicated.truncate(offset);
             self.markers.retain(|marker| marker.offset < offset);
-            self.deferred_markers.retain(|marker, _| *marker < offset);
             self.undecided.retain_mut(|batches| {
                 batches.offsets.end = batches.offsets.end.min(offset);
                 !batches.offsets.is_empty()
@@ -360,8 +295,6 @@ impl LogHistory {
                     earlier.last_write = Offset(start.0 - 1);
                     self.producers.truncate(start);
                     self.appended.truncate(start);
-                    self.hidden.truncate(start);
-                    self.hidden.forgotten_below = self.hidden.forgotten_below.max(self.end);
                     was_truncated = true;
                 }
             }
@@ -383,21 +316,14 @@ impl LogHistory {
 
         for (from, epoch) in &replaced {
             self.overwrite_sent(*from, *epoch);
-            self.hidden.truncate(*from);
-            self.hidden.forgotten_below = self.hidden.forgotten_below.max(self.end);
         }
         !replaced.is_empty()
     }
 
     fn on_transactional_batch(&mut self, time: Time, producer: ProducerId, offsets: Range<Offset>) {
         // After a failover, the new leader may report the marker first.
-        let markers = self.markers.iter();
-        let later =
-            markers.filter(|marker| marker.producer == producer && marker.offset >= offsets.end);
-        if let Some(marker) = later.min_by_key(|marker| marker.offset) {
-            if !marker.is_committed {
-                self.hidden.insert(offsets);
-            }
+        let mut markers = self.markers.iter();
+        if markers.any(|marker| marker.producer == producer && marker.offset >= offsets.end) {
             return;
         }
 
@@ -411,10 +337,8 @@ impl LogHistory {
                 since: time,
             }),
         }
-        if self.undecided.len() > MAX_UNDECIDED_RANGES
-            && let Some(oldest) = self.undecided.pop_front()
-        {
-            self.hidden.forgotten_below = self.hidden.forgotten_below.max(oldest.offsets.end);
+        if self.undecided.len() > MAX_UNDECIDED_RANGES {
+            self.undecided.pop_front();
         }
     }
 
@@ -424,9 +348,6 @@ impl LogHistory {
             let is_decided = batches.producer == producer && batches.offsets.start < offset;
             if is_decided {
                 open_us = open_us.max(Some(time.since_us(batches.since)));
-                if !is_committed {
-                    self.hidden.insert(batches.offsets.clone());
-                }
             }
             !is_decided
         });
@@ -497,7 +418,6 @@ mod tests {
                 history.on_sent(&SentOffsets {
                     offsets: Offset(offsets.start)..Offset(offsets.end),
                     leader_epoch: LeaderEpoch(epoch),
-                    markers_from: None,
                     has_gaps: true,
                     isolation: None,
                     codec: None,
@@ -506,40 +426,6 @@ mod tests {
 
             history.on_snapshot(&new_leaders_log(9), None);
             assert_eq!(history.overwritten.ranges(), [Offset(0)..Offset(5)]);
-        }
-    }
-
-    #[test]
-    fn a_marker_that_was_replaced_while_facts_were_lost_hides_nothing() {
-        for (epoch_start, records) in [(5, 9), (6, 3)] {
-            let mut history = aborted_transaction();
-            history.on_facts_lost(Time(20));
-            let log = PartitionSnapshot {
-                epochs: [
-                    (LeaderEpoch(0), Offset(0)),
-                    (LeaderEpoch(1), Offset(epoch_start)),
-                ]
-                .into(),
-                ..new_leaders_log(9)
-            };
-
-            history.on_snapshot(&log, Some(Time(21)));
-            assert_eq!(
-                history.hidden.count_records(&(Offset(0)..Offset(9))),
-                records
-            );
-        }
-    }
-
-    #[test]
-    fn a_marker_that_the_new_leader_lacks_aborts_nothing() {
-        for (reported, end, records) in [(11, 6, 0), (9, 5, 0), (11, 5, 5)] {
-            let mut history = aborted_transaction();
-            history.on_snapshot(&new_leaders_log(end), Some(Time(reported)));
-            assert_eq!(
-                history.hidden.count_records(&(Offset(0)..Offset(5))),
-                records
-            );
         }
     }
 }

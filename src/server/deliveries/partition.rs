@@ -111,7 +111,7 @@ impl PartitionLedger {
             .flat_map(|attribution| &attribution.candidates)
         {
             if let Some(group) = groups.get_mut(&names[*candidate]) {
-                group.has_fetched = true;
+                group.is_outdated |= !std::mem::replace(&mut group.has_fetched, true);
             }
         }
         let owners = self.reads.keys().zip(&attributions);
@@ -119,10 +119,9 @@ impl PartitionLedger {
             .filter_map(|(key, attribution)| Some((*key, Arc::clone(&names[attribution.owner?]))))
             .collect();
 
-        let has_deferred_markers = self.log.on_settled(settled);
         let has_pending_moves = self.explain_moves(&attributions, settled);
         let sent = self.sent_to_groups(&attributions, groups);
-        self.is_stale = has_deferred_markers || has_pending_moves.contains(&true);
+        self.is_stale = has_pending_moves.contains(&true);
         for (index, (name, entry)) in self.groups.iter_mut().enumerate() {
             entry.began_at.get_or_insert(self.log.start);
             entry.on_log_start(now, self.log.start, &sent[index].fetched);
@@ -130,11 +129,17 @@ impl PartitionLedger {
             let since_reset = entry.followed_reset.as_mut().map(|reset| {
                 reset.refresh(&candidate_reads(self.reads.values(), &attributions, index))
             });
+            let latest = sent[index].latest.as_ref();
+            let fetched_with = latest.and_then(|latest| Some((latest.time, latest.isolation?)));
+            let in_group = groups
+                .get_mut(name)
+                .and_then(|group| group.on_isolation(fetched_with));
             let evidence = StateEvidence::new(
                 now,
                 entry,
                 &self.log,
                 &sent[index],
+                fetched_with.map(|(_, isolation)| isolation).or(in_group),
                 has_pending_moves[index],
             );
             let (topic, partition) = self.name.clone().unwrap_or_default();
@@ -401,7 +406,7 @@ impl PartitionLedger {
         let appended = log.appended.get(offset).copied();
 
         Some(RecordTimeline {
-            is_hidden: self.log.hidden.skip(offset) > offset,
+            is_hidden: log.gaps.next_record(offset, None) > offset,
             topic,
             partition,
             offset,
@@ -428,6 +433,11 @@ impl PartitionLedger {
         offset: Offset,
     ) -> Option<RecordDelivery> {
         let published = entry.published.as_ref()?;
+        let gaps = &self.log.gaps;
+        if gaps.next_record(offset, published.isolation) > offset {
+            return None;
+        }
+
         let is_unreplicated = offset >= self.log.high_watermark;
         let state = published
             .state_at(offset)
@@ -483,7 +493,7 @@ impl PartitionLedger {
             committed: committed
                 .filter(|time| Some(offset) < published.committed && fetched <= Some(*time)),
             waiting_before: before
-                .map(|offsets| self.log.hidden.count_records(&offsets))
+                .map(|offsets| gaps.count_records(&offsets, published.isolation).most())
                 .sum(),
         })
     }

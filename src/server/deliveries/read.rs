@@ -141,7 +141,6 @@ impl ConnectionRead {
         let empty = SentOffsets {
             offsets: offset..offset,
             leader_epoch: LeaderEpoch::NONE,
-            markers_from: None,
             has_gaps: false,
             isolation: self.latest.isolation,
             codec: None,

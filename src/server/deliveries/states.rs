@@ -20,6 +20,7 @@ pub struct StateEvidence<'a> {
     entry: &'a GroupPartition,
     log: &'a LogHistory,
     sent: &'a SentToGroup,
+    isolation: Option<Isolation>,
     /// Whether a commit or seek is not explained yet, because a broker has not reported up to its time.
     has_pending_moves: bool,
     /// Nothing is known about what was sent below this.
@@ -40,6 +41,7 @@ impl<'a> StateEvidence<'a> {
         entry: &'a GroupPartition,
         log: &'a LogHistory,
         sent: &'a SentToGroup,
+        isolation: Option<Isolation>,
         has_pending_moves: bool,
     ) -> StateEvidence<'a> {
         let unobserved = if entry.is_fully_observed(log) {
@@ -79,6 +81,7 @@ impl<'a> StateEvidence<'a> {
             entry,
             log,
             sent,
+            isolation,
             has_pending_moves,
             observed_from,
             stored,
@@ -158,7 +161,7 @@ impl<'a> StateEvidence<'a> {
         let again = again
             .flat_map(|offsets| log.overwritten.gaps(offsets))
             .map(|offsets| CountedOffsets {
-                records: log.hidden.count_records(&offsets),
+                records: self.count_records(&offsets),
                 offsets,
             });
 
@@ -181,10 +184,18 @@ impl<'a> StateEvidence<'a> {
             published.and_then(|published| published.next_uncommitted),
         );
 
+        let fetched_again = Vec::from_iter(again.filter(|again| again.records > 0));
+        let events = self.events();
+        let mut counted = (ranges.iter().map(|range| &range.offsets))
+            .chain(fetched_again.iter().map(|again| &again.offsets))
+            .chain(events.iter().map(|event| &event.offsets));
+        let is_exact =
+            counted.all(|offsets| log.gaps.count_records(offsets, self.isolation).is_exact());
+
         PartitionDeliveries {
-            fetched_again: again.filter(|again| again.records > 0).collect(),
+            fetched_again,
             deleted_unfetched: self.deleted_unfetched(),
-            is_exact: log.are_counts_exact(),
+            is_exact,
             unknown_reason: (ranges.iter().rev())
                 .find(|range| range.state == DeliveryState::Unknown && range.records > 0)
                 .map(|range| self.unknown_reason(Offset(range.offsets.end.0 - 1))),
@@ -196,7 +207,7 @@ impl<'a> StateEvidence<'a> {
             consumer: latest.map(|latest| Arc::clone(latest.connection.client())),
             is_consumer_connected: latest
                 .is_some_and(|latest| latest.connection.closed().is_none()),
-            isolation: latest.and_then(|latest| latest.isolation),
+            isolation: self.isolation,
             last_fetched: latest.and_then(|latest| latest.received),
             first_fetched_in_epoch: latest.and_then(|latest| latest.first_received_in_epoch),
             last_codec: (latest.and_then(|latest| latest.codec))
@@ -206,9 +217,19 @@ impl<'a> StateEvidence<'a> {
             longest_commit_pause_us: entry.commit_pauses_us.iter().copied().max(),
             next_unfetched,
             next_uncommitted,
-            events: self.events(),
+            events,
             ..PartitionDeliveries::default()
         }
+    }
+
+    fn count_records(&self, offsets: &Range<Offset>) -> u64 {
+        self.log.gaps.count_records(offsets, self.isolation).most()
+    }
+
+    /// These offsets without the markers and other gaps at their start, so that no sentence blames one.
+    fn trimmed(&self, offsets: &Range<Offset>) -> Range<Offset> {
+        let first = self.log.gaps.next_record(offsets.start, self.isolation);
+        first.min(offsets.end)..offsets.end
     }
 
     fn state_at(&self, offset: Offset) -> DeliveryState {
@@ -275,10 +296,7 @@ impl<'a> StateEvidence<'a> {
 
         let mut ranges: Vec<DeliveryRange> = Vec::new();
         for (start, end) in edges.iter().zip(edges.iter().skip(1)) {
-            let (state, records) = (
-                self.state_at(*start),
-                log.hidden.count_records(&(*start..*end)),
-            );
+            let (state, records) = (self.state_at(*start), self.count_records(&(*start..*end)));
             // Markers take the state of the fetched records before them, since most clients never commit past them.
             let is_absorbed = |last: &DeliveryRange| {
                 records == 0
@@ -308,13 +326,15 @@ impl<'a> StateEvidence<'a> {
         from: Offset,
         before: Option<RecordSince>,
     ) -> Option<RecordSince> {
-        let (log, latest) = (self.log, self.sent.latest.as_ref());
-        let readable_end = match latest.and_then(|latest| latest.isolation) {
+        let log = self.log;
+        let readable_end = match self.isolation {
             Some(Isolation::ReadCommitted) => log.last_stable,
             _ => log.high_watermark,
         };
         let offset = ranges.find_map(|range| {
-            let first = log.hidden.skip(range.offsets.start.max(from));
+            let first = log
+                .gaps
+                .next_record(range.offsets.start.max(from), self.isolation);
             (first < range.offsets.end.min(readable_end)).then_some(first)
         })?;
 
@@ -337,7 +357,7 @@ impl<'a> StateEvidence<'a> {
             let unfetched = self.sent.fetched.gaps(deleted);
             unfetched
                 .iter()
-                .map(|offsets| self.log.hidden.count_records(offsets))
+                .map(|offsets| self.count_records(offsets))
                 .sum::<u64>()
         };
         deleted.map(|(gap, _)| count(gap)).sum()
@@ -345,24 +365,21 @@ impl<'a> StateEvidence<'a> {
 
     fn sent_before(&self, skipped: &Range<Offset>) -> Option<CountedOffsets> {
         let parts = Vec::from_iter(self.sent.fetched.within(skipped.clone()));
-        let records = parts
-            .iter()
-            .map(|part| self.log.hidden.count_records(part))
-            .sum();
-        let offsets = parts.first()?.start..parts.last()?.end;
+        let records = parts.iter().map(|part| self.count_records(part)).sum();
+        let offsets = self.trimmed(&(parts.first()?.start..parts.last()?.end));
         (records > 0).then_some(CountedOffsets { offsets, records })
     }
 
     fn events(&self) -> Vec<DeliveryEvent> {
-        let hidden = &self.log.hidden;
         let mut events = Vec::new();
         for (offsets, index) in &self.skips {
             let jump = &self.entry.jumps[*index];
+            let offsets = &self.trimmed(offsets);
             events.push(DeliveryEvent {
                 time: jump.time,
                 kind: DeliveryEventKind::Skipped(jump.reason),
                 offsets: offsets.clone(),
-                records: hidden.count_records(offsets),
+                records: self.count_records(offsets),
                 committed: jump.committed,
                 sent_before: self.sent_before(offsets),
                 client: jump
@@ -374,10 +391,15 @@ impl<'a> StateEvidence<'a> {
 
         for refetch in &self.entry.refetches {
             if let Some(again) = self.sent.fetched_again.range_at(refetch.offsets.start) {
-                let offsets = refetch.offsets.start..refetch.offsets.end.min(again.end);
+                let end = refetch.offsets.end.min(again.end);
+                let offsets = self.trimmed(&(refetch.offsets.start..end));
+                // A commit of a marker's offset means the record after it.
+                let committed = (refetch.committed)
+                    .map(|committed| self.log.gaps.next_record(committed, self.isolation));
                 events.push(DeliveryEvent {
-                    records: hidden.count_records(&offsets),
+                    records: self.count_records(&offsets),
                     offsets,
+                    committed,
                     ..refetch.clone()
                 });
             }

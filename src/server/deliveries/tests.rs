@@ -13,6 +13,7 @@ use std::sync::Arc;
 use klar_base::ids::{
     BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionIndex, ProducerId, Time, TopicId,
 };
+use klar_base::offset_gaps::{GapKind, OffsetGaps};
 use klar_broker::delivery_facts::{
     AppendedContent, AppendedOffsets, DeliveryFact, GroupMembership, ReportedClient,
     ReportedCommit, SentOffsets,
@@ -21,7 +22,7 @@ use klar_broker::{DeliveryReport, OffsetWriter, PartitionKey};
 use klar_model::DeliveryState::{Committed, Fetched, Skipped, Unknown, Waiting};
 use klar_model::{
     ClientProcess, DeliveryEventKind, DeliveryState, GroupOffset, GroupSnapshot, GroupType,
-    PartitionDeliveries, PartitionSnapshot, RefetchReason, SkipReason, TopicSnapshot,
+    Isolation, PartitionDeliveries, PartitionSnapshot, RefetchReason, SkipReason, TopicSnapshot,
 };
 
 use crate::{DeliveryLedger, LedgerView};
@@ -37,6 +38,8 @@ struct PartitionStory {
     epoch: LeaderEpoch,
     epoch_starts: Vec<(LeaderEpoch, Offset)>,
     log: Range<i64>,
+    gaps: OffsetGaps,
+    isolation: Option<Isolation>,
     groups: std::collections::BTreeMap<&'static str, Option<i64>>,
     members: Vec<(&'static str, u64)>,
     group_state: &'static str,
@@ -142,9 +145,8 @@ impl PartitionStory {
         SentOffsets {
             offsets: Offset(offsets.start)..Offset(offsets.end),
             leader_epoch: self.epoch,
-            markers_from: None,
             has_gaps: false,
-            isolation: None,
+            isolation: self.isolation,
             codec: None,
         }
     }
@@ -236,6 +238,7 @@ impl PartitionStory {
             last_stable: end,
             log_end: end,
             epochs: self.epoch_starts.clone(),
+            gaps: Some(self.gaps.clone()),
             ..PartitionSnapshot::default()
         };
         let second = self.has_second_partition.then(|| PartitionSnapshot {
@@ -505,7 +508,7 @@ fn what_happened_before_the_start_or_in_lost_facts_is_unknown() {
         story.states("billing"),
         [(Committed, 20), (Unknown, 35), (Fetched, 5), (Unknown, 10)]
     );
-    assert!(!story.deliveries("billing").is_exact);
+    assert!(story.deliveries("billing").is_exact);
 }
 
 #[test]
@@ -546,34 +549,99 @@ fn a_group_outlives_a_change_of_its_coordinator_but_not_its_deletion() {
     assert_eq!(story.ledger.snapshot().group("billing"), None);
 }
 
-#[test]
-fn markers_and_aborted_records_are_not_counted() {
-    let mut story = PartitionStory::default();
+/// Offsets 0 to 4 are committed and 6 to 10 aborted, and each transaction ends with its marker.
+fn two_transactions(isolation: Option<Isolation>) -> PartitionStory {
+    let mut story = PartitionStory {
+        isolation,
+        ..PartitionStory::default()
+    };
     for (producer, is_committed) in [(ProducerId(1), true), (ProducerId(2), false)] {
-        story.append(
-            5,
-            AppendedContent::Records {
-                writer: None,
-                transaction: Some(producer),
-            },
-        );
-        story.append(
-            1,
-            AppendedContent::Marker {
-                producer,
-                is_committed,
-            },
-        );
+        let records = AppendedContent::Records {
+            writer: None,
+            transaction: Some(producer),
+        };
+        story.append(5, records);
+        let marker = AppendedContent::Marker {
+            producer,
+            is_committed,
+        };
+        story.append(1, marker);
     }
-    story.join(10, "billing");
-    story.fetch(10, 0..12);
-    story.commit(Some(10), "billing", 5);
 
-    assert_eq!(story.states("billing"), [(Committed, 5)]);
-    assert_eq!(story.deliveries("billing").next_uncommitted, None);
+    story.gaps.insert(Offset(5)..Offset(6), GapKind::Empty);
+    story.gaps.insert(Offset(6)..Offset(11), GapKind::Aborted);
+    story.gaps.insert(Offset(11)..Offset(12), GapKind::Empty);
+    story
+}
+
+#[test]
+fn markers_are_never_delivered_and_aborted_records_only_to_read_uncommitted() {
+    use Isolation::{ReadCommitted, ReadUncommitted};
+
+    for (isolation, states, next, is_exact) in [
+        (Some(ReadCommitted), &[(Committed, 5)][..], None, true),
+        (
+            Some(ReadUncommitted),
+            &[(Committed, 5), (Fetched, 5)],
+            Some(6),
+            true,
+        ),
+        (None, &[(Committed, 5), (Fetched, 5)], None, false),
+    ] {
+        let mut story = two_transactions(isolation);
+        story.join(10, "billing");
+        story.fetch(10, 0..12);
+        story.commit(Some(10), "billing", 5);
+
+        assert_eq!(story.states("billing"), states);
+        let deliveries = story.deliveries("billing");
+        let uncommitted = deliveries.next_uncommitted.map(|next| next.offset.0);
+        assert_eq!((uncommitted, deliveries.is_exact), (next, is_exact));
+
+        let ledger = &story.ledger;
+        let readers = |offset| {
+            let timeline = ledger.record_timeline("orders", PartitionIndex(0), Offset(offset));
+            timeline.unwrap().groups.len()
+        };
+        assert_eq!([4, 5, 6].map(readers), [1, 0, usize::from(next.is_some())]);
+        assert_eq!(ledger.snapshot().longest_transactions_us["orders"], 1_000);
+    }
+}
+
+#[test]
+fn a_consumer_that_resumes_at_a_marker_repeats_the_record_after_it() {
+    let mut story = two_transactions(Some(Isolation::ReadCommitted));
+    story.write(2);
+    story.join(10, "billing");
+    story.fetch(10, 0..14);
+    story.commit(Some(10), "billing", 5);
+    story.leave(10, "billing");
+    story.join(20, "billing");
+    story.fetch(20, 5..14);
+
+    let events = story.deliveries("billing").events;
+    assert_eq!(events[0].offsets, Offset(12)..Offset(14));
     assert_eq!(
-        story.ledger.snapshot().longest_transactions_us["orders"],
-        1_000
+        (events[0].records, events[0].committed),
+        (2, Some(Offset(12)))
+    );
+}
+
+#[test]
+fn deleted_markers_are_not_counted_after_the_leader_has_forgotten_them() {
+    let mut story = two_transactions(Some(Isolation::ReadCommitted));
+    story.join(10, "billing");
+    story.fetch(10, 0..2);
+    story.commit(Some(10), "billing", 2);
+    story.refresh();
+
+    story.log.start = 12;
+    story.gaps = OffsetGaps::default();
+    story.gaps.insert(Offset(0)..Offset(12), GapKind::Unknown);
+    let deliveries = story.deliveries("billing");
+    assert_eq!(
+        (deliveries.deleted_unfetched, deliveries.is_exact),
+        (3, true)
     );
 }
 
@@ -595,14 +663,16 @@ fn offsets_that_got_other_records_are_unknown() {
 }
 
 #[test]
-fn counts_are_upper_bounds_once_any_replica_begins_to_compact() {
+fn counts_follow_compaction_and_are_upper_bounds_until_the_log_is_read() {
     let mut story = PartitionStory::with_records(10);
     story.join(10, "billing");
-    assert!(story.deliveries("billing").is_exact);
 
-    story.reporter = Some(BrokerId(2));
-    story.report(DeliveryFact::CompactionBegun(story.key()));
-    assert!(!story.deliveries("billing").is_exact);
+    for (kind, records, is_exact) in [(GapKind::Unknown, 10, false), (GapKind::Empty, 6, true)] {
+        story.gaps = OffsetGaps::default();
+        story.gaps.insert(Offset(0)..Offset(4), kind);
+        assert_eq!(story.states("billing"), [(Waiting, records)]);
+        assert_eq!(story.deliveries("billing").is_exact, is_exact);
+    }
 }
 
 #[test]

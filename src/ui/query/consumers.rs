@@ -209,7 +209,7 @@ pub fn assignment_text(consumer: &ConsumerSnapshot) -> String {
     }
 }
 
-/// Records between its positions and the high watermarks of its partitions; `None` if that is unknown for all of them.
+/// The offsets between its positions and the high watermarks of its partitions; `None` if that is unknown for all of them.
 pub fn lag(consumer: &ConsumerSnapshot, snapshot: &ClusterSnapshot) -> Option<i64> {
     let one = |shown: &klar_model::ConsumedPartition| {
         let partition = snapshot.partition(&shown.topic, shown.partition);

@@ -4,12 +4,11 @@ use klar_base::ids::Offset;
 use klar_model::{
     AutoOffsetReset, BrowseFrom, BrowseQuery, ClusterSnapshot, CommitWhen, ConsumedPartition,
     ConsumerMode, ConsumerSnapshot, ConsumerState, EventKind, GroupSnapshot, Isolation,
-    PartitionSnapshot, ReadFrom, TopicSnapshot,
+    PartitionSnapshot, ReadFrom, RecordCount, TopicSnapshot,
 };
 
 use crate::format::{self, TimestampMs};
 use crate::groups::{state_label, transactional_id_label};
-use crate::record_count::offsets_as_records;
 use crate::reported::has_offsets;
 use crate::transactions::blocking_transaction;
 
@@ -81,8 +80,15 @@ pub fn no_filter_match(what: &str, filter: &str, searched_field: &str) -> EmptyS
 }
 
 /// The number of offsets between log start and high watermark, over these partitions.
-fn record_count<'a>(partitions: impl Iterator<Item = &'a PartitionSnapshot>) -> i64 {
-    partitions.map(|p| p.high_watermark - p.log_start).sum()
+/// The records that a consumer with this isolation level would get from the start of these logs.
+fn readable_records<'a>(
+    snapshot: &ClusterSnapshot,
+    isolation: Isolation,
+    logs: impl Iterator<Item = (&'a str, &'a PartitionSnapshot)>,
+) -> RecordCount {
+    let counter = snapshot.record_counter(Some(isolation));
+    logs.map(|(topic, log)| counter.count(topic, log.index, log.log_start..log.high_watermark))
+        .sum()
 }
 
 /// Why a search that read everything there was has found no record.
@@ -93,7 +99,8 @@ pub fn no_records(
 ) -> EmptyState {
     let wanted = |p: &&PartitionSnapshot| query.partition.is_none_or(|only| only == p.index);
     let searched: Vec<&PartitionSnapshot> = topic.partitions.iter().filter(wanted).collect();
-    if record_count(searched.iter().copied()) == 0 {
+    let logs = searched.iter().map(|log| (topic.name.as_str(), *log));
+    if readable_records(snapshot, Isolation::ReadUncommitted, logs).is_zero() {
         return empty_log(snapshot, topic, query, &searched);
     }
     if let Some(reason) = start_is_past_the_end(topic, query, &searched) {
@@ -131,17 +138,19 @@ fn empty_log(
     searched: &[&PartitionSnapshot],
 ) -> EmptyState {
     let name = &topic.name;
-    let elsewhere = record_count(topic.partitions.iter());
+    let logs = topic.partitions.iter().map(|log| (name.as_str(), log));
+    let elsewhere = readable_records(snapshot, Isolation::ReadCommitted, logs);
     if let Some(index) = query.partition
-        && elsewhere > 0
+        && !elsewhere.is_zero()
     {
-        let elsewhere = offsets_as_records(snapshot, [name.as_str()], elsewhere.unsigned_abs());
         let reason = format!("Partition {index} is empty; the others have {elsewhere}.");
         return empty_state(reason, EmptyStateRemedy::AllPartitions);
     }
-    let waiting: i64 = searched.iter().map(|p| p.log_end - p.high_watermark).sum();
-    if waiting > 0 {
-        let waiting = format::pluralize(waiting.unsigned_abs(), "record");
+    let unreplicated = |log: &&PartitionSnapshot| {
+        snapshot.count_records(name, log.index, log.high_watermark..log.log_end)
+    };
+    let waiting: RecordCount = searched.iter().map(unreplicated).sum();
+    if !waiting.is_zero() {
         let reason = format!(
             "{waiting} in {name} not replicated yet. Consumers receive records once all in-sync replicas have them."
         );
@@ -230,9 +239,10 @@ pub fn no_records_consumed(
     if !own.iter().all(at_end) {
         return waits_for_transaction(snapshot, consumer, &own);
     }
-    let all = record_count(own.iter().map(|(_, p)| *p));
-    let topics = own.iter().map(|(consumed, _)| consumed.topic.as_str());
-    let all = offsets_as_records(snapshot, topics, all.unsigned_abs());
+    let logs = own
+        .iter()
+        .map(|(consumed, log)| (consumed.topic.as_str(), *log));
+    let all = readable_records(snapshot, consumer.isolation, logs);
     let committed = own.iter().any(|(one, _)| one.committed.is_some());
     let reason = match &consumer.plan.reads {
         ConsumerMode::Group(plan) if committed => {
@@ -361,9 +371,14 @@ pub fn caught_up(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Option<Em
     if group.members.is_empty() || all.is_empty() || !all.iter().all(done) {
         return None;
     }
-    let records: i64 = all.iter().map(|lag| lag.end - lag.log_start).sum();
-    let offsets = u64::try_from(records).ok().filter(|n| *n > 0)?;
-    let records = offsets_as_records(snapshot, all.iter().map(|lag| lag.topic), offsets);
+    let counter = snapshot.record_counter_of(&group.group);
+    let stored = |lag: &klar_model::GroupLag<'_>| {
+        counter.count(lag.topic, lag.partition, lag.log_start..lag.end)
+    };
+    let records: RecordCount = all.iter().map(stored).sum();
+    if records.is_zero() {
+        return None;
+    }
     let reason = format!("This group is caught up. Reading from the start would return {records}.");
     Some(empty_state(reason, EmptyStateRemedy::ReadFromStart))
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use klar_base::ids::{ProducerId, Time};
 use klar_model::{
     ClusterSnapshot, GroupLag, GroupMember, GroupSnapshot, GroupType, PartitionDeliveries,
-    TopicPartitions,
+    RecordCount, TopicPartitions,
 };
 
 use crate::format;
@@ -57,10 +57,11 @@ pub fn transactional_id_label(snapshot: &ClusterSnapshot, producer: ProducerId) 
     found.map_or_else(|| format!("producer {producer}"), |one| one.id.clone())
 }
 
-/// An upper bound on the records the group has yet to receive, over all partitions with a committed offset.
-pub fn total_to_receive(group: &GroupSnapshot, snapshot: &ClusterSnapshot) -> i64 {
+/// The records that the group has yet to receive, over all partitions with a committed offset.
+pub fn total_to_receive(group: &GroupSnapshot, snapshot: &ClusterSnapshot) -> RecordCount {
+    let counter = snapshot.record_counter_of(&group.group);
     let lags = committed_lags(group, snapshot);
-    lags.filter_map(|one| one.to_receive()).sum()
+    lags.filter_map(|lag| counter.to_receive(&lag)).sum()
 }
 
 /// The members' display names: the instance id or client id, followed by the end of the member id where names collide.

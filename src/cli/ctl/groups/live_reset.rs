@@ -4,7 +4,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use klar_diagnosis::{LiveResetPreview, ResetRow, reset_group_command, reset_state_sentence};
+use klar_diagnosis::{
+    LiveResetPreview, ResetEffect, ResetRow, reset_group_command, reset_state_sentence,
+};
 use klar_model::{
     ClusterSnapshot, Failure, GroupReset, GroupResetMode, GroupResetState, MovedOffset,
 };
@@ -73,10 +75,8 @@ pub fn run(
             }
             (row.now, row.becomes) = (moved.before, Some(moved.after));
         }
-        let moves = || rows.iter().filter_map(ResetRow::skipped);
-        preview.skipped = moves().map(|by| by.max(0)).sum();
-        preview.possibly_skipped = rows.iter().map(ResetRow::possibly_skipped).sum();
-        preview.repeated = moves().map(|by| (-by).max(0)).sum();
+        let effects = rows.iter().map(|row| ResetEffect::of(snapshot, group, row));
+        preview.effect = effects.sum();
     }
 
     if !is_json() {
@@ -97,8 +97,8 @@ pub fn run(
         json["sentence"] = json!(sentence);
         json["partitions"] = reset_json(snapshot, group, &rows);
         json["members"] = json!(reset.map_or(preview.members, |reset| reset.members));
-        json["uncommitted"] = json!(preview.uncommitted);
-        json["uncommitted_elsewhere"] = json!(preview.uncommitted_elsewhere);
+        json["uncommitted"] = json!(preview.uncommitted.most());
+        json["uncommitted_elsewhere"] = json!(preview.uncommitted_elsewhere.most());
         json["warnings"] = json!(preview.warnings);
         print_as_json(&json)?;
     } else if failure.is_none() {

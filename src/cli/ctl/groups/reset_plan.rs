@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use klar_base::ids::Offset;
+use klar_diagnosis::deliveries::described_lags;
 use klar_diagnosis::{ResetRow, ResetTo};
 use klar_model::{ClusterSnapshot, Command, GroupOffset, NamedPartition, ShareGroupSnapshot};
 
-use super::{
-    ResetOffsetsArguments, ResetTargetArguments, find_group, group_partitions, topic_partitions,
-};
+use super::{ResetOffsetsArguments, ResetTargetArguments, find_group};
 use crate::cli::control_client::execute;
 use crate::cli::error::CtlError;
 
@@ -47,7 +46,8 @@ pub(super) fn rows(
                 format!("topic {name} does not exist"),
             )
         })?;
-        places.extend(topic_partitions(found));
+        let partitions = found.partitions.iter();
+        places.extend(partitions.map(|partition| (name.clone(), partition.index)));
         places.retain(|(topic, _)| topic == name);
     }
     let chosen: BTreeSet<NamedPartition> = arguments.partitions.iter().cloned().collect();
@@ -72,8 +72,12 @@ pub(super) fn rows(
     let row = |place: NamedPartition| {
         let partition = snapshot.partition(&place.0, place.1)?;
         let now = group.offsets.get(&place).copied();
-        let (start, end) = (partition.log_start, partition.high_watermark);
-        Some(ResetRow::new(place, now, start, end))
+        Some(ResetRow::new(
+            place,
+            now,
+            partition.log_start,
+            partition.high_watermark,
+        ))
     };
     Ok(places.into_iter().filter_map(row).collect())
 }
@@ -134,8 +138,11 @@ impl GroupPositions {
         let group = find_group(snapshot, name)?;
         let one =
             |offset: &GroupOffset| ((offset.topic.clone(), offset.partition), offset.committed);
+        let lags = described_lags(snapshot, group).into_iter();
         Ok(GroupPositions {
-            partitions: group_partitions(snapshot, group),
+            partitions: lags
+                .map(|lag| (lag.topic.to_owned(), lag.partition))
+                .collect(),
             offsets: group.offsets.iter().map(one).collect(),
         })
     }

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, Time, TopicId};
+use klar_base::offset_gaps::offset_count;
 use klar_client::ClientConfig;
 use klar_deliveries::DeliveryLedger;
 use klar_model::{
@@ -214,14 +215,14 @@ impl ActivityFeed {
                 Arc::make_mut(entry).has_open_transaction = is_open;
             }
 
-            let aborted = match known {
-                Some((ledger, topic)) if entry.producer.is_some() => {
-                    count_aborted(ledger, topic.id, entry)
-                }
-                _ => (!self.reads.transactional_topics.contains(&*position.topic)).then_some(0),
+            let aborted = if known.is_some() {
+                count_aborted(snapshot, entry)
+            } else {
+                (!self.reads.transactional_topics.contains(&*position.topic)).then_some(0)
             };
-            // The ledger forgets old batches, which undoes no abort.
-            if aborted != entry.aborted && aborted != Some(0) {
+            // Compaction and retention remove aborted records, which undoes no abort.
+            let was_aborted = entry.aborted > Some(0);
+            if aborted > entry.aborted || aborted != entry.aborted && !was_aborted {
                 Arc::make_mut(entry).aborted = aborted;
             }
         }
@@ -327,15 +328,29 @@ fn has_open_transaction(ledger: &DeliveryLedger, topic: TopicId, entry: &Activit
     })
 }
 
-fn count_aborted(ledger: &DeliveryLedger, topic: TopicId, entry: &ActivityEntry) -> Option<u64> {
-    let counts = entry
-        .offsets()
-        .into_iter()
-        .map(|(index, offsets)| ledger.count_aborted((topic, index.0), offsets));
-    let (records, aborted) = counts.fold((0, 0), |sum, next| (sum.0 + next.0, sum.1 + next.1));
+/// `None` if some of the entry's records may be aborted.
+fn count_aborted(snapshot: &ClusterSnapshot, entry: &ActivityEntry) -> Option<u64> {
+    let topic = &*entry.position.topic;
+    let mut stored = 0;
+    let mut aborted = 0;
+    for (index, offsets) in entry.offsets() {
+        let gaps = snapshot.gap_counts(topic, index, &offsets);
+        // Only the ledger knows which unstable records are in a transaction, and it has not seen this one written.
+        let log = snapshot.partition(topic, index)?;
+        let is_undecided = entry.producer.is_none()
+            && offsets.end > log.last_stable
+            && !log.open_transactions.is_empty()
+            && gaps.aborted < offset_count(&offsets);
+        if gaps.unknown > 0 || is_undecided {
+            return None;
+        }
+
+        stored += offset_count(&offsets).saturating_sub(gaps.empty);
+        aborted += gaps.aborted;
+    }
 
     // If other records lie between those of a burst, the aborted ones may be either.
-    (aborted == 0 || records == entry.record_count()).then_some(aborted)
+    (aborted == 0 || stored == entry.record_count()).then_some(aborted)
 }
 
 fn unload(entry: &mut Arc<ActivityEntry>) {

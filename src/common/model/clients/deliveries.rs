@@ -41,7 +41,7 @@ pub struct PartitionDeliveries {
     pub fetched_again: Vec<CountedOffsets>,
     /// How many records were deleted from the log, after the group had begun, without ever being sent to it.
     pub deleted_unfetched: u64,
-    /// False if the counts are upper bounds, because klar has not seen every write or the log is compacted.
+    /// False if the counts are upper bounds, because the log's gaps or the group's isolation level are not known.
     pub is_exact: bool,
     /// Why offsets are unknown, if any are.
     pub unknown_reason: Option<UnknownDeliveryReason>,
@@ -54,6 +54,7 @@ pub struct PartitionDeliveries {
     pub consumer: Option<Arc<DeliveryClient>>,
     /// Whether the connection on which that client fetched is still open.
     pub is_consumer_connected: bool,
+    /// That of the group's last fetch here, or else in another partition.
     pub isolation: Option<Isolation>,
     /// When records were last sent to the group.
     pub last_fetched: Option<Time>,
@@ -104,7 +105,7 @@ pub struct RecordSince {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeliveryRange {
     pub offsets: Range<Offset>,
-    /// Without transaction markers and aborted records, so it may be 0.
+    /// Those that the group's isolation level lets it receive, so it may be 0.
     pub records: u64,
     pub state: DeliveryState,
 }
@@ -180,7 +181,7 @@ pub enum UnknownDeliveryReason {
 pub struct DeliveryEvent {
     pub time: Time,
     pub kind: DeliveryEventKind,
-    /// From the first to the last affected offset. Those of a retention skip may no longer be in the log.
+    /// From the first affected record to the last affected offset. Those of a retention skip may no longer be in the log.
     pub offsets: Range<Offset>,
     pub records: u64,
     /// The group's committed offset just before.
@@ -243,7 +244,7 @@ pub struct RecordTimeline {
     pub replicated: Option<Time>,
     /// Whether it is known to be aborted or a marker.
     pub is_hidden: bool,
-    /// By name.
+    /// By name, without those that cannot have received it because it is aborted or a marker.
     pub groups: Vec<RecordDelivery>,
 }
 

@@ -1,5 +1,7 @@
 //! Consumer groups as they appear in snapshots.
 
+use std::ops::Range;
+
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use serde::{Deserialize, Serialize};
 
@@ -18,8 +20,8 @@ pub enum GroupType {
     Consumer,
 }
 
-/// A partition of `__consumer_offsets` or `__transaction_state` that its leader is still loading. Until it has
-/// finished, the leader serves none of the partition's groups or transactional ids.
+/// A partition of `__consumer_offsets` or `__transaction_state` that its leader is still loading, or whose loaded
+/// records still wait for replication. Until then, the leader serves none of the partition's groups or transactional ids.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CoordinatorLoad {
     pub broker: BrokerId,
@@ -35,9 +37,9 @@ pub struct CoordinatorLoad {
 pub struct GroupSnapshot {
     pub group: String,
     pub kind: GroupType,
-    /// The broker that coordinates it, or did before it died.
+    /// The broker that coordinates it, or did so last.
     pub coordinator: BrokerId,
-    /// Its coordinator is dead and no other has loaded it yet: this is its last known state.
+    /// Its coordinator is dead or has resigned, and no other serves it yet: this is its last known state.
     pub orphaned: bool,
     /// The partition of `__consumer_offsets` it belongs to.
     pub offsets_partition: PartitionIndex,
@@ -176,7 +178,19 @@ impl<'a> GroupLag<'a> {
         Some(self.end - self.committed?).filter(|lag| *lag >= 0)
     }
 
-    /// The lag without the records that have been deleted: the most that the group can still receive.
+    /// The offsets that the group has yet to read. `None` without a committed offset.
+    #[doc(hidden)]
+    pub fn unread_offsets(&self) -> Option<Range<Offset>> {
+        Some(self.committed?.max(self.log_start)..self.end)
+    }
+
+    /// The offsets after the committed one that were deleted. `None` without a committed offset.
+    #[doc(hidden)]
+    pub fn deleted_offsets(&self) -> Option<Range<Offset>> {
+        Some(self.committed?..self.log_start.min(self.end))
+    }
+
+    /// The lag without the offsets that have been deleted: the most that the group can still receive.
     pub fn to_receive(&self) -> Option<i64> {
         Some((self.end - self.committed?.max(self.log_start)).max(0))
     }
@@ -244,9 +258,9 @@ impl GroupSnapshot {
         GroupLag { end, ..lag }
     }
 
-    /// The lag of every partition that is assigned, belongs to a subscribed topic, or has a committed or pending offset,
-    /// sorted by topic and partition. Partitions of deleted topics are left out, as are those of a remote cluster whose
-    /// offsets are not known yet.
+    /// The lag of every partition of the topics that it subscribes to, or in which it has a partition or a committed or
+    /// pending offset, sorted by topic and partition. Deleted topics are left out, as are the partitions of a remote
+    /// cluster whose offsets are not known yet.
     pub fn lags<'a>(&'a self, snapshot: &'a ClusterSnapshot) -> Vec<GroupLag<'a>> {
         let mut owners = std::collections::BTreeMap::new();
         for member in &self.members {
@@ -260,19 +274,18 @@ impl GroupSnapshot {
         let committed: std::collections::BTreeMap<_, _> = committed
             .map(|o| ((o.topic.as_str(), o.partition), o.committed))
             .collect();
-        let pending = self.pending.iter();
-        let pending = pending.map(|one| (one.topic.as_str(), one.partition));
+
+        let placed = owners.keys().chain(committed.keys());
+        let pending = self.pending.iter().map(|pending| pending.topic.as_str());
         let subscribed = self.members.iter().flat_map(|member| &member.subscribed);
-        let subscribed = std::collections::BTreeSet::from_iter(subscribed);
-        let subscribed = subscribed.into_iter().flat_map(|name| {
+        let mut topics = std::collections::BTreeSet::from_iter(placed.map(|(topic, _)| *topic));
+        topics.extend(pending.chain(subscribed.map(String::as_str)));
+        let keys = topics.into_iter().flat_map(|name| {
             let topic = snapshot.topic(name).into_iter();
             let partitions = topic.flat_map(|topic| &topic.partitions);
-            partitions.map(move |partition| (name.as_str(), partition.index))
+            partitions.map(move |partition| (name, partition.index))
         });
 
-        let keys = owners.keys().chain(committed.keys()).copied();
-        let keys = keys.chain(pending).chain(subscribed);
-        let keys: std::collections::BTreeSet<_> = keys.collect();
         let one = |(topic, partition): (&'a str, PartitionIndex)| {
             let shown = snapshot
                 .partition(topic, partition)
@@ -287,7 +300,7 @@ impl GroupSnapshot {
                 )
             })
         };
-        keys.into_iter().filter_map(one).collect()
+        keys.filter_map(one).collect()
     }
 }
 

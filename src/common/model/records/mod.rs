@@ -10,6 +10,7 @@ pub(crate) mod key_placement;
 pub(crate) mod labels;
 pub(crate) mod omissions;
 pub(crate) mod partitioning;
+pub(crate) mod record_count;
 pub(crate) mod resend;
 pub(crate) mod schemas;
 pub(crate) mod selection;

@@ -1,8 +1,9 @@
 //! The types of the graph, and lookups in it.
 
 use klar_base::ids::{BrokerId, ConnectionId, ProducerId, Time};
+use klar_model::RecordCount;
 use klar_model::amounts::pluralize;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 use super::client_ids::chosen_name;
 use crate::only;
@@ -89,12 +90,17 @@ pub struct FlowTopic {
     /// False if clients ask for it and it does not exist.
     pub exists: bool,
     pub partitions: usize,
-    /// The offsets from log start to high watermark; `None` if it is missing, or a remote cluster has not reported them.
-    pub records: Option<u64>,
+    /// `None` if it is missing, or a remote cluster has not reported its offsets.
+    #[serde(serialize_with = "serialize_most")]
+    pub records: Option<RecordCount>,
     /// For a changelog or repartition topic of Kafka Streams, its application.
     pub internal_to: Option<usize>,
     /// For a retry topic, such as `orders-retry-2000`, the topic whose records it holds.
     pub retry_of: Option<usize>,
+}
+
+fn serialize_most<S: Serializer>(records: &Option<RecordCount>, out: S) -> Result<S::Ok, S::Error> {
+    records.map(RecordCount::most).serialize(out)
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize)]

@@ -25,7 +25,7 @@ pub use join::STOPPED_CLIENT_VISIBLE_MS;
 pub(crate) use join::{ClientPlace, place_of};
 use klar_base::ids::Time;
 use klar_libraries::client_ids;
-use klar_model::{ClusterSnapshot, DetailLevel, PartitionSnapshot, TopicSnapshot};
+use klar_model::{ClusterSnapshot, DetailLevel, TopicSnapshot};
 pub use progress::{FlowProgress, state_of, symptom_of};
 
 use crate::group_order::sort_groups;
@@ -73,7 +73,10 @@ impl FlowGraph {
             topics.entry(topic).or_default();
         }
         let mut graph = FlowGraph {
-            topics: topics.into_iter().map(describe_topic).collect(),
+            topics: topics
+                .into_iter()
+                .map(|topic| describe_topic(snapshot, topic))
+                .collect(),
             ..FlowGraph::default()
         };
         for (index, (mut application, edges)) in found.into_iter().enumerate() {
@@ -116,20 +119,19 @@ fn mark_inactive_groups<'a>(
     }
 }
 
-fn describe_topic((name, topic): (&str, Option<&TopicSnapshot>)) -> FlowTopic {
-    let records = |partition: &PartitionSnapshot| {
-        let count = (partition.high_watermark - partition.log_start).max(0);
-        (partition.reported > DetailLevel::Placement).then_some(count.unsigned_abs())
-    };
-    let sum = |topic: &TopicSnapshot| {
-        let mut counts = topic.partitions.iter().map(records);
-        counts.try_fold(0, |sum: u64, count| Some(sum.saturating_add(count?)))
+fn describe_topic(
+    snapshot: &ClusterSnapshot,
+    (name, topic): (&str, Option<&TopicSnapshot>),
+) -> FlowTopic {
+    let is_reported = |topic: &&TopicSnapshot| {
+        let mut partitions = topic.partitions.iter();
+        partitions.all(|partition| partition.reported > DetailLevel::Placement)
     };
     FlowTopic {
         name: name.to_owned(),
         exists: topic.is_some(),
         partitions: topic.map_or(0, |topic| topic.partitions.len()),
-        records: topic.and_then(sum),
+        records: (topic.filter(is_reported)).map(|topic| snapshot.topic_records(topic)),
         internal_to: None,
         retry_of: None,
     }

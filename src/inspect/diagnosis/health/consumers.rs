@@ -7,7 +7,7 @@ use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
 use klar_model::amounts::pluralize;
 use klar_model::{
-    ConnectionSnapshot, ShareGroupSnapshot, SharePartitionSnapshot, ShareRecordState,
+    ConnectionSnapshot, RecordCount, ShareGroupSnapshot, SharePartitionSnapshot, ShareRecordState,
     ShareReturnCause,
 };
 
@@ -427,7 +427,10 @@ impl<'a> ConsumerChecklist<'a> {
             .and_then(|edge| edge.lag)
             .unwrap_or(0)
             .unsigned_abs();
-        let detail = format!("{} waiting", pluralize(waiting, "record"));
+        // A share group's lag counts offsets, and does not say which.
+        let described = topic.and_then(|topic| search.snapshot.topic(topic));
+        let is_exact = described.is_some_and(|topic| !search.snapshot.may_have_gaps(topic));
+        let detail = format!("{} waiting", RecordCount::new(waiting, is_exact));
 
         let work_since = share_work_since(search, partitions)
             .filter(|_| !has_returned || last_finished.is_some());

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, Time};
 use klar_base::word_lists::join_at_most;
 use klar_libraries::ClientSetting;
-use klar_model::GroupSnapshot;
 use klar_model::amounts::{count, pluralize};
+use klar_model::{GroupSnapshot, RecordCount};
 
 use super::consumers::ConsumerChecklist;
 use super::partitions::PartitionVerdict;
@@ -203,7 +203,7 @@ pub(super) fn wait(
         lag.partition,
         lag.topic,
         duration_text(search.now.since_us(stalled.since.unwrap_or(search.now))),
-        pluralize(stalled.waiting(), "record"),
+        stalled.waiting(),
         position_text(stalled)
     );
 
@@ -232,7 +232,7 @@ pub(super) fn wait(
     } else if lag.owner.is_none() && group.state == "Stable" {
         text += " No member has that partition.";
         "Check that all members have the same subscription."
-    } else if stalled.waiting() == 1 && lag.committed == stalled.next {
+    } else if stalled.waiting().most() == 1 && lag.committed == stalled.next {
         ONE_SHORT_FIX
     } else {
         "If it should be reading, check that it polls, commits, and resumes what it has paused. Its log and its threads show what it waits for."
@@ -300,12 +300,11 @@ pub(super) fn unassigned(
 ) -> DiagnosedProblem {
     let (name, topic) = (&group.group, list.topic.unwrap_or_default());
     let indexes = Vec::from_iter(unread.iter().map(|verdict| verdict.lag.partition));
-    let waiting = unread.iter().map(|verdict| verdict.waiting()).sum();
+    let waiting: RecordCount = unread.iter().map(|verdict| verdict.waiting()).sum();
     let mut text = format!(
-        "No member reads partition{} {} of {topic}, with {} waiting.",
+        "No member reads partition{} {} of {topic}, with {waiting} waiting.",
         if indexes.len() == 1 { "" } else { "s" },
-        join_at_most(&indexes, MAX_NAMED),
-        pluralize(waiting, "record")
+        join_at_most(&indexes, MAX_NAMED)
     );
 
     let fix = if let Some((sentence, fix)) = different_subscriptions(list.survey.search, group) {
@@ -333,9 +332,10 @@ pub(super) fn falling_behind(
     list: &ConsumerChecklist<'_>,
     group: &GroupSnapshot,
     worst: &PartitionVerdict<'_>,
-    waiting: u64,
+    waiting: RecordCount,
 ) -> DiagnosedProblem {
-    let (now, here) = (list.survey.search.now, worst.waiting());
+    let now = list.survey.search.now;
+    let here = worst.waiting();
     let partitions = &list.entry.partitions;
     let behind = partitions
         .iter()
@@ -345,7 +345,9 @@ pub(super) fn falling_behind(
     } else {
         HOT_LAG_RATIO
     };
-    let fix = if partitions.len() > 1 && here / ratio > waiting.saturating_sub(here) {
+    let fix = if partitions.len() > 1
+        && here.most() / ratio > waiting.most().saturating_sub(here.most())
+    {
         "Only one member can read that partition. Check whether one key gets most of the records, or process faster."
     } else if group.members.len() < partitions.len() {
         "Process faster, or run more consumers."
@@ -357,12 +359,11 @@ pub(super) fn falling_behind(
         title: format!("{} is falling behind", group.group),
         label: worst.progress.label.clone(),
         text: format!(
-            "Its lag in partition {} of {} has grown for {}, to {}. The whole topic has {} waiting.",
+            "Its lag in partition {} of {} has grown for {}, to {}. The whole topic has {waiting} waiting.",
             worst.lag.partition,
             worst.lag.topic,
             duration_text(now.since_us(worst.since.unwrap_or(now))),
-            count(here),
-            pluralize(waiting, "record")
+            here.amount()
         ),
         fix: fix.to_owned(),
         ..group_problem(list, group, FALLING_BEHIND, worst.since)

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::OFFSETS_TOPIC;
 use klar_model::amounts::pluralize;
-use klar_model::{GroupSnapshot, short_position};
+use klar_model::{GroupSnapshot, RecordCount, short_position};
 
 use super::HealthState::{Blocked, FallingBehind, Idle, Stopped, Unknown, Waiting, Working};
 use super::ProgressStep::{GetPartitions, JoinGroup, MoveOn, ReceiveRecords};
@@ -141,7 +141,7 @@ impl<'a> GroupReading<'a> {
         let is_moving = verdicts
             .iter()
             .any(|verdict| matches!(verdict.progress.state, Working | FallingBehind));
-        let is_held_up = !is_moving && waiting(verdicts) > 0;
+        let is_held_up = !is_moving && !waiting(verdicts).is_zero();
 
         // `slow-processing` also warns of a consumer that still commits just in time.
         if self.group.offsets.is_empty() || is_held_up && self.runs_outside {
@@ -273,7 +273,7 @@ impl<'a> GroupReading<'a> {
             // Java commits the position at which it began, which is no progress.
             Working | Idle
                 if list.has_received_nothing()
-                    && waiting(verdicts) == 0
+                    && waiting(verdicts).is_zero()
                     && !self.group.members.is_empty() =>
             {
                 for partition in &mut list.entry.partitions {
@@ -286,7 +286,7 @@ impl<'a> GroupReading<'a> {
                 list.add(MoveOn, Passed, "Fetches without committing", detail);
             }
             Working => list.add(MoveOn, Passed, "Commits its progress", detail),
-            Idle if waiting(verdicts) == 0 => {
+            Idle if waiting(verdicts).is_zero() => {
                 list.add(MoveOn, Passed, "Has nothing left to read", String::new())
             }
             Idle => {}
@@ -338,40 +338,58 @@ impl<'a> GroupReading<'a> {
     }
 }
 
-/// Skipped records count even while the group works again, until the user accepts them.
+/// A skip stays in the checklist until the user accepts it. It is past, so it does not decide the application's state,
+/// unless a start at the end is why nothing has arrived.
 fn add_skip_step(list: &mut ConsumerChecklist<'_>) {
+    let snapshot = list.survey.search.snapshot;
     for (kind, title) in [
         (SKIPPED_RECORDS, "Skipped records"),
         (STARTED_AT_END, "Began at the end"),
     ] {
-        let snapshot = list.survey.search.snapshot;
         let cause = list.cause(&[kind]);
-        if cause.is_some_and(|cause| !is_intended(snapshot, cause))
-            && (kind == SKIPPED_RECORDS || !list.entry.state.needs_attention())
-        {
+        let Some(cause) = cause.filter(|cause| cause.is_counted() && !is_intended(snapshot, cause))
+        else {
+            continue;
+        };
+        if kind == STARTED_AT_END && list.entry.state.needs_attention() {
+            continue;
+        }
+
+        if kind == STARTED_AT_END && list.has_received_nothing() {
             list.hold_up_by(&[kind], MoveOn, title);
+        } else {
+            let since = snapshot.cluster_time_at(cause.first_seen);
+            let age = duration_text(list.survey.search.now.since_us(since));
+            let step = StepReport {
+                since: Some(since),
+                problem: Some(cause.id.clone()),
+                ..StepReport::new(MoveOn, Slow, title, format!("{age} ago"))
+            };
+            list.push(step, "");
         }
     }
 }
 
 fn start_text(verdicts: &[&PartitionVerdict<'_>]) -> String {
-    let passed = verdicts
-        .iter()
-        .filter_map(|verdict| Some(verdict.progress.position? - verdict.lag.log_start));
-    let passed = passed.fold(0, i64::saturating_add).max(0).unsigned_abs();
-    match passed {
-        0 => String::new(),
-        _ => format!("it began after {}", pluralize(passed, "existing record")),
+    let passed = verdicts.iter().filter_map(|verdict| {
+        let lag = &verdict.lag;
+        let offsets = lag.log_start..verdict.progress.position?;
+        Some(verdict.counter.count(lag.topic, lag.partition, offsets))
+    });
+    let passed: RecordCount = passed.sum();
+    if passed.is_zero() {
+        return String::new();
     }
+    let records = pluralize(passed.most(), "existing record");
+    format!("it began after {}{records}", passed.prefix())
 }
 
-fn waiting(verdicts: &[&PartitionVerdict<'_>]) -> u64 {
-    let each = verdicts.iter().map(|verdict| verdict.waiting());
-    each.fold(0, u64::saturating_add)
+fn waiting(verdicts: &[&PartitionVerdict<'_>]) -> RecordCount {
+    verdicts.iter().map(|verdict| verdict.waiting()).sum()
 }
 
 fn waiting_text(verdicts: &[&PartitionVerdict<'_>]) -> String {
-    format!("{} waiting", pluralize(waiting(verdicts), "record"))
+    format!("{} waiting", waiting(verdicts))
 }
 
 /// Marks the partitions that a failed step holds up. An outage or a transaction holds up only its own.

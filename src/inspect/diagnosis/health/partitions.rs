@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_base::ids::{Offset, Time};
 use klar_model::{
     ClusterSnapshot, ConsumerSnapshot, ConsumerState, DeliveryState, EventKind, GroupLag,
-    GroupSnapshot, OddRecord, PartitionDeliveries, PartitionMemory, RemoteState,
-    UnknownDeliveryReason,
+    GroupSnapshot, OddRecord, PartitionDeliveries, PartitionMemory, RecordCount, RecordCounter,
+    RemoteState, UnknownDeliveryReason,
 };
 
 use super::HealthState::{Blocked, FallingBehind, Idle, Unknown, Waiting, Working};
@@ -30,6 +30,7 @@ const BACKLOG_DIVISOR: u64 = 10;
 pub(super) struct PartitionVerdict<'a> {
     pub lag: GroupLag<'a>,
     pub deliveries: Option<&'a PartitionDeliveries>,
+    pub counter: RecordCounter<'a>,
     pub memory: Option<&'a PartitionMemory>,
     pub progress: PartitionProgress,
     /// The first record that waits.
@@ -44,18 +45,21 @@ pub(super) struct PartitionVerdict<'a> {
 }
 
 impl PartitionVerdict<'_> {
-    pub fn waiting(&self) -> u64 {
+    /// The records from the first one that waits, without those that the group has skipped.
+    pub fn waiting(&self) -> RecordCount {
         let Some(next) = self.next else {
-            return 0;
+            return RecordCount::ZERO;
         };
-        let offsets = (self.lag.end - next).unsigned_abs();
+        let count = |offsets| {
+            self.counter
+                .count(self.lag.topic, self.lag.partition, offsets)
+        };
 
-        self.deliveries.map_or(offsets, |known| {
-            let ranges = known.ranges.iter().filter(|range| {
-                range.offsets.end > next && !matches!(range.state, DeliveryState::Skipped(_))
-            });
-            offsets.min(ranges.map(|range| range.records).sum())
-        })
+        let ranges = self.deliveries.iter().flat_map(|known| &known.ranges);
+        let skipped = ranges
+            .filter(|range| matches!(range.state, DeliveryState::Skipped(_)))
+            .map(|range| count(range.offsets.start.max(next)..range.offsets.end));
+        count(next..self.lag.end).without(skipped.sum())
     }
 
     pub fn odd_record(&self) -> Option<&OddRecord> {
@@ -106,7 +110,7 @@ impl PartitionVerdict<'_> {
     /// Whether its member works through a backlog here, during which clients leave their other partitions waiting.
     fn delays(&self, other: &PartitionVerdict<'_>) -> bool {
         let Some(known) = self.deliveries else {
-            return self.waiting() >= other.waiting() / BACKLOG_DIVISOR;
+            return self.waiting().most() >= other.waiting().most() / BACKLOG_DIVISOR;
         };
 
         let next = known.next_uncommitted.map(|next| next.since);
@@ -218,10 +222,11 @@ impl<'a> PartitionJudge<'a> {
         let running_since = (memory.and_then(|memory| memory.members_since))
             .or((!group.members.is_empty()).then_some(search.now));
 
+        let counter = snapshot.record_counter_of(&group.group);
         let lags = followed_lags(snapshot, group).into_iter();
         let mut verdicts = Vec::from_iter(lags.map(|lag| {
             let memory = memory.and_then(|memory| memory.partition(lag.topic, lag.partition));
-            self.first_verdict(group, lag, memory)
+            self.first_verdict(group, lag, counter, memory)
         }));
 
         let mut moving: BTreeMap<_, Vec<usize>> = BTreeMap::new();
@@ -256,6 +261,7 @@ impl<'a> PartitionJudge<'a> {
         &self,
         group: &GroupSnapshot,
         lag: GroupLag<'a>,
+        counter: RecordCounter<'a>,
         memory: Option<&'a PartitionMemory>,
     ) -> PartitionVerdict<'a> {
         let search = self.search;
@@ -271,6 +277,7 @@ impl<'a> PartitionJudge<'a> {
             },
             lag,
             deliveries,
+            counter,
             memory,
             next: None,
             since: None,

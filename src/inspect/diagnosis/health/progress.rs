@@ -9,7 +9,7 @@ use crate::flow::FlowDirection;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum HealthState {
-    /// A fact shows that it fails at one of its steps, or has lost records.
+    /// A fact shows that it fails at one of its steps.
     Blocked,
     /// It was blocked, and has exited since. Scripts that check a finished run rely on `blocked` in JSON.
     #[serde(rename = "blocked")]
@@ -68,7 +68,7 @@ pub enum StepOutcome {
     Passed,
     /// There is no evidence either way.
     Pending,
-    /// It is waiting or falling behind.
+    /// It is waiting or falling behind, or has skipped records in the past.
     Slow,
     Blocked,
 }

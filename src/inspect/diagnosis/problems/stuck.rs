@@ -241,11 +241,15 @@ fn standalone_problem(
     client: &DiagnosedClient<'_>,
 ) -> Option<DiagnosedProblem> {
     let connections = client.open_connections();
-    let mut reads = connections.flat_map(|connection| &connection.contact.reads.partitions);
-    let (read, repeated) = reads.find_map(|read| {
+    let mut reads = connections.flat_map(|connection| {
+        let history = &connection.contact;
+        (history.reads.partitions.iter()).map(|read| (read, history.isolation))
+    });
+    let (read, repeated) = reads.find_map(|(read, isolation)| {
         let fetch = read.repeated?;
+        let counter = search.snapshot.record_counter(isolation);
         let repeated = RepeatedRecord {
-            offset: fetch.offset,
+            offset: counter.next_record(&read.topic, read.partition, fetch.offset),
             first: fetch.first,
             last: fetch.last,
             times: fetch.deliveries,
@@ -255,7 +259,7 @@ fn standalone_problem(
 
         // A program that keeps going back to the start is reading the whole topic again.
         let log = search.snapshot.partition(&read.topic, read.partition)?;
-        let is_stuck = repeated.offset > log.log_start && repeated.is_ongoing(search);
+        let is_stuck = fetch.offset > log.log_start && repeated.is_ongoing(search);
         is_stuck.then_some((read, repeated))
     })?;
 

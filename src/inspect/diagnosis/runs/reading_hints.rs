@@ -1,9 +1,13 @@
 //! The hints about where a consumer began, where it stopped and what it committed.
 
+use std::sync::Arc;
+
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_libraries::ClientSetting;
 use klar_model::amounts::{count, pluralize};
-use klar_model::{ClientLibrary, FirstFetch, OffsetAt, PartitionFetches, RunState, shell_word};
+use klar_model::{
+    ClientLibrary, FirstFetch, GroupSnapshot, OffsetAt, PartitionFetches, RunState, shell_word,
+};
 
 use super::hints::RunHint;
 use super::report::span_text;
@@ -53,7 +57,12 @@ fn stop_hint(
     };
 
     let group = stop.group.and_then(|name| search.snapshot.group(name));
-    let next_run = match group.map(|group| group.offset(topic, partition).map(|known| known.committed)) {
+    let next_offset = |group: &Arc<GroupSnapshot>| {
+        let committed = group.offset(topic, partition)?.committed;
+        let counter = search.snapshot.record_counter_of(&group.group);
+        Some(counter.next_record(topic, partition, committed))
+    };
+    let next_run = match group.map(next_offset) {
         // A later run or a reset has moved it, so nothing follows for the run after this one.
         Some(Some(committed)) if committed > offset && stop.read.committed() <= Some(offset) => " Its group has since committed past that record.".to_owned(),
         Some(Some(committed)) if committed > offset => " Its group's commit has passed that record, so its next run will not get it.".to_owned(),

@@ -65,9 +65,16 @@ pub(super) fn stops_of<'a>(
         let Some((kind, at)) = stop_of(search, story, &reading) else {
             continue;
         };
+        let counter = (search.snapshot).record_counter_of(reading.group().unwrap_or_default());
         stops.extend(reading.partitions.iter().filter_map(|&read| {
             let sent = read.fetches.last_sent.as_ref()?;
-            let suspects = suspects(&read, sent, kind, at)?;
+            let next_record =
+                |offset| counter.next_record(reading.topic, read.fetches.partition, offset);
+            let suspects = suspects(&read, sent, (kind, at), next_record)?;
+            let suspects = next_record(suspects.start)..suspects.end;
+            if suspects.is_empty() {
+                return None;
+            }
             Some(ConsumerStop {
                 kind,
                 group: reading.group(),
@@ -130,8 +137,8 @@ fn stop_of(
 fn suspects(
     read: &PartitionReading<'_>,
     sent: &SentRecords,
-    kind: StopKind,
-    at: Time,
+    (kind, at): (StopKind, Time),
+    next_record: impl Fn(Offset) -> Offset,
 ) -> Option<Range<Offset>> {
     let end = sent.offsets.end;
     if kind == StopKind::Stalled {
@@ -143,7 +150,7 @@ fn suspects(
     match read.advance().filter(|commit| commit.offset < end) {
         // A commit at the stop shows how far it got. Most libraries include the record that they handed over last.
         Some(commit) if at.since_us(commit.at) < SAME_EXIT_US || !is_just_after => {
-            Some(Offset(commit.offset.0 - 1)..commit.offset + 1)
+            Some(Offset(commit.offset.0 - 1)..next_record(commit.offset) + 1)
         }
         Some(commit) => Some(commit.offset..end),
         None => is_just_after.then(|| sent.offsets.clone()),

@@ -234,7 +234,6 @@ fn track_reads(
                     has_gaps: result.record_count < (offsets.end - first).unsigned_abs(),
                     offsets,
                     leader_epoch: partition.leader_epoch,
-                    markers_from: result.visible.trailing_markers.map(|(first, _)| first),
                     isolation: connection.isolation,
                     codec: result.first_batch.map(|(_, codec)| codec),
                 };

@@ -10,14 +10,12 @@ use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
 use klar_base::plants::{PlantedBug, is_planted};
 use klar_base::wall_clock::WallTime;
 use klar_model::{CleaningRun, CleaningSnapshot, Durability, EventKind};
-use klar_state::metadata::decide::is_internal;
 use klar_storage::{CleanerConfig, CleanerRun, Log};
 use rand::Rng as _;
 
 use super::ReplicaManager;
 use super::partition::{HostedPartition, HostedTopic};
 use super::roles::find_partition_mut;
-use crate::delivery_facts::DeliveryFact;
 use crate::effect::BrokerEffect;
 use crate::node::BrokerNode;
 use crate::partition_key::PartitionKey;
@@ -298,10 +296,6 @@ impl ReplicaManager {
             is_requested: requested,
         });
         self.snapshot_changes.mark_topic_changed(key.0);
-        if !is_internal(&self.topics[&key.0].name) {
-            node.deliveries
-                .record(now, DeliveryFact::CompactionBegun(key));
-        }
         schedule_cleaning_step(node, Box::new(cleaning));
         true
     }

@@ -1,10 +1,11 @@
 //! Builds the immutable snapshot of a broker's state that the window and the CLI read.
 //!
 //! The cost of a snapshot depends on what changed since the last one, not on the size of the state: untouched topics
-//! keep their allocation, and the list of all topics is updated in place. Only the focused lanes, record and segment
-//! and the samples of dead letters read the logs, within budgets.
+//! keep their allocation, and the list of all topics is updated in place. Only the focused lanes, record and segment,
+//! the samples of dead letters and the indexes of gaps read the logs, within budgets.
 
 mod dead_letters;
+mod gaps;
 mod groups;
 mod lanes;
 pub(crate) mod quorum;
@@ -105,6 +106,7 @@ pub(super) struct SnapshotCache {
     transaction_cache: TxnSnapshotCache,
     pub share_coordinators: share_coordinators::ShareCoordinatorSnapshotCache,
     pub dead_letters: dead_letters::DeadLetterSampler,
+    pub gaps: gaps::GapIndexer,
     lanes: LaneSnapshotCache,
     record: RecordSnapshotCache,
     segment: SegmentSnapshotCache,

@@ -68,6 +68,7 @@ pub(super) fn snapshot_partition(
             })
             .unwrap_or_default(),
         may_have_markers: log.is_some_and(may_have_markers),
+        gaps: log.map(Log::offset_gaps),
         cleaning: partition.snapshot_cleaning(wall_time),
         trouble: partition.open_error.clone().or(trouble),
         dead_letters: partition.dead_letters.sample.clone(),

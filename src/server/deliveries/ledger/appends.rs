@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, Time};
+use klar_base::offset_gaps::offset_count;
 use klar_broker::PartitionKey;
 use klar_model::DeliveryClient;
 
@@ -43,7 +44,8 @@ impl DeliveryLedger {
             let producer = narrow_to_one_value(&log.producers, &mut range);
 
             offsets.start = range.end;
-            if time.is_none() || producer.is_some() || log.hidden.count_records(&range) > 0 {
+            let is_marker = log.gaps.count(&range).empty == offset_count(&range);
+            if time.is_none() || producer.is_some() || !is_marker {
                 let producer = producer.map(|connection| Arc::clone(connection.client()));
                 ranges.push(AppendedRange {
                     offsets: range,
@@ -61,29 +63,6 @@ impl DeliveryLedger {
         let log = self.partitions.get(&key).map(|partition| &partition.log);
         log.filter(|log| offset >= log.last_stable)
             .is_some_and(|log| log.undecided_offsets().any(|open| open.contains(&offset)))
-    }
-
-    /// How many of these offsets have records, and how many of those are known to be aborted.
-    pub fn count_aborted(&self, key: PartitionKey, offsets: Range<Offset>) -> (u64, u64) {
-        let length = |offsets: &Range<Offset>| (offsets.end - offsets.start).unsigned_abs();
-        let log = self.partitions.get(&key).map(|partition| &partition.log);
-        let Some(log) = log.filter(|log| log.hidden.count_records(&offsets) < length(&offsets))
-        else {
-            return (length(&offsets), 0);
-        };
-
-        // A marker is hidden too, but has no producer.
-        let produced = self
-            .appends(key, offsets)
-            .into_iter()
-            .filter(|range| range.producer.is_some());
-        produced.fold((0, 0), |(records, aborted), range| {
-            let count = length(&range.offsets);
-            (
-                records + count,
-                aborted + count - log.hidden.count_records(&range.offsets),
-            )
-        })
     }
 }
 

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use klar_base::TRANSACTION_STATE_TOPIC;
 use klar_base::ids::{PartitionIndex, Time, TopicId};
 use klar_broker::PartitionKey;
 use klar_model::{DeliverySnapshot, GroupDeliveries, GroupSnapshot, GroupType, TopicSnapshot};
@@ -42,18 +41,17 @@ impl DeliveryLedger {
         let has_new_partitions = self.follow_topics(view);
         self.follow_groups(view, has_new_partitions);
 
-        let idle = self.groups.iter().filter(|(_, group)| !group.has_fetched);
-        let idle = Vec::from_iter(idle.map(|(name, _)| Arc::clone(name)));
         let mut longest_transactions_us = self.refresh_partitions(view);
 
-        // A group's first fetch rules out other consumers in all its partitions.
-        let begun = idle.iter().filter_map(|name| self.groups.get(name));
-        let begun = Vec::from_iter(begun.filter(|group| group.has_fetched));
-        if !begun.is_empty() {
-            mark_stale(
-                &mut self.partitions,
-                begun.iter().flat_map(|group| &group.partitions),
-            );
+        // A group's first fetch rules out other consumers in all its partitions, and shows its isolation level.
+        let mut has_outdated_groups = false;
+        for group in self.groups.values_mut() {
+            if std::mem::take(&mut group.is_outdated) {
+                mark_stale(&mut self.partitions, &group.partitions);
+                has_outdated_groups = true;
+            }
+        }
+        if has_outdated_groups {
             longest_transactions_us = self.refresh_partitions(view);
         }
         self.publish(longest_transactions_us)
@@ -80,8 +78,6 @@ impl DeliveryLedger {
 
             if partition.name.is_none() {
                 partition.name = Some((topic.name.clone(), log.index));
-                partition.log.is_stored_part_dense =
-                    !is_compacted(topic) && !self.topics.contains_key(TRANSACTION_STATE_TOPIC);
             }
             let leader = log.leader.filter(|_| log.has_live_leader());
             let leader_reported = leader.and_then(|id| self.brokers.get(&id)?.reported_until);
@@ -367,11 +363,6 @@ fn has_unseen_past(group: &GroupSnapshot, has_claims: bool) -> bool {
     } else {
         group.generation > 0 && matches!(group.state.as_str(), "Stable" | "Empty")
     }
-}
-
-fn is_compacted(topic: &TopicSnapshot) -> bool {
-    let mut configs = topic.configs.iter();
-    configs.any(|config| config.name == "cleanup.policy" && config.value.contains("compact"))
 }
 
 fn topics_of(group: &GroupSnapshot) -> BTreeSet<&str> {

@@ -15,7 +15,7 @@ use klar_base::ids::{
 use klar_broker::{Broker, BrokerStateSnapshot};
 use klar_deliveries::{DeliveryLedger, LedgerView};
 use klar_model::{
-    DeliveryState, GroupSnapshot, PartitionDeliveries, PartitionSnapshot, SkipReason,
+    DeliveryState, GroupSnapshot, Isolation, PartitionDeliveries, PartitionSnapshot, SkipReason,
     SnapshotFocus, TopicSnapshot,
 };
 use klar_protocol::records::batches;
@@ -205,7 +205,9 @@ impl DeliveryChecker {
         let (mut records, mut unknown) = (0, 0);
         for topic in self.merge_topics().iter().filter(|topic| !topic.internal) {
             for partition in &topic.partitions {
-                let Some(log) = self.read_leader_log(nodes, invariants, topic, partition) else {
+                let Some((log, aborted)) =
+                    self.read_leader_log(nodes, invariants, topic, partition)
+                else {
                     continue;
                 };
                 let in_log = log.values().filter(|counts| **counts).count() as u64;
@@ -227,7 +229,7 @@ impl DeliveryChecker {
                         continue;
                     };
 
-                    check_ranges(stated, partition, &log)
+                    check_ranges(stated, partition, &log, &aborted)
                         .and_then(|()| self.check_records(&key, stated, &log, counters))
                         .map_err(|what| format!("{what}; {}", describe(group, stated)))?;
                     let counts = stated.counts();
@@ -370,13 +372,14 @@ impl DeliveryChecker {
         Ok(())
     }
 
+    /// Also returns the offsets of the aborted records.
     fn read_leader_log(
         &self,
         nodes: &SimNodes,
         invariants: &ClusterInvariants,
         topic: &TopicSnapshot,
         partition: &PartitionSnapshot,
-    ) -> Option<LogRecords> {
+    ) -> Option<(LogRecords, BTreeSet<Offset>)> {
         let leader = partition.leader.filter(|_| partition.has_live_leader())?;
         let replica = (leader, (topic.name.clone(), partition.index));
         if partition.trouble.is_some() || invariants.corrupted.contains(&replica) {
@@ -384,6 +387,7 @@ impl DeliveryChecker {
         }
 
         let (mut log, mut open) = (LogRecords::new(), BTreeMap::<ProducerId, Vec<_>>::new());
+        let mut aborted = BTreeSet::new();
         for (_, file) in segments(&nodes[&leader].disk, Some(&log_dir(leader, &replica.1))) {
             for batch in batches(&file).map_while(Result::ok) {
                 let header = batch.header();
@@ -397,7 +401,10 @@ impl DeliveryChecker {
                 }
                 if let Some(is_commit) = marker_is_commit(&batch) {
                     let ended = open.remove(&header.producer_id).filter(|_| !is_commit);
-                    log.extend(ended.into_iter().flatten().map(|id| (id, false)));
+                    for id in ended.into_iter().flatten() {
+                        log.insert(id, false);
+                        aborted.insert(id.0);
+                    }
                 }
             }
         }
@@ -405,7 +412,7 @@ impl DeliveryChecker {
         log.retain(|(offset, _), _| {
             (partition.log_start..partition.high_watermark).contains(offset)
         });
-        Some(log)
+        Some((log, aborted))
     }
 }
 
@@ -429,6 +436,7 @@ fn check_ranges(
     stated: &PartitionDeliveries,
     partition: &PartitionSnapshot,
     log: &LogRecords,
+    aborted: &BTreeSet<Offset>,
 ) -> Result<(), String> {
     let (mut next, end) = (partition.log_start, partition.high_watermark);
     for range in &stated.ranges {
@@ -440,7 +448,10 @@ fn check_ranges(
         let counted = log
             .iter()
             .filter(|(id, counts)| **counts && range.offsets.contains(&id.0));
-        let counted = counted.count() as u64;
+        let mut counted = counted.count() as u64;
+        if stated.isolation != Some(Isolation::ReadCommitted) {
+            counted += aborted.range(range.offsets.clone()).count() as u64;
+        }
         if range.records < counted || stated.is_exact && range.records != counted {
             return Err(format!("{:?} has {counted} records", range.offsets));
         }

@@ -168,10 +168,7 @@ pub fn add_group_facts(
     facts.mono("Members", &count(group.members.len()));
     facts.mono("Lag", &or_unknown(reported::lag(snapshot, group)));
     if reported::has_lag(snapshot, group) {
-        facts.mono(
-            "To receive",
-            &format::signed(total_to_receive(group, snapshot)),
-        );
+        facts.mono("To receive", &total_to_receive(group, snapshot).figure());
     }
     facts.mono("Offsets", &count(group.offsets.len()));
     facts.mono("Coordinator", &format!("broker {}", group.coordinator));

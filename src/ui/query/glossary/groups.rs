@@ -335,13 +335,12 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         labels: &["To receive", "to receive", "Deleted unread"],
         definition: [
             "The number of records that a group still has to read.",
-            "This is lower than its lag if records were deleted before the group read them.",
+            "Lag counts offsets, so it also includes transaction markers and records that were deleted or compacted.",
         ],
         example: |context| {
             let group = context.group()?;
             let records = total_to_receive(group, context.snapshot);
-            let records = format::pluralize(records.unsigned_abs(), "record");
-            Some(format!("{} has up to {records} left to read", group.group))
+            Some(format!("{} has {records} left to read", group.group))
         },
     },
 ];

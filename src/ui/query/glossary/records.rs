@@ -3,6 +3,8 @@
 use klar_base::ids::Offset;
 use klar_model::{CellKind, PartitionSnapshot, TopicSnapshot};
 
+use klar_base::offset_gaps::offset_count;
+
 use super::{ExampleContext, GlossaryEntry};
 use crate::format::{self, TimestampMs};
 use crate::groups::transactional_id_label;
@@ -221,16 +223,12 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         ],
         example: |context| {
             let (name, partition) = context.named_partition()?;
-            let waiting = partition.log_end - partition.high_watermark;
+            let waiting = offset_count(&(partition.high_watermark..partition.log_end));
             let hw = format::signed(partition.high_watermark.0);
-            Some(match waiting {
-                0 => format!("{name} is at offset {hw}, with no records waiting to be committed"),
-                1 => format!("{name} is at offset {hw}, with 1 record waiting to be committed"),
-                _ => format!(
-                    "{name} is at offset {hw}, with {} records waiting to be committed",
-                    format::signed(waiting)
-                ),
-            })
+            let waiting = format::pluralize(waiting, "offset");
+            Some(format!(
+                "{name} is at offset {hw}, {waiting} before its log end"
+            ))
         },
     },
     GlossaryEntry {

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use klar_model::{
-    ClusterSnapshot, GroupMember, GroupOffset, GroupSnapshot, GroupType, ShareGroupSnapshot,
-    ShareMemberSnapshot, SharePartitionSnapshot,
+    ClusterSnapshot, GroupMember, GroupOffset, GroupSnapshot, GroupType, RecordCount,
+    ShareGroupSnapshot, ShareMemberSnapshot, SharePartitionSnapshot,
 };
 use klar_model::{Command, ShareCommand};
 
@@ -25,7 +25,6 @@ pub use self::settings::{
 use crate::empty_state::{EmptyState, EmptyStateRemedy};
 use crate::format;
 use crate::groups::state_label;
-use crate::record_count::offsets_as_records;
 use crate::reported::{at_least, described_groups, has_offsets};
 
 /// A partition that a group reads or has read.
@@ -123,17 +122,17 @@ pub fn skipped_records(
     if !starts_at_end || group.partitions.iter().any(has_delivered) {
         return None;
     }
+    let counter = snapshot.record_counter_of(&group.group);
     let skipped = partitions.iter().filter_map(|one| {
         let log = snapshot.partition(one.topic, one.index)?;
         let start = one.start_offset().unwrap_or(log.high_watermark);
-        has_offsets(log).then(|| (start - log.log_start).max(0).unsigned_abs())
+        has_offsets(log).then(|| counter.count(one.topic, one.index, log.log_start..start))
     });
-    let skipped = skipped.fold(0, u64::saturating_add);
-    (skipped > 0).then(|| EmptyState {
+    let skipped: RecordCount = skipped.sum();
+    (!skipped.is_zero()).then(|| EmptyState {
         reason: format!(
-            "This group will not get the {} before its start offset. A new share group starts at the end of the \
-             log, because `{AUTO_OFFSET_RESET}` is latest.",
-            offsets_as_records(snapshot, partitions.iter().map(|row| row.topic), skipped)
+            "This group will not get the {skipped} before its start offset. A new share group starts at the end of the \
+             log, because `{AUTO_OFFSET_RESET}` is latest."
         ),
         remedy: EmptyStateRemedy::ReadFromStart,
     })

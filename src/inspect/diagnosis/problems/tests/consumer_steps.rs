@@ -372,12 +372,12 @@ fn a_group_that_never_commits_gets_advice() {
 }
 
 #[test]
-fn a_group_that_has_skipped_records_is_green_again_only_after_a_first_start() {
-    for (reason, from, expected) in [
-        (SkipReason::Seek, 7, Blocked),
-        (SkipReason::RecreatedTopic, 0, Blocked),
-        (SkipReason::RestartAtEnd, 0, Waiting),
-        (SkipReason::StartAtEnd, 0, Working),
+fn a_group_that_keeps_up_works_although_its_skip_stays_listed() {
+    for (reason, from) in [
+        (SkipReason::Seek, 7),
+        (SkipReason::RecreatedTopic, 0),
+        (SkipReason::RestartAtEnd, 0),
+        (SkipReason::StartAtEnd, 0),
     ] {
         let reports = play(|snapshot, second| {
             write_up_to(snapshot, 50 + second);
@@ -387,7 +387,7 @@ fn a_group_that_has_skipped_records_is_green_again_only_after_a_first_start() {
             delivered(snapshot, 0).events = vec![skip];
         });
         let report = &reports[&300];
-        assert_eq!((state(report), report.problems.len()), (expected, 1));
+        assert_eq!((state(report), report.problems.len()), (Working, 1));
         assert_eq!(report.progress[0].partitions[0].state, Working);
     }
 }

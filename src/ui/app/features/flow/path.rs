@@ -10,7 +10,6 @@ use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph};
 use klar_model::{
     BrowseRow, BrowseSnapshot, ClusterSnapshot, DeliveryState, RecordDelivery, RecordTimeline,
 };
-use klar_query::record_count::offsets_as_records;
 use klar_query::record_timeline::{
     self, MIN_STEP_US, ROUNDING_US, RecordOutput, latest_fetch, step_text,
 };
@@ -334,16 +333,19 @@ fn committed_progress(
     let Some(group) = snapshot.group(name) else {
         return ReadProgress::Unknown;
     };
-    let committed = group.offset(&step.topic, step.partition);
-    ReadProgress::Waiting(match committed.map(|own| step.offset - own.committed) {
-        None => format!("has no offset in partition {}", step.partition),
-        Some(..0) => return ReadProgress::Done,
-        Some(0) => "it is the next to be committed".to_owned(),
-        Some(ahead) => {
-            let records = offsets_as_records(snapshot, [step.topic.as_str()], ahead.unsigned_abs());
-            let verb = if ahead == 1 { "is" } else { "are" };
-            format!("{records} {verb} ahead of it")
-        }
+    let Some(own) = group.offset(&step.topic, step.partition) else {
+        return ReadProgress::Waiting(format!("has no offset in partition {}", step.partition));
+    };
+    if own.committed > step.offset {
+        return ReadProgress::Done;
+    }
+
+    let counter = snapshot.record_counter_of(name);
+    let ahead = counter.count(&step.topic, step.partition, own.committed..step.offset);
+    ReadProgress::Waiting(match ahead.most() {
+        0 => "it is the next to be committed".to_owned(),
+        1 => format!("{ahead} is ahead of it"),
+        _ => format!("{ahead} are ahead of it"),
     })
 }
 

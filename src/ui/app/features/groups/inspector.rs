@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use egui::Ui;
-use klar_diagnosis::deliveries::LagSum;
-use klar_model::{ClusterSnapshot, ConsumerSnapshot, ConsumerState, GroupSnapshot};
+use klar_diagnosis::deliveries::{LagSum, described_lags};
+use klar_model::{ClusterSnapshot, ConsumerSnapshot, ConsumerState, GroupSnapshot, RecordCount};
 use klar_query::consumers::stats_text;
 use klar_query::format;
 use klar_query::groups::{self, group_type_label, host, member_names, state_label};
@@ -74,7 +74,7 @@ pub fn draw_facts(ui: &mut Ui, view: &ViewContext<'_>, group: &GroupSnapshot) {
         if !group.assignor.is_empty() {
             facts.text("Assignor", &group.assignor);
         }
-        let lags = group.lags(view.snapshot);
+        let lags = described_lags(view.snapshot, group);
         let lag = LagSum::of(&lags);
         if !shows_page(view, &group.group) {
             facts.mono("Members", &format::count(group.members.len() as u64));
@@ -82,11 +82,12 @@ pub fn draw_facts(ui: &mut Ui, view: &ViewContext<'_>, group: &GroupSnapshot) {
         }
         if lag.is_whole() {
             let receives = groups::total_to_receive(group, view.snapshot);
-            facts.mono("To receive", &format::signed(receives));
+            facts.mono("To receive", &receives.figure());
         }
-        let deleted: i64 = lags.iter().filter_map(|lag| lag.deleted()).sum();
-        if deleted > 0 {
-            facts.mono("Deleted unread", &format::signed(deleted));
+        let counter = view.snapshot.record_counter_of(&group.group);
+        let deleted: RecordCount = lags.iter().map(|lag| counter.deleted(lag)).sum();
+        if !deleted.is_zero() {
+            facts.mono("Deleted unread", &deleted.figure());
         }
         facts.mono("Offsets", &format::count(group.offsets.len() as u64));
         facts.mono("Coordinator", &format!("broker {}", group.coordinator));

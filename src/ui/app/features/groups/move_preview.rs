@@ -3,7 +3,9 @@
 use egui::{ComboBox, Role, Ui, WidgetInfo};
 use klar_base::ids::Offset;
 use klar_diagnosis::{LiveResetPreview, ResetRow};
-use klar_model::{ClusterSnapshot, Failure, RecordAddress, RecordLookup, long_position};
+use klar_model::{
+    ClusterSnapshot, Failure, RecordAddress, RecordCount, RecordLookup, long_position,
+};
 use klar_query::record_text;
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size};
@@ -136,23 +138,26 @@ pub fn draw_effect(
         widgets::small_wrapped(ui, evidence);
     }
 
-    let mut effect = LiveResetPreview::of(snapshot, &form.group, &offsets, mode);
+    let mut preview = LiveResetPreview::of(snapshot, &form.group, &offsets, mode);
     if let (Some(GroupMove::Skip(record, _)), [row]) = (&form.fixed_target, rows) {
         // The group may have no commit, or may have committed the record that it retries.
-        effect.skipped = effect.skipped.max(i64::from(row.now <= row.becomes));
+        let itself = RecordCount::new(u64::from(row.now <= row.becomes), true);
+        preview.effect.skipped = preview.effect.skipped.max(itself);
         // The warning below stands for these.
-        effect.possibly_skipped = 0;
-        if row.now.max(Some(row.log_start)) < Some(record.offset) {
+        preview.effect.possibly_skipped = RecordCount::ZERO;
+        let before = row.now.unwrap_or_default().max(row.log_start)..record.offset;
+        let counter = snapshot.record_counter_of(&form.group);
+        if !counter.count(&row.topic, row.partition, before).is_zero() {
             let warning = "The uncommitted records before it are skipped too, processed or not.";
-            effect.warnings.insert(0, warning.to_owned());
+            preview.warnings.insert(0, warning.to_owned());
         }
     }
     // Transactions come and go within milliseconds, so refusing is left to the coordinator.
-    let refusal = effect.refusal.as_ref().map(Failure::sentence);
+    let refusal = preview.refusal.as_ref().map(Failure::sentence);
 
     let colors = ColorTheme::of(ui);
-    widgets::colored_paragraph(ui, &effect.sentence(), colors.text);
-    for warning in effect.warnings.iter().chain(&refusal) {
+    widgets::colored_paragraph(ui, &preview.sentence(), colors.text);
+    for warning in preview.warnings.iter().chain(&refusal) {
         widgets::colored_paragraph(ui, warning, colors.warning);
     }
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_base::wall_clock::WallTime;
+use klar_diagnosis::deliveries::described_lags;
 use klar_diagnosis::{ResetRow, ResetTo, reset_group_command};
 use klar_model::{
     ClusterSnapshot, Command, GroupResetMode, GroupSnapshot, NamedPartition, ShareCommand,
@@ -229,7 +230,7 @@ impl OffsetResetForm {
 /// Each of a group's partitions with its offset before the reset.
 fn current_rows(group: &GroupSnapshot, snapshot: &ClusterSnapshot) -> Vec<ResetRow> {
     let Some(share_group) = snapshot.share_group(&group.group) else {
-        let rows = group.lags(snapshot).into_iter().map(|lag| {
+        let rows = described_lags(snapshot, group).into_iter().map(|lag| {
             let place = (lag.topic.to_owned(), lag.partition);
             ResetRow::new(place, lag.committed, lag.log_start, lag.end)
         });

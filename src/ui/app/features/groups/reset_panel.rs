@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use egui::{ComboBox, Label, RichText, Role, ScrollArea, Ui, WidgetInfo, vec2};
 use klar_base::ids::Offset;
-use klar_diagnosis::{ResetRow, ResetTo, reset_effect, skipped_within};
+use klar_diagnosis::{ResetEffect, ResetRow, ResetTo};
 use klar_model::{
     ClusterSnapshot, Command, Failure, GroupReset, GroupResetMode, GroupResetState, GroupSnapshot,
     NamedPartition,
@@ -339,14 +339,7 @@ fn draw_preview_table(
 }
 
 fn draw_preview_row(ui: &mut Ui, snapshot: &ClusterSnapshot, group: &str, row: &ResetRow) {
-    let effect = reset_effect(snapshot, group, row);
-    let known = snapshot
-        .deliveries
-        .partition(group, &row.topic, row.partition);
-    let recovered = match (known, row.becomes, row.now) {
-        (Some(known), Some(start), Some(end)) => skipped_within(known, start..end),
-        _ => 0,
-    };
+    let effect = ResetEffect::of(snapshot, group, row);
 
     let theme = ColorTheme::of(ui);
     let width = ui.available_width();
@@ -357,31 +350,31 @@ fn draw_preview_row(ui: &mut Ui, snapshot: &ClusterSnapshot, group: &str, row: &
     widgets::full_text_on_hover(row_response, &name);
     ui.painter()
         .galley(rect.min + vec2(0.0, space::XS), name, theme.text);
-    let color = match effect {
-        (1.., _) => theme.warning,
-        (_, 1..) => theme.text,
-        _ if row.moves() => theme.text,
-        _ => theme.muted,
+    let color = if !effect.skipped.is_zero() {
+        theme.warning
+    } else if row.moves() || !effect.repeated.is_zero() {
+        theme.text
+    } else {
+        theme.muted
     };
-    let texts = widgets::fewer_phrases(&describe_change(row, effect, recovered));
+    let texts = widgets::fewer_phrases(&describe_change(row, &effect));
     let change = widgets::first_that_fits(ui, &texts, theme::mono_small(), color, width);
     ui.painter()
         .galley(rect.left_center() + vec2(0.0, size::LINE), change, color);
 }
 
-/// Describes a move such as `120 → 20 · re-read 100`. The group goes back over `recovered` records that it had skipped.
-fn describe_change(row: &ResetRow, (skipped, again): (i64, i64), recovered: i64) -> String {
+/// Describes a move such as `120 → 20 · re-read 100`.
+fn describe_change(row: &ResetRow, effect: &ResetEffect) -> String {
     let number =
         |offset: Option<Offset>| offset.map_or("–".to_owned(), |offset| format::signed(offset.0));
     let mut text = format!("{} → {}", number(row.now), number(row.becomes));
     for (verb, count) in [
-        ("skip", skipped),
-        ("skip up to", row.possibly_skipped()),
-        ("read", recovered),
-        ("re-read", again - recovered),
+        ("skip", effect.skipped + effect.possibly_skipped),
+        ("read", effect.recovered),
+        ("re-read", effect.reread()),
     ] {
-        if count > 0 {
-            text += &format!(" · {verb} {}", format::signed(count));
+        if !count.is_zero() {
+            text += &format!(" · {verb} {}", count.amount());
         }
     }
     text

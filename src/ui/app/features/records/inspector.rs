@@ -4,7 +4,7 @@ use egui::{RichText, Ui};
 use klar_base::ids::KeyHash;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_diagnosis::group_order::{inactive_groups_text, sort_groups};
-use klar_model::{CellKind, RecordAddress, RecordDetail, long_position};
+use klar_model::{CellKind, ClusterSnapshot, RecordAddress, RecordDetail, long_position};
 use klar_query::format::{self, TimestampMs};
 use klar_query::share_groups::ShareGroupRecord;
 use klar_query::source_profile::SourceProfile;
@@ -159,12 +159,24 @@ fn draw_consumer_groups(
         Some((&group.group, text))
     });
     let mut groups: Vec<_> = share_groups.chain(groups).collect();
+
+    // A group's offset also passes what its application never got.
+    let note = visibility_note(snapshot, record);
+    let counter = snapshot.record_counter(None);
+    if record.batch.control
+        || counter.next_record(&record.topic, record.partition, record.offset) > record.offset
+    {
+        groups.clear();
+    }
     let listed = sort_groups(snapshot, &mut groups, |(name, _)| name).min(MAX_LISTED_GROUPS);
-    if groups.is_empty() && delivered.is_empty() {
+    if groups.is_empty() && delivered.is_empty() && note.is_none() {
         return;
     }
     section(ui, |ui| {
         widgets::heading(ui, "Read by");
+        if let Some(note) = note {
+            widgets::paragraph(ui, note);
+        }
         ui.spacing_mut().interact_size.y = size::LINK_ROW;
         for (group, position) in &groups[..listed] {
             ui.horizontal_wrapped(|ui| {
@@ -188,6 +200,26 @@ fn draw_consumer_groups(
             widgets::small(ui, &text);
         }
     });
+}
+
+/// Why some consumers may not get the record.
+fn visibility_note(snapshot: &ClusterSnapshot, record: &RecordDetail) -> Option<&'static str> {
+    if record.batch.control {
+        return Some("No application receives a marker.");
+    }
+    if !record.batch.transactional {
+        return None;
+    }
+
+    let offsets = record.offset..record.offset + 1;
+    let gaps = snapshot.gap_counts(&record.topic, record.partition, &offsets);
+    if gaps.aborted > 0 {
+        Some("The record was aborted, so read_committed consumers leave it out.")
+    } else if gaps.unknown > 0 {
+        Some("If its transaction was aborted, read_committed consumers left it out.")
+    } else {
+        None
+    }
 }
 
 /// Where a group's committed offset is, as the rest of a sentence that begins with the group's name.

@@ -49,18 +49,6 @@ struct TimingStage {
     notes: Vec<String>,
 }
 
-/// A group's commit also passes the records that its application never got.
-fn abort_note(record: &RecordDetail, timeline: &RecordTimeline) -> Option<&'static str> {
-    match (timeline.is_hidden, &timeline.producer) {
-        _ if !record.batch.transactional || record.batch.control => None,
-        (true, _) => Some("The record was aborted, so read_committed consumers leave it out."),
-        (false, None) => Some(
-            "If its transaction was aborted, read_committed consumers left it out. Log shows the outcome.",
-        ),
-        (false, Some(_)) => None,
-    }
-}
-
 /// The stages of a timeline, which are drawn to one scale.
 pub struct TimingChart<'a> {
     writing: TimingStage,
@@ -81,11 +69,7 @@ impl<'a> TimingChart<'a> {
         let groups = groups.into_iter().take(shown.min(max_groups));
         let groups = groups.map(|group| {
             let output = outputs.of(timeline, group);
-            let mut stage = reading_stage(snapshot, timeline, group, output);
-            stage
-                .notes
-                .extend(abort_note(record, timeline).map(str::to_owned));
-            (group, stage)
+            (group, reading_stage(snapshot, timeline, group, output))
         });
         TimingChart {
             writing: writing_stage(snapshot, record, timeline),

@@ -2,8 +2,7 @@
 
 use egui::{ComboBox, Label, RichText, Role, Ui, WidgetInfo};
 use klar_base::wall_clock::WallTime;
-use klar_model::{BrowseQuery, ExportPlan, TopicSnapshot, one_line};
-use klar_query::record_count::offsets_as_records;
+use klar_model::{BrowseQuery, ExportPlan, RecordCount, TopicSnapshot, one_line};
 use klar_query::{format, reported};
 use klar_widgets as widgets;
 use klar_widgets::theme::{ColorTheme, size, space};
@@ -214,11 +213,11 @@ fn draw_estimate(ui: &mut Ui, view: &ViewContext<'_>, plan: &Result<ExportPlan, 
         }
     };
     let topic = view.snapshot.topic(&plan.topic);
-    let records_text = |offsets| match reported::approx_prefix(view.snapshot) {
-        "" => offsets_as_records(view.snapshot, [plan.topic.as_str()], offsets),
-        prefix => format!("{prefix}{}", format::pluralize(offsets, "record")),
+    let records_text = |records: RecordCount| match reported::approx_prefix(view.snapshot) {
+        "" => records.to_string(),
+        prefix => format!("{prefix}{}", format::pluralize(records.most(), "record")),
     };
-    let text = match topic.and_then(|topic| max_record_count(topic, plan)) {
+    let text = match topic.and_then(|topic| max_record_count(view.snapshot, topic, plan)) {
         _ if topic.is_some_and(|topic| !topic.partitions.iter().all(reported::has_offsets)) => {
             "The number of records is not known".to_owned()
         }

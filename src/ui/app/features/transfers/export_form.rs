@@ -6,7 +6,7 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_files::RecordWriter;
 use klar_model::{
     BrowseFrom, BrowseQuery, ClusterSnapshot, Command, ExportDecoding, ExportEnd, ExportPlan,
-    ExportRequest, FileFormat, Isolation, TopicSnapshot,
+    ExportRequest, FileFormat, Isolation, RecordCount, TopicSnapshot,
 };
 use klar_widgets::time_field::{exact_date, parse_time};
 
@@ -186,7 +186,12 @@ impl ExportForm {
 
 /// An upper bound on the number of exported records; some may be deleted or not match the filter. `None` if a bound is
 /// a timestamp.
-pub fn max_record_count(topic: &TopicSnapshot, plan: &ExportPlan) -> Option<u64> {
+pub fn max_record_count(
+    snapshot: &ClusterSnapshot,
+    topic: &TopicSnapshot,
+    plan: &ExportPlan,
+) -> Option<RecordCount> {
+    let counter = snapshot.record_counter(Some(Isolation::default()));
     let bound = |end: ExportEnd, of_log: Offset| match end {
         ExportEnd::Log => Some(of_log),
         ExportEnd::Offset(offset) => Some(offset),
@@ -197,7 +202,7 @@ pub fn max_record_count(topic: &TopicSnapshot, plan: &ExportPlan) -> Option<u64>
     let counts = wanted.map(|p| {
         let from = bound(plan.from, p.log_start)?.max(p.log_start);
         let until = bound(plan.until, p.log_end)?.min(p.log_end);
-        Some(u64::try_from(until - from).unwrap_or(0))
+        Some(counter.count(&topic.name, p.index, from..until))
     });
     counts.sum()
 }
@@ -288,17 +293,20 @@ mod tests {
             ..ExportPlan::default()
         };
         let offset = |offset| ExportEnd::Offset(Offset(offset));
+        let snapshot = ClusterSnapshot::default();
+        let count =
+            |plan: &ExportPlan| max_record_count(&snapshot, &topic, plan).map(RecordCount::most);
         for (plan, expected) in [
             (plan(ExportEnd::Log, ExportEnd::Log), Some(450)),
             (plan(offset(20), offset(110)), Some(40)),
             (plan(ExportEnd::Log, ExportEnd::TimeMs(7)), None),
         ] {
-            assert_eq!(max_record_count(&topic, &plan), expected, "{plan:?}");
+            assert_eq!(count(&plan), expected, "{plan:?}");
         }
         let one = ExportPlan {
             partition: Some(PartitionIndex(1)),
             ..ExportPlan::default()
         };
-        assert_eq!(max_record_count(&topic, &one), Some(50));
+        assert_eq!(count(&one), Some(50));
     }
 }

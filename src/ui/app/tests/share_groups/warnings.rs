@@ -6,7 +6,7 @@ use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{SelectedItem, ShareGroupTab, UiState};
 use klar_app::features::groups::state::open_reset;
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_diagnosis::{ResetRow, ResetTo, reset_effect};
+use klar_diagnosis::{ResetEffect, ResetRow, ResetTo};
 use klar_model::*;
 use klar_query::share_groups::dead_letter_problem;
 use klar_source::SnapshotSource;
@@ -51,8 +51,9 @@ fn a_reset_counts_the_finished_records_above_the_start_offset() {
             Offset(50),
         );
         let row = row.to(&ResetTo::Exact(Offset(to)));
+        let effect = ResetEffect::of(&fixture.latest(), GROUP, &row);
         assert_eq!(
-            reset_effect(&fixture.latest(), GROUP, &row),
+            (effect.skipped.most(), effect.repeated.most()),
             expected,
             "{row:?}"
         );

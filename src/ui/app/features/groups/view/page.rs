@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use egui::{Align, Layout, Ui};
-use klar_diagnosis::deliveries::counts_text;
+use klar_diagnosis::deliveries::{counts_text, described_lags};
 use klar_model::{FactKind, GroupSnapshot, GroupType, PartitionDeliveries};
 use klar_query::any_group::AnyGroup;
 use klar_query::groups::can_join;
@@ -32,7 +32,7 @@ const KAFKA_INITIAL_REBALANCE_DELAY_MS: &str = "3000";
 /// Draws the page into the rest of the space.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>) {
     let snapshot = view.snapshot;
-    let lags = group.lags(snapshot);
+    let lags = described_lags(snapshot, group);
     view.mark_group_visible(&group.group);
     for of_topic in lags.chunk_by(|lag, next| lag.topic == next.topic) {
         view.mark_topic_visible(of_topic[0].topic);

@@ -1,8 +1,8 @@
 //! The Partitions tab: a row for each partition with its member, committed offset, end and lag, and the lag over time.
 
 use egui::{Ui, vec2};
-use klar_diagnosis::deliveries::lag_text;
-use klar_model::{GroupLag, GroupMember, GroupSnapshot};
+use klar_diagnosis::deliveries::{described_lags, lag_text};
+use klar_model::{GroupLag, GroupMember, GroupSnapshot, RecordCount, RecordCounter};
 use klar_query::empty_state::{caught_up, no_offsets};
 use klar_query::groups::{approx_seconds, member_names};
 use klar_query::{format, reported};
@@ -41,7 +41,7 @@ const LONG_OFFSET: i64 = 10_000_000;
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &GroupSnapshot) {
     let snapshot = view.snapshot;
-    let lags = group.lags(snapshot);
+    let lags = described_lags(snapshot, group);
     let names = member_names(group);
     let idle_note = idle_members_explanation(group, snapshot, &names);
     if lags.is_empty() && idle_note.is_none() {
@@ -198,9 +198,14 @@ fn has_content(
     let has_content = match column {
         "pending" => !group.pending.is_empty(),
         "progress" => !group.members.is_empty(),
-        "to receive" => lags
-            .iter()
-            .any(|lag| lag.lag().and(lag.to_receive()) != lag.lag()),
+        "to receive" => {
+            let counter = view.snapshot.record_counter_of(&group.group);
+            lags.iter().any(|lag| {
+                let records = counter.to_receive(lag).map(RecordCount::most);
+                lag.lag()
+                    .is_some_and(|offsets| records != Some(offsets.unsigned_abs()))
+            })
+        }
         "metadata" => group
             .offsets
             .iter()
@@ -276,7 +281,7 @@ fn fill_row(
             None => TableCell::text(lag_text(lag)).color(theme.muted),
         },
         TableCell::text(progress).color(health.color(theme)),
-        fill_remaining_records(theme, lag),
+        fill_remaining_records(theme, view.snapshot.record_counter_of(&group.group), lag),
         or_dash(lag.lag().and(behind).map(approx_seconds), theme.muted),
         or_dash(
             committed_at.map(|at| format::short_moment(view.wall_time(), at)),
@@ -288,15 +293,22 @@ fn fill_row(
 
 /// Fills in how many records the group will actually receive. Records deleted before they were read are not counted;
 /// Details shows how many those are.
-fn fill_remaining_records(theme: &ColorTheme, lag: &GroupLag<'_>) -> TableCell {
-    match (lag.lag().and(lag.to_receive()), lag.deleted()) {
-        (Some(records), Some(deleted)) if deleted > 0 => {
-            TableCell::mono(format::signed(records)).color(theme.warning)
-        }
-        (Some(records), _) => TableCell::mono(format::signed(records)).color(theme.muted),
-        // Without a valid commit, auto.offset.reset says where reading begins.
-        (None, _) => TableCell::mono("–").color(theme.muted),
-    }
+fn fill_remaining_records(
+    theme: &ColorTheme,
+    counter: RecordCounter<'_>,
+    lag: &GroupLag<'_>,
+) -> TableCell {
+    // Without a valid commit, auto.offset.reset says where reading begins.
+    let Some(records) = lag.lag().and(counter.to_receive(lag)) else {
+        return TableCell::mono("–").color(theme.muted);
+    };
+
+    let color = if counter.deleted(lag).is_zero() {
+        theme.muted
+    } else {
+        theme.warning
+    };
+    TableCell::mono(records.figure()).color(color)
 }
 
 fn member_name<'a>(group: &GroupSnapshot, names: &'a [String], owner: &GroupMember) -> &'a str {

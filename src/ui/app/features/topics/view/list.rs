@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use egui::{Modifiers, Ui};
 use klar_base::ids::TopicId;
-use klar_model::TopicSnapshot;
+use klar_model::{ClusterSnapshot, TopicSnapshot};
 use klar_query::format::{self, TimestampMs};
 use klar_query::record_count::record_count_text;
 use klar_query::replicas::{PartitionProblems, health_summary};
@@ -153,17 +153,17 @@ fn matching_rows(topics: &[Arc<TopicSnapshot>], filter: &str, internal: bool) ->
 /// Orders rows by a column of their topics. `rate` gives records and bytes a second.
 fn sort_rows(
     rows: &mut [TopicListRow],
-    topics: &[Arc<TopicSnapshot>],
+    snapshot: &ClusterSnapshot,
     sort: usize,
     descending: bool,
     rate: impl Fn(&Arc<TopicSnapshot>) -> (f64, f64),
 ) {
     if sort != BY_NAME {
         rows.sort_by_cached_key(|row| {
-            let topic = &topics[row.index];
+            let topic = &snapshot.topics[row.index];
             let key = match sort {
                 1 => topic.partitions.len() as f64,
-                2 => topic.offset_count() as f64,
+                2 => snapshot.topic_records(topic).most() as f64,
                 3 => rate(topic).0,
                 4 => rate(topic).1,
                 5 => topic_totals(topic).bytes as f64,
@@ -411,9 +411,13 @@ impl TopicList {
         }
         let topics = &view.snapshot.topics;
         let mut rows = matching_rows(topics, &query.filter, query.internal);
-        sort_rows(&mut rows, topics, query.sort, query.descending, |topic| {
-            view.topic_rate(topic)
-        });
+        sort_rows(
+            &mut rows,
+            view.snapshot,
+            query.sort,
+            query.descending,
+            |topic| view.topic_rate(topic),
+        );
         if view.profile().is_polled && matches!(query.sort, 2 | 3 | 5) {
             let tallies = view.partition_stats().topic_stats();
             let is_known = |row: &TopicListRow| {
@@ -539,7 +543,11 @@ mod tests {
             (4, false, ["b", "a", "c"]),
         ] {
             let mut rows = matching_rows(&all, "", false);
-            sort_rows(&mut rows, &all, sort, descending, rate);
+            let snapshot = ClusterSnapshot {
+                topics: all.clone(),
+                ..ClusterSnapshot::default()
+            };
+            sort_rows(&mut rows, &snapshot, sort, descending, rate);
             assert_eq!(names(&rows, &all), expected, "{sort}");
         }
     }

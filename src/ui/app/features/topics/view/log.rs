@@ -160,7 +160,7 @@ impl LogTab {
                 offset_count(partition).unwrap_or(0) <= SMALL_LOG_OFFSETS
                     && facts
                         .position(partition)
-                        .is_none_or(|position| position.deleted_unread == 0)
+                        .is_none_or(|position| position.deleted_unread.is_zero())
             });
         self.zoom = match self.zoom {
             LogZoom::Undecided if is_small => LogZoom::LanesWhileSmall,

@@ -131,6 +131,11 @@ pub fn draw_below_cells(
 pub fn state_text(facts: &LogFacts<'_>, log: &PartitionSnapshot, offset: Offset) -> Option<String> {
     let position = facts.position(log)?;
     let known = position.deliveries?;
+    let counter = facts.snapshot.record_counter(known.isolation);
+    if counter.next_record(&facts.topic.name, log.index, offset) > offset {
+        return None;
+    }
+
     let mut text = format!(
         "{}: {}",
         position.group,
@@ -232,11 +237,9 @@ pub fn notes(
         let short = format!("{} lost", format::signed(lost.below - lost.from));
         notes.push(([lost.describe(), short], theme.bad));
     }
-    if let Some(position) = position.filter(|position| position.deleted_unread > 0) {
-        let (count, verb) = match position.deliveries {
-            Some(known) => (amount(position.deleted_unread, known.is_exact), "fetched"),
-            None => (facts.count_text(position.deleted_unread), "committed"),
-        };
+    if let Some(position) = position.filter(|position| !position.deleted_unread.is_zero()) {
+        let count = facts.count_text(position.deleted_unread);
+        let verb = position.deliveries.map_or("committed", |_| "fetched");
         let long = format!("{count} deleted before {} {verb} them", position.group);
         notes.push(([long, format!("{count} deleted")], theme.bad));
     }

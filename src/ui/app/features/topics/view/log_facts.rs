@@ -13,11 +13,10 @@ use klar_diagnosis::group_order::{GroupRank, rank_groups};
 use klar_diagnosis::health::{HealthReport, HealthState, TopicProgress};
 use klar_model::{
     ClusterSnapshot, DeliveryClient, DeliveryCounts, GroupLag, PartitionDeliveries,
-    PartitionSnapshot, TopicSnapshot,
+    PartitionSnapshot, RecordCount, TopicSnapshot,
 };
 use klar_query::any_group::AnyGroup;
 use klar_query::groups::distinct_member_names;
-use klar_query::record_count::may_have_gaps;
 use klar_query::{format, reported};
 
 use super::log_skew::PartitionSkew;
@@ -235,7 +234,7 @@ pub struct GroupPosition<'a> {
     pub lag: String,
     pub deliveries: Option<&'a PartitionDeliveries>,
     /// How many records were deleted before the group fetched them; without deliveries, before it committed them.
-    pub deleted_unread: u64,
+    pub deleted_unread: RecordCount,
     pub state: HealthState,
     pub label: &'a str,
 }
@@ -254,14 +253,19 @@ pub struct LogFacts<'a> {
 }
 
 impl<'a> LogFacts<'a> {
-    /// A number of offsets as a number of records, marked if it is an estimate or an upper bound.
-    pub fn count_text(&self, offsets: u64) -> String {
-        let prefix = match reported::approx_prefix(self.snapshot) {
-            _ if offsets == 0 => "",
-            "" if may_have_gaps(self.snapshot, self.topic) => "≤ ",
-            prefix => prefix,
-        };
-        format!("{prefix}{}", format::count(offsets))
+    /// A number of records, marked if it is an estimate or an upper bound.
+    pub fn count_text(&self, records: RecordCount) -> String {
+        match reported::approx_prefix(self.snapshot) {
+            prefix if prefix.is_empty() || records.is_zero() => records.figure(),
+            prefix => format!("{prefix}{}", format::count(records.most())),
+        }
+    }
+
+    /// `None` if its offsets are not reported.
+    pub fn records(&self, partition: &PartitionSnapshot) -> Option<RecordCount> {
+        offset_count(partition)?;
+        let offsets = partition.log_start..partition.log_end;
+        Some((self.snapshot).count_records(&self.topic.name, partition.index, offsets))
     }
 
     /// The partition's share of the topic's rate, so that the rows add up to what other views show.
@@ -352,7 +356,10 @@ impl<'a> LogFacts<'a> {
             .deliveries
             .partition(shown.name(), topic, partition.index);
         let lag = GroupLag::new(topic, partition, offset_count(partition).and(offset));
-        let uncommitted = lag.deleted().unwrap_or(0).unsigned_abs();
+        let deleted_unread = match deliveries {
+            Some(known) => RecordCount::new(known.deleted_unfetched, known.is_exact),
+            None => self.snapshot.record_counter_of(shown.name()).deleted(&lag),
+        };
 
         let (state, label) = match (progress, shown.progress.first()) {
             (Some(progress), _) => (progress.state, progress.label.as_str()),
@@ -366,7 +373,7 @@ impl<'a> LogFacts<'a> {
             offset,
             lag: self.lag_text(std::iter::once(partition)),
             deliveries,
-            deleted_unread: deliveries.map_or(uncommitted, |known| known.deleted_unfetched),
+            deleted_unread,
             state,
             label,
         })

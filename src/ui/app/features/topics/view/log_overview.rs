@@ -304,7 +304,7 @@ impl<'a> LogOverview<'a> {
             bar.y_range(),
         );
         let stub = (start.0 > 0).then_some(stub);
-        if position.is_some_and(|position| position.deleted_unread > 0) {
+        if position.is_some_and(|position| !position.deleted_unread.is_zero()) {
             add(stub, ColorRole::Lost, QuadStyle::Hatched);
         } else {
             add(stub, ColorRole::Waiting, QuadStyle::Dashed);
@@ -323,10 +323,10 @@ impl<'a> LogOverview<'a> {
     ) {
         let (topic, theme) = (self.facts.topic, ColorTheme::of(ui));
         let partition = &topic.partitions[row];
-        let mut phrases = vec![match offset_count(partition) {
+        let mut phrases = vec![match self.facts.records(partition) {
             None => "offsets not reported".to_owned(),
-            Some(0) => "no records".to_owned(),
-            Some(offsets) => with_record_noun(&self.facts.count_text(offsets)),
+            Some(records) if records.is_zero() => "no records".to_owned(),
+            Some(records) => with_record_noun(&self.facts.count_text(records)),
         }];
         phrases.extend(self.facts.rate_text(row));
         if partition.log_start.0 > 0 {

@@ -196,8 +196,8 @@ pub fn draw_beside_lanes(
             }
         });
 
-        if let Some(offsets) = offset_count(partition) {
-            let count = facts.count_text(offsets);
+        if let Some(records) = facts.records(partition) {
+            let count = facts.count_text(records);
             let wordings = [with_record_noun(&count), count];
             paint_fitting(
                 &ui,

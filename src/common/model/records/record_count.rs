@@ -1,0 +1,310 @@
+//! Turns offsets into records. Every figure that is called "records" and comes from offsets goes through here.
+//!
+//! Markers, compaction and aborted transactions take up offsets, so a difference of offsets, such as a lag, is only an
+//! upper bound. klar's own brokers report those gaps. For other sources, the count is exact only where there can be none.
+
+use std::fmt;
+use std::iter::Sum;
+use std::ops::{Add, AddAssign, Range};
+
+use klar_base::TRANSACTION_STATE_TOPIC;
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_base::offset_gaps::{GapCounts, GapKind, offset_count};
+
+use crate::amounts::{count, pluralize};
+use crate::{ClusterSnapshot, GroupLag, Isolation, TopicSnapshot};
+
+/// A number of records, or an upper bound of it. It is displayed as `42 records` or `up to 42 records`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub struct RecordCount {
+    most: u64,
+    is_bound: bool,
+}
+
+impl RecordCount {
+    pub const ZERO: RecordCount = RecordCount {
+        most: 0,
+        is_bound: false,
+    };
+
+    /// For records that have been counted as such.
+    pub fn new(most: u64, is_exact: bool) -> RecordCount {
+        RecordCount {
+            most,
+            is_bound: most > 0 && !is_exact,
+        }
+    }
+
+    /// The records that a consumer receives from these offsets. Without its isolation level, aborted records may count.
+    pub fn of(
+        offsets: &Range<Offset>,
+        gaps: GapCounts,
+        isolation: Option<Isolation>,
+    ) -> RecordCount {
+        let stored = offset_count(offsets).saturating_sub(gaps.empty);
+        let is_known = gaps.unknown == 0;
+        match isolation {
+            Some(Isolation::ReadCommitted) => {
+                RecordCount::new(stored.saturating_sub(gaps.aborted), is_known)
+            }
+            Some(Isolation::ReadUncommitted) => RecordCount::new(stored, is_known),
+            None => RecordCount::new(stored, is_known && gaps.aborted == 0),
+        }
+    }
+
+    /// The number, or its upper bound.
+    pub fn most(self) -> u64 {
+        self.most
+    }
+
+    pub fn is_exact(self) -> bool {
+        !self.is_bound
+    }
+
+    pub fn is_zero(self) -> bool {
+        self.most == 0
+    }
+
+    /// The same number as an upper bound.
+    #[must_use]
+    pub fn as_bound(self) -> RecordCount {
+        RecordCount::new(self.most, false)
+    }
+
+    /// What is left without `part`. Subtracting a bound could give too few, so that leaves the whole as a bound.
+    #[must_use]
+    pub fn without(self, part: RecordCount) -> RecordCount {
+        if part.is_bound {
+            return self.as_bound();
+        }
+        RecordCount::new(self.most.saturating_sub(part.most), self.is_exact())
+    }
+
+    /// For a table: `42` or `≤ 42`.
+    pub fn figure(self) -> String {
+        let sign = if self.is_bound { "≤ " } else { "" };
+        format!("{sign}{}", count(self.most))
+    }
+
+    /// For a sentence that has the noun elsewhere: `42` or `up to 42`.
+    pub fn amount(self) -> String {
+        format!("{}{}", self.prefix(), count(self.most))
+    }
+
+    /// `up to ` for a bound, and otherwise nothing.
+    pub fn prefix(self) -> &'static str {
+        if self.is_bound { "up to " } else { "" }
+    }
+}
+
+impl fmt::Display for RecordCount {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{}{}", self.prefix(), pluralize(self.most, "record"))
+    }
+}
+
+impl Add for RecordCount {
+    type Output = RecordCount;
+
+    fn add(self, other: RecordCount) -> RecordCount {
+        RecordCount {
+            most: self.most.saturating_add(other.most),
+            is_bound: self.is_bound || other.is_bound,
+        }
+    }
+}
+
+impl AddAssign for RecordCount {
+    fn add_assign(&mut self, other: RecordCount) {
+        *self = *self + other;
+    }
+}
+
+impl Sum for RecordCount {
+    fn sum<I: Iterator<Item = RecordCount>>(counts: I) -> RecordCount {
+        counts.fold(RecordCount::ZERO, Add::add)
+    }
+}
+
+/// Counts the records of a snapshot's logs as one consumer would receive them.
+#[derive(Debug, Clone, Copy)]
+pub struct RecordCounter<'a> {
+    snapshot: &'a ClusterSnapshot,
+    isolation: Option<Isolation>,
+}
+
+impl RecordCounter<'_> {
+    pub fn count(
+        &self,
+        topic: &str,
+        partition: PartitionIndex,
+        offsets: Range<Offset>,
+    ) -> RecordCount {
+        let gaps = self.snapshot.gap_counts(topic, partition, &offsets);
+        RecordCount::of(&offsets, gaps, self.isolation)
+    }
+
+    /// What the group has yet to receive from its committed offset on. `None` without one.
+    pub fn to_receive(&self, lag: &GroupLag<'_>) -> Option<RecordCount> {
+        Some(self.count(lag.topic, lag.partition, lag.unread_offsets()?))
+    }
+
+    /// The records after the committed offset that were deleted.
+    pub fn deleted(&self, lag: &GroupLag<'_>) -> RecordCount {
+        let offsets = lag.deleted_offsets().unwrap_or_default();
+        self.count(lag.topic, lag.partition, offsets)
+    }
+
+    /// The first offset from this one on that may hold a record. An aborted one counts only if it is certainly received.
+    pub fn next_record(&self, topic: &str, partition: PartitionIndex, offset: Offset) -> Offset {
+        let log = self.snapshot.partition(topic, partition);
+        let includes_aborted = self.isolation == Some(Isolation::ReadUncommitted);
+        log.and_then(|log| log.gaps.as_ref())
+            .map_or(offset, |gaps| gaps.next_record(offset, includes_aborted))
+    }
+}
+
+#[doc(hidden)]
+impl ClusterSnapshot {
+    /// Counts for a consumer with this isolation level.
+    pub fn record_counter(&self, isolation: Option<Isolation>) -> RecordCounter<'_> {
+        RecordCounter {
+            snapshot: self,
+            isolation,
+        }
+    }
+
+    /// Counts for a consumer group, by the isolation level with which it last fetched, or for a share group.
+    pub fn record_counter_of(&self, group: &str) -> RecordCounter<'_> {
+        let settings = self
+            .share_group(group)
+            .and_then(|group| group.settings.as_ref());
+        let shared = settings.map(|settings| settings.isolation);
+        let fetched = || {
+            let mut partitions = self.deliveries.group(group)?.partitions.iter();
+            partitions.find_map(|known| known.isolation)
+        };
+        self.record_counter(shared.or_else(fetched))
+    }
+
+    /// The records that these offsets of a topic hold, without aborted ones.
+    pub fn count_records(
+        &self,
+        topic: &str,
+        partition: PartitionIndex,
+        offsets: Range<Offset>,
+    ) -> RecordCount {
+        let counter = self.record_counter(Some(Isolation::ReadCommitted));
+        counter.count(topic, partition, offsets)
+    }
+
+    /// The records in all logs of a topic, without aborted ones.
+    pub fn topic_records(&self, topic: &TopicSnapshot) -> RecordCount {
+        let logs = topic.partitions.iter();
+        logs.map(|log| {
+            let offsets = log.log_start..log.log_end;
+            let gaps = match &log.gaps {
+                Some(gaps) => gaps.count(&offsets),
+                None => self.unreported_gaps(topic, &offsets),
+            };
+            RecordCount::of(&offsets, gaps, Some(Isolation::ReadCommitted))
+        })
+        .sum()
+    }
+
+    /// Whether some of the topic's offsets may hold no record, or an aborted one.
+    pub fn may_have_gaps(&self, topic: &TopicSnapshot) -> bool {
+        self.topic_records(topic) != RecordCount::new(topic.offset_count(), true)
+    }
+
+    pub fn gap_counts(
+        &self,
+        topic: &str,
+        partition: PartitionIndex,
+        offsets: &Range<Offset>,
+    ) -> GapCounts {
+        let Some(topic) = self.topic(topic) else {
+            return GapCounts::default();
+        };
+        match topic.partition(partition).and_then(|log| log.gaps.as_ref()) {
+            Some(gaps) => gaps.count(offsets),
+            None => self.unreported_gaps(topic, offsets),
+        }
+    }
+
+    fn unreported_gaps(&self, topic: &TopicSnapshot, offsets: &Range<Offset>) -> GapCounts {
+        // This topic exists from the cluster's first transaction on.
+        let may_have_markers = self.topic(TRANSACTION_STATE_TOPIC).is_some();
+        let policy = topic.config("cleanup.policy");
+        if may_have_markers || policy.is_some_and(|policy| policy.value.contains("compact")) {
+            GapCounts::of(GapKind::Unknown, offset_count(offsets))
+        } else {
+            GapCounts::default()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_base::offset_gaps::OffsetGaps;
+
+    use super::*;
+    use crate::PartitionSnapshot;
+
+    fn snapshot_with(gaps: Option<OffsetGaps>, other_topic: &str) -> ClusterSnapshot {
+        let log = PartitionSnapshot {
+            log_end: Offset(10),
+            gaps,
+            ..PartitionSnapshot::default()
+        };
+        let topic = |name: &str| TopicSnapshot {
+            name: name.into(),
+            partitions: vec![log.clone()],
+            ..TopicSnapshot::default()
+        };
+        ClusterSnapshot {
+            topics: vec![topic(other_topic).into(), topic("t").into()],
+            ..ClusterSnapshot::default()
+        }
+    }
+
+    #[test]
+    fn aborted_records_count_by_the_isolation_level() {
+        let mut gaps = OffsetGaps::default();
+        gaps.insert(Offset(2)..Offset(5), GapKind::Aborted);
+        gaps.insert(Offset(5)..Offset(6), GapKind::Empty);
+        let snapshot = snapshot_with(Some(gaps), TRANSACTION_STATE_TOPIC);
+
+        for (isolation, text, next) in [
+            (Some(Isolation::ReadCommitted), "6 records", 6),
+            (Some(Isolation::ReadUncommitted), "9 records", 2),
+            (None, "up to 9 records", 6),
+        ] {
+            let counter = snapshot.record_counter(isolation);
+            let records = counter.count("t", PartitionIndex(0), Offset(0)..Offset(10));
+            assert_eq!(records.to_string(), text);
+            let found = counter.next_record("t", PartitionIndex(0), Offset(2));
+            assert_eq!(found, Offset(next));
+        }
+    }
+
+    #[test]
+    fn only_a_source_without_gaps_has_bounds_once_it_has_transactions() {
+        for (gaps, other_topic, figure) in [
+            (Some(OffsetGaps::default()), TRANSACTION_STATE_TOPIC, "10"),
+            (None, TRANSACTION_STATE_TOPIC, "≤ 10"),
+            (None, "a", "10"),
+        ] {
+            let snapshot = snapshot_with(gaps, other_topic);
+            assert_eq!(snapshot.topic_records(&snapshot.topics[1]).figure(), figure);
+        }
+    }
+
+    #[test]
+    fn a_bound_is_never_subtracted() {
+        let all = RecordCount::new(9, true);
+        assert_eq!(all.without(RecordCount::new(4, true)).amount(), "5");
+        assert_eq!(all.without(RecordCount::new(4, false)).amount(), "up to 9");
+        assert!(RecordCount::new(0, false).is_exact());
+    }
+}
