@@ -29,7 +29,7 @@ use crate::rest::{count_rested_time, stay_awake};
 use crate::settle::after_input;
 use crate::state::Broker;
 use crate::syncs::finish_sync;
-use crate::unreported_decisions::DecisionBoard;
+use crate::unreported_decisions::SharedDecisionList;
 
 /// Upper limit on connections regardless of max.connections, because each one costs memory.
 const MAX_CONNECTIONS: i64 = 100_000;
@@ -350,7 +350,7 @@ impl Broker {
 
     /// Joins the list that all brokers of the cluster share, also across their restarts. Call it before any other input. Without
     /// it, a broker reports only the decisions that it has written since it started.
-    pub fn share_unreported_decisions(&mut self, mut shared: Box<dyn DecisionBoard>) {
+    pub fn share_unreported_decisions(&mut self, mut shared: Box<dyn SharedDecisionList>) {
         for decision in self.control.unreported.take_below(Offset(i64::MAX)) {
             shared.push(decision);
         }

@@ -22,7 +22,7 @@
 //!
 //! Guarantees:
 //!
-//! - The same inputs, times and seed give the same effects; a shared [`DecisionBoard`] counts as an input. Responses leave in the
+//! - The same inputs, times and seed give the same effects; a shared [`SharedDecisionList`] counts as an input. Responses leave in the
 //!   order of their requests.
 //! - Every broker is a member of the metadata quorum; a standalone broker is a quorum of one voter. The metadata image holds only
 //!   what is committed and synced here, and a partition's role follows the image.
@@ -110,4 +110,4 @@ pub use partition_key::PartitionKey;
 pub use rest_agreement::{MAX_REST_MS, RestAgreement, RestStatus};
 pub use snapshot::BrokerStateSnapshot;
 pub use state::Broker;
-pub use unreported_decisions::{DecisionBoard, UnreportedDecisions};
+pub use unreported_decisions::{SharedDecisionList, UnreportedDecisions};

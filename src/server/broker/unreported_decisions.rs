@@ -22,19 +22,19 @@ pub(crate) struct MetadataDecision {
 pub struct UnreportedDecisions(Vec<MetadataDecision>);
 
 /// Gives a broker access to the list.
-pub trait DecisionBoard: Send {
+pub trait SharedDecisionList: Send {
     /// Runs `change` at once. No other broker may change the list meanwhile.
     fn update(&mut self, change: Box<dyn FnOnce(&mut UnreportedDecisions) + '_>);
 }
 
 /// A broker that shares no list has its own.
-impl DecisionBoard for UnreportedDecisions {
+impl SharedDecisionList for UnreportedDecisions {
     fn update(&mut self, change: Box<dyn FnOnce(&mut UnreportedDecisions) + '_>) {
         change(self);
     }
 }
 
-impl dyn DecisionBoard {
+impl dyn SharedDecisionList {
     pub(crate) fn push(&mut self, decision: MetadataDecision) {
         self.update(Box::new(|UnreportedDecisions(decisions)| {
             // Brokers that have lost their disks repeat both epochs and offsets.

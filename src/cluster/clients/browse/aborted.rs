@@ -39,16 +39,16 @@ impl AbortedRows {
 
 /// The second consumer of a search. It connects when the first row needs it.
 pub struct AbortCheck {
-    links: ClientConfig,
+    client_config: ClientConfig,
     pub reader: Option<RangeReader>,
     /// Where each pending read begins.
     starts: BTreeMap<PartitionIndex, Offset>,
 }
 
 impl AbortCheck {
-    pub fn new(links: ClientConfig) -> AbortCheck {
+    pub fn new(client_config: ClientConfig) -> AbortCheck {
         AbortCheck {
-            links,
+            client_config,
             reader: None,
             starts: BTreeMap::new(),
         }
@@ -106,7 +106,7 @@ impl AbortCheck {
             }
 
             let reader = self.reader.get_or_insert_with(|| {
-                let mut config = ConsumerConfig::new(self.links.clone());
+                let mut config = ConsumerConfig::new(self.client_config.clone());
                 config.max_wait_ms = FETCH_WAIT_MS;
                 config.partition_max_bytes = STEP_BYTES as i32;
                 RangeReader::new(Consumer::new(config).with_isolation(Isolation::ReadCommitted))

@@ -39,7 +39,7 @@ use crate::config::BrokerConfig;
 use crate::effect::PeerChannel;
 use crate::node::BrokerNode;
 use crate::peers::ForwardedRequest;
-use crate::unreported_decisions::{DecisionBoard, UnreportedDecisions};
+use crate::unreported_decisions::{SharedDecisionList, UnreportedDecisions};
 
 /// This broker's control plane state, also when it is the only broker.
 pub(super) struct ControlPlane {
@@ -68,7 +68,7 @@ pub(super) struct ControlPlane {
     pub awaiting_sync: BTreeSet<(Offset, ConnectionId)>,
     /// Responses that are sent once every live broker has applied everything below an offset.
     pub awaiting_propagation: BTreeSet<(Offset, ConnectionId)>,
-    pub unreported: Box<dyn DecisionBoard>,
+    pub unreported: Box<dyn SharedDecisionList>,
     /// The latest controller that this broker knows of, and the one before.
     pub recent_controllers: (Option<BrokerId>, Option<BrokerId>),
     /// Replicas' fetches of the metadata log that wait for new records.

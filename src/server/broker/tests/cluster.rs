@@ -11,7 +11,7 @@ use klar_base::wall_clock::WallOffset;
 use klar_broker::effect::{BrokerEffect, MemberConnectionChange, PeerChannel};
 use klar_broker::{
     AppliedReset, Broker, BrokerConfig, BrokerListener, BrokerStateSnapshot, ConnectionIdentity,
-    ConnectionInfo, DecisionBoard, LiveResetError, UnreportedDecisions,
+    ConnectionInfo, LiveResetError, SharedDecisionList, UnreportedDecisions,
 };
 use klar_model::{Durability, EventKind, SnapshotFocus, TopicSnapshot};
 use klar_protocol::messages::create_topics::{
@@ -48,9 +48,9 @@ struct TestNode {
 }
 
 #[derive(Clone, Default)]
-struct TestDecisionBoard(Arc<Mutex<UnreportedDecisions>>);
+struct TestDecisionList(Arc<Mutex<UnreportedDecisions>>);
 
-impl DecisionBoard for TestDecisionBoard {
+impl SharedDecisionList for TestDecisionList {
     fn update(&mut self, change: Box<dyn FnOnce(&mut UnreportedDecisions) + '_>) {
         change(&mut self.0.lock().unwrap());
     }
@@ -79,7 +79,7 @@ pub struct TestCluster {
     pub rests: klar_broker::RestAgreement,
     /// A broker whose thread does not run, and whose connections stay open.
     pub hung: Option<BrokerId>,
-    unreported: TestDecisionBoard,
+    unreported: TestDecisionList,
     nodes: BTreeMap<BrokerId, TestNode>,
     events: BTreeMap<(Time, u64), ScheduledEvent>,
     /// The connection on the receiving broker, by sender, receiver and channel.
