@@ -8,6 +8,9 @@ use std::ops::Range;
 
 use klar_base::ids::{LeaderEpoch, Offset};
 
+/// Beyond this, the oldest decision is dropped, and gives no event.
+const MAX_UNREPORTED_DECISIONS: usize = 65_536;
+
 /// The records of one metadata change, and its cause.
 #[derive(Debug)]
 pub(crate) struct MetadataDecision {
@@ -17,7 +20,7 @@ pub(crate) struct MetadataDecision {
     pub cause: String,
 }
 
-/// The list, in no order.
+/// The list, in the order in which they were written.
 #[derive(Debug, Default)]
 pub struct UnreportedDecisions(Vec<MetadataDecision>);
 
@@ -41,6 +44,9 @@ impl dyn SharedDecisionList {
             decisions.retain(|old| {
                 old.epoch != decision.epoch || old.offsets.end <= decision.offsets.start
             });
+            if decisions.len() == MAX_UNREPORTED_DECISIONS {
+                decisions.remove(0);
+            }
             decisions.push(decision);
         }));
     }
