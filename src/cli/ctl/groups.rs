@@ -485,8 +485,10 @@ mod tests {
     #[test]
     fn what_is_received_begins_at_the_log_start_and_says_what_was_deleted() {
         let partition = PartitionSnapshot {
+            leader: Some(klar_base::ids::BrokerId(1)),
             log_start: Offset(4_000),
             high_watermark: Offset(5_000),
+            log_end: Offset(5_000),
             ..PartitionSnapshot::default()
         };
         for (committed, said) in [

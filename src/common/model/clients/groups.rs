@@ -5,7 +5,7 @@ use std::ops::Range;
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use serde::{Deserialize, Serialize};
 
-use crate::{ClusterSnapshot, DetailLevel, PartitionSnapshot};
+use crate::{ClusterSnapshot, DetailLevel, PartitionSnapshot, ReplicaState};
 
 /// A topic name and a partition index.
 pub type NamedPartition = (String, PartitionIndex);
@@ -149,18 +149,32 @@ pub struct GroupLag<'a> {
     pub owner: Option<&'a GroupMember>,
     pub committed: Option<Offset>,
     pub log_start: Offset,
-    /// The high watermark, up to which consumers can read.
+    /// The high watermark, up to which consumers can read, or the committed offset if the high watermark trails it.
     pub end: Offset,
+}
+
+/// Where the leader's log ends; `None` without a leader that can report it.
+fn leader_log_end(partition: &PartitionSnapshot) -> Option<Offset> {
+    let state = partition.replica(partition.leader?).map(|own| own.state);
+    let is_out = matches!(state, Some(ReplicaState::Offline | ReplicaState::Failed));
+    (!is_out).then_some(partition.log_end)
 }
 
 impl<'a> GroupLag<'a> {
     /// The lag of an offset in a partition, without an owner.
+    ///
+    /// An offset is beyond the end only if the leader's log is known to end before it. The high watermark does not show
+    /// that: a new leader begins with an older one, which stands still while too few replicas are in sync.
     #[doc(hidden)]
     pub fn new(
         topic: &'a str,
         partition: &PartitionSnapshot,
         committed: Option<Offset>,
     ) -> GroupLag<'a> {
+        let log_end = leader_log_end(partition);
+        let reached = committed.filter(|offset| log_end.is_none_or(|end| *offset <= end));
+        let high_watermark = partition.high_watermark;
+
         GroupLag {
             topic,
             partition: partition.index,
@@ -168,12 +182,12 @@ impl<'a> GroupLag<'a> {
             // Clients read a negative offset as none.
             committed: committed.filter(|offset| *offset >= Offset::ZERO),
             log_start: partition.log_start,
-            end: partition.high_watermark,
+            end: reached.map_or(high_watermark, |offset| offset.max(high_watermark)),
         }
     }
 
     /// The high watermark minus the committed offset, as Kafka's tools compute lag. `None` without a committed offset,
-    /// and with one beyond the high watermark.
+    /// and with one beyond the end of the leader's log.
     pub fn lag(&self) -> Option<i64> {
         Some(self.end - self.committed?).filter(|lag| *lag >= 0)
     }
@@ -327,5 +341,34 @@ mod tests {
         // The committed offset is beyond the end after records were lost, so there is no lag.
         assert_eq!(told(Some(6_000)), (None, Some(0), Some(0)));
         assert_eq!(told(None), (None, None, None));
+    }
+
+    #[test]
+    fn a_commit_is_beyond_the_end_only_if_the_leaders_log_ends_before_it() {
+        for (leader_state, committed, expected) in [
+            (Some(ReplicaState::Leader), 80, Some(10)),
+            (Some(ReplicaState::Leader), 95, Some(0)),
+            (Some(ReplicaState::Leader), 100, Some(0)),
+            (Some(ReplicaState::Leader), 101, None),
+            (Some(ReplicaState::Offline), 101, Some(0)),
+            (Some(ReplicaState::Failed), 101, Some(0)),
+            (None, 80, Some(10)),
+            (None, 101, Some(0)),
+        ] {
+            let replica = crate::ReplicaSnapshot {
+                state: leader_state.unwrap_or(ReplicaState::Follower),
+                ..crate::ReplicaSnapshot::unknown(BrokerId(1))
+            };
+            let partition = PartitionSnapshot {
+                leader: leader_state.map(|_| replica.broker),
+                replicas: vec![replica],
+                high_watermark: Offset(90),
+                log_end: Offset(100),
+                ..PartitionSnapshot::default()
+            };
+
+            let lag = GroupLag::new("t", &partition, Some(Offset(committed)));
+            assert_eq!(lag.lag(), expected, "{committed} with {leader_state:?}");
+        }
     }
 }
