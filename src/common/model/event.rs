@@ -244,6 +244,10 @@ pub enum EventKind {
         epoch: LeaderEpoch,
         /// The previous leader, if there was one.
         after: Option<BrokerId>,
+        /// The earliest timestamp that producers gave a batch's first record up to then, which shows how long it waited.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[doc(hidden)]
+        record_timestamp_ms: Option<i64>,
     },
     IsrChanged {
         topic: String,

@@ -200,6 +200,7 @@ impl EventKind {
                 partition,
                 epoch,
                 after,
+                ..
             } => {
                 let after = match after {
                     Some(before) => format!("after taking over from broker {before}"),

@@ -60,6 +60,7 @@ fn acked(partition: i32) -> EventKind {
         partition: PartitionIndex(partition),
         epoch: LeaderEpoch(5),
         after: Some(DEAD),
+        record_timestamp_ms: None,
     }
 }
 

@@ -205,12 +205,19 @@ impl FaultFixture {
         }
     }
 
+    /// Acknowledges a record that was written 10 ms after the fault began.
     fn ack(&mut self, ms: i64) {
+        self.ack_record_of(10, ms);
+    }
+
+    fn ack_record_of(&mut self, written_ms: i64, ms: i64) {
+        let written = Time::from_ms(BEGAN_MS + written_ms);
         let acked = EventKind::FirstProduceAcked {
             topic: "orders".into(),
             partition: PartitionIndex(1),
             epoch: LeaderEpoch(1),
             after: Some(BrokerId(DEAD)),
+            record_timestamp_ms: Some(self.snapshot.wall_time_at(written).as_ms()),
         };
         self.emit(ms, 3, acked);
     }

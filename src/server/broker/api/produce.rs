@@ -428,6 +428,7 @@ fn append_as_leader(
             .replicas
             .on_leader_append(&mut broker.node, context.now, key, count, bytes);
     }
+    (broker.replicas).note_record_timestamp(key, header.base_timestamp_ms);
     Ok(AppendedBatch {
         base_offset: appended.base.0,
         log_append_time_ms: appended.log_append_time_ms,

@@ -1,7 +1,7 @@
 //! Reports the first produce that is acknowledged after a failover, which shows when producers could write again.
 //!
 //! The broker watches a partition from the moment it takes over from a dead leader until it acknowledges a produce
-//! there. While it watches none, a produce of any size costs one lookup in an empty map. No decision, write or response
+//! there. While it watches none, a produce of any size costs only lookups in an empty map. No decision, write or response
 //! depends on this.
 
 use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex};
@@ -23,6 +23,7 @@ pub(crate) struct FirstAckWatch {
     epoch: LeaderEpoch,
     /// The previous leader, now dead; `None` if there was none.
     previous_leader: Option<BrokerId>,
+    record_timestamp_ms: Option<i64>,
 }
 
 impl ReplicaManager {
@@ -58,8 +59,17 @@ impl ReplicaManager {
             FirstAckWatch {
                 epoch,
                 previous_leader,
+                record_timestamp_ms: None,
             },
         );
+    }
+
+    /// Notes the producer's timestamp of a batch's first record. Call it with every batch that a leader accepts.
+    pub(crate) fn note_record_timestamp(&mut self, key: PartitionKey, timestamp_ms: i64) {
+        if let Some(watch) = self.first_acks.get_mut(&key) {
+            let earliest = watch.record_timestamp_ms.get_or_insert(timestamp_ms);
+            *earliest = timestamp_ms.min(*earliest);
+        }
     }
 
     /// Reports the watched partitions that this response acknowledges. Call it with every produce response.
@@ -94,6 +104,7 @@ impl ReplicaManager {
         let Some(FirstAckWatch {
             epoch,
             previous_leader,
+            record_timestamp_ms,
         }) = watch.filter(|one| leads == Some(one.epoch))
         else {
             return;
@@ -103,6 +114,7 @@ impl ReplicaManager {
             partition: PartitionIndex(key.1),
             epoch,
             after: previous_leader,
+            record_timestamp_ms,
         });
     }
 }

@@ -383,6 +383,7 @@ fn a_failover_is_reported_from_the_lost_connection_to_the_first_acknowledged_pro
     cluster.wait_for("it knows that", |c| c.leader(next, "orders") == Some(next));
     let acked = |kind: &EventKind| matches!(kind, EventKind::FirstProduceAcked { .. });
     assert!(positions(&cluster, acked).is_empty(), "nobody wrote yet");
+    let written = cluster.wall_time();
     for _ in 0..3 {
         assert_eq!(cluster.produce(next, "orders", &["c"]).0, 0);
     }
@@ -421,6 +422,7 @@ fn a_failover_is_reported_from_the_lost_connection_to_the_first_acknowledged_pro
         partition: klar_base::ids::PartitionIndex(0),
         epoch: LeaderEpoch(1),
         after: Some(leader),
+        record_timestamp_ms: Some(written.as_ms()),
     };
     assert_eq!(cluster.emitted[order[3]], (next, first));
 }

@@ -241,6 +241,9 @@ fn add_failover_events(snapshot: &mut ClusterSnapshot) {
                 partition: PartitionIndex(1),
                 epoch: LeaderEpoch(5),
                 after: Some(DEAD),
+                record_timestamp_ms: Some(
+                    snapshot.wall_time_at(Time::from_ms(NOW_MS - 7_190)).as_ms(),
+                ),
             },
         ),
     ];
