@@ -7,6 +7,7 @@ mod snapshot_updates;
 use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
+use klar_base::wall_clock::WallTime;
 use klar_model::{ClusterEvent, ClusterSnapshot, Durability, EventKind, NamedPartition, one_line};
 
 pub(super) use self::failures::{BrokerFailure, BrokerFailures};
@@ -127,6 +128,8 @@ pub(super) struct PartitionOutage {
     /// Whether the partition was leaderless for a while.
     pub was_down: bool,
     pub acked: Option<Time>,
+    /// How long the write that was acknowledged first had waited; `None` if it is not known to have waited.
+    pub write_waited_us: Option<u64>,
     /// Whether the new leader may lack committed records, or committed records were truncated.
     pub unclean: bool,
     pub producer_acks: ProducerAcks,
@@ -353,7 +356,7 @@ impl TrackedFault {
                 true
             }
             EventKind::LeaderElected { .. } => self.on_leader_elected(event, snapshot),
-            EventKind::FirstProduceAcked { .. } => self.on_first_ack(event),
+            EventKind::FirstProduceAcked { .. } => self.on_first_ack(event, snapshot),
             EventKind::LogTruncated { .. } => self.on_log_truncated(event, snapshot),
             EventKind::IsrChanged { .. } => {
                 self.on_isr_changed(event, snapshot);
@@ -425,11 +428,12 @@ impl TrackedFault {
         true
     }
 
-    fn on_first_ack(&mut self, event: &ClusterEvent) -> bool {
+    fn on_first_ack(&mut self, event: &ClusterEvent, snapshot: &ClusterSnapshot) -> bool {
         let EventKind::FirstProduceAcked {
             topic,
             partition,
             epoch,
+            record_timestamp_ms,
             ..
         } = &event.kind
         else {
@@ -440,7 +444,8 @@ impl TrackedFault {
         else {
             return false;
         };
-        outage.acked = Some(event.time);
+        let written = record_timestamp_ms.map(|ms| snapshot.cluster_time_at(WallTime::from_ms(ms)));
+        outage.on_first_ack(event.time, written);
         true
     }
 

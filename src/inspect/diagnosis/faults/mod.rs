@@ -22,6 +22,7 @@ mod slow_link;
 mod stranded;
 mod timeline;
 mod topic_failover;
+mod write_waits;
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -32,6 +32,9 @@ pub struct ProgressStep {
     pub milestone: FailoverMilestone,
     pub label: &'static str,
     pub state: ProgressState,
+    /// How long a write waited, in the finished step for writes. Its label then names this duration.
+    #[doc(hidden)]
+    pub waited_us: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -129,10 +132,15 @@ impl TrackedFault {
                 _ if std::mem::take(&mut is_next) => self.next_state(milestone, session, now),
                 _ => ProgressState::Pending,
             };
+            let waited_us = match (milestone, state) {
+                (WritesResume, ProgressState::Done { .. }) => self.longest_write_wait_us(),
+                _ => None,
+            };
             ProgressStep {
                 milestone,
-                label,
+                label: waited_us.map_or(label, |_| "Writes waited"),
                 state,
+                waited_us,
             }
         });
         let steps = steps.collect();
@@ -216,14 +224,9 @@ impl TrackedFault {
         if self.kind != FaultKind::Stopped {
             steps.push((DeclaredDead, DECLARED_DEAD));
         }
-        let [writes, reads] = if self.were_writes_idle() {
-            ["First write", "First read"]
-        } else {
-            [WRITES_RESUME, "Reads resume"]
-        };
-        steps.extend([(NewLeader, NEW_LEADER), (WritesResume, writes)]);
+        steps.extend([(NewLeader, NEW_LEADER), (WritesResume, WRITES_RESUME)]);
         if !self.reads.is_empty() {
-            steps.push((ReadsResume, reads));
+            steps.push((ReadsResume, "Reads resume"));
         }
         steps
     }
@@ -294,6 +297,8 @@ impl TrackedFault {
         let has_no_outage = self.user_outages().next().is_none();
         match milestone {
             ConnectionLost | DeclaredDead => is_detected || !self.is_open(),
+            WritesResume if self.were_writes_idle() => true,
+            ReadsResume if self.were_writes_idle() => !self.reads.is_any_behind(),
             NewLeader | WritesResume | ReadsResume => {
                 has_no_outage && (!self.is_open() || is_detected && self.led.is_empty())
             }

@@ -84,10 +84,11 @@ impl InterruptedReads {
         }
         let times = self.0.iter().filter_map(|read| {
             let outage = fault.outages.get(&read.partition)?;
-            let time = fault.failures.rebased(read.resumed?, outage.since);
-            Some((time, fault.was_idle(outage)))
+            let resumed = read
+                .resumed
+                .filter(|time| !fault.is_idle_read(outage, *time))?;
+            Some(fault.failures.rebased(resumed, outage.since))
         });
-        let busy = times.clone().filter(|(_, was_idle)| !was_idle);
-        busy.max().or_else(|| times.min()).map(|(time, _)| time)
+        times.max()
     }
 }

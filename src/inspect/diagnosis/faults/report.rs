@@ -25,8 +25,6 @@ pub(super) const KAFKA_DEFAULT_SESSION_MS: i64 = 9_000;
 pub(super) const MAX_LISTED: usize = 3;
 /// The most characters shown of a crash message.
 const MESSAGE_CHARS: usize = 200;
-/// A first write this long after the election, which nobody was seen waiting for, says nothing about the failover.
-const IDLE_AFTER_ELECTION_US: u64 = 2_000_000;
 pub(super) const NOTHING_LOST: &str = "No acknowledged records were lost.";
 
 /// A description of a fault and its effects.
@@ -120,40 +118,6 @@ impl TrackedFault {
         all?.into_iter()
             .max()
             .filter(|_| !self.failures.has_pending())
-    }
-
-    /// When the new leaders took writes. Only the first write counts, because the other partitions may just be idle.
-    pub(super) fn write_resumed_time(&self) -> Option<Time> {
-        if self.failures.has_pending() || self.stranded.has_producers() {
-            return None;
-        }
-        let outages = self.user_outages().map(|(_, outage)| outage);
-        let acked = outages.filter_map(|one| Some(self.failures.rebased(one.acked?, one.since)));
-        let first = acked.min()?;
-
-        // One producer may find the new leader long before another does.
-        let waited = self.stranded.last_waiting_write;
-        Some(first)
-            .max(waited)
-            .max(self.time_of(FailoverMilestone::NewLeader))
-    }
-
-    /// Whether the partition's first write came late, although no producer was seen waiting until then.
-    pub(super) fn was_idle(&self, outage: &PartitionOutage) -> bool {
-        let ready = outage.elected.max(self.stranded.last_waiting_write);
-        let times = outage.acked.zip(ready);
-        times.is_some_and(|(acked, ready)| acked.since_us(ready) > IDLE_AFTER_ELECTION_US)
-    }
-
-    /// Whether only idle partitions have been written to, so that no writes were there to resume.
-    pub(super) fn were_writes_idle(&self) -> bool {
-        let mut written = self
-            .user_outages()
-            .filter(|(_, outage)| outage.acked.is_some())
-            .peekable();
-        !self.has_delayed_writes()
-            && written.peek().is_some()
-            && written.all(|(_, outage)| self.was_idle(outage))
     }
 
     /// Whether the affected brokers themselves lead their partitions again, because no other could.
@@ -272,13 +236,8 @@ impl TrackedFault {
             };
         };
         let mut text = format!("{} had no leader for {lasted}", self.partition_names(&down));
-        if let Some(time) = self.write_resumed_time() {
-            let writes = if self.were_writes_idle() {
-                "the first write was acknowledged"
-            } else {
-                "writes resumed"
-            };
-            let _ = write!(text, "; {writes} after {}", self.elapsed_text(time));
+        if let Some(us) = self.longest_write_wait_us() {
+            let _ = write!(text, "; a write waited {}", format_elapsed(us));
         }
         if let Some(time) = self.reads.resumed_time(self) {
             let _ = write!(text, "; reads resumed after {}", self.elapsed_text(time));

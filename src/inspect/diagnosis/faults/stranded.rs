@@ -10,10 +10,8 @@ use super::fault::{BrokerFailure, BrokerFailures, TrackedFault};
 use super::milestone::FailoverMilestone;
 use super::phrases::{brokers, brokers_capitalized, list, whole_seconds};
 use super::report::MAX_LISTED;
+use super::write_waits::NOTICEABLE_DELAY_US;
 use crate::stranded::{StrandedCause, StrandedRoute, stranded_routes};
-
-/// How long after an election a write must still have waited for the report to mention it, in microseconds.
-const NOTICEABLE_DELAY_US: u64 = 1_000_000;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct StrandedClients {
@@ -22,6 +20,8 @@ pub(super) struct StrandedClients {
     pub short_timeout_ms: Option<i64>,
     /// The last time at which a write was seen waiting at a replaced leader.
     pub last_waiting_write: Option<Time>,
+    /// The longest that a write was seen waiting there.
+    pub longest_wait_us: Option<u64>,
 }
 
 impl StrandedClients {
@@ -38,10 +38,13 @@ impl StrandedClients {
         });
         let short = self.routes.iter().find_map(|route| route.short_timeout_ms);
         self.short_timeout_ms = self.short_timeout_ms.or(short);
-        if self
+
+        let waiting = self
             .producers()
-            .any(|route| route.cause != StrandedCause::LosesWrites)
-        {
+            .filter(|route| route.cause != StrandedCause::LosesWrites);
+        if let Some((since, _)) = waiting.filter_map(|route| route.wait).min() {
+            let waited_us = snapshot.time.since_us(since);
+            self.longest_wait_us = self.longest_wait_us.max(Some(waited_us));
             self.last_waiting_write = Some(snapshot.time);
         }
     }
@@ -50,9 +53,9 @@ impl StrandedClients {
     pub fn past_wait(&self, fault: &TrackedFault) -> Option<String> {
         let last = self.last_waiting_write?;
         let elected = fault.time_of(FailoverMilestone::NewLeader)?;
-        let seconds = last.since_us(fault.began) / 1_000_000;
+        let seconds = self.longest_wait_us? / 1_000_000;
         let lasted = whole_seconds(seconds * 1_000_000);
-        (last.since_us(elected) >= NOTICEABLE_DELAY_US)
+        (seconds > 0 && last.since_us(elected) >= NOTICEABLE_DELAY_US)
             .then(|| format!("Writes waited at the old leader for at least {lasted}."))
     }
 

@@ -264,7 +264,7 @@ fn killed_leader_is_reported_from_kill_to_first_write() {
     );
     assert_eq!(
         story.felt,
-        "orders-1 had no leader for 243 ms; writes resumed after 273 ms. \
+        "orders-1 had no leader for 243 ms; a write waited 263 ms. \
          Every other partition kept its leader. Producer cars-east has dropped no records."
     );
     assert_eq!(

@@ -53,11 +53,6 @@ impl TrackedFault {
             FaultKind::Plug { .. } => "power cut",
         };
         let stops = self.kind == FaultKind::Stopped;
-        let writes = if self.were_writes_idle() {
-            "first write"
-        } else {
-            "writes resume"
-        };
         let labels = [
             (Began, began),
             (NewController, "new controller"),
@@ -66,7 +61,7 @@ impl TrackedFault {
             (Fenced, "fenced"),
             (NewLeader, if stops { "handed over" } else { "elected" }),
             (Stopped, "stopped"),
-            (WritesResume, writes),
+            (WritesResume, "writes resume"),
             (ReadsResume, "reads resume"),
             (Back, "back"),
             (CaughtUp, "caught up"),
@@ -144,7 +139,8 @@ impl TrackedFault {
         let Some(led) = self.last_election_time(self.interrupted_outages()) else {
             return vec![period(None, LeaderAvailability::Nobody, label)];
         };
-        let written = self.write_resumed_time().map(|time| time.max(led));
+        let written = self.write_resumed_time().or(self.first_write_time());
+        let written = written.map(|time| time.max(led));
         let mut all = vec![
             period(Some(led), LeaderAvailability::Nobody, label),
             period(written, LeaderAvailability::Elected, String::new()),

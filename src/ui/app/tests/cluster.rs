@@ -581,7 +581,7 @@ fn a_failover_is_timed_in_the_fault_card() {
         "Connection lost: 2.0 ms",
         "Declared dead: 3.0 s",
         "New leader: 3.0 s",
-        "Writes resume: 3.1 s",
+        "Writes waited: 3.1 s",
     ] {
         window.get_by_label(step);
     }

@@ -181,10 +181,7 @@ fn check_that_nothing_moves(brokers: u32, kills_controller: bool) {
                 window.get_by_label("Show the fault's details").click();
                 window.run_steps(2);
             }
-            // On a stalled machine, the partition looks idle.
-            if window.query_by_label_contains("First read: ").is_none() {
-                window.get_by_label_contains("Reads resume: ");
-            }
+            window.get_by_label_contains("Reads resume: ");
             let in_kafka = window.query_by_label_contains("defaults: about 9 s");
             assert_eq!(in_kafka.is_some(), is_presenting, "{case}");
             for snapshot in &shown {

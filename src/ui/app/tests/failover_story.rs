@@ -289,7 +289,7 @@ fn killing_brokers_shows_failover_refused_writes_and_recovery() {
     stage.wait_for_text("No acknowledged records were lost.");
     // On a stalled machine, the partition looks idle.
     stage.wait_for_window("the step for writes", |window| {
-        let labels = ["Writes resume: ", "First write: "];
+        let labels = ["Writes waited: ", "Writes resume: no wait seen"];
         labels
             .iter()
             .any(|label| crate::harness::shows(window, label))

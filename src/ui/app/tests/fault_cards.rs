@@ -211,7 +211,7 @@ fn a_fault_card_is_copied_and_dismissed_by_key_button_and_palette() {
     let copied = copied.unwrap();
     for said in [
         HEADLINE,
-        "orders-1 had no leader for 3.0 s; writes resumed after 3.1 s.",
+        "orders-1 had no leader for 3.0 s; a write waited 3.1 s.",
         "2026-11-21 22:16:58.213  killed",
         "+3.1 s  writes resume",
     ] {

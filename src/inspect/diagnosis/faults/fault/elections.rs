@@ -101,6 +101,7 @@ impl TrackedFault {
             elected: None,
             was_down,
             acked: None,
+            write_waited_us: None,
             unclean: false,
             producer_acks: ProducerAcks::for_topic(snapshot, topic, self.has_external_producers),
             tail: DivergentTail::default(),

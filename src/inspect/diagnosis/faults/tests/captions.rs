@@ -89,23 +89,49 @@ fn an_idle_partition_does_not_delay_the_resumption_of_writes() {
     cluster.elect(243, Some(DEAD), Some(3), false);
     cluster.move_last_event();
     cluster.fail_over();
-    cluster.ack(6_500);
+    cluster.ack_record_of(6_495, 6_500);
     cluster.move_last_event();
 
     assert_eq!(cluster.card(), "Degraded: 0 1 239 243 273");
 }
 
 #[test]
-fn a_late_write_that_nobody_waited_for_is_only_the_first_write() {
-    let mut cluster = FaultFixture::new(Acks::All);
-    cluster.kill();
-    cluster.fence(240, Some(1));
-    cluster.elect(243, Some(DEAD), Some(3), false);
-    cluster.ack(6_500);
+fn only_a_write_that_waited_is_timed_and_from_when_it_was_written() {
+    for (written_ms, acked_ms, waited_ms) in [
+        (100, 1_100, Some(1_000)),
+        (240, 290, Some(50)),
+        // The producer kept the record before the fault, for its own reasons.
+        (-500, 300, Some(300)),
+        // The producer tried the old leader first.
+        (4_000, 6_500, Some(2_500)),
+        (1_495, 1_500, None),
+        (6_495, 6_500, None),
+        // The application chose these timestamps.
+        (-60_000, 6_500, None),
+        (60_000, 6_500, None),
+    ] {
+        let mut cluster = FaultFixture::new(Acks::All);
+        cluster.kill();
+        cluster.fence(240, Some(1));
+        cluster.elect(243, Some(DEAD), Some(3), false);
+        cluster.ack_record_of(written_ms, acked_ms);
 
-    let text = cluster.report().text("");
-    assert!(text.ends_with("+6.5 s  first write"), "{text}");
-    assert!(!text.contains("resume"), "{text}");
+        let text = cluster.report().text("");
+        let fault = cluster.faults.reportable().next().expect("a fault");
+        let step = fault
+            .progress(&cluster.snapshot, cluster.snapshot.time)
+            .steps[4];
+        let waited_us = waited_ms.map(|ms| ms * 1_000);
+        assert_eq!(step.waited_us, waited_us, "{text}");
+        if let Some(us) = waited_us {
+            assert_eq!(step.label, "Writes waited");
+            let clause = format!("; a write waited {}.", format_elapsed(us));
+            assert!(text.contains(&clause), "{text}");
+        } else {
+            assert_eq!(step.state, ProgressState::Skipped);
+            assert!(!text.contains("write"), "{text}");
+        }
+    }
 }
 
 #[test]

@@ -98,7 +98,7 @@ fn reads_resume_with_the_first_records_from_the_new_leader() {
     }
     let felt = cluster.report().felt;
     assert!(
-        felt.contains("writes resumed after 273 ms; reads resumed after 410 ms."),
+        felt.contains("a write waited 263 ms; reads resumed after 410 ms."),
         "{felt}"
     );
 }
@@ -190,6 +190,44 @@ fn the_last_producer_decides_when_writes_resume_and_its_wait_is_remembered() {
         sentence.starts_with("Writes waited at the old leader for at least 5 s."),
         "{sentence}"
     );
+}
+
+#[test]
+fn a_write_waits_at_the_old_leader_from_when_it_was_sent() {
+    let mut cluster = FaultFixture::new(Acks::All);
+    cluster.cut_off(&[2], false);
+    cluster.fail_over();
+    let mut routes = stale_routes();
+    routes.partitions[0].waiting_since = Some(at(4_000));
+    cluster.snapshot.producers[0].routes = routes;
+    cluster.snapshot.time = at(6_500);
+    cluster.observe();
+
+    cluster.snapshot.producers[0].routes = ClientRoutes::default();
+    let felt = cluster.report().felt;
+    assert!(felt.contains("a write waited 2.5 s."), "{felt}");
+
+    cluster.snapshot.splits.clear();
+    cluster.unfence(9_000);
+    cluster.set_isr(9_100, &[1, 2, 3]);
+    let sentence = cluster.sentence();
+    assert!(sentence.contains("for at least 2 s."), "{sentence}");
+}
+
+#[test]
+fn reads_of_an_idle_partition_are_timed_only_if_its_first_record_waited_for_them() {
+    for (read_ms, last_step) in [(6_501, "Skipped"), (9_000, "9000")] {
+        let mut cluster = FaultFixture::new(Acks::All);
+        cluster.set_reads((0, -5_000), false);
+        cluster.kill();
+        cluster.fence(240, Some(1));
+        cluster.elect(243, Some(DEAD), Some(3), false);
+        cluster.ack_record_of(6_495, 6_500);
+        cluster.set_reads((1, read_ms), false);
+
+        let steps = format!("Degraded: 0 1 239 243 Skipped {last_step}");
+        assert_eq!(cluster.card(), steps);
+    }
 }
 
 #[test]

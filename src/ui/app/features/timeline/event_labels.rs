@@ -70,7 +70,7 @@ pub fn short_label(event: &ClusterEvent) -> String {
             "{place} leader {} · epoch {epoch}",
             format_broker_change(*from, *to)
         ),
-        FirstProduceAcked { epoch, .. } => format!("{place} writes resume · epoch {epoch}"),
+        FirstProduceAcked { epoch, .. } => format!("{place} first write · epoch {epoch}"),
         IsrChanged { from, to, .. } => {
             format!("{place} ISR {} → {}", format_isr(from), format_isr(to))
         }

@@ -66,7 +66,7 @@ impl StepAppearance {
             |detail, filled, color| StepAppearance::current(step.label, detail, filled, color);
         match step.state {
             ProgressState::Done { after_us } => StepAppearance {
-                detail: match after_us {
+                detail: match step.waited_us.unwrap_or(after_us) {
                     0 => "0 ms".to_owned(),
                     us => format_elapsed(us),
                 },
@@ -109,7 +109,10 @@ impl StepAppearance {
             }
             ProgressState::Waiting => current("waiting".to_owned(), 0.0, theme.warning),
             ProgressState::Blocked => current("blocked".to_owned(), 1.0, theme.bad),
-            ProgressState::Skipped => unreached("skipped"),
+            ProgressState::Skipped => unreached(match step.milestone {
+                FailoverMilestone::WritesResume | FailoverMilestone::ReadsResume => "no wait seen",
+                _ => "skipped",
+            }),
             _ => pending,
         }
     }
@@ -273,7 +276,8 @@ fn longest_step(steps: &[ProgressStep], has_delayed_writes: bool) -> Option<usiz
         ProgressState::Done { after_us } => Some(after_us),
         _ => None,
     };
-    let times: Vec<_> = steps.iter().map(time).collect::<Option<_>>()?;
+    let last = (steps.iter()).rposition(|step| step.state != ProgressState::Skipped)?;
+    let times: Vec<_> = steps[..=last].iter().map(time).collect::<Option<_>>()?;
     (1..times.len())
         .max_by_key(|nth| times[*nth].saturating_sub(times[nth - 1]))
         .filter(|nth| steps[*nth].milestone != FailoverMilestone::Back)
