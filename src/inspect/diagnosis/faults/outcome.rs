@@ -8,7 +8,7 @@ use klar_base::ids::BrokerId;
 use super::fault::{BrokerFailure, FaultKind, TrackedFault};
 use super::impact::FaultSeverity;
 use super::milestone::FailoverMilestone;
-use super::phrases::{brokers, brokers_capitalized};
+use super::phrases::{brokers, brokers_capitalized, elapsed_clause};
 use super::report::{MIN_ISR_KEY, join_sentences};
 use crate::PartitionAvailability;
 
@@ -164,7 +164,7 @@ impl TrackedFault {
             return String::new();
         }
         match self.time_of(FailoverMilestone::NewLeader) {
-            Some(time) => self.takeover(&self.elapsed_text(time)),
+            Some(time) => self.takeover(time.since_us(self.began)),
             None => self.no_takeover(),
         }
     }
@@ -175,7 +175,8 @@ impl TrackedFault {
         Vec::from_iter(BTreeSet::from_iter(leaders))
     }
 
-    fn takeover(&self, after: &str) -> String {
+    fn takeover(&self, elapsed_us: u64) -> String {
+        let after = elapsed_clause("after", elapsed_us);
         let leaders = self.new_leaders();
         let first = brokers_capitalized(&leaders);
         if self.has_stalled_writes() {
@@ -188,21 +189,20 @@ impl TrackedFault {
             } else {
                 format!(" to {}", self.subset_names(&unwritten))
             };
-            return format!(
-                "{first} {were} elected after {after}, but writes{to} have not resumed."
-            );
+            return format!("{first} {were} elected{after}, but writes{to} have not resumed.");
         }
         let is_stop = |failure: &BrokerFailure| failure.kind == FaultKind::Stopped;
         if self.failures.iter().all(is_stop) {
             let (it, its) = (self.pronoun(), self.by_number("its", "their"));
             let to = brokers(&leaders);
-            return format!("{it} handed {its} partitions over to {to} in {after}.");
+            let within = elapsed_clause("in", elapsed_us);
+            return format!("{it} handed {its} partitions over to {to}{within}.");
         }
         match (&self.kind, &self.brokers[..]) {
             (FaultKind::Cut { .. } | FaultKind::Silent, [old]) => {
-                format!("{first} took over from broker {old} after {after}.")
+                format!("{first} took over from broker {old}{after}.")
             }
-            _ => format!("{first} took over after {after}."),
+            _ => format!("{first} took over{after}."),
         }
     }
 

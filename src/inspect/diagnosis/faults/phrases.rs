@@ -35,16 +35,28 @@ pub fn list<T: AsRef<str>>(names: &[T]) -> String {
     }
 }
 
+/// A shorter time would be rounded to zero, in microseconds.
+pub const MIN_ELAPSED_US: u64 = 50;
+
 /// How long something took: `7.9 ms`, `243 ms`, `12.4 s`, `3 min 20 s`.
 pub fn format_elapsed(us: u64) -> String {
     const SECOND: u64 = 1_000_000;
     const MINUTE: u64 = 60 * SECOND;
     match us {
-        0..10_000 => format!("{:.1} ms", us as f64 / 1e3),
+        0..MIN_ELAPSED_US => "< 0.1 ms".to_owned(),
+        MIN_ELAPSED_US..10_000 => format!("{:.1} ms", us as f64 / 1e3),
         10_000..SECOND => format!("{} ms", us / 1_000),
         SECOND..MINUTE => format!("{:.1} s", us as f64 / 1e6),
         _ => format!("{} min {} s", us / MINUTE, us % MINUTE / SECOND),
     }
+}
+
+/// ` in 12 ms` or ` after 12 ms`; empty for what took no time.
+pub fn elapsed_clause(preposition: &str, us: u64) -> String {
+    if us < MIN_ELAPSED_US {
+        return String::new();
+    }
+    format!(" {preposition} {}", format_elapsed(us))
 }
 
 /// A client's request timeout and Kafka's default: `6 s` and `30 s`.

@@ -10,6 +10,7 @@ use super::milestone::FailoverMilestone::{
     self, Back, Began, CaughtUp, ConnectionLost, DeclaredDead, Fenced, NewController, NewLeader,
     ReadsResume, Recovered, Stopped, Writable, WritesResume,
 };
+use super::phrases::MIN_ELAPSED_US;
 
 /// Steps closer together than this are merged, in microseconds.
 const MERGE_WINDOW_US: u64 = 20_000;
@@ -78,7 +79,10 @@ impl TrackedFault {
 
         let mut steps: Vec<FaultStep> = Vec::new();
         for (time, milestone, word) in reached {
-            let at_us = time.since_us(self.began);
+            let at_us = match time.since_us(self.began) {
+                0..MIN_ELAPSED_US => 0,
+                us => us,
+            };
             // The steps that end the outage are never merged into an earlier one.
             let last = steps
                 .last_mut()

@@ -8,7 +8,7 @@ use klar_model::amounts::pluralize;
 
 use super::fault::{PartitionOutage, TrackedFault};
 use super::losses::LostRange;
-use super::phrases::{brokers_capitalized, format_elapsed, partitions_text};
+use super::phrases::{brokers_capitalized, elapsed_clause, partitions_text};
 use super::report::{NOTHING_LOST, join_sentences, time_without_leader};
 
 type TopicOutage<'a> = (PartitionIndex, &'a PartitionOutage);
@@ -92,7 +92,7 @@ impl TrackedFault {
         let waits = moved
             .iter()
             .filter_map(|(_, outage)| outage.leaderless_us());
-        let after = format_elapsed(waits.max()?);
+        let after = elapsed_clause("after", waits.max()?);
         let leaders = BTreeSet::from_iter(moved.iter().filter_map(|(_, outage)| outage.leader));
         let lead = if leaders.len() == 1 { "leads" } else { "lead" };
         let leaders = brokers_capitalized(&Vec::from_iter(leaders));
@@ -104,7 +104,7 @@ impl TrackedFault {
         }
         Some(match self.back {
             Some(_) => format!("{leaders} still {lead} {partitions}."),
-            None => format!("{leaders} took over {partitions} after {after}."),
+            None => format!("{leaders} took over {partitions}{after}."),
         })
     }
 

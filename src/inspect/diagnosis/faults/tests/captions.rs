@@ -156,3 +156,18 @@ fn the_time_between_two_fencings_is_not_offline() {
         "{report:?}"
     );
 }
+
+#[test]
+fn a_handover_that_took_no_time_has_no_duration() {
+    let mut cluster = FaultFixture::new(Acks::All);
+    let (subject, cause) = (BrokerId(DEAD), test_cause());
+    cluster.emit(0, 1, EventKind::ShutdownBegan { subject, cause });
+    cluster.elect(0, Some(DEAD), Some(3), false);
+
+    let text = cluster.report().text("");
+    assert!(text.contains("partitions over to broker 3."), "{text}");
+    assert!(!text.contains(" ms"), "{text}");
+    let text = cluster.topic_text();
+    assert!(text.contains("Broker 3 took over partition 1."), "{text}");
+    assert_eq!([49, 51].map(format_elapsed), ["< 0.1 ms", "0.1 ms"]);
+}

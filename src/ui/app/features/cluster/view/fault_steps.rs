@@ -67,7 +67,8 @@ impl StepAppearance {
         match step.state {
             ProgressState::Done { after_us } => StepAppearance {
                 detail: match step.waited_us.unwrap_or(after_us) {
-                    0 => "0 ms".to_owned(),
+                    0 if step.milestone == FailoverMilestone::Began => "0 ms".to_owned(),
+                    0 => "at once".to_owned(),
                     us => format_elapsed(us),
                 },
                 filled: 1.0,
