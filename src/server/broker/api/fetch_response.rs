@@ -99,14 +99,17 @@ fn count_sent_records(
     result: &PartitionFetchResult,
 ) {
     let bytes = result.records.len() as u64;
+    // Only followers send their log start offset; their fetches do not count as consumed.
+    let is_consumer = requested.log_start < 0;
     if let Some(key) = result.read_from.filter(|_| bytes > 0)
         && let Some(partition) = find_partition_mut(&mut broker.replicas.topics, key)
     {
-        partition.counters.bytes_out += bytes;
+        if is_consumer {
+            partition.counters.bytes_out += bytes;
+        }
         broker.replicas.snapshot_changes.mark_topic_changed(key.0);
     }
-    // Only followers send their log start offset; their fetches do not count as consumed.
-    if requested.log_start < 0 {
+    if is_consumer {
         broker.totals.bytes_out += bytes;
         broker.totals.records_out += result.visible.count;
     }

@@ -98,7 +98,6 @@ impl ReplicaManager {
         if follower.leader() != from {
             return;
         }
-        let bytes = partition_data.records.len() as u64;
         let (log_end, log_bytes) = (log.log_end(), log.bytes());
         let step = follower.on_response(
             now,
@@ -140,7 +139,6 @@ impl ReplicaManager {
         let before = std::mem::replace(&mut partition.high_watermark, high_watermark);
         log.on_replicated(high_watermark);
         if changed {
-            partition.counters.bytes_in += bytes;
             self.flushes.mark_dirty(now, key);
             self.report_log_events(node, now, key);
         }

@@ -110,7 +110,7 @@ pub(crate) struct DeadLetterProbe {
     pub sample: Option<Arc<klar_model::DeadLetterSample>>,
 }
 
-/// A partition's traffic since the broker started.
+/// A partition's traffic since the broker started, without replication: the cluster adds up all brokers' counters.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct PartitionCounters {
     pub records_in: u64,

@@ -362,6 +362,17 @@ fn electing_a_replica_that_was_out_of_sync_warns_although_the_logs_are_intact() 
     assert_eq!(events_containing(&cluster, "may be lost").len(), 1);
 }
 
+#[test]
+fn replication_counts_as_neither_written_nor_read() {
+    let (mut cluster, leader) = with_orders();
+    let size = cluster.topic(leader).partitions[0].bytes;
+
+    let logs = ALL.map(|id| cluster.topic(id).partitions.remove(0));
+    assert!(size > 0 && logs.iter().all(|log| log.bytes == size));
+    assert_eq!(logs.iter().map(|log| log.bytes_in).sum::<u64>(), size);
+    assert_eq!(logs.iter().map(|log| log.bytes_out).sum::<u64>(), 0);
+}
+
 /// The positions of the events of one kind, in emission order.
 fn positions(cluster: &TestCluster, of: fn(&EventKind) -> bool) -> Vec<usize> {
     let notes = cluster.emitted.iter().enumerate();
