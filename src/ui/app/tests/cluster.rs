@@ -573,6 +573,14 @@ fn another_leader_is_elected_among_those_in_sync() {
 }
 
 #[test]
+fn storage_says_that_its_total_counts_replicas() {
+    let window = open(&crate::fault_cards::killed(), SIZES[0], true, |state| {
+        state.go_to(ViewKey::Storage)
+    });
+    window.get_by_label_contains("The total counts all replicas, and a row only the leader.");
+}
+
+#[test]
 fn a_failover_is_timed_in_the_fault_card() {
     let mut window = open(&crate::fault_cards::killed(), SIZES[0], true, |_| {});
     show(&mut window);

@@ -195,10 +195,11 @@ fn total_log_bytes(snapshot: &ClusterSnapshot) -> u64 {
 fn draw_storage_summary(ui: &mut Ui, view: &ViewContext<'_>) {
     let snapshot = view.snapshot;
     let total = format::bytes(total_log_bytes(snapshot));
-    widgets::paragraph(
-        ui,
-        &describe_storage(&total, snapshot.data_dir.as_deref(), snapshot.durability),
-    );
+    let mut summary = describe_storage(&total, snapshot.data_dir.as_deref(), snapshot.durability);
+    if snapshot.brokers.len() > 1 {
+        summary += " The total counts all replicas, and a row only the leader.";
+    }
+    widgets::paragraph(ui, &summary);
 }
 
 /// A sentence that says how much is stored where, and when it is synced.
