@@ -1,10 +1,10 @@
 //! The state of one of klar's own consumers.
 
-use klar_base::ids::Time;
+use klar_base::ids::{Offset, Time};
 use klar_diagnosis::deliveries::LagSum;
 use klar_model::{
-    AutoOffsetReset, ClusterSnapshot, ConsumerMode, ConsumerSnapshot, ConsumerState, GroupLag,
-    Isolation, MemberProtocol, ShareConsumerSnapshot,
+    AutoOffsetReset, ClusterSnapshot, ConsumedPartition, ConsumerMode, ConsumerSnapshot,
+    ConsumerState, GroupLag, Isolation, MemberProtocol, PartitionSnapshot, ShareConsumerSnapshot,
 };
 use klar_query::format;
 use klar_query::reported::has_offsets;
@@ -78,12 +78,49 @@ pub fn committed_lag(consumer: &ConsumerSnapshot, snapshot: &ClusterSnapshot) ->
             }
             _ => owned.position,
         };
-        Some(GroupLag::new(
-            &owned.topic,
-            partition,
-            owned.committed.or(start),
-        ))
+        Some(partition_lag(owned, partition, owned.committed.or(start)))
     });
     let lags = lags.collect::<Option<Vec<_>>>()?;
     (!lags.is_empty() && lags.len() == consumer.partition_count as usize).then(|| LagSum::of(&lags))
+}
+
+/// The consumer may have reported later than the leader, so the log reaches an offset that it has read up to.
+fn partition_lag<'a>(
+    owned: &'a ConsumedPartition,
+    partition: &PartitionSnapshot,
+    from: Option<Offset>,
+) -> GroupLag<'a> {
+    let lag = GroupLag::new(&owned.topic, partition, from);
+    let reached = from.filter(|from| Some(*from) <= owned.position);
+    let end = reached.map_or(lag.end, |offset| offset.max(lag.end));
+    GroupLag { end, ..lag }
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_base::ids::BrokerId;
+
+    use super::*;
+
+    #[test]
+    fn an_offset_that_the_consumer_has_reached_is_not_beyond_the_end() {
+        let partition = PartitionSnapshot {
+            leader: Some(BrokerId(1)),
+            high_watermark: Offset(10),
+            log_end: Offset(10),
+            ..PartitionSnapshot::default()
+        };
+        for (committed, position, expected) in [(8, 12, Some(2)), (12, 12, Some(0)), (12, 3, None)]
+        {
+            let owned = ConsumedPartition {
+                topic: "orders".into(),
+                partition: partition.index,
+                position: Some(Offset(position)),
+                committed: Some(Offset(committed)),
+                paused: false,
+            };
+            let lag = partition_lag(&owned, &partition, owned.committed);
+            assert_eq!(lag.lag(), expected, "{committed} and {position}");
+        }
+    }
 }
