@@ -5,6 +5,7 @@
 //! from the snapshot, so each is shown for exactly as long as it lasts, no matter who caused it.
 
 use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_diagnosis::describe_link_waits;
 use klar_model::{
     BrokerAction, BrokerSnapshot, BrokerState, ClusterSnapshot, Command, PartitionSnapshot,
     named_brokers, one_line,
@@ -364,10 +365,29 @@ pub fn check_election(
 /// A current fault of a link.
 #[derive(Debug, Clone, PartialEq)]
 pub struct LinkFaultSummary {
-    /// `Link 1–2 cut`.
+    /// `link 1–2 cut`.
+    pub title: String,
+    /// `commits of billing wait for replicas`.
+    pub waits: Option<String>,
+    /// Both of these.
     pub description: String,
     /// True if nothing arrives at all, false if messages are only delayed.
     pub is_severe: bool,
+}
+
+impl LinkFaultSummary {
+    fn new(title: String, waits: Option<String>, is_severe: bool) -> LinkFaultSummary {
+        let description = match &waits {
+            Some(waits) => format!("{title} ({waits})"),
+            None => title.clone(),
+        };
+        LinkFaultSummary {
+            title,
+            waits,
+            description,
+            is_severe,
+        }
+    }
 }
 
 /// What is wrong with the links between brokers. A split stands for all the links across it.
@@ -378,10 +398,8 @@ pub fn faulty_links(snapshot: &ClusterSnapshot) -> Vec<LinkFaultSummary> {
         } else {
             ""
         };
-        LinkFaultSummary {
-            description: format!("{} cut off{clients}", subject_of(snapshot, &split.brokers)),
-            is_severe: true,
-        }
+        let title = format!("{} cut off{clients}", subject_of(snapshot, &split.brokers));
+        LinkFaultSummary::new(title, None, true)
     }));
 
     for link in &snapshot.links {
@@ -394,7 +412,7 @@ pub fn faulty_links(snapshot: &ClusterSnapshot) -> Vec<LinkFaultSummary> {
             continue;
         }
         let arrow = if both { "–" } else { "→" };
-        let description = if link.cut {
+        let title = if link.cut {
             format!("link {}{arrow}{} cut", link.from, link.to)
         } else {
             format!(
@@ -402,10 +420,13 @@ pub fn faulty_links(snapshot: &ClusterSnapshot) -> Vec<LinkFaultSummary> {
                 link.from, link.to, link.delay_ms
             )
         };
-        faults.push(LinkFaultSummary {
-            description,
-            is_severe: link.cut,
-        });
+
+        let directions = [link].into_iter().chain(back.filter(|_| both));
+        let mut waits =
+            Vec::from_iter(directions.filter_map(|one| describe_link_waits(snapshot, one)));
+        waits.dedup();
+        let waits = (!waits.is_empty()).then(|| waits.join("; "));
+        faults.push(LinkFaultSummary::new(title, waits, link.cut));
     }
     faults
 }
@@ -430,7 +451,10 @@ pub fn recovery_operations(snapshot: &ClusterSnapshot) -> Vec<ClusterOperation> 
 
 #[cfg(test)]
 mod tests {
-    use klar_model::LinkSnapshot;
+    use klar_base::ids::{ConnectionId, Time};
+    use klar_model::{
+        ConnectionSnapshot, InFlightRequest, LinkSnapshot, Requester, TopicSnapshot, WaitReason,
+    };
 
     use super::*;
 
@@ -465,6 +489,53 @@ mod tests {
             ["link 1–2 cut", "link 1→3 cut", "link 2–3 200 ms slower"]
         );
         assert!(told(Vec::new()).is_empty());
+    }
+
+    #[test]
+    fn a_slow_link_names_what_waits_in_either_direction() {
+        let connection = ConnectionSnapshot {
+            id: ConnectionId(7),
+            broker: BrokerId(2),
+            peer: String::new(),
+            client_id: "shop".into(),
+            software: String::new(),
+            since: Time::from_ms(0),
+            requests: 1,
+            errors: 0,
+            last_api: String::new(),
+            own: false,
+            contact: Default::default(),
+        };
+        let write = InFlightRequest {
+            from: Requester::Client(connection.id),
+            to: connection.broker,
+            api: "Produce v9".into(),
+            since: connection.since,
+            waits_for: WaitReason::Replicas,
+            times_out_at: None,
+            partitions: vec![("orders".into(), PartitionIndex(0))],
+        };
+        let topic = TopicSnapshot {
+            name: "orders".into(),
+            partitions: vec![PartitionSnapshot {
+                leader: Some(BrokerId(2)),
+                isr: vec![BrokerId(2), BrokerId(1)],
+                ..PartitionSnapshot::default()
+            }],
+            ..TopicSnapshot::default()
+        };
+        let snapshot = ClusterSnapshot {
+            links: vec![link(1, 2, false, 200), link(2, 1, false, 200)],
+            topics: vec![topic.into()],
+            connections: vec![connection],
+            in_flight: vec![write],
+            ..ClusterSnapshot::default()
+        };
+
+        assert_eq!(
+            faulty_links(&snapshot)[0].description,
+            "link 1–2 200 ms slower (writes to orders wait for replicas)"
+        );
     }
 
     #[test]

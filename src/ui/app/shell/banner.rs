@@ -199,28 +199,21 @@ fn link_faults_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
         theme.warning
     };
     let title = match faults.len() {
-        1 => first.description[..1].to_uppercase() + &first.description[1..],
+        1 => first.title[..1].to_uppercase() + &first.title[1..],
         several if !snapshot.splits.is_empty() => format!("{several} network faults"),
         several => format!("{several} links have faults"),
     };
-    let what: Vec<&str> = faults
-        .iter()
-        .map(|fault| fault.description.as_str())
-        .collect();
-    let detail = match faults.len() {
-        1 => "until it is healed".to_owned(),
-        _ => what.join(" · "),
+    // Waits come and go, so they are named only where they fit into the line.
+    let details = if faults.len() == 1 {
+        let lasts = "until it is healed".to_owned();
+        Vec::from_iter(first.waits.clone().into_iter().chain([lasts]))
+    } else {
+        let descriptions = Vec::from_iter(faults.iter().map(|one| one.description.as_str()));
+        let titles = Vec::from_iter(faults.iter().map(|one| one.title.as_str()));
+        vec![descriptions.join(" · "), titles.join(" · ")]
     };
     let undo_actions = Vec::from_iter(faults::heal_all(&snapshot));
-    if draw_banner(
-        ui,
-        view,
-        color,
-        &title,
-        std::slice::from_ref(&detail),
-        &undo_actions,
-        true,
-    ) {
+    if draw_banner(ui, view, color, &title, &details, &undo_actions, true) {
         let (a, b) = (link.from.min(link.to), link.from.max(link.to));
         view.state.select(SelectedItem::Link(a, b));
     }
