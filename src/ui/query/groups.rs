@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use klar_base::ids::{ProducerId, Time};
+use klar_base::ids::{PartitionIndex, ProducerId, Time};
 use klar_model::{
-    ClusterSnapshot, GroupLag, GroupMember, GroupSnapshot, GroupType, PartitionDeliveries,
+    ClusterSnapshot, Command, GroupLag, GroupMember, GroupSnapshot, GroupType, PartitionDeliveries,
     RecordCount, TopicPartitions,
 };
 
@@ -166,4 +166,20 @@ pub fn approx_seconds(seconds: f64) -> String {
             format!("≈ {}", words.trim_start_matches("≈ "))
         }
     }
+}
+
+/// Deletes a group's committed offsets of a topic: for one partition, or else for all. `None` if there are none.
+pub fn delete_offsets_command(
+    group: &GroupSnapshot,
+    topic: &str,
+    only: Option<PartitionIndex>,
+) -> Option<Command> {
+    let offsets = group.offsets.iter().filter(|offset| {
+        offset.topic == topic && only.is_none_or(|index| index == offset.partition)
+    });
+    let partitions = Vec::from_iter(offsets.map(|offset| (offset.topic.clone(), offset.partition)));
+    (!partitions.is_empty()).then(|| Command::DeleteOffsets {
+        group: group.group.clone(),
+        partitions,
+    })
 }

@@ -4,6 +4,9 @@ use egui::{Align, Layout, Ui};
 use klar_widgets::theme::{self, ColorTheme, space};
 use klar_widgets::{self as widgets, elided, fewer_phrases, first_that_fits};
 
+/// The most topics whose offsets a group's menu offers to delete.
+pub const MAX_MENU_TOPICS: usize = 12;
+
 /// The width that the name leaves for the buttons, in points.
 const ACTIONS_WIDTH: f32 = 290.0;
 

@@ -16,7 +16,9 @@ use klar_source::SnapshotSource as _;
 
 use crate::cluster::palette;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
-use crate::harness::{SIZES, Window, check_themes_and_sizes, open, selected, state};
+use crate::harness::{
+    SIZES, Window, a_second_later, check_themes_and_sizes, open, selected, state,
+};
 use crate::values::{command_outcome, push_event};
 
 /// How many milliseconds ago c2 left the group, and came back.
@@ -670,6 +672,33 @@ fn deleting_a_group_asks_first() {
     window.run();
     let group = "billing".to_owned();
     assert_eq!(fixture.commands(), [Command::DeleteGroup { group }]);
+}
+
+#[test]
+fn the_offsets_of_one_topic_are_deleted_in_one_dialog() {
+    let fixture = stopped();
+    fixture.edit(|snapshot| {
+        let mut billing = (*snapshot.groups[1]).clone();
+        commit(snapshot, &mut billing, "payments", |_| 0);
+        snapshot.groups[1] = Arc::new(billing);
+    });
+    let mut window = open(&fixture, SIZES[0], true, |state| {
+        state.open_group("billing")
+    });
+    for label in ["More", "Delete offsets of payments"] {
+        window.get_by_label(label).click();
+        a_second_later(&mut window);
+    }
+    window.get_by_label_contains("has committed (2 partitions).");
+    assert_eq!(fixture.commands(), []);
+
+    window.get_by_label("Delete offsets").click();
+    window.run();
+    let deletion = Command::DeleteOffsets {
+        group: "billing".into(),
+        partitions: Vec::from([0, 1].map(|index| ("payments".into(), PartitionIndex(index)))),
+    };
+    assert_eq!(fixture.commands(), [deletion]);
 }
 
 #[test]

@@ -40,7 +40,7 @@ pub fn dialogs() -> impl IntoIterator<Item = DialogKind> {
         ExportRecords(orders(), None), Copy(CopyDialogMode::Move(None)), ExportEvents, SaveRecording,
         SaveImage(klar_app::context::state::ImageKind::Diagram), OpenStartFile, SaveCapture,
         SaveStartFile, Inject, PowerLoss, RemoveBroker(BrokerId(3)), DeleteGroup("billing".into()), ConfirmDestructive(String::new()), Unlock,
-        DeleteOffset("billing".into(), orders(), FIRST), AbortTransaction("shop".into()), AbortHanging(ProducerId(1)),
+        DeleteOffsets("billing".into(), orders(), Some(FIRST)), AbortTransaction("shop".into()), AbortHanging(ProducerId(1)),
         DeleteSchema("orders-value".into(), None), AddAcl, AddUser, AddQuota, DeleteUser("alice".into()),
         DeleteShareOffsets("billing".into(), orders()), ReplicateTopics, SaveByName, RemoveSaved(orders()),
         EmptyTopics(vec![orders()]), DeleteTopics(vec![orders()]), DeleteGroups,

@@ -28,8 +28,17 @@ fn a_groups_rows_ask_before_they_delete_an_offset_or_remove_a_member() {
     let fixture = crate::groups::shop();
     let show = |state: &mut UiState| state.open_group("billing");
     let mut window = choose(&fixture, show, "orders-1, c1, ", "Delete offset…");
-    let dialog = DialogKind::DeleteOffset("billing".into(), "orders".into(), PartitionIndex(1));
+    let dialog =
+        DialogKind::DeleteOffsets("billing".into(), "orders".into(), Some(PartitionIndex(1)));
     assert_eq!(state(&mut window).dialog, Some(dialog));
+
+    let window = choose(
+        &fixture,
+        show,
+        "orders-1, c1, ",
+        "Delete the topic's offsets…",
+    );
+    window.get_by_label("Delete the offsets for orders");
 
     let mut window = choose(&fixture, show_members, "c1, 127.0.0.1", "Remove member…");
     assert!(matches!(

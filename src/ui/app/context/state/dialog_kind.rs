@@ -86,8 +86,8 @@ pub enum DialogKind {
     ConfirmDestructive(String),
     /// Asks for how long a remote cluster may be changed.
     Unlock,
-    /// Confirms deleting a group's committed offset for a partition.
-    DeleteOffset(String, String, PartitionIndex),
+    /// Confirms deleting a group's committed offsets of a topic: for one partition, or else for all.
+    DeleteOffsets(String, String, Option<PartitionIndex>),
     /// Confirms deleting this share group's state of this topic.
     DeleteShareOffsets(String, String),
     /// Confirms aborting the transaction of this transactional id.

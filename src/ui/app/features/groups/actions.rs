@@ -150,7 +150,11 @@ fn delete_offset_dialog(view: &ViewContext<'_>) -> Option<DialogKind> {
         .snapshot
         .group(view.state.location.open_group.as_deref()?)?;
     let (topic, index) = selected_offset(view, group)?;
-    Some(DialogKind::DeleteOffset(group.group.clone(), topic, index))
+    Some(DialogKind::DeleteOffsets(
+        group.group.clone(),
+        topic,
+        Some(index),
+    ))
 }
 
 fn shows_group(view: &ViewContext<'_>) -> bool {

@@ -1,12 +1,11 @@
-//! The dialogs that confirm deleting a group, its committed offset for a partition, or a share group's offsets, and
-//! removing a member.
+//! The dialogs that confirm deleting a group, its committed offsets, or a share group's offsets, and removing a member.
 
 use egui::Ui;
 use klar_base::ids::PartitionIndex;
 use klar_base::word_lists::comma_list_at_most;
 use klar_model::{Command, GroupSnapshot, one_line};
 use klar_query::format;
-use klar_query::groups::member_names;
+use klar_query::groups::{delete_offsets_command, member_names};
 use klar_query::share_groups::{delete_share_offsets_command, group_with_offsets};
 use klar_widgets as widgets;
 
@@ -67,36 +66,43 @@ pub fn draw_remove_member(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str, m
     });
 }
 
-/// Asks before a group's committed offset for one partition is deleted.
-pub fn draw_delete_offset(
+/// Asks before a group's committed offsets of a topic are deleted: for one partition, or else for all.
+pub fn draw_delete_offsets(
     ui: &mut Ui,
     view: &mut ViewContext<'_>,
     name: &str,
     topic: &str,
-    index: PartitionIndex,
+    only: Option<PartitionIndex>,
 ) {
-    let found = view.snapshot.group(name);
-    let committed = found.and_then(|group| group.offset(topic, index));
-    let Some(committed) = committed.map(|offset| offset.committed) else {
+    let subject = only.map_or_else(|| topic.to_owned(), |index| format!("{topic}-{index}"));
+    let group = view.snapshot.group(name);
+    let command = group.and_then(|group| delete_offsets_command(group, topic, only));
+    let (Some(group), Some(command)) = (group, command) else {
         widgets::paragraph(
             ui,
-            &format!("Group {name} has no committed offset for this partition."),
+            &format!("Group {name} has no committed offset for {subject}."),
         );
         return;
     };
-    widgets::title(ui, &format!("Delete the offset for {topic}-{index}"));
-    widgets::paragraph(
-        ui,
-        &format!(
-            "Deletes the offset that group {name} has committed ({}). The next consumer starts according to auto.offset.reset.",
-            format::signed(committed.0)
-        ),
+
+    let (noun, deleted) = match only.and_then(|index| group.offset(topic, index)) {
+        Some(offset) => ("offset", format::signed(offset.committed.0)),
+        None => {
+            let offsets = group.offsets.iter().filter(|offset| offset.topic == topic);
+            (
+                "offsets",
+                format::pluralize(offsets.count() as u64, "partition"),
+            )
+        }
+    };
+    widgets::title(ui, &format!("Delete the {noun} for {subject}"));
+    let effect = format!(
+        "Deletes the {noun} that group {name} has committed ({deleted}). The next consumer starts according to \
+         auto.offset.reset."
     );
-    draw_confirm_buttons(ui, view, "Delete offset", true, |view| {
-        view.send_from_dialog(Command::DeleteOffsets {
-            group: name.to_owned(),
-            partitions: vec![(topic.to_owned(), index)],
-        });
+    widgets::paragraph(ui, &effect);
+    draw_confirm_buttons(ui, view, &format!("Delete {noun}"), true, |view| {
+        view.send_from_dialog(command);
     });
 }
 

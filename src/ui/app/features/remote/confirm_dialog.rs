@@ -4,6 +4,7 @@
 use egui::{Label, RichText, ScrollArea, Ui};
 use klar_model::{Command, SecurityCommand, one_line};
 use klar_query::destructive::{ConfirmedResourceKind, DestructivePreview, schemas};
+use klar_query::groups::delete_offsets_command;
 use klar_query::share_groups;
 use klar_widgets::input::enter_key;
 use klar_widgets::theme::{self, ColorTheme, size, space};
@@ -36,10 +37,13 @@ pub fn replace_simple_confirmation(view: &mut ViewContext<'_>) {
     let command = match view.state.dialog.clone() {
         Some(DialogKind::EmptyTopic(name)) => Command::EmptyTopic { name },
         Some(DialogKind::DeleteGroup(group)) => Command::DeleteGroup { group },
-        Some(DialogKind::DeleteOffset(group, topic, index)) => Command::DeleteOffsets {
-            group,
-            partitions: vec![(topic, index)],
-        },
+        Some(DialogKind::DeleteOffsets(name, topic, only)) => {
+            let group = view.snapshot.group(&name);
+            match group.and_then(|group| delete_offsets_command(group, &topic, only)) {
+                Some(command) => command,
+                None => return,
+            }
+        }
         Some(DialogKind::DeleteShareOffsets(name, topic)) => {
             share_groups::delete_share_offsets_command(&name, &topic)
         }

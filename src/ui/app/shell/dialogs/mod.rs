@@ -170,8 +170,8 @@ impl DialogHost {
             DialogKind::RemoveMember(name, member) => {
                 groups::dialogs::draw_remove_member(ui, view, name, member)
             }
-            DialogKind::DeleteOffset(name, topic, index) => {
-                groups::dialogs::draw_delete_offset(ui, view, name, topic, *index);
+            DialogKind::DeleteOffsets(name, topic, index) => {
+                groups::dialogs::draw_delete_offsets(ui, view, name, topic, *index);
             }
         }
     }

@@ -1,5 +1,6 @@
 //! One group's page: its lag, state and actions, and the tabs below.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use egui::{Align, Layout, Ui};
@@ -15,7 +16,7 @@ use klar_widgets::{
 };
 
 use super::{members, partitions, rebalances};
-use crate::components::group_header::draw_header;
+use crate::components::group_header::{MAX_MENU_TOPICS, draw_header};
 use crate::components::group_health::GroupHealth;
 use crate::components::progress_checklist;
 use crate::components::recent_events::draw_recent_events;
@@ -208,9 +209,24 @@ pub fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSn
             )
             .clicked()
         {
-            view.state.dialog = Some(DialogKind::DeleteOffset(group.group.clone(), topic, index));
+            view.state.dialog = Some(DialogKind::DeleteOffsets(
+                group.group.clone(),
+                topic,
+                Some(index),
+            ));
             ui.close();
         }
+
+        let topics = BTreeSet::from_iter(group.offsets.iter().map(|offset| &offset.topic));
+        for topic in topics.into_iter().take(MAX_MENU_TOPICS) {
+            let label = format!("Delete offsets of {topic}");
+            if button_unless(ui, view.read_only_reason(), danger_button, &label).clicked() {
+                let dialog = DialogKind::DeleteOffsets(group.group.clone(), topic.clone(), None);
+                view.state.dialog = Some(dialog);
+                ui.close();
+            }
+        }
+
         if button_unless(ui, view.read_only_reason(), danger_button, "Delete group").clicked() {
             view.state.dialog = Some(DialogKind::DeleteGroup(group.group.clone()));
             ui.close();

@@ -153,11 +153,18 @@ fn draw_menu(
     let partition = right_clicked.map(|lag| (lag.topic.to_owned(), lag.partition));
     widgets::row_menu(ui, "group's partitions", partition, |ui, (topic, index)| {
         item_menu::draw_entries(ui, view, &SelectedItem::Partition(topic.clone(), index));
-        if view.abilities.change_topics
-            && group.offset(&topic, index).is_some()
-            && widgets::danger_button(ui, "Delete offset…").clicked()
-        {
-            view.state.dialog = Some(DialogKind::DeleteOffset(group.group.clone(), topic, index));
+        if !view.abilities.change_topics || group.offset(&topic, index).is_none() {
+            return;
+        }
+
+        for (label, only) in [
+            ("Delete offset…", Some(index)),
+            ("Delete the topic's offsets…", None),
+        ] {
+            if widgets::danger_button(ui, label).clicked() {
+                let dialog = DialogKind::DeleteOffsets(group.group.clone(), topic.clone(), only);
+                view.state.dialog = Some(dialog);
+            }
         }
     });
 }

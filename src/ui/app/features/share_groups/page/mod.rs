@@ -14,14 +14,11 @@ use klar_widgets::theme::{ColorTheme, space};
 use klar_widgets::{self as widgets, button, button_unless, danger_button, primary_button};
 
 use crate::components::config_tab::{ConfigOwner, ConfigTab};
-use crate::components::group_header::draw_header;
+use crate::components::group_header::{MAX_MENU_TOPICS, draw_header};
 use crate::components::group_health::GroupHealth;
 use crate::context::ViewContext;
 use crate::context::main_view::CoveringPage;
 use crate::context::state::{DialogKind, NavigationTarget, ShareGroupTab};
-
-/// The most topics whose offsets the menu offers to delete.
-const MAX_MENU_TOPICS: usize = 12;
 
 #[derive(Default)]
 pub struct ShareGroupPage {
