@@ -90,6 +90,21 @@ pub fn closing_warning(state: &UiState) -> Option<String> {
     Some(format!("Closing cancels the changes to {count}."))
 }
 
+/// Such as `Deleting groups: 168 left`. Deleted topics have their undo chip instead.
+pub fn progress_text(state: &UiState) -> Option<String> {
+    let queue = state.features.get::<BulkChangeQueue>();
+    let running = queue.running.iter().map(|(change, ..)| *change);
+    let unfinished = running.chain(queue.waiting.iter().map(|(change, _)| *change));
+    let (change, activity) = unfinished.clone().find_map(|change| match change {
+        BulkChange::Empty => Some((change, "Emptying topics")),
+        BulkChange::DeleteGroup => Some((change, "Deleting groups")),
+        BulkChange::Delete | BulkChange::UndoDelete => None,
+    })?;
+
+    let left = unfinished.filter(|other| *other == change).count();
+    Some(format!("{activity}: {} left", format::count(left as u64)))
+}
+
 pub fn is_available(view: &ViewContext<'_>) -> bool {
     view.abilities.change_topics && !view.profile().guards_writes
 }

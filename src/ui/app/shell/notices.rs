@@ -1,4 +1,6 @@
-//! Notices in the lower right corner of the central area, and an undo chip for each pending deletion of topics.
+//! Notices in the lower right corner of the central area, an undo chip for each pending deletion of topics, and the
+//! progress of a bulk change.
+//!
 //! They cover neither the inspector's buttons nor those below the log lanes. Overview has no free corner, so there they
 //! lie over the sidebar.
 
@@ -40,7 +42,8 @@ pub fn draw_notices(ctx: &egui::Context, view: &mut ViewContext<'_>) {
     // Undo acts on the present, so it is not offered while the past is shown.
     let now = view.present.is_none();
     let undo = now && (view.state.undo.is_some() || !view.snapshot.deleting.is_empty());
-    if view.notices.shown().is_empty() && !undo {
+    let progress = bulk_changes::progress_text(view.state);
+    if view.notices.shown().is_empty() && !undo && progress.is_none() {
         return;
     }
     let is_presenting = view.state.presenter.is_on;
@@ -58,6 +61,9 @@ pub fn draw_notices(ctx: &egui::Context, view: &mut ViewContext<'_>) {
             ui.set_width(width);
             if undo {
                 undo_chips(ui, view, width);
+            }
+            if let Some(text) = &progress {
+                progress_chip(ui, text, width);
             }
             draw_notice_cards(ui, view, width);
             if ui.ui_contains_pointer() {
@@ -166,6 +172,14 @@ fn undo_chip(ui: &mut Ui, text: &str, name: &str, width: f32) -> bool {
         .inner
     });
     chip.inner
+}
+
+fn progress_chip(ui: &mut Ui, text: &str, width: f32) {
+    let theme = ColorTheme::of(ui);
+    frame(theme, theme.accent).show(ui, |ui| {
+        ui.set_width(width - 2.0 * space::M);
+        widgets::colored_paragraph(ui, text, theme.text);
+    });
 }
 
 fn draw_notice_cards(ui: &mut Ui, view: &mut ViewContext<'_>, width: f32) {

@@ -7,7 +7,10 @@ use egui_kittest::kittest::Queryable as _;
 use klar_app::context::state::{DialogKind, ViewKey};
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_cluster::Cluster;
-use klar_model::{Command, GroupDeliveries, OUTCOMES_KEPT, PartitionDeliveries};
+use klar_model::{
+    Command, CommandId, CommandOutcome, CommandSuccess, GroupDeliveries, OUTCOMES_KEPT,
+    PartitionDeliveries,
+};
 
 use crate::fixture::Fixture;
 use crate::groups::{group, member};
@@ -146,6 +149,23 @@ fn a_group_that_runs_without_members_or_changes_during_the_preview_is_kept() {
 }
 
 #[test]
+fn the_groups_that_are_left_to_delete_are_counted_down() {
+    let fixture = leftovers(200);
+    let mut window = open_list(&fixture);
+    click(&mut window, "Delete empty groups…", Modifiers::NONE);
+    click(&mut window, "Delete groups", Modifiers::NONE);
+    a_second_later(&mut window);
+    window.get_by_label("Deleting groups: 200 left");
+
+    fixture.edit(|snapshot| {
+        let success = |id| CommandOutcome::new(CommandId(id), Ok(CommandSuccess::default()));
+        snapshot.outcomes.extend((1..=5).map(success));
+    });
+    a_second_later(&mut window);
+    window.get_by_label("Deleting groups: 195 left");
+}
+
+#[test]
 fn shift_and_an_arrow_key_extend_the_selection() {
     let mut window = open_list(&leftovers(3));
     click(&mut window, "web, classic", Modifiers::COMMAND);
@@ -177,4 +197,5 @@ fn more_groups_are_deleted_than_a_snapshot_has_outcomes() {
     window.get_by_label("Delete groups").click();
     step_until_text(&mut window, &format!("Deleted {groups}"));
     step_until_text(&mut window, "No consumer groups yet.");
+    assert!(!shows(&window, "Deleting groups"));
 }
