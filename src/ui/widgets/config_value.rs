@@ -6,6 +6,7 @@ use klar_base::typed_amounts::{
     AmountUnit, MILLISECOND_NS, parse_plain_duration_ns, sum_of_amounts,
 };
 use klar_model::configs::{ConfigConstraint, ConfigType, topic_config_def};
+use klar_query::format;
 use klar_query::share_groups::setting_choices;
 
 /// The units in which klar shows milliseconds.
@@ -59,6 +60,12 @@ fn no_limit(name: &str) -> Option<(i64, &'static str)> {
 pub fn no_limit_word(name: &str, value: &str) -> Option<&'static str> {
     let (number, word) = no_limit(name)?;
     (value.parse() == Ok(number)).then_some(word)
+}
+
+/// A value in readable units, or the word for "no limit". `None` if it reads well as it is.
+pub fn readable_value(name: &str, value: &str) -> Option<String> {
+    let word = no_limit_word(name, value).map(str::to_owned);
+    word.or_else(|| format::humanized_config_value(name, value))
 }
 
 /// The values that a setting can have; empty if it takes a number or free text.

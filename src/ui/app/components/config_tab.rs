@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use egui::{Key, ScrollArea, Ui, vec2};
 use klar_model::{Command, CommandId, ConfigValue, FactKind, ShareCommand, TopicSnapshot};
-use klar_query::{format, reported};
-use klar_widgets::config_value::{editable_text, no_limit_word, unit_examples, value_to_send};
+use klar_query::reported;
+use klar_widgets::config_value::{editable_text, readable_value, unit_examples, value_to_send};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{
     button, button_unless, colored_paragraph, config_field, divider, focus_and_select, fold, link,
@@ -218,9 +218,7 @@ impl ConfigTab {
                 &config.value
             },
         );
-        let word = no_limit_word(config.name, &config.value).map(str::to_owned);
-        if let Some(readable) = word.or(format::humanized_config_value(config.name, &config.value))
-        {
+        if let Some(readable) = readable_value(config.name, &config.value) {
             small(ui, &readable);
         }
         if !view.shows_write_controls() {
@@ -319,6 +317,8 @@ fn send_alter_config(
 
 #[cfg(test)]
 mod tests {
+    use klar_query::format;
+
     use super::*;
 
     fn config(name: &'static str, doc: &'static str, set: bool) -> ConfigValue {

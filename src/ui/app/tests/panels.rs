@@ -359,6 +359,7 @@ fn retention_is_applied_now_after_confirmation() {
         state.dialog = Some(DialogKind::ApplyRetention("orders".into()));
     });
     assert_eq!(fixture.commands(), []);
+    window.get_by_label_contains("retention.ms (1 d) or retention.bytes (unlimited)");
     window.get_by_label("Delete expired segments").click();
     window.run();
     assert_eq!(

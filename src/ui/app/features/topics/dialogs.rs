@@ -5,6 +5,7 @@ use klar_model::{Command, TopicSnapshot};
 use klar_query::compaction::{min_dirty_ratio, percent};
 use klar_query::format;
 use klar_widgets as widgets;
+use klar_widgets::config_value::readable_value;
 use klar_widgets::theme::ColorTheme;
 
 use crate::components::dialog_buttons::{dismiss_button, draw_confirm_buttons};
@@ -44,15 +45,14 @@ pub fn draw_apply_retention(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str)
     };
     let config = |name: &str| {
         let config = topic.config(name);
-        config
-            .map_or("-1", |config| config.value.as_str())
-            .to_owned()
+        let value = config.map_or("-1", |config| config.value.as_str());
+        readable_value(name, value).unwrap_or_else(|| value.to_owned())
     };
     widgets::title(ui, &format!("Apply retention to {name}"));
     widgets::paragraph(
         ui,
         &format!(
-            "Deletes the segments that exceed retention.ms = {} or retention.bytes = {} now, instead of at the \
+            "Deletes the segments that exceed retention.ms ({}) or retention.bytes ({}) now, instead of at the \
              brokers' next check in a few minutes. This cannot be undone.",
             config("retention.ms"),
             config("retention.bytes"),
