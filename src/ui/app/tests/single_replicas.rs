@@ -9,6 +9,7 @@ use crate::cluster::{healthy, healthy_with, orders, palette, show};
 use crate::failover_story::{LiveWindow, in_sync, partition};
 use crate::fixture::Fixture;
 use crate::harness::{SIZES, a_second_later, check_themes_and_sizes, open, open_cluster};
+use crate::values::cut_link;
 
 const OFFER: &str = "Replicate to three brokers";
 const RISK: &str =
@@ -74,6 +75,15 @@ fn the_offer_depends_on_the_number_of_brokers_and_replicas() {
     window.get_by_label("Replicate 4 partitions").click();
     window.run();
     assert_eq!(replica_counts(&fixture), [2; 4]);
+}
+
+#[test]
+fn the_card_of_a_cut_link_does_not_offer_replicas() {
+    let window = open_cluster(&healthy_with(orders(), 3, 1, |snapshot| {
+        snapshot.links = vec![cut_link(BrokerId(2), BrokerId(3))];
+    }));
+    window.get_by_label_contains("Undo: Heal");
+    assert!(window.query_by_label(OFFER).is_none());
 }
 
 #[test]

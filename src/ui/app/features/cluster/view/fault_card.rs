@@ -163,12 +163,14 @@ fn is_wide(card: Rect) -> bool {
     card.width() >= measure::MIN_WIDTH_FOR_FAULT_DETAILS
 }
 
-/// Whether the card offers more replicas: before any fault, and while a partition is offline for lack of them.
+/// Whether the card offers more replicas: while nothing is broken, and while a partition is offline for lack of them.
 fn offers_replication(view: &ViewContext<'_>) -> bool {
-    let is_idle = view.state.fault_cards.fault().is_none();
-    invites_faults(view)
-        && can_replicate(view)
-        && (is_idle || single_replicas::is_any_offline(view.partition_stats()))
+    if !invites_faults(view) || !can_replicate(view) {
+        return false;
+    }
+
+    let is_idle = view.state.fault_cards.fault().is_none() && current_trouble(view).is_none();
+    is_idle || single_replicas::is_any_offline(view.partition_stats())
 }
 
 /// Whether faults are up to the user, rather than to a lesson or a check.
