@@ -8,7 +8,9 @@ use klar_app::App;
 use klar_app::context::state::{FormPanel, SelectedItem, ThemeChoice};
 use klar_app::features::groups::reset_form::OffsetResetForm;
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_model::{ClusterSnapshot, Command, ConsumerState, StartFrom};
+use klar_model::{
+    ClusterSnapshot, Command, CommandId, CommandOutcome, CommandSuccess, ConsumerState, StartFrom,
+};
 use klar_source::SnapshotSource as _;
 use klar_testing::steady_settings;
 
@@ -444,4 +446,32 @@ fn a_record_opens_in_presenter_mode_and_escape_closes_only_the_record() {
     window.run_steps(5);
     assert!(state(&mut window).presenter.is_on);
     assert_eq!(window.get_by_label("Seek the group").rect(), seek);
+}
+
+#[test]
+fn the_tick_of_a_sent_record_stays_beside_a_long_position() {
+    let topic = "inventory_changes_from_all_warehouses";
+    let fixture = Fixture::new(vec![fake_topic(topic, 1, 60, 0.0)]);
+    let mut window = open(&fixture, SMALL_SCREEN_WINDOW, true, |state| {
+        state.open_overview(topic)
+    });
+    window.get_by_label("Send").click();
+    window.run_steps(10);
+
+    let id = CommandId(fixture.commands().len() as u64);
+    fixture.edit(move |snapshot| {
+        let success = CommandSuccess {
+            produced: Some((topic.into(), PartitionIndex(0), Offset(59))),
+            ..CommandSuccess::default()
+        };
+        snapshot.outcomes.push(CommandOutcome::new(id, Ok(success)));
+    });
+    window.run_steps(5);
+
+    let text = format!("✓ {topic}-0@59");
+    let label = window.get_by_label(&text).rect();
+    assert!(
+        label.height() < 2.0 * klar_widgets::theme::small().size,
+        "{label:?}"
+    );
 }

@@ -288,23 +288,23 @@ fn draw_outcome(ui: &mut Ui, view: &mut ViewContext<'_>, panel: &ProducePanelSta
         .as_ref()
         .and_then(|sent| sent.result.as_ref())
     {
-        let text = match result {
+        let wrapped = |text: &str, color| {
+            egui::Label::new(RichText::new(text).font(theme::small()).color(color)).wrap()
+        };
+        match result {
             Ok(done) => match &done.produced {
+                // A position has no space, so wrapping would leave the tick alone on its line.
                 Some((topic, partition, offset)) => {
-                    format!("✓ {}", long_position(topic, *partition, *offset))
+                    let text = format!("✓ {}", long_position(topic, *partition, *offset));
+                    widgets::elided_label(ui, &text, theme::small(), theme.text)
                 }
-                None => done.sentence.clone(),
+                None => ui.add(wrapped(&done.sentence, theme.text)),
             },
             Err(failure) => {
-                view.with_data_dir(&format!("{}: {}", failure.name, failure.sentence()))
+                let text = format!("{}: {}", failure.name, failure.sentence());
+                ui.add(wrapped(&view.with_data_dir(&text), theme.bad))
             }
         };
-        let color = if result.is_ok() {
-            theme.text
-        } else {
-            theme.bad
-        };
-        ui.add(egui::Label::new(RichText::new(text).font(theme::small()).color(color)).wrap());
     }
 
     if let Some(send) = panel
