@@ -9,7 +9,8 @@ use klar_app::context::state::{FormPanel, SelectedItem, ThemeChoice};
 use klar_app::features::groups::reset_form::OffsetResetForm;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{
-    ClusterSnapshot, Command, CommandId, CommandOutcome, CommandSuccess, ConsumerState, StartFrom,
+    BrokerState, ClusterSnapshot, Command, CommandId, CommandOutcome, CommandSuccess,
+    ConsumerState, StartFrom,
 };
 use klar_source::SnapshotSource as _;
 use klar_testing::steady_settings;
@@ -474,4 +475,31 @@ fn the_tick_of_a_sent_record_stays_beside_a_long_position() {
         label.height() < 2.0 * klar_widgets::theme::small().size,
         "{label:?}"
     );
+}
+
+#[test]
+fn an_offline_partitions_row_reaches_the_flag_although_the_surviving_replica_is_behind() {
+    let topics = vec![fake_topic("orders", 1, 60, 0.0)];
+    let fixture = crate::cluster::healthy_with(topics, 3, 3, |now| {
+        let leader = now.topics[0].partitions[0].leader;
+        for broker in &mut now.brokers {
+            if Some(broker.id) == leader {
+                broker.state = BrokerState::Killed;
+            }
+        }
+        for lane in now.lanes.iter_mut().map(Arc::make_mut) {
+            lane.to = Offset(50);
+            lane.cells.retain(|cell| cell.offset < Offset(50));
+            lane.previews.truncate(lane.cells.len());
+        }
+
+        let mut billing = group("billing", Vec::new());
+        commit(now, &mut billing, "orders", |_| 2);
+        now.groups = vec![billing.into()];
+    });
+    let mut window = open_fake(&fixture);
+    window.run_steps(5);
+
+    window.get_by_label("Flag of billing in partition 0: offset 58");
+    window.get_by_label_contains("Partition 0, offset 58:");
 }

@@ -175,7 +175,11 @@ impl<'a> RecordStrips<'a> {
 
         let log = row.partition.log_start.0..row.partition.log_end.0;
         let lane = row.lane.filter(|lane| !lane.cells.is_empty());
-        let known_end = lane.map_or(log.end, |lane| lane.to.0);
+        let known_end = match row.availability {
+            // Its records come from a follower, which may be far behind the dead leader and cannot catch up.
+            PartitionAvailability::Offline => log.end,
+            _ => lane.map_or(log.end, |lane| lane.to.0),
+        };
         let slots = flag.and_then(GroupFlag::gripped_slots).unwrap_or_else(|| {
             LogSlots::new(log, known_end, flag.map(|flag| flag.offset().0), capacity)
         });
