@@ -1,8 +1,7 @@
 //! What somebody did to the cluster, picked from its events as lines for Activity.
 
-use klar_model::{
-    ActivityQuery, ClusterEvent, ClusterSnapshot, EventKind, POWER_LOSS_CAUSE, one_line,
-};
+use klar_base::event_cause::EventCause;
+use klar_model::{ActivityQuery, ClusterEvent, ClusterSnapshot, EventKind, one_line};
 
 /// klar's own clients delete records only to empty a topic. Others, such as Kafka Streams, do it routinely.
 const EMPTYING_CAUSE: &str = "DeleteRecords requested in klar";
@@ -64,7 +63,9 @@ fn concerns_topic(snapshot: &ClusterSnapshot, event: &EventKind, topic: &str) ->
 
 fn action_text(event: &ClusterEvent) -> Option<String> {
     Some(match &event.kind {
-        EventKind::BrokerKilled { cause } if cause != POWER_LOSS_CAUSE => {
+        EventKind::BrokerKilled { cause }
+            if EventCause::parse(cause) != Some(EventCause::PowerLoss) =>
+        {
             format!("Killed {}.", event.reporter())
         }
         EventKind::PlugPulled { .. } => "Cut the power of all brokers.".to_owned(),
