@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use egui::{Key, ScrollArea, Ui, vec2};
+use klar_model::configs::ignored::why_ignored;
+use klar_model::configs::topic_config_def;
 use klar_model::{Command, CommandId, ConfigValue, FactKind, ShareCommand, TopicSnapshot};
 use klar_query::reported;
 use klar_widgets::config_value::{editable_text, readable_value, unit_examples, value_to_send};
@@ -18,24 +20,13 @@ use crate::context::sent_command::SentCommand;
 /// The settings that the list begins with.
 const FIRST_CONFIGS: [&str; 3] = ["retention.ms", "retention.bytes", "cleanup.policy"];
 
-/// How the names of the topic settings begin that have no effect on klar's brokers.
-const IGNORED_PREFIXES: [&str; 10] = [
-    "compression.lz4.level",
-    "file.delete.delay.ms",
-    "flush.",
-    "follower.replication.throttled.",
-    "leader.replication.throttled.",
-    "local.retention.",
-    "max.decompressed.message.bytes",
-    "preallocate",
-    "remote.",
-    "segment.jitter.ms",
-];
-
+/// Whether a topic setting has no effect on klar's brokers, like the broker setting that gives its default.
 fn is_ignored(name: &str) -> bool {
-    IGNORED_PREFIXES
-        .iter()
-        .any(|prefix| name.starts_with(prefix))
+    match topic_config_def(name).and_then(|config| config.falls_back_to.first()) {
+        Some((broker_setting, _)) => why_ignored(broker_setting).is_some(),
+        // These have no counterpart among the broker settings.
+        None => name.starts_with("remote.") || name.ends_with(".throttled.replicas"),
+    }
 }
 
 /// What the settings belong to, with its name.
