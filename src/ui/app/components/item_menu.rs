@@ -3,7 +3,7 @@
 use egui::{Response, Ui};
 use klar_model::long_position;
 use klar_query::any_group::AnyGroup;
-use klar_query::consumers::{AnyConsumer, ConsumerAction, available_actions};
+use klar_query::consumers::{AnyConsumer, available_actions};
 use klar_widgets::{button, copy_name_entry, danger_button, row_menu};
 
 use super::consumer_operations::{own_consumer, perform};
@@ -105,10 +105,6 @@ fn draw_consumer_entries(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: AnyC
     }
 
     for &action in available_actions(consumer.state()) {
-        // A share consumer hangs instead of pausing.
-        if action == ConsumerAction::Pause && matches!(consumer, AnyConsumer::Share(_)) {
-            continue;
-        }
         if button(ui, action.label())
             .on_hover_text(consumer.tooltip(action))
             .clicked()

@@ -1,7 +1,9 @@
 //! The context menus of a group's page, Clients and Storage.
 
 use egui_kittest::kittest::Queryable as _;
-use klar_app::context::state::{DialogKind, GroupTab, SelectedItem, UiState, ViewKey};
+use klar_app::context::state::{
+    DialogKind, GroupTab, SelectedItem, ShareGroupTab, UiState, ViewKey,
+};
 use klar_base::ids::PartitionIndex;
 
 use crate::fixture::Fixture;
@@ -60,6 +62,20 @@ fn a_member_of_klars_own_is_crashed_from_its_row() {
     assert_eq!(
         fixture.commands(),
         [klar_model::Command::CrashConsumer { id: 2 }]
+    );
+}
+
+#[test]
+fn a_share_consumer_is_paused_from_its_row_as_from_the_palette() {
+    let fixture = crate::share_groups::fake::mailers();
+    let show = |state: &mut UiState| {
+        state.open_group(crate::share_groups::fake::GROUP);
+        state.location.share_group_tab = ShareGroupTab::Members;
+    };
+    choose(&fixture, show, "klar-consumer-2, silent", "Pause");
+    assert_eq!(
+        fixture.commands(),
+        [klar_model::Command::PauseConsumer { id: 2 }]
     );
 }
 

@@ -183,7 +183,7 @@ pub fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: &Consumer
 /// Adds the buttons that pause, crash, stop or restart a consumer to a line.
 pub fn add_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: AnyConsumer<'_>) {
     for action in available_actions(consumer.state()) {
-        // A share consumer hangs instead of pausing, which looks the same to its group.
+        // A share consumer has *Hang* in this line, which looks the same to its group as a pause.
         if !matches!(
             (action, consumer),
             (ConsumerAction::Pause, AnyConsumer::Share(_))
