@@ -374,8 +374,11 @@ impl TopicGuess {
             return GuessedFormat::Text(encoding);
         }
 
+        if is_false_number {
+            return GuessedFormat::Plain(Bytes);
+        }
+
         GuessedFormat::Plain(match plain {
-            _ if is_false_number => Bytes,
             Protobuf if self.rules_out_protobuf => Bytes,
             // Avro that has only strings is text with a few control characters.
             Text if self.is_like_avro == Some(true)

@@ -165,10 +165,8 @@ fn one_high_byte_after_ascii_may_also_be_latin_1() {
 
 #[test]
 fn latin_1_with_the_length_of_a_number_is_no_number_among_texts() {
-    let (cafe, names) = (
-        &b"caf\xe9"[..],
-        [&b"J\xf6rg"[..], b"Ren\xe9", b"Anna", b"Peter"],
-    );
+    let cafe = &b"caf\xe9"[..];
+    let names = [&b"J\xf6rg"[..], b"Ren\xe9", b"Anna", b"Peter"];
     let utf8 = ["Grüße aus Köln", "schöne Grüße"].map(str::as_bytes);
     let integers = [&[0, 0, 0, 7][..], &[0, 0, 0, 8], cafe, b"stray"];
     for (sample, value, expected) in [

@@ -148,7 +148,11 @@ impl RemoteStorageView {
                 })
             },
         );
-        let right_clicked = keyed.moved.filter(|_| keyed.opens_menu).and_then(topic);
+        let right_clicked = if keyed.opens_menu {
+            keyed.moved.and_then(topic)
+        } else {
+            None
+        };
         let item = right_clicked.map(|topic| SelectedItem::Topic(topic.name.clone()));
         item_menu::draw(ui, view, "topics by size", item);
 
