@@ -1,6 +1,7 @@
 //! Estimates a snapshot's memory use by walking it with a serializer that only counts.
 //!
-//! Padding between fields is not counted, and the allocator's overhead is an estimate.
+//! Padding between fields is not counted, and the allocator's overhead is an estimate. Topics are too many to walk, so
+//! their size is computed from the lengths of their lists.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -8,8 +9,8 @@ use std::fmt::Error;
 use std::sync::Arc;
 
 use klar_model::{
-    ClusterSnapshot, ConfigValue, SecuritySnapshot, ShareGroupSnapshot, TopicSnapshot,
-    TracedRequest,
+    ClusterSnapshot, ConfigValue, PartitionSnapshot, SecuritySnapshot, ShareGroupSnapshot,
+    TopicSnapshot, TracedRequest,
 };
 use serde::Serialize;
 use serde::ser::{self, Serializer};
@@ -153,7 +154,12 @@ fn traced_requests(snapshot: &ClusterSnapshot) -> &[Arc<TracedRequest>] {
 
 /// The size of a topic. Its configurations are not counted if it shares them with `before`.
 pub fn of_topic(topic: &TopicSnapshot, before: Option<&TopicSnapshot>) -> usize {
-    let bytes = of(&(&topic.name, &topic.partitions)) + size_of::<TopicSnapshot>();
+    let partitions: usize = topic.partitions.iter().map(owned_by_partition).sum();
+    let bytes = ALLOCATION_OVERHEAD
+        + size_of::<TopicSnapshot>()
+        + of_list(topic.name.as_bytes())
+        + of_list(&topic.partitions)
+        + partitions;
     if before.is_some_and(|before| Arc::ptr_eq(&before.configs, &topic.configs)) {
         return bytes;
     }
@@ -161,6 +167,34 @@ pub fn of_topic(topic: &TopicSnapshot, before: Option<&TopicSnapshot>) -> usize 
     let one =
         |config: &ConfigValue| size_of::<ConfigValue>() + config.value.len() + ALLOCATION_OVERHEAD;
     bytes + configs.map(one).sum::<usize>()
+}
+
+/// What a partition has allocated. The window measures every changed partition several times a second, and walking
+/// their segments and replicas would stall it.
+fn owned_by_partition(partition: &PartitionSnapshot) -> usize {
+    let replica_epochs = partition
+        .replicas
+        .iter()
+        .map(|replica| of_list(&replica.epochs));
+    of_list(&partition.replicas)
+        + replica_epochs.sum::<usize>()
+        + of_list(&partition.isr)
+        + of_list(&partition.elr)
+        + of_list(&partition.adding)
+        + of_list(&partition.removing)
+        + of_list(&partition.segments)
+        + of_list(&partition.epochs)
+        + of_list(&partition.open_transactions)
+        + partition.trouble.as_ref().map_or(0, of)
+        + partition.dead_letters.as_ref().map_or(0, of)
+}
+
+/// The allocation of a list, without what its items own.
+fn of_list<T>(items: &[T]) -> usize {
+    match size_of_val(items) {
+        0 => 0,
+        bytes => ALLOCATION_OVERHEAD + bytes,
+    }
 }
 
 /// The size of a share group, without the partitions that it shares with `other`.
@@ -417,8 +451,8 @@ impl ser::SerializeMap for &mut SizeCounter {
 
 #[cfg(test)]
 mod tests {
-    use klar_base::ids::{Offset, PartitionIndex};
-    use klar_model::{CellKind, RecordCell, RecordLane};
+    use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId};
+    use klar_model::{CellKind, RecordCell, RecordLane, ReplicaSnapshot};
 
     use super::*;
 
@@ -448,6 +482,33 @@ mod tests {
         assert!(
             counted * 10 >= real * 8 && counted * 10 <= real * 12,
             "{counted} of {real}"
+        );
+    }
+
+    #[test]
+    fn a_topics_computed_size_is_about_what_walking_it_finds() {
+        let partition = PartitionSnapshot {
+            replicas: vec![ReplicaSnapshot::unknown(BrokerId(1)); 3],
+            isr: vec![BrokerId(1); 3],
+            epochs: vec![(LeaderEpoch(0), Offset(0)); 50],
+            trouble: Some("x".repeat(1_000)),
+            ..PartitionSnapshot::default()
+        };
+        let topic = TopicSnapshot {
+            name: "orders".into(),
+            id: TopicId([1; 16]),
+            internal: false,
+            replication_factor: 3,
+            configs: Arc::default(),
+            partitions: vec![partition; 10],
+        };
+
+        // Only the computed size includes padding.
+        let walked = of(&topic);
+        let computed = of_topic(&topic, None);
+        assert!(
+            (walked..walked * 3 / 2).contains(&computed),
+            "{computed} and {walked}"
         );
     }
 
