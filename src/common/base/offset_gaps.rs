@@ -197,6 +197,10 @@ impl OffsetGaps {
         offset
     }
 
+    pub fn allocated_bytes(&self) -> usize {
+        size_of_val(&self.spans[..])
+    }
+
     fn overlapping(&self, offsets: &Range<Offset>) -> &[GapSpan] {
         if offsets.is_empty() {
             return &[];

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::fmt::Error;
 use std::sync::Arc;
 
+use klar_base::offset_gaps::OffsetGaps;
 use klar_model::{
     ClusterSnapshot, ConfigValue, PartitionSnapshot, SecuritySnapshot, ShareGroupSnapshot,
     TopicSnapshot, TracedRequest,
@@ -185,6 +186,10 @@ fn owned_by_partition(partition: &PartitionSnapshot) -> usize {
         + of_list(&partition.segments)
         + of_list(&partition.epochs)
         + of_list(&partition.open_transactions)
+        + partition
+            .gaps
+            .as_ref()
+            .map_or(0, OffsetGaps::allocated_bytes)
         + partition.trouble.as_ref().map_or(0, of)
         + partition.dead_letters.as_ref().map_or(0, of)
 }
