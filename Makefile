@@ -20,7 +20,7 @@ SMALL_BUILD = CARGO_PROFILE_DEV_INCREMENTAL=false CARGO_PROFILE_DEV_DEBUG=$(or $
 TEST_BUILD = RUSTC_WORKSPACE_WRAPPER="$(CURDIR)/.ci/test-compiler" CLIPPY_ARGS=$(LINTS) \
   KLAR_LINTER=$$(cargo clippy --version >/dev/null 2>&1 && echo clippy-driver) $(SMALL_BUILD)
 
-.PHONY: help run install uninstall test test-all test-one test-build check check-targets pictures sim plant clients compare failover failover-time soak slow-motion resets bench frames fuzz manual looks screenshots dist licences cargo build-packages
+.PHONY: help run install uninstall test test-all test-one test-build check check-targets pictures sim plant figures clients compare failover failover-time soak slow-motion resets bench frames fuzz manual looks screenshots dist licences cargo build-packages
 
 help:
 	@echo 'make run      build an unoptimised klar and open the window (without a display: serve)'
@@ -35,6 +35,7 @@ help:
 	@echo 'make pictures every view, panel and dialog in both themes and three sizes, as files in target/pictures'
 	@echo 'make sim      the simulator on 300 fresh seeds (SEEDS=5000 for more, FROM=1 for the same ones each time)'
 	@echo 'make plant    bugs planted in the code, each to be caught by the simulator within its budget'
+	@echo 'make figures  what the window and ctl show against what really happened, on 500 fresh seeds (SEEDS, FROM)'
 	@echo 'make clients  install foreign Kafka clients and run them all against klar (ARGS=franz for one of them)'
 	@echo 'make compare  the same requests to klar and Apache Kafka, answers compared field by field (MINUTES=3)'
 	@echo 'make failover what is acked while brokers die for ten minutes (SECONDS=600)'
@@ -133,6 +134,10 @@ sim: build-packages
 plant: build-packages
 	$(BUILD_SIMULATOR)
 	"$(TARGET_DIR)/sim/klar" plant $(ARGS)
+
+figures: build-packages
+	@from=$(or $(FROM),$$(date +%s)000); echo "make figures FROM=$$from"; \
+	  KLAR_FIGURES_FROM=$$from KLAR_FIGURES_SEEDS=$(or $(SEEDS),500) $(TEST_BUILD) cargo test --locked --workspace --test figures -- --nocapture
 
 # Loads in real time want the machine for themselves. With `--workspace`, these reuse what `make test` has built.
 clients: build-packages
