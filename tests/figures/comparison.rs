@@ -162,7 +162,6 @@ impl Comparison {
             }
         };
         let figure = format!("{view}: lag of a group");
-        self.tally(&figure, shown == "unknown" || shown.starts_with('≥'));
         if !is_right {
             let truth = format!("it is {known:?}, and {waiting} records wait without a commit");
             self.differ(figure, format!("shown {shown}, but {truth}"));

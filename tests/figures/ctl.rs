@@ -87,10 +87,7 @@ fn compare_groups_json(day: &Day, found: &mut Comparison) {
             Some(0) => "0".to_owned(),
             Some(lag) => format!("≥ {lag}"),
         };
-        let mut sum = Comparison::default();
-        sum.about(group.name());
-        sum.lag_sum("ctl groups --json", &lag, &day.model, group);
-        found.differences.extend(sum.differences);
+        found.lag_sum("ctl groups --json", &lag, &day.model, group);
 
         for (partition, log) in logs {
             found.about(format!("{} in {partition}", group.name()));

@@ -93,6 +93,8 @@ fn compare_lags(snapshot: &ClusterSnapshot, model: &Model, group: Group, found: 
     found.lag_sum("window, lags", &LagSum::of(&lags).to_string(), model, group);
     found.lag_sum("window, lag_text", &listed, model, group);
     found.lag_sum("window, described_lags", &described, model, group);
+    let is_vague = listed == "unknown" || listed.starts_with('≥');
+    found.tally("window: lag of a group", is_vague);
     if listed != described {
         found.differ(
             "window: two views disagree on a lag",
