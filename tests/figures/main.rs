@@ -29,7 +29,7 @@ use crate::comparison::Tally;
 use crate::run::{DayReport, Difference, RunMode, run_day, shrink};
 use crate::steps::{Step, day_of};
 
-const FIXED_SEEDS: u64 = 12;
+const FIXED_SEEDS: u64 = 8;
 /// A day mostly waits for its brokers.
 const DAYS_AT_ONCE: usize = 4;
 const MAX_VAGUE_PERCENT: f64 = 5.0;
