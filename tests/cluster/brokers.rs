@@ -155,6 +155,25 @@ fn a_dead_brokers_logs_are_read_from_its_files() {
 }
 
 #[test]
+fn topics_stay_listed_while_a_restarted_broker_has_no_quorum() {
+    let dir = fresh_dir();
+    let klar = start_three_brokers(&dir);
+    klar.ctl_ok(&["topics", "create", "t", "--replication-factor", "3"]);
+    eventually("the topic is listed", || {
+        (klar.snapshot()["topics"][0]["name"] == "t").then_some(())
+    });
+    for broker in ["1", "2", "3"] {
+        klar.ctl_ok(&["kill", broker]);
+    }
+
+    klar.ctl_ok(&["restart", "1"]);
+    eventually("broker 1 has left the state down", || {
+        (state(&klar, 1) != state(&klar, 2)).then_some(())
+    });
+    assert_eq!(klar.snapshot()["topics"][0]["name"], "t");
+}
+
+#[test]
 fn partition_is_reported_by_its_new_leader_after_a_kill() {
     let dir = fresh_dir();
     let klar = start_three_brokers(&dir);

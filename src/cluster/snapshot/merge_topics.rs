@@ -64,14 +64,21 @@ impl PartialEq for BrokerTopicSnapshot {
 }
 
 /// Returns the broker that has applied the newest metadata, preferring running brokers and then the first among equals.
-/// Another broker may know of a higher commit offset but still list deleted topics.
+/// Another broker may know of a higher commit offset but still list deleted topics. One that has restarted applies
+/// nothing without a quorum, so until it has registered, a dead one knows more.
 pub fn most_advanced<'a>(
     views: &[BrokerView<'a>],
 ) -> Option<(BrokerView<'a>, &'a BrokerStateSnapshot)> {
     let reported = views.iter().filter_map(|s| Some((*s, s.snapshot?)));
-    reported
-        .rev()
-        .max_by_key(|(views, snapshot)| (views.is_alive(), snapshot.applied, snapshot.quorum.epoch))
+    reported.rev().max_by_key(|(view, snapshot)| {
+        let is_current = view.is_alive() && snapshot.broker_epoch.is_some();
+        (
+            is_current,
+            snapshot.applied,
+            view.is_alive(),
+            snapshot.quorum.epoch,
+        )
+    })
 }
 
 impl MergedTopics {
