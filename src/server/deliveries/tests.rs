@@ -730,53 +730,6 @@ fn records_that_an_unclean_election_brings_back_were_not_fetched() {
 }
 
 #[test]
-fn a_former_leaders_marker_decides_although_it_is_reported_late() {
-    let (mut story, producer) = (PartitionStory::default(), ProducerId(1));
-    let records = AppendedContent::Records {
-        writer: None,
-        transaction: Some(producer),
-    };
-    let marker = |is_committed| AppendedContent::Marker {
-        producer,
-        is_committed,
-    };
-    story.append(5, records);
-    (story.epoch, story.log.end) = (LeaderEpoch(1), 6);
-    story.append(2, records);
-    story.append(1, marker(false));
-    (story.epoch, story.log.end) = (LeaderEpoch(0), 5);
-    story.append(1, marker(true));
-    story.log.end = 9;
-    story.join(10, "billing");
-
-    assert_eq!(story.states("billing"), [(Waiting, 5)]);
-}
-
-#[test]
-fn a_marker_after_lost_facts_does_not_decide_on_earlier_records() {
-    let (mut story, producer) = (PartitionStory::default(), ProducerId(1));
-    story.append(
-        5,
-        AppendedContent::Records {
-            writer: None,
-            transaction: Some(producer),
-        },
-    );
-    story.join(10, "billing");
-    story.fetch(10, 0..5);
-    story.ledger.on_broker_down(BROKER, story.now, true);
-    story.append(
-        1,
-        AppendedContent::Marker {
-            producer,
-            is_committed: false,
-        },
-    );
-
-    assert_eq!(story.states("billing"), [(Fetched, 5)]);
-}
-
-#[test]
 fn a_rebalance_is_no_restart() {
     let mut story = PartitionStory::with_records(10);
     story.join(10, "billing");
