@@ -406,7 +406,10 @@ fn memory_limit_evicts_or_drops_new_snapshots_while_held() {
     }
     let kept = cluster.recorder.recording();
     assert_eq!(kept.span().unwrap().0, first, "it is looked at");
-    assert!(kept.bytes() <= most + 20_000, "{}", kept.bytes());
+    // The frame that crosses the limit is still kept.
+    let frame_bytes =
+        crate::recording::memory_size::of_topic(&cluster.snapshot.topics[0], None) + 2_000;
+    assert!(kept.bytes() <= most + frame_bytes, "{}", kept.bytes());
     cluster.pass_all(1_500);
     let kept = cluster.recorder.recording();
     assert!(kept.bytes() <= most && kept.span().unwrap().0 > first);
