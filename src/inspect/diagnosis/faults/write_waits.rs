@@ -8,7 +8,7 @@ use klar_base::ids::Time;
 use super::fault::{PartitionOutage, TrackedFault};
 use super::milestone::FailoverMilestone;
 
-/// A shorter wait after the election is ordinary latency, in microseconds.
+/// A shorter delay is ordinary latency, in microseconds.
 pub(super) const NOTICEABLE_DELAY_US: u64 = 1_000_000;
 /// A record that is older than the outage by more than this may have a timestamp of the application's choice.
 const MAX_AGE_AT_OUTAGE_US: u64 = 2_000_000;
@@ -22,9 +22,10 @@ impl PartitionOutage {
         let Some(written) = written.filter(is_plausible) else {
             return;
         };
-        let waited_us = acked.since_us(written.max(self.since));
-        if Some(written) < self.elected || waited_us >= NOTICEABLE_DELAY_US {
-            self.write_waited_us = Some(waited_us);
+
+        // A later timestamp may be an event's time, or the record may have lingered.
+        if Some(written) < self.elected {
+            self.write_waited_us = Some(acked.since_us(written.max(self.since)));
         }
     }
 }
@@ -33,7 +34,9 @@ impl TrackedFault {
     /// The longest that a write is known to have waited, once writes have resumed.
     pub(super) fn longest_write_wait_us(&self) -> Option<u64> {
         self.write_resumed_time()?;
-        let waits = self.user_outages().map(|(_, one)| one.write_waited_us);
+        let waits = self
+            .user_outages()
+            .map(|(_, outage)| outage.write_waited_us);
         waits.max().flatten().max(self.stranded.longest_wait_us)
     }
 
@@ -57,7 +60,8 @@ impl TrackedFault {
         }
 
         let outages = self.user_outages().map(|(_, outage)| outage);
-        let acked = outages.filter_map(|one| Some(self.failures.rebased(one.acked?, one.since)));
+        let acked =
+            outages.filter_map(|outage| Some(self.failures.rebased(outage.acked?, outage.since)));
         Some(acked.min()?).max(self.time_of(FailoverMilestone::NewLeader))
     }
 

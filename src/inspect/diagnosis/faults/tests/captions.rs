@@ -102,8 +102,8 @@ fn only_a_write_that_waited_is_timed_and_from_when_it_was_written() {
         (240, 290, Some(50)),
         // The producer kept the record before the fault, for its own reasons.
         (-500, 300, Some(300)),
-        // The producer tried the old leader first.
-        (4_000, 6_500, Some(2_500)),
+        // The timestamp of a record from after the election may be the time of an event.
+        (4_000, 6_500, None),
         (1_495, 1_500, None),
         (6_495, 6_500, None),
         // The application chose these timestamps.
