@@ -19,8 +19,8 @@ use klar_protocol::{ApiKey, ErrorCode, WireReader, WireWriter};
 use klar_testing::eventually_ok;
 
 use crate::connection::{Client, fetch_request};
-use crate::model::Partition;
-use crate::steps::{Batch, Fetch};
+use crate::model::ModelPartition;
+use crate::steps::{FetchAmount, WrittenBatch};
 
 /// The longest that brokers allow, so that no transaction times out.
 const TRANSACTION_TIMEOUT_MS: i32 = 900_000;
@@ -38,10 +38,10 @@ macro_rules! call {
 pub(crate) use call;
 
 #[derive(Debug, Clone, Copy)]
-pub enum Destination<'a> {
+pub enum RequestDestination<'a> {
     Address(&'a str),
     AnyBroker,
-    Leader(Partition),
+    Leader(ModelPartition),
     GroupCoordinator(&'a str),
     TransactionCoordinator(&'a str),
 }
@@ -59,7 +59,7 @@ pub struct ProducerSession {
     id: i64,
     epoch: i16,
     /// The acknowledged offsets.
-    pub written: BTreeMap<Partition, Vec<i64>>,
+    pub written: BTreeMap<ModelPartition, Vec<i64>>,
 }
 
 pub struct FetchedRecords {
@@ -85,7 +85,7 @@ impl KafkaClient {
 
     pub fn send(
         &mut self,
-        to: Destination<'_>,
+        to: RequestDestination<'_>,
         api: ApiKey,
         version: i16,
         encode: impl FnOnce(&mut WireWriter),
@@ -114,14 +114,14 @@ impl KafkaClient {
         })
     }
 
-    fn address_of(&mut self, to: Destination<'_>) -> Result<String, String> {
+    fn address_of(&mut self, to: RequestDestination<'_>) -> Result<String, String> {
         match to {
-            Destination::Address(address) => Ok(address.to_owned()),
-            Destination::AnyBroker => Ok(self.bootstrap[0].clone()),
-            Destination::GroupCoordinator(group) => self.find_coordinator(group, 0),
-            Destination::TransactionCoordinator(id) => self.find_coordinator(id, 1),
-            Destination::Leader(partition) => {
-                let metadata = self.metadata(Destination::AnyBroker)?;
+            RequestDestination::Address(address) => Ok(address.to_owned()),
+            RequestDestination::AnyBroker => Ok(self.bootstrap[0].clone()),
+            RequestDestination::GroupCoordinator(group) => self.find_coordinator(group, 0),
+            RequestDestination::TransactionCoordinator(id) => self.find_coordinator(id, 1),
+            RequestDestination::Leader(partition) => {
+                let metadata = self.metadata(RequestDestination::AnyBroker)?;
                 let topics = metadata.topics.iter();
                 let leader = topics
                     .filter(|topic| topic.name.as_deref() == Some(partition.topic.name()))
@@ -143,12 +143,12 @@ impl KafkaClient {
             key_type,
             ..Default::default()
         };
-        let found = call!(self, Destination::AnyBroker, FindCoordinator 3, request, FindCoordinatorResponse);
+        let found = call!(self, RequestDestination::AnyBroker, FindCoordinator 3, request, FindCoordinatorResponse);
         succeeded(found.error_code)?;
         Ok(format!("{}:{}", found.host, found.port))
     }
 
-    pub fn metadata(&mut self, from: Destination<'_>) -> Result<MetadataResponse, String> {
+    pub fn metadata(&mut self, from: RequestDestination<'_>) -> Result<MetadataResponse, String> {
         let request = MetadataRequest {
             topics: None,
             ..Default::default()
@@ -156,7 +156,7 @@ impl KafkaClient {
         Ok(call!(self, from, Metadata 12, request, MetadataResponse))
     }
 
-    pub fn list_offset(&mut self, partition: Partition, timestamp: i64) -> i64 {
+    pub fn list_offset(&mut self, partition: ModelPartition, timestamp: i64) -> i64 {
         let request = ListOffsetsRequest {
             replica_id: -1,
             topics: vec![ListOffsetsTopic {
@@ -170,15 +170,17 @@ impl KafkaClient {
             ..Default::default()
         };
         eventually_ok("an offset is listed", || {
-            let response = call!(self, Destination::Leader(partition), ListOffsets 6, request, ListOffsetsResponse);
+            let response = call!(self, RequestDestination::Leader(partition), ListOffsets 6, request, ListOffsetsResponse);
             let listed = &response.topics[0].partitions[0];
             succeeded(listed.error_code).map(|()| listed.offset)
         })
     }
 
     pub fn init_producer(&mut self, transactional_id: Option<&str>) -> ProducerSession {
-        let to =
-            transactional_id.map_or(Destination::AnyBroker, Destination::TransactionCoordinator);
+        let to = transactional_id.map_or(
+            RequestDestination::AnyBroker,
+            RequestDestination::TransactionCoordinator,
+        );
         let request = InitProducerIdRequest {
             transactional_id: transactional_id.map(str::to_owned),
             transaction_timeout_ms: TRANSACTION_TIMEOUT_MS,
@@ -199,9 +201,9 @@ impl KafkaClient {
     pub fn produce(
         &mut self,
         session: &mut ProducerSession,
-        partition: Partition,
+        partition: ModelPartition,
         keys: &[u8],
-        kind: Batch,
+        kind: WrittenBatch,
     ) -> i64 {
         let sequence = session.written.get(&partition).map_or(0, Vec::len) as i32;
         let mut batch = BatchBuilder::new();
@@ -211,9 +213,9 @@ impl KafkaClient {
             sequence,
         );
         match kind {
-            Batch::Plain | Batch::Tombstones => {}
-            Batch::Compressed => batch = batch.codec(CompressionCodec::Lz4),
-            Batch::Transactional(..) => {
+            WrittenBatch::Plain | WrittenBatch::Tombstones => {}
+            WrittenBatch::Compressed => batch = batch.codec(CompressionCodec::Lz4),
+            WrittenBatch::Transactional(..) => {
                 self.add_to_transaction(session, partition);
                 batch = batch.transactional();
             }
@@ -222,7 +224,7 @@ impl KafkaClient {
             .duration_since(UNIX_EPOCH)
             .unwrap()
             .as_millis() as i64;
-        let value = (kind != Batch::Tombstones).then_some(&b"{}"[..]);
+        let value = (kind != WrittenBatch::Tombstones).then_some(&b"{}"[..]);
         for key in keys {
             batch.push(now_ms, Some(&[*key]), value, &[]);
         }
@@ -241,8 +243,7 @@ impl KafkaClient {
             }],
         };
         let first = eventually_ok("a batch is acknowledged", || {
-            let response =
-                call!(self, Destination::Leader(partition), Produce 9, request, ProduceResponse);
+            let response = call!(self, RequestDestination::Leader(partition), Produce 9, request, ProduceResponse);
             let written = &response.responses[0].partition_responses[0];
             succeeded(written.error_code).map(|()| written.base_offset)
         });
@@ -251,7 +252,7 @@ impl KafkaClient {
         first
     }
 
-    fn add_to_transaction(&mut self, session: &ProducerSession, partition: Partition) {
+    fn add_to_transaction(&mut self, session: &ProducerSession, partition: ModelPartition) {
         let id = session.transactional_id.as_deref().unwrap();
         let request = AddPartitionsToTxnRequest {
             v3_and_below_transactional_id: id.to_owned(),
@@ -263,7 +264,7 @@ impl KafkaClient {
             }],
             ..Default::default()
         };
-        let to = Destination::TransactionCoordinator(id);
+        let to = RequestDestination::TransactionCoordinator(id);
         eventually_ok("the partition is in the transaction", || {
             let response =
                 call!(self, to, AddPartitionsToTxn 3, request, AddPartitionsToTxnResponse);
@@ -279,7 +280,7 @@ impl KafkaClient {
             producer_epoch: session.epoch,
             committed,
         };
-        let to = Destination::TransactionCoordinator(&request.transactional_id);
+        let to = RequestDestination::TransactionCoordinator(&request.transactional_id);
         eventually_ok("the transaction ends", || {
             succeeded(call!(self, to, EndTxn 3, request, EndTxnResponse).error_code)
         });
@@ -288,10 +289,10 @@ impl KafkaClient {
     /// Fetches from an offset on. Returns `None` if that is out of range.
     pub fn fetch(
         &mut self,
-        partition: Partition,
+        partition: ModelPartition,
         from: i64,
         is_read_committed: bool,
-        amount: Fetch,
+        amount: FetchAmount,
     ) -> Option<FetchedRecords> {
         let mut fetched = FetchedRecords {
             offsets: Vec::new(),
@@ -301,20 +302,19 @@ impl KafkaClient {
             let before = fetched.position;
             let mut request = fetch_request(partition.topic.name(), partition.index, before);
             request.isolation_level = i8::from(is_read_committed);
-            if amount == Fetch::OneBatch {
+            if amount == FetchAmount::OneBatch {
                 request.topics[0].partitions[0].partition_max_bytes = 1;
             }
 
             let response = eventually_ok("a fetch succeeds", || {
-                let response =
-                    call!(self, Destination::Leader(partition), Fetch 12, request, FetchResponse);
+                let response = call!(self, RequestDestination::Leader(partition), Fetch 12, request, FetchResponse);
                 match response.responses[0].partitions[0].error_code {
                     code if code == ErrorCode::OffsetOutOfRange.code() => Ok(None),
                     code => succeeded(code).map(|()| Some(response)),
                 }
             })?;
             take_records(&response, &mut fetched);
-            if amount == Fetch::OneBatch || fetched.position == before {
+            if amount == FetchAmount::OneBatch || fetched.position == before {
                 return Some(fetched);
             }
         }

@@ -5,8 +5,8 @@ use std::fmt::{Debug, Display};
 
 use klar_model::DeliveryCounts;
 
-use crate::model::{Log, Model, RecordState};
-use crate::steps::Group;
+use crate::model::{ClusterModel, ModelLog, RecordState};
+use crate::steps::ModelGroup;
 
 /// A number of records as klar shows it.
 #[derive(Debug, Clone, Copy)]
@@ -44,14 +44,14 @@ impl ShownCount {
 }
 
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Tally {
+pub struct FigureTally {
     pub figures: usize,
     /// The figures that were bounds or unknown.
     pub vague: usize,
 }
 
-impl Tally {
-    pub fn add(&mut self, other: Tally) {
+impl FigureTally {
+    pub fn add(&mut self, other: FigureTally) {
         self.figures += other.figures;
         self.vague += other.vague;
     }
@@ -63,15 +63,15 @@ impl Tally {
 
 /// The result of one look at klar.
 #[derive(Debug, Default)]
-pub struct Comparison {
+pub struct FigureComparison {
     /// Each kind of difference, with its first example.
     pub differences: BTreeMap<String, String>,
     /// By the name of the figure.
-    pub tallies: BTreeMap<String, Tally>,
+    pub tallies: BTreeMap<String, FigureTally>,
     subject: String,
 }
 
-impl Comparison {
+impl FigureComparison {
     /// Names what the following figures are about.
     pub fn about(&mut self, subject: impl Display) {
         self.subject = subject.to_string();
@@ -84,7 +84,7 @@ impl Comparison {
 
     pub fn tally(&mut self, figure: &str, is_vague: bool) {
         let tally = self.tallies.entry(figure.to_owned()).or_default();
-        tally.add(Tally {
+        tally.add(FigureTally {
             figures: 1,
             vague: usize::from(is_vague),
         });
@@ -99,7 +99,8 @@ impl Comparison {
 
     /// Compares a number of records. A correct zero is not tallied either.
     pub fn count(&mut self, figure: &str, shown: ShownCount, truth: usize) {
-        let (number, truth) = (shown.number, truth as u64);
+        let number = shown.number;
+        let truth = truth as u64;
         if number > 0 || truth > 0 {
             self.tally(figure, !shown.is_exact);
         }
@@ -116,8 +117,8 @@ impl Comparison {
         &mut self,
         view: &str,
         (shown, is_exact): (DeliveryCounts, bool),
-        log: &Log,
-        group: Group,
+        log: &ModelLog,
+        group: ModelGroup,
     ) {
         let records = log.readable(group, log.start..log.end);
         let counts = [
@@ -142,7 +143,7 @@ impl Comparison {
     }
 
     /// Compares a group's lag, such as `30`, `≥ 30`, `unknown` or `no commit`.
-    pub fn lag_sum(&mut self, view: &str, shown: &str, model: &Model, group: Group) {
+    pub fn lag_sum(&mut self, view: &str, shown: &str, model: &ClusterModel, group: ModelGroup) {
         let logs = model.logs_of_group(group);
         let known = logs
             .iter()

@@ -12,9 +12,9 @@ use klar_protocol::messages::sync_group::*;
 use klar_protocol::{ErrorCode, encode_versioned};
 use klar_testing::eventually_ok;
 
-use crate::client::{Destination, EARLIEST, KafkaClient, call, succeeded};
-use crate::model::{Model, Partition};
-use crate::steps::{Commit, Fetch, Group, Topic};
+use crate::client::{EARLIEST, KafkaClient, RequestDestination, call, succeeded};
+use crate::model::{ClusterModel, ModelPartition};
+use crate::steps::{CommitChoice, FetchAmount, ModelGroup, ModelTopic};
 
 /// The longest that brokers allow, so that the member needs no heartbeats.
 const SESSION_TIMEOUT_MS: i32 = 1_800_000;
@@ -26,17 +26,17 @@ pub struct AssignedPartition {
     received: Vec<i64>,
 }
 
-pub struct Consumer {
-    group: Group,
+pub struct TestConsumer {
+    group: ModelGroup,
     client: KafkaClient,
     member_id: String,
     generation: i32,
-    pub assigned: BTreeMap<Partition, AssignedPartition>,
+    pub assigned: BTreeMap<ModelPartition, AssignedPartition>,
 }
 
-impl Consumer {
-    pub fn new(group: Group, bootstrap: &str) -> Consumer {
-        Consumer {
+impl TestConsumer {
+    pub fn new(group: ModelGroup, bootstrap: &str) -> TestConsumer {
+        TestConsumer {
             group,
             client: KafkaClient::new(&format!("{}-app", group.name()), bootstrap),
             member_id: String::new(),
@@ -45,12 +45,12 @@ impl Consumer {
         }
     }
 
-    fn coordinator(&self) -> Destination<'static> {
-        Destination::GroupCoordinator(self.group.name())
+    fn coordinator(&self) -> RequestDestination<'static> {
+        RequestDestination::GroupCoordinator(self.group.name())
     }
 
     /// Joins if there are new partitions, and fetches from all. What it receives must be what the model predicts.
-    pub fn read(&mut self, model: &mut Model, amount: Fetch) {
+    pub fn read(&mut self, model: &mut ClusterModel, amount: FetchAmount) {
         if !self.assigned.keys().eq(model.logs.keys()) {
             eventually_ok("the consumer joins", || self.join(model));
             model.subscribed.insert(self.group);
@@ -81,9 +81,9 @@ impl Consumer {
         }
     }
 
-    fn join(&mut self, model: &Model) -> Result<(), String> {
+    fn join(&mut self, model: &ClusterModel) -> Result<(), String> {
         let subscription = ConsumerProtocolSubscription {
-            topics: Topic::ALL.map(|topic| topic.name().to_owned()).into(),
+            topics: ModelTopic::ALL.map(|topic| topic.name().to_owned()).into(),
             ..Default::default()
         };
         let request = JoinGroupRequest {
@@ -106,12 +106,12 @@ impl Consumer {
         succeeded(joined.error_code)?;
         self.generation = joined.generation_id;
 
-        let whole_topic = |topic: Topic| TopicPartition {
+        let whole_topic = |topic: ModelTopic| TopicPartition {
             topic: topic.name().to_owned(),
             partitions: (0..model.partition_count(topic)).collect(),
         };
         let assignment = ConsumerProtocolAssignment {
-            assigned_partitions: Topic::ALL.map(whole_topic).into(),
+            assigned_partitions: ModelTopic::ALL.map(whole_topic).into(),
             user_data: None,
         };
         let request = SyncGroupRequest {
@@ -128,7 +128,7 @@ impl Consumer {
     }
 
     /// It keeps its position in the partitions that it had before.
-    fn find_positions(&mut self, model: &Model) {
+    fn find_positions(&mut self, model: &ClusterModel) {
         let request = OffsetFetchRequest {
             group_id: self.group.name().to_owned(),
             topics: None,
@@ -162,15 +162,15 @@ impl Consumer {
         }
     }
 
-    pub fn commit(&mut self, model: &mut Model, commit: Commit) {
+    pub fn commit(&mut self, model: &mut ClusterModel, commit: CommitChoice) {
         let mut topics = Vec::new();
         for (&partition, assigned) in &self.assigned {
             let mut after_records = assigned.received.iter().rev().map(|offset| offset + 1);
             let offset = match commit {
-                Commit::Nothing => None,
-                Commit::Records => after_records.next(),
-                Commit::AllButLast => after_records.nth(1),
-                Commit::Positions => Some(assigned.position),
+                CommitChoice::Nothing => None,
+                CommitChoice::Records => after_records.next(),
+                CommitChoice::AllButLast => after_records.nth(1),
+                CommitChoice::Positions => Some(assigned.position),
             };
             let progress = model.log_mut(partition).progress_mut(self.group);
             let Some(offset) = offset.filter(|offset| Some(*offset) > progress.committed) else {

@@ -2,13 +2,13 @@
 
 use serde_json::Value;
 
-use crate::comparison::{Comparison, ShownCount};
-use crate::day::{Day, partition_in, reset_command};
-use crate::model::Partition;
-use crate::steps::{Group, Outcome, Target, Topic};
+use crate::comparison::{FigureComparison, ShownCount};
+use crate::day::{DeveloperDay, partition_in, reset_command};
+use crate::model::ModelPartition;
+use crate::steps::{ModelGroup, ModelTopic, ResetChoice, WriteOutcome};
 
 /// Each runs one command, or one for each group.
-pub const COMMANDS: [fn(&Day, &mut Comparison); 5] = [
+pub const COMMANDS: [fn(&DeveloperDay, &mut FigureComparison); 5] = [
     compare_topics_json,
     compare_groups_text,
     compare_topics_text,
@@ -20,7 +20,7 @@ fn rows(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().unwrap().iter()
 }
 
-fn row_of(list: &Value, partition: Partition) -> Option<&Value> {
+fn row_of(list: &Value, partition: ModelPartition) -> Option<&Value> {
     rows(list).find(|row| partition_in(row) == Some(partition))
 }
 
@@ -38,9 +38,9 @@ fn count_in(object: &Value, name: &str, flag: &str) -> ShownCount {
     }
 }
 
-fn compare_topics_json(day: &Day, found: &mut Comparison) {
+fn compare_topics_json(day: &DeveloperDay, found: &mut FigureComparison) {
     let printed = day.ctl_json("topics list");
-    for topic in Topic::ALL {
+    for topic in ModelTopic::ALL {
         found.about(topic.name());
         let shown = printed
             .iter()
@@ -63,18 +63,18 @@ fn compare_topics_json(day: &Day, found: &mut Comparison) {
     }
 }
 
-fn compare_topics_text(day: &Day, found: &mut Comparison) {
+fn compare_topics_text(day: &DeveloperDay, found: &mut FigureComparison) {
     let printed = day.ctl("topics list");
-    for topic in Topic::ALL {
+    for topic in ModelTopic::ALL {
         found.about(topic.name());
         let count = ShownCount::parse(cells_of(&printed, topic.name()).unwrap()[3]);
         found.count("ctl topics: records", count, day.model.record_count(topic));
     }
 }
 
-fn compare_groups_json(day: &Day, found: &mut Comparison) {
+fn compare_groups_json(day: &DeveloperDay, found: &mut FigureComparison) {
     for shown in day.ctl_json("groups list") {
-        let group = Group::ALL
+        let group = ModelGroup::ALL
             .into_iter()
             .find(|group| shown["group"] == group.name())
             .unwrap();
@@ -111,8 +111,8 @@ fn compare_groups_json(day: &Day, found: &mut Comparison) {
     }
 }
 
-fn compare_groups_text(day: &Day, found: &mut Comparison) {
-    for group in Group::ALL {
+fn compare_groups_text(day: &DeveloperDay, found: &mut FigureComparison) {
+    for group in ModelGroup::ALL {
         let logs = day.model.logs_of_group(group);
         if logs.is_empty() {
             continue;
@@ -138,9 +138,9 @@ fn compare_groups_text(day: &Day, found: &mut Comparison) {
     }
 }
 
-fn compare_flow(day: &Day, found: &mut Comparison) {
+fn compare_flow(day: &DeveloperDay, found: &mut FigureComparison) {
     let flow = &day.ctl_json("flow")[0];
-    for topic in Topic::ALL {
+    for topic in ModelTopic::ALL {
         found.about(topic.name());
         let shown = rows(&flow["topics"])
             .find(|shown| shown["name"] == topic.name())
@@ -167,12 +167,12 @@ fn compare_flow(day: &Day, found: &mut Comparison) {
 }
 
 /// Compares the outcomes of the records that were written before klar started.
-pub fn compare_activity(day: &Day, found: &mut Comparison) {
+pub fn compare_activity(day: &DeveloperDay, found: &mut FigureComparison) {
     let printed = day.ctl_json("activity --since -1d --expand");
     for (&partition, log) in &day.model.logs {
         for (offset, record) in log
             .existing()
-            .filter(|(_, record)| record.outcome != Outcome::Open)
+            .filter(|(_, record)| record.outcome != WriteOutcome::Open)
         {
             found.about(format!("{partition}@{offset}"));
             let mut lines = printed.iter().filter(|line| line["kind"] == "record");
@@ -184,7 +184,7 @@ pub fn compare_activity(day: &Day, found: &mut Comparison) {
                     format!("{:?}", record.outcome),
                 ),
                 Some(line) => {
-                    let truth = u64::from(record.outcome == Outcome::Aborted);
+                    let truth = u64::from(record.outcome == WriteOutcome::Aborted);
                     found.equal(
                         "ctl activity: aborted",
                         line["aborted"].as_u64(),
@@ -196,7 +196,12 @@ pub fn compare_activity(day: &Day, found: &mut Comparison) {
     }
 }
 
-pub fn compare_reset_preview(day: &Day, group: Group, target: Target, found: &mut Comparison) {
+pub fn compare_reset_preview(
+    day: &DeveloperDay,
+    group: ModelGroup,
+    target: ResetChoice,
+    found: &mut FigureComparison,
+) {
     let logs = day.model.logs_of_group(group);
     if logs.is_empty() {
         return;
@@ -225,8 +230,8 @@ pub fn compare_reset_preview(day: &Day, group: Group, target: Target, found: &mu
         let (reread, skipped) = effect.unwrap_or_default();
         let cell = cells_of(&text, &partition.to_string()).unwrap()[3];
         found.count(
-            "ctl groups reset: re-read",
-            ShownCount::after("re-read", cell),
+            "ctl groups reset: read and re-read",
+            ShownCount::after("read", cell),
             reread.len(),
         );
         found.count(

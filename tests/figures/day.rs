@@ -9,10 +9,12 @@ use klar_testing::{PortBlock, TIMEOUT, eventually_ok, steady_settings, wait_unti
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::client::{Destination, EARLIEST, KafkaClient, LATEST, ProducerSession};
-use crate::consumer::Consumer;
-use crate::model::{Model, Partition};
-use crate::steps::{Batch, Fetch, Group, Outcome, Step, Target, Topic};
+use crate::client::{EARLIEST, KafkaClient, LATEST, ProducerSession, RequestDestination};
+use crate::consumer::TestConsumer;
+use crate::model::{ClusterModel, ModelPartition};
+use crate::steps::{
+    DayStep, FetchAmount, ModelGroup, ModelTopic, ResetChoice, WriteOutcome, WrittenBatch,
+};
 
 /// Nothing is deleted, compacted or moved unless a step asks for it.
 const BROKER_SETTINGS: [(&str, &str); 6] = [
@@ -25,10 +27,10 @@ const BROKER_SETTINGS: [(&str, &str); 6] = [
 ];
 const KEYS: &[u8] = b"abcabda";
 
-fn topic_configs(topic: Topic) -> &'static [(&'static str, &'static str)] {
+fn topic_configs(topic: ModelTopic) -> &'static [(&'static str, &'static str)] {
     match topic {
-        Topic::Orders => &[("internal.segment.bytes", "256")],
-        Topic::Prices => &[("cleanup.policy", "compact,delete")],
+        ModelTopic::Orders => &[("internal.segment.bytes", "256")],
+        ModelTopic::Prices => &[("cleanup.policy", "compact,delete")],
     }
 }
 
@@ -39,9 +41,9 @@ fn owned(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
         .collect()
 }
 
-pub struct Day {
-    pub model: Model,
-    pub consumers: BTreeMap<Group, Consumer>,
+pub struct DeveloperDay {
+    pub model: ClusterModel,
+    pub consumers: BTreeMap<ModelGroup, TestConsumer>,
     producer: KafkaClient,
     transactions: BTreeMap<usize, ProducerSession>,
     records_written: usize,
@@ -66,16 +68,16 @@ fn start_klar(dir: &TempDir, ports: &PortBlock) -> Cluster {
     Cluster::start(config).unwrap().with_time_limit(TIMEOUT)
 }
 
-impl Day {
-    pub fn begin() -> Day {
+impl DeveloperDay {
+    pub fn begin() -> DeveloperDay {
         let dir = tempfile::Builder::new()
             .prefix("klar-test-")
             .tempdir()
             .unwrap();
         let ports = PortBlock::claim();
         let cluster = start_klar(&dir, &ports);
-        let mut day = Day {
-            model: Model::default(),
+        let mut day = DeveloperDay {
+            model: ClusterModel::default(),
             consumers: BTreeMap::new(),
             producer: KafkaClient::new("shop", cluster.bootstrap()),
             transactions: BTreeMap::new(),
@@ -85,7 +87,7 @@ impl Day {
             ports,
             dir,
         };
-        for topic in Topic::ALL {
+        for topic in ModelTopic::ALL {
             day.create_topic(topic);
         }
         day
@@ -115,19 +117,19 @@ impl Day {
         values.map(Result::unwrap).collect()
     }
 
-    pub fn take(&mut self, step: Step) {
+    pub fn take(&mut self, step: DayStep) {
         self.model.caught_up = None;
         match step {
-            Step::Write(topic, index, records, batch) => {
+            DayStep::Write(topic, index, records, batch) => {
                 let index = index % self.model.partition_count(topic);
-                self.write(Partition { topic, index }, records, batch);
+                self.write(ModelPartition { topic, index }, records, batch);
             }
-            Step::EndTransactions(outcome) => self.end_transactions(outcome),
-            Step::Read(group, amount, commit) => {
+            DayStep::EndTransactions(outcome) => self.end_transactions(outcome),
+            DayStep::Read(group, amount, commit) => {
                 let running = self.consumers.remove(&group);
                 let mut consumer = running.unwrap_or_else(|| {
                     self.stop_consumer(group);
-                    Consumer::new(group, self.cluster().bootstrap())
+                    TestConsumer::new(group, self.cluster().bootstrap())
                 });
                 consumer.read(&mut self.model, amount);
                 consumer.commit(&mut self.model, commit);
@@ -138,66 +140,66 @@ impl Day {
                     self.model.caught_up = Some(group);
                 }
             }
-            Step::Leave(group) => self.stop_consumer(group),
-            Step::Crash(group) => drop(self.consumers.remove(&group)),
-            Step::Reset(group, target) => self.reset(group, target),
-            Step::AddPartition(topic) => {
+            DayStep::Leave(group) => self.stop_consumer(group),
+            DayStep::Crash(group) => drop(self.consumers.remove(&group)),
+            DayStep::Reset(group, target) => self.reset(group, target),
+            DayStep::AddPartition(topic) => {
                 self.model.add_partition(topic);
                 let name = topic.name().to_owned();
                 let total = self.model.partition_count(topic);
                 self.run(Command::AddPartitions { name, total });
                 self.await_metadata();
             }
-            Step::Compact => self.clean(Command::CompactNow {
-                name: Some(Topic::Prices.name().to_owned()),
+            DayStep::Compact => self.clean(Command::CompactNow {
+                name: Some(ModelTopic::Prices.name().to_owned()),
             }),
-            Step::ApplyRetention => self.apply_retention(),
-            Step::Empty(topic) => self.clean(Command::EmptyTopic {
+            DayStep::ApplyRetention => self.apply_retention(),
+            DayStep::Empty(topic) => self.clean(Command::EmptyTopic {
                 name: topic.name().to_owned(),
             }),
-            Step::Recreate(topic) => self.recreate_topic(topic),
-            Step::KillBroker(broker) => {
+            DayStep::Recreate(topic) => self.recreate_topic(topic),
+            DayStep::KillBroker(broker) => {
                 self.restart_broker();
                 self.cluster().kill(broker).unwrap();
                 self.killed = Some(broker);
                 self.await_metadata();
                 self.read_whole_logs();
             }
-            Step::RestartBroker => self.restart_broker(),
-            Step::RestartKlar => self.restart_klar(),
+            DayStep::RestartBroker => self.restart_broker(),
+            DayStep::RestartKlar => self.restart_klar(),
         }
     }
 
-    fn write(&mut self, partition: Partition, records: usize, batch: Batch) {
+    fn write(&mut self, partition: ModelPartition, records: usize, batch: WrittenBatch) {
         let keys = KEYS.iter().copied().cycle().skip(self.records_written);
         let keys = Vec::from_iter(keys.take(records));
         self.records_written += records;
         let log = self.model.log_mut(partition);
 
-        let Batch::Transactional(id, outcome) = batch else {
+        let WrittenBatch::Transactional(id, outcome) = batch else {
             let mut session = self.producer.init_producer(None);
             let offset = self.producer.produce(&mut session, partition, &keys, batch);
-            return log.on_write(offset, &keys, Outcome::Committed);
+            return log.on_write(offset, &keys, WriteOutcome::Committed);
         };
         let begin = || self.producer.init_producer(Some(&format!("shop-{id}")));
         let session = self.transactions.entry(id).or_insert_with(begin);
         let offset = self.producer.produce(session, partition, &keys, batch);
-        log.on_write(offset, &keys, Outcome::Open);
-        if outcome != Outcome::Open {
+        log.on_write(offset, &keys, WriteOutcome::Open);
+        if outcome != WriteOutcome::Open {
             self.end_transaction(id, outcome);
         }
     }
 
-    fn end_transactions(&mut self, outcome: Outcome) {
+    fn end_transactions(&mut self, outcome: WriteOutcome) {
         while let Some(&id) = self.transactions.keys().next() {
             self.end_transaction(id, outcome);
         }
     }
 
-    fn end_transaction(&mut self, id: usize, outcome: Outcome) {
+    fn end_transaction(&mut self, id: usize, outcome: WriteOutcome) {
         let session = self.transactions.remove(&id).unwrap();
         self.producer
-            .end_transaction(&session, outcome == Outcome::Committed);
+            .end_transaction(&session, outcome == WriteOutcome::Committed);
         for (&partition, written) in &session.written {
             let log = self.model.log_mut(partition);
             log.on_marker(written, outcome);
@@ -211,7 +213,7 @@ impl Day {
     }
 
     /// Makes a running consumer leave, and removes the member of one that has crashed.
-    pub fn stop_consumer(&mut self, group: Group) {
+    pub fn stop_consumer(&mut self, group: ModelGroup) {
         if !self.model.subscribed.remove(&group) {
             return;
         }
@@ -231,7 +233,7 @@ impl Day {
     }
 
     /// The model follows what the command says that it has committed. Its preview is compared with the model before.
-    fn reset(&mut self, group: Group, target: Target) {
+    fn reset(&mut self, group: ModelGroup, target: ResetChoice) {
         if self.model.logs_of_group(group).is_empty() {
             return;
         }
@@ -243,7 +245,7 @@ impl Day {
         }
     }
 
-    fn create_topic(&mut self, topic: Topic) {
+    fn create_topic(&mut self, topic: ModelTopic) {
         self.run(Command::CreateTopic {
             name: topic.name().to_owned(),
             partitions: 2,
@@ -255,9 +257,9 @@ impl Day {
         self.await_metadata();
     }
 
-    fn recreate_topic(&mut self, topic: Topic) {
+    fn recreate_topic(&mut self, topic: ModelTopic) {
         // Their markers would go to the new topic.
-        self.end_transactions(Outcome::Aborted);
+        self.end_transactions(WriteOutcome::Aborted);
 
         self.cluster().delete_topic(topic.name()).unwrap();
         self.model
@@ -274,7 +276,7 @@ impl Day {
 
     /// The limit is set only for this step, because a broker checks retention by itself 30 s after its start.
     fn apply_retention(&mut self) {
-        let name = Topic::Orders.name().to_owned();
+        let name = ModelTopic::Orders.name().to_owned();
         let set_limit = |bytes: &str| Command::AlterTopic {
             name: name.clone(),
             configs: vec![("retention.bytes".to_owned(), Some(bytes.to_owned()))],
@@ -302,9 +304,9 @@ impl Day {
             });
             let start = client.list_offset(partition, EARLIEST);
             let found = client
-                .fetch(partition, start, false, Fetch::Everything)
+                .fetch(partition, start, false, FetchAmount::Everything)
                 .unwrap();
-            log.on_whole_read(start, &found.offsets, partition.topic == Topic::Prices);
+            log.on_whole_read(start, &found.offsets, partition.topic == ModelTopic::Prices);
         }
     }
 
@@ -316,7 +318,7 @@ impl Day {
     }
 
     fn restart_klar(&mut self) {
-        for group in Group::ALL {
+        for group in ModelGroup::ALL {
             self.stop_consumer(group);
         }
         self.cluster = None;
@@ -338,7 +340,9 @@ impl Day {
 
         for address in running.values() {
             eventually_ok("a broker's metadata is current", || {
-                let topics = client.metadata(Destination::Address(address))?.topics;
+                let topics = client
+                    .metadata(RequestDestination::Address(address))?
+                    .topics;
                 let mut all = topics.iter().flat_map(|topic| &topic.partitions);
                 let is_settled = all.all(|listed| {
                     running.contains_key(&listed.leader_id)
@@ -357,19 +361,19 @@ impl Day {
     }
 }
 
-pub fn reset_command(group: Group, target: Target) -> String {
+pub fn reset_command(group: ModelGroup, target: ResetChoice) -> String {
     let target = match target {
-        Target::Earliest => "--to-earliest".to_owned(),
-        Target::Latest => "--to-latest".to_owned(),
-        Target::Shift(by) => format!("--shift-by {by}"),
+        ResetChoice::Earliest => "--to-earliest".to_owned(),
+        ResetChoice::Latest => "--to-latest".to_owned(),
+        ResetChoice::Shift(by) => format!("--shift-by {by}"),
     };
     format!("groups reset {} {target}", group.name())
 }
 
 /// The partition that a JSON object of `klar ctl` is about.
-pub fn partition_in(row: &Value) -> Option<Partition> {
-    Some(Partition {
-        topic: Topic::named(row["topic"].as_str()?)?,
+pub fn partition_in(row: &Value) -> Option<ModelPartition> {
+    Some(ModelPartition {
+        topic: ModelTopic::named(row["topic"].as_str()?)?,
         index: row["partition"].as_i64()? as i32,
     })
 }

@@ -18,6 +18,7 @@ mod model;
 mod run;
 mod steps;
 mod window;
+mod written_days;
 
 use std::collections::BTreeMap;
 use std::env;
@@ -25,9 +26,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use proptest::strategy::ValueTree;
 
-use crate::comparison::Tally;
-use crate::run::{DayReport, Difference, RunMode, run_day, shrink};
-use crate::steps::{Step, day_of};
+use crate::comparison::FigureTally;
+use crate::run::{DayReport, FigureDifference, RunMode, run_day, shrink};
+use crate::steps::{DayStep, day_of};
+use crate::written_days::written_days;
 
 const FIXED_SEEDS: u64 = 8;
 /// A day mostly waits for its brokers.
@@ -36,87 +38,15 @@ const MAX_VAGUE_PERCENT: f64 = 5.0;
 /// The share of a few days says little.
 const MIN_DAYS_FOR_SHARE: usize = 10;
 
-/// Days in which two ordinary things meet.
-fn written_days() -> Vec<Vec<Step>> {
-    use steps::{
-        Batch::*, Commit::*, Fetch::*, Group::*, Outcome::*, Step::*, Target::*, Topic::*,
-    };
-
-    let committed = Write(Orders, 0, 2, Transactional(0, Committed));
-    let aborted = Write(Orders, 0, 2, Transactional(0, Aborted));
-    let read = |group| Read(group, Everything, Records);
-    let fail = Read(Billing, Everything, Nothing);
-    vec![
-        // A stopped group has partitions without a commit.
-        vec![
-            Write(Orders, 0, 1, Plain),
-            read(Billing),
-            Leave(Billing),
-            Write(Orders, 1, 5, Plain),
-            Reset(Billing, Latest),
-            read(Billing),
-        ],
-        // A reset passes markers and aborted records.
-        vec![
-            committed,
-            aborted,
-            committed,
-            read(Billing),
-            read(Audit),
-            Reset(Billing, Earliest),
-            Reset(Audit, Earliest),
-            read(Billing),
-            read(Audit),
-        ],
-        // A consumer crashes again and again on the record after a marker.
-        vec![
-            committed,
-            read(Billing),
-            committed,
-            fail,
-            Crash(Billing),
-            fail,
-            Crash(Billing),
-            fail,
-        ],
-        // The outcomes of transactions outlast klar.
-        vec![
-            committed,
-            aborted,
-            committed,
-            read(Billing),
-            RestartKlar,
-            read(Billing),
-            read(Audit),
-        ],
-        // A group loses records, and then keeps up.
-        vec![
-            Write(Orders, 0, 1, Plain),
-            read(Billing),
-            Write(Orders, 0, 3, Plain),
-            Empty(Orders),
-            Write(Orders, 0, 1, Plain),
-            read(Billing),
-        ],
-        // Compaction removes the record at the committed offset.
-        vec![
-            Write(Prices, 0, 1, Plain),
-            read(Audit),
-            Write(Prices, 0, 5, Plain),
-            Write(Prices, 0, 2, Tombstones),
-            Compact,
-            Reset(Audit, Shift(3)),
-            read(Audit),
-        ],
-    ]
-}
-
 fn number_in(variable: &str) -> Option<u64> {
     Some(env::var(variable).ok()?.parse().expect(variable))
 }
 
 /// Runs the days on several threads. A test begins no more of them after a difference.
-fn run_days(days: &[(Option<u64>, Vec<Step>)], mode: RunMode<'_>) -> Vec<(Option<u64>, DayReport)> {
+fn run_days(
+    days: &[(Option<u64>, Vec<DayStep>)],
+    mode: RunMode<'_>,
+) -> Vec<(Option<u64>, DayReport)> {
     let next = AtomicUsize::new(0);
     let work = || {
         let mut reports = Vec::new();
@@ -138,8 +68,8 @@ fn run_days(days: &[(Option<u64>, Vec<Step>)], mode: RunMode<'_>) -> Vec<(Option
     })
 }
 
-fn describe(seed: Option<u64>, difference: &Difference) -> String {
-    let Difference {
+fn describe(seed: Option<u64>, difference: &FigureDifference) -> String {
+    let FigureDifference {
         kind,
         example,
         steps,
@@ -151,9 +81,9 @@ fn describe(seed: Option<u64>, difference: &Difference) -> String {
 }
 
 /// Prints the share of each figure that was vague, and returns their sum.
-fn print_tallies(reports: &[(Option<u64>, DayReport)]) -> Tally {
-    let mut by_figure = BTreeMap::<&str, Tally>::new();
-    let mut total = Tally::default();
+fn print_tallies(reports: &[(Option<u64>, DayReport)]) -> FigureTally {
+    let mut by_figure = BTreeMap::<&str, FigureTally>::new();
+    let mut total = FigureTally::default();
     for (figure, tally) in reports.iter().flat_map(|(_, report)| &report.tallies) {
         by_figure.entry(figure).or_default().add(*tally);
         total.add(*tally);

@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use klar_testing::holds_within;
 use proptest::strategy::ValueTree;
 
-use crate::comparison::{Comparison, Tally};
-use crate::day::Day;
-use crate::steps::{Step, day_of};
+use crate::comparison::{FigureComparison, FigureTally};
+use crate::day::DeveloperDay;
+use crate::steps::{DayStep, day_of};
 use crate::{ctl, window};
 
 /// How long klar may take to show the truth before a test fails.
@@ -29,32 +29,32 @@ pub enum RunMode<'a> {
 }
 
 #[derive(Debug, Clone)]
-pub struct Difference {
+pub struct FigureDifference {
     pub kind: String,
     pub example: String,
     /// The steps up to the one that showed it.
-    pub steps: Vec<Step>,
+    pub steps: Vec<DayStep>,
 }
 
 #[derive(Debug, Default)]
 pub struct DayReport {
     /// The first of each kind.
-    pub differences: Vec<Difference>,
-    pub tallies: BTreeMap<String, Tally>,
+    pub differences: Vec<FigureDifference>,
+    pub tallies: BTreeMap<String, FigureTally>,
 }
 
 struct DayRun<'a> {
     mode: RunMode<'a>,
-    taken: Vec<Step>,
+    taken: Vec<DayStep>,
     report: DayReport,
 }
 
 /// The day ends early because of a difference.
-struct Stopped;
+struct DayStopped;
 
 impl DayRun<'_> {
     /// Looks at klar until it agrees with the model, because snapshots follow the brokers with a delay.
-    fn compare(&mut self, look: impl Fn(&mut Comparison)) -> Result<(), Stopped> {
+    fn compare(&mut self, look: impl Fn(&mut FigureComparison)) -> Result<(), DayStopped> {
         let (timeout, wanted) = match self.mode {
             RunMode::Test(wanted) => (LONG_TIMEOUT, wanted),
             RunMode::Shrink(wanted) => (SHORT_TIMEOUT, wanted),
@@ -62,9 +62,9 @@ impl DayRun<'_> {
         };
         let known = BTreeSet::from_iter(self.report.differences.iter().map(|known| &known.kind));
 
-        let mut found = Comparison::default();
+        let mut found = FigureComparison::default();
         let agrees = holds_within(timeout, || {
-            found = Comparison::default();
+            found = FigureComparison::default();
             look(&mut found);
             found
                 .differences
@@ -84,24 +84,24 @@ impl DayRun<'_> {
         if agrees || matches!(self.mode, RunMode::Survey) {
             Ok(())
         } else {
-            Err(Stopped)
+            Err(DayStopped)
         }
     }
 
     fn add_difference(&mut self, kind: String, example: String) {
         let steps = self.taken.clone();
-        self.report.differences.push(Difference {
+        self.report.differences.push(FigureDifference {
             kind,
             example,
             steps,
         });
     }
 
-    fn take_steps(&mut self, steps: &[Step]) -> Result<(), Stopped> {
-        let mut day = Day::begin();
+    fn take_steps(&mut self, steps: &[DayStep]) -> Result<(), DayStopped> {
+        let mut day = DeveloperDay::begin();
         for (turn, &step) in steps.iter().enumerate() {
             self.taken.push(step);
-            if let Step::Reset(group, target) = step {
+            if let DayStep::Reset(group, target) = step {
                 self.compare(|found| window::compare_reset_preview(&day, group, target, found))?;
                 day.stop_consumer(group);
                 day.model.caught_up = None;
@@ -112,7 +112,7 @@ impl DayRun<'_> {
 
             self.compare(|found| window::compare_views(&day, found))?;
             self.compare(|found| window::compare_timelines(&day, turn, found))?;
-            if step == Step::RestartKlar {
+            if step == DayStep::RestartKlar {
                 self.compare(|found| ctl::compare_activity(&day, found))?;
             }
 
@@ -128,7 +128,7 @@ impl DayRun<'_> {
     }
 }
 
-pub fn run_day(steps: &[Step], mode: RunMode<'_>) -> DayReport {
+pub fn run_day(steps: &[DayStep], mode: RunMode<'_>) -> DayReport {
     let mut run = DayRun {
         mode,
         taken: Vec::new(),
@@ -142,8 +142,8 @@ pub fn run_day(steps: &[Step], mode: RunMode<'_>) -> DayReport {
 }
 
 /// Looks for fewer and simpler steps that show the same kind of difference.
-pub fn shrink(seed: u64, original: &Difference) -> Difference {
-    let same_kind = |steps: &[Step], mode| {
+pub fn shrink(seed: u64, original: &FigureDifference) -> FigureDifference {
+    let same_kind = |steps: &[DayStep], mode| {
         let mut differences = run_day(steps, mode).differences.into_iter();
         differences.find(|difference| difference.kind == original.kind)
     };

@@ -12,17 +12,17 @@ use klar_model::{
 use klar_query::any_group::AnyGroup;
 use klar_query::record_count::record_count_text;
 
-use crate::comparison::{Comparison, ShownCount};
-use crate::day::Day;
-use crate::model::{Log, Model, Partition, RecordState};
-use crate::steps::{Group, Outcome, Target, Topic};
+use crate::comparison::{FigureComparison, ShownCount};
+use crate::day::DeveloperDay;
+use crate::model::{ClusterModel, ModelLog, ModelPartition, RecordState};
+use crate::steps::{ModelGroup, ModelTopic, ResetChoice, WriteOutcome};
 
-pub fn compare_views(day: &Day, found: &mut Comparison) {
+pub fn compare_views(day: &DeveloperDay, found: &mut FigureComparison) {
     let snapshot = day.cluster().snapshot().unwrap();
-    for topic in Topic::ALL {
+    for topic in ModelTopic::ALL {
         compare_topic(&snapshot, &day.model, topic, found);
     }
-    for group in Group::ALL {
+    for group in ModelGroup::ALL {
         compare_lags(&snapshot, &day.model, group, found);
         for (partition, log) in day.model.logs_of_group(group) {
             found.about(format!("{} in {partition}", group.name()));
@@ -48,7 +48,12 @@ pub fn compare_views(day: &Day, found: &mut Comparison) {
     }
 }
 
-fn compare_topic(snapshot: &ClusterSnapshot, model: &Model, topic: Topic, found: &mut Comparison) {
+fn compare_topic(
+    snapshot: &ClusterSnapshot,
+    model: &ClusterModel,
+    topic: ModelTopic,
+    found: &mut FigureComparison,
+) {
     found.about(topic.name());
     let Some(shown) = snapshot.topic(topic.name()) else {
         return found.differ("window: a topic is missing", "none");
@@ -73,7 +78,12 @@ fn compare_topic(snapshot: &ClusterSnapshot, model: &Model, topic: Topic, found:
     );
 }
 
-fn compare_lags(snapshot: &ClusterSnapshot, model: &Model, group: Group, found: &mut Comparison) {
+fn compare_lags(
+    snapshot: &ClusterSnapshot,
+    model: &ClusterModel,
+    group: ModelGroup,
+    found: &mut FigureComparison,
+) {
     let logs = model.logs_of_group(group);
     if logs.is_empty() {
         return;
@@ -120,7 +130,7 @@ fn compare_state(
     shown: Option<DeliveryState>,
     truth: RecordState,
     offset: i64,
-    found: &mut Comparison,
+    found: &mut FigureComparison,
 ) {
     let shown = match shown {
         Some(DeliveryState::Committed) => Some(RecordState::Committed),
@@ -139,7 +149,7 @@ fn compare_state(
 }
 
 /// What an offset is if the group cannot receive a record from it.
-fn instead_of_record(log: &Log, group: Group, offset: i64) -> Option<&'static str> {
+fn instead_of_record(log: &ModelLog, group: ModelGroup, offset: i64) -> Option<&'static str> {
     match log.records.get(&offset) {
         None => Some("a marker"),
         Some(record) if !record.is_for(group) => Some("an aborted record"),
@@ -152,9 +162,9 @@ const REMOVED: &str = "a removed record";
 
 fn compare_deliveries(
     shown: &PartitionDeliveries,
-    log: &Log,
-    group: Group,
-    found: &mut Comparison,
+    log: &ModelLog,
+    group: ModelGroup,
+    found: &mut FigureComparison,
 ) {
     let committed = shown.committed.map(|offset| offset.0);
     found.equal(
@@ -204,8 +214,12 @@ fn compare_deliveries(
 }
 
 /// Inspects a record, an aborted record and a marker. `turn` chooses among them.
-pub fn compare_timelines(day: &Day, turn: usize, found: &mut Comparison) {
-    for wanted in [Some(Outcome::Committed), Some(Outcome::Aborted), None] {
+pub fn compare_timelines(day: &DeveloperDay, turn: usize, found: &mut FigureComparison) {
+    for wanted in [
+        Some(WriteOutcome::Committed),
+        Some(WriteOutcome::Aborted),
+        None,
+    ] {
         let mut candidates = Vec::new();
         for (&partition, log) in &day.model.logs {
             let is_wanted = |offset: &i64| match log.records.get(offset) {
@@ -222,7 +236,12 @@ pub fn compare_timelines(day: &Day, turn: usize, found: &mut Comparison) {
     day.cluster().link.set_focus(SnapshotFocus::default());
 }
 
-fn compare_timeline(day: &Day, partition: Partition, offset: i64, found: &mut Comparison) {
+fn compare_timeline(
+    day: &DeveloperDay,
+    partition: ModelPartition,
+    offset: i64,
+    found: &mut FigureComparison,
+) {
     let record = Some(RecordAddress {
         topic: partition.topic.name().to_owned(),
         partition: PartitionIndex(partition.index),
@@ -235,21 +254,22 @@ fn compare_timeline(day: &Day, partition: Partition, offset: i64, found: &mut Co
     let snapshot = day.cluster().snapshot().unwrap();
 
     found.about(format!("{partition}@{offset}"));
-    let (topic, index) = (partition.topic.name(), PartitionIndex(partition.index));
+    let topic = partition.topic.name();
+    let index = PartitionIndex(partition.index);
     let timelines = &snapshot.record_timelines;
     let Some(timeline) = klar_query::record_timeline::find(timelines, topic, index, Offset(offset))
     else {
         return found.differ("timeline: it is missing", "none");
     };
     let log = &day.model.logs[&partition];
-    let is_hidden = instead_of_record(log, Group::Billing, offset).is_some();
+    let is_hidden = instead_of_record(log, ModelGroup::Billing, offset).is_some();
     found.equal(
         "timeline: aborted or a marker",
         timeline.is_hidden,
         is_hidden,
     );
 
-    for group in Group::ALL {
+    for group in ModelGroup::ALL {
         let shown = timeline
             .groups
             .iter()
@@ -275,9 +295,16 @@ fn compare_timeline(day: &Day, partition: Partition, offset: i64, found: &mut Co
     }
 }
 
-pub fn compare_reset_preview(day: &Day, group: Group, target: Target, found: &mut Comparison) {
+pub fn compare_reset_preview(
+    day: &DeveloperDay,
+    group: ModelGroup,
+    target: ResetChoice,
+    found: &mut FigureComparison,
+) {
     let mut offsets = Vec::new();
-    let (mut repeated, mut recovered, mut skipped) = (0, 0, 0);
+    let mut repeated = 0;
+    let mut recovered = 0;
+    let mut skipped = 0;
     for (partition, log) in day.model.logs_of_group(group) {
         let Some(offset) = log.reset_offset(group, target) else {
             continue;
