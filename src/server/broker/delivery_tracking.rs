@@ -100,6 +100,23 @@ pub(crate) fn record_departure(broker: &mut Broker, now: Time, id: ConnectionId)
     record_assignment(broker, now, id, Vec::new());
 }
 
+/// Notes in a connection's run what it has committed, or has sent to a transaction.
+pub(crate) fn record_run_commit(
+    broker: &mut Broker,
+    now: Time,
+    id: ConnectionId,
+    group: &str,
+    (topic, partition): (&str, i32),
+    offset: Offset,
+) {
+    if offset >= Offset::ZERO
+        && let Some(facts) = broker.connections.run_facts_mut(id)
+        && let Some(position) = facts.position_mut(topic, PartitionIndex(partition), group)
+    {
+        position.on_commit(OffsetAt { at: now, offset });
+    }
+}
+
 /// Records the commits, deletions and assignments of an operation whose records were written.
 pub(crate) fn record_group_output(
     broker: &mut Broker,
@@ -136,11 +153,8 @@ pub(crate) fn record_group_output(
             offset: offset.filter(|offset| *offset >= Offset::ZERO),
             transaction: (output.transaction).map(|(producer, _)| (producer, offsets_partition)),
         };
-        if let Some(offset) = commit.offset
-            && let Some(facts) = requester.and_then(|id| broker.connections.run_facts_mut(id))
-            && let Some(position) = facts.position_mut(topic, PartitionIndex(*partition), group)
-        {
-            position.on_commit(OffsetAt { at: now, offset });
+        if let (Some(offset), Some(id), Some(_)) = (commit.offset, requester, output.transaction) {
+            record_run_commit(broker, now, id, group, (topic, *partition), offset);
         }
 
         let fact = DeliveryFact::Committed(Box::new(commit));

@@ -21,6 +21,7 @@ use crate::coordinator_steps::waits::respond_once_committed;
 use crate::coordinators::group_responses::{GroupResponse, group_result_code};
 use crate::coordinators::groups::ShardLookupError;
 use crate::coordinators::waits::CommitBarrier;
+use crate::delivery_tracking::record_run_commit;
 use crate::node::BrokerNode;
 use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_entry_count};
 use crate::state::Broker;
@@ -57,12 +58,31 @@ pub(super) fn handle(
         epoch: request.generation_id_or_member_epoch,
         supports_member_epochs: context.version >= FIRST_VERSION_WITH_MEMBER_EPOCHS,
     };
+    let offsets = commits.iter();
+    let offsets = Vec::from_iter(
+        offsets.map(|commit| (commit.topic.clone(), commit.partition, commit.offset)),
+    );
     let committed = shard_index.and_then(|index| {
         update_group_shard(broker, context, index, true, |shard, caller| {
             shard.commit(caller, &request.group_id, committer, commits)
         })
     });
     let (codes, barriers) = commit_error_codes(committed, positions.len());
+
+    // A live reset may hold an accepted commit, and write it later without its connection.
+    let accepted = offsets.iter().zip(&codes).filter(|(_, code)| **code == 0);
+    for ((topic, partition, offset), _) in accepted {
+        let place = (topic.as_str(), *partition);
+        record_run_commit(
+            broker,
+            context.now,
+            context.connection,
+            &request.group_id,
+            place,
+            *offset,
+        );
+    }
+
     let response = GroupResponse::OffsetCommit(fill_commit_response(response, &positions, &codes));
     respond_once_committed(broker, context, response, barriers);
     Ok(Disposition::Parked)
