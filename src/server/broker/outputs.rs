@@ -163,7 +163,7 @@ impl Broker {
         sampler.sample(now, &mut self.replicas, &mut *self.node.disk)
     }
 
-    /// Marks the topics whose snapshots must be renewed although they have not changed.
+    /// Marks the focused topics as changed, and indexes the gaps of logs.
     fn prepare_topics(&mut self, focus: &SnapshotFocus) {
         for lanes in &focus.lanes {
             if let Some(topic) = self.node.image.topic_by_name(&lanes.topic) {
@@ -172,9 +172,12 @@ impl Broker {
         }
 
         let gaps = &mut self.snapshot_cache.gaps;
-        let has_work_left = gaps.index(&mut self.replicas, &mut *self.node.disk);
-        // A change makes the driver take another snapshot.
-        self.change_count += u64::from(has_work_left);
+        gaps.index(&mut self.replicas, &mut *self.node.disk);
+    }
+
+    /// Whether the last snapshot has left the gaps of some logs for the next one.
+    pub fn has_unindexed_logs(&self) -> bool {
+        self.snapshot_cache.gaps.has_work_left()
     }
 
     /// Builds the broker's current snapshot, with log contents for what `focus` names.

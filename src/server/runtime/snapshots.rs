@@ -114,8 +114,9 @@ pub async fn publish(driver: &BrokerDriver) {
                 broker.invalidate_topic_snapshots();
             }
             driver.reports.send_deliveries(broker, now, false);
-            let has_work_left = broker.sample_dead_letters(now);
+            let has_unsampled_topics = broker.sample_dead_letters(now);
             let snapshot = broker.build_snapshot(now, &focus);
+            let has_work_left = has_unsampled_topics || broker.has_unindexed_logs();
             (snapshot, (!has_work_left).then_some(broker.change_count()))
         });
         let Ok((snapshot, changed)) = built else {

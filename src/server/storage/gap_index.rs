@@ -41,6 +41,23 @@ impl GapIndex {
         }
     }
 
+    /// Call when compaction has changed the log. What is known of the deleted offsets cannot be read again, and stays.
+    pub fn forget_from(&mut self, log_start: Offset) {
+        let mut deleted = OffsetGaps::default();
+        deleted.insert_from(&self.gaps, &(Offset::ZERO..log_start));
+        self.gaps = deleted;
+        self.end = self.end.min(log_start);
+
+        self.undecided.retain(|_, ranges| {
+            ranges.retain_mut(|offsets| {
+                offsets.end = offsets.end.min(log_start);
+                !offsets.is_empty()
+            });
+            !ranges.is_empty()
+        });
+        self.undecided_count = self.undecided.values().map(Vec::len).sum();
+    }
+
     fn add(&mut self, batch: &BatchView<'_>) {
         let header = batch.header();
         // The log may start inside the batch.
@@ -135,7 +152,7 @@ impl GapIndex {
 }
 
 impl Log {
-    /// The offsets that hold no record. It also covers those that were deleted since the index was last rebuilt.
+    /// The offsets that hold no record. It also covers those that were deleted since the log was opened or truncated.
     pub fn offset_gaps(&self) -> OffsetGaps {
         self.gap_index.with_unread_until(self.log_end())
     }

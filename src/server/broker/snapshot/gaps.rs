@@ -1,6 +1,6 @@
 //! Brings the logs' indexes of gaps up to date before a snapshot, within a budget.
 //!
-//! The internal topics are never read for this, because nobody counts their records.
+//! Only a leader reads its log for this. The internal topics are never read, so their counts may stay upper bounds.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,8 @@ use klar_storage::Disk;
 
 use crate::replicas::ReplicaManager;
 
-const BUDGET_BYTES: usize = 4 * 1024 * 1024;
+/// The broker serves nothing meanwhile, and compacted batches may expand to many times this size.
+const BUDGET_BYTES: usize = 1024 * 1024;
 
 #[derive(Debug, Default)]
 pub(crate) struct GapIndexer {
@@ -20,12 +21,16 @@ pub(crate) struct GapIndexer {
 }
 
 impl GapIndexer {
-    /// Returns whether work is left for another snapshot.
-    pub fn index(&mut self, replicas: &mut ReplicaManager, disk: &mut dyn Disk) -> bool {
+    pub fn has_work_left(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
+    pub fn index(&mut self, replicas: &mut ReplicaManager, disk: &mut dyn Disk) {
         let changes = &mut replicas.snapshot_changes;
-        if !std::mem::replace(&mut self.has_started, true) || changes.list_changed {
+        if !self.has_started || changes.list_changed {
             self.pending.extend(replicas.topics.keys());
         }
+        self.has_started = true;
         self.pending.extend(&changes.topics);
 
         let mut budget_bytes = BUDGET_BYTES;
@@ -33,14 +38,20 @@ impl GapIndexer {
             let Some(topic) = replicas.topics.get_mut(id) else {
                 return false;
             };
-            let partitions = topic.partitions.iter_mut();
-            let logs = partitions.filter_map(|partition| partition.log.as_mut());
+            if budget_bytes == 0 {
+                return true;
+            }
 
             let mut is_pending = false;
-            for log in logs.filter(|log| log.has_unindexed_offsets()) {
-                if is_internal(&topic.name) {
-                    log.index_gaps_without_reading();
-                } else {
+            for partition in &mut topic.partitions {
+                let may_read = partition.role.is_leader() && !is_internal(&topic.name);
+                let log = partition.log.as_mut();
+                let Some(log) = log.filter(|log| log.has_unindexed_offsets()) else {
+                    continue;
+                };
+
+                log.index_gaps_without_reading();
+                if may_read {
                     log.index_gaps(disk, &mut budget_bytes);
                     is_pending |= log.has_unindexed_offsets();
                 }
@@ -48,6 +59,5 @@ impl GapIndexer {
             }
             is_pending
         });
-        !self.pending.is_empty()
     }
 }

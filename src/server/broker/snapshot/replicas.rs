@@ -32,6 +32,15 @@ pub(super) fn snapshot_partition(
     let log = partition.log.as_ref();
     let trouble = log.and_then(|log| log.problem_description());
     let (partition_epoch, isr) = newest_isr(partition, image);
+
+    // A log copies its gaps at the first change after a snapshot has shared them, and nobody reads a follower's.
+    let is_follower = image.leader.is_some_and(|leader| leader != me);
+    let gaps = if is_follower {
+        None
+    } else {
+        log.map(Log::offset_gaps)
+    };
+
     PartitionSnapshot {
         index,
         leader: image.leader,
@@ -68,7 +77,7 @@ pub(super) fn snapshot_partition(
             })
             .unwrap_or_default(),
         may_have_markers: log.is_some_and(may_have_markers),
-        gaps: log.map(Log::offset_gaps),
+        gaps,
         cleaning: partition.snapshot_cleaning(wall_time),
         trouble: partition.open_error.clone().or(trouble),
         dead_letters: partition.dead_letters.sample.clone(),

@@ -21,7 +21,6 @@ use crate::aux_files::read_file;
 use crate::disk::{DirEntryInfo, Disk, SyncMode, TEMP_SUFFIX, replace};
 use crate::error::StorageError;
 use crate::format::{self, FieldReader};
-use crate::gap_index::GapIndex;
 use crate::log::Log;
 use crate::retention::{remove_indexes, remove_segment};
 use crate::segment::{
@@ -348,7 +347,7 @@ impl Log {
             self.cleaner.unfinished_merge = Some((base, superseded));
         }
         self.aborted_cache.clear();
-        self.gap_index = GapIndex::default();
+        self.gap_index.forget_from(self.log_start);
         if self.tail.first_offset().is_some_and(|first| first < end) {
             // Cached aborted records would be served without their entry in the aborted index.
             self.tail.clear();
