@@ -30,7 +30,7 @@ pub struct GroupLedger {
     pub published: Option<Arc<GroupDeliveries>>,
     /// Whether a read has ever fallen under one of its claims.
     pub has_fetched: bool,
-    /// That of its latest fetch, with the time.
+    /// The time and the isolation level of its latest fetch.
     isolation: Option<(Time, Isolation)>,
     /// One partition has shown something that its others have yet to take into account.
     pub is_outdated: bool,

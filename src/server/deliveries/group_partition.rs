@@ -88,6 +88,8 @@ pub struct GroupPartition {
     pub folded_times: VecDeque<SentTimes>,
     /// The times of a closed connection that was sent offsets below this were dropped.
     pub times_dropped_below: Offset,
+    /// When its committed offset was last deleted, or expired.
+    pub offset_deleted_at: Option<Time>,
     /// The log's start when the group began. It has not lost what was deleted earlier.
     pub began_at: Option<Offset>,
     /// It had no offset when its first consumer asked, so it cannot have read anything before klar started.
@@ -199,7 +201,10 @@ impl GroupPartition {
         }
 
         // A deleted group has no further snapshot that could say so.
-        self.committed = self.committed.filter(|_| commit.offset.is_some());
+        if commit.offset.is_none() {
+            self.committed = None;
+            self.offset_deleted_at = Some(commit.time);
+        }
 
         let offset = commit.offset.unwrap_or_default();
         if commit.offset > commit.before {

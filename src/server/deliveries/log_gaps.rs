@@ -1,6 +1,6 @@
 //! Which offsets of a log hold no record, as its leader reports it.
 //!
-//! A leader forgets the offsets below its log start when it rebuilds its index. A group may have skipped those, so they
+//! A leader forgets the offsets below its log start when it restarts. A group may have skipped those, so they
 //! are kept here.
 
 use std::ops::Range;
@@ -12,12 +12,12 @@ use klar_model::{Isolation, PartitionSnapshot, RecordCount};
 #[derive(Debug, Default)]
 pub struct LogGaps {
     current: OffsetGaps,
-    start: Offset,
     /// From here on, `current` has open transactions or ends.
     end: Offset,
-    deleted: OffsetGaps,
-    /// The highest log start so far. A new leader's may be lower.
-    deleted_end: Offset,
+    remembered: OffsetGaps,
+    /// The leader has forgotten the offsets below this.
+    remembered_end: Offset,
+    start: Offset,
 }
 
 impl LogGaps {
@@ -27,16 +27,14 @@ impl LogGaps {
             return false;
         };
 
-        let deleted = self.deleted_end..log.log_start;
-        if !deleted.is_empty() {
+        let deleted = self.remembered_end..log.log_start;
+        if gaps.count(&deleted).unknown > 0 {
             // The earlier snapshot does not cover what was written and deleted since.
-            let remembered = deleted.start..self.end.clamp(deleted.start, deleted.end);
-            let is_forgotten = gaps.count(&remembered).unknown > 0;
-            let source = if is_forgotten { &self.current } else { gaps };
-            self.deleted.insert_from(source, &remembered);
-            self.deleted
-                .insert_from(gaps, &(remembered.end..deleted.end));
-            self.deleted_end = deleted.end;
+            let split = self.end.clamp(deleted.start, deleted.end);
+            self.remembered
+                .insert_from(&self.current, &(deleted.start..split));
+            self.remembered.insert_from(gaps, &(split..deleted.end));
+            self.remembered_end = deleted.end;
         }
 
         let has_changed = self.current != *gaps;
@@ -46,10 +44,15 @@ impl LogGaps {
         has_changed
     }
 
+    /// The first offset for which `current` counts. A new leader may still have what its predecessor had deleted.
+    fn current_start(&self) -> Offset {
+        self.remembered_end.min(self.start)
+    }
+
     pub fn count(&self, offsets: &Range<Offset>) -> GapCounts {
-        let deleted = offsets.start..offsets.end.min(self.start);
-        let present = offsets.start.max(self.start)..offsets.end;
-        self.deleted.count(&deleted) + self.current.count(&present)
+        let earlier = offsets.start..offsets.end.min(self.current_start());
+        let later = offsets.start.max(self.current_start())..offsets.end;
+        self.remembered.count(&earlier) + self.current.count(&later)
     }
 
     pub fn count_records(
@@ -63,10 +66,10 @@ impl LogGaps {
     /// The first offset from this one on that may hold a record. An aborted one counts only if it is certainly received.
     pub fn next_record(&self, mut offset: Offset, isolation: Option<Isolation>) -> Offset {
         let includes_aborted = isolation == Some(Isolation::ReadUncommitted);
-        if offset < self.start {
-            offset = self.deleted.next_record(offset, includes_aborted);
+        if offset < self.current_start() {
+            offset = self.remembered.next_record(offset, includes_aborted);
         }
-        if offset >= self.start {
+        if offset >= self.current_start() {
             offset = self.current.next_record(offset, includes_aborted);
         }
         offset

@@ -111,7 +111,8 @@ impl PartitionLedger {
             .flat_map(|attribution| &attribution.candidates)
         {
             if let Some(group) = groups.get_mut(&names[*candidate]) {
-                group.is_outdated |= !std::mem::replace(&mut group.has_fetched, true);
+                group.is_outdated |= !group.has_fetched;
+                group.has_fetched = true;
             }
         }
         let owners = self.reads.keys().zip(&attributions);
@@ -131,7 +132,7 @@ impl PartitionLedger {
             });
             let latest = sent[index].latest.as_ref();
             let fetched_with = latest.and_then(|latest| Some((latest.time, latest.isolation?)));
-            let in_group = groups
+            let isolation = groups
                 .get_mut(name)
                 .and_then(|group| group.on_isolation(fetched_with));
             let evidence = StateEvidence::new(
@@ -139,7 +140,7 @@ impl PartitionLedger {
                 entry,
                 &self.log,
                 &sent[index],
-                fetched_with.map(|(_, isolation)| isolation).or(in_group),
+                isolation,
                 has_pending_moves[index],
             );
             let (topic, partition) = self.name.clone().unwrap_or_default();

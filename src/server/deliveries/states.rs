@@ -296,7 +296,8 @@ impl<'a> StateEvidence<'a> {
 
         let mut ranges: Vec<DeliveryRange> = Vec::new();
         for (start, end) in edges.iter().zip(edges.iter().skip(1)) {
-            let (state, records) = (self.state_at(*start), self.count_records(&(*start..*end)));
+            let state = self.state_at(*start);
+            let records = self.count_records(&(*start..*end));
             // Markers take the state of the fetched records before them, since most clients never commit past them.
             let is_absorbed = |last: &DeliveryRange| {
                 records == 0

@@ -157,7 +157,7 @@ impl PartitionTakeover {
             return None;
         }
 
-        let moved = (commit.before?, commit.offset?);
+        let moved = (commit.before.unwrap_or_default(), commit.offset?);
         Some(PartitionTakeover {
             time: commit.time,
             successor: None,

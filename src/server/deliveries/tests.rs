@@ -730,6 +730,30 @@ fn records_that_an_unclean_election_brings_back_were_not_fetched() {
 }
 
 #[test]
+fn a_topic_is_no_longer_the_groups_once_its_offsets_are_deleted() {
+    let mut story = PartitionStory::with_records(10);
+    story.join(10, "billing");
+    story.fetch(10, 0..10);
+    story.commit(Some(10), "billing", 10);
+    story.leave(10, "billing");
+    story.groups.remove("billing");
+    story.refresh();
+    assert!(story.ledger.snapshot().group("billing").is_some());
+
+    story.report(DeliveryFact::Committed(Box::new(ReportedCommit {
+        writer: OffsetWriter::Requester,
+        connection: None,
+        group: "billing".into(),
+        member: None,
+        key: story.key(),
+        offset: None,
+        transaction: None,
+    })));
+    story.refresh();
+    assert_eq!(story.ledger.snapshot().group("billing"), None);
+}
+
+#[test]
 fn a_rebalance_is_no_restart() {
     let mut story = PartitionStory::with_records(10);
     story.join(10, "billing");

@@ -331,20 +331,30 @@ impl DeliveryLedger {
         has_changed
     }
 
-    /// A topic in which somebody has only looked the group's offsets up is left out.
+    /// A topic is left out if somebody has only looked the group's offsets up there, or deleted them after its last fetch.
     fn group_deliveries(&self, name: &Arc<str>) -> Option<GroupDeliveries> {
         let group = self.groups.get(name)?;
         let entries = group
             .partitions
             .iter()
             .filter_map(|key| self.partitions.get(key)?.groups.get(name));
-        let mut partitions = Vec::from_iter(entries.filter_map(|entry| entry.published.as_ref()));
+        let mut partitions =
+            Vec::from_iter(entries.clone().filter_map(|entry| entry.published.as_ref()));
+
+        let mut deletions: BTreeMap<&str, Option<Time>> = BTreeMap::new();
+        for entry in entries.filter(|entry| entry.offset_deleted_at.is_some()) {
+            if let Some(published) = &entry.published {
+                let latest = deletions.entry(&published.topic).or_default();
+                *latest = entry.offset_deleted_at.max(*latest);
+            }
+        }
 
         let mut topics = group.snapshot.as_deref().map(topics_of).unwrap_or_default();
-        let read = partitions
-            .iter()
-            .copied()
-            .filter(|published| published.position.is_some());
+        let read = partitions.iter().copied().filter(|published| {
+            let deleted = deletions.get(published.topic.as_str());
+            published.position.is_some()
+                && deleted.is_none_or(|time| published.last_fetched > *time)
+        });
         topics.extend(read.map(|published| published.topic.as_str()));
         partitions.retain(|published| topics.contains(published.topic.as_str()));
         partitions.sort_by_key(|&published| (&published.topic, published.partition));
