@@ -402,7 +402,8 @@ pub fn print_reset(
         let effect = ResetEffect::of(snapshot, group, row);
         let changes = [
             ("skip", effect.skipped + effect.possibly_skipped),
-            ("re-read", effect.repeated),
+            ("read", effect.recovered),
+            ("re-read", effect.delivered_again()),
         ];
         let changes = changes
             .into_iter()
@@ -496,7 +497,7 @@ mod tests {
             (Some(5_001), "the committed offset is beyond the end"),
             (
                 Some(1_000),
-                "receives 1000, 3000 were deleted before they were committed",
+                "receives up to 1000, 3000 were deleted before they were committed",
             ),
             (
                 None,

@@ -202,7 +202,6 @@ fn find_topic<'a>(
     }
 }
 
-/// Counts offsets, so transaction markers and compacted records are included.
 fn own_configs(topic: &TopicSnapshot) -> BTreeMap<String, String> {
     let own = topic.configs.iter().filter(|config| config.set);
     own.map(|config| (config.name.to_string(), config.value.clone()))

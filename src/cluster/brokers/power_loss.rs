@@ -27,6 +27,8 @@ pub(super) struct PendingPowerLoss {
     still_running: BTreeSet<BrokerId>,
     to_restart: Vec<BrokerId>,
     killed_count: u32,
+    /// The partitions in which a lost offset may have held no record.
+    with_gaps: BTreeSet<PartitionName>,
 }
 
 impl BrokerSupervisor {
@@ -37,6 +39,16 @@ impl BrokerSupervisor {
             let failure = broker_failure("NOTHING_RUNS", "no broker is running".to_owned());
             return self.results.push(CommandResult::failed(id, failure));
         }
+
+        let led = self
+            .members
+            .values()
+            .flat_map(ManagedBroker::led_partitions);
+        let with_gaps = led
+            .filter(|(_, log)| log.may_have_transactions() || log.cleaning.is_some())
+            .map(|(topic, log)| (topic.name.clone(), log.index))
+            .collect();
+
         for broker in &to_restart {
             let Some(member) = self.members.get_mut(broker) else {
                 continue;
@@ -52,6 +64,7 @@ impl BrokerSupervisor {
             still_running: to_restart.iter().copied().collect(),
             killed_count: u32::try_from(to_restart.len()).unwrap_or(u32::MAX),
             to_restart,
+            with_gaps,
         });
     }
 
@@ -179,7 +192,8 @@ impl BrokerSupervisor {
         let error = loss.error.as_ref();
         failures.extend(error.map(|why| format!("some files could not be truncated: {why}")));
         let result = if failures.is_empty() {
-            CommandResult::done(power_loss.id, loss_message(power_loss.killed_count, loss))
+            let message = loss_message(power_loss.killed_count, loss, &power_loss.with_gaps);
+            CommandResult::done(power_loss.id, message)
         } else {
             CommandResult::failed(power_loss.id, broker_failure("PLUG", failures.join("; ")))
         };
@@ -195,7 +209,7 @@ impl BrokerSupervisor {
 }
 
 /// Describes the loss for the command's result.
-fn loss_message(brokers: u32, loss: &DataLoss) -> String {
+fn loss_message(brokers: u32, loss: &DataLoss, with_gaps: &BTreeSet<PartitionName>) -> String {
     let records: u64 = loss.partitions.iter().map(LostRecords::records).sum();
     let committed: u64 = loss.partitions.iter().map(|lost| lost.committed).sum();
     let ended = match brokers {
@@ -220,7 +234,10 @@ fn loss_message(brokers: u32, loss: &DataLoss) -> String {
             format!("{records} records in {of} were lost, {share} of them committed")
         }
     };
-    format!("Power cut: restarting {ended}. {lost_text}.")
+    let mut partitions = loss.partitions.iter();
+    let is_bound = partitions.any(|lost| with_gaps.contains(&lost.partition));
+    let bound = if is_bound { "Up to " } else { "" };
+    format!("Power cut: restarting {ended}. {bound}{lost_text}.")
 }
 
 #[cfg(test)]
@@ -243,6 +260,7 @@ mod tests {
                     partitions,
                     ..DataLoss::default()
                 },
+                &BTreeSet::new(),
             );
             told.split_once(". ")
                 .map(|(_, lost_text)| lost_text.to_owned())

@@ -10,10 +10,12 @@ use klar_base::word_lists::join_at_most;
 use klar_libraries::streams_instance;
 use klar_model::amounts::pluralize;
 use klar_model::{
-    ClientLibrary, ClusterSnapshot, DeliveryState, Failure, GroupMember, GroupResetMode,
-    GroupSnapshot, GroupType, PartitionDeliveries, RecordCount, one_line,
+    ClientLibrary, ClusterSnapshot, Failure, GroupLag, GroupMember, GroupResetMode, GroupSnapshot,
+    GroupType, RecordCount, one_line,
 };
 
+use crate::deliveries::with_unlisted;
+use crate::reset::first_unskipped;
 use crate::{ResetEffect, ResetRow};
 
 const MAX_NAMED_PARTITIONS: usize = 3;
@@ -65,7 +67,14 @@ impl LiveResetPreview {
         let counter = snapshot.record_counter_of(&group.group);
         let mut effects = Vec::new();
         let mut without_offset = Vec::new();
-        for lag in group.lags(snapshot) {
+        let moved = offsets.iter().filter_map(|(topic, partition, _)| {
+            Some(GroupLag::new(
+                topic,
+                snapshot.partition(topic, *partition)?,
+                None,
+            ))
+        });
+        for lag in with_unlisted(group.lags(snapshot), moved) {
             let target = targets.get(&(lag.topic, lag.partition)).copied();
             if target.is_none() && (keeps_others || lag.owner.is_none()) {
                 continue;
@@ -94,7 +103,7 @@ impl LiveResetPreview {
 
             if target.is_some() {
                 let place = (lag.topic.to_owned(), lag.partition);
-                let mut row = ResetRow::new(place, committed, lag.log_start, lag.end);
+                let mut row = ResetRow::new(place, lag.committed, lag.log_start, lag.end);
                 row.becomes = target;
                 effects.push(ResetEffect::of(snapshot, &group.group, &row));
                 preview.uncommitted += uncommitted;
@@ -121,7 +130,7 @@ impl LiveResetPreview {
 
         let parts = [
             ("Delivers", effect.recovered, " that the group had skipped"),
-            ("Repeats", effect.reread(), ""),
+            ("Repeats", effect.delivered_again(), ""),
             ("Skips", effect.skipped, ""),
             (
                 "Skips",
@@ -196,14 +205,6 @@ fn keeps_other_partitions(group: &GroupSnapshot, mode: GroupResetMode) -> bool {
     let is_incremental = group.assignor == COOPERATIVE_ASSIGNOR
         || members.all(|member| member.protocol == GroupType::Consumer);
     mode == GroupResetMode::Live && is_incremental && !removes_members(group, mode)
-}
-
-/// Where the group began in a partition without a commit.
-fn first_unskipped(known: &PartitionDeliveries) -> Option<Offset> {
-    let mut ranges = known.ranges.iter();
-    let first = ranges.find(|range| !matches!(range.state, DeliveryState::Skipped(_)));
-    let start = first.map(|range| range.offsets.start).or(known.position);
-    start.filter(|_| known.position.is_some())
 }
 
 /// What the reset may do to the application.

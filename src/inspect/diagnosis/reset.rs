@@ -6,8 +6,8 @@ use std::ops::Range;
 
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{
-    ClusterSnapshot, Command, DeliveryState, GroupResetMode, NamedPartition, RecordCount,
-    RecordCounter, RelativeMove, SharePartitionSnapshot, ShareRecordState,
+    ClusterSnapshot, Command, DeliveryState, GroupResetMode, NamedPartition, PartitionDeliveries,
+    RecordCount, RecordCounter, RelativeMove, SharePartitionSnapshot, ShareRecordState,
 };
 
 /// The target of an offset reset.
@@ -32,7 +32,7 @@ pub struct ResetRow {
     pub topic: String,
     pub partition: PartitionIndex,
     pub log_start: Offset,
-    /// The high watermark.
+    /// The high watermark, or the committed offset while the high watermark trails it.
     pub end: Offset,
     pub now: Option<Offset>,
     /// The new offset; `None` while it is unknown or if nothing is to change.
@@ -92,6 +92,7 @@ impl ResetRow {
     }
 
     /// How many offsets the reset skips (positive) or rereads (negative). `None` without a previous commit.
+    /// klar itself shows records, which may be fewer.
     pub fn skipped(&self) -> Option<i64> {
         Some(self.becomes? - self.now?.max(self.log_start))
     }
@@ -122,7 +123,7 @@ pub fn reset_group_command(group: &str, mode: GroupResetMode, rows: &[ResetRow])
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ResetEffect {
     pub skipped: RecordCount,
-    /// The records before the new offset where the group has no commit, so that it may have read any or none.
+    /// The records before the new offset where the group has neither a commit nor a known position.
     pub possibly_skipped: RecordCount,
     /// The records below the committed offset that are delivered after the reset.
     pub repeated: RecordCount,
@@ -138,14 +139,15 @@ impl ResetEffect {
         let Some(becomes) = row.becomes.filter(|at| *at != Offset::NONE).map(within_log) else {
             return ResetEffect::default();
         };
-        let Some(now) = row.now.map(within_log) else {
+        let known = (snapshot.deliveries).partition(group, &row.topic, row.partition);
+        let now = row.now.or_else(|| first_unskipped(known?));
+        let Some(now) = now.map(within_log) else {
             return ResetEffect {
                 possibly_skipped: count(row.log_start..becomes).as_bound(),
                 ..ResetEffect::default()
             };
         };
 
-        let known = (snapshot.deliveries).partition(group, &row.topic, row.partition);
         let ranges = known.iter().flat_map(|known| &known.ranges);
         let recovered = ranges
             .filter(|range| matches!(range.state, DeliveryState::Skipped(_)))
@@ -169,7 +171,7 @@ impl ResetEffect {
     }
 
     /// The records that the group has had, and gets again.
-    pub fn reread(&self) -> RecordCount {
+    pub fn delivered_again(&self) -> RecordCount {
         self.repeated.without(self.recovered)
     }
 }
@@ -183,6 +185,14 @@ impl Sum for ResetEffect {
             recovered: sum.recovered + next.recovered,
         })
     }
+}
+
+/// Where the group began in a partition without a commit.
+pub(crate) fn first_unskipped(known: &PartitionDeliveries) -> Option<Offset> {
+    let mut ranges = known.ranges.iter();
+    let first = ranges.find(|range| !matches!(range.state, DeliveryState::Skipped(_)));
+    let start = first.map(|range| range.offsets.start).or(known.position);
+    start.filter(|_| known.position.is_some())
 }
 
 /// The records among these offsets that a share group has finished.
@@ -204,15 +214,18 @@ fn finished_records(
         .map(|range| count(range.first.max(offsets.start)..(range.last + 1).min(offsets.end)));
 
     // The lag also accounts for ranges that are not listed, as on a remote cluster, but not for where they are.
+    let listed: RecordCount = listed.sum();
     let log = snapshot.partition(&state.topic, state.partition);
+    let (Some(log), Some(start), Some(lag)) = (log, state.start_offset, state.lag(snapshot)) else {
+        return listed;
+    };
+    if offsets.is_empty() || offsets.end < log.high_watermark {
+        return listed;
+    }
+
     let listed_offsets: i64 = finished.map(|range| range.last + 1 - range.first).sum();
-    let unlisted = (log.zip(state.start_offset).zip(state.lag(snapshot)))
-        .filter(|((log, _), _)| offsets.start < offsets.end && offsets.end >= log.high_watermark)
-        .map_or(0, |((log, start), lag)| {
-            log.high_watermark - start - lag - listed_offsets
-        });
-    let is_whole = state.start_offset >= Some(offsets.start);
-    listed.sum::<RecordCount>() + RecordCount::new(unlisted.max(0).unsigned_abs(), is_whole)
+    let unlisted = (log.high_watermark - start - lag - listed_offsets).max(0);
+    listed + RecordCount::new(unlisted.unsigned_abs(), start >= offsets.start)
 }
 
 #[cfg(test)]

@@ -79,7 +79,6 @@ pub fn no_filter_match(what: &str, filter: &str, searched_field: &str) -> EmptyS
     empty_state(reason, EmptyStateRemedy::ClearFilter)
 }
 
-/// The number of offsets between log start and high watermark, over these partitions.
 /// The records that a consumer with this isolation level would get from the start of these logs.
 fn readable_records<'a>(
     snapshot: &ClusterSnapshot,

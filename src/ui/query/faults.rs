@@ -369,7 +369,7 @@ pub struct LinkFaultSummary {
     pub title: String,
     /// `commits of billing wait for replicas`.
     pub waits: Option<String>,
-    /// Both of these.
+    /// The title, followed by what waits.
     pub description: String,
     /// True if nothing arrives at all, false if messages are only delayed.
     pub is_severe: bool,
@@ -421,7 +421,8 @@ pub fn faulty_links(snapshot: &ClusterSnapshot) -> Vec<LinkFaultSummary> {
             )
         };
 
-        let directions = [link].into_iter().chain(back.filter(|_| both));
+        let reverse = if both { back } else { None };
+        let directions = [link].into_iter().chain(reverse);
         let mut waits =
             Vec::from_iter(directions.filter_map(|one| describe_link_waits(snapshot, one)));
         waits.dedup();

@@ -156,8 +156,12 @@ fn common_level(mut levels: impl Iterator<Item = Isolation>) -> Option<Isolation
     levels.all(|level| level == first).then_some(first)
 }
 
-/// The isolation level of a group's members, if they agree and it is known.
+/// The isolation level of a group's members if they agree, or that of its last fetch if it has none.
 pub fn group_isolation(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Option<Isolation> {
+    if group.members.is_empty() {
+        return snapshot.record_counter_of(&group.group).isolation;
+    }
+
     let members = group.members.iter();
     common_level(members.filter_map(|member| client_isolation(snapshot, &member.client_id)))
 }

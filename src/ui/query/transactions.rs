@@ -451,10 +451,18 @@ fn has_reached_last_stable(
     committed: Offset,
 ) -> bool {
     let stable = partition.last_stable;
+    if snapshot
+        .count_records(place.topic, place.partition, committed..stable)
+        .is_zero()
+    {
+        return true;
+    }
+
+    // A recording from before the gaps were reported may still have the records.
     let lane = snapshot.lane(place.topic, place.partition);
     let lane = lane.filter(|lane| lane.from <= committed && lane.to >= stable);
-    let Some(lane) = lane.filter(|_| committed < stable) else {
-        return committed >= stable;
+    let Some(lane) = lane else {
+        return false;
     };
     let kept = IsolationFilter::new(partition, Some(lane), Isolation::ReadCommitted);
     DeliveryCounts::count(lane, committed..stable, committed, &kept).pending == 0

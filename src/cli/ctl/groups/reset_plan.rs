@@ -6,7 +6,9 @@ use std::path::Path;
 use klar_base::ids::Offset;
 use klar_diagnosis::deliveries::described_lags;
 use klar_diagnosis::{ResetRow, ResetTo};
-use klar_model::{ClusterSnapshot, Command, GroupOffset, NamedPartition, ShareGroupSnapshot};
+use klar_model::{
+    ClusterSnapshot, Command, GroupLag, GroupOffset, NamedPartition, ShareGroupSnapshot,
+};
 
 use super::{ResetOffsetsArguments, ResetTargetArguments, find_group};
 use crate::cli::control_client::execute;
@@ -72,12 +74,8 @@ pub(super) fn rows(
     let row = |place: NamedPartition| {
         let partition = snapshot.partition(&place.0, place.1)?;
         let now = group.offsets.get(&place).copied();
-        Some(ResetRow::new(
-            place,
-            now,
-            partition.log_start,
-            partition.high_watermark,
-        ))
+        let end = GroupLag::new(&place.0, partition, now).end;
+        Some(ResetRow::new(place, now, partition.log_start, end))
     };
     Ok(places.into_iter().filter_map(row).collect())
 }

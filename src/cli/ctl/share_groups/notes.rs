@@ -2,7 +2,7 @@
 
 use klar_diagnosis::{DEAD_LETTERS_ENABLED_CONFIG, DeadLetterTopicFault};
 use klar_model::amounts::pluralize;
-use klar_model::{ClusterSnapshot, one_line, shell_word};
+use klar_model::{ClusterSnapshot, RecordCount, one_line, shell_word};
 
 const DEAD_LETTER_CONFIG: &str = "errors.deadletterqueue.topic.name";
 
@@ -57,9 +57,10 @@ pub fn start_note(snapshot: &ClusterSnapshot, name: &str, topic: &str) -> Option
         let state = group.and_then(|group| group.partition(topic, log.index));
         state.is_none_or(|state| state.start_offset.is_none())
     });
-    let skipped: u64 = unread
-        .map(|log| (log.high_watermark - log.log_start).max(0).unsigned_abs())
-        .sum();
+    let counter = snapshot.record_counter_of(name);
+    let counts =
+        unread.map(|log| counter.count(topic, log.index, log.log_start..log.high_watermark));
+    let skipped = counts.sum::<RecordCount>().most();
     (skipped > 0).then(|| {
         format!(
             "share group {name} begins at the end of {topic} and skips up to {}{condition}. To begin at the first, stop \

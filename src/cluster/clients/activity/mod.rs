@@ -215,14 +215,14 @@ impl ActivityFeed {
                 Arc::make_mut(entry).has_open_transaction = is_open;
             }
 
-            let aborted = if known.is_some() {
-                count_aborted(snapshot, entry)
-            } else {
-                (!self.reads.transactional_topics.contains(&*position.topic)).then_some(0)
+            let is_transactional = self.reads.transactional_topics.contains(&*position.topic);
+            let aborted = match known {
+                Some(_) => count_aborted(snapshot, entry, is_transactional),
+                None => (!is_transactional).then_some(0),
             };
             // Compaction and retention remove aborted records, which undoes no abort.
-            let was_aborted = entry.aborted > Some(0);
-            if aborted > entry.aborted || aborted != entry.aborted && !was_aborted {
+            let is_forgotten = entry.aborted > Some(0) && aborted < entry.aborted;
+            if aborted != entry.aborted && !is_forgotten {
                 Arc::make_mut(entry).aborted = aborted;
             }
         }
@@ -329,19 +329,18 @@ fn has_open_transaction(ledger: &DeliveryLedger, topic: TopicId, entry: &Activit
 }
 
 /// `None` if some of the entry's records may be aborted.
-fn count_aborted(snapshot: &ClusterSnapshot, entry: &ActivityEntry) -> Option<u64> {
+fn count_aborted(
+    snapshot: &ClusterSnapshot,
+    entry: &ActivityEntry,
+    has_seen_transactions: bool,
+) -> Option<u64> {
     let topic = &*entry.position.topic;
     let mut stored = 0;
     let mut aborted = 0;
     for (index, offsets) in entry.offsets() {
         let gaps = snapshot.gap_counts(topic, index, &offsets);
-        // Only the ledger knows which unstable records are in a transaction, and it has not seen this one written.
         let log = snapshot.partition(topic, index)?;
-        let is_undecided = entry.producer.is_none()
-            && offsets.end > log.last_stable
-            && !log.open_transactions.is_empty()
-            && gaps.aborted < offset_count(&offsets);
-        if gaps.unknown > 0 || is_undecided {
+        if gaps.unknown > 0 && (has_seen_transactions || log.may_have_transactions()) {
             return None;
         }
 

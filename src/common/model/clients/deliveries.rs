@@ -54,7 +54,7 @@ pub struct PartitionDeliveries {
     pub consumer: Option<Arc<DeliveryClient>>,
     /// Whether the connection on which that client fetched is still open.
     pub is_consumer_connected: bool,
-    /// That of the group's last fetch here, or else in another partition.
+    /// The level of the group's latest fetch in any partition.
     pub isolation: Option<Isolation>,
     /// When records were last sent to the group.
     pub last_fetched: Option<Time>,

@@ -153,11 +153,18 @@ pub struct GroupLag<'a> {
     pub end: Offset,
 }
 
-/// Where the leader's log ends; `None` without a leader that can report it.
-fn leader_log_end(partition: &PartitionSnapshot) -> Option<Offset> {
-    let state = partition.replica(partition.leader?).map(|own| own.state);
+/// Where the leader's log ends, or else the longest replica's; `None` if that is not known.
+fn known_log_end(partition: &PartitionSnapshot) -> Option<Offset> {
+    let leader = partition.leader.map(|leader| partition.replica(leader));
+    let state = leader.flatten().map(|replica| replica.state);
     let is_out = matches!(state, Some(ReplicaState::Offline | ReplicaState::Failed));
-    (!is_out).then_some(partition.log_end)
+    if leader.is_some() && !is_out {
+        return Some(partition.log_end);
+    }
+
+    let ends = partition.replicas.iter().map(|replica| replica.log_end);
+    let are_known = ends.clone().all(|end| end >= Offset::ZERO);
+    are_known.then(|| ends.max()).flatten()
 }
 
 impl<'a> GroupLag<'a> {
@@ -171,7 +178,7 @@ impl<'a> GroupLag<'a> {
         partition: &PartitionSnapshot,
         committed: Option<Offset>,
     ) -> GroupLag<'a> {
-        let log_end = leader_log_end(partition);
+        let log_end = known_log_end(partition);
         let reached = committed.filter(|offset| log_end.is_none_or(|end| *offset <= end));
         let high_watermark = partition.high_watermark;
 
@@ -370,5 +377,21 @@ mod tests {
             let lag = GroupLag::new("t", &partition, Some(Offset(committed)));
             assert_eq!(lag.lag(), expected, "{committed} with {leader_state:?}");
         }
+    }
+
+    #[test]
+    fn without_a_leader_a_commit_is_beyond_the_end_if_no_replica_reaches_it() {
+        let replica = |(broker, end)| crate::ReplicaSnapshot {
+            log_end: Offset(end),
+            ..crate::ReplicaSnapshot::unknown(BrokerId(broker))
+        };
+        let partition = PartitionSnapshot {
+            replicas: [(1, 90), (2, 100)].map(replica).into(),
+            high_watermark: Offset(90),
+            ..PartitionSnapshot::default()
+        };
+
+        let lag = |committed| GroupLag::new("t", &partition, Some(Offset(committed))).lag();
+        assert_eq!([100, 101].map(lag), [Some(0), None]);
     }
 }

@@ -12,7 +12,7 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_base::offset_gaps::{GapCounts, GapKind, offset_count};
 
 use crate::amounts::{count, pluralize};
-use crate::{ClusterSnapshot, GroupLag, Isolation, TopicSnapshot};
+use crate::{ClusterSnapshot, GroupLag, Isolation, PartitionSnapshot, TopicSnapshot};
 
 /// A number of records, or an upper bound of it. It is displayed as `42 records` or `up to 42 records`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -130,10 +130,11 @@ impl Sum for RecordCount {
 #[derive(Debug, Clone, Copy)]
 pub struct RecordCounter<'a> {
     snapshot: &'a ClusterSnapshot,
-    isolation: Option<Isolation>,
+    pub isolation: Option<Isolation>,
 }
 
 impl RecordCounter<'_> {
+    /// The records of an open transaction make it a bound, because they may yet be aborted.
     pub fn count(
         &self,
         topic: &str,
@@ -141,12 +142,25 @@ impl RecordCounter<'_> {
         offsets: Range<Offset>,
     ) -> RecordCount {
         let gaps = self.snapshot.gap_counts(topic, partition, &offsets);
-        RecordCount::of(&offsets, gaps, self.isolation)
+        let records = RecordCount::of(&offsets, gaps, self.isolation);
+
+        let log = self.snapshot.partition(topic, partition);
+        let first_open = log.and_then(|log| log.open_transactions.first());
+        let may_be_aborted = first_open.is_some_and(|open| open.first < offsets.end);
+        if may_be_aborted && self.isolation != Some(Isolation::ReadUncommitted) {
+            return records.as_bound();
+        }
+        records
     }
 
     /// What the group has yet to receive from its committed offset on. `None` without one.
     pub fn to_receive(&self, lag: &GroupLag<'_>) -> Option<RecordCount> {
-        Some(self.count(lag.topic, lag.partition, lag.unread_offsets()?))
+        let records = self.count(lag.topic, lag.partition, lag.unread_offsets()?);
+        // After a deletion, auto.offset.reset may take the group to the end.
+        if lag.committed < Some(lag.log_start) {
+            return Some(records.as_bound());
+        }
+        Some(records)
     }
 
     /// The records after the committed offset that were deleted.
@@ -161,6 +175,14 @@ impl RecordCounter<'_> {
         let includes_aborted = self.isolation == Some(Isolation::ReadUncommitted);
         log.and_then(|log| log.gaps.as_ref())
             .map_or(offset, |gaps| gaps.next_record(offset, includes_aborted))
+    }
+}
+
+impl PartitionSnapshot {
+    /// Whether its replicas may hold markers or aborted records, also in the parts that the leader lacks.
+    #[doc(hidden)]
+    pub fn may_have_transactions(&self) -> bool {
+        self.may_have_markers || !self.open_transactions.is_empty()
     }
 }
 
@@ -180,10 +202,7 @@ impl ClusterSnapshot {
             .share_group(group)
             .and_then(|group| group.settings.as_ref());
         let shared = settings.map(|settings| settings.isolation);
-        let fetched = || {
-            let mut partitions = self.deliveries.group(group)?.partitions.iter();
-            partitions.find_map(|known| known.isolation)
-        };
+        let fetched = || self.deliveries.group(group)?.partitions.first()?.isolation;
         self.record_counter(shared.or_else(fetched))
     }
 
@@ -194,8 +213,8 @@ impl ClusterSnapshot {
         partition: PartitionIndex,
         offsets: Range<Offset>,
     ) -> RecordCount {
-        let counter = self.record_counter(Some(Isolation::ReadCommitted));
-        counter.count(topic, partition, offsets)
+        let gaps = self.gap_counts(topic, partition, &offsets);
+        RecordCount::of(&offsets, gaps, Some(Isolation::ReadCommitted))
     }
 
     /// The records in all logs of a topic, without aborted ones.
@@ -249,7 +268,6 @@ mod tests {
     use klar_base::offset_gaps::OffsetGaps;
 
     use super::*;
-    use crate::PartitionSnapshot;
 
     fn snapshot_with(gaps: Option<OffsetGaps>, other_topic: &str) -> ClusterSnapshot {
         let log = PartitionSnapshot {
@@ -298,6 +316,30 @@ mod tests {
             let snapshot = snapshot_with(gaps, other_topic);
             assert_eq!(snapshot.topic_records(&snapshot.topics[1]).figure(), figure);
         }
+    }
+
+    #[test]
+    fn what_a_group_will_get_from_an_open_transaction_is_a_bound() {
+        let mut snapshot = snapshot_with(Some(OffsetGaps::default()), TRANSACTION_STATE_TOPIC);
+        let open = crate::OpenTransaction {
+            producer_id: Default::default(),
+            producer_epoch: Default::default(),
+            first: Offset(6),
+            last_written: Default::default(),
+        };
+        let topic = std::sync::Arc::make_mut(&mut snapshot.topics[1]);
+        topic.partitions[0].open_transactions.push(open);
+
+        for (isolation, end, amount) in [
+            (Isolation::ReadCommitted, 6, "6"),
+            (Isolation::ReadCommitted, 10, "up to 10"),
+            (Isolation::ReadUncommitted, 10, "10"),
+        ] {
+            let counter = snapshot.record_counter(Some(isolation));
+            let records = counter.count("t", PartitionIndex(0), Offset(0)..Offset(end));
+            assert_eq!(records.amount(), amount);
+        }
+        assert_eq!(snapshot.topic_records(&snapshot.topics[1]).figure(), "10");
     }
 
     #[test]

@@ -4,7 +4,7 @@ mod elections;
 mod failures;
 mod snapshot_updates;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use klar_base::wall_clock::WallTime;
@@ -13,7 +13,7 @@ use klar_model::{ClusterEvent, ClusterSnapshot, Durability, EventKind, NamedPart
 pub(super) use self::failures::{BrokerFailure, BrokerFailures};
 use super::clients::ClientImpact;
 use super::impact::ClusterImpact;
-use super::losses::{DivergentTail, LostRange, ProducerAcks};
+use super::losses::{DivergentTail, LostRange, ProducerAcks, transactional_topics};
 use super::milestone::{FailoverMilestone, FailureDetection};
 use super::queries::{is_external_producer, is_internal, led_by, min_insync_replicas};
 use super::reads::InterruptedReads;
@@ -90,6 +90,8 @@ pub struct TrackedFault {
     pub(super) partitions: usize,
     /// Whether the cluster has only one broker.
     pub(super) single_broker: bool,
+    /// The topics whose lost offsets may have held markers.
+    pub(super) transactional_topics: BTreeSet<String>,
     /// The numbers of running and of all voters, while the running ones are not a majority.
     pub(super) votes: Option<(usize, usize)>,
     pub(super) clients: ClientImpact,
@@ -148,7 +150,7 @@ impl PartitionOutage {
 
     /// Whether it is known that no acknowledged record was lost.
     pub fn is_lossless(&self) -> bool {
-        let nothing_went = self.tail.is_known() && self.tail.records() == 0;
+        let nothing_went = self.tail.is_known() && self.tail.offset_count() == 0;
         let was_committed = !self.unclean && self.producer_acks == ProducerAcks::AllReplicas;
         self.leader.is_some() && (nothing_went || was_committed)
     }
@@ -198,6 +200,7 @@ impl TrackedFault {
             stranded: StrandedClients::default(),
             partitions: users.map(|topic| topic.partitions.len()).sum(),
             single_broker: snapshot.brokers.len() == 1,
+            transactional_topics: transactional_topics(snapshot),
             votes: None,
             clients: before.map(ClientImpact::before).unwrap_or_default(),
             impact: ClusterImpact::default(),

@@ -1,10 +1,12 @@
 //! Which records a fault lost, and whether they may have been acknowledged.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
-use klar_model::amounts::count;
-use klar_model::{Acks, ClusterSnapshot, PartitionSnapshot};
+use klar_model::amounts::{count, pluralize};
+use klar_model::{Acks, ClusterSnapshot, PartitionSnapshot, RecordCount};
+
+use super::fault::TrackedFault;
 
 /// A range of offsets whose records were lost. Other records may have reused the offsets since.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,14 +19,14 @@ pub struct LostRange {
 }
 
 impl LostRange {
-    pub fn records(&self) -> u64 {
+    pub fn offset_count(&self) -> u64 {
         u64::try_from(self.below - self.from).unwrap_or(0)
     }
 
     /// `1,204 to 1,250 lost`.
     pub fn describe(&self) -> String {
         let number = |offset: Offset| count(u64::try_from(offset.0).unwrap_or(0));
-        match self.records() {
+        match self.offset_count() {
             0 | 1 => format!("offset {} lost", number(self.from)),
             _ => format!("{} to {} lost", number(self.from), number(self.below + -1)),
         }
@@ -56,6 +58,27 @@ impl LostRange {
         }
         joined.into_values().collect()
     }
+}
+
+pub(super) fn transactional_topics(snapshot: &ClusterSnapshot) -> BTreeSet<String> {
+    let topics = snapshot.topics.iter().filter(|topic| {
+        let mut partitions = topic.partitions.iter();
+        partitions.any(PartitionSnapshot::may_have_transactions)
+    });
+    topics.map(|topic| topic.name.clone()).collect()
+}
+
+impl TrackedFault {
+    /// No log is left that could say which of these offsets held markers.
+    pub(super) fn lost_records(&self, topic: &str, offsets: u64) -> RecordCount {
+        RecordCount::new(offsets, !self.transactional_topics.contains(topic))
+    }
+}
+
+/// Such as `Up to 3 records`, to begin a sentence.
+pub(super) fn records_capitalized(records: RecordCount) -> String {
+    let prefix = if records.is_exact() { "" } else { "Up to " };
+    format!("{prefix}{}", pluralize(records.most(), "record"))
 }
 
 /// The `acks` settings of a topic's producers, which decide whether unreplicated records may have been acknowledged.
@@ -113,7 +136,7 @@ impl DivergentTail {
         (start < end).then_some((start, end))
     }
 
-    pub fn records(&self) -> u64 {
+    pub fn offset_count(&self) -> u64 {
         let range = self.range();
         range.map_or(0, |(start, end)| u64::try_from(end - start).unwrap_or(0))
     }

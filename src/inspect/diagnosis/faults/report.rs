@@ -5,10 +5,10 @@ use std::fmt::Write as _;
 
 use klar_base::ids::Time;
 use klar_model::amounts::pluralize;
-use klar_model::{Durability, NamedPartition, one_line};
+use klar_model::{Durability, NamedPartition, RecordCount, one_line};
 
 use super::fault::{FaultKind, PartitionOutage, TrackedFault, UnderMinIsr};
-use super::losses::{LostRange, ProducerAcks};
+use super::losses::{LostRange, ProducerAcks, records_capitalized};
 use super::milestone::{FailoverMilestone, FailureDetection};
 use super::phrases::{brokers, brokers_capitalized, format_elapsed, list, timeout_and_default};
 use super::timeline::{AvailabilityPeriod, FaultStep};
@@ -139,8 +139,9 @@ impl TrackedFault {
 
     /// What was lost, or that nothing was where that is known.
     pub(super) fn loss_summary(&self) -> String {
-        let records: u64 = self.lost.iter().map(LostRange::records).sum();
-        let were = if records == 1 { "was" } else { "were" };
+        let count = |lost: &LostRange| self.lost_records(&lost.topic, lost.offset_count());
+        let records: RecordCount = self.lost.iter().map(count).sum();
+        let were = if records.most() == 1 { "was" } else { "were" };
         let of = match self.lost.as_slice() {
             [] if self.is_known_lossless(self.all_user_outages()) => {
                 return NOTHING_LOST.to_owned();
@@ -149,7 +150,7 @@ impl TrackedFault {
             [one] => format!("{}-{}", one.topic, one.partition),
             several => pluralize(several.len() as u64, "partition"),
         };
-        format!("{} in {of} {were} lost.", pluralize(records, "record"))
+        format!("{} in {of} {were} lost.", records_capitalized(records))
     }
 
     pub(super) fn is_known_lossless<'a>(
@@ -301,15 +302,17 @@ impl TrackedFault {
             !outage.tail_counts_as_lost() && outage.producer_acks == ProducerAcks::Unknown
         };
         let unsure = self.all_user_outages().filter(|(_, outage)| unsure(outage));
-        let records: u64 = unsure.map(|(_, outage)| outage.tail.records()).sum();
-        let are = match records {
+        let counts =
+            unsure.map(|((topic, _), outage)| self.lost_records(topic, outage.tail.offset_count()));
+        let records: RecordCount = counts.sum();
+        let are = match records.most() {
             0 => return String::new(),
             1 => "is",
             _ => "are",
         };
         format!(
             "{} that only {} had {are} gone. Only a producer with acks=1 or acks=0 treats such records as written.",
-            pluralize(records, "record"),
+            records_capitalized(records),
             brokers(&self.brokers)
         )
     }
@@ -352,7 +355,7 @@ impl TrackedFault {
         }
         let mut truncated = self
             .all_user_outages()
-            .filter(|(_, outage)| outage.tail.records() > 0);
+            .filter(|(_, outage)| outage.tail.offset_count() > 0);
         if !self.lost.is_empty()
             && truncated.any(|(_, outage)| outage.producer_acks == ProducerAcks::Weaker)
         {

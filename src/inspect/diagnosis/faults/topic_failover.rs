@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 
 use klar_base::ids::{PartitionIndex, Time};
 use klar_model::TopicSnapshot;
-use klar_model::amounts::pluralize;
 
 use super::fault::{PartitionOutage, TrackedFault};
-use super::losses::LostRange;
+use super::losses::{LostRange, records_capitalized};
 use super::phrases::{brokers_capitalized, elapsed_clause, partitions_text};
 use super::report::{NOTHING_LOST, join_sentences, time_without_leader};
 
@@ -120,10 +119,10 @@ impl TrackedFault {
         let mut partitions = Vec::from_iter(lost.clone().map(|lost| lost.partition));
         partitions.dedup();
 
-        let records: u64 = lost.map(LostRange::records).sum();
-        if records > 0 {
-            let were = if records == 1 { "was" } else { "were" };
-            let records = pluralize(records, "record");
+        let records = self.lost_records(topic, lost.map(LostRange::offset_count).sum());
+        if !records.is_zero() {
+            let were = if records.most() == 1 { "was" } else { "were" };
+            let records = records_capitalized(records);
             return format!("{records} in {} {were} lost.", partitions_text(&partitions));
         }
 

@@ -70,7 +70,7 @@ pub(super) fn stops_of<'a>(
             let sent = read.fetches.last_sent.as_ref()?;
             let next_record =
                 |offset| counter.next_record(reading.topic, read.fetches.partition, offset);
-            let suspects = suspects(&read, sent, (kind, at), next_record)?;
+            let suspects = suspects(&read, sent, kind, at, next_record)?;
             let suspects = next_record(suspects.start)..suspects.end;
             if suspects.is_empty() {
                 return None;
@@ -137,7 +137,8 @@ fn stop_of(
 fn suspects(
     read: &PartitionReading<'_>,
     sent: &SentRecords,
-    (kind, at): (StopKind, Time),
+    kind: StopKind,
+    at: Time,
     next_record: impl Fn(Offset) -> Offset,
 ) -> Option<Range<Offset>> {
     let end = sent.offsets.end;

@@ -162,9 +162,10 @@ fn renew_sample(view: &mut ViewContext<'_>, topic: &TopicSnapshot, wants_keys: b
 }
 
 /// A snapshot may be older than a topic's first records, so only the log shows that it is empty. A paused cluster
-/// can be neither sampled nor written to.
+/// and the past can be neither sampled nor written to.
 fn needs_sample(view: &ViewContext<'_>, topic: &TopicSnapshot) -> bool {
-    topic.partitions.len() > 1 && !(view.snapshot.pace.paused && is_empty(view, topic))
+    let is_frozen = view.snapshot.pace.paused || view.present.is_some();
+    topic.partitions.len() > 1 && !(is_frozen && is_empty(view, topic))
 }
 
 pub fn is_empty(view: &ViewContext<'_>, topic: &TopicSnapshot) -> bool {

@@ -37,6 +37,8 @@ pub struct LagSample {
     pub committed: i64,
     pub end: i64,
     pub lag: i64,
+    /// The part of the lag that retention has deleted.
+    pub deleted: i64,
 }
 
 /// The member, if any, that owned a partition from `since` until the next entry.
@@ -187,6 +189,7 @@ impl GroupLagHistory {
                     committed: 0,
                     end: 0,
                     lag,
+                    deleted: 0,
                 };
                 kept.total.push(sample, SHARE_SERIES_LEN);
             }
@@ -221,6 +224,7 @@ impl GroupLagHistory {
             committed: 0,
             end: 0,
             lag: 0,
+            deleted: 0,
         };
         for progress in committed_lags(group, snapshot) {
             let (Some(committed), Some(lag)) = (progress.committed, progress.lag()) else {
@@ -231,10 +235,12 @@ impl GroupLagHistory {
                 committed: committed.0,
                 end: progress.end.0,
                 lag,
+                deleted: progress.deleted().unwrap_or(0),
             };
             sum.committed += sample.committed;
             sum.end += sample.end;
             sum.lag += sample.lag;
+            sum.deleted += sample.deleted;
             if !kept.partitions.contains_key(progress.topic) {
                 let topic = progress.topic.to_owned();
                 kept.partitions.insert(topic, BTreeMap::new());
@@ -359,11 +365,11 @@ impl GroupLagHistory {
     ) -> Option<f64> {
         let series = self.series_of(group, topic, partition)?;
         let newest = series.0.back()?;
-        if newest.lag == 0 {
+        let readable = newest.lag - newest.deleted;
+        if readable == 0 {
             return Some(0.0);
         }
-        // The next offset to consume, derived from the lag because nothing below the log start can be read.
-        let next = newest.end - newest.lag;
+        let next = newest.end - readable;
         let older = series.0.iter().rev().find(|sample| sample.end <= next);
         if let Some(older) = older {
             let newer = series.0.iter().find(|sample| sample.end > next)?;
@@ -375,7 +381,7 @@ impl GroupLagHistory {
         let oldest = series.0.front()?;
         let us = newest.time.since_us(oldest.time) as f64;
         let grown = (newest.end - oldest.end) as f64;
-        (grown > 0.0).then(|| newest.lag as f64 * us / grown / 1e6)
+        (grown > 0.0).then(|| readable as f64 * us / grown / 1e6)
     }
 
     /// The ownership history of each of a group's partitions, ordered by topic and partition.
@@ -563,6 +569,7 @@ mod tests {
                 committed,
                 end: committed,
                 lag: 0,
+                deleted: 0,
             });
 
             let rate = series.between_commits().map(|(first, last)| {

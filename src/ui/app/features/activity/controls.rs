@@ -305,7 +305,7 @@ fn coverage_text(view: &ViewContext<'_>, list: &ActivityList) -> String {
     } else if list.offsets_to_search > 0 {
         sentences.push(format!(
             "Searching {}…",
-            format::pluralize(list.offsets_to_search, "more record")
+            format::pluralize(list.offsets_to_search, "more offset")
         ));
     }
     sentences.join(" ")

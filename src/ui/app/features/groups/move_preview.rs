@@ -4,7 +4,8 @@ use egui::{ComboBox, Role, Ui, WidgetInfo};
 use klar_base::ids::Offset;
 use klar_diagnosis::{LiveResetPreview, ResetRow};
 use klar_model::{
-    ClusterSnapshot, Failure, RecordAddress, RecordCount, RecordLookup, long_position,
+    ClusterSnapshot, Failure, RecordAddress, RecordCount, RecordCounter, RecordLookup,
+    long_position,
 };
 use klar_query::record_text;
 use klar_widgets as widgets;
@@ -27,7 +28,17 @@ pub fn labels(target: &GroupMove) -> (&'static str, &'static str) {
 }
 
 /// Why the target cannot be applied as it was meant.
-pub fn obstacle(target: &GroupMove, rows: &[ResetRow]) -> Option<&'static str> {
+pub fn obstacle(
+    counter: RecordCounter<'_>,
+    target: &GroupMove,
+    rows: &[ResetRow],
+) -> Option<&'static str> {
+    let is_undelivered = |record: &RecordAddress| {
+        let offsets = record.offset..record.offset + 1;
+        counter
+            .count(&record.topic, record.partition, offsets)
+            .is_zero()
+    };
     let is_outside = |row: &ResetRow| {
         row.becomes
             .is_some_and(|at| at != Offset::NONE && !(row.log_start..=row.end).contains(&at))
@@ -40,6 +51,8 @@ pub fn obstacle(target: &GroupMove, rows: &[ResetRow]) -> Option<&'static str> {
     } else if matches!(target, GroupMove::Skip(..)) && rows.iter().any(|row| row.now > row.becomes)
     {
         Some("The group is already past this record.")
+    } else if matches!(target, GroupMove::Skip(record, _) if is_undelivered(record)) {
+        Some("The group receives no record from this offset, so there is nothing to skip.")
     } else {
         None
     }
@@ -141,12 +154,14 @@ pub fn draw_effect(
     let mut preview = LiveResetPreview::of(snapshot, &form.group, &offsets, mode);
     if let (Some(GroupMove::Skip(record, _)), [row]) = (&form.fixed_target, rows) {
         // The group may have no commit, or may have committed the record that it retries.
-        let itself = RecordCount::new(u64::from(row.now <= row.becomes), true);
-        preview.effect.skipped = preview.effect.skipped.max(itself);
+        let counter = snapshot.record_counter_of(&form.group);
+        let itself = counter.count(&row.topic, row.partition, record.offset..record.offset + 1);
+        if row.now <= row.becomes && preview.effect.skipped.is_zero() {
+            preview.effect.skipped = RecordCount::new(itself.most(), true);
+        }
         // The warning below stands for these.
         preview.effect.possibly_skipped = RecordCount::ZERO;
         let before = row.now.unwrap_or_default().max(row.log_start)..record.offset;
-        let counter = snapshot.record_counter_of(&form.group);
         if !counter.count(&row.topic, row.partition, before).is_zero() {
             let warning = "The uncommitted records before it are skipped too, processed or not.";
             preview.warnings.insert(0, warning.to_owned());

@@ -150,13 +150,14 @@ fn obstacle(
     form: &OffsetResetForm,
     rows: &[ResetRow],
 ) -> Option<&'static str> {
+    let counter = view.snapshot.record_counter_of(&form.group);
     let last = view.snapshot.group_reset(&form.group);
     let is_waiting = last.is_some_and(|reset| reset.state == GroupResetState::WaitingForStop);
 
     (view.present.map(|_| "The past cannot be changed."))
         .or(view.read_only_reason())
         .or(is_waiting.then_some("To apply other offsets, cancel the waiting reset."))
-        .or_else(|| move_preview::obstacle(form.fixed_target.as_ref()?, rows))
+        .or_else(|| move_preview::obstacle(counter, form.fixed_target.as_ref()?, rows))
 }
 
 fn draw_fields(
@@ -371,7 +372,7 @@ fn describe_change(row: &ResetRow, effect: &ResetEffect) -> String {
     for (verb, count) in [
         ("skip", effect.skipped + effect.possibly_skipped),
         ("read", effect.recovered),
-        ("re-read", effect.reread()),
+        ("re-read", effect.delivered_again()),
     ] {
         if !count.is_zero() {
             text += &format!(" · {verb} {}", count.amount());

@@ -142,10 +142,9 @@ fn draw_consumer_groups(
         let mut offsets = group.offsets.iter();
         let own =
             offsets.find(|one| one.partition == record.partition && one.topic == record.topic);
-        Some((
-            &group.group,
-            committed_position_text(own?.committed, record.offset),
-        ))
+        let counter = snapshot.record_counter_of(&group.group);
+        let next = counter.next_record(&record.topic, record.partition, own?.committed);
+        Some((&group.group, committed_position_text(next, record.offset)))
     });
     let share_groups = snapshot.share_groups.iter().filter_map(|group| {
         let state = group.partition(&record.topic, record.partition)?;

@@ -76,11 +76,11 @@ pub struct ReassignmentPreview {
     leader: Option<BrokerId>,
     /// The leader after the reassignment.
     leader_after: Option<BrokerId>,
-    /// The number of offsets in the leader's log, which equals its records unless it was compacted. `None` if a remote
+    /// The number of offsets in the leader's log, which equals its records unless it has gaps. `None` if a remote
     /// cluster has not reported it.
     records: Option<u64>,
     bytes: Option<u64>,
-    compacted: bool,
+    may_have_gaps: bool,
     min_isr: usize,
     /// A remote cluster may withhold `min.insync.replicas`.
     is_min_isr_known: bool,
@@ -116,7 +116,8 @@ impl ReassignmentPreview {
             records: reported::has_offsets(partition)
                 .then(|| (partition.log_end - partition.log_start).unsigned_abs()),
             bytes: reported::bytes(partition),
-            compacted: configs.any(|c| c.name == "cleanup.policy" && c.value.contains("compact")),
+            may_have_gaps: partition.may_have_transactions()
+                || configs.any(|c| c.name == "cleanup.policy" && c.value.contains("compact")),
             min_isr: topic.min_insync_replicas(),
             is_min_isr_known: partition.reported.is_everything() || !topic.configs.is_empty(),
             in_sync: partition.isr.len(),
@@ -218,7 +219,7 @@ impl ReassignmentPreview {
                 "nothing".to_owned()
             };
         }
-        let most = if self.compacted { "at most " } else { "" };
+        let most = if self.may_have_gaps { "at most " } else { "" };
         let each = if self.adding.len() > 1 { "each " } else { "" };
         let from = match self.leader {
             Some(leader) => format!(" from broker {leader}, the leader,"),

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerId, Offset};
-use klar_model::{PartitionSnapshot, ReplicaSnapshot, TopicSnapshot};
-use klar_query::format::{duration_ms, pluralize, signed};
+use klar_model::{PartitionSnapshot, RecordCount, ReplicaSnapshot, TopicSnapshot};
+use klar_query::format::{duration_ms, signed};
 use klar_query::reassignment::ReplicaCatchUp;
 use klar_query::replicas::{
     ReplicaDisplayRole, is_under_replicated, replica_lag, replication_factor, still_thinks_it_leads,
@@ -232,7 +232,7 @@ impl<'a> ReplicaRow<'a> {
             parts.push(STILL_LEADS.to_owned());
         }
         if let Some(count) = self.records_to_drop() {
-            let records = pluralize(count.unsigned_abs(), "record");
+            let records = RecordCount::new(count.unsigned_abs(), !p.may_have_transactions());
             parts.push(format!("will drop {records} that the new leader lacks"));
         }
         if self.log_end() >= Offset::ZERO {

@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use egui::{Rect, Ui, pos2, vec2};
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_model::{ClusterSnapshot, EventKind, PartitionSnapshot, RecordLane};
-use klar_query::format;
+use klar_model::{ClusterSnapshot, EventKind, PartitionSnapshot, RecordCount, RecordLane};
 use klar_widgets::lane::LaneMetrics;
 use klar_widgets::record_card::{CardStyle, RecordCard};
 use klar_widgets::theme::{self, ColorTheme, cluster as measure, radius, space};
@@ -122,13 +121,11 @@ pub fn draw_dropped(
     }
 
     let (font, color) = (theme::small_heading(), ColorTheme::of(ui).warning);
-    let text = format!("dropped {}", format::signed(count));
+    let records = RecordCount::new(count.unsigned_abs(), !row.partition.may_have_transactions());
+    let text = format!("dropped {}", records.figure());
     let text = klar_widgets::elided(ui, &text, font, color, parts.cells.width());
     let name = format!("{} on broker {}", row.name(), row.replica.broker);
-    let sentence = format!(
-        "{name} dropped {} that the new leader never had",
-        format::pluralize(count.unsigned_abs(), "record")
-    );
+    let sentence = format!("{name} dropped {records} that the new leader never had");
     let area = Rect::from_min_size(parts.cells.min, vec2(text.size().x, parts.cells.height()));
     let response = ui.interact(
         area,

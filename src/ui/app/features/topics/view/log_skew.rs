@@ -57,8 +57,10 @@ impl PartitionSkew {
         sample: Option<&RecordLane>,
         keys: &KeyPalette,
     ) -> String {
-        // Compaction leaves few records of a frequent key, but their offsets stay used.
-        let unit = if is_compacted(topic) {
+        // Compaction leaves few records of a frequent key, but their offsets stay used. Markers use offsets too.
+        let mut partitions = topic.partitions.iter();
+        let has_transactions = partitions.any(|partition| partition.may_have_transactions());
+        let unit = if is_compacted(topic) || has_transactions {
             "offsets"
         } else {
             "records"

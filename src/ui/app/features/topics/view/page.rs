@@ -273,7 +273,16 @@ fn records_summaries(
         "partition",
     )];
     if view.profile().knows_logs {
-        facts.push(with_record_noun(&record_count_text(view.snapshot, topic)));
+        let mut records = with_record_noun(&record_count_text(view.snapshot, topic));
+        // The table below also lists the aborted ones.
+        let gaps = topic.partitions.iter().map(|log| {
+            let offsets = log.log_start..log.log_end;
+            view.snapshot.gap_counts(&topic.name, log.index, &offsets)
+        });
+        if let aborted @ 1.. = gaps.map(|gaps| gaps.aborted).sum() {
+            records += &format!(" and {} aborted", format::count(aborted));
+        }
+        facts.push(records);
     }
 
     if let Some(origins) = origins_text(view.snapshot, topic) {
