@@ -65,6 +65,8 @@ pub(super) fn validate_follower_fetch(
     };
     let log_start = log.log_start();
     let low = leader.low_watermark(log_start);
+    let is_first_fetch = (leader.followers())
+        .any(|follower| follower.id == replica.id && follower.log_end.is_none());
     let validated = leader.on_fetch(now, &follower_fetch, ReplicaLogView::from(log));
     if leader.low_watermark(log_start) > low {
         replicas
@@ -74,6 +76,10 @@ pub(super) fn validate_follower_fetch(
     }
     if validated == Ok(true) {
         replicas.on_high_watermark_advanced(key);
+    }
+    // Until then, snapshots count down to its removal from the ISR, and an idle partition has no other change.
+    if is_first_fetch && validated.is_ok() {
+        replicas.snapshot_changes.mark_topic_changed(key.0);
     }
     replicas.touch_partition(key);
     let result = PartitionFetchResult {

@@ -267,6 +267,29 @@ fn a_leader_reports_its_followers_positions() {
 }
 
 #[test]
+fn a_new_leader_of_an_idle_partition_reports_its_followers_first_fetch() {
+    let (mut cluster, old_leader) = with_orders();
+    cluster.pass_ms(600);
+    let survivors = others(old_leader);
+    cluster.kill(old_leader);
+
+    let leads = |cluster: &mut TestCluster, id| cluster.topic(id).partitions[0].leader == Some(id);
+    cluster.wait_for("another broker leads", |cluster| {
+        survivors.iter().any(|id| leads(cluster, *id))
+    });
+    cluster.pass_ms(1_500);
+
+    let leader = cluster.leader(survivors[0], "orders").unwrap();
+    let follower = survivors.iter().find(|id| **id != leader).unwrap();
+    let topic = cluster.topic(leader);
+    let replica = topic.partitions[0].replica(*follower).unwrap();
+    assert_eq!(
+        (replica.caught_up_ms, replica.leaves_isr_ms),
+        (Some(0), None)
+    );
+}
+
+#[test]
 fn a_silent_follower_is_behind_for_longer_and_longer_until_it_leaves() {
     let (mut cluster, leader) = with_orders();
     let silent = others(leader)[0];
