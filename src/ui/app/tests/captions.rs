@@ -6,6 +6,7 @@ use std::time::Duration;
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{FaultCards, SelectedItem, ViewKey};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
+use klar_base::offset_gaps::{GapKind, OffsetGaps};
 use klar_model::*;
 use klar_source::SnapshotSource as _;
 
@@ -376,6 +377,22 @@ fn retention_deletes_the_active_segment_once_its_producer_pauses() {
         now.topic("orders").unwrap().offset_count() == 0
     });
     live.close();
+}
+
+#[test]
+fn a_lag_without_records_is_explained() {
+    let mut stage = CaptionStage::with_members();
+    stage.after(60, |snapshot| {
+        let offsets = billing(snapshot).offsets.clone();
+        let mut topics = snapshot.topics.iter_mut();
+        let orders = Arc::make_mut(topics.find(|topic| topic.name == "orders").unwrap());
+        for (log, offset) in orders.partitions.iter_mut().zip(offsets) {
+            let mut gaps = OffsetGaps::default();
+            gaps.insert(offset.committed..log.high_watermark, GapKind::Empty);
+            log.gaps = Some(gaps);
+        }
+    });
+    stage.expect("billing has read every record. Its lag of 84 counts only markers");
 }
 
 #[test]

@@ -440,6 +440,9 @@ pub fn consumers_text(traffic: &TopicTraffic<'_>) -> String {
         let members = pluralize(rebalance.members.into(), "member");
         return format!("{name} has just rebalanced, and now has {members}.");
     }
+    if let Some(sentence) = lag_causes::lag_without_records(traffic, name) {
+        return sentence;
+    }
 
     let busy = traffic
         .members

@@ -5,7 +5,7 @@ use klar_base::word_lists::join_at_most;
 use klar_diagnosis::deliveries::{LagSum, bound};
 use klar_diagnosis::faults::partitions_text;
 use klar_diagnosis::health::HealthState;
-use klar_model::GroupLag;
+use klar_model::{GroupLag, RecordCount};
 use klar_query::format::{capitalized, counted_as, pluralize};
 
 use super::explanation::{MAX_NAMED_ITEMS, record_rate};
@@ -16,7 +16,7 @@ use crate::features::cluster::answer_card::CardText;
 /// Measured rates vary, so a limited consumer is too slow only from this lag on.
 const MIN_LAG_OF_SLOW_MEMBER: i64 = 5;
 
-/// Such as `30 records wait in partition 2`; `None` if the lag is 0 or unknown.
+/// Such as `30 records wait in partition 2`; `None` if none waits, or the lag is unknown.
 fn backlog(traffic: &TopicTraffic<'_>, partitions: &[PartitionIndex]) -> Option<String> {
     let rows = traffic.rows(partitions);
     let lag = LagSum::of(
@@ -24,17 +24,36 @@ fn backlog(traffic: &TopicTraffic<'_>, partitions: &[PartitionIndex]) -> Option<
             .map(|row| row.lag.as_ref())
             .collect::<Option<Vec<_>>>()?,
     );
-    let number = lag.number().filter(|number| *number > 0)?;
+    lag.number().filter(|number| *number > 0)?;
 
-    let mut behind = rows.filter(|row| row.lag.as_ref().and_then(GroupLag::lag) > Some(0));
+    let behind = rows.filter(|row| row.lag.as_ref().and_then(GroupLag::lag) > Some(0));
     let place = partitions_text(&Vec::from_iter(
         behind.clone().map(|row| row.partition.index),
     ));
-    if !lag.is_whole() || !behind.all(|row| row.has_only_records() && !row.is_commit_deleted()) {
+    // Without deliveries, as on a remote cluster, only the lag is certain.
+    let counts = behind.map(|row| row.delivered.and(row.to_receive));
+    let records = counts.sum::<Option<RecordCount>>();
+    let Some(records) = records.filter(|records| lag.is_whole() && records.is_exact()) else {
         return Some(format!("the lag is {lag} in {place}"));
-    }
-    let records = counted_as(number.unsigned_abs(), "record waits", "records wait");
-    Some(format!("{records} in {place}"))
+    };
+
+    let waiting = counted_as(records.most(), "record waits", "records wait");
+    (!records.is_zero()).then(|| format!("{waiting} in {place}"))
+}
+
+/// Explains a lag that never reaches 0, because no record follows the group's last one.
+pub fn lag_without_records(traffic: &TopicTraffic<'_>, group: &str) -> Option<String> {
+    let rows = traffic.partitions.iter();
+    let lag = LagSum::of(rows.clone().filter_map(|row| row.lag.as_ref()));
+    let offsets = lag
+        .number()
+        .filter(|offsets| *offsets > 0 && lag.is_whole())?;
+
+    let records: RecordCount = rows.clone().filter_map(|row| row.to_receive).sum();
+    let has_deleted_commit = rows.clone().any(PartitionTraffic::is_commit_deleted);
+    (records.is_zero() && !has_deleted_commit).then(|| {
+        format!("{group} has read every record. Its lag of {offsets} counts only markers and aborted or compacted records.")
+    })
 }
 
 pub fn backlog_sentence(traffic: &TopicTraffic<'_>, partitions: &[PartitionIndex]) -> String {

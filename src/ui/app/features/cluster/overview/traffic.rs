@@ -11,7 +11,8 @@ use klar_diagnosis::problems::ProblemLink;
 use klar_diagnosis::{AvailabilityCheck, PartitionAvailability};
 use klar_model::{
     ClusterSnapshot, ConsumedRecord, DeliveryEventKind, DeliveryState, GroupLag,
-    PartitionDeliveries, PartitionSnapshot, RecordCell, RecordLane, RefetchReason, TopicSnapshot,
+    PartitionDeliveries, PartitionSnapshot, RecordCell, RecordCount, RecordLane, RefetchReason,
+    TopicSnapshot,
 };
 use klar_query::any_group::AnyGroup;
 use klar_query::consumers::AnyConsumer;
@@ -74,6 +75,8 @@ pub struct PartitionTraffic<'a> {
     pub repeated: Option<RepeatedRecords<'a>>,
     /// The consumer group's lag, without its owner; `None` if the partition's offsets are unknown.
     pub lag: Option<GroupLag<'a>>,
+    /// The records in that lag; `None` without a commit.
+    pub to_receive: Option<RecordCount>,
     pub delivered: Option<&'a PartitionDeliveries>,
     /// Whether its leader took it over in the failover that the caption reports.
     pub has_new_leader: bool,
@@ -165,6 +168,7 @@ impl<'a> TopicTraffic<'a> {
             measure_members(view, &topic.name, group, &lags, &is_recent)
         });
         let deliveries = group.and_then(|group| snapshot.deliveries.group(group.name()));
+        let counter = snapshot.record_counter_of(group.map_or("", AnyGroup::name));
         let rates = view.history.partition_rates(view.rate_time, topic);
         let lanes = newest_lanes(snapshot, &topic.name);
 
@@ -182,6 +186,7 @@ impl<'a> TopicTraffic<'a> {
                 PartitionAvailability::Offline => Some(0.0),
                 _ => rates.as_ref().map(|rates| rates[index]),
             };
+            let lag = lags.get(&partition.index);
             let is_measured = reported::has_offsets(partition) && reported::is_current(snapshot);
             PartitionTraffic {
                 partition,
@@ -191,7 +196,8 @@ impl<'a> TopicTraffic<'a> {
                 keys: lane.map_or_else(Vec::new, |lane| key_shares(view, lane)),
                 repeated: delivered
                     .and_then(|delivered| repeated_records(delivered, &members, &is_recent)),
-                lag: lags.get(&partition.index).cloned(),
+                lag: lag.cloned(),
+                to_receive: lag.and_then(|lag| counter.to_receive(lag)),
                 delivered,
                 has_new_leader: false,
             }
