@@ -84,7 +84,7 @@ fn records_are_listed_by_their_arrival_and_after_a_restart_by_their_timestamps()
     );
     assert_eq!(
         printed(&klar, "--since -30m --where lost", "aborted"),
-        json!([null])
+        json!([1])
     );
     let unasked = klar.ctl(&["activity"]);
     assert!(

@@ -58,7 +58,7 @@ fn a_group_is_made_moved_described_and_deleted() {
     );
     let said = reset(&["--shift-by", "-2", "--dry-run"]);
     assert!(
-        said.contains(&format!("orders-{full}\tnow 5\tbecomes 3\tre-read 2")),
+        said.contains(&format!("orders-{full}\tnow 5\tbecomes 3\tread 2")),
         "{said}"
     );
     assert!(said.contains("dry run"), "{said}");
