@@ -402,8 +402,8 @@ impl DeliveryChecker {
                 if let Some(is_commit) = marker_is_commit(&batch) {
                     let ended = open.remove(&header.producer_id).filter(|_| !is_commit);
                     for id in ended.into_iter().flatten() {
-                        log.insert(id, false);
-                        aborted.insert(id.0);
+                        let is_record = log.insert(id, false) == Some(true);
+                        aborted.extend(is_record.then_some(id.0));
                     }
                 }
             }
