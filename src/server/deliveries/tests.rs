@@ -736,6 +736,9 @@ fn a_topic_is_no_longer_the_groups_once_its_offsets_are_deleted() {
     story.fetch(10, 0..10);
     story.commit(Some(10), "billing", 10);
     story.leave(10, "billing");
+    assert_eq!(story.deliveries("billing").committed, Some(Offset(10)));
+
+    // The snapshots of this story would go on listing the topic.
     story.groups.remove("billing");
     story.refresh();
     assert!(story.ledger.snapshot().group("billing").is_some());
