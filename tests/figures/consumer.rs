@@ -1,4 +1,4 @@
-//! A group's only member, which joins, fetches and commits when it is told to.
+//! A group's only member. It joins, fetches and commits only in a step that reads.
 
 use std::collections::BTreeMap;
 
