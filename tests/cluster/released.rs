@@ -139,6 +139,16 @@ fn three_brokers_of_14d1cea1_open_whole() {
     opens_whole("14d1cea1/three-brokers");
 }
 
+#[test]
+fn one_broker_of_6a620f2e_opens_whole() {
+    opens_whole("6a620f2e/one-broker");
+}
+
+#[test]
+fn three_brokers_of_6a620f2e_open_whole() {
+    opens_whole("6a620f2e/three-brokers");
+}
+
 /// The log has the registrations of four brokers and the removal of the last one, as records 0 and 1.
 #[test]
 fn brokers_under_kafkas_record_numbers_are_kept() {
@@ -195,6 +205,11 @@ fn schemas_security_and_share_groups_of_f257af35_are_kept() {
 #[test]
 fn schemas_security_and_share_groups_of_14d1cea1_are_kept() {
     expect_schemas_security_and_share_groups("14d1cea1");
+}
+
+#[test]
+fn schemas_security_and_share_groups_of_6a620f2e_are_kept() {
+    expect_schemas_security_and_share_groups("6a620f2e");
 }
 
 /// The directories hold what `later.toml` creates, and the share consumer has accepted all five jobs.
@@ -349,6 +364,26 @@ fn the_recording_of_a_failover_by_14d1cea1_opens_with_its_runs() {
         { "name": "checkout", "written": { "orders": 4 }, "hint": null },
         { "name": "billing", "fetched": { "orders": 4 }, "hint": null },
         { "name": "refund.py", "hint": "ended-without-write" },
+    ]);
+    assert!(includes(&runs, &expected), "{runs}");
+}
+
+/// kcat wrote and read four records, and then broker 2 was killed.
+#[test]
+fn the_recording_of_a_failover_by_6a620f2e_opens_whole() {
+    let recording = SnapshotRecording::open(&released("6a620f2e/failover.klar")).unwrap();
+    assert_eq!((recording.len(), recording.damage()), (25, None));
+    assert!(recording.first_fault().is_some());
+    assert_eq!(recording.appendix().records.len(), 4);
+
+    let last = recording.snapshot(24).unwrap();
+    let (_, page) = last.traffic.as_ref().unwrap().view.as_ref().unwrap();
+    assert_eq!(page.requests.len(), 31);
+
+    let runs = json!(klar_diagnosis::runs::recent_runs(&last, last.time));
+    let expected = json!([
+        { "name": "checkout", "written": { "orders": 4 } },
+        { "name": "billing", "fetched": { "orders": 4 } },
     ]);
     assert!(includes(&runs, &expected), "{runs}");
 }
@@ -773,6 +808,11 @@ fn commands_of_f257af35_keep_their_output() {
 #[test]
 fn commands_of_14d1cea1_keep_their_output() {
     assert_output_is_compatible("14d1cea1", &["start.toml", "records.csv", "later.toml"]);
+}
+
+#[test]
+fn commands_of_6a620f2e_keep_their_output() {
+    assert_output_is_compatible("6a620f2e", &["start.toml", "records.csv", "later.toml"]);
 }
 
 /// Runs a release's commands in a data directory that has these of its files. `{other}` is another cluster's address.

@@ -81,6 +81,13 @@ fn the_projects_and_the_closing_choice_of_14d1cea1_are_kept() {
 }
 
 #[test]
+fn the_location_and_the_project_of_6a620f2e_are_kept() {
+    let preferences = read_whole("6a620f2e");
+    assert_eq!(preferences.recent_projects.len(), 1);
+    assert_eq!(preferences.locations.len(), 1);
+}
+
+#[test]
 fn a_cluster_that_732e46f_saved_is_found() {
     let saved = SavedClusters::load_beside(Some(&settings_of("732e46f")));
     assert_eq!(saved.load_error, None);
