@@ -17,7 +17,8 @@ use windows_sys::Win32::Networking::WinSock::{
 };
 use windows_sys::Win32::System::Console::{
     ENABLE_VIRTUAL_TERMINAL_PROCESSING, FreeConsole, GetConsoleMode, GetConsoleProcessList,
-    SetConsoleMode,
+    GetStdHandle, STD_ERROR_HANDLE, STD_INPUT_HANDLE, STD_OUTPUT_HANDLE, SetConsoleMode,
+    SetStdHandle,
 };
 use windows_sys::Win32::System::Threading::{CREATE_NO_WINDOW, GetCurrentThread, GetThreadTimes};
 
@@ -77,7 +78,24 @@ impl StopSignals {
 
 /// Windows ends every process of a console that is closed, so this leaves the console. Ctrl-C no longer arrives.
 pub fn outlive_terminal() {
-    // SAFETY: what is printed from now on is dropped.
+    free_console();
+}
+
+/// `FreeConsole` closes the console's handles, but leaves their numbers as the standard handles. Windows reuses those
+/// numbers, so the log could go into any file (microsoft/terminal#18909). Rust drops what is written to a null handle.
+fn free_console() {
+    for stream in [STD_INPUT_HANDLE, STD_OUTPUT_HANDLE, STD_ERROR_HANDLE] {
+        let mut mode = 0;
+        // SAFETY: any handle may be asked for its mode, and the mode outlives the call.
+        let is_console = unsafe { GetConsoleMode(GetStdHandle(stream), &mut mode) } != 0;
+        // A file or pipe stays open. The klar that has started this one reads its errors from there.
+        if is_console {
+            // SAFETY: null stands for a missing stream.
+            unsafe { SetStdHandle(stream, null_mut()) };
+        }
+    }
+
+    // SAFETY: no standard handle refers to the console any more.
     unsafe { FreeConsole() };
 }
 
@@ -149,8 +167,7 @@ pub fn leave_own_console() -> bool {
     // SAFETY: there is room for as many numbers as the length argument says.
     let sharing = unsafe { GetConsoleProcessList(processes.as_mut_ptr(), 2) };
     if sharing == 1 {
-        // SAFETY: what is printed from now on is dropped.
-        unsafe { FreeConsole() };
+        free_console();
     }
     sharing < 2 && !is_redirected
 }
