@@ -3,6 +3,9 @@
 //! Each cluster has two files in a private directory: `NAME.lock`, which it keeps locked, and `NAME.json`, which it
 //! writes afterwards. The system releases the lock however the process ends, and the next reader removes the entry.
 //! There are two files because Windows lets no other process read a locked one.
+//!
+//! The list is in `/tmp`, where test runners and older releases find it too. macOS deletes files there after three days,
+//! so a cluster that keeps its data has a second entry in the user's own directory.
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -10,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use klar_os::{make_private_dir, open_regular, owner, read_regular, with_path};
+use klar_source::locations::default_data_dir;
 use serde::{Deserialize, Serialize};
 
 use crate::entropy;
@@ -31,18 +35,36 @@ pub struct RunningCluster {
     pub started: SystemTime,
 }
 
+/// The contents of `NAME.json`.
+#[derive(Serialize, Deserialize)]
+struct ListedCluster {
+    #[serde(flatten)]
+    cluster: RunningCluster,
+    /// Its [`parent_dir`], which 0.1.4 does not write.
+    #[serde(default)]
+    parent: PathBuf,
+}
+
 /// Returns this user's running clusters, the oldest first.
 pub fn running_clusters() -> Vec<RunningCluster> {
-    match private_dir(&parent_dir()) {
+    let parent = parent_dir();
+    let mut listed = match private_dir(&parent) {
         Ok(dir) => read_and_prune(&dir),
         Err(error) => {
             tracing::warn!("cannot list the running clusters: {error}");
             Vec::new()
         }
-    }
+    };
+    let lasting = lasting_dir().map_or_else(Vec::new, |dir| read_and_prune(&dir));
+    listed.extend(lasting.into_iter().filter(|entry| entry.parent == parent));
+
+    let mut clusters = Vec::from_iter(listed.into_iter().map(|entry| entry.cluster));
+    clusters.sort_by(|a, b| (a.started, a.pid, &a.data_dir).cmp(&(b.started, b.pid, &b.data_dir)));
+    clusters.dedup();
+    clusters
 }
 
-/// A cluster's entry in the list. Dropping it removes the entry.
+/// A cluster's entry in a list. Dropping it removes the entry.
 #[derive(Debug)]
 pub(crate) struct DiscoveryEntry {
     path: PathBuf,
@@ -50,19 +72,12 @@ pub(crate) struct DiscoveryEntry {
 }
 
 impl DiscoveryEntry {
-    /// Adds a cluster to the list. A failure is only logged, because the cluster works without an entry.
-    pub(crate) fn register(data_dir: &Path, bootstrap: &str) -> Option<DiscoveryEntry> {
-        private_dir(&parent_dir())
-            .and_then(|dir| {
-                DiscoveryEntry::create(&dir, data_dir, bootstrap).map_err(with_path(&dir))
-            })
-            .inspect_err(|error| tracing::info!("`klar attach` cannot list this cluster: {error}"))
-            .ok()
-    }
-
-    fn create(dir: &Path, data_dir: &Path, bootstrap: &str) -> io::Result<DiscoveryEntry> {
-        // Stale entries would otherwise pile up for a user who never lists the clusters.
-        read_and_prune(dir);
+    /// Adds a cluster to the lists. A failure is only logged, because the cluster works without an entry.
+    pub(crate) fn register(
+        data_dir: &Path,
+        bootstrap: &str,
+        keeps_data: bool,
+    ) -> Vec<DiscoveryEntry> {
         let cluster = RunningCluster {
             pid: std::process::id(),
             data_dir: data_dir.to_owned(),
@@ -70,11 +85,35 @@ impl DiscoveryEntry {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             started: SystemTime::now(),
         };
+        let listed = ListedCluster {
+            cluster,
+            parent: parent_dir(),
+        };
+
+        let temporary = private_dir(&listed.parent)
+            .and_then(|dir| DiscoveryEntry::create(&dir, &listed).map_err(with_path(&dir)))
+            .inspect_err(|error| tracing::info!("`klar attach` cannot list this cluster: {error}"));
+        let mut entries = Vec::from_iter(temporary);
+
+        if keeps_data && let Some(dir) = lasting_dir() {
+            // A container often has no home that it may write to.
+            let lasting = make_private_dir(&dir)
+                .and_then(|()| DiscoveryEntry::create(&dir, &listed))
+                .inspect_err(|error| tracing::debug!("cannot write to {}: {error}", dir.display()));
+            entries.extend(lasting);
+        }
+        entries
+    }
+
+    fn create(dir: &Path, listed: &ListedCluster) -> io::Result<DiscoveryEntry> {
+        // Stale entries would otherwise pile up for a user who never lists the clusters.
+        read_and_prune(dir);
+
         let path = dir.join(format!("{:016x}.json", entropy::random_u64()));
         let lock = File::create_new(path.with_extension("lock"))?;
         let entry = DiscoveryEntry { path, lock };
         entry.lock.try_lock()?;
-        fs::write(&entry.path, serde_json::to_vec(&cluster)?)?;
+        fs::write(&entry.path, serde_json::to_vec(listed)?)?;
         Ok(entry)
     }
 }
@@ -89,6 +128,11 @@ fn remove_entry(path: &Path) {
     // Another reader may have removed the files already.
     let _ = fs::remove_file(path.with_extension("lock"));
     let _ = fs::remove_file(path);
+}
+
+/// The list that no system cleans.
+fn lasting_dir() -> Option<PathBuf> {
+    Some(default_data_dir()?.with_file_name("klar-running"))
 }
 
 /// The parent is `/tmp` where that exists, because test runners change `TMPDIR`, `HOME` and `XDG_RUNTIME_DIR`.
@@ -124,19 +168,17 @@ fn private_dir(parent: &Path) -> io::Result<PathBuf> {
 }
 
 /// Reads the entries of running clusters and removes those of killed ones.
-fn read_and_prune(dir: &Path) -> Vec<RunningCluster> {
+fn read_and_prune(dir: &Path) -> Vec<ListedCluster> {
     let files = fs::read_dir(dir).into_iter().flatten().flatten();
-    let mut clusters: Vec<RunningCluster> = files
+    files
         .map(|file| file.path())
         .filter(|path| path.extension().is_some_and(|ending| ending == "json"))
         .take(MAX_ENTRIES)
         .filter_map(|path| read_if_running(&path))
-        .collect();
-    clusters.sort_by_key(|cluster| (cluster.started, cluster.pid));
-    clusters
+        .collect()
 }
 
-fn read_if_running(path: &Path) -> Option<RunningCluster> {
+fn read_if_running(path: &Path) -> Option<ListedCluster> {
     // Readers take a shared lock, so that they do not mistake each other for the cluster.
     match open_regular(&path.with_extension("lock")).map(|file| file.try_lock_shared()) {
         Ok(Err(TryLockError::WouldBlock)) => {

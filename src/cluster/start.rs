@@ -459,7 +459,8 @@ impl ClusterThreadContext {
             publisher,
             ..
         } = self;
-        let discovery_entry = DiscoveryEntry::register(&facts.dir, &facts.bootstrap);
+        let discovery_entry =
+            DiscoveryEntry::register(&facts.dir, &facts.bootstrap, facts.kept_dir.is_some());
         let (events, queued_events) = mpsc::channel(EVENT_QUEUE_CAPACITY);
         let mut event_loop = ClusterLoop::new(
             facts,

@@ -57,6 +57,45 @@ fn ctl_uses_the_default_cluster_or_else_the_only_one() {
 }
 
 #[test]
+fn a_cluster_is_listed_once_and_outlasts_the_cleaning_of_temporary_files() {
+    let home = fresh_dir();
+    let home = home.path();
+    let mut command = isolated(home, "serve --port 0 --brokers 1 --data-dir");
+    let mut klar = Klar::from_command(command.arg(home.join("shop")));
+    let using = format!("klar: using --data-dir {}", klar.ready.data_dir);
+    assert!(ctl(home, "topics list", 0).starts_with(&using));
+
+    fs::remove_dir_all(list_dir(home)).unwrap();
+    assert!(ctl(home, "topics list", 0).starts_with(&using));
+
+    let elsewhere = fresh_dir();
+    let mut outsider = isolated(home, "ctl topics list");
+    let outsider = outsider.env("KLAR_DISCOVERY_DIR", elsewhere.path());
+    assert_eq!(outsider.output().unwrap().status.code(), Some(1));
+    assert!(klar.terminate().success());
+}
+
+#[test]
+fn the_entry_of_an_earlier_release_is_read() {
+    let home = fresh_dir();
+    let home = home.path();
+    let klar = serve(home, "--ephemeral");
+    let entry = serde_json::json!({
+        "pid": 1,
+        "data_dir": klar.ready.data_dir,
+        "bootstrap": klar.ready.bootstrap,
+        "version": "0.1.4",
+        "started": {"secs_since_epoch": 1_800_000_000, "nanos_since_epoch": 0},
+    });
+    let mut files = fs::read_dir(list_dir(home)).unwrap();
+    let lock_or_json = files.next().unwrap().unwrap().path();
+    fs::write(lock_or_json.with_extension("json"), entry.to_string()).unwrap();
+
+    let using = format!("klar: using --data-dir {}", klar.ready.data_dir);
+    assert!(ctl(home, "topics list", 0).starts_with(&using));
+}
+
+#[test]
 fn a_list_that_others_could_write_is_not_used_and_klar_still_starts() {
     let home = fresh_dir();
     let (home, list) = (home.path(), list_dir(home.path()));
