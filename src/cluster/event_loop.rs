@@ -10,6 +10,7 @@ mod deliveries;
 mod disk_problems;
 mod exited_members;
 mod health;
+mod own_members;
 mod paused_programs;
 mod propagation;
 mod record_timelines;
@@ -39,6 +40,7 @@ use self::deliveries::DeliveryRefresher;
 use self::disk_problems::HeldRecords;
 use self::exited_members::ExitedMembers;
 use self::health::HealthSampler;
+use self::own_members::OwnMembers;
 use self::propagation::PropagationWaiters;
 use self::shutdown::ClusterShutdown;
 use self::viewers::ViewerInterests;
@@ -92,6 +94,7 @@ pub struct ClusterLoop {
     lost_connections: LostConnections,
     runs: RunTracker,
     exited_members: ExitedMembers,
+    own_members: OwnMembers,
     deliveries: DeliveryRefresher,
     health: HealthSampler,
     intended: IntendedList,
@@ -147,9 +150,11 @@ impl ClusterLoop {
     ) -> ClusterLoop {
         let clock = ClusterClock::following(brokers.subscribe_time_scale());
         let kept_dir = facts.kept_dir.is_some().then(|| facts.dir.clone());
+        let start_files = StartFileRunner::new(job_requests.clone(), kept_dir.as_deref());
         let mut event_loop = ClusterLoop {
             intended: IntendedList::load(kept_dir.as_ref().map(|dir| dir.join(INTENDED_FILE))),
-            start_files: StartFileRunner::new(job_requests.clone(), kept_dir.as_deref()),
+            own_members: OwnMembers::new(start_files.kept_members()),
+            start_files,
             facts,
             iteration_time: clock.now(),
             clock,
@@ -236,6 +241,7 @@ impl ClusterLoop {
                 }
             }
             self.check_disconnected_members();
+            self.remove_former_own_members();
             self.collect_events();
             self.release_held_records();
             self.commands
@@ -271,6 +277,7 @@ impl ClusterLoop {
             self.injections.next_poll(),
             self.health.due,
             self.exited_members.next_check(),
+            self.own_members.removals.first().map(|_| Instant::now()),
         ];
         deadlines.into_iter().flatten().min()
     }

@@ -52,18 +52,35 @@ impl Drop for MemberProcess {
     }
 }
 
-fn start(dir: &std::path::Path) -> Klar {
+const OWN_CONSUMERS: &str = r#"
+consumer = [
+  { group = "billing", topics = ["orders"], group_protocol = "consumer" },
+  { group = "classic", topics = ["orders"], group_protocol = "classic", session_timeout_ms = 600000 },
+]
+share_consumer = [{ group = "workers", topics = ["orders"] }]
+"#;
+
+fn start_again(dir: &std::path::Path) -> Klar {
     let dir = dir.to_str().unwrap();
     let sessions = ["session", "max.session"]
         .map(|name| format!("--set=group.consumer.{name}.timeout.ms={SESSION_MS}"));
-    let klar = Klar::with(&[
+    let share_sessions = sessions
+        .clone()
+        .map(|option| option.replace("consumer", "share"));
+    Klar::with(&[
         "--port=0",
         "--brokers=1",
         "--data-dir",
         dir,
         &sessions[0],
         &sessions[1],
-    ]);
+        &share_sessions[0],
+        &share_sessions[1],
+    ])
+}
+
+fn start(dir: &std::path::Path) -> Klar {
+    let klar = start_again(dir);
 
     // This also makes the coordinator ready.
     klar.ctl_ok(&["produce", "orders", "--value", "one"]);
@@ -92,6 +109,49 @@ fn join_with_heartbeat(klar: &Klar, id: &str) -> MemberProcess {
         join.encode(writer, 1).unwrap()
     });
     MemberProcess::start(klar, &frame)
+}
+
+#[test]
+fn a_restart_removes_the_own_consumers_of_a_killed_klar_and_no_other_member() {
+    let (dir, files) = (fresh_dir(), fresh_dir());
+    let klar = start(dir.path());
+    let _application = join_with_heartbeat(&klar, "application");
+    let file = files.path().join("own.toml");
+    std::fs::write(&file, OWN_CONSUMERS).unwrap();
+    klar.ctl_ok(&["apply", file.to_str().unwrap()]);
+
+    let members_of = |snapshot: &Value, name: &str| -> Option<Vec<Value>> {
+        let lists = ["groups", "share_groups"].map(|list| snapshot[list].as_array());
+        let mut groups = lists.into_iter().flatten().flatten();
+        let members = groups.find(|group| group["group"] == name)?["members"].as_array()?;
+        Some(members.iter().map(|member| member["id"].clone()).collect())
+    };
+    let has_counts = |snapshot: &Value, counts: [usize; 3]| {
+        let found = ["billing", "classic", "workers"].map(|name| members_of(snapshot, name));
+        found.map(|members| members.map(|members| members.len())) == counts.map(Some)
+    };
+    eventually("the consumers have joined, and know it", || {
+        let snapshot = klar.snapshot();
+        let mut own = snapshot["consumers"].as_array()?.iter();
+        let has_partition = own.any(|own| {
+            own["partition_count"] == 1 && own["plan"]["reads"]["group"]["group"] == "classic"
+        });
+        (has_partition && has_counts(&snapshot, [2, 1, 1])).then_some(())
+    });
+    klar.kill();
+
+    let klar = start_again(dir.path());
+    let snapshot = eventually("only the application is left", || {
+        let flow: Value = serde_json::from_str(&klar.ctl_ok(&["flow", "--json"])).unwrap();
+        for application in flow["applications"].as_array().unwrap() {
+            assert!(
+                application["stopped"] == true || application["name"] == "billing",
+                "{application}"
+            );
+        }
+        Some(klar.snapshot()).filter(|snapshot| has_counts(snapshot, [1, 0, 0]))
+    });
+    assert_eq!(members_of(&snapshot, "billing").unwrap(), ["application"]);
 }
 
 fn join_classic(klar: &Klar) -> MemberProcess {

@@ -126,6 +126,13 @@ fn push_bounded<T>(queue: &mut VecDeque<T>, item: T) {
     queue.push_back(item);
 }
 
+fn leave_group(member: &str) -> GroupChange {
+    GroupChange::RemoveMember {
+        id: member.to_owned(),
+        reason: "removed by klar".to_owned(),
+    }
+}
+
 impl ClusterLoop {
     pub(super) fn check_disconnected_members(&mut self) {
         if self.exited_members.watched.is_empty() {
@@ -150,6 +157,28 @@ impl ClusterLoop {
         }
     }
 
+    /// Removes the consumers that have ended with an earlier klar on this data directory.
+    pub(super) fn remove_former_own_members(&mut self) {
+        for former in std::mem::take(&mut self.own_members.removals) {
+            let change = if former.is_share_group {
+                GroupChange::RemoveShareMember(former.member.clone())
+            } else {
+                leave_group(&former.member)
+            };
+            let cause = "it was one of klar's own consumers before klar restarted".to_owned();
+
+            let (reply, result) = oneshot::channel();
+            let id = self.waiters.register(reply, true);
+            self.start_removal(
+                id,
+                (former.group, former.member),
+                change,
+                cause,
+                Some((None, result)),
+            );
+        }
+    }
+
     pub(super) fn remove_automatically(
         &mut self,
         group_and_member: (String, String),
@@ -158,7 +187,8 @@ impl ClusterLoop {
     ) {
         let (reply, result) = oneshot::channel();
         let id = self.waiters.register(reply, true);
-        self.start_removal(id, group_and_member, cause, Some((exited, result)));
+        let change = leave_group(&group_and_member.1);
+        self.start_removal(id, group_and_member, change, cause, Some((exited, result)));
     }
 
     /// A lesson shows what Apache Kafka does, also to the learner's own program.
@@ -182,20 +212,23 @@ impl ClusterLoop {
             Some(exited) => self.exit_cause(exited),
             None => "requested in klar".to_owned(),
         };
-        self.start_removal(id, (group.to_owned(), member.to_owned()), cause, None);
+        self.start_removal(
+            id,
+            (group.to_owned(), member.to_owned()),
+            leave_group(member),
+            cause,
+            None,
+        );
     }
 
     fn start_removal(
         &mut self,
         id: CommandId,
         (group, member): (String, String),
+        change: GroupChange,
         cause: String,
         automatic: Option<AutomaticRemoval>,
     ) {
-        let change = GroupChange::RemoveMember {
-            id: member.clone(),
-            reason: "removed by klar".to_owned(),
-        };
         let command = GroupCommand::GroupChange(group.clone(), change);
 
         let event = EventKind::MemberRemoved {

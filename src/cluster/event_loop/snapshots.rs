@@ -152,6 +152,10 @@ impl ClusterLoop {
         merged.connect_failures = Arc::clone(&self.health.connect.failures);
         merged.intended_problems = Arc::clone(&self.intended.problems);
         self.exited_members.complete_snapshot(&mut merged);
+        let own_members = self.own_members.observe(&mut merged);
+        if !self.shutdown.has_begun() {
+            self.start_files.keep_members(own_members);
+        }
         let lost = &self.lost_connections;
         merged.lost_connections = lost.snapshots();
         merged.last_reset = lost.last_reset;

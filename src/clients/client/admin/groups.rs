@@ -17,6 +17,7 @@ use klar_protocol::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
     OffsetDeleteResponse,
 };
+use klar_protocol::messages::share_group_heartbeat::ShareGroupHeartbeatResponse;
 use klar_protocol::{ApiKey, DecodeError, EncodeError, ErrorCode, WireWriter};
 
 use super::requests::alter_configs_request;
@@ -45,6 +46,8 @@ pub enum GroupChange {
         id: String,
         reason: String,
     },
+    /// Sends the last heartbeat of the member with this id, because LeaveGroup does not apply to a share group.
+    RemoveShareMember(String),
     /// Sets the start offsets of a share group that has no members.
     AlterShareOffsets(Vec<(String, PartitionIndex, Offset)>),
     /// Deletes what a share group without members has stored for these topics.
@@ -167,6 +170,7 @@ impl GroupChange {
             GroupChange::DeleteGroup => (ApiKey::DeleteGroups, 2),
             GroupChange::RemoveIfPresent(_) => (ApiKey::LeaveGroup, 4),
             GroupChange::RemoveMember { .. } => (ApiKey::LeaveGroup, 5),
+            GroupChange::RemoveShareMember(_) => (ApiKey::ShareGroupHeartbeat, 1),
             GroupChange::AlterShareOffsets(_) => (ApiKey::AlterShareGroupOffsets, 0),
             GroupChange::DeleteShareOffsets(_) => (ApiKey::DeleteShareGroupOffsets, 0),
             GroupChange::AlterConfigs(_) => (ApiKey::IncrementalAlterConfigs, 1),
@@ -208,6 +212,9 @@ impl GroupChange {
                 codes
                     .filter(|code| must_exist || *code != ErrorCode::UnknownMemberId.code())
                     .collect()
+            }
+            GroupChange::RemoveShareMember(_) => {
+                vec![ShareGroupHeartbeatResponse::decode(reader, version)?.error_code]
             }
             GroupChange::AlterShareOffsets(_) => {
                 return share_groups::alter_offsets_error(reader, version);
@@ -274,6 +281,9 @@ impl GroupTask {
             GroupChange::RemoveMember { id, reason } => {
                 let ids = std::slice::from_ref(id);
                 leave_request(group_id, ids, Some(reason)).encode(writer, version)
+            }
+            GroupChange::RemoveShareMember(id) => {
+                share_groups::leave_request(group_id, id).encode(writer, version)
             }
             GroupChange::AlterShareOffsets(offsets) => {
                 share_groups::alter_offsets_request(group_id, offsets).encode(writer, version)

@@ -1,4 +1,4 @@
-//! The requests that change a share group's offsets, and the first error in their responses.
+//! The requests that change a share group's offsets or members, and the first error in their responses.
 
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_protocol::messages::alter_share_group_offsets::{
@@ -9,11 +9,23 @@ use klar_protocol::messages::delete_share_group_offsets::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequestTopic,
     DeleteShareGroupOffsetsResponse,
 };
+use klar_protocol::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
 use klar_protocol::{DecodeError, WireReader};
 
 use super::ResponseStatus;
 use super::groups::group_by_topic;
 use crate::ClientError;
+
+pub(super) fn leave_request(group_id: String, member_id: &str) -> ShareGroupHeartbeatRequest {
+    const LEAVE_EPOCH: i32 = -1;
+    ShareGroupHeartbeatRequest {
+        group_id,
+        member_id: member_id.to_owned(),
+        member_epoch: LEAVE_EPOCH,
+        rack_id: None,
+        subscribed_topic_names: None,
+    }
+}
 
 pub(super) fn alter_offsets_request(
     group_id: String,

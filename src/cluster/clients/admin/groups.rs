@@ -210,7 +210,7 @@ fn success_message(group: &str, change: &GroupChange) -> String {
             let members = pluralize(ids.len() as u64, "member");
             format!("Removed {members} from group {group}.")
         }
-        GroupChange::RemoveMember { id, .. } => {
+        GroupChange::RemoveMember { id, .. } | GroupChange::RemoveShareMember(id) => {
             format!("Removed member {} from group {group}.", one_line(id))
         }
         GroupChange::AlterShareOffsets(offsets) => {
@@ -290,6 +290,7 @@ fn explain_missing_group(change: &GroupChange) -> Option<(&'static str, &'static
         ),
         GroupChange::DeleteGroup
         | GroupChange::RemoveMember { .. }
+        | GroupChange::RemoveShareMember(_)
         | GroupChange::RemoveIfPresent(_)
         | GroupChange::AlterConfigs(_) => {
             return None;

@@ -3,7 +3,8 @@
 //! Without the record they count as the user's, which is safe. So a file that cannot be read or written stops nothing.
 //!
 //! `demos.json` has version 1 and lists `demos`, each with its `name`, its `topics` as ids by name, and its `groups`. It
-//! may list `clients`, each a [`KeptClient`], and `written`, each a [`WrittenTopic`]. A file that cannot be read is left alone.
+//! may list `clients`, each a [`KeptClient`], `members`, each a [`KeptMember`], and `written`, each a [`WrittenTopic`]. A file
+//! that cannot be read is left alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind, Write as _};
@@ -27,7 +28,19 @@ struct DemosFile {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     clients: Vec<KeptClient>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    members: Vec<KeptMember>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     written: Vec<WrittenTopic>,
+}
+
+/// A group member that is one of klar's own consumers.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct KeptMember {
+    pub group: String,
+    pub member: String,
+    pub is_share_group: bool,
+    /// The klar in which it ran.
+    pub process_id: u32,
 }
 
 #[derive(PartialEq, Serialize, Deserialize)]
@@ -52,6 +65,7 @@ impl KeptDemos {
                 version: FILE_VERSION,
                 demos: Vec::new(),
                 clients: Vec::new(),
+                members: Vec::new(),
                 written: Vec::new(),
             },
             bytes => serde_json::from_slice(&bytes.ok()?).ok()?,
@@ -65,6 +79,10 @@ impl KeptDemos {
 
     pub fn clients(&self) -> &[KeptClient] {
         &self.contents.clients
+    }
+
+    pub fn members(&self) -> &[KeptMember] {
+        &self.contents.members
     }
 
     pub fn written(&self) -> &[WrittenTopic] {
@@ -112,6 +130,16 @@ impl KeptDemos {
         self.write()
     }
 
+    /// Writes the file if the members have changed.
+    pub fn save_members(&mut self, members: Vec<KeptMember>) -> io::Result<()> {
+        if members == self.contents.members {
+            return Ok(());
+        }
+
+        self.contents.members = members;
+        self.write()
+    }
+
     fn write(&mut self) -> io::Result<()> {
         self.is_written = false;
         let bytes = serde_json::to_vec_pretty(&self.contents)?;
@@ -145,6 +173,19 @@ mod tests {
             ("Connected cars", "positions")
         );
         assert_eq!(demo.groups, ["storage", "warnings"]);
+    }
+
+    #[test]
+    fn the_members_of_version_1_are_read() {
+        let sample =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released/demos-1-members");
+        let expected = KeptMember {
+            group: "billing".into(),
+            member: "CNfVOpjYR0eVImdT22N4xg".into(),
+            is_share_group: false,
+            process_id: 4711,
+        };
+        assert_eq!(KeptDemos::load(&sample).unwrap().members(), [expected]);
     }
 
     #[test]

@@ -40,6 +40,7 @@ use super::{JobContext, spawn_job};
 use crate::command_result::CommandResult;
 use crate::link::{ClusterRequest, CreatedSecurity, StartFileJobResult, WrittenTopic};
 
+pub use kept_demos::KeptMember;
 pub use read_records::{OffsetSpan, read_spans, readable_spans};
 
 /// The client id for reading and writing a start file's records.
@@ -166,6 +167,17 @@ impl StartFileRunner {
             && let Some(clients) = self.kept_clients.observe(snapshot)
         {
             _ = kept.save_clients(clients);
+        }
+    }
+
+    pub fn kept_members(&self) -> &[KeptMember] {
+        self.kept_demos.as_ref().map_or(&[], KeptDemos::members)
+    }
+
+    pub fn keep_members(&mut self, members: Vec<KeptMember>) {
+        if let Some(kept) = &mut self.kept_demos {
+            // Without the file, their sessions expire as in Kafka.
+            _ = kept.save_members(members);
         }
     }
 

@@ -55,7 +55,7 @@ pub fn reading_groups(snapshot: &ClusterSnapshot) -> BTreeMap<&str, ReadingGroup
     let sharers = snapshot
         .share_groups
         .iter()
-        .map(|one| share_group(snapshot, one));
+        .map(|one| share_group(snapshot, one, &exited));
     consumers
         .chain(sharers)
         .map(|one| (one.name, one))
@@ -129,7 +129,11 @@ fn lag_note(snapshot: &ClusterSnapshot, lags: &[GroupLag<'_>]) -> Option<String>
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
-fn share_group<'a>(snapshot: &ClusterSnapshot, group: &'a ShareGroupSnapshot) -> ReadingGroup<'a> {
+fn share_group<'a>(
+    snapshot: &ClusterSnapshot,
+    group: &'a ShareGroupSnapshot,
+    exited: &BTreeSet<(&str, &str)>,
+) -> ReadingGroup<'a> {
     let (members, partitions) = (group.members.iter(), group.partitions.iter());
     let subscribed = members.clone().flat_map(|one| &one.subscribed);
     let committed = partitions.clone().map(|one| &one.topic);
@@ -142,6 +146,7 @@ fn share_group<'a>(snapshot: &ClusterSnapshot, group: &'a ShareGroupSnapshot) ->
         is_connect_cluster: false,
         lag_notes: BTreeMap::new(),
         members: members
+            .filter(|one| !exited.contains(&(&*group.group, &*one.id)))
             .map(|one| (&*one.client_id, host(&one.host)))
             .collect(),
         former_topics: former.map(String::as_str).collect(),
