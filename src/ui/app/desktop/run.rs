@@ -100,6 +100,11 @@ pub enum WindowOpenError {
         "the window needs a system library that is missing: {message}. On Debian or Ubuntu: sudo apt-get install {SYSTEM_PACKAGES}"
     )]
     MissingLibrary { message: String },
+    /// Many virtual machines offer only OpenGL 1.1, or none.
+    #[error(
+        "the window needs OpenGL 2, which the graphics driver does not offer ({message}). `klar serve` runs the cluster without a window"
+    )]
+    NoOpenGl { message: String },
     #[error("the window did not open: {0}")]
     Window(String),
     /// The window was open, and then its compositor ended or it panicked.
@@ -155,12 +160,16 @@ pub(super) fn run_native<'a>(
     }));
     match outcome {
         Ok(Ok(())) => Ok(()),
+        // Its own message lists every attribute that was asked for.
+        Ok(Err(eframe::Error::NoGlutinConfigs(_, cause))) => {
+            Err(classify(format!("glutin: {cause}"), was_open))
+        }
         Ok(Err(error)) => Err(classify(error.to_string(), was_open)),
         Err(panic) => Err(classify(panic_message(panic.as_ref()), was_open)),
     }
 }
 
-/// Recognizes a missing system library from the error messages of winit and glutin.
+/// Recognizes a missing system library and a lack of OpenGL from the messages of winit, glutin and glow.
 fn classify(message: String, was_open: bool) -> WindowOpenError {
     const MISSING_LIBRARY_HINTS: [&str; 5] = [
         "could not be loaded",
@@ -169,15 +178,17 @@ fn classify(message: String, was_open: bool) -> WindowOpenError {
         "libEGL",
         "libGL",
     ];
+    const NO_OPENGL_HINTS: [&str; 3] = ["glutin", "egui_glow", "GL_VERSION"];
+
     // The message is embedded in the middle of a sentence.
-    let message = message.trim_end_matches('.').to_owned();
+    let message = message.trim_end_matches(['.', ' ']).to_owned();
+    let has_any = |hints: &[&str]| hints.iter().any(|hint| message.contains(hint));
     if was_open {
         WindowOpenError::Lost(message)
-    } else if MISSING_LIBRARY_HINTS
-        .iter()
-        .any(|sign| message.contains(sign))
-    {
+    } else if has_any(&MISSING_LIBRARY_HINTS) {
         WindowOpenError::MissingLibrary { message }
+    } else if has_any(&NO_OPENGL_HINTS) {
+        WindowOpenError::NoOpenGl { message }
     } else {
         WindowOpenError::Window(message)
     }
@@ -580,6 +591,19 @@ mod tests {
         let colours = [theme.panel, theme.keys[0], theme.keys[1], theme.keys[2]];
         for ((x, y), colour) in places.into_iter().zip(colours) {
             assert_eq!(at(x, y), colour.to_array(), "at {x}, {y}");
+        }
+    }
+
+    #[test]
+    fn a_driver_without_opengl_2_is_named_with_the_way_around_it() {
+        for said in [
+            "egui_glow: OpenGL: egui_glow requires opengl 2.0+. ",
+            "glutin error: extension to create ES context with wgl is not present",
+            "failed to find a matching configuration for creating glutin config",
+        ] {
+            let sentence = classify(said.to_owned(), false).to_string();
+            assert!(sentence.contains("needs OpenGL 2"), "{sentence}");
+            assert!(sentence.contains("`klar serve`"), "{sentence}");
         }
     }
 
