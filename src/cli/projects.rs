@@ -351,12 +351,22 @@ impl ProjectHost for CurrentProject {
         }
 
         // Applying the start file again would bring back what the user has deleted in the window.
-        if matches!(shown, Ok(_) | Err(WindowOpenError::Lost(_))) {
+        if matches!(
+            shown,
+            Ok(_) | Err(WindowOpenError::Lost(_) | WindowOpenError::Panicked(_))
+        ) {
             self.options.start = None;
         }
         match shown {
             Ok(WindowExit::KeepRunning) => Ok(cluster.keep_running(&self.options, &self.shared)),
             Ok(WindowExit::Stop | WindowExit::Switch(_)) => cluster.stop("the window was closed"),
+            // There is no terminal to serve in, but the next start finds the cluster and opens a window on it.
+            Err(error @ WindowOpenError::Panicked(_))
+                if !self.may_serve && !self.options.ephemeral =>
+            {
+                eprintln!("klar: {error}.");
+                Ok(cluster.keep_running(&self.options, &self.shared))
+            }
             Err(error) => go_on_without_window(cluster, &self.options, &error, self.may_serve),
         }
     }

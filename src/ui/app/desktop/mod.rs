@@ -7,5 +7,6 @@ pub mod file_picker;
 pub mod message;
 mod placement;
 pub mod project_host;
+mod recovery;
 pub mod run;
 pub mod settings;

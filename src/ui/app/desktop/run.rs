@@ -1,7 +1,6 @@
 //! The native window: eframe with OpenGL, and the errors reported when it cannot open.
 
 use std::cell::{Cell, RefCell};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -18,8 +17,10 @@ use klar_widgets::theme::{self, size};
 
 use super::placement::fit_to_screen;
 use super::project_host::{OpenedProject, ProjectHost, draw_switching, keep_running_minimizes};
+use super::recovery::{PanicRecovery, catch_panic, reopened_notice};
 use super::settings::SettingsFile;
 use crate::context::background_task::BackgroundTask;
+use crate::context::state::ViewKey;
 use crate::context::state::notices::NoticePolicy;
 use crate::context::state::projects::{Project, WindowExit};
 use crate::{App, ClusterConnectionConfig, MainWindow, SavedClusters};
@@ -60,6 +61,17 @@ impl WindowOptions {
         SettingsFile::open(self.settings.clone())
             .remembered()
             .recent_projects
+    }
+
+    /// Leaves out what happens only once, at the start.
+    fn for_reopening(&self) -> WindowOptions {
+        WindowOptions {
+            notice: None,
+            pending_command: None,
+            lesson: None,
+            connect: None,
+            ..self.clone()
+        }
     }
 
     /// Options with the platform's default location for the settings. `saved_file` is from the command line.
@@ -107,9 +119,12 @@ pub enum WindowOpenError {
     NoOpenGl { message: String },
     #[error("the window did not open: {0}")]
     Window(String),
-    /// The window was open, and then its compositor ended or it panicked.
+    /// The window was open, and then its compositor ended.
     #[error("the window closed unexpectedly: {0}")]
     Lost(String),
+    /// The window panicked, and could not reopen.
+    #[error("the window closed unexpectedly: {0}")]
+    Panicked(String),
 }
 
 /// True when there is a display to open a window on.
@@ -155,9 +170,7 @@ pub(super) fn run_native<'a>(
         Ok(app)
     });
     // winit panics when a library it loads at run time is missing.
-    let outcome = catch_unwind(AssertUnwindSafe(|| {
-        eframe::run_native("klar", native, creator)
-    }));
+    let outcome = catch_panic(|| eframe::run_native("klar", native, creator));
     match outcome {
         Ok(Ok(())) => Ok(()),
         // Its own message lists every attribute that was asked for.
@@ -165,7 +178,8 @@ pub(super) fn run_native<'a>(
             Err(classify(format!("glutin: {cause}"), was_open))
         }
         Ok(Err(error)) => Err(classify(error.to_string(), was_open)),
-        Err(panic) => Err(classify(panic_message(panic.as_ref()), was_open)),
+        Err(message) if was_open => Err(WindowOpenError::Panicked(message)),
+        Err(message) => Err(classify(message, false)),
     }
 }
 
@@ -192,14 +206,6 @@ fn classify(message: String, was_open: bool) -> WindowOpenError {
     } else {
         WindowOpenError::Window(message)
     }
-}
-
-fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
-    panic
-        .downcast_ref::<String>()
-        .cloned()
-        .or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()))
-        .unwrap_or_else(|| "it stopped without a message".to_owned())
 }
 
 /// Like [`run`], for a caller that has to clean up. After Cmd-Q or a logout on macOS neither function returns: `on_quit` is
@@ -247,15 +253,18 @@ fn run_window(
     let viewport = egui::ViewportBuilder::default()
         .with_inner_size(size)
         .with_min_inner_size(size::WINDOW_MIN);
-    let exit = &Cell::default();
+    let exit = &Cell::new(Ok(WindowExit::default()));
     run_native(viewport, move |creation| {
         if let Some(native) = creation.winit_window() {
             fit_to_screen(native, size.into());
         }
         let repaint_delay = repaint_delay(creation.gl.as_deref());
+        let reopening_options = options.for_reopening();
         let window = create_window(&creation.egui_ctx, source, backend, options, repaint_delay);
         Box::new(EframeApp {
             content: WindowContent::Project(Box::new(window)),
+            reopening_options,
+            recovery: PanicRecovery::new(creation.winit_window().cloned()),
             switch_count: 0,
             host,
             backend,
@@ -266,7 +275,7 @@ fn run_window(
             is_close_requested: false,
         })
     })?;
-    Ok(exit.take())
+    exit.replace(Ok(WindowExit::default()))
 }
 
 fn create_window(
@@ -384,11 +393,15 @@ enum WindowContent {
         String,
         BackgroundTask<(Box<dyn ProjectHost>, Option<OpenedProject>)>,
     ),
+    /// The window is closing after a panic.
+    Failed,
 }
 
 /// The application that eframe runs.
 struct EframeApp<'a> {
     content: WindowContent,
+    reopening_options: WindowOptions,
+    recovery: PanicRecovery,
     /// It is part of every widget's id, so that a project inherits no scroll position or text cursor.
     switch_count: u64,
     host: &'a HostSlot,
@@ -396,7 +409,7 @@ struct EframeApp<'a> {
     repaint_delay: Duration,
     pointer: ScreenPointer,
     on_quit: &'a dyn Fn(),
-    exit: &'a Cell<WindowExit>,
+    exit: &'a Cell<Result<WindowExit, WindowOpenError>>,
     is_close_requested: bool,
 }
 
@@ -462,16 +475,72 @@ impl EframeApp<'_> {
             return ctx.send_viewport_cmd(egui::ViewportCommand::Close);
         };
 
+        self.reopening_options = options.for_reopening();
         let window = create_window(ctx, source, self.backend, options, self.repaint_delay);
+        self.replace_window(ctx, window);
+    }
+
+    fn replace_window(&mut self, ctx: &egui::Context, window: MainWindow) {
         ctx.send_viewport_cmd(egui::ViewportCommand::Title(window.title().to_owned()));
         self.content = WindowContent::Project(Box::new(window));
         self.switch_count += 1;
     }
-}
 
-impl eframe::App for EframeApp<'_> {
-    /// eframe calls this even while it draws no frames.
-    fn logic(&mut self, ctx: &egui::Context, frame: &mut eframe::Frame) {
+    /// Reopens the window on the same cluster, or else closes it.
+    fn on_panic(&mut self, ctx: &egui::Context, message: String) {
+        let may_reopen = self.recovery.on_panic(ctx.input(|input| input.time));
+        let reopened = match std::mem::replace(&mut self.content, WindowContent::Failed) {
+            WindowContent::Project(mut failed) => {
+                // This saves unsent edits and rolls a lesson back, as far as the window's state still allows.
+                let _ = catch_panic(|| failed.close_for_successor());
+                let reopen = || self.reopen(ctx, failed.into_source(), &message);
+                may_reopen.then(|| catch_panic(reopen))
+            }
+            WindowContent::Switching(_, task) => {
+                if let Some((host, _)) = task.wait() {
+                    self.host.replace(Some(host));
+                }
+                None
+            }
+            WindowContent::Failed => None,
+        };
+
+        if let Some(Ok(window)) = reopened {
+            self.replace_window(ctx, window);
+            // A close request of this frame was not handled, so the user was not asked about the cluster.
+            ctx.send_viewport_cmd(egui::ViewportCommand::CancelClose);
+            self.is_close_requested = false;
+        } else {
+            self.exit.set(Err(WindowOpenError::Panicked(message)));
+            ctx.send_viewport_cmd(egui::ViewportCommand::Close);
+            self.is_close_requested = true;
+        }
+        ctx.request_repaint();
+    }
+
+    fn reopen(
+        &self,
+        ctx: &egui::Context,
+        source: Box<dyn SnapshotSource>,
+        message: &str,
+    ) -> MainWindow {
+        let options = WindowOptions {
+            notice: Some(reopened_notice(message)),
+            ..self.reopening_options.clone()
+        };
+        let is_recording = options.recording.is_some();
+        let mut window = create_window(ctx, source, self.backend, options, self.repaint_delay);
+
+        // The page that has failed would probably fail again.
+        let app = window.shown_mut();
+        app.skip_stored_location();
+        if !is_recording {
+            app.state_mut().go_to(ViewKey::Start);
+        }
+        window
+    }
+
+    fn run_logic(&mut self, ctx: &egui::Context, frame: &eframe::Frame) {
         if ctx.input(|input| input.viewport().close_requested()) {
             self.is_close_requested = self.on_close_request(ctx, frame);
             if !self.is_close_requested {
@@ -487,10 +556,11 @@ impl eframe::App for EframeApp<'_> {
         }
     }
 
-    fn ui(&mut self, ui: &mut egui::Ui, _frame: &mut eframe::Frame) {
+    fn draw(&mut self, ui: &mut egui::Ui) {
         let window = match &mut self.content {
             WindowContent::Project(window) => window,
             WindowContent::Switching(name, _) => return draw_switching(ui, name),
+            WindowContent::Failed => return,
         };
         if let Some(size) = ui.input(size_to_remember) {
             // Store the size in unzoomed points, which is what the window opens with.
@@ -498,6 +568,22 @@ impl eframe::App for EframeApp<'_> {
             window.shown_mut().set_window_size(size.round().into());
         }
         ui.push_id(self.switch_count, |ui| window.draw(ui));
+        self.recovery.on_frame(ui.input(|input| input.time));
+    }
+}
+
+impl eframe::App for EframeApp<'_> {
+    /// eframe calls this even while it draws no frames.
+    fn logic(&mut self, ctx: &egui::Context, frame: &mut eframe::Frame) {
+        if let Err(message) = catch_panic(|| self.run_logic(ctx, frame)) {
+            self.on_panic(ctx, message);
+        }
+    }
+
+    fn ui(&mut self, ui: &mut egui::Ui, _frame: &mut eframe::Frame) {
+        if let Err(message) = catch_panic(|| self.draw(ui)) {
+            self.on_panic(ui.ctx(), message);
+        }
     }
 
     /// Looks up the pointer's position, because no event reports it while another program drags files over the window.
@@ -519,7 +605,8 @@ impl eframe::App for EframeApp<'_> {
 
     fn on_exit(&mut self, _gl: Option<&eframe::glow::Context>) {
         match &mut self.content {
-            WindowContent::Project(window) => self.exit.set(window.close()),
+            WindowContent::Project(window) => self.exit.set(Ok(window.close())),
+            WindowContent::Failed => {}
             WindowContent::Switching(_, task) => {
                 if let Some((host, _)) = task.wait() {
                     self.host.replace(Some(host));
@@ -531,6 +618,9 @@ impl eframe::App for EframeApp<'_> {
         }
     }
 }
+
+#[cfg(test)]
+mod panic_tests;
 
 #[cfg(test)]
 mod tests {

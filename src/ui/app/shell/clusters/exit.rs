@@ -120,6 +120,17 @@ impl MainWindow {
         exit
     }
 
+    /// Closes a window whose cluster goes on in another one.
+    pub(crate) fn close_for_successor(&mut self) {
+        self.exit = Some(WindowExit::KeepRunning);
+        self.close();
+    }
+
+    /// The source of klar's own cluster.
+    pub(crate) fn into_source(mut self) -> Box<dyn klar_source::SnapshotSource> {
+        self.tabs.swap_remove(OWN_TAB).app.source
+    }
+
     fn project(&self) -> Option<&Project> {
         self.tabs[OWN_TAB].app.state.clusters.project.as_ref()
     }
