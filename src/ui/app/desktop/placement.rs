@@ -10,9 +10,12 @@ use winit::window::Window;
 
 /// Room in points for a dock at the side, and for the title bar with a panel above and below it.
 const DESKTOP_MARGIN: Vec2 = vec2(80.0, 140.0);
+/// What a dock, a task bar and the title bar leave of a Full HD screen at 200 %, which has 960×540 points. It is the minimum
+/// on every screen, because a window can move to another one, and Wayland does not say where it opens.
+pub const SMALL_SCREEN_MIN: Vec2 = vec2(880.0, 460.0);
 
-/// Shrinks a window that is not visible yet, if `wanted` is too large for its screen.
-pub fn fit_to_screen(window: &Window, wanted: Vec2) {
+/// Shrinks a window that is not visible yet, if `wanted` is too large for its screen, and maximises it on a small one.
+pub fn fit_to_screen(ctx: &egui::Context, window: &Window, wanted: Vec2) {
     // Under Wayland a window has no screen yet, and winit keeps it within the bounds that the compositor suggests.
     let Some(monitor) = window.current_monitor() else {
         return;
@@ -22,6 +25,11 @@ pub fn fit_to_screen(window: &Window, wanted: Vec2) {
     let Some(fitted) = fitted_size(wanted, screen) else {
         return;
     };
+
+    if is_small(screen) {
+        // Only the desktop knows exactly how much room there is. X11 ignores a direct request while the window is hidden.
+        ctx.send_viewport_cmd(egui::ViewportCommand::Maximized(true));
+    }
     if fitted != wanted {
         // eframe gets the new size as an event.
         let _ = window.request_inner_size(LogicalSize::new(fitted.x, fitted.y));
@@ -34,10 +42,15 @@ pub fn fit_to_screen(window: &Window, wanted: Vec2) {
     }
 }
 
+/// Whether the smallest window that the layouts are made for may not fit.
+fn is_small(screen: Vec2) -> bool {
+    (screen - DESKTOP_MARGIN - Vec2::from(size::WINDOW_MIN)).min_elem() < 0.0
+}
+
 /// `None` if the screen's size is unknown, which winit reports as at most one pixel.
 fn fitted_size(wanted: Vec2, screen: Vec2) -> Option<Vec2> {
     let fitted = wanted.min(screen - DESKTOP_MARGIN);
-    (screen.min_elem() > 1.0).then(|| fitted.max(size::WINDOW_MIN.into()))
+    (screen.min_elem() > 1.0).then(|| fitted.max(SMALL_SCREEN_MIN))
 }
 
 /// The window sits above the centre, because its title bar and a task bar or dock need most of the spare height.
@@ -56,11 +69,24 @@ mod tests {
             (size::WINDOW, [1366.0, 800.0], Some([1286.0, 660.0])),
             ([2400.0, 1300.0], [1366.0, 768.0], Some([1286.0, 628.0])),
             ([1000.0, 1300.0], [1920.0, 1080.0], Some([1000.0, 940.0])),
-            (size::WINDOW, [800.0, 600.0], Some(size::WINDOW_MIN)),
+            (size::WINDOW, [800.0, 600.0], Some(SMALL_SCREEN_MIN.into())),
             (size::WINDOW, [1.0, 1.0], None),
         ] {
             let fitted = fitted_size(wanted.into(), screen.into());
             assert_eq!(fitted, expected.map(Vec2::from), "{wanted:?} on {screen:?}");
+        }
+    }
+
+    #[test]
+    fn a_new_or_restored_window_fits_a_full_hd_screen_at_200_percent() {
+        let screen = vec2(960.0, 540.0);
+        assert!(is_small(screen) && !is_small(vec2(1366.0, 768.0)));
+
+        // Ubuntu's dock, and the title bar and task bar of Windows 11.
+        let room = screen - vec2(66.0, 31.0 + 48.0);
+        for wanted in [size::WINDOW, size::WINDOW_MIN, [2400.0, 1300.0]] {
+            let fitted = fitted_size(wanted.into(), screen).unwrap();
+            assert_eq!(fitted.min(room), fitted, "{wanted:?}");
         }
     }
 

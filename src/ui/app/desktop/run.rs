@@ -13,9 +13,9 @@ use klar_source::SnapshotSource;
 use klar_source::recording::SnapshotRecording;
 use klar_source::remote::RemoteBackend;
 use klar_widgets::input::file_drop;
-use klar_widgets::theme::{self, size};
+use klar_widgets::theme;
 
-use super::placement::fit_to_screen;
+use super::placement::{SMALL_SCREEN_MIN, fit_to_screen};
 use super::project_host::{OpenedProject, ProjectHost, draw_switching, keep_running_minimizes};
 use super::recovery::{PanicRecovery, catch_panic, reopened_notice};
 use super::settings::SettingsFile;
@@ -252,11 +252,11 @@ fn run_window(
         .window;
     let viewport = egui::ViewportBuilder::default()
         .with_inner_size(size)
-        .with_min_inner_size(size::WINDOW_MIN);
+        .with_min_inner_size(SMALL_SCREEN_MIN);
     let exit = &Cell::new(Ok(WindowExit::default()));
     run_native(viewport, move |creation| {
         if let Some(native) = creation.winit_window() {
-            fit_to_screen(native, size.into());
+            fit_to_screen(&creation.egui_ctx, native, size.into());
         }
         let repaint_delay = repaint_delay(creation.gl.as_deref());
         let reopening_options = options.for_reopening();

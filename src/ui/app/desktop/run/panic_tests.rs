@@ -73,7 +73,7 @@ fn run_frames(frames: &[(f64, bool)]) -> Option<Result<WindowExit, WindowOpenErr
             time: Some(time),
             screen_rect: Some(egui::Rect::from_min_size(
                 egui::Pos2::ZERO,
-                size::WINDOW.into(),
+                theme::size::WINDOW.into(),
             )),
             ..egui::RawInput::default()
         };
