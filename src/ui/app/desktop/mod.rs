@@ -5,6 +5,7 @@ pub mod child_instance;
 pub mod export;
 pub mod file_picker;
 pub mod message;
+pub mod open_error;
 mod placement;
 pub mod project_host;
 mod recovery;

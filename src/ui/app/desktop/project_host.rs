@@ -7,7 +7,8 @@ use klar_model::Failure;
 use klar_source::SnapshotSource;
 use klar_widgets::theme;
 
-use super::run::{WindowOpenError, WindowOptions};
+use super::open_error::WindowOpenError;
+use super::run::WindowOptions;
 use crate::context::state::projects::{Project, WindowExit};
 
 /// Set to `minimize` or `close`, it overrides what *Keep running* does with the window.
