@@ -127,9 +127,15 @@ pub fn check_order<State>(window: &mut Harness<'_, State>, outside: &[Control]) 
 fn tab_reaches_every_control_of_overview() {
     let fixture = crate::consumers::running();
     let mut window = open(&fixture, SIZES[0], true, |state| state.open_topic("orders"));
-    let outside = control_names(&window);
+    let mut outside = control_names(&window);
     state(&mut window).open_overview("orders");
     window.run();
+
+    // The arrow keys reach a partition's records and flag, which `tab_stops.rs` tests.
+    let is_in_partition = |(role, name): &Control| {
+        *role == Role::Slider && name.starts_with("Flag of") || name.contains(", offset ")
+    };
+    outside.extend(control_names(&window).into_iter().filter(is_in_partition));
 
     window.get_by_label("Key to send");
     check_order(&mut window, &outside);

@@ -93,6 +93,7 @@ mod split_diagram;
 mod stage;
 mod stalled;
 mod start;
+mod tab_stops;
 mod three_brokers;
 mod time_controls;
 mod timeline;

@@ -48,7 +48,7 @@ pub fn open_live(brokers: u32, start_file: &str) -> LiveWindow {
 }
 
 /// A topic with a producer and a stable group, which has committed in every partition.
-fn flowing_snapshot(partitions: usize, members: usize) -> Arc<ClusterSnapshot> {
+pub fn flowing_snapshot(partitions: usize, members: usize) -> Arc<ClusterSnapshot> {
     let mut live = open_live(
         3,
         &format!(
@@ -76,7 +76,7 @@ fn flowing_snapshot(partitions: usize, members: usize) -> Arc<ClusterSnapshot> {
     snapshot
 }
 
-fn frozen_window(
+pub fn frozen_window(
     snapshot: &Arc<ClusterSnapshot>,
     size: Vec2,
     dark: bool,

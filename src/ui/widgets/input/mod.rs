@@ -4,6 +4,7 @@ pub mod click_guard;
 pub mod edit_order;
 pub mod enter_key;
 pub mod file_drop;
+pub mod focus_group;
 pub mod key_press;
 pub mod line_paste;
 pub mod type_ahead;

@@ -11,6 +11,7 @@ mod presenter;
 pub mod time_control;
 
 use egui::Key;
+use klar_widgets::input::focus_group::FocusGroup;
 use klar_widgets::input::key_press::KeyPress;
 use klar_widgets::input::type_ahead;
 
@@ -205,7 +206,8 @@ fn run_shortcut(press: &KeyPress, views: &[ViewKey], context: &mut ViewContext<'
         ctx.text_edit_focused() || state.keyboard.focus_filter || state.consume_panel.focuses_form;
     let is_dragging = ctx.drag_stopped_id().is_some() || cluster::overview::is_moving_flag(state);
     let cancels_drag = press.key == Key::Escape && is_dragging;
-    if state.dialog.is_some() || egui::Popup::is_any_open(ctx) || cancels_drag {
+    let moves_focus = FocusGroup::takes(ctx, press);
+    if state.dialog.is_some() || egui::Popup::is_any_open(ctx) || cancels_drag || moves_focus {
         return false;
     }
     // Space and Enter belong to the focused button, if there is one.

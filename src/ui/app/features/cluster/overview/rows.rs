@@ -12,6 +12,7 @@ use klar_query::format;
 use klar_query::reassignment::is_reassigning;
 use klar_query::replicas::ReplicaDisplayRole;
 use klar_widgets as widgets;
+use klar_widgets::input::focus_group::FocusGroup;
 use klar_widgets::record_card::dashed_outline;
 use klar_widgets::theme::{self, ColorTheme, overview as measure, radius, size, space};
 
@@ -71,8 +72,10 @@ pub fn draw(
             rate,
             hot == Some(row.partition.index),
         );
+        let tab_stop = FocusGroup::begin(ui);
         let records = draw_row(ui, view, traffic, row, note, rect);
         strips.draw(ui, view, row, records);
+        tab_stop.end(ui);
     });
     strips.finish(view);
     placed

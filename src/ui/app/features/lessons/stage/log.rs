@@ -7,6 +7,7 @@ use klar_lessons::StageDetail;
 use klar_model::{Isolation, PartitionSnapshot, TransactionOutcome};
 use klar_query::format::{self, TimestampMs};
 use klar_query::isolation::IsolationFilter;
+use klar_widgets::input::focus_group::FocusGroup;
 use klar_widgets::lane::paint::key_color;
 use klar_widgets::record_card::{CardStyle, dashed_outline};
 use klar_widgets::theme::{self, radius, size, space};
@@ -226,7 +227,9 @@ fn draw_topic(
         let columns = layout.columns.ending_at(partition.log_end.0);
         take_top(&mut body, above);
         let cards = take_top(&mut body, layout.card_height).y_range();
+        let tab_stop = FocusGroup::begin(ui);
         draw_records(ui, canvas, partition, content, &columns, cards);
+        tab_stop.end(ui);
         let (title, status) = row_title(canvas, partition, content);
         layout.draw_name(ui, canvas, name, &title, (&status, canvas.theme.muted));
         draw_brackets(ui, canvas, partition, content, &columns, cards.min);

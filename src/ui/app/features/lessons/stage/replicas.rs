@@ -8,6 +8,7 @@ use klar_lessons::{ButtonPlace, StageDetail};
 use klar_model::{BrokerSnapshot, BrokerState, PartitionSnapshot, ReplicaSnapshot};
 use klar_query::replicas::{ReplicaDisplayRole, broker_state_label, is_up};
 use klar_query::requests::waiting_records;
+use klar_widgets::input::focus_group::FocusGroup;
 use klar_widgets::record_card::CardStyle;
 use klar_widgets::theme::{self, size, space};
 
@@ -261,6 +262,7 @@ impl ReplicaRow<'_> {
     fn draw_records(&self, ui: &Ui, canvas: &mut StageCanvas<'_>) {
         let (memory, index, replica) = (canvas.memory, self.partition.index, self.replica);
         let place = format!("Broker {}", replica.broker);
+        let tab_stop = FocusGroup::begin(ui);
         for offset in self
             .columns
             .offsets_below(replica.log_end.max(Offset(self.lost.end)))
@@ -294,6 +296,7 @@ impl ReplicaRow<'_> {
             }
             draw_offset(ui, &self.columns, offset, self.cards);
         }
+        tab_stop.end(ui);
     }
 
     /// Marks what this leader had when the old one died, and what it has taken since.
