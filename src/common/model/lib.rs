@@ -117,10 +117,14 @@ pub use start_files::*;
 pub use static_str::StaticStr;
 pub use static_str::intern;
 pub use text::amounts;
-pub use text::escape::{file_name_part, is_hidden, one_line, plain_json, plain_text, shell_word};
+pub use text::escape::{
+    file_name_part, has_hidden, is_hidden, is_hidden_at, one_line, plain_json, plain_text,
+    shell_word,
+};
 pub use text::event_lines::*;
 pub use text::event_phrases::share;
 pub use text::key_text::{
     VISIBLE_SPACE, escape_character, hex_preview, key_preview, key_text, utf8_prefix,
 };
+pub use text::sequences::without_split_sequence;
 pub use traffic::*;

@@ -10,7 +10,7 @@ use klar_model::{
     AutoOffsetReset, ClassicAssignor, CommitWhen, Compression, ConsumerMode, InjectedFault,
     InjectionRule, Isolation, MemberPlan, MemberProtocol, PartitionBy, ReadFrom, SchemaReference,
     ShareBehaviour, ShareConsumerPlan, StartConsumersRequest, TRANSACTION_TIMEOUT_MS,
-    TopicSubscription, is_hidden,
+    TopicSubscription, has_hidden, is_hidden_at,
 };
 
 use super::clients::{
@@ -78,14 +78,14 @@ pub fn acls_to_toml<'a>(acls: impl IntoIterator<Item = &'a AclBinding>) -> Strin
 
 /// Quotes a TOML string. It prefers a literal string, since keys and values are often JSON.
 fn quoted(text: &str) -> String {
-    if !text.contains('\'') && !text.chars().any(is_hidden) && text.contains(['"', '\\']) {
+    if !text.contains('\'') && !has_hidden(text) && text.contains(['"', '\\']) {
         return format!("'{text}'");
     }
     let mut quoted = "\"".to_owned();
-    for c in text.chars() {
+    for (at, c) in text.char_indices() {
         match c {
             '"' | '\\' => quoted.extend(['\\', c]),
-            c if is_hidden(c) => {
+            c if is_hidden_at(text, at) => {
                 // Writing to a String cannot fail.
                 let _ = write!(quoted, "\\U{:08X}", u32::from(c));
             }
@@ -98,8 +98,7 @@ fn quoted(text: &str) -> String {
 
 /// Whether the text has several lines and can stand unescaped in a multi-line literal string.
 fn fits_literal_lines(text: &str) -> bool {
-    let needs_escape = |c: char| c == '\'' || c != '\n' && is_hidden(c);
-    text.contains('\n') && !text.contains(needs_escape)
+    text.contains('\n') && !text.contains('\'') && !text.split('\n').any(has_hidden)
 }
 
 fn list<T>(all: &[T], one: impl Fn(&T) -> String) -> String {

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use klar_base::ids::{Offset, PartitionIndex, murmur2};
 use klar_model::{
     BrowseSnapshot, CellKind, ClusterSnapshot, ConsumedRecord, KEY_BYTES, KeyPrefix, RecordDetail,
-    RecordLabel, RecordLane, count_keys, is_hidden, utf8_prefix,
+    RecordLabel, RecordLane, count_keys, has_hidden, utf8_prefix,
 };
 use serde::{Deserialize, Serialize};
 
@@ -58,7 +58,7 @@ impl RecordKey {
         let start = &start[..start.len().min(KEY_BYTES)];
         let name = key_preview(start, len, MAX_NAME_CHARS);
         let text = utf8_prefix(start, len)
-            .filter(|text| !text.is_empty() && !text.contains(is_hidden))
+            .filter(|text| !text.is_empty() && !has_hidden(text))
             .map(str::to_owned);
         RecordKey { hash, name, text }
     }

@@ -4,7 +4,7 @@
 
 use std::fmt::Write as _;
 
-use klar_model::{escape_character, is_hidden, utf8_prefix};
+use klar_model::{escape_character, is_hidden_at, utf8_prefix, without_split_sequence};
 pub use klar_model::{hex_preview, key_preview};
 
 /// The syntax style of a span of text.
@@ -29,14 +29,20 @@ pub fn preview(bytes: &[u8], total_len: u64, limit: usize) -> String {
     let Some(text) = utf8_prefix(bytes, total_len) else {
         return hex_preview(bytes, total_len, limit);
     };
+    let is_partial = (bytes.len() as u64) < total_len;
+    let text = if is_partial {
+        without_split_sequence(text)
+    } else {
+        text
+    };
+
     let mut line = String::new();
     let mut length = 0;
-    for c in text.chars() {
+    for (at, c) in text.char_indices() {
         if length >= limit {
-            line.push('…');
-            return line;
+            return format!("{}…", without_split_sequence(&line));
         }
-        if is_hidden(c) {
+        if is_hidden_at(text, at) {
             let escaped = escape_character(c);
             length += escaped.len();
             line.push_str(&escaped);
@@ -45,7 +51,7 @@ pub fn preview(bytes: &[u8], total_len: u64, limit: usize) -> String {
             line.push(c);
         }
     }
-    if (bytes.len() as u64) < total_len {
+    if is_partial {
         line.push('…');
     }
     line
@@ -112,6 +118,10 @@ mod tests {
             (&b"bike-17"[..], 7, "bike-17"),
             (b"bike-17", 900, "bike-17…"),
             (b"0123456789abc", 13, "0123456789…"),
+            ("❤\u{fe0f}".as_bytes(), 6, "❤\u{fe0f}"),
+            ("a\u{fe0f}".as_bytes(), 4, r"a\u{fe0f}"),
+            ("👩\u{200d}".as_bytes(), 11, "👩…"),
+            ("01234567👩\u{200d}💻".as_bytes(), 19, "01234567👩…"),
             (b"a\nb", 3, "a\\nb"),
             (b"\xff\x00\x01", 3, "0xff0001"),
             (b"\xff\x00\x01\x02\x03\x04", 6, "0xff000102…"),

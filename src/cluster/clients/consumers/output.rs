@@ -338,7 +338,10 @@ fn part_text(
             let json = String::from_utf8_lossy(&json);
             let end = json.char_indices().nth(MAX_TEXT_CHARS);
             match end {
-                Some((end, _)) => format!("{}…", one_line(&json[..end])),
+                Some((end, _)) => format!(
+                    "{}…",
+                    one_line(klar_model::without_split_sequence(&json[..end]))
+                ),
                 None => one_line(&json).into_owned(),
             }
         }

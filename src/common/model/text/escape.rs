@@ -8,6 +8,8 @@
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
+use super::sequences::is_in_sequence;
+
 /// The most characters of a text that go into a file name. File systems allow 255 bytes, and a topic name alone may
 /// have 249.
 const FILE_NAME_PART_CHARS: usize = 200;
@@ -23,6 +25,18 @@ pub fn is_hidden(c: char) -> bool {
             | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}'
             | '\u{3164}' | '\u{fe00}'..='\u{fe0f}' | '\u{feff}' | '\u{ffa0}' | '\u{fff9}'..='\u{fffb}'
             | '\u{e000}'..='\u{f8ff}' | '\u{e0000}'..='\u{10ffff}')
+}
+
+/// Whether the character at this byte is hidden, and no part of an emoji or a word. Only such a character is escaped.
+pub fn is_hidden_at(text: &str, at: usize) -> bool {
+    let character = text[at..].chars().next();
+    character.is_some_and(|c| is_hidden(c) && !is_in_sequence(text, at, c))
+}
+
+/// Whether [`one_line`] would escape anything.
+pub fn has_hidden(text: &str) -> bool {
+    text.match_indices(is_hidden)
+        .any(|(at, _)| is_hidden_at(text, at))
 }
 
 /// Escapes hidden characters, so that the text stays on one line and shows what it really contains.
@@ -79,10 +93,10 @@ fn powershell_word(text: &str) -> String {
     }
 
     let mut word = "\"".to_owned();
-    for c in text.chars().filter(|c| *c != '\0') {
+    for (at, c) in text.char_indices().filter(|(_, c)| *c != '\0') {
         match c {
             '"' | '$' | '`' | '\u{201c}'..='\u{201e}' => word.extend(['`', c]),
-            _ if is_hidden(c) => {
+            _ if is_hidden_at(text, at) => {
                 let _ = write!(word, "$([char]::ConvertFromUtf32({}))", u32::from(c));
             }
             _ => word.push(c),
@@ -100,17 +114,17 @@ fn posix_word(text: &str) -> String {
     if !text.is_empty() && text.chars().all(is_plain) {
         return text.to_owned();
     }
-    // A newline is harmless inside quotes, and `$( )` would strip it.
-    let needs_printf = |c: char| is_hidden(c) && c != '\n';
     let mut word = "'".to_owned();
     let mut in_printf = false;
-    for c in text.chars().filter(|c| *c != '\0') {
-        match (in_printf, needs_printf(c)) {
+    for (at, c) in text.char_indices().filter(|(_, c)| *c != '\0') {
+        // A newline is harmless inside quotes, and `$( )` would strip it.
+        let needs_printf = c != '\n' && is_hidden_at(text, at);
+        match (in_printf, needs_printf) {
             (false, true) => word.push_str("'\"$(printf '"),
             (true, false) => word.push_str("')\"'"),
             _ => {}
         }
-        in_printf = needs_printf(c);
+        in_printf = needs_printf;
         match c {
             _ if in_printf => {
                 for byte in c.encode_utf8(&mut [0; 4]).bytes() {
@@ -134,8 +148,8 @@ fn escape_matching(
         return Cow::Borrowed(text);
     }
     let mut shown = String::with_capacity(text.len() + 16);
-    for c in text.chars() {
-        if is_special(c) {
+    for (at, c) in text.char_indices() {
+        if is_special(c) && !is_in_sequence(text, at, c) {
             escape(c, &mut shown)
         } else {
             shown.push(c)
@@ -171,7 +185,7 @@ mod tests {
         #[test]
         fn one_line_escapes_every_hidden_character(text in text()) {
             let line = one_line(&text);
-            prop_assert!(!line.contains(is_hidden), "{line:?}");
+            prop_assert!(!has_hidden(&line), "{line:?}");
             prop_assert_eq!(one_line(&line), line.clone(), "escaping twice changes nothing");
             let layout = |c: char| matches!(c, '\t' | '\n');
             let pieces = text.split(layout).map(one_line).collect::<Vec<_>>();
@@ -183,7 +197,7 @@ mod tests {
         fn plain_json_is_equivalent_and_has_no_hidden_characters(text in text()) {
             let json = serde_json::to_string(&text).unwrap();
             let plain = plain_json(&json);
-            prop_assert!(!plain.contains(is_hidden), "{plain:?}");
+            prop_assert!(!has_hidden(&plain), "{plain:?}");
             prop_assert_eq!(serde_json::from_str::<String>(&plain).unwrap(), text);
         }
 
@@ -203,8 +217,7 @@ mod tests {
         fn shell_word_round_trips_through_a_shell(text in text()) {
             let text = text.replace('\0', "");
             let word = posix_word(&text);
-            let is_special = |c: char| is_hidden(c) && c != '\n';
-            prop_assert!(!word.contains(is_special), "a terminal acts on {word:?}");
+            prop_assert!(!word.split('\n').any(has_hidden), "a terminal acts on {word:?}");
             prop_assert_eq!(echo_through_shell(&word), text.into_bytes(), "{}", word);
         }
     }

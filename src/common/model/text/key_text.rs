@@ -4,14 +4,19 @@
 
 use std::fmt::Write as _;
 
-use super::escape::is_hidden;
+use super::escape::is_hidden_at;
+use super::sequences::without_split_sequence;
 
 /// It stands for each of several spaces in a row.
 pub const VISIBLE_SPACE: char = '␣';
 
 /// The key on one line. With `is_cut`, the text is only the key's beginning, and the result ends in `…`.
 pub fn key_text(text: &str, is_cut: bool) -> String {
-    let ellipsis = if is_cut { "…" } else { "" };
+    let (text, ellipsis) = if is_cut {
+        (without_split_sequence(text), "…")
+    } else {
+        (text, "")
+    };
     if !needs_quotes(text, is_cut) {
         return format!("{text}{ellipsis}");
     }
@@ -23,7 +28,7 @@ pub fn key_text(text: &str, is_cut: bool) -> String {
                 shown.push(VISIBLE_SPACE);
             }
             '\\' => shown.push_str(r"\\"),
-            _ if needs_escape(character) => shown.push_str(&escape_character(character)),
+            _ if needs_escape(text, at, character) => shown.push_str(&escape_character(character)),
             _ => shown.push(character),
         }
     }
@@ -41,7 +46,7 @@ pub fn key_preview(bytes: &[u8], total_len: u64, limit: usize) -> String {
     let mut length = 0;
     let end = text.char_indices().find_map(|(at, c)| {
         let is_full = length >= limit;
-        length += if is_hidden(c) {
+        length += if is_hidden_at(text, at) {
             escape_character(c).len()
         } else {
             1
@@ -91,14 +96,15 @@ pub fn escape_character(c: char) -> String {
 }
 
 /// Combining accents count, because the same letter exists as one character.
-fn needs_escape(character: char) -> bool {
-    is_hidden(character)
+fn needs_escape(text: &str, at: usize, character: char) -> bool {
+    is_hidden_at(text, at)
         || (character.is_whitespace() && character != ' ')
         || matches!(character, VISIBLE_SPACE | '\u{300}'..='\u{36f}')
 }
 
 fn needs_quotes(text: &str, is_cut: bool) -> bool {
-    if text.contains(needs_escape) || text.contains("  ") || text.starts_with(' ') {
+    let has_escape = text.char_indices().any(|(at, c)| needs_escape(text, at, c));
+    if has_escape || text.contains("  ") || text.starts_with(' ') {
         return true;
     }
     if is_cut {

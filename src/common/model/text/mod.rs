@@ -6,3 +6,4 @@ pub(crate) mod event_lines;
 pub(crate) mod event_phrases;
 mod event_text;
 pub(crate) mod key_text;
+pub(crate) mod sequences;

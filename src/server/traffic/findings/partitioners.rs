@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use klar_base::ids::{KeyHash, PartitionIndex};
 use klar_model::amounts::pluralize;
-use klar_model::{ClientProcess, TraceId};
+use klar_model::{ClientProcess, TraceId, one_line};
 use klar_protocol::messages::metadata::MetadataResponse;
 
 use super::kinds::{ClientLibrary, KEY_IN_MANY_PARTITIONS, PARTITIONER_MISMATCH};
@@ -314,7 +314,7 @@ fn first_keys(batch: &ObservedBatch<'_>) -> Vec<Vec<u8>> {
 
 fn key_text(key: &[u8]) -> String {
     match std::str::from_utf8(key) {
-        Ok(text) if text.len() <= MAX_QUOTED_KEY_BYTES => format!("the key {text:?}"),
+        Ok(text) if text.len() <= MAX_QUOTED_KEY_BYTES => format!("the key \"{}\"", one_line(text)),
         _ => format!("a key of {}", pluralize(key.len() as u64, "byte")),
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use klar_decode::json_tokens;
-use klar_model::is_hidden;
+use klar_model::{escape_character, is_hidden, is_hidden_at};
 use klar_query::format;
 use klar_query::record_text::SyntaxStyle;
 
@@ -208,10 +208,10 @@ fn token_style(text: &str, token: Range<usize>) -> SyntaxStyle {
     }
 }
 
-fn substitute(letter: char) -> Option<String> {
-    match letter {
-        '\t' => Some(TAB.to_owned()),
-        _ => is_hidden(letter).then(|| klar_model::escape_character(letter)),
+fn substitute(hidden: char) -> String {
+    match hidden {
+        '\t' => TAB.to_owned(),
+        _ => escape_character(hidden),
     }
 }
 
@@ -224,7 +224,12 @@ fn push_spans(
 ) {
     let mut start = bytes.start;
     while let Some(first) = document.text[start..bytes.end].chars().next() {
-        let (end, style) = match document.text[start..bytes.end].find(is_hidden) {
+        // An emoji may begin in the row before, so the whole text decides what is hidden.
+        let candidates = document.text[start..bytes.end].match_indices(is_hidden);
+        let hidden = candidates
+            .map(|(at, _)| at)
+            .find(|at| is_hidden_at(&document.text, start + at));
+        let (end, style) = match hidden {
             Some(0) => (start + first.len_utf8(), SyntaxStyle::Escape),
             Some(length) => (start + length, style),
             None => (bytes.end, style),
@@ -232,7 +237,7 @@ fn push_spans(
         spans.push(TextSpan {
             bytes: start..end,
             style,
-            substitute: substitute(first),
+            substitute: (hidden == Some(0)).then(|| substitute(first)),
         });
         start = end;
     }
@@ -243,16 +248,16 @@ fn row_length(text: &str, columns: usize) -> usize {
     let start = text.bytes().take(columns);
     let simple = start.take_while(|byte| matches!(byte, b' '..=b'~')).count();
     let mut width = simple;
-    let overflow = text[simple..].find(|letter: char| {
+    let overflow = text[simple..].char_indices().find(|(at, letter)| {
         // Escapes are not built here, since a binary value has millions of them.
-        width += match (is_hidden(letter), letter.is_ascii()) {
+        width += match (is_hidden_at(text, simple + at), letter.is_ascii()) {
             (true, true) => r"\x00".len(),
             (true, false) => r"\u{10ffff}".len(),
-            (false, _) => 1 + usize::from(letter >= FIRST_WIDE_CHAR),
+            (false, _) => 1 + usize::from(*letter >= FIRST_WIDE_CHAR),
         };
         width > columns
     });
-    let Some(end) = overflow.map(|at| simple + at) else {
+    let Some(end) = overflow.map(|(at, _)| simple + at) else {
         return text.len();
     };
 

@@ -12,7 +12,7 @@ mod tests;
 use std::ops::Range;
 
 use klar_decode::json_tokens;
-use klar_model::PathStep;
+use klar_model::{PathStep, is_hidden, is_hidden_at};
 
 pub use self::compare::LineChange;
 use self::compare::TextComparison;
@@ -184,11 +184,10 @@ impl TextDocument {
 /// Turns `\u00f8` into `ø`, since Python and PHP escape everything beyond ASCII. Invisible characters stay escaped.
 fn unescape_visible_characters(json: &str) -> String {
     const ESCAPE_BYTES: usize = r"\u0000".len();
-    let is_visible = |character: &char| {
-        !character.is_ascii() && (character.is_alphabetic() || character.escape_debug().len() == 1)
-    };
 
-    let (mut text, mut rest) = (String::with_capacity(json.len()), json);
+    let mut text = String::with_capacity(json.len());
+    let mut invisible = Vec::new();
+    let mut rest = json;
     while let Some(at) = rest.find('\\') {
         let units = [at, at + ESCAPE_BYTES].into_iter().map_while(|start| {
             let digits = rest.get(start..start + ESCAPE_BYTES)?.strip_prefix(r"\u")?;
@@ -197,15 +196,31 @@ fn unescape_visible_characters(json: &str) -> String {
         let character = char::decode_utf16(units)
             .next()
             .and_then(Result::ok)
-            .filter(is_visible);
+            .filter(|character| !character.is_ascii() && !character.is_whitespace());
 
         // In valid JSON, an ASCII character follows each backslash.
         let (kept, next) = character.map_or((at + 2, at + 2), |character| {
             (at, at + character.len_utf16() * ESCAPE_BYTES)
         });
         text.push_str(&rest[..kept]);
+        if let Some(hidden) = character.filter(|character| is_hidden(*character)) {
+            invisible.push((text.len()..text.len() + hidden.len_utf8(), &rest[at..next]));
+        }
         text.extend(character);
         rest = &rest[next..];
     }
-    text + rest
+    text.push_str(rest);
+
+    // Only its unescaped neighbours show whether an invisible character belongs to an emoji or a word.
+    invisible.retain(|(bytes, _)| is_hidden_at(&text, bytes.start));
+    if invisible.is_empty() {
+        return text;
+    }
+    let mut shown = String::with_capacity(json.len());
+    let mut copied = 0;
+    for (bytes, escape) in invisible {
+        shown.extend([&text[copied..bytes.start], escape]);
+        copied = bytes.end;
+    }
+    shown + &text[copied..]
 }

@@ -137,6 +137,24 @@ fn the_history_forgets_its_oldest_steps() {
 }
 
 #[test]
+fn an_emoji_has_no_escapes_wherever_its_row_ends() {
+    let text = "👨\u{200d}👩\u{200d}👧 ❤\u{fe0f}".repeat(9);
+    let document = TextDocument::from_bytes(text.as_bytes());
+    for columns in 12..30 {
+        assert_eq!(
+            rows(&document, &mut TextLayout::default(), columns).concat(),
+            text
+        );
+    }
+
+    let from_python = r#""\ud83d\udc69\u200d\ud83d\udcbb 1\ufe0f\u20e3 \u0915\u094d a\u200db""#;
+    assert_eq!(
+        TextDocument::json(from_python).text(),
+        "\"👩\u{200d}💻 1\u{fe0f}\u{20e3} क् a\\u200db\""
+    );
+}
+
+#[test]
 fn only_visible_characters_of_json_are_unescaped() {
     let escaped = r#""Troms\u00f8 \u041c\u0438\u0440 \u20AC\ud83d\ude00""#;
     assert_eq!(
