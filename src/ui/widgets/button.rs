@@ -265,11 +265,14 @@ fn field_id(ui: &Ui, name: &str) -> Id {
 }
 
 /// A field to type a filter or a search into. `name` is also its hint.
+///
+/// It keeps the focus at `Enter`, or the next letters would be shortcuts.
 pub fn search_field(ui: &mut Ui, text: &mut String, name: &str, width: f32) -> Response {
     let field = ui.add(
         TextEdit::singleline(text)
             .id(field_id(ui, name))
             .char_limit(MAX_FIELD_CHARS)
+            .return_key(None)
             .hint_text(RichText::new(name).color(ColorTheme::of(ui).muted))
             .desired_width(width)
             .min_size(vec2(0.0, size::CONTROL))
@@ -280,22 +283,27 @@ pub fn search_field(ui: &mut Ui, text: &mut String, name: &str, width: f32) -> R
     field.accessible_name(name)
 }
 
+/// Whether `Enter` was pressed in a field of one line, whether or not the field keeps the focus.
+pub fn is_entered(field: &Response) -> bool {
+    // The press that gave it the focus belongs to a menu or a button.
+    let is_edited = field.lost_focus() || field.has_focus() && !field.gained_focus();
+    is_edited
+        && field
+            .ctx
+            .input(|input| input.key_pressed(egui::Key::Enter) && !input.modifiers.command)
+}
+
 /// A field for one line of text with an accessible name.
 pub fn text_field(ui: &mut Ui, text: &mut String, name: &str, width: f32) -> Response {
     ui.add(line_edit(text, width).id(field_id(ui, name)))
         .accessible_name(name)
 }
 
-/// A narrow field for a number. After `Tab`, typing replaces the number.
+/// A narrow field for a number.
 ///
 /// Forms do not use egui's `DragValue`, which clamps what is typed and keeps its old value if that is no number.
 pub fn number_input(ui: &mut Ui, text: &mut String, name: &str) -> Response {
-    let field = text_field(ui, text, name, size::COLUMN_MIN - 2.0 * space::S);
-
-    if field.gained_focus() && !field.is_pointer_button_down_on() && !field.changed() {
-        focus_and_select(&field, text);
-    }
-    field
+    text_field(ui, text, name, size::COLUMN_MIN - 2.0 * space::S)
 }
 
 /// A [`number_input`] followed by its unit, for a horizontal layout.

@@ -1,7 +1,8 @@
 //! The box in which a filter for records is typed: plain text, a `/regex/` or a CEL expression.
 //!
 //! It colours an expression, underlines a syntax error, and completes field names. `↑` and `↓` choose a completion,
-//! `Tab` or `Enter` takes it, and `Esc` closes the list. Without a list, `↓` leaves the box for the rows.
+//! `Tab` or `Enter` takes it, and `Esc` closes the list. Without a list, `Enter` searches and keeps the focus, and
+//! `↓` leaves the box for the rows.
 
 use egui::text::{ByteIndex, CCursor, CCursorRange, LayoutJob, LayoutSection, TextFormat};
 use egui::text_edit::TextEditOutput;
@@ -105,7 +106,7 @@ impl FilterBox {
             self.find_completions(cursor.unwrap_or(usize::MAX), known);
             input = Some(FilterInput::Edited);
         }
-        if field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter)) {
+        if crate::is_entered(&field) {
             self.completions.clear();
             input = Some(FilterInput::Submitted);
         }
@@ -159,6 +160,7 @@ impl FilterBox {
             .font(theme::mono())
             .hint_text(RichText::new(hint).font(theme::body()))
             .layouter(&mut layouter)
+            .return_key(None)
             .event_filter(EventFilter {
                 tab: is_completing,
                 escape: is_completing,

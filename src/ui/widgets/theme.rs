@@ -476,6 +476,7 @@ pub fn install(ctx: &egui::Context) {
     ctx.add_plugin(edit_order::EditOrder::default());
     ctx.add_plugin(click_guard::ClickGuard::default());
     ctx.add_plugin(line_paste::LinePaste);
+    ctx.add_plugin(crate::input::tab_selects::TabSelects::default());
     ctx.add_plugin(crate::bidi::DisplayOrder);
 }
 

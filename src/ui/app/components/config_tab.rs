@@ -251,7 +251,7 @@ impl ConfigTab {
             focus_and_select(&field, value);
         }
         view.state.keyboard.has_inline_form = true;
-        let enter = field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter));
+        let enter = klar_widgets::is_entered(&field);
         let escape = ui.input(|input| input.key_pressed(Key::Escape));
         let to_send = value_to_send(config.name, value).ok();
         let is_pending = self.sent.as_ref().is_some_and(SentCommand::is_pending);

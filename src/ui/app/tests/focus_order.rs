@@ -6,6 +6,7 @@ use egui::accesskit::Action;
 use egui::{Event, Key, Modifiers, Rect, Role};
 use egui_kittest::kittest::{NodeT as _, Queryable as _};
 use egui_kittest::{Harness, Node};
+use klar_app::context::state::{TopicTab, UiState, ViewKey};
 use klar_model::Command;
 
 use crate::failover_story::LiveWindow;
@@ -168,8 +169,76 @@ fn p_a_key_tab_a_value_and_ctrl_enter_send_a_record_however_slow_the_frames_are(
         let [Command::Produce(record)] = &fixture.commands()[..] else {
             panic!("{per_frame} in a frame: {:?}", fixture.commands());
         };
-        assert_eq!(record.key.as_deref(), Some(&b"c-23"[..]), "{per_frame}");
+        assert_eq!(record.key.as_deref(), Some(&b"-23"[..]), "{per_frame}");
         assert_eq!(record.value.as_deref(), Some(&b"a b c"[..]), "{per_frame}");
+    }
+}
+
+#[test]
+fn tab_selects_a_field_so_that_a_second_record_replaces_the_first() {
+    let (tab, back) = (
+        press(Modifiers::NONE, Key::Tab),
+        press(Modifiers::SHIFT, Key::Tab),
+    );
+    let strokes = [
+        typed("ana"),
+        tab.clone(),
+        typed("booked"),
+        back,
+        typed("b"),
+        typed("o"),
+        tab,
+        typed("paid"),
+        press(Modifiers::NONE, Key::Enter),
+    ];
+
+    for per_frame in 1..=strokes.len() {
+        let fixture = crate::consumers::running();
+        let mut window = open(&fixture, SIZES[0], true, |state| {
+            state.open_overview("orders")
+        });
+        window.get_by_label("Key to send").focus();
+        window.run_steps(2);
+        for frame in strokes.chunks(per_frame) {
+            window.input_mut().events.extend(frame.concat());
+            window.step();
+        }
+        window.run_steps(strokes.len());
+
+        let [Command::Produce(record)] = &fixture.commands()[..] else {
+            panic!("{per_frame} in a frame: {:?}", fixture.commands());
+        };
+        assert_eq!(record.key.as_deref(), Some(&b"bo"[..]), "{per_frame}");
+        assert_eq!(record.value.as_deref(), Some(&b"paid"[..]), "{per_frame}");
+    }
+}
+
+#[test]
+fn enter_keeps_the_focus_in_a_filter_and_the_down_arrow_leaves_it() {
+    let show_topics: fn(&mut UiState) = |state| state.go_to(ViewKey::Topics);
+    let show_records: fn(&mut UiState) = |state| state.open_tab("orders", TopicTab::Records);
+
+    for (filter, show) in [
+        ("Filter topics", show_topics),
+        ("Filter records", show_records),
+    ] {
+        let fixture = Fixture::shop();
+        let mut window = open(&fixture, SIZES[0], true, show);
+        for stroke in [
+            press(Modifiers::COMMAND, Key::F),
+            typed("or"),
+            press(Modifiers::NONE, Key::Enter),
+            typed("ders"),
+        ] {
+            window.input_mut().events.extend(stroke);
+            window.run_steps(3);
+        }
+        let field = window.get_by_label(filter);
+        assert_eq!(field.value().as_deref(), Some("orders"), "{filter}");
+
+        window.key_press(Key::ArrowDown);
+        window.run_steps(3);
+        assert!(!window.ctx.text_edit_focused(), "{filter}");
     }
 }
 

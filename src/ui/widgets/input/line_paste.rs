@@ -25,13 +25,14 @@ pub fn keep_line_ends(ctx: &Context, field: Id) {
 #[derive(Clone)]
 struct MultilineField;
 
+pub(super) fn is_single_line(ctx: &Context, field: Id) -> bool {
+    let multiline = ctx.data(|data| data.get_temp::<MultilineField>(field));
+    TextEdit::load_state(ctx, field).is_some() && multiline.is_none()
+}
+
 pub(super) fn trim_pastes(ctx: &Context, events: &mut [Event]) {
-    let is_multiline = |field: Id| {
-        ctx.data(|data| data.get_temp::<MultilineField>(field))
-            .is_some()
-    };
     let focused = || ctx.memory(|memory| memory.focused());
-    let is_line = |field: Id| TextEdit::load_state(ctx, field).is_some() && !is_multiline(field);
+    let is_line = |field: Id| is_single_line(ctx, field);
 
     for event in events {
         let text = match event {

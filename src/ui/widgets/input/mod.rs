@@ -7,4 +7,5 @@ pub mod file_drop;
 pub mod focus_group;
 pub mod key_press;
 pub mod line_paste;
+pub mod tab_selects;
 pub mod type_ahead;

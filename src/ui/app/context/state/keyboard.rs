@@ -20,10 +20,21 @@ impl KeyboardState {
         std::mem::take(&mut self.focus_filter)
     }
 
-    /// Focuses the view's filter field, if `/` has asked for it.
+    /// Focuses the view's filter field, if `/` has asked for it. `↓` leaves the field for the rows.
     pub fn offer_filter_focus(&mut self, field: &egui::Response) {
         if self.take_filter_focus() {
             field.request_focus();
+        } else if field.has_focus()
+            && field
+                .ctx
+                .input(|input| input.key_pressed(egui::Key::ArrowDown))
+        {
+            // A list reads either the key or the step.
+            field.surrender_focus();
+            field
+                .ctx
+                .memory_mut(|memory| memory.move_focus(egui::FocusDirection::None));
+            self.row_step = 1;
         }
     }
 

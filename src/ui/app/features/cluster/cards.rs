@@ -215,10 +215,6 @@ pub fn form_menu(button: &Response, contents: impl FnOnce(&mut Ui)) {
     });
 }
 
-pub fn is_entered(field: &Response) -> bool {
-    field.lost_focus() && field.ctx.input(|input| input.key_pressed(egui::Key::Enter))
-}
-
 /// Draws an entry for each rate, and returns the one that was clicked. 0 stands for no limit.
 pub fn rate_entries(ui: &mut Ui, rates: &[f64], current: f64) -> Option<f64> {
     let mut chosen = None;

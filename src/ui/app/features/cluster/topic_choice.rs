@@ -1,6 +1,6 @@
 //! Whether the Cluster view shows one topic or all, and the menu that chooses.
 
-use egui::{Button, Id, Key, Popup, PopupCloseBehavior, Role, ScrollArea, Ui, WidgetInfo};
+use egui::{Button, Id, Popup, PopupCloseBehavior, Role, ScrollArea, Ui, WidgetInfo};
 use klar_model::{ClusterSnapshot, TopicSnapshot};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, cluster as measure, size};
@@ -115,7 +115,7 @@ fn draw_entries(
     ui.style_mut().wrap_mode = Some(egui::TextWrapMode::Extend);
     let filter = &mut view.state.location.filters.cluster;
     let field = widgets::search_field(ui, filter, "Filter by topic", size::FILTER);
-    let is_entered = field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter));
+    let is_entered = widgets::is_entered(&field);
     if filter.is_empty() && !is_entered && !ui.input(|input| input.pointer.any_down()) {
         let focused = ui.memory(|memory| memory.focused());
         let focused = focused.and_then(|id| ui.ctx().read_response(id));

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use egui::{Align, Frame, Key, Layout, Margin, Panel, Ui, vec2};
+use egui::{Align, Frame, Layout, Margin, Panel, Ui, vec2};
 use klar_lessons::{LessonPhase, LessonRun};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
@@ -174,11 +174,7 @@ fn draw_answer_field(ui: &mut Ui, view: &mut ViewContext<'_>) {
 
     let width = stage_measures::ANSWER_FIELD_WIDTH;
     let field = widgets::search_field(ui, &mut state.typed, FIELD_NAME, width);
-    let has_entered = field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter));
-    if has_entered {
-        // Without focus, the digits of the next answer would switch views.
-        field.request_focus();
-    }
+    let has_entered = widgets::is_entered(&field);
 
     if can_check && (has_entered || button.clicked()) {
         state.checked = state.typed.chars().take(MAX_QUOTED_CHARS).collect();

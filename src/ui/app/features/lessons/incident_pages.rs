@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use egui::{Align, Key, Layout, ScrollArea, Ui};
+use egui::{Align, Layout, ScrollArea, Ui};
 use klar_base::ids::murmur2;
 use klar_lessons::LessonRun;
 use klar_widgets as widgets;
@@ -204,7 +204,7 @@ fn draw_answer(ui: &mut Ui, incident: &mut IncidentState, run: &LessonRun) -> Op
     let question = run.text(&run.lesson().causes[chosen].question);
     widgets::colored_paragraph(ui, &question, ColorTheme::of(ui).text);
     let field = widgets::hinted_field(ui, &mut incident.evidence, "Evidence", "A number or a name");
-    let is_entered = field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter));
+    let is_entered = widgets::is_entered(&field);
 
     let is_complete = run.can_name_cause(&incident.evidence);
     let is_clicked = widgets::primary_button_if(ui, is_complete, "Check my answer").clicked();

@@ -1,6 +1,6 @@
 //! The key's field, and the rows of the produce form.
 
-use egui::{Align, Event, Id, Key, Layout, Rect, RichText, Ui, UiBuilder, vec2};
+use egui::{Align, Event, Id, Layout, Rect, RichText, Ui, UiBuilder, vec2};
 use klar_model::key_text;
 use klar_query::format;
 use klar_query::record_fields::short_text;
@@ -65,7 +65,7 @@ pub fn draw_key(ui: &mut Ui, field: &mut BytesField) -> bool {
         let bytes = field.bytes("Key").ok().flatten().unwrap_or_default();
         ui.label(format::pluralize(bytes.len() as u64, "byte"));
     });
-    edit.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter))
+    widgets::is_entered(&edit)
 }
 
 fn typing_limit(field: &BytesField) -> usize {

@@ -1,6 +1,6 @@
 //! The title of the produce panel: the menu of topics, and the links that resize and close the panel.
 
-use egui::{Align, Key, Layout, Ui};
+use egui::{Align, Layout, Ui};
 use klar_model::one_line;
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size};
@@ -117,7 +117,7 @@ fn draw_topics(
 ) -> Option<String> {
     let (current, filter) = (panel.form.topic.as_str(), &mut panel.topic_filter);
     let field = widgets::search_field(ui, filter, "Find or name a topic", size::FILTER);
-    let is_entered = field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter));
+    let is_entered = widgets::is_entered(&field);
     widgets::keep_focus_request(ui, &field, &mut panel.focuses_topic_filter);
 
     let typed = filter.trim();

@@ -60,6 +60,8 @@ fn order(nth: usize) -> SelectedItem {
 }
 
 fn select_order(window: &mut Window, nth: usize) {
+    // As a click on its row would, this takes the focus from the filter.
+    window.ctx.memory_mut(|memory| memory.stop_text_input());
     state(window).select(order(nth));
     a_second_later(window);
 }

@@ -19,9 +19,7 @@ use super::state::OverviewState;
 use super::traffic::{PartitionTraffic, TopicTraffic};
 use crate::components::stage_parts::{PanelEdge, draw_panel, take_top};
 use crate::context::ViewContext;
-use crate::features::cluster::cards::{
-    card_button, control_line, fitted_label, form_menu, is_entered,
-};
+use crate::features::cluster::cards::{card_button, control_line, fitted_label, form_menu};
 
 const CURVE_US: u64 = 60_000_000;
 /// The curve of a larger topic would take too long to add up in every frame.
@@ -136,7 +134,9 @@ fn draw_seek_entries(ui: &mut Ui, view: &mut ViewContext<'_>) -> Option<ReadFrom
     let is_clicked =
         widgets::button_if(ui, time.is_ok(), "To this time", "Enter a time first.").clicked();
     match time {
-        Ok(time_ms) if is_clicked || is_entered(&field) => chosen = Some(ReadFrom::TimeMs(time_ms)),
+        Ok(time_ms) if is_clicked || widgets::is_entered(&field) => {
+            chosen = Some(ReadFrom::TimeMs(time_ms))
+        }
         Ok(_) => _ = field_hint(text, now_ms).map(|hint| widgets::small_wrapped(ui, &hint)),
         Err(why) if !text.is_empty() => _ = widgets::small_warning(ui, why),
         Err(_) => {}

@@ -19,7 +19,7 @@ use crate::context::main_view::DrawSendCard;
 use crate::context::state::SelectedItem;
 use crate::features::cluster::cards::{
     CardStack, ClientCard, card_button, card_menu, column_head, controls_clients, form_menu,
-    is_entered, rate_entries,
+    rate_entries,
 };
 
 /// In records per second.
@@ -130,7 +130,8 @@ fn draw_new_producer(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str) {
             widgets::small_warning(ui, problem);
         }
         let button = widgets::primary_button_if(ui, problem.is_none(), "Start the producer");
-        problem.is_none() && (button.clicked() || is_entered(&rate) || is_entered(&keys))
+        problem.is_none()
+            && (button.clicked() || widgets::is_entered(&rate) || widgets::is_entered(&keys))
     } else {
         widgets::small_wrapped(
             ui,

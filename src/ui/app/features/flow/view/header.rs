@@ -1,6 +1,6 @@
 //! The lines above the diagram: what it shows, the field for a key, and the controls for a large or focused diagram.
 
-use egui::{Align, Key, Layout, Ui};
+use egui::{Align, Layout, Ui};
 use klar_diagnosis::group_order::inactive_groups_text;
 use klar_query::flow_nodes::GraphIndex;
 use klar_query::format;
@@ -85,10 +85,11 @@ impl FlowHeader {
         if is_only_field && view.state.keyboard.take_filter_focus() {
             field.request_focus();
         }
-        let is_submitted = field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter));
+        let is_submitted = widgets::is_entered(&field);
         if is_submitted && !self.typed_id.trim().is_empty() {
             let id = FollowedId::of_text(&std::mem::take(&mut self.typed_id));
             view.state.follow(id, None);
+            field.surrender_focus();
             ui.ctx().request_repaint();
         }
     }

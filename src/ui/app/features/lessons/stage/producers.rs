@@ -1,6 +1,6 @@
 //! The producers on the stage: the lesson's own, the form with which the learner is one, and the partitioner.
 
-use egui::{Align, Align2, Color32, Key, Layout, Pos2, Rect, Stroke, Ui, UiBuilder, pos2, vec2};
+use egui::{Align, Align2, Color32, Layout, Pos2, Rect, Stroke, Ui, UiBuilder, pos2, vec2};
 use klar_base::ids::PartitionIndex;
 use klar_lessons::{StageDetail, StageLayout, last_produce_error};
 use klar_model::{Acks, ProducerSnapshot};
@@ -212,7 +212,7 @@ fn draw_form(ui: &mut Ui, canvas: &mut StageCanvas<'_>, rect: Rect, is_row: bool
     ] {
         widgets::muted(&mut ui, name);
         let field = widgets::text_field(&mut ui, text, &format!("{name} of your record"), width);
-        if field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter)) {
+        if widgets::is_entered(&field) {
             wants_to_send = true;
             field.request_focus();
         }
