@@ -13,10 +13,12 @@ use egui::{
     Context, FullOutput, Galley, Label, Plugin, Rect, Response, Shape, TextStyle, TextWrapMode, Ui,
     WidgetText,
 };
-use unicode_bidi::ParagraphBidiInfo;
+use unicode_bidi::{Level, ParagraphBidiInfo};
 
 const VERTICES_PER_GLYPH: usize = 4;
 const MIRRORED: [[char; 2]; 4] = [['(', ')'], ['[', ']'], ['{', '}'], ['«', '»']];
+/// What stands between the fields of a line, or around a quoted one. Nothing moves across these.
+const FIELD_SEPARATORS: [&str; 6] = ["\"", " · ", "  ", " → ", " = ", " @ "];
 /// Marks a reordered galley, in place of its job's overflow character, which only the layout reads.
 const REORDERED_MARK: Option<char> = Some('\u{200f}');
 
@@ -29,34 +31,102 @@ pub fn has_right_to_left(text: &str) -> bool {
     !text.is_ascii() && text.chars().any(is_right_to_left_script)
 }
 
+/// Joins fields such as a key and a value with spaces. Right-to-left ones get a separator, or they would be read as
+/// one phrase and change places.
+pub fn join_fields(fields: &[&str]) -> String {
+    if fields.iter().any(|field| has_right_to_left(field)) {
+        fields.join(" · ")
+    } else {
+        fields.join(" ")
+    }
+}
+
 /// The byte ranges of a line from left to right, and whether each is read from the right.
 ///
-/// Nothing moves across a double quote, so JSON keeps its structure. Hebrew also has that sign inside of words.
+/// The line's fields keep their order, and so JSON keeps its structure. A field that begins and ends with right-to-left
+/// text is read from the right as a whole. Any other is a sentence around such text, as with a key in a caption.
 pub fn visual_runs(line: &str) -> Vec<(Range<usize>, bool)> {
-    let is_in_word = |at: usize| {
-        line[..at].ends_with(is_right_to_left_script)
-            && line[at + 1..].starts_with(is_right_to_left_script)
-    };
-    let quotes = line.match_indices('"').filter(|(at, _)| !is_in_word(*at));
-    let ends = quotes.flat_map(|(at, _)| [at, at + 1]).chain([line.len()]);
-
-    let (mut runs, mut start) = (Vec::new(), 0);
-    for end in ends {
-        let part = &line[start..end];
-        if has_right_to_left(part) {
-            let (levels, ranges) = ParagraphBidiInfo::new(part, None).visual_runs(0..part.len());
-            for run in ranges {
-                runs.push((
-                    start + run.start..start + run.end,
-                    levels[run.start].is_rtl(),
-                ));
-            }
-        } else if !part.is_empty() {
-            runs.push((start..end, false));
+    let mut runs = Vec::new();
+    for field in ranges_between(0, field_ends(line)) {
+        let text = &line[field.clone()];
+        if is_read_from_the_right(text) {
+            push_runs(&mut runs, line, field, Level::rtl());
+            continue;
         }
-        start = end;
+
+        let ends = phrase_ends(text).into_iter().map(|end| field.start + end);
+        for phrase in ranges_between(field.start, ends) {
+            push_runs(&mut runs, line, phrase, Level::ltr());
+        }
     }
     runs
+}
+
+fn ranges_between(mut start: usize, ends: impl IntoIterator<Item = usize>) -> Vec<Range<usize>> {
+    let ranges = ends
+        .into_iter()
+        .map(|end| std::mem::replace(&mut start, end)..end);
+    ranges.filter(|range| !range.is_empty()).collect()
+}
+
+/// Where each field and each separator ends.
+fn field_ends(line: &str) -> Vec<usize> {
+    // Hebrew also has the double quote inside of words.
+    let is_in_word = |at: usize, separator: &str| {
+        separator == "\""
+            && line[..at].ends_with(is_right_to_left_script)
+            && line[at + 1..].starts_with(is_right_to_left_script)
+    };
+
+    let mut ends = vec![line.len()];
+    for separator in FIELD_SEPARATORS {
+        let found = line
+            .match_indices(separator)
+            .filter(|(at, _)| !is_in_word(*at, separator));
+        ends.extend(found.flat_map(|(at, _)| [at, at + separator.len()]));
+    }
+    ends.sort_unstable();
+    ends
+}
+
+/// A number at the start is an offset or a count. One at the end may well belong to the text.
+fn is_read_from_the_right(field: &str) -> bool {
+    let first = field.chars().find(|character| character.is_alphanumeric());
+    let last = field.chars().rfind(|character| character.is_alphabetic());
+    first.is_some_and(is_right_to_left_script) && last.is_some_and(is_right_to_left_script)
+}
+
+/// Where each right-to-left phrase of a sentence ends, and then the sentence. The numbers that follow such a phrase
+/// would otherwise move in front of it.
+fn phrase_ends(sentence: &str) -> Vec<usize> {
+    let mut ends = Vec::new();
+    let mut open_phrase = None;
+    let mut end = 0;
+    for word in sentence.split_inclusive(' ') {
+        end += word.len();
+        if has_right_to_left(word) {
+            open_phrase = Some(end);
+        } else if word.contains(char::is_alphabetic) {
+            ends.extend(open_phrase.take());
+        }
+    }
+    ends.extend(open_phrase);
+    ends.push(sentence.len());
+    ends
+}
+
+fn push_runs(runs: &mut Vec<(Range<usize>, bool)>, line: &str, part: Range<usize>, base: Level) {
+    let text = &line[part.clone()];
+    if !has_right_to_left(text) {
+        runs.push((part, false));
+        return;
+    }
+
+    let (levels, ranges) = ParagraphBidiInfo::new(text, Some(base)).visual_runs(0..text.len());
+    for run in ranges {
+        let is_reversed = levels[run.start].is_rtl();
+        runs.push((part.start + run.start..part.start + run.end, is_reversed));
+    }
 }
 
 /// Reorders each row of a galley that egui has just laid out. Backgrounds and underlines stay where they are.
@@ -256,14 +326,23 @@ mod tests {
     }
 
     #[test]
+    fn joined_fields_keep_their_order() {
+        assert_eq!(join_fields(&["0:12", "ana", "paid"]), "0:12 ana paid");
+
+        let line = join_fields(&["0:12", "אב", "גד", "45 %"]);
+        let painted = left_to_right(&in_display_order(lay_out(&line)));
+        assert_eq!(painted, "0:12 · בא · דג · 45 %");
+    }
+
+    #[test]
     fn words_are_painted_from_the_right_and_the_text_stays_logical() {
         // Capitals stand for Hebrew or Arabic letters, and 7 to 9 for Arabic digits.
         for first_letter in [0x5d0, 0x62a] {
             let spell = |text: &str| -> String {
-                let codes = text.bytes().map(|byte| match byte {
-                    b'A'..=b'Z' => first_letter + u32::from(byte - b'A'),
-                    b'7'..=b'9' => 0x660 + u32::from(byte - b'0'),
-                    _ => u32::from(byte),
+                let codes = text.chars().map(|sign| match sign {
+                    'A'..='Z' => first_letter + u32::from(sign) - u32::from('A'),
+                    '7'..='9' => 0x660 + u32::from(sign) - u32::from('0'),
+                    _ => u32::from(sign),
                 });
                 codes.filter_map(char::from_u32).collect()
             };
@@ -278,6 +357,14 @@ mod tests {
                 ("to AB CD now", "to DC BA now"),
                 ("AB 12 kg CD!", "!DC kg 12 BA"),
                 ("AB 789", "789 BA"),
+                ("AB 12", "12 BA"),
+                ("0:12 AB 34", "0:12 BA 34"),
+                ("AB is in partition 2.", "BA is in partition 2."),
+                ("key AB CD: 3 records", "key DC BA: 3 records"),
+                ("key AB (45 %)", "key BA (45 %)"),
+                ("AB · 12 · CD", "BA · 12 · DC"),
+                ("AB  CD", "BA  DC"),
+                ("AB → 2", "BA → 2"),
                 ("AB (CD) E\"F", "F\"E (DC) BA"),
                 (r#"{"AB":["CD EF","GH"]}"#, r#"{"BA":["FE DC","HG"]}"#),
             ] {

@@ -241,10 +241,8 @@ fn last_records(view: &ViewContext<'_>, topic: &str, member: &MemberTraffic<'_>)
     let records = records.iter().filter(|record| record.topic == topic);
     let lines = records.take(MAX_LISTED_RECORDS).map(|record| {
         let card = RecordCard::of_consumed(record, &view.state.key_palette);
-        format!(
-            "{}:{} {} {}",
-            record.partition, record.offset, card.key, card.value
-        )
+        let position = format!("{}:{}", record.partition, record.offset);
+        klar_widgets::bidi::join_fields(&[&position, &card.key, &card.value])
     });
     lines.collect()
 }

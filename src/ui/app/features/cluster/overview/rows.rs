@@ -169,7 +169,11 @@ impl RowNote {
             return note(&[&rate], theme.muted, PanelEdge::Plain);
         }
         let with_key = row.keys.first().map_or(rate.clone(), |key| {
-            format!("{rate} · {} {:.0} %", key.name, key.share * 100.0)
+            let share = format!("{:.0} %", key.share * 100.0);
+            format!(
+                "{rate} · {}",
+                widgets::bidi::join_fields(&[&key.name, &share])
+            )
         });
         note(&[&with_key, &rate], theme.warning, PanelEdge::Warning)
     }
