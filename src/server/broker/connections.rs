@@ -1,5 +1,7 @@
 //! A broker's record of its open and recently closed connections.
 
+mod idle;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -348,14 +350,6 @@ impl ConnectionTable {
             _ if client.is_empty() => format!("requested by {peer}"),
             _ => format!("requested by {client} ({peer})"),
         }
-    }
-
-    /// The connections that have been idle since before `limit`.
-    pub fn idle_since(&self, limit: Time) -> Vec<ConnectionId> {
-        // Closing another broker's connection would make it look dead.
-        let is_idle = |c: &ConnectionRecord| c.last_active < limit && !c.is_from_broker();
-        let idle = self.open.iter().filter(|(_, c)| is_idle(c));
-        idle.map(|(id, _)| *id).collect()
     }
 
     /// Snapshots of the newest open connections.

@@ -92,9 +92,10 @@ impl Broker {
         self.replicas.postpone_follower_deadlines(now, stalled_us);
     }
 
-    /// Postpones the sessions, rebalances, transactions and share locks of clients after this broker could not run for so long at once
-    /// that it would cost them their turn. Call it in addition to [`Broker::on_stall`].
+    /// Postpones the idle timeouts, sessions, rebalances, transactions and share locks of clients after this broker could
+    /// not run for so long at once that it would cost them their turn. Call it in addition to [`Broker::on_stall`].
     pub fn on_long_stall(&mut self, stalled_us: u64) {
+        self.connections.postpone_idle_timeouts(stalled_us);
         self.groups.postpone_group_deadlines(stalled_us);
         self.shares.postpone_share_locks(stalled_us);
         for coordinator in self.transactions.shards.by_partition.values_mut() {

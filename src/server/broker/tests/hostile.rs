@@ -177,6 +177,23 @@ fn connections_beyond_the_limit_are_closed_at_once() {
 }
 
 #[test]
+fn a_sleep_of_the_machine_makes_no_connection_idle() {
+    let mut rig = TestBroker::with(Durability::Os, &[("connections.max.idle.ms", "60000")]);
+    let connection = rig.connect();
+    rig.pass_ms(30_000);
+
+    let sleep_us = 3_600_000_000;
+    rig.now = rig.now.plus_us(sleep_us);
+    rig.broker.on_stall(rig.now, sleep_us);
+    rig.broker.on_long_stall(sleep_us);
+    rig.pass_ms(29_000);
+    assert!(rig.outcome(connection).is_none());
+
+    rig.pass_ms(12_000);
+    rig.closed(connection);
+}
+
+#[test]
 fn an_idle_connection_is_closed_after_its_timeout() {
     let mut rig = TestBroker::with(Durability::Os, &[("connections.max.idle.ms", "60000")]);
     let connection = rig.connect();
