@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_base::ids::Time;
 use klar_base::word_lists::join_at_most;
 use klar_model::{
-    ClientKey, ClusterSnapshot, ConnectionSnapshot, MAX_CLOSED_CONNECTIONS, one_line,
+    ClientKey, CloseReason, ClusterSnapshot, ConnectionSnapshot, MAX_CLOSED_CONNECTIONS, one_line,
 };
 use serde::Serialize;
 
@@ -234,12 +234,10 @@ impl<'a> SummaryEvidence<'a> {
 
         // A waiting fetch delays the end of a connection, so an open one does not prove that its client still runs.
         let last_end = ends.and_then(|ends| ends.into_iter().max_by_key(|end| end.at));
-        let mut facts = Vec::from_iter(last_end.map(|end| {
-            if end.is_by_client() {
-                "closed"
-            } else {
-                "cut off"
-            }
+        let mut facts = Vec::from_iter(last_end.map(|end| match end.reason() {
+            CloseReason::ByClient => "closed",
+            CloseReason::Idle { .. } => "idle",
+            _ => "cut off",
         }));
 
         let mut older = connections

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use klar_base::ids::Time;
 use klar_model::amounts::pluralize;
-use klar_model::{ConnectionSnapshot, RefusalKind, RequestRefusal};
+use klar_model::{CloseReason, ConnectionSnapshot, RefusalKind, RequestRefusal};
 
 use super::{SummaryEvidence, grouped, name_list};
 use crate::problems::search::duration_text;
@@ -140,7 +140,7 @@ fn refused_requests(evidence: &SummaryEvidence<'_>) -> Vec<(Time, String)> {
     lines.collect()
 }
 
-/// The connections that failed to log in, or that the client has not closed itself.
+/// The connections that failed to log in, or that a broker has closed while they were in use.
 fn closed_connections(evidence: &SummaryEvidence<'_>) -> impl Iterator<Item = (Time, String)> {
     let closed = evidence.connections.iter().filter_map(|connection| {
         let (history, client) = (&connection.contact, evidence.name_of(connection));
@@ -150,8 +150,12 @@ fn closed_connections(evidence: &SummaryEvidence<'_>) -> impl Iterator<Item = (T
                 connection.since,
             ));
         }
-        let end = history.ended.as_ref().filter(|end| !end.is_by_client())?;
-        Some((("Cut off", "connection", client, end.why.clone()), end.at))
+
+        let end = history.ended.as_ref()?;
+        match end.reason() {
+            CloseReason::ByClient | CloseReason::Idle { .. } => None,
+            _ => Some((("Cut off", "connection", client, end.why.clone()), end.at)),
+        }
     });
 
     grouped(closed)

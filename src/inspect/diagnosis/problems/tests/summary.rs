@@ -33,6 +33,23 @@ fn after_short_run(act: impl FnOnce(&mut ConnectionHistory)) -> ClusterSnapshot 
 }
 
 #[test]
+fn a_connection_that_was_closed_as_idle_was_not_cut_off() {
+    for (reason, is_cut_off) in [
+        (CloseReason::Idle { limit_ms: 600_000 }, false),
+        (CloseReason::BrokerDown, true),
+    ] {
+        let mut snapshot = after_short_run(|_| {});
+        end(&mut snapshot.gone[0], NOW, &reason.to_string());
+
+        let clients = lines(&snapshot, "clients");
+        assert_eq!(clients.contains("(cut off"), is_cut_off, "{clients}");
+        assert_eq!(clients.contains("(idle"), !is_cut_off, "{clients}");
+        let refusals = lines(&snapshot, "refusal");
+        assert_eq!(refusals.contains("Cut off"), is_cut_off, "{refusals}");
+    }
+}
+
+#[test]
 fn a_closed_consumer_began_at_the_end_only_if_it_fetched_there() {
     let fetching_from = |first: i64| {
         let snapshot = after_short_run(|history| {
