@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use klar_base::wall_clock::WallTime;
-use klar_model::{ClusterSnapshot, CommandId};
+use klar_model::{ClusterSnapshot, CommandId, EventCategory, EventKind};
 use klar_source::recording::{DENSE_AFTER_EVENT_US, has_notable_event_after};
 
 use crate::desktop::run::MIN_REPAINT_DELAY;
@@ -124,6 +124,10 @@ impl WindowPacer {
         }
         if has_notable_event_after(snapshot, self.last_event) {
             self.extend_full_pace(wall.plus_us(DENSE_AFTER_EVENT_US));
+        }
+        let newest_first = snapshot.events.iter().rev();
+        let mut new_events = newest_first.take_while(|event| event.number > self.last_event);
+        if new_events.any(|event| is_step_of_fault(&event.kind)) {
             self.fault_unfolds_until = wall.plus_us(FAULT_UNFOLDS_US);
         }
 
@@ -187,10 +191,27 @@ impl WindowPacer {
     }
 }
 
+/// What applications cause does not count, because it can go on for as long as a broker stays down.
+fn is_step_of_fault(kind: &EventKind) -> bool {
+    match kind.group() {
+        EventCategory::Faults => !matches!(kind, EventKind::InjectionFired { .. }),
+        EventCategory::Elections
+        | EventCategory::InSync
+        | EventCategory::Moves
+        | EventCategory::Brokers
+        | EventCategory::Time => true,
+        EventCategory::Topics
+        | EventCategory::Logs
+        | EventCategory::Groups
+        | EventCategory::Transactions
+        | EventCategory::Clients => false,
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use klar_base::ids::Time;
-    use klar_model::{ClusterEvent, CommandOutcome, CommandSuccess, EventKind};
+    use klar_base::ids::{ProducerId, Time};
+    use klar_model::{ClusterEvent, CommandOutcome, CommandSuccess};
 
     use super::*;
 
@@ -296,6 +317,49 @@ mod tests {
             pacer.observe(ms(0), &snapshot, activity);
             pacer.observe(ms(now_ms), &snapshot, activity);
             assert_eq!(intervals_ms(&pacer), expected, "{activity:?}");
+        }
+    }
+
+    #[test]
+    fn the_events_of_applications_do_not_prolong_a_fault() {
+        let rebalance = EventKind::GroupChanged {
+            group: "billing".into(),
+            from: "Stable".into(),
+            to: "PreparingRebalance".into(),
+            generation: 1,
+            members: 2,
+            cause: String::new(),
+        };
+        let abort = EventKind::TransactionAborted {
+            transactional_id: "x".into(),
+            producer_id: ProducerId::NONE,
+            partitions: 1,
+            cause: String::new(),
+        };
+        let second_kill = killed_broker().events[0].kind.clone();
+        let activity = WindowActivity {
+            is_watched: true,
+            shows_fault: true,
+            ..BACKGROUND
+        };
+
+        for (kind, expected_ms) in [(rebalance, 500), (abort, 500), (second_kill, 0)] {
+            let mut later = killed_broker();
+            later.event_number = 2;
+            later.events.push(Arc::new(ClusterEvent {
+                number: 2,
+                time: Time(0),
+                broker: None,
+                kind,
+            }));
+            let later = Arc::new(later);
+
+            let mut pacer = WindowPacer::default();
+            pacer.observe(ms(0), &Arc::new(killed_broker()), activity);
+            pacer.observe(ms(20_000), &later, activity);
+            pacer.observe(ms(30_000), &later, activity);
+            let interval_ms = pacer.snapshot_interval().as_millis();
+            assert_eq!(interval_ms, expected_ms, "{:?}", later.events[1]);
         }
     }
 
