@@ -16,7 +16,7 @@ use klar_diagnosis::deliveries::LagSum;
 use klar_diagnosis::health::HealthState;
 use klar_model::{GroupLag, GroupSnapshot};
 use klar_query::format;
-use klar_query::history::RebalanceRecord;
+use klar_query::history::{GroupLagHistory, RebalanceRecord};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
@@ -135,7 +135,7 @@ pub fn draw(
             .hline(scale.plot.x_range(), scale.y(0), theme.hairline());
     } else {
         paint_grid(ui, &scale);
-        plot_lines(ui, &scale, &lines);
+        plot_lines(ui, view.history.groups(), &scale, &lines);
         draw_line_names(ui, &scale, &lines, name_width);
     }
     draw_time_axis(ui, view, &scale, &rebalances, rect);
@@ -259,7 +259,7 @@ fn paint_grid(ui: &Ui, scale: &LagScale) {
     }
 }
 
-fn plot_lines(ui: &mut Ui, scale: &LagScale, lines: &[LagLine]) {
+fn plot_lines(ui: &mut Ui, history: &GroupLagHistory, scale: &LagScale, lines: &[LagLine]) {
     // A plot clips to its frame, so a margin keeps the lines at zero and at the top whole.
     let frame = scale.plot.expand2(vec2(0.0, LINE_WIDTH));
     let top = scale.top_lag as f64;
@@ -285,14 +285,15 @@ fn plot_lines(ui: &mut Ui, scale: &LagScale, lines: &[LagLine]) {
 
                 // The worst line lies on top.
                 for line in lines.iter().rev() {
-                    let points = line
-                        .points
-                        .iter()
-                        .map(|(time, lag)| [(time.0 - scale.now.0) as f64, *lag as f64]);
-                    plot.line(
-                        Line::new(&line.name, Vec::from_iter(points))
-                            .stroke(Stroke::new(LINE_WIDTH, line.color)),
-                    );
+                    for stretch in history.unbroken(&line.points) {
+                        let points = stretch
+                            .iter()
+                            .map(|(time, lag)| [(time.0 - scale.now.0) as f64, *lag as f64]);
+                        plot.line(
+                            Line::new(&line.name, Vec::from_iter(points))
+                                .stroke(Stroke::new(LINE_WIDTH, line.color)),
+                        );
+                    }
                 }
             },
         );

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::ops::Range;
 
 use klar_base::ids::{PartitionIndex, Time};
 use klar_model::{ClusterSnapshot, EventKind, GroupSnapshot};
@@ -28,6 +29,7 @@ const SHARE_SERIES_LEN: usize = 128;
 const MAX_GROUPS: usize = 2_000;
 const MAX_REBALANCES_PER_GROUP: usize = 200;
 const MAX_OWNERS_PER_PARTITION: usize = 64;
+const MAX_GAPS: usize = 64;
 /// Most clients commit every 5 s, so rates are measured over two commits.
 const RATE_WINDOW_US: u64 = 10_000_000;
 
@@ -134,11 +136,21 @@ pub struct GroupLagHistory {
     next_group: usize,
     /// The number of the newest processed event.
     last_event_number: u64,
+    /// The times in which no window was open, oldest first.
+    #[serde(default)]
+    gaps: VecDeque<Range<Time>>,
+    /// False until the first snapshot, also in a history that another window has passed on.
+    #[serde(skip)]
+    is_observing: bool,
 }
 
 impl GroupLagHistory {
     /// Records a snapshot. Call once per frame.
     pub fn observe(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+        if !std::mem::replace(&mut self.is_observing, true) {
+            self.record_gap(now);
+        }
+
         self.record_rebalances(snapshot);
         self.sample_share_groups(now, snapshot);
         let count = snapshot.groups.len();
@@ -165,6 +177,32 @@ impl GroupLagHistory {
             self.groups
                 .retain(|name, kept| is_there(name) || kept.is_about_to_appear(now));
         }
+    }
+
+    fn record_gap(&mut self, now: Time) {
+        let last_samples = self.groups.values().filter_map(|kept| kept.last_sampled_at);
+        let Some(start) = last_samples.max().filter(|start| *start < now) else {
+            return;
+        };
+
+        self.gaps.push_back(start..now);
+        // The two oldest become one, so that no gap is ever taken for observed.
+        if self.gaps.len() > MAX_GAPS
+            && let Some(oldest) = self.gaps.pop_front()
+        {
+            self.gaps[0].start = oldest.start;
+        }
+    }
+
+    /// Splits samples, oldest first, into the stretches that a line may connect. The lag between those is unknown.
+    pub fn unbroken<'a>(
+        &self,
+        points: &'a [(Time, i64)],
+    ) -> impl Iterator<Item = &'a [(Time, i64)]> {
+        points.chunk_by(|(from, _), (to, _)| {
+            let mut gaps = self.gaps.iter();
+            !gaps.any(|gap| gap.start < *to && *from < gap.end)
+        })
     }
 
     /// Samples the total lag of the share groups that are due. Those beyond the frame's budget stay due.
@@ -287,6 +325,8 @@ impl GroupLagHistory {
             in_view: None,
             next_group: 0,
             last_event_number: event,
+            gaps: self.gaps.clone(),
+            is_observing: true,
         }
     }
 
@@ -559,6 +599,39 @@ mod tests {
             history.observe(Time::from_ms(now_ms), &snapshot);
             assert_eq!(history.rebalances("billing").count(), kept);
         }
+    }
+
+    #[test]
+    fn a_line_is_broken_wherever_no_window_was_open() {
+        // An open window takes no samples while the cluster is idle, which is no gap.
+        let windows = [&[0, 1, 30][..], &[50, 51], &[90]];
+        let mut history = GroupLagHistory::default();
+        let mut points = Vec::new();
+        for seconds in windows {
+            history = serde_json::from_str(&serde_json::to_string(&history).unwrap()).unwrap();
+            for time in seconds.iter().map(|second| Time::from_ms(second * 1_000)) {
+                history.observe(time, &ClusterSnapshot::default());
+                let group = history.groups.entry("billing".into()).or_default();
+                group.last_sampled_at = Some(time);
+                points.push((time, 0));
+            }
+        }
+
+        for history in [&history, &history.as_of(Time::from_ms(90_000), 0)] {
+            let lengths = history.unbroken(&points).map(<[_]>::len);
+            assert_eq!(Vec::from_iter(lengths), [3, 2, 1]);
+        }
+    }
+
+    #[test]
+    fn the_gaps_of_the_frozen_sample_are_read() {
+        let frozen =
+            include_str!("../../../../tests/released/kept-running-1-gaps/closed-window.json");
+        let handover: serde_json::Value = serde_json::from_str(frozen).unwrap();
+        let history = GroupLagHistory::deserialize(&handover["lag"]).unwrap();
+
+        let points = [29, 30, 50].map(|second| (Time::from_ms(second * 1_000), 0));
+        assert_eq!(history.unbroken(&points).count(), 2);
     }
 
     #[test]

@@ -104,6 +104,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, traffic: &TopicTraffic<'_>,
     });
     draw_curve(
         ui,
+        view,
         &lag_curve(view, traffic),
         inside.shrink2(vec2(0.0, size::LINE_STRONG)),
         color,
@@ -144,8 +145,8 @@ fn draw_seek_entries(ui: &mut Ui, view: &mut ViewContext<'_>) -> Option<ReadFrom
     chosen
 }
 
-/// The sums of the partitions' lags in the last minute, each with its age as a share of that minute.
-fn lag_curve(view: &ViewContext<'_>, traffic: &TopicTraffic<'_>) -> Vec<(f32, i64)> {
+/// The sums of the partitions' lags in the last minute, oldest first.
+fn lag_curve(view: &ViewContext<'_>, traffic: &TopicTraffic<'_>) -> Vec<(Time, i64)> {
     let Some(group) = traffic.group else {
         return Vec::new();
     };
@@ -175,26 +176,30 @@ fn lag_curve(view: &ViewContext<'_>, traffic: &TopicTraffic<'_>) -> Vec<(f32, i6
     let mut sum = 0;
     let points = changes.into_iter().map(|(time, change)| {
         sum += change;
-        (view.now.since_us(time) as f32 / CURVE_US as f32, sum)
+        (time, sum)
     });
     points.collect()
 }
 
-fn draw_curve(ui: &Ui, curve: &[(f32, i64)], plot: Rect, color: Color32) {
+fn draw_curve(ui: &Ui, view: &ViewContext<'_>, curve: &[(Time, i64)], plot: Rect, color: Color32) {
     let Some(peak) = curve.iter().map(|(_, lag)| *lag).max() else {
         return;
     };
     let top = peak.max(MIN_CURVE_TOP) as f32;
-    let points = curve.iter().map(|(age, lag)| {
+    let place = |(time, lag): &(Time, i64)| {
+        let age = view.now.since_us(*time) as f32 / CURVE_US as f32;
         pos2(
             plot.right() - plot.width() * age,
             plot.bottom() - plot.height() * *lag as f32 / top,
         )
-    });
+    };
     ui.painter()
         .hline(plot.x_range(), plot.bottom(), ColorTheme::of(ui).hairline());
-    ui.painter()
-        .line(points.collect(), Stroke::new(size::LINE_STRONG, color));
+    for stretch in view.history.groups().unbroken(curve) {
+        let points = stretch.iter().map(place).collect();
+        ui.painter()
+            .line(points, Stroke::new(size::LINE_STRONG, color));
+    }
 
     let name = format!(
         "The lag of the last minute, whose highest sample is {}",
