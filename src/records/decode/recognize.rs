@@ -11,6 +11,7 @@ use crate::avro::{CONTAINER_MAGIC, ContainerSchemas};
 use crate::codec::{PayloadCodec, SchemaCodec};
 use crate::cursor::ByteCursor;
 use crate::internal_topics::internal_format;
+use crate::json::JsonWriter;
 use crate::marker::{SINGLE_OBJECT_HEADER_BYTES, find_marker, single_object_fingerprint};
 use crate::packed::PackedFormat;
 use crate::part::{ReadMethod, RecognizedPart};
@@ -167,6 +168,21 @@ impl FormatRecognizer {
             FormatChoice::Auto => self.sample.of(part).latin1_evidence() == Latin1Evidence::Strong,
             choice => *choice == FormatChoice::Latin1,
         }
+    }
+
+    /// The JSON that consumers get if they read these bytes in this format.
+    pub fn read_back(
+        &self,
+        part: RecordPart,
+        format: &FormatChoice,
+        encoded: &[u8],
+    ) -> Option<Vec<u8>> {
+        let record = RecordInput::with_only(part, encoded);
+        let guess = &self.sample.of(part).guess;
+        let found = self.recognize_as(&record, part, format, guess).ok()??;
+        let mut json = Vec::new();
+        found.read(&mut JsonWriter::new(&mut json, false)).1.ok()?;
+        Some(json)
     }
 
     fn chosen<'a>(

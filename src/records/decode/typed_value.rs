@@ -13,7 +13,6 @@ use klar_model::{
 use crate::codec::{EncodeError, PayloadCodec};
 use crate::file_framing::FileFraming;
 use crate::hints::as_clause;
-use crate::json::JsonWriter;
 use crate::part::{ReadMethod, RecognizedPart};
 use crate::primitive::as_plain_text;
 use crate::recognize::FormatRecognizer;
@@ -308,14 +307,9 @@ impl TypedValueEncoder {
 
     /// The JSON that consumers get from what [`TypedValueEncoder::encode`] has returned.
     pub fn read_back(&self, encoded: &[u8]) -> Option<Vec<u8>> {
-        let record = RecordInput::with_only(RecordPart::Value, encoded);
-        let part = self
-            .recognizer
-            .recognize(&record, RecordPart::Value)
-            .ok()??;
-        let mut json = Vec::new();
-        part.read(&mut JsonWriter::new(&mut json, false)).1.ok()?;
-        Some(json)
+        let format = self.recognizer.choice(RecordPart::Value);
+        self.recognizer
+            .read_back(RecordPart::Value, format, encoded)
     }
 
     /// Of several versions of a type, the newest that fits is taken. Nothing says which of several types is meant.

@@ -318,7 +318,10 @@ impl FileEncoder {
                 (None, RecordPart::Value) => {
                     self.encoders.value_format.as_ref()?.read_back(&bytes?)
                 }
-                (None, RecordPart::Key) => None,
+                (None, RecordPart::Key) => {
+                    let (format, encoder) = self.encoders.key_format.as_deref()?;
+                    encoder.read_back(format, &bytes?)
+                }
             };
             json::payload(str::from_utf8(&json?).ok()?)
         };

@@ -65,6 +65,26 @@ fn every_form_of_produce_follows_the_topics_keys_or_warns() {
 }
 
 #[test]
+fn a_dry_run_shows_keys_as_they_would_be_read_back() {
+    let one = RegistryKlar::start();
+    for (format, typed, read) in [
+        ("float", "0.123456789012", "0.12345679"),
+        ("long", "42", "42"),
+        (
+            "uuid",
+            "3F2B8C1E-7A4D-4E9B-8C55-0D1E2F3A4B5C",
+            "3f2b8c1e-7a4d-4e9b-8c55-0d1e2f3a4b5c",
+        ),
+    ] {
+        let row = serde_json::json!({"key": typed, "value": "v"});
+        let file = one.file("keys.jsonl", &format!("{row}\n"));
+        let options = ["--file", &file, "--key-format", format, "--dry-run"];
+        let preview = one.ok(&[&["produce", "t"][..], &options].concat());
+        assert!(preview.contains(&format!("\tkey {read}\t")), "{preview}");
+    }
+}
+
+#[test]
 fn auto_names_the_chosen_formats_on_stderr() {
     let one = RegistryKlar::start();
     one.produce_bytes(

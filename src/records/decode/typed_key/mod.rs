@@ -284,6 +284,16 @@ impl TypedKeyEncoder {
         }
     }
 
+    /// The JSON that consumers get from what [`TypedKeyEncoder::encode`] has returned.
+    pub fn read_back(&self, format: &FormatChoice, encoded: &[u8]) -> Option<Vec<u8>> {
+        // `Auto` follows the sample, which is read in the format that the user has chosen for the topic.
+        let format = match format {
+            FormatChoice::Auto => self.recognizer.choice(RecordPart::Key),
+            named => named,
+        };
+        self.recognizer.read_back(RecordPart::Key, format, encoded)
+    }
+
     /// Why this format's schema file cannot be used, whatever the key is.
     pub fn schema_file_error(&self, format: &FormatChoice) -> Option<String> {
         let FormatChoice::SchemaFile { .. } = format else {
