@@ -233,6 +233,8 @@ fn a_refused_command_creates_no_topic_for_its_old_timestamp() {
         "--value-format=integer --value=v",
         "--value-format=integer",
         "--value-subject --value=v",
+        "--partition=50 --value=v",
+        "--partition=50",
     ] {
         piped_error(
             &one,
@@ -241,6 +243,11 @@ fn a_refused_command_creates_no_topic_for_its_old_timestamp() {
         );
         assert!(!one.has_topic("old"), "{options}");
     }
+
+    let large = "v".repeat(2 << 20) + "\n";
+    let refusal = piped_error(&one, "old --timestamp=2024-03-01", &large);
+    assert_has(&refusal, &["max.message.bytes"]);
+    assert!(!one.has_topic("old"));
 }
 
 #[test]

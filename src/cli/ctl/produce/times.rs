@@ -5,8 +5,8 @@
 use std::path::Path;
 
 use klar_files::import::{KEEP_FOREVER, TopicLimits, kept_forever_note};
-use klar_files::{RecordEncoders, TimeWarnings};
-use klar_model::{Command, FailureKind, RecordPart, RecordSubjects, one_line};
+use klar_files::{FileRecord, RecordEncoders, TimeWarnings};
+use klar_model::{Command, Failure, FailureKind, RecordPart, RecordSubjects, one_line};
 use klar_runtime::ClusterClock;
 
 use crate::cli::control_client::{execute, fetch_snapshot};
@@ -85,7 +85,7 @@ pub fn prepare_topic(
     arguments: &super::ProduceArguments,
     subjects: &RecordSubjects,
     key: Option<Vec<u8>>,
-    mut value: Option<Vec<u8>>,
+    value: Option<Vec<u8>>,
 ) -> Result<(), CtlError> {
     if arguments.timestamp.is_none() {
         return Ok(());
@@ -93,16 +93,23 @@ pub fn prepare_topic(
 
     let topic = &arguments.topic;
     let timestamp_ms = arguments.timestamp;
-    let limits = TopicLimits::from_snapshot(&fetch_snapshot(dir)?, topic);
+    let mut limits = TopicLimits::from_snapshot(&fetch_snapshot(dir)?, topic);
     // With `--as-user`, that user's ACLs decide whether the topic is created.
     if limits.needs_creation_to_keep(timestamp_ms) && arguments.as_user.is_none() {
-        // A record that cannot be encoded must not leave a new topic behind.
-        let mut key = key.or_else(|| arguments.key_bytes());
-        let encoded =
-            arguments
-                .encoders(dir, subjects)?
-                .encode(&mut key, &mut value, &mut Vec::new());
+        // A record that will be refused must not leave a new topic behind.
+        let mut record = FileRecord {
+            key: key.or_else(|| arguments.key_bytes()),
+            value,
+            headers: arguments.header_bytes(),
+            partition: arguments.partition,
+            timestamp_ms,
+            ..FileRecord::default()
+        };
+        let encoders = arguments.encoders(dir, subjects)?;
+        let encoded = encoders.encode(&mut record.key, &mut record.value, &mut record.headers);
         encoded.map_err(CtlError::Failed)?;
+        limits.compression = arguments.compression;
+        check_first_record(topic, &limits, &record).map_err(CtlError::Failed)?;
 
         let (config, forever) = KEEP_FOREVER;
         let create = Command::CreateTopic {
@@ -126,4 +133,27 @@ pub fn prepare_topic(
         print_warning(&warning);
     }
     Ok(())
+}
+
+/// Fails as the write would, once the missing topic had been created with the brokers' defaults.
+fn check_first_record(
+    topic: &str,
+    limits: &TopicLimits,
+    record: &FileRecord,
+) -> Result<(), Failure> {
+    // Unlike an import, a single record does not decide the number of partitions.
+    if let Some(partition) = record.partition
+        && limits.partitions_to_create(partition).is_some()
+    {
+        return Err(Failure::new(
+            "UNKNOWN_TOPIC_OR_PARTITION",
+            format!("{topic} does not exist, and a new topic would have no partition {partition}"),
+            "Create the topic first, or choose another partition",
+        ));
+    }
+
+    limits.check(record).map_err(|rejected| {
+        let remedy = format!("Create the topic first, and {}", rejected.error.remedy);
+        Failure::new(rejected.name, rejected.error.why, remedy)
+    })
 }
