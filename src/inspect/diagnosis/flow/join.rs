@@ -70,10 +70,16 @@ pub fn place_of(connection: &ConnectionSnapshot) -> Option<ClientPlace<'_>> {
         .dialed
         .rsplit_once(':')
         .unwrap_or_default();
+    let is_shared = is_proxy_address(address) || address == host(broker);
+    (!is_shared && !connection.own).then_some(ClientPlace::Host(address))
+}
+
+/// Whether several programs may come from this address.
+pub fn is_proxy_address(address: &str) -> bool {
+    let address = host(address);
     // Everything that passes Docker's port forwarding comes from the gateway, the first address of its network.
     let is_gateway = address.ends_with(".1") || address.ends_with("::1");
-    let is_shared = is_gateway || address.starts_with("127.") || address == host(broker);
-    (!is_shared && !connection.own).then_some(ClientPlace::Host(address))
+    is_gateway || address.starts_with("127.")
 }
 
 /// What the parts of one application have in common.

@@ -26,7 +26,7 @@ pub(crate) use identity::{is_general_tool, is_specific_program};
 pub use internal_topics::FrameworkTopics;
 pub(crate) use internal_topics::STREAMS_SUFFIXES;
 pub use join::STOPPED_CLIENT_VISIBLE_MS;
-pub(crate) use join::{ClientPlace, place_of};
+pub(crate) use join::{ClientPlace, is_proxy_address, place_of};
 use klar_base::ids::Time;
 use klar_libraries::client_ids;
 use klar_model::{ClusterSnapshot, DetailLevel, TopicSnapshot};

@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_base::ids::Time;
 use klar_libraries::client_ids::connector_of;
 use klar_model::{
-    ActivityProducer, ActivityQuery, ClientRun, ClusterSnapshot, DeliveryClient, RunId, one_line,
+    ActivityProducer, ActivityQuery, ClientActivity, ClientRun, ClusterSnapshot, DeliveryClient,
+    RunId, one_line,
 };
 
 use super::tracker::name_of;
-use crate::flow::{base_groups, chosen_name, is_specific_program, program_name};
+use crate::flow::{base_groups, chosen_name, is_proxy_address, is_specific_program, program_name};
 use crate::only;
 
 pub struct RunNames<'a> {
@@ -21,6 +22,8 @@ pub struct RunNames<'a> {
     shared: BTreeSet<&'a str>,
     /// The shared names that a run without a group still has.
     listed_programs: BTreeSet<&'a str>,
+    /// What Flow calls the runs of which only the topic is known, such as "producer of orders".
+    roles: BTreeMap<RunId, String>,
 }
 
 impl<'a> RunNames<'a> {
@@ -35,7 +38,11 @@ impl<'a> RunNames<'a> {
             .map(|connection| &connection.contact);
         let open = open.filter_map(|history| Some((history.run?, &history.activity)));
         let mut all: BTreeMap<RunId, BTreeSet<&str>> = BTreeMap::new();
+        let mut activities: BTreeMap<RunId, Vec<&ClientActivity>> = BTreeMap::new();
         for (id, activity) in closed.chain(open) {
+            if snapshot.run(id).is_some_and(is_behind_proxy) {
+                activities.entry(id).or_default().push(activity);
+            }
             let groups = activity.groups.iter().chain(&activity.looked_up_groups);
             all.entry(id)
                 .or_default()
@@ -65,7 +72,13 @@ impl<'a> RunNames<'a> {
             .map(|run| &*run.name)
             .filter(|name| shared.contains(name))
             .collect();
+        let roles = activities
+            .into_iter()
+            .filter(|(id, _)| all[id].is_empty())
+            .filter_map(|(id, activities)| Some((id, role_of(&activities)?)))
+            .collect();
         RunNames {
+            roles,
             listed_programs,
             snapshot,
             all_groups: all,
@@ -76,6 +89,7 @@ impl<'a> RunNames<'a> {
 
     pub fn name(&self, run: &ClientRun) -> String {
         self.specific_name(run)
+            .or_else(|| self.roles.get(&run.id).cloned())
             .unwrap_or_else(|| one_line(&run.name).into_owned())
     }
 
@@ -118,6 +132,7 @@ impl<'a> RunNames<'a> {
         names
             .map(|name| one_line(name).into_owned())
             .chain(connectors)
+            .chain(self.roles.get(&run.id).cloned())
             .collect()
     }
 
@@ -174,5 +189,27 @@ impl<'a> RunNames<'a> {
         };
         query.run.is_none_or(|id| producer.run == Some(id))
             && query.application.as_ref().is_none_or(has_name)
+    }
+}
+
+fn is_behind_proxy(run: &ClientRun) -> bool {
+    run.process.is_none() && is_proxy_address(&run.host)
+}
+
+/// A run with several topics has no role, because it may consist of several programs.
+fn role_of(activities: &[&ClientActivity]) -> Option<String> {
+    let mut written: BTreeSet<&str> = BTreeSet::new();
+    let mut read: BTreeSet<&str> = BTreeSet::new();
+    for activity in activities {
+        written.extend(activity.produced.iter().map(|produced| &*produced.topic));
+        written.extend(activity.refused_writes());
+        read.extend(activity.fetched.iter().map(|fetched| &*fetched.topic));
+        read.extend(activity.refused_reads());
+    }
+
+    match (written.is_empty(), read.is_empty()) {
+        (false, true) => Some(format!("producer of {}", one_line(only(written)?))),
+        (true, false) => Some(format!("consumer of {}", one_line(only(read)?))),
+        _ => None,
     }
 }

@@ -2,7 +2,7 @@
 
 use super::runs::{of_program, tracked};
 use super::*;
-use crate::runs::{RunTracker, recent_runs};
+use crate::runs::{RunNames, RunTracker, recent_runs};
 
 fn from_container(id: u64, began_s: i64) -> ConnectionSnapshot {
     let mut connection = of_program(id, (0, ""), began_s, None);
@@ -133,6 +133,29 @@ fn a_producer_is_in_a_consumers_run_only_if_they_have_an_address_of_their_own() 
 
         let snapshot = tracked(&mut RunTracker::default(), connections);
         assert_eq!(snapshot.runs.len(), runs, "{host}");
+    }
+}
+
+#[test]
+fn a_client_without_a_name_has_the_same_one_as_a_run_and_as_an_application() {
+    let mut producer = from_container(0, 50);
+    producer.contact.activity.produced = activity("payments");
+
+    for (connection, name) in [
+        (producer, "producer of payments"),
+        (fetcher(0, 50), "consumer of orders"),
+    ] {
+        let snapshot = tracked(&mut RunTracker::default(), vec![connection]);
+        let report = crate::health::HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
+        let applications = report.graph.applications.iter();
+        let connected = applications.filter(|application| !application.connections.is_empty());
+        let listed = Vec::from_iter(connected.map(|application| &application.name));
+        assert_eq!(listed, [name]);
+
+        let (names, run) = (RunNames::of(&snapshot), &snapshot.runs[0]);
+        assert_eq!(names.name(run), name);
+        let aliases = names.aliases(run);
+        assert!(aliases.contains(&name.to_owned()) && aliases.contains(&run.name));
     }
 }
 
