@@ -218,6 +218,30 @@ fn a_commit_that_librdkafka_loses_in_a_pause_is_announced_and_explained() {
 }
 
 #[test]
+fn a_refused_commit_is_put_down_to_whichever_pause_it_follows() {
+    let mut member = SampledMember::new(PauseWait::Waiting);
+    let mut ends = Vec::new();
+    for _ in 0..2 {
+        member.after(60);
+        member.resume();
+        ends.push(member.snapshot.time);
+    }
+    let run = &member.snapshot.runs[0];
+    assert_eq!(run.silences.len(), 2);
+
+    let follows_pause = |time: Time| {
+        let refusal = RequestRefusal {
+            error: "UNKNOWN_MEMBER_ID".into(),
+            ..RequestRefusal::at(time)
+        };
+        crate::health::follows_pause(run, &refusal)
+    };
+    assert!(follows_pause(ends[0].plus_ms(-1)) && follows_pause(ends[1].plus_ms(1_000)));
+    assert!(!follows_pause(run.silences[0].since.plus_ms(-1)));
+    assert!(!follows_pause(ends[1].plus_ms(10_000)));
+}
+
+#[test]
 fn the_next_pause_is_waited_for_again() {
     let mut member = SampledMember::new(PauseWait::Waiting);
     member.after(20);
