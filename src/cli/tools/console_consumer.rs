@@ -308,10 +308,11 @@ impl RecordSource for GroupConsumer {
 
         // The member would go on asking for a topic that it may not see.
         for (name, topic) in &self.cluster().topics {
-            if ErrorCode::from_code(topic.error)
-                .is_some_and(|code| topic.error != 0 && !code.retriable())
+            if let Some(code) = ErrorCode::from_code(topic.error)
+                && topic.error != 0
+                && !code.retriable()
             {
-                let why = format!("{name}: {}", ClientError::broker(topic.error, None));
+                let why = format!("{name}: {}", code.message());
                 return Err(ClientError::broker(topic.error, Some(why)));
             }
         }

@@ -68,6 +68,7 @@ pub use number::compare_numbers;
 pub use primitive::encode_fixed_width;
 pub use renames::{FollowedField, SchemaOutline};
 pub use sample::TopicSample;
+pub use time::is_placeholder_year;
 pub use time_issues::{TimeIssue, TimeIssueKind};
 pub use tree::node_json;
 pub use typed_key::{TypedKeyEncoder, show_key};

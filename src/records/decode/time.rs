@@ -93,10 +93,14 @@ pub fn parse_instant_in(text: &str, zone: Option<&TimeZone>) -> Option<i128> {
     CALENDAR_NANOS.contains(&nanos).then_some(nanos)
 }
 
+/// Databases write the years 1 and 9999 for "always" and "never". A zone could shift such a time out of the calendar.
+pub fn is_placeholder_year(year: i16) -> bool {
+    matches!(year, 1 | 9999)
+}
+
 /// A repeated time is the earlier one, and a skipped time moves forward.
 fn offset_in(zone: &TimeZone, civil: DateTime) -> Option<Offset> {
-    // Databases write these years for "always" and "never".
-    if matches!(civil.year(), 1 | 9999) {
+    if is_placeholder_year(civil.year()) {
         return None;
     }
     Some(match zone.to_ambiguous_timestamp(civil).offset() {

@@ -8,6 +8,7 @@ use jiff::civil::{Date, Time};
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::TimeZone;
 use klar_base::typed_time::{is_bare_number, lacks_zone};
+use klar_decode::is_placeholder_year;
 use klar_model::{ColumnUse, FieldPath, FileFormat, FileReadSettings, PathStep, RecordPart};
 use klar_schema::{CellType, SchemaColumn};
 
@@ -165,10 +166,10 @@ impl TimeFieldReader {
     }
 }
 
-/// Databases write the years 1 and 9999 for "always" and "never". A zone could shift such a time out of the calendar.
+/// A time in a placeholder year, in UTC unless it has an offset.
 fn placeholder_time(text: &str) -> Option<String> {
     let written = Pieces::parse(text).ok()?;
-    if !matches!(written.date().year(), 1 | 9999) || text.parse::<Timestamp>().is_ok() {
+    if !is_placeholder_year(written.date().year()) || text.parse::<Timestamp>().is_ok() {
         return None;
     }
     if written.offset().is_some() {

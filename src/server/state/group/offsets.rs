@@ -323,7 +323,7 @@ impl GroupShard {
 
     /// Removes all groups' offsets of deleted topics.
     pub fn on_topics_deleted(&mut self, removed: &BTreeSet<String>) -> GroupOutput {
-        self.remove_selected_offsets(|group| {
+        self.remove_selected_offsets(|_, group| {
             let known = group.partitions_with_offsets();
             known
                 .filter(|(topic, _)| removed.contains(*topic))
@@ -334,16 +334,18 @@ impl GroupShard {
     /// Removes expired offsets, and groups that have neither members nor offsets.
     pub(super) fn expire_offsets(&mut self, now: Time) -> GroupOutput {
         let retention_ms = self.config.offsets_retention_ms;
-        let notices = Vec::from_iter(self.groups.iter().filter_map(|(name, group)| {
-            let partitions = group.expired_offsets(now.as_ms(), retention_ms).len();
-            (partitions > 0).then(|| GroupNotice::OffsetsExpired {
-                group: name.clone(),
-                partitions,
-                has_members: !group.is_empty(),
-            })
-        }));
-        let mut output =
-            self.remove_selected_offsets(|group| group.expired_offsets(now.as_ms(), retention_ms));
+        let mut notices = Vec::new();
+        let mut output = self.remove_selected_offsets(|name, group| {
+            let expired = group.expired_offsets(now.as_ms(), retention_ms);
+            if !expired.is_empty() {
+                notices.push(GroupNotice::OffsetsExpired {
+                    group: name.to_owned(),
+                    partitions: expired.len(),
+                    has_members: !group.is_empty(),
+                });
+            }
+            expired
+        });
         output.events.extend(notices);
 
         // Share groups stay until they are deleted, as in Kafka.
@@ -361,12 +363,12 @@ impl GroupShard {
     /// Removes the offsets that `select` returns for each group.
     fn remove_selected_offsets(
         &mut self,
-        select: impl Fn(&GroupEntry) -> Vec<(&str, i32)>,
+        mut select: impl for<'a> FnMut(&str, &'a GroupEntry) -> Vec<(&'a str, i32)>,
     ) -> GroupOutput {
         let owned = |(topic, partition): (&str, i32)| (topic.to_owned(), partition);
         let mut removals: Vec<(String, Vec<(String, i32)>)> = Vec::new();
         for (name, group) in &self.groups {
-            let removed = select(group);
+            let removed = select(name, group);
             if !removed.is_empty() {
                 removals.push((name.clone(), removed.into_iter().map(owned).collect()));
             }
