@@ -8,6 +8,7 @@ mod broker_reports;
 mod deletions;
 mod deliveries;
 mod disk_problems;
+mod disk_watch;
 mod exited_members;
 mod health;
 mod own_members;

@@ -18,6 +18,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::ClusterLoop;
+use super::disk_watch::DiskWatch;
 use crate::client_processes;
 use crate::jobs::{connect_statuses, odd_records};
 use crate::link::ClusterRequest;
@@ -33,6 +34,7 @@ pub struct HealthSampler {
     pub monitor: HealthMonitor,
     pub connect: ConnectStatusTracker,
     pub silences: SilenceTracker,
+    pub disk: DiskWatch,
     /// The longest time between two samples with which timeouts can still be held.
     pub hold_interval: Option<Duration>,
     /// `None` while nothing is sampled.
@@ -53,6 +55,7 @@ impl HealthSampler {
             monitor: HealthMonitor::default(),
             connect: ConnectStatusTracker::default(),
             silences: SilenceTracker::default(),
+            disk: DiskWatch::default(),
             hold_interval: None,
             due: None,
             sleeps: SleepTracker::default(),

@@ -1,10 +1,9 @@
 //! Builds the cluster's snapshot from the state of the event loop, and hands it to the window and to callers that wait.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use klar_base::ids::BrokerId;
-use klar_model::{ClusterSnapshot, DiskUsage, Durability};
+use klar_model::ClusterSnapshot;
 use tokio::time::Instant;
 
 use super::ClusterLoop;
@@ -148,7 +147,7 @@ impl ClusterLoop {
         merged.registry_refusals = self.registry.refusals.clone();
         merged.health_memory = Arc::clone(self.health.monitor.memory());
         merged.sleeps = self.health.sleeps_until(merged.time);
-        merged.filling_disk = filling_disk(&merged, &self.facts.dir);
+        merged.filling_disk = self.health.disk.filling(&merged, &self.facts.dir);
         merged.connect_failures = Arc::clone(&self.health.connect.failures);
         merged.intended_problems = Arc::clone(&self.intended.problems);
         self.exited_members.complete_snapshot(&mut merged);
@@ -190,13 +189,4 @@ impl ClusterLoop {
             self.publisher.mark_changed();
         }
     }
-}
-
-fn filling_disk(snapshot: &ClusterSnapshot, dir: &Path) -> Option<DiskUsage> {
-    if snapshot.durability == Durability::Memory {
-        return None;
-    }
-
-    let log_bytes = snapshot.brokers.iter().map(|broker| broker.log_bytes).sum();
-    DiskUsage::if_filling(log_bytes, || Some(klar_os::volume(dir).ok()?.usable))
 }

@@ -1,10 +1,10 @@
 //! The machine runs short of something that klar's clients use up: disk space, or file descriptors.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::event_cause::EventCause;
 use klar_model::amounts::{bytes, pluralize};
-use klar_model::{EventKind, TopicSnapshot};
+use klar_model::{ClientActivity, ClientRun, EventKind, TopicSnapshot};
 
 use super::problem::{DiagnosedProblem, ProblemLink, ProblemSubject};
 use super::search::{AFTER_EXIT_MS, ProblemSearch, duration_text};
@@ -70,8 +70,19 @@ fn stored_bytes(topic: &TopicSnapshot) -> u64 {
 
 /// The program that has written most to a topic, and how many records in all its remembered runs.
 pub(super) fn main_producer(search: &ProblemSearch<'_>, topic: &str) -> Option<(String, u64)> {
+    // A story is costly, and this runs for every snapshot while the disk fills.
+    let has_written = |activity: &ClientActivity| {
+        let mut produced = activity.produced.iter();
+        produced.any(|written| *written.topic == *topic)
+    };
+    let open = search.snapshot.connections.iter();
+    let writing = open.filter(|connection| has_written(&connection.contact.activity));
+    let writing = BTreeSet::from_iter(writing.filter_map(|connection| connection.contact.run));
+    let is_producer =
+        |run: &ClientRun| writing.contains(&run.id) || has_written(&run.totals.activity);
+
     let mut records: BTreeMap<String, u64> = BTreeMap::new();
-    for story in RunStory::matching(search, |_| true) {
+    for story in RunStory::matching(search, is_producer) {
         let mut produced = story.totals.activity.produced.iter();
         if let Some(written) = produced.find(|written| *written.topic == *topic) {
             *records.entry(story.name.clone()).or_default() += written.records;
