@@ -18,6 +18,8 @@ use super::{EXPELLED_MEMBER, REBALANCE_LOOP, REBALANCE_WAITS, SLOW_PROCESSING, S
 
 /// Two heartbeat intervals of the consumer protocol, and three of the classic one.
 const MAX_HEARTBEAT_SILENCE_MS: i64 = 10_000;
+/// Coordinators have loaded their groups this long after klar's start.
+const MAX_GROUP_LOAD_MS: i64 = 10_000;
 /// A member that sends heartbeats may first finish the records that it has.
 const MAX_ORDINARY_REBALANCE_MS: i64 = 30_000;
 /// The time that an expelled member has to rejoin and commit.
@@ -178,16 +180,26 @@ fn waiting_rebalance(
 
     let (deadline, reason, fix) = if is_silent {
         let session = awaited.session_deadline;
-        (
-            awaited
-                .rebalance_deadline
-                .map_or(session, |at| at.min(session)),
-            "It sends no heartbeats, so it was probably killed without leaving the group",
-            search.library_of(group).remedy(
-                "Close the consumer when the program ends, or shorten its session",
-                ClientSetting::SessionTimeout,
-            ),
-        )
+        let deadline = awaited
+            .rebalance_deadline
+            .map_or(session, |at| at.min(session));
+        if is_from_before_start(search, group, &member.id, heartbeat) {
+            (
+                deadline,
+                "It has not come back since klar started. Its program has ended, or has got another member id, as it does from another data directory",
+                "Wait, or remove the member. Next time, close consumers before you stop klar."
+                    .to_owned(),
+            )
+        } else {
+            (
+                deadline,
+                "It sends no heartbeats, so it was probably killed without leaving the group",
+                search.library_of(group).remedy(
+                    "Close the consumer when the program ends, or shorten its session",
+                    ClientSetting::SessionTimeout,
+                ),
+            )
+        }
     } else if search.has_lasted(group.since, MAX_ORDINARY_REBALANCE_MS) {
         (
             awaited.rebalance_deadline?,
@@ -214,6 +226,32 @@ fn waiting_rebalance(
         subject: search.group_subject(group, None),
         links: member_links(name, &member.id),
         ..search.group_problem(REBALANCE_WAITS, &[name], group)
+    })
+}
+
+/// Whether the coordinator has only loaded this member from its log. That began its session, at `heartbeat`.
+fn is_from_before_start(
+    search: &ProblemSearch<'_>,
+    group: &GroupSnapshot,
+    id: &str,
+    heartbeat: Time,
+) -> bool {
+    let starts = search.snapshot.brokers.iter().map(|broker| broker.started);
+    if starts
+        .min()
+        .is_none_or(|start| heartbeat > start.plus_ms(MAX_GROUP_LOAD_MS))
+    {
+        return false;
+    }
+
+    // A member may also have joined and died that early. A closed connection no longer names it.
+    let mut connections = search
+        .clients_of(group)
+        .flat_map(DiagnosedClient::all_connections);
+    !connections.any(|connection| {
+        let facts = &connection.contact.facts;
+        facts.abandoned_group_at.is_some()
+            || facts.sessions.iter().any(|session| session.member == id)
     })
 }
 

@@ -259,6 +259,40 @@ const MISTAKES: &[(&str, &str, i64, HealthState, Scenario)] = &[
 ];
 
 #[test]
+fn a_stored_member_that_never_came_back_is_not_called_killed() {
+    for (started_s, was_abandoned, expected) in [
+        (21, false, "has not come back since klar started"),
+        (21, true, "probably killed"),
+        (600, false, "probably killed"),
+    ] {
+        let mut snapshot = system("payments");
+        for broker in &mut snapshot.brokers {
+            broker.started = ago(started_s);
+        }
+        let facts = &mut snapshot.connections[0].contact.facts;
+        facts.sessions.clear();
+        facts.abandoned_group_at = was_abandoned.then_some(ago(20));
+
+        let group = group(&mut snapshot);
+        (group.state, group.since) = ("PreparingRebalance".into(), ago(19));
+        group.awaited = vec![AwaitedMember {
+            id: "rdkafka-1".into(),
+            session_deadline: ago(-25),
+            rebalance_deadline: Some(ago(-280)),
+        }];
+
+        let problems = find_problems(&snapshot, NOW);
+        let waits = problems
+            .iter()
+            .find(|problem| problem.kind == "rebalance-waits");
+        assert!(
+            waits.is_some_and(|problem| problem.text.contains(expected)),
+            "{problems:?}"
+        );
+    }
+}
+
+#[test]
 fn each_mistake_is_one_problem_that_stays() {
     for &(kind, text, first, expected, scenario) in MISTAKES {
         let reports = play(scenario);
