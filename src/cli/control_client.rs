@@ -3,8 +3,10 @@
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
-use klar_cluster::control::{ControlRequest, ReceivedControlResponse, socket_path};
-use klar_model::{ClusterSnapshot, Command, CommandSuccess};
+use klar_cluster::control::{
+    ControlRequest, MAX_REQUEST_BYTES, ReceivedControlResponse, socket_path,
+};
+use klar_model::{ClusterSnapshot, Command, CommandSuccess, Failure};
 use klar_os::{LocalClient, connect};
 use serde_json::json;
 
@@ -98,15 +100,31 @@ pub fn send_request(
     dir: &Path,
     request: &impl serde::Serialize,
 ) -> Result<BufReader<LocalClient>, CtlError> {
+    let text = request_line(request)?;
     let stream = connect(&socket_path(dir));
     let mut stream = stream.map_err(|cause| CtlError::NotRunning {
         dir: dir.display().to_string(),
         cause,
     })?;
-    let mut text = serde_json::to_vec(request).map_err(CtlError::InvalidResponse)?;
-    text.push(b'\n');
     stream.write_all(&text).map_err(CtlError::NoResponse)?;
     Ok(BufReader::new(stream))
+}
+
+/// The running klar would hang up on a longer line, and its sender could not tell whether it had been executed.
+pub fn request_line(request: &impl serde::Serialize) -> Result<Vec<u8>, CtlError> {
+    let mut text = serde_json::to_vec(request).map_err(CtlError::InvalidResponse)?;
+    text.push(b'\n');
+    if text.len() as u64 > MAX_REQUEST_BYTES {
+        return Err(CtlError::Failed(Failure::new(
+            "NOT_SENT",
+            format!(
+                "the command takes more than {} MiB",
+                MAX_REQUEST_BYTES >> 20
+            ),
+            "Send large records with --file, without --key, --header and --timestamp",
+        )));
+    }
+    Ok(text)
 }
 
 pub fn next_line(response: &mut BufReader<LocalClient>) -> Result<String, CtlError> {

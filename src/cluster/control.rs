@@ -39,7 +39,7 @@ pub const SOCKET: &str = "ctl.sock";
 /// The file that holds the socket's path when the socket cannot be in the data directory: the path may be too long, the
 /// folder may refuse sockets, and on Windows the socket is not a file.
 pub const SOCKET_PATH_FILE: &str = "ctl.path";
-const MAX_REQUEST_BYTES: u64 = 1024 * 1024;
+pub const MAX_REQUEST_BYTES: u64 = 1024 * 1024;
 /// How long a client may take to send its request line.
 const REQUEST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
 /// How many chunks of record text may wait to be written.

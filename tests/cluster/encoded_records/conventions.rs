@@ -248,6 +248,14 @@ fn a_refused_command_creates_no_topic_for_its_old_timestamp() {
     let refusal = piped_error(&one, "old --timestamp=2024-03-01", &large);
     assert_has(&refusal, &["max.message.bytes"]);
     assert!(!one.has_topic("old"));
+
+    // Compressed, it fits the topic, but no command can carry it.
+    for option in ["--timestamp=2024-03-01", "--header=a=b"] {
+        let refusal = piped_error(&one, &format!("old --compression=zstd {option}"), &large);
+        assert_has(&refusal, &["--file"]);
+        assert!(!refusal.contains("may have been written"), "{refusal}");
+        assert!(!one.has_topic("old"));
+    }
 }
 
 #[test]

@@ -4,12 +4,13 @@
 
 use std::path::Path;
 
+use klar_cluster::control::{ControlRequest, SocketRequest};
 use klar_files::import::{KEEP_FOREVER, TopicLimits, kept_forever_note};
 use klar_files::{FileRecord, RecordEncoders, TimeWarnings};
 use klar_model::{Command, Failure, FailureKind, RecordPart, RecordSubjects, one_line};
 use klar_runtime::ClusterClock;
 
-use crate::cli::control_client::{execute, fetch_snapshot};
+use crate::cli::control_client::{execute, fetch_snapshot, request_line};
 use crate::cli::error::CtlError;
 use crate::cli::print::print_warning;
 
@@ -97,6 +98,7 @@ pub fn prepare_topic(
     // With `--as-user`, that user's ACLs decide whether the topic is created.
     if limits.needs_creation_to_keep(timestamp_ms) && arguments.as_user.is_none() {
         // A record that will be refused must not leave a new topic behind.
+        let command = arguments.record_command(key.clone(), value.clone(), subjects.clone());
         let mut record = FileRecord {
             key: key.or_else(|| arguments.key_bytes()),
             value,
@@ -110,6 +112,7 @@ pub fn prepare_topic(
         encoded.map_err(CtlError::Failed)?;
         limits.compression = arguments.compression;
         check_first_record(topic, &limits, &record).map_err(CtlError::Failed)?;
+        request_line(&SocketRequest::Public(ControlRequest::Run { command }))?;
 
         let (config, forever) = KEEP_FOREVER;
         let create = Command::CreateTopic {
