@@ -68,6 +68,8 @@ pub enum PlantedBug {
     FetchesBeforeSync,
     /// A leader never finds that a follower's metadata log diverges from its own (K2).
     OverlooksMetadataDivergence,
+    /// A broker responds to clients before it has caught up with the metadata (K5).
+    ServesBeforeJoining,
     /// A quorum leader keeps leading without its majority.
     LeadsAlone,
     /// A voter grants pre-votes although its leader is alive.

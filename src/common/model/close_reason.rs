@@ -28,6 +28,8 @@ pub enum CloseReason<'a> {
         rule: u64,
     },
     BrokerDown,
+    /// The broker has started, and serves no clients until a controller has unfenced it.
+    NotJoined,
     /// A reason that is only shown.
     Other(&'a str),
 }
@@ -74,6 +76,7 @@ impl fmt::Display for CloseReason<'_> {
             Self::Idle { limit_ms } => write!(f, "connections.max.idle.ms = {limit_ms} exceeded"),
             Self::Injected { rule } => write!(f, "rule {rule} closed the connection"),
             Self::BrokerDown => f.write_str("the broker went down"),
+            Self::NotJoined => f.write_str("the broker has not joined its cluster yet"),
             Self::Other(text) => f.write_str(text),
         }
     }
@@ -102,6 +105,7 @@ impl<'a> CloseReason<'a> {
                 rule.parse().ok().map(|rule| Self::Injected { rule })
             }
             ["the", "broker", "went", "down"] => Some(Self::BrokerDown),
+            ["the", "broker", "has", "not", "joined", ..] => Some(Self::NotJoined),
             _ => None,
         };
         known.unwrap_or(Self::Other(text))
@@ -130,6 +134,7 @@ mod tests {
             ("connections.max.idle.ms = 500 passed", Idle { limit_ms: 500 }),
             ("rule 3 closed the connection", Injected { rule: 3 }),
             ("the broker went down", BrokerDown),
+            ("the broker has not joined its cluster yet", NotJoined),
             ("no leader for HTTP-logs", Other("no leader for HTTP-logs")),
         ];
         for (text, reason) in released {

@@ -2,9 +2,15 @@
 //!
 //! An unsupported API key or version closes the connection, except that ApiVersions in an unknown version gets a
 //! version 0 response (KIP-511). A body that cannot be decoded closes the connection, too.
+//!
+//! A broker that has started knows no topics, groups, users or ACLs until it has joined its cluster, so it responds to
+//! no client before that (K5). Apache Kafka keeps its listeners closed until then. Here the other brokers need the same
+//! port, so a client's connection is closed at its first request. A broker that loses the controller later keeps
+//! responding from the metadata that it has, as in Kafka.
 
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, Time};
+use klar_base::plants::{PlantedBug, is_planted};
 use klar_model::CloseReason;
 use klar_protocol::request::{RequestHeader, decode_header};
 use klar_protocol::{ApiKey, WireReader};
@@ -22,7 +28,7 @@ use crate::parked::{ParkedRequest, ParkedRequests};
 use crate::peers::{ForwardedRequest, PeerRequestPurpose};
 use crate::principal::KafkaPrincipal;
 use crate::request::{ApiRoute, Disposition, ENVELOPE_VERSION, HandlerResult, RequestContext};
-use crate::responses::{close_connection, finish_request};
+use crate::responses::{close_connection, finish_request, remove_connection};
 use crate::state::Broker;
 
 pub(crate) fn dispatch_request(broker: &mut Broker, now: Time, id: ConnectionId, frame: Bytes) {
@@ -30,12 +36,11 @@ pub(crate) fn dispatch_request(broker: &mut Broker, now: Time, id: ConnectionId,
     let route = key
         .and_then(handler_for)
         .map_or(ApiRoute::AnyBroker, |handler| handler.route);
+    let is_too_early = must_wait_for_join(broker, id, route);
     // The frame is kept only if the request may be forwarded or handled again, because records can be changed in place
     // only when the frame has no other owner.
-    let kept = broker
-        .control
-        .must_keep_request_frame(route)
-        .then(|| frame.clone());
+    let must_keep = is_too_early || broker.control.must_keep_request_frame(route);
+    let kept = must_keep.then(|| frame.clone());
     let mut reader = WireReader::new(frame);
     let header = match decode_header(&mut reader) {
         Ok(header) => header,
@@ -67,34 +72,105 @@ pub(crate) fn dispatch_request(broker: &mut Broker, now: Time, id: ConnectionId,
     context.principal = principal;
     context.is_strict = is_strict;
     context.body = kept.map(|frame| frame.slice(reader.position()..));
-    meter_request(broker, &context, &header, &reader);
-    let result = if header.is_version_supported() {
-        let forwarded = forward_to_controller(
-            &mut broker.control,
-            &mut broker.parked,
-            &broker.connections,
-            &context,
-            &header,
-        );
-        let result = forwarded.unwrap_or_else(|| run_handler(broker, &context, &mut reader));
-        park_if_retry_later(
-            &mut broker.coordinator_waits,
-            &mut broker.parked,
-            &context,
-            result,
-        )
-    } else if context.api == ApiKey::ApiVersions {
-        api_versions::handle_unsupported_version(broker, &context)
-    } else {
-        let (api, version) = (context.api.name(), context.version);
-        let reason = CloseReason::UnsupportedVersion { api, version };
-        Ok(Disposition::Close(reason.to_string()))
-    };
+    if is_too_early {
+        return wait_for_join(broker, context, header);
+    }
+
+    let result = route_request(broker, &context, &header, &mut reader);
     if is_pipelined && !matches!(result, Ok(Disposition::Parked)) {
         let completed = PipelinedProduce::Completed(Box::new(context), result);
         return broker.parked.push_pipelined(id, completed);
     }
     finish_request(broker, &context, result);
+}
+
+/// Forwards a request to the controller, or runs its handler.
+fn route_request(
+    broker: &mut Broker,
+    context: &RequestContext,
+    header: &RequestHeader,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    meter_request(broker, context, header, reader);
+    if header.is_version_supported() {
+        let forwarded = forward_to_controller(
+            &mut broker.control,
+            &mut broker.parked,
+            &broker.connections,
+            context,
+            header,
+        );
+        let result = forwarded.unwrap_or_else(|| run_handler(broker, context, reader));
+        park_if_retry_later(
+            &mut broker.coordinator_waits,
+            &mut broker.parked,
+            context,
+            result,
+        )
+    } else if context.api == ApiKey::ApiVersions {
+        api_versions::handle_unsupported_version(broker, context)
+    } else {
+        let (api, version) = (context.api.name(), context.version);
+        let reason = CloseReason::UnsupportedVersion { api, version };
+        Ok(Disposition::Close(reason.to_string()))
+    }
+}
+
+/// Whether a client asks before this broker has caught up with the metadata.
+fn must_wait_for_join(broker: &Broker, id: ConnectionId, route: ApiRoute) -> bool {
+    if broker.control.has_caught_up() || is_planted(PlantedBug::ServesBeforeJoining) {
+        return false;
+    }
+
+    // The quorum's requests are how a broker catches up. Other brokers retry whatever else fails here.
+    let connection = broker.connections.get(id);
+    route != ApiRoute::PeersOnly && connection.is_some_and(|client| !client.is_from_broker())
+}
+
+/// Parks a client's request, because a broker with a majority joins within moments. A strict one does not wait.
+fn wait_for_join(broker: &mut Broker, context: RequestContext, header: RequestHeader) {
+    let (id, deadline) = (context.connection, context.wait_deadline.get());
+    if !context.may_wait() {
+        return turn_client_away(broker, context.now, id);
+    }
+
+    broker.control.awaiting_join.insert(id);
+    let waiting = ParkedRequest::Joining(Box::new((context, header)));
+    broker.parked.park(id, deadline, waiting);
+}
+
+/// Closes a client's connection in place of refusing it. Its retries would flood the events, so it emits none.
+pub(crate) fn turn_client_away(broker: &mut Broker, now: Time, id: ConnectionId) {
+    let reason = CloseReason::NotJoined.to_string();
+    remove_connection(broker, now, id, &reason);
+    broker.node.emit_close(id, reason);
+}
+
+/// Routes the next request that has waited for this broker to join, if it has. Returns whether there was one.
+pub(crate) fn route_request_awaiting_join(broker: &mut Broker, now: Time) -> bool {
+    if !broker.control.has_caught_up() {
+        return false;
+    }
+    let Some(id) = broker.control.awaiting_join.pop_first() else {
+        return false;
+    };
+    let Some(ParkedRequest::Joining(waiting)) = broker.parked.unpark(id) else {
+        unreachable!("a connection awaits the join only while its request is parked");
+    };
+
+    let (mut context, header) = *waiting;
+    context.now = now;
+    let result = route_request(broker, &context, &header, &mut kept_body(&context));
+    finish_request(broker, &context, result);
+    broker.change_count += 1;
+    true
+}
+
+/// Reads the body of a request that had to wait.
+fn kept_body(context: &RequestContext) -> WireReader {
+    let mut reader = WireReader::new(context.body.clone().unwrap_or_default());
+    reader.set_flexible(klar_protocol::apis::api(context.api).is_flexible(context.version));
+    reader
 }
 
 /// Subjects a request to the quotas of its client. Before a login, the client is not known.
@@ -128,9 +204,6 @@ fn run_handler(
     context: &RequestContext,
     reader: &mut WireReader,
 ) -> HandlerResult {
-    if broker.control.should_wait_for_catch_up(context) {
-        return Ok(Disposition::RetryLater);
-    }
     match handler_for(context.api as i16) {
         Some(handler) => handler.run(broker, context, reader),
         None => {
@@ -159,10 +232,7 @@ fn park_if_retry_later(
 
 /// Runs the handler again for a request that had to wait.
 fn handle_request_again(broker: &mut Broker, context: &RequestContext) {
-    let mut reader = WireReader::new(context.body.clone().unwrap_or_default());
-    let flexible = klar_protocol::apis::api(context.api).is_flexible(context.version);
-    reader.set_flexible(flexible);
-    let result = run_handler(broker, context, &mut reader);
+    let result = run_handler(broker, context, &mut kept_body(context));
     let result = park_if_retry_later(
         &mut broker.coordinator_waits,
         &mut broker.parked,

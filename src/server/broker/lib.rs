@@ -26,6 +26,7 @@
 //!   order of their requests.
 //! - Every broker is a member of the metadata quorum; a standalone broker is a quorum of one voter. The metadata image holds only
 //!   what is committed and synced here, and a partition's role follows the image.
+//! - A client gets no response until the broker has caught up with the metadata after its start (`dispatch`).
 //! - A standalone broker applies metadata before it is synced. Two things wait for that sync: deleting records
 //!   (`replicas/deletions`), and syncing a partition that the metadata created or changed (`replicas/flush`). It syncs its
 //!   registration before it serves, because that raises its leader epochs (`open`).

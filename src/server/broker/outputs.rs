@@ -93,7 +93,7 @@ impl Broker {
 
     /// What a connection's request waits for, if it is parked.
     pub fn wait_reason(&self, connection: ConnectionId) -> Option<WaitReason> {
-        Some(wait_reason(&self.control, self.parked.get(connection)?))
+        Some(wait_reason(self.parked.get(connection)?))
     }
 
     /// The end of the metadata that this broker has applied. Its topics change only when this does.
@@ -231,7 +231,6 @@ impl Broker {
             registrations: snapshot_registrations(&self.node),
             in_flight: snapshot_in_flight(
                 &self.node,
-                &self.control,
                 &self.replicas,
                 &self.parked,
                 &self.connections,

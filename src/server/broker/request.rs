@@ -55,10 +55,8 @@ pub(crate) fn check_nested_entry_count(
 pub enum ApiRoute {
     /// The broker that receives the request.
     AnyBroker,
-    /// Any broker, once it has caught up with the metadata after its start. The handler may also wait for an election.
-    CaughtUpBroker,
-    /// Like `CaughtUpBroker`, and the request may also wait for a coordinator to exist.
-    CoordinatorLookup,
+    /// Like `AnyBroker`, and the request may wait for the leader or the coordinator that it asks for.
+    Lookup,
     /// A group, transaction or share coordinator. The request may wait while one is elected or loads its state.
     Coordinator,
     /// The controller, to which other brokers forward the request. The response waits for the metadata log's commit.

@@ -167,6 +167,9 @@ pub(crate) fn remove_connection(broker: &mut Broker, now: Time, id: ConnectionId
         Some(ParkedRequest::MetadataFetch(_)) => {
             broker.control.delayed_metadata_fetches.remove(&id);
         }
+        Some(ParkedRequest::Joining(_)) => {
+            broker.control.awaiting_join.remove(&id);
+        }
         _ => {}
     }
 }

@@ -21,6 +21,7 @@ use crate::delivery_tracking::record_high_watermarks;
 use crate::disk_checks::report_disk_change;
 use crate::dispatch::{
     drive_forwards, drive_txn_verifications, retry_requests_awaiting_coordinator,
+    route_request_awaiting_join,
 };
 use crate::peer_responses::process_loopback;
 use crate::replicas::ReplicaManager;
@@ -33,7 +34,7 @@ use crate::syncs::begin_due_syncs;
 pub(crate) fn after_input(broker: &mut Broker, now: Time) {
     count_rested_time(broker, now);
     run_pending_work(broker, now);
-    while process_loopback(broker, now) {
+    while process_loopback(broker, now) || route_request_awaiting_join(broker, now) {
         run_pending_work(broker, now);
     }
     record_high_watermarks(broker, now);

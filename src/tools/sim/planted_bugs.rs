@@ -72,6 +72,7 @@ pub const PLANTED_BUGS: &[PlantedBugCase] = &[
     case(PlantedBug::VotesForShorterLog, "votes-for-shorter-log", "K2", "cluster", 200),
     case(PlantedBug::CommitsAlone, "commits-alone", "K4", "cluster", 100),
     case(PlantedBug::OverlooksMetadataDivergence, "overlooks-metadata-divergence", "K2", "cluster", 20),
+    case(PlantedBug::ServesBeforeJoining, "serves-before-joining", "K5", "cluster", 20),
     case(PlantedBug::CommitsStaleGenerations, "stale-generation-commits", "C2", "groups", 200),
     case(PlantedBug::CommitsAfterLiveReset, "commit-after-live-reset", "C5", "resets", 20),
     case(PlantedBug::CommitsOldPositions, "old-position-committed", "C5", "resets", 20),

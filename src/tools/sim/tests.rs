@@ -86,6 +86,14 @@ fn live_resets_pass_unless_a_late_commit_slips_in_or_a_delivery_report_is_droppe
 }
 
 #[test]
+fn a_broker_that_responds_before_it_has_caught_up_is_caught() {
+    let case = PLANTED_BUGS.iter().find(|case| case.invariant == "K5");
+    let case = case.unwrap();
+    let caught = (1..=case.budget).find_map(|seed| case.try_seed(seed));
+    assert_eq!(caught.unwrap().violation.kind, "K5");
+}
+
+#[test]
 fn same_schedule_gives_the_same_run() {
     let schedule = plan(11, profile("swarm"));
     let hashes = [(); 2].map(|()| run(&schedule, TraceOptions::default()).hash);

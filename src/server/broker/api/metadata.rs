@@ -5,8 +5,6 @@
 //! name. This is the only request that creates topics implicitly, as far as `auto.create.topics.enable` and the request
 //! allow. Responses have topic ids since version 10; requests may use them since version 12 (KIP-516).
 //!
-//! A broker that has just started responds once it has caught up with the metadata, or after a second.
-//!
 //! Differs from Apache Kafka: without `klar.strict`, a topic that this request creates is listed at once or gets
 //! LEADER_NOT_AVAILABLE, where Kafka responds with UNKNOWN_TOPIC_OR_PARTITION. A request creates at most 128 topics,
 //! none while the cluster has 10,000 topics, and never an internal one. A topic that is named several times is answered

@@ -76,8 +76,7 @@ pub(crate) fn authorize_and_handle(
     let Some(access) = access.filter(|_| !matches!(rule, AclRule::Open)) else {
         return handle(broker, context, reader);
     };
-    let has_current_acls = broker.control.is_standalone || broker.control.has_joined_cluster();
-    if !has_current_acls && !access.is_super_user {
+    if !broker.control.has_caught_up() && !access.is_super_user {
         // Outdated ACLs could allow too much, or deny with an error that clients do not retry.
         let why = "the broker has not loaded the cluster's ACLs yet";
         return Ok(Disposition::Close(why.to_owned()));

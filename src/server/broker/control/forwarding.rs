@@ -37,27 +37,11 @@ impl ControlPlane {
     pub(crate) fn must_keep_request_frame(&self, route: ApiRoute) -> bool {
         match route {
             ApiRoute::AnyBroker | ApiRoute::PeersOnly => false,
-            ApiRoute::CaughtUpBroker
-            | ApiRoute::CoordinatorLookup
+            ApiRoute::Lookup
             | ApiRoute::Coordinator
             | ApiRoute::Controller
             | ApiRoute::QuorumLeader => true,
         }
-    }
-
-    fn needs_metadata_catch_up(&self, route: ApiRoute) -> bool {
-        !self.has_joined_cluster()
-            && matches!(
-                route,
-                ApiRoute::CaughtUpBroker | ApiRoute::CoordinatorLookup
-            )
-    }
-
-    /// Whether a request about the cluster should wait, because a broker that has not caught up with the metadata since
-    /// its start does not know all topics. Apache Kafka opens its listener only after catching up. Here the wait is
-    /// limited, so that a cluster without a majority can be inspected.
-    pub(crate) fn should_wait_for_catch_up(&self, context: &RequestContext) -> bool {
-        self.needs_metadata_catch_up(context.route) && context.wait_deadline.get().is_some()
     }
 
     /// Whether this controller handles the API on metadata that may not be committed or synced yet. Even an error

@@ -68,6 +68,8 @@ pub(super) struct ControlPlane {
     pub awaiting_sync: BTreeSet<(Offset, ConnectionId)>,
     /// Responses that are sent once every live broker has applied everything below an offset.
     pub awaiting_propagation: BTreeSet<(Offset, ConnectionId)>,
+    /// Clients whose requests wait for this broker to join the cluster.
+    pub awaiting_join: BTreeSet<ConnectionId>,
     pub unreported: Box<dyn SharedDecisionList>,
     /// The latest controller that this broker knows of, and the one before.
     pub recent_controllers: (Option<BrokerId>, Option<BrokerId>),
@@ -159,6 +161,7 @@ impl ControlPlane {
             awaiting_commit: Default::default(),
             awaiting_sync: Default::default(),
             awaiting_propagation: Default::default(),
+            awaiting_join: Default::default(),
             unreported: Box::new(UnreportedDecisions::default()),
             recent_controllers: (None, None),
             delayed_metadata_fetches: Default::default(),

@@ -139,6 +139,11 @@ impl ControlPlane {
         self.registration.has_joined
     }
 
+    /// Whether the image has everything that was committed before this broker started.
+    pub(crate) fn has_caught_up(&self) -> bool {
+        self.is_standalone || self.has_joined_cluster()
+    }
+
     pub(crate) fn on_broker_heartbeat_error(
         &mut self,
         node: &mut BrokerNode,

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use deletion::DelayedDeleteRecords;
 use fetch::DelayedFetch;
 use klar_base::ids::{ConnectionId, Offset, Time};
+use klar_protocol::request::RequestHeader;
 use klar_state::quorum::QuorumFetchRequest;
 use markers::DelayedTxnMarkers;
 use produce::{DelayedProduce, PipelinedProduce, UnverifiedProduce};
@@ -54,8 +55,10 @@ pub enum ParkedRequest {
     Coordinator(Box<DelayedCoordinatorResponse>),
     /// An admin request about share groups that waits for share coordinators. `ShareOperations` has its state.
     ShareOperation,
-    /// Waits for a coordinator to become available, for a leader's election, or for this broker to join the cluster.
+    /// Waits for a coordinator to become available, or for a leader's election.
     RetryLater(Box<RequestContext>),
+    /// A client's request that is not routed yet, and waits for this broker to join the cluster.
+    Joining(Box<(RequestContext, RequestHeader)>),
     /// A frame that is not handled yet, and waits for the end of its connection's throttle time.
     Muted(Bytes),
 }

@@ -66,7 +66,6 @@ pub(crate) fn snapshot_registrations(node: &BrokerNode) -> Vec<RegistrationSnaps
 /// by their senders.
 pub(crate) fn snapshot_in_flight(
     node: &BrokerNode,
-    control: &ControlPlane,
     replicas: &ReplicaManager,
     parked: &ParkedRequests,
     connections: &ConnectionTable,
@@ -86,14 +85,13 @@ pub(crate) fn snapshot_in_flight(
     });
     let waiting = parked.iter();
     let waiting = waiting.filter_map(|(id, waiting)| {
-        snapshot_parked_request(node, control, replicas, connections, id, waiting)
+        snapshot_parked_request(node, replicas, connections, id, waiting)
     });
     sent.chain(waiting).take(IN_FLIGHT_SHOWN).collect()
 }
 
 fn snapshot_parked_request(
     node: &BrokerNode,
-    control: &ControlPlane,
     replicas: &ReplicaManager,
     connections: &ConnectionTable,
     id: ConnectionId,
@@ -117,7 +115,7 @@ fn snapshot_parked_request(
         to: node.config.id,
         api: api_name(api, version),
         since: connection.last_active,
-        waits_for: wait_reason(control, waiting),
+        waits_for: wait_reason(waiting),
         partitions: partition_names(replicas, keys.iter().copied()),
         times_out_at: match waiting {
             ParkedRequest::Produce(wait) => wait.deadline,
@@ -126,7 +124,7 @@ fn snapshot_parked_request(
     })
 }
 
-pub(crate) fn wait_reason(control: &ControlPlane, waiting: &ParkedRequest) -> WaitReason {
+pub(crate) fn wait_reason(waiting: &ParkedRequest) -> WaitReason {
     match waiting {
         ParkedRequest::Fetch(_) | ParkedRequest::MetadataFetch(_) => WaitReason::Records,
         ParkedRequest::Share(wait) if wait.fetch.is_some() => WaitReason::Records,
@@ -140,7 +138,7 @@ pub(crate) fn wait_reason(control: &ControlPlane, waiting: &ParkedRequest) -> Wa
         ParkedRequest::Forwarded | ParkedRequest::ProducerId(_) => WaitReason::Controller,
         ParkedRequest::Coordinator(wait) if wait.response.is_some() => WaitReason::Replicas,
         ParkedRequest::Coordinator(_) => WaitReason::Group,
-        ParkedRequest::RetryLater(_) if !control.has_joined_cluster() => WaitReason::Joining,
+        ParkedRequest::Joining(_) => WaitReason::Joining,
         ParkedRequest::RetryLater(context) if context.api == ApiKey::Metadata => {
             WaitReason::Controller
         }

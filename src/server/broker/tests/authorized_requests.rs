@@ -626,8 +626,9 @@ fn a1_a_restarted_broker_decides_nothing_before_it_has_the_acls() {
             user: Some("alice".to_owned()),
         },
     );
+    // A client's own APIs do not get as far as the ACLs yet (K5).
     cluster.with(other, |broker, now| {
-        broker.on_frame(now, restarted.1, PLAIN.request(ApiKey::Produce, 9));
+        broker.on_frame(now, restarted.1, PLAIN.request(ApiKey::Vote, 0));
         effects = broker.take_effects();
     });
     assert!(

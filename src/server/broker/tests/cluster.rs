@@ -515,9 +515,13 @@ impl TestCluster {
         self.replies.iter().any(|(to, _)| *to == of)
     }
 
-    pub fn body(&mut self, of: Client, api: ApiKey, version: i16) -> WireReader {
+    pub fn outcome(&mut self, of: Client) -> RequestOutcome {
         let at = self.replies.iter().position(|(to, _)| *to == of).unwrap();
-        match self.replies.remove(at).1 {
+        self.replies.remove(at).1
+    }
+
+    pub fn body(&mut self, of: Client, api: ApiKey, version: i16) -> WireReader {
+        match self.outcome(of) {
             RequestOutcome::Reply(frame) => {
                 let mut reader = WireReader::new(frame);
                 let correlation = response::decode_header(&mut reader, api, version).unwrap();
@@ -546,10 +550,21 @@ impl TestCluster {
         answer.topics.pop()?.partitions.into_iter().next()
     }
 
+    /// Lets time pass until a broker serves clients.
+    pub fn wait_until_joined(&mut self, id: BrokerId) {
+        let until = self.now.plus_ms(WAIT_TIMEOUT_MS);
+        let has_joined = |node: &TestNode| node.broker.as_ref().unwrap().is_live_in_cluster(0);
+        while !has_joined(&self.nodes[&id]) {
+            assert!(self.now < until, "broker {id} does not join");
+            self.step(until);
+        }
+    }
+
     pub fn wait_until_all_live(&mut self) {
         let ids: Vec<BrokerId> = self.nodes.keys().copied().collect();
         let count = ids.len();
         for id in ids {
+            self.wait_until_joined(id);
             self.wait_for("all brokers are live", |cluster| {
                 // External clients are still told of a leader that has just died.
                 let client = cluster.connect(id);

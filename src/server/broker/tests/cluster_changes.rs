@@ -571,33 +571,6 @@ fn a_topic_recreated_while_a_broker_is_dead_has_none_of_the_old_records() {
 }
 
 #[test]
-fn a_restarted_broker_serves_metadata_once_it_has_caught_up() {
-    let mut cluster = three();
-    cluster.create(ALL[0], "made-before", 3);
-    cluster.kill(ALL[2]);
-    cluster.create(ALL[0], "made-meanwhile", 2);
-    cluster.start(ALL[2]);
-    // The request arrives before it has any metadata.
-    for name in ["made-before", "made-meanwhile"] {
-        assert!(cluster.partition(ALL[2], name).is_some(), "{name}");
-    }
-}
-
-#[test]
-fn a_broker_without_a_majority_still_serves_its_metadata() {
-    let mut cluster = three();
-    cluster.create(ALL[0], "made-before", 3);
-    for id in ALL {
-        cluster.kill(id);
-    }
-    cluster.start(ALL[2]);
-    let asked_at = cluster.now();
-    let metadata = cluster.metadata(ALL[2], "made-before");
-    assert_eq!(metadata.topics.len(), 1);
-    assert!(cluster.now() > asked_at, "it hoped for the others");
-}
-
-#[test]
 fn offsets_get_their_replicas_also_when_a_client_asks_while_the_cluster_starts() {
     use m::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
     let mut cluster = TestCluster::new(3, Durability::Os);

@@ -50,6 +50,7 @@ mod quotas;
 mod racks;
 mod read_history;
 mod reads;
+mod restarts;
 mod rests;
 mod retention;
 mod sasl;

@@ -4,6 +4,7 @@
 //! `progress` decides when a run may end. `log_checker`, `txn_checker` and `share_checker` judge the clients' history
 //! at the end.
 
+pub(crate) mod catch_up;
 pub(crate) mod delivery_checker;
 pub(crate) mod fetch_sniffer;
 pub(crate) mod invariants;

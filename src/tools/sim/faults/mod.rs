@@ -57,6 +57,7 @@ impl SimWorld {
         match opened {
             Ok(Ok(())) => {
                 self.counters.count("starts");
+                self.catch_up.on_started(id);
                 if incarnation > 1 {
                     self.counters
                         .count(if std::mem::take(&mut node.stopped_clean) {

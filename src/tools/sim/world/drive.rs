@@ -12,7 +12,7 @@ use klar_storage::CleanerRun;
 
 use crate::faults::full_disk::is_justified_stop;
 use crate::rng::between;
-use crate::world::connections::BrokerMessage;
+use crate::world::connections::{BrokerMessage, ConnectionOwner};
 use crate::world::deliver::strip_length_prefix;
 use crate::world::produce_sniffer::ProduceSniffer;
 use crate::world::queue::{SimEvent, SyncWork};
@@ -37,7 +37,11 @@ impl SimWorld {
             call(broker, now);
             broker.agree_on_rest(now, |status| self.rests.agreement.report(now, id, status));
             broker.check_invariants();
-            (broker.take_effects(), broker.next_wakeup())
+            (
+                broker.take_effects(),
+                broker.next_wakeup(),
+                broker.applied_metadata(),
+            )
         }));
         if node.died_in_disk() {
             // The broker died in a disk operation, so whatever it did afterwards is discarded.
@@ -45,8 +49,9 @@ impl SimWorld {
             return;
         }
         match called {
-            Ok((effects, wake)) => {
+            Ok((effects, wake, applied)) => {
                 node.wake = wake;
+                self.catch_up.on_applied(id, applied);
                 for effect in effects {
                     self.execute(id, effect);
                 }
@@ -115,6 +120,10 @@ impl SimWorld {
     }
 
     fn reply(&mut self, from: BrokerId, to: ConnectionId, frame: Bytes) {
+        let caller = self.net.open.get(&to).map(|connection| connection.caller);
+        if matches!(caller, Some(ConnectionOwner::Client { .. })) {
+            self.report_failure(self.catch_up.check_response(from));
+        }
         if self.late_commits.owns(to) {
             let (checker, counters) = (&self.late_commits, &mut self.counters);
             let failure = checker.check_response(from, to, &frame, &self.history, counters);

@@ -28,6 +28,7 @@ use self::node::{SimNode, SimNodes};
 use self::produce_sniffer::ProduceSniffer;
 use self::queue::{EventQueue, SimEvent};
 use self::topics::SimTopics;
+use crate::checkers::catch_up::CatchUpChecker;
 use crate::checkers::delivery_checker::DeliveryChecker;
 use crate::checkers::invariants::{ClusterInvariants, InvariantFailure};
 use crate::checkers::late_commits::LateCommitChecker;
@@ -82,6 +83,7 @@ pub(crate) struct SimWorld {
     pub rests: SimRests,
     pub sniffer: ProduceSniffer,
     pub invariants: ClusterInvariants,
+    pub catch_up: CatchUpChecker,
     pub deliveries: Option<DeliveryChecker>,
     /// Connections whose next request may be taken.
     pub ready: VecDeque<ConnectionId>,
@@ -124,6 +126,7 @@ impl SimWorld {
             rests: SimRests::new(schedule),
             sniffer: ProduceSniffer::default(),
             invariants: ClusterInvariants::new(schedule),
+            catch_up: CatchUpChecker::new(schedule),
             deliveries: DeliveryChecker::new(schedule),
             ready: VecDeque::new(),
             topics: SimTopics::default(),
