@@ -322,9 +322,17 @@ fn in_flight(views: &[BrokerView<'_>]) -> Vec<InFlightRequest> {
 /// Every broker, with its registration from the newest metadata.
 fn broker_snapshots(now: Time, views: &[BrokerView<'_>]) -> Vec<BrokerSnapshot> {
     let newest = most_advanced(views).map(|(_, snapshot)| &snapshot.registrations);
-    let registration = |id| newest?.iter().find(|one| one.broker == id).copied();
+    let registration = |view: &BrokerView<'_>| {
+        let mut registration = *newest?.iter().find(|one| one.broker == view.id)?;
+
+        // A broker starts fenced (KIP-631). Without a controller, the metadata still has its last run as unfenced.
+        let own_epoch = view.snapshot.and_then(|snapshot| snapshot.broker_epoch);
+        registration.fenced |=
+            *view.state == BrokerState::Running && own_epoch != Some(registration.epoch);
+        Some(registration)
+    };
     let brokers = views.iter().map(|s| BrokerSnapshot {
-        registration: registration(s.id),
+        registration: registration(s),
         ..broker_snapshot(now, s)
     });
     brokers.collect()

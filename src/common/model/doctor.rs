@@ -155,6 +155,13 @@ impl ConnectionSnapshot {
         closed.is_some_and(|end| !end.is_by_client()) || self.errors > 0 || self.requests == 0
     }
 
+    /// Whether the broker closed it because it had not joined its cluster yet.
+    #[doc(hidden)]
+    pub fn came_too_early(&self) -> bool {
+        let ended = self.contact.ended.as_ref();
+        ended.is_some_and(|end| end.reason() == CloseReason::NotJoined)
+    }
+
     /// How many of its requests to this API got no error.
     #[doc(hidden)]
     pub fn successes(&self, api: &str) -> u64 {
@@ -330,6 +337,11 @@ impl ClusterSnapshot {
         for client in clients {
             let mut listed = client.listed.clone();
             listed.sort_by_key(|connection| (connection.since, connection.broker, connection.id));
+
+            // A broker that was still starting says nothing about a client that has reached another one, or that one later.
+            if !listed.iter().all(|connection| connection.came_too_early()) {
+                listed.retain(|connection| !connection.came_too_early());
+            }
 
             let mut parts: BTreeMap<_, Vec<&ConnectionSnapshot>> = BTreeMap::new();
             for connection in listed {

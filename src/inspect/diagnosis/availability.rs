@@ -15,7 +15,7 @@ use klar_model::{
 #[non_exhaustive]
 pub enum PartitionAvailability {
     Available,
-    /// It has no leader, or its leader is down or paused, so it can be neither written nor read.
+    /// It has no leader, or its leader is down, paused or fenced, so it can be neither written nor read.
     Offline,
     /// Producers are waiting at this broker, which does not know that it is no longer the leader.
     StaleLeader(BrokerId),
@@ -41,7 +41,7 @@ impl PartitionAvailability {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct AvailabilityCheck {
-    /// The brokers that handle no requests.
+    /// The brokers that serve no partition.
     down: BTreeSet<BrokerId>,
     /// The brokers whose disk takes no records.
     unwritable: BTreeSet<BrokerId>,
@@ -57,9 +57,11 @@ impl AvailabilityCheck {
         if snapshot.remote.is_some() {
             return AvailabilityCheck::default();
         }
-        let brokers = snapshot.brokers.iter();
-        let down = brokers
-            .filter(|one| !matches!(one.state, BrokerState::Running | BrokerState::Stopping));
+        // Without a controller, the metadata may still name a broker as the leader that has restarted and is fenced.
+        let down = snapshot.brokers.iter().filter(|one| {
+            !matches!(one.state, BrokerState::Running | BrokerState::Stopping)
+                || one.registration.is_some_and(|known| known.fenced)
+        });
         let unwritable = (snapshot.brokers.iter()).filter(|one| one.disk_problem.is_some());
         let cut = snapshot.links.iter().filter(|link| link.cut);
         AvailabilityCheck {

@@ -334,6 +334,29 @@ fn dead_leaders_follower_state_is_dropped() {
 }
 
 #[test]
+fn a_restarted_broker_is_fenced_until_the_metadata_has_its_new_registration() {
+    let last_run = klar_base::ids::BrokerEpoch(4);
+    let mut dead = snapshot_of(2, 9, Some(1), 80);
+    dead.registrations = vec![klar_model::RegistrationSnapshot {
+        broker: BrokerId(1),
+        epoch: last_run,
+        fenced: false,
+        in_controlled_shutdown: false,
+    }];
+
+    for (own_epoch, is_in_use) in [(Some(last_run), true), (None, false)] {
+        let mut own = snapshot_of(1, 0, Some(1), 90);
+        own.broker_epoch = own_epoch;
+        own.registrations.clone_from(&dead.registrations);
+        let snapshot = merged(&[
+            broker_view(1, &RUNNING, Some(&own)),
+            broker_view(2, &BrokerState::Killed, Some(&dead)),
+        ]);
+        assert_eq!(snapshot.brokers[0].is_in_use(), is_in_use);
+    }
+}
+
+#[test]
 fn registrations_come_from_the_newest_metadata() {
     let (old, mut new) = (
         snapshot_of(1, 7, Some(1), 90),

@@ -36,6 +36,7 @@ impl ConnectionSnapshot {
                 api == usage.api && version == usage.version
             }
             Some(CloseReason::UnsupportedApi { api }) => api == usage.api,
+            Some(CloseReason::NotJoined) => true,
             _ => false,
         };
 

@@ -108,6 +108,9 @@ fn remedy_for_close(
             "Use a client that checks ApiVersions and sends only supported requests, or avoid that request."
         }
         CloseReason::TooManyConnections { .. } => "Close connections, or raise max.connections.",
+        CloseReason::NotJoined => {
+            "Nothing to fix in the client. A restarted broker serves clients once a majority of the controllers is up and has let it in."
+        }
         CloseReason::Idle { .. } => "Nothing to fix: clients reconnect when they need to.",
         _ => "Check that it uses the Kafka protocol, and that no proxy alters the traffic.",
     };

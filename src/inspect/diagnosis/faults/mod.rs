@@ -40,6 +40,7 @@ pub use milestone::FailoverMilestone;
 pub(crate) use milestone::FailureDetection;
 pub use phrases::{format_elapsed, list, partitions_text, timeout_and_default, whole_seconds};
 pub use progress::{FailoverProgress, KILL_STEP_LABELS, ProgressState, ProgressStep};
+pub(crate) use queries::{is_running, lost_majority};
 pub(crate) use report::SESSION_TIMEOUT_KEY;
 pub use report::{FaultReport, SETTINGS};
 use slow_link::SlowControllerLink;

@@ -272,7 +272,8 @@ fn diagnosed(
     })
 }
 
-/// Whether the doctor's verdict is about more than a denial, a refused write, an idle connection or an injected fault.
+/// Whether the doctor's verdict is about more than a denial, a refused write, an idle connection, an injected fault or a
+/// broker that is still starting.
 fn is_rejected(
     diagnosis: &ClientDiagnosis,
     connections: &[&ConnectionSnapshot],
@@ -309,7 +310,9 @@ fn is_rejected(
         && !is_refused_write
         && !matches!(
             reason,
-            None | Some(CloseReason::Idle { .. } | CloseReason::Injected { .. })
+            None | Some(
+                CloseReason::Idle { .. } | CloseReason::Injected { .. } | CloseReason::NotJoined
+            )
         )
 }
 

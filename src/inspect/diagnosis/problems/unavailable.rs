@@ -9,6 +9,7 @@ use klar_model::{BrokerState, ClusterSnapshot, EventKind, PartitionSnapshot, Top
 use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubject};
 use super::search::{ProblemSearch, SETTLING_MS};
 use super::{OFFLINE_PARTITIONS, UNDER_MIN_ISR};
+use crate::faults::{is_running, lost_majority};
 use crate::{AvailabilityCheck, PartitionAvailability};
 
 const MAX_NAMED_TOPICS: usize = 3;
@@ -140,6 +141,12 @@ fn offline_problem(
     });
     let problem = topics_problem(search, causes, OFFLINE_PARTITIONS, &affected)?;
     let brokers = causes.broker_sentences(&affected);
+    let could_be_elected = |partition: &PartitionSnapshot| {
+        // A restarted broker stays fenced without a majority, although it has every record.
+        let has_running_copy = (partition.isr.iter()).any(|id| is_running(search.snapshot, *id));
+        causes.has_successor(partition)
+            || has_running_copy && lost_majority(search.snapshot).is_some()
+    };
     let (reason, fix) = if brokers.is_empty() {
         (
             "no replica can lead",
@@ -150,7 +157,7 @@ fn offline_problem(
             "no other broker has a copy",
             "Bring the broker back. With a replication factor of 3, another broker takes over next time.",
         )
-    } else if affected.iter().any(|(_, one)| causes.has_successor(one)) {
+    } else if affected.iter().any(|(_, one)| could_be_elected(one)) {
         (
             "no new leader has been elected",
             "Bring the brokers back. An election needs a majority of the controller quorum.",

@@ -143,7 +143,7 @@ pub(super) fn cut_off<'a>(story: &'a RunStory<'_>) -> Option<&'a ConnectionEnd> 
     let matters = match end.reason() {
         // Its other requests succeed on each new connection.
         CloseReason::UnsupportedVersion { .. } => true,
-        CloseReason::BrokerDown => story.run.ended() == Some(end.at),
+        CloseReason::BrokerDown | CloseReason::NotJoined => story.run.ended() == Some(end.at),
         _ => !story
             .connections
             .iter()

@@ -335,7 +335,7 @@ fn ended_after_close(search: &ProblemSearch<'_>, story: &RunStory<'_>) -> Option
 
     let cause = match end.reason() {
         CloseReason::UnsupportedVersion { .. } => OLD_VERSION_REMEDY,
-        CloseReason::BrokerDown | CloseReason::Injected { .. } => {
+        CloseReason::BrokerDown | CloseReason::NotJoined | CloseReason::Injected { .. } => {
             story.ended.map(|_| "Does it reconnect and retry?")?
         }
         _ => "Do its settings fit this listener? The connection doctor names those that it needs.",

@@ -64,7 +64,10 @@ pub(super) fn continues(totals: &RunTotals, connection: &ConnectionSnapshot) -> 
                 || !totals.activity.looked_up_groups.is_empty();
             may_be_lost && !totals.has_worked && !connection.did_real_work()
         }
-        CloseReason::BrokerDown | CloseReason::Idle { .. } | CloseReason::Injected { .. } => true,
+        CloseReason::BrokerDown
+        | CloseReason::NotJoined
+        | CloseReason::Idle { .. }
+        | CloseReason::Injected { .. } => true,
         _ => connection.failed(),
     };
     let max_pause_us = if retries {

@@ -104,6 +104,72 @@ fn the_offline_partitions_of_all_topics_are_one_problem() {
 }
 
 #[test]
+fn a_restarted_broker_that_has_a_copy_needs_a_majority() {
+    let mut snapshot = system("payments");
+    let replicated = partition(&mut snapshot);
+    (replicated.replicas).push(ReplicaSnapshot::unknown(BrokerId(2)));
+    replicated.isr.push(BrokerId(2));
+    kill_broker(&mut snapshot);
+    snapshot.brokers[1].registration = Some(RegistrationSnapshot {
+        broker: BrokerId(2),
+        epoch: BrokerEpoch(1),
+        fenced: true,
+        in_controlled_shutdown: false,
+    });
+    let voter = |id| QuorumReplica {
+        broker: BrokerId(id),
+        voter: true,
+        log_end: Offset(-1),
+        lag: None,
+        fetched_ms: None,
+        caught_up_ms: None,
+    };
+    snapshot.quorum = Some(QuorumSnapshot {
+        replicas: vec![voter(1), voter(2)],
+        ..QuorumSnapshot::default()
+    });
+
+    // No controller can record that the restarted broker has stopped leading.
+    partition(&mut snapshot).leader = Some(BrokerId(2));
+    let problem = find_problems(&snapshot, ago(-30)).remove(0);
+    assert!(
+        problem
+            .text
+            .ends_with("because no new leader has been elected."),
+        "{}",
+        problem.text
+    );
+}
+
+#[test]
+fn a_client_that_came_before_the_broker_had_joined_is_not_at_fault() {
+    let mut snapshot = system("payments");
+    let mut early = connection(2);
+    early.since = ago(3);
+    (early.requests, early.contact.asked[0].requests) = (1, 1);
+    early.contact.activity.groups.clear();
+    end(&mut early, ago(2), &CloseReason::NotJoined.to_string());
+    assert!(!early.did_real_work());
+    let mut worked = snapshot.connections.remove(0);
+    snapshot.groups.clear();
+
+    snapshot.gone = vec![early];
+    let diagnosis = snapshot.client_diagnoses(NOW).remove(0);
+    assert!(diagnosis.means.ends_with("has not joined its cluster yet."));
+    assert!(
+        diagnosis
+            .remedy
+            .starts_with("Nothing to fix in the client.")
+    );
+    assert_eq!(kinds_after(&snapshot, 10), [""; 0]);
+
+    end(&mut worked, ago(1), "");
+    snapshot.gone.push(worked);
+    let diagnosis = snapshot.client_diagnoses(NOW).remove(0);
+    assert_eq!(diagnosis.finding, ClientFinding::Fine);
+}
+
+#[test]
 fn an_outage_blocks_a_group_only_in_the_offline_partition() {
     let mut snapshot = system("payments");
     let mut online = partition(&mut snapshot).clone();

@@ -233,6 +233,9 @@ pub fn state_text_variants(
         return (variants, theme.warning);
     }
     let (mut description, word) = match &broker.state {
+        BrokerState::Running if fenced && view.snapshot.controller.is_none() => {
+            ("fenced, waiting for a controller".to_owned(), "fenced")
+        }
         BrokerState::Running if fenced => ("fenced by the controller".to_owned(), "fenced"),
         BrokerState::Running if stopping => (
             "handing over its partitions".to_owned(),
