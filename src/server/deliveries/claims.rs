@@ -29,7 +29,7 @@ pub struct PartitionClaim {
     pub renewed: Time,
     /// When the member last got the partition without having it; `None` if the ledger may have missed that.
     pub acquired: Option<Time>,
-    /// When the member got an assignment without the partition.
+    /// When the member got an assignment without the partition, or last committed progress in it after that.
     pub revoked: Option<Time>,
     /// Since when the group's snapshots have lacked the member.
     pub unlisted: Option<Time>,
@@ -86,6 +86,13 @@ impl PartitionClaims {
             .filter(|claim| claim.connection.origin.is_none())
         {
             claim.connection = Arc::clone(connection);
+        }
+    }
+
+    /// A member reads on until it has noticed that its assignment lacks the partition, and then commits how far it got.
+    pub fn on_member_advanced(&mut self, member: &str, time: Time) {
+        if let Some(claim) = self.of_member(member) {
+            claim.revoked = claim.revoked.map(|revoked| revoked.max(time));
         }
     }
 

@@ -47,6 +47,8 @@ pub struct DeliveryLedger {
     topics: BTreeMap<String, Arc<TopicSnapshot>>,
     /// The groups that were reading a topic when it was deleted, by its name.
     deleted_topics: BTreeMap<String, GroupConsumers>,
+    /// The partitions whose history was dropped, oldest first, each with the end of what had been sent of it.
+    dropped_partitions: VecDeque<(PartitionKey, Offset)>,
     undecided_commits: BTreeMap<(ProducerId, i32), Vec<UndecidedCommit>>,
     group_partitions: usize,
     reads: usize,
@@ -421,6 +423,11 @@ impl DeliveryLedger {
 
         if let (Some(member), Some(connection)) = (&commit.member, &connection) {
             entry.claims.identify_member(member, connection);
+
+            // A transaction's commit takes effect later than the member made it.
+            if commit.transaction.is_none() && commit.offset > entry.last_commit.flatten() {
+                entry.claims.on_member_advanced(member, time);
+            }
         }
 
         let pending = PendingCommit {

@@ -11,6 +11,8 @@
 //!   except that a successor also skips what its predecessor left uncommitted (`takeover`). A skip is declared
 //!   once all of the partition's running replicas have reported up to its time.
 //! - A group counts as deleted only if its coordinator has reported that, never because a snapshot lacks it.
+//! - A snapshot may come from a broker whose metadata lags. A partition that it lacks keeps its history while its topic is
+//!   listed. If a whole topic comes back, what was sent of it before is *unknown*.
 //! - Everything is bounded and in memory. What was never seen or had to be forgotten is *unknown*. Records from
 //!   before klar's start get their state from the stored commit.
 //!

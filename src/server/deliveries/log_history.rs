@@ -28,6 +28,8 @@ pub struct LogHistory {
     pub first_write: Option<Offset>,
     /// The end of the furthest response to an application.
     pub sent_to_applications: Offset,
+    /// The end of the furthest response to any client.
+    pub sent_end: Offset,
     pub loss: Option<FactLoss>,
     /// Brokers have lost facts about the offsets below this.
     lost_below: Offset,
@@ -231,6 +233,7 @@ impl LogHistory {
 
         let (end, survived_end) = (sent.offsets.end, self.end_of_epoch(sent.leader_epoch));
         self.overwritten.insert(survived_end..end);
+        self.sent_end = self.sent_end.max(end);
 
         if sent.has_gaps {
             self.overwrite_gaps_before(sent.leader_epoch);

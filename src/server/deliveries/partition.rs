@@ -38,6 +38,8 @@ pub struct PartitionLedger {
     pub groups: BTreeMap<Arc<str>, GroupPartition>,
     /// The groups whose history was dropped may have been sent the offsets below this.
     pub removed_groups_end: Offset,
+    /// The partition's own history was dropped once, and any group may have been sent the offsets below this.
+    pub forgotten_end: Offset,
     /// Whether the next refresh has something to do.
     pub is_stale: bool,
     reads: BTreeMap<ConnectionKey, ConnectionRead>,
@@ -125,6 +127,7 @@ impl PartitionLedger {
         self.is_stale = has_pending_moves.contains(&true);
         for (index, (name, entry)) in self.groups.iter_mut().enumerate() {
             entry.began_at.get_or_insert(self.log.start);
+            entry.unknown_below = entry.unknown_below.max(self.forgotten_end);
             entry.on_log_start(now, self.log.start, &sent[index].fetched);
 
             let since_reset = entry.followed_reset.as_mut().map(|reset| {

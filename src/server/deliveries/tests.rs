@@ -1,9 +1,11 @@
 //! The states that the ledger gives to short stories of one partition.
 
 mod group_lifetime;
+mod lagging_metadata;
 mod outsiders;
 mod read_times;
 mod resets;
+mod revocations;
 mod takeovers;
 
 use std::net::SocketAddr;

@@ -1,9 +1,9 @@
 //! Compares the ledger with the cluster's topics and groups, and derives the deliveries of what has changed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use klar_base::ids::{PartitionIndex, Time, TopicId};
+use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
 use klar_broker::PartitionKey;
 use klar_model::{
     DeliverySnapshot, GroupDeliveries, GroupSnapshot, GroupType, TopicSnapshot, UnreadDeletion,
@@ -18,6 +18,8 @@ use crate::partition::{FOLD_DELAY_MS, PartitionLedger};
 
 /// Beyond this, a deleted topic's successor does not count as recreated.
 const MAX_DELETED_TOPICS: usize = 256;
+/// Beyond this, the partition that was dropped first is taken to be deleted for good.
+const MAX_DROPPED_PARTITIONS: usize = 4_096;
 /// Beyond this, any group that appears may be a forgotten one.
 const MAX_FORGOTTEN_GROUPS: usize = 1_024;
 /// Beyond this, the oldest are forgotten.
@@ -68,10 +70,7 @@ impl DeliveryLedger {
         let mut deleted = Vec::new();
         self.reads = 0;
         for (key, partition) in &mut self.partitions {
-            let topic = by_id.get(&key.0);
-            let Some((topic, log)) =
-                topic.and_then(|topic| Some((topic, topic.partition(PartitionIndex(key.1))?)))
-            else {
+            let Some(topic) = by_id.get(&key.0) else {
                 // Facts about a new topic may arrive before a snapshot that has it.
                 if partition.name.is_some() || partition.last_fact.plus_ms(FOLD_DELAY_MS) < view.now
                 {
@@ -80,8 +79,14 @@ impl DeliveryLedger {
                 continue;
             };
 
+            // A topic never loses partitions, so this snapshot is from a broker whose metadata lags.
+            let Some(log) = topic.partition(PartitionIndex(key.1)) else {
+                continue;
+            };
+
             if partition.name.is_none() {
                 partition.name = Some((topic.name.clone(), log.index));
+                partition.forgotten_end = forgotten_end(&self.dropped_partitions, *key);
             }
             let leader = log.leader.filter(|_| log.has_live_leader());
             let leader_reported = leader.and_then(|id| self.brokers.get(&id)?.reported_until);
@@ -306,12 +311,19 @@ impl DeliveryLedger {
     }
 
     fn remove_partition(&mut self, key: PartitionKey) {
-        for (name, _) in self
-            .partitions
-            .remove(&key)
-            .into_iter()
-            .flat_map(|partition| partition.groups)
-        {
+        let Some(partition) = self.partitions.remove(&key) else {
+            return;
+        };
+
+        // Its topic comes back if it was only missing from the metadata of a broker that lags.
+        if partition.log.sent_end > Offset::ZERO {
+            if self.dropped_partitions.len() == MAX_DROPPED_PARTITIONS {
+                self.dropped_partitions.pop_front();
+            }
+            (self.dropped_partitions).push_back((key, partition.log.sent_end));
+        }
+
+        for name in partition.groups.into_keys() {
             if let Some(group) = self.groups.get_mut(&name) {
                 group.partitions.remove(&key);
             }
@@ -378,6 +390,12 @@ impl DeliveryLedger {
             partitions: partitions.into_iter().cloned().collect(),
         })
     }
+}
+
+/// The end of what was sent of a partition before its history was dropped.
+fn forgotten_end(dropped: &VecDeque<(PartitionKey, Offset)>, key: PartitionKey) -> Offset {
+    let own = dropped.iter().filter(|(dropped, _)| *dropped == key);
+    own.map(|(_, sent_end)| *sent_end).max().unwrap_or_default()
 }
 
 /// Whether a group that the ledger sees for the first time has had members of which no broker has reported.
