@@ -79,6 +79,8 @@ pub struct App {
     source: Box<dyn SnapshotSource>,
     schemas_topic: SchemasTopicMarker,
     lesson_clients: LessonClientFilter,
+    /// The snapshot of the last frame.
+    drawn_snapshot: Option<Arc<ClusterSnapshot>>,
     state: UiState,
     history: MetricsHistory,
     request_animations: RequestAnimations,
@@ -127,6 +129,7 @@ impl App {
             source,
             schemas_topic: SchemasTopicMarker::default(),
             lesson_clients: LessonClientFilter::default(),
+            drawn_snapshot: None,
             history: MetricsHistory::default(),
             request_animations: RequestAnimations::default(),
             recorder: SnapshotRecorder::default(),
@@ -284,8 +287,20 @@ impl App {
         self.lesson_clients.apply(snapshot, run)
     }
 
+    /// A click belongs to the button that the user saw, so a new snapshot waits for the frame after it.
+    fn snapshot_to_draw(&mut self, ctx: &egui::Context) -> Arc<ClusterSnapshot> {
+        let latest = self.latest_snapshot(ctx);
+        match &self.drawn_snapshot {
+            Some(drawn) if click_guard::has_activation(ctx) => {
+                ctx.request_repaint();
+                Arc::clone(drawn)
+            }
+            _ => Arc::clone(self.drawn_snapshot.insert(latest)),
+        }
+    }
+
     fn draw_cluster(&mut self, ui: &mut egui::Ui) {
-        let snapshot = self.latest_snapshot(ui.ctx());
+        let snapshot = self.snapshot_to_draw(ui.ctx());
         let now = self.now(&snapshot);
         let wall = self.wall_time(snapshot.time);
         let rate_time = self.rate_time(wall);

@@ -190,6 +190,75 @@ fn a_double_click_on_any_button_does_one_thing() {
 }
 
 #[test]
+fn a_second_click_in_the_frame_of_the_change_does_not_reach_the_new_button() {
+    let mut clicked = std::collections::BTreeSet::new();
+    // These screens have the buttons that take each other's places.
+    for (place, setup) in &SCREENS[..4] {
+        for (name, at) in buttons(&open_without_history(&cluster(), *setup)) {
+            if !clicked.insert(name.clone()) {
+                continue;
+            }
+            let fixture = cluster();
+            let mut window = open_without_history(&fixture, *setup);
+            click_once(&mut window, at);
+            apply_sent_commands(&fixture);
+            click_once(&mut window, at);
+            window.step();
+
+            let sent = fixture.commands();
+            let is_one_thing = sent.iter().all(|command| *command == sent[0]);
+            assert!(is_one_thing, "{place}: {name} twice is {sent:?}");
+        }
+    }
+    assert!(clicked.contains("Kill broker 1") && clicked.contains("Restart broker 2"));
+}
+
+#[test]
+fn a_click_on_restart_never_reaches_the_kill_that_replaces_it() {
+    const BROKER: BrokerId = BrokerId(2);
+    // The broker comes back before the frame of the press, a frame in between, or the frame of the release.
+    for (changes_before, is_sent) in [(0, false), (1, false), (2, true)] {
+        let fixture = three_brokers::shop();
+        let set_state = |command: Command| {
+            let after = three_brokers::shop_with(move |snapshot| apply_command(snapshot, &command));
+            let after = klar_source::SnapshotSource::latest(&after);
+            fixture.edit(move |snapshot| *snapshot = (*after).clone());
+        };
+        set_state(Command::KillBroker { broker: BROKER });
+        let mut window = open_without_history(&fixture, SCREENS[0].1);
+        let at = window.get_by_label("Restart broker 2").rect().center();
+
+        let moved = egui::Event::PointerMoved(at);
+        let frames = [
+            vec![moved.clone(), primary_button(at, true)],
+            vec![moved],
+            vec![primary_button(at, false)],
+        ];
+        for (frame, events) in frames.into_iter().enumerate() {
+            if frame == changes_before {
+                set_state(Command::RestartBroker { broker: BROKER });
+            }
+            window.input_mut().events.extend(events);
+            window.step();
+        }
+        window.run_steps(5);
+
+        let restart = is_sent.then_some(Command::RestartBroker { broker: BROKER });
+        assert_eq!(
+            fixture.commands(),
+            Vec::from_iter(restart),
+            "{changes_before}"
+        );
+
+        // The new button works for a click of its own.
+        assert!(window.get_by_label("Kill broker 2").rect().contains(at));
+        click_once(&mut window, at);
+        let kill = Command::KillBroker { broker: BROKER };
+        assert_eq!(fixture.commands().last(), Some(&kill));
+    }
+}
+
+#[test]
 fn send_record_clicked_three_times_sends_three() {
     let fixture = cluster();
     let mut window = open_without_history(&fixture, |state| {

@@ -3,27 +3,71 @@
 //! A press at the position of the last click counts only if the same widget is still there, so a double click on *Kill*
 //! never reaches the *Restart* that replaced it ([`ClickGuard`]). During that second, a widget above others keeps its
 //! height ([`with_stable_height`]). A double click sends its command only once ([`DuplicateCommandFilter`]).
+//!
+//! Any click belongs to the button that the user saw. egui gives it to whatever has the pressed widget's id in the frame
+//! of the release. So the guard cancels a click whose button has changed since the press, and the window draws that frame
+//! from the snapshot of the one before ([`has_activation`]).
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use egui::accesskit::{Action, Role};
-use egui::{Context, Event, FullOutput, Id, LayerId, Plugin, Pos2, RawInput, Ui, UiBuilder, vec2};
+use egui::{
+    Context, Event, FullOutput, Id, Key, LayerId, Plugin, Pos2, RawInput, Ui, UiBuilder, vec2,
+};
 use klar_model::{ClusterSnapshot, Command, CommandId, CommandProperty};
 
 /// How long after a click its position is guarded, in seconds.
 const GUARD_S: f64 = 1.0;
 /// How far the pointer may move between the clicks of a double click, in points.
 const DOUBLE_CLICK_RADIUS: f32 = 8.0;
+/// A press that has moved this many points is no click for egui.
+const CANCEL_DISTANCE: f32 = 1_000.0;
 
 /// An egui plugin that drops a press if it would hit a different widget than the click just before it.
 #[derive(Default)]
 pub struct ClickGuard {
-    /// The hashed accessible names of the last frame's buttons, by widget id.
-    names: HashMap<u64, u64>,
+    /// The last frame's buttons, by widget id.
+    names: HashMap<u64, ButtonName>,
+    /// The id and the meaning of the button that is held down.
+    pressed: Option<(Id, u64)>,
     last_click: Option<AcceptedClick>,
     /// A press was dropped, so its release must be dropped too.
     drop_next_release: bool,
+}
+
+/// The hashes of a button's accessible name.
+#[derive(Debug, Clone, Copy)]
+struct ButtonName {
+    whole: u64,
+    /// The name without its figures, which change during an ordinary click on a busy row.
+    meaning: u64,
+}
+
+impl ButtonName {
+    fn of(name: &str) -> ButtonName {
+        let mut whole = DefaultHasher::new();
+        name.hash(&mut whole);
+
+        // Details follow a comma or a dot. A broker's number is no figure, but says what the button acts on.
+        let mut meaning = DefaultHasher::new();
+        let mut previous = "";
+        for word in name.split(' ').take_while(|word| *word != "·") {
+            let is_figure = word.starts_with(|first: char| first.is_ascii_digit());
+            if !is_figure || previous == "broker" {
+                word.hash(&mut meaning);
+            }
+            if word.ends_with(',') {
+                break;
+            }
+            previous = word;
+        }
+
+        ButtonName {
+            whole: whole.finish(),
+            meaning: meaning.finish(),
+        }
+    }
 }
 
 /// The newest accepted click.
@@ -44,23 +88,31 @@ enum ClickTarget {
     Other(Id),
 }
 
-impl ClickGuard {
-    fn target_at(&self, ctx: &Context, at: Pos2) -> ClickTarget {
-        let layer = ctx.layer_id_at(at).unwrap_or(LayerId::background());
-        let found = ctx.viewport(|viewport| {
-            let widgets = viewport.prev_pass.widgets.get_layer(layer);
-            let hit = widgets.filter(|widget| {
-                widget.enabled && widget.sense.senses_click() && widget.interact_rect.contains(at)
-            });
-            hit.last().map(|widget| widget.id)
+/// The topmost clickable widget of the last frame at this position.
+fn widget_at(ctx: &Context, at: Pos2) -> Option<Id> {
+    let layer = ctx.layer_id_at(at).unwrap_or(LayerId::background());
+    ctx.viewport(|viewport| {
+        let widgets = viewport.prev_pass.widgets.get_layer(layer);
+        let hit = widgets.filter(|widget| {
+            widget.enabled && widget.sense.senses_click() && widget.interact_rect.contains(at)
         });
-        match found {
+        hit.last().map(|widget| widget.id)
+    })
+}
+
+impl ClickGuard {
+    fn target_of(&self, widget: Option<Id>) -> ClickTarget {
+        match widget {
             None => ClickTarget::Nothing,
             Some(id) => match self.names.get(&id.value()) {
-                Some(name) => ClickTarget::Named(*name),
+                Some(name) => ClickTarget::Named(name.whole),
                 None => ClickTarget::Other(id),
             },
         }
+    }
+
+    fn meaning_of(&self, widget: Id) -> Option<u64> {
+        Some(self.names.get(&widget.value())?.meaning)
     }
 
     /// Accepts the press unless a recent click at the same position hit a different target.
@@ -89,21 +141,36 @@ impl Plugin for ClickGuard {
         }
         let last = ctx.input(|input| input.time);
         let time = input.time.unwrap_or(last + f64::from(input.predicted_dt));
-        let mut events = std::mem::take(&mut input.events);
-        events.retain(|event| match event {
-            Event::PointerButton {
-                pos, pressed: true, ..
-            } => {
-                let target = self.target_at(ctx, *pos);
-                self.drop_next_release = !self.accept_press(time, *pos, target);
-                !self.drop_next_release
+
+        for event in std::mem::take(&mut input.events) {
+            match event {
+                Event::PointerButton {
+                    pos, pressed: true, ..
+                } => {
+                    let widget = widget_at(ctx, pos);
+                    let target = self.target_of(widget);
+                    self.drop_next_release = !self.accept_press(time, pos, target);
+                    if self.drop_next_release {
+                        continue;
+                    }
+                    self.pressed = widget.and_then(|id| Some((id, self.meaning_of(id)?)));
+                }
+                Event::PointerButton { pos, .. } => {
+                    if std::mem::take(&mut self.drop_next_release) {
+                        continue;
+                    }
+                    // Without its release the button would stay down, so the press becomes a drag that goes nowhere.
+                    if let Some((id, meaning)) = self.pressed.take()
+                        && self.meaning_of(id).is_some_and(|now| now != meaning)
+                    {
+                        let away = pos + vec2(CANCEL_DISTANCE, 0.0);
+                        input.events.extend([away, pos].map(Event::PointerMoved));
+                    }
+                }
+                _ => {}
             }
-            Event::PointerButton { pressed: false, .. } => {
-                !std::mem::take(&mut self.drop_next_release)
-            }
-            _ => true,
-        });
-        input.events = events;
+            input.events.push(event);
+        }
     }
 
     /// Names come from the accessibility tree: every button has one there.
@@ -117,12 +184,27 @@ impl Plugin for ClickGuard {
             is_button && node.supports_action(Action::Click)
         });
         self.names.clear();
-        self.names.extend(named.filter_map(|(id, node)| {
-            let mut hasher = DefaultHasher::new();
-            node.label()?.hash(&mut hasher);
-            Some((id.0, hasher.finish()))
-        }));
+        self.names
+            .extend(named.filter_map(|(id, node)| Some((id.0, ButtonName::of(node.label()?)))));
     }
+}
+
+/// Whether this frame's input can activate a button: a click, a key on the focused widget, or a screen reader's request.
+pub fn has_activation(ctx: &Context) -> bool {
+    let has_focus = ctx.memory(|memory| memory.focused().is_some());
+    let activates = |event: &Event| match event {
+        Event::PointerButton { pressed, .. } => !pressed,
+        // A key that is held down must not stop the snapshots.
+        Event::Key {
+            key: Key::Enter | Key::Space,
+            pressed: true,
+            repeat: false,
+            ..
+        } => has_focus,
+        Event::AccessKitActionRequest(request) => request.action == Action::Click,
+        _ => false,
+    };
+    ctx.input(|input| input.events.iter().any(activates))
 }
 
 /// Seconds until the guard of the last click expires.
@@ -256,6 +338,23 @@ mod tests {
         // Clicks elsewhere, and repeated clicks on the same widget, are accepted.
         assert!(steady.accept_press(11.2, pos2(300.0, 100.0), KILL));
         assert!(steady.accept_press(11.3, pos2(300.0, 100.0), KILL));
+    }
+
+    #[test]
+    fn changing_figures_do_not_change_what_a_button_means() {
+        for (before, after, is_same) in [
+            ("Restart broker 2", "Kill broker 2", false),
+            ("Undo: Restart broker 1", "Undo: Restart broker 2", false),
+            ("Pause time", "Resume time", false),
+            ("orders, 3, 999", "payments, 3, 999", false),
+            ("orders, 3, 999, 1 s ago", "orders, 3, 1,000, now", true),
+            ("billing · lag 7", "billing · keeps up", true),
+            ("Show 12 new records", "Show 1,013 new records", true),
+        ] {
+            let [first, second] = [before, after].map(ButtonName::of);
+            assert_eq!(first.meaning == second.meaning, is_same, "{before}");
+            assert_ne!(first.whole, second.whole);
+        }
     }
 
     #[test]
