@@ -88,7 +88,9 @@ impl PendingDeletions {
         self.publish(topic);
 
         let seconds = due.since_us(now).div_ceil(1_000_000);
-        format!("Deleting {topic} in {seconds} s. You can undo this until then.")
+        format!(
+            "Deleting {topic} in {seconds} s. You can undo this until then, unless a client writes to it."
+        )
     }
 
     fn unschedule(&mut self, topic: &str) -> bool {

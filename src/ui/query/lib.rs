@@ -43,4 +43,5 @@ pub mod start_events;
 pub mod time_control;
 pub mod transactions;
 pub mod undo;
+pub mod undo_risk;
 pub mod value_colours;

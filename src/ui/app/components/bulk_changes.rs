@@ -1,4 +1,5 @@
-//! Empties or deletes several topics, or deletes several groups, with one command for each.
+//! Empties or deletes several topics, or deletes several groups, with one command for each. Also asks before a
+//! single topic is deleted, if a client could end its Undo.
 //!
 //! Left out: remote clusters, where each name must be typed.
 
@@ -7,15 +8,17 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use egui::{ScrollArea, Ui};
 use klar_base::ids::Time;
 use klar_base::word_lists::join_at_most;
-use klar_model::{Command, Failure, OUTCOMES_KEPT, TopicSnapshot, UNDO_DELETE_MS};
+use klar_diagnosis::flow::FlowGraph;
+use klar_model::{Command, Failure, OUTCOMES_KEPT, RecordCount, TopicSnapshot, UNDO_DELETE_MS};
 use klar_query::format;
+use klar_query::undo_risk::deletion_warning;
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, size};
 
 use crate::components::dialog_buttons::draw_confirm_buttons;
 use crate::context::ViewContext;
 use crate::context::sent_command::SentCommand;
-use crate::context::state::UiState;
+use crate::context::state::{DialogKind, UiState};
 
 /// With more, a snapshot could drop an outcome before the window has seen it.
 const MAX_BATCH_COMMANDS: usize = OUTCOMES_KEPT / 2;
@@ -114,33 +117,73 @@ pub fn can_change(view: &ViewContext<'_>, topic: &TopicSnapshot) -> bool {
     topic.is_of_applications() && !view.is_deleting(&topic.name)
 }
 
+/// Deletes a topic, and relies on Undo only if no client is likely to end that. Returns false if it asks first.
+pub fn delete_topic(view: &mut ViewContext<'_>, name: String) -> bool {
+    let names = vec![name.clone()];
+    // The cached graph may be from before the first write. A remote cluster asks for the name instead.
+    if is_available(view) {
+        let flow = FlowGraph::of(view.snapshot, view.now);
+        if deletion_warning(view.snapshot, &flow, view.now, &names).is_some() {
+            view.state.dialog = Some(DialogKind::DeleteTopics(names));
+            return false;
+        }
+    }
+
+    view.send(Command::DeleteTopic { name, now: false });
+    !view.is_awaiting_confirmation()
+}
+
 pub fn draw_empty(ui: &mut Ui, view: &mut ViewContext<'_>, names: &[String]) {
-    draw_dialog(ui, view, BulkChange::Empty, names);
+    let count = format::pluralize(names.len() as u64, "topic");
+    widgets::title(ui, &format!("Empty {count}"));
+    widgets::paragraph(
+        ui,
+        "Deletes every record of these topics. They keep their ids and settings, and offsets continue where they left \
+         off. This cannot be undone.",
+    );
+    draw_names(ui, names);
+    draw_buttons(ui, view, "Delete all records", BulkChange::Empty, names);
 }
 
 pub fn draw_delete(ui: &mut Ui, view: &mut ViewContext<'_>, names: &[String]) {
-    draw_dialog(ui, view, BulkChange::Delete, names);
-}
+    let topics = names.iter().filter_map(|name| view.snapshot.topic(name));
+    let records: RecordCount = topics.map(|topic| view.snapshot.topic_records(topic)).sum();
+    let (title, what, button) = match names {
+        [name] => (name.clone(), "the topic", "Delete topic"),
+        _ => (
+            format::pluralize(names.len() as u64, "topic"),
+            "these topics",
+            "Delete topics",
+        ),
+    };
+    widgets::title(ui, &format!("Delete {title}"));
+    widgets::paragraph(ui, &format!("Deletes {what} with {records}."));
 
-/// Lists the topics and asks. A topic that is created while the dialog is open is not among them.
-fn draw_dialog(ui: &mut Ui, view: &mut ViewContext<'_>, change: BulkChange, names: &[String]) {
-    let (verb, button, text) = if change == BulkChange::Empty {
-        let text = "Deletes every record of these topics. They keep their ids and settings, and offsets continue \
-                    where they left off. This cannot be undone.";
-        ("Empty", "Delete all records", text.to_owned())
+    if let Some(warning) = deletion_warning(view.snapshot, &view.flow(), view.now, names) {
+        let color = theme::ColorTheme::of(ui).warning;
+        widgets::colored_paragraph(ui, &warning, color);
     } else {
         let seconds = UNDO_DELETE_MS / 1_000;
         let text = format!(
-            "Deletes these topics and their records. You can undo that for {seconds} s, or until a client writes to them."
+            "You can undo that for {seconds} s, unless a client writes to {what} meanwhile."
         );
-        ("Delete", "Delete topics", text)
-    };
-    let count = format::pluralize(names.len() as u64, "topic");
-    widgets::title(ui, &format!("{verb} {count}"));
-    widgets::paragraph(ui, &text);
+        widgets::paragraph(ui, &text);
+    }
 
-    draw_names(ui, names);
+    if names.len() > 1 {
+        draw_names(ui, names);
+    }
+    draw_buttons(ui, view, button, BulkChange::Delete, names);
+}
 
+/// A topic that is created while the dialog is open is not among `names`.
+fn draw_buttons(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    button: &str,
+    change: BulkChange,
+    names: &[String],
+) {
     draw_confirm_buttons(ui, view, button, true, |view| {
         let queue = view.state.features.get_mut::<BulkChangeQueue>();
         queue

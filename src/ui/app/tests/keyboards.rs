@@ -144,11 +144,11 @@ fn shift_delete_acts_on_windows_where_it_arrives_as_cut() {
     window.ctx.set_os(egui::os::OperatingSystem::Windows);
     window.state_mut().state_mut().keyboard.scope =
         klar_app::context::shortcut_scope::ShortcutScope::View;
-    for (modifiers, commands) in [(Modifiers::COMMAND, 0), (Modifiers::SHIFT, 1)] {
+    for (modifiers, asks) in [(Modifiers::COMMAND, false), (Modifiers::SHIFT, true)] {
         let events = [Event::ModifiersChanged(modifiers), Event::Cut];
         window.input_mut().events.extend(events);
-        window.step();
-        assert_eq!(fixture.commands().len(), commands);
+        window.run_steps(3);
+        // The shop's clients could end Undo, so Delete topic asks first.
+        assert_eq!(crate::harness::shows(&window, "Delete orders"), asks);
     }
-    assert!(matches!(fixture.commands()[0], Command::DeleteTopic { .. }));
 }

@@ -105,6 +105,7 @@ mod traffic;
 mod traffic_panels;
 mod transactions;
 mod typing;
+mod undo_risk;
 mod values;
 mod what_if;
 mod whole_labels;

@@ -389,6 +389,7 @@ fn notices_leave_the_inspectors_buttons_free() {
 #[test]
 fn a_deletion_that_can_be_undone_is_reported_once() {
     let fixture = Fixture::shop();
+    fixture.edit(|snapshot| snapshot.connections.clear());
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("payments");
     });

@@ -160,7 +160,10 @@ fn a_row_s_menu_keeps_its_topic_while_the_rows_move() {
         a_second_later(&mut window);
         crate::harness::save_screenshot(&mut window, "habits-menu", true, vec2(1000.0, 700.0));
 
-        fixture.edit(|snapshot| snapshot.topics.retain(|topic| topic.name != "a1"));
+        fixture.edit(|snapshot| {
+            snapshot.topics.retain(|topic| topic.name != "a1");
+            snapshot.connections.clear();
+        });
         click(&mut window, "Delete topic", Modifiers::NONE);
         let name = "a2".to_owned();
         assert_eq!(

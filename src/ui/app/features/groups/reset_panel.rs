@@ -13,7 +13,7 @@ use klar_model::{
 };
 use klar_query::any_group::AnyGroup;
 use klar_query::share_groups::group_with_offsets;
-use klar_query::{format, reported};
+use klar_query::{format, reported, undo_risk};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::time_field::field_hint;
@@ -87,7 +87,7 @@ fn draw_form(
                 move_preview::draw_effect(ui, view.snapshot, form, &rows);
             }
             reset_members::draw(ui, view, form, group);
-            draw_notes(ui, view.snapshot, group);
+            draw_notes(ui, view, group);
         });
         if !is_applied && !is_at_target {
             widgets::divider(ui);
@@ -188,7 +188,8 @@ fn draw_fields(
     }
 }
 
-fn draw_notes(ui: &mut Ui, snapshot: &ClusterSnapshot, group: &GroupSnapshot) {
+fn draw_notes(ui: &mut Ui, view: &ViewContext<'_>, group: &GroupSnapshot) {
+    let snapshot = view.snapshot;
     if let Some(sentence) = reported::omitted_partitions_note(snapshot, group) {
         widgets::small_wrapped(ui, &sentence);
     }
@@ -196,6 +197,10 @@ fn draw_notes(ui: &mut Ui, snapshot: &ClusterSnapshot, group: &GroupSnapshot) {
         let sentence = "A share group also forgets the state and delivery count of each record in flight. \
                         This cannot be undone.";
         widgets::small_wrapped(ui, sentence);
+    } else if group.members.is_empty()
+        && let Some(warning) = undo_risk::reset_warning(&view.flow(), &group.group)
+    {
+        widgets::colored_paragraph(ui, &warning, ColorTheme::of(ui).warning);
     }
 }
 

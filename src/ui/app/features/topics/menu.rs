@@ -1,12 +1,13 @@
 //! A topic's menu: under *More* on its page, and on its rows in the list and the sidebar.
 
 use egui::{Ui, UiKind};
-use klar_model::{Command, TopicSnapshot};
+use klar_model::TopicSnapshot;
 use klar_query::compaction::{is_compacted, is_deleting};
 use klar_widgets::{button, button_unless, danger_button, muted, primary_button, row_menu};
 
 use super::list_selection::{ask, has_selection};
 use super::partitioning::{TRY_PARTITIONING, can_try};
+use crate::components::bulk_changes::delete_topic;
 use crate::components::list_selection::SelectableList;
 use crate::components::transfer_offers::{SLICE, can_copy, can_export, can_import};
 use crate::context::ViewContext;
@@ -172,12 +173,9 @@ pub fn draw_entries(
         ui.close();
     }
     if button_unless(ui, view.read_only_reason(), danger_button, "Delete topic").clicked() {
-        view.send(Command::DeleteTopic {
-            name: topic.name.clone(),
-            now: false,
-        });
+        let is_sent = delete_topic(view, topic.name.clone());
         let is_open = view.state.location.open_topic.as_ref() == Some(&topic.name);
-        if is_open && !view.is_awaiting_confirmation() {
+        if is_open && is_sent {
             view.state.select(SelectedItem::Nothing);
             view.state.location.open_topic = None;
         }

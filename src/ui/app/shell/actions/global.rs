@@ -1,11 +1,11 @@
 //! Actions that work in every view.
 
 use egui::Key;
-use klar_model::Command;
 use klar_query::any_group::AnyGroup;
 use klar_query::consumers::ConsumerAction;
 
 use super::presenter::prefers_send_card;
+use crate::components::bulk_changes;
 use crate::components::consumer_operations::{can_perform, perform_on_selected};
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, without_shortcut};
@@ -318,7 +318,7 @@ fn open_topic_dialog(view: &mut ViewContext<'_>, dialog: fn(String) -> DialogKin
 
 fn delete_topic(view: &mut ViewContext<'_>) {
     if let Some(name) = changeable_topic(view) {
-        view.send(Command::DeleteTopic { name, now: false });
+        bulk_changes::delete_topic(view, name);
     }
 }
 
