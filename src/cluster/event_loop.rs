@@ -19,6 +19,7 @@ mod results;
 mod runs;
 mod shutdown;
 mod snapshots;
+mod stopping;
 mod updates;
 mod viewers;
 
@@ -44,6 +45,7 @@ use self::health::HealthSampler;
 use self::own_members::OwnMembers;
 use self::propagation::PropagationWaiters;
 use self::shutdown::ClusterShutdown;
+use self::stopping::QuestionAtStop;
 use self::viewers::ViewerInterests;
 use super::brokers::offline_logs::BackgroundResult;
 use super::brokers::{BrokerCommand, BrokerSupervisor};
@@ -111,6 +113,7 @@ pub struct ClusterLoop {
     held_records: HeldRecords,
     deletions: PendingDeletions,
     shutdown: ClusterShutdown,
+    question: QuestionAtStop,
     /// The brokers to remove once their command has succeeded.
     removing: BTreeMap<CommandId, BrokerId>,
     registry: RegistryHost,
@@ -153,6 +156,11 @@ impl ClusterLoop {
         let kept_dir = facts.kept_dir.is_some().then(|| facts.dir.clone());
         let start_files = StartFileRunner::new(job_requests.clone(), kept_dir.as_deref());
         let mut event_loop = ClusterLoop {
+            question: QuestionAtStop::new(
+                kept_dir.clone(),
+                job_requests.clone(),
+                Arc::clone(&next_command),
+            ),
             intended: IntendedList::load(kept_dir.as_ref().map(|dir| dir.join(INTENDED_FILE))),
             own_members: OwnMembers::new(start_files.kept_members()),
             start_files,
@@ -292,11 +300,7 @@ impl ClusterLoop {
     fn on_request(&mut self, request: ClusterRequest) {
         match request {
             ClusterRequest::Command(id, command) => {
-                let command = self.viewers.combine(OWN_WINDOW, command);
-                self.start_files
-                    .kept_clients
-                    .on_window_command(id, &command);
-                self.run_command(id, command);
+                self.run_window_command(OWN_WINDOW, id, command)
             }
             ClusterRequest::Run(command, reply) => self.run_with_reply(command, reply, false),
             ClusterRequest::RunStep(command, reply) => self.run_with_reply(command, reply, true),
@@ -359,6 +363,7 @@ impl ClusterLoop {
                 }
             }
             ClusterRequest::Stop { cause } => self.stop(cause),
+            ClusterRequest::PutBack(update) => self.on_put_back_update(update),
         }
     }
 
@@ -529,18 +534,5 @@ impl ClusterLoop {
     fn run_with_reply(&mut self, command: Command, reply: CommandReply, is_step: bool) {
         let id = self.waiters.register(reply, is_step);
         self.run_command(id, command);
-    }
-
-    /// Begins to stop all brokers. The loop ends with the last one's report, or immediately if none is running.
-    fn stop(&mut self, cause: String) {
-        // Building a snapshot stores the clients, which are about to be stopped.
-        if self.start_files.kept_clients.is_tracking() {
-            self.build_snapshot();
-        }
-        if self.shutdown.begin(&self.brokers, cause) {
-            self.begin_deletions_due_by(Time(i64::MAX));
-            self.commands.begin_shutdown(self.clock.now());
-            self.transfers.cancel_all();
-        }
     }
 }

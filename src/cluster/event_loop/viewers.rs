@@ -47,12 +47,8 @@ impl ClusterLoop {
             }
             ViewerRequest::Focus(focus) => self.viewers.set_focus(viewer, focus),
             ViewerRequest::Run(command, reply) => {
-                let command = self.viewers.combine(viewer, *command);
                 let id = self.waiters.register(reply, true);
-                self.start_files
-                    .kept_clients
-                    .on_window_command(id, &command);
-                return self.run_command(id, command);
+                return self.run_window_command(viewer, id, *command);
             }
             ViewerRequest::Leave => {
                 for command in self.viewers.leave(viewer) {

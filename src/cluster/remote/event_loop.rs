@@ -301,6 +301,7 @@ impl RemoteLoop {
                 self.complete_command(now, CommandResult::failed(id, local_only_failure()));
             }
             ClusterRequest::StartFileJobFinished(..)
+            | ClusterRequest::PutBack(_)
             | ClusterRequest::BrokerQueues(_)
             | ClusterRequest::Registry(_)
             | ClusterRequest::Traffic(_)

@@ -1,5 +1,6 @@
 //! Asks the questions of *What if…* on real brokers: what each says happens, and afterwards the topic is as it was.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use klar_base::ids::BrokerId;
@@ -8,7 +9,8 @@ use klar_cluster::{Cluster, ClusterConfig};
 use klar_diagnosis::faults::FaultTracker;
 use klar_diagnosis::{AvailabilityCheck, PartitionAvailability};
 use klar_lessons::{
-    WhatIfPhase, WhatIfPlan, WhatIfQuestion, WhatIfRun, WhatIfSubject, last_produce_error,
+    StoredQuestion, WhatIfPhase, WhatIfPlan, WhatIfQuestion, WhatIfRun, WhatIfSubject,
+    last_produce_error,
 };
 use klar_model::{
     Acks, BrokerState, ClusterSnapshot, Command, ConsumerState, Durability, StartFrom,
@@ -158,6 +160,20 @@ fn has_effect(run: &WhatIfRun, now: &ClusterSnapshot) -> bool {
     }
 }
 
+fn config(brokers: u32) -> ClusterConfig {
+    let settings = [
+        ("broker.session.timeout.ms", "2000"),
+        ("offsets.topic.num.partitions", "3"),
+    ];
+    ClusterConfig {
+        brokers: Some(brokers),
+        settings: settings
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+            .into(),
+        ..ClusterConfig::default()
+    }
+}
+
 struct Presenter {
     cluster: Cluster,
     source: LiveSource,
@@ -166,18 +182,14 @@ struct Presenter {
 
 impl Presenter {
     fn start(brokers: u32, start_file: &str) -> Presenter {
-        let settings = [
-            ("broker.session.timeout.ms", "2000"),
-            ("offsets.topic.num.partitions", "3"),
-        ];
         let config = ClusterConfig {
-            brokers: Some(brokers),
             durability: Durability::Memory,
-            settings: settings
-                .map(|(name, value)| (name.to_owned(), value.to_owned()))
-                .into(),
-            ..ClusterConfig::default()
+            ..config(brokers)
         };
+        Presenter::start_with(config, start_file)
+    }
+
+    fn start_with(config: ClusterConfig, start_file: &str) -> Presenter {
         let cluster = Cluster::start(config).unwrap();
         let source = LiveSource::new(cluster.link.clone());
 
@@ -284,6 +296,97 @@ impl Presenter {
         self.source.send(Command::Stop);
         self.cluster.wait();
     }
+}
+
+/// Stops klar in the middle of a question, and returns the cluster before the question and after the next start.
+fn stop_during(
+    question: WhatIfQuestion,
+    brokers: u32,
+    stop: fn(&Presenter),
+) -> (ClusterSnapshot, Arc<ClusterSnapshot>) {
+    let dir = tempfile::tempdir().unwrap();
+    let config = ClusterConfig {
+        data_dir: Some(dir.path().to_owned()),
+        ..config(brokers)
+    };
+    let mut presenter = Presenter::start_with(config.clone(), CARS);
+    let (mut run, _) = presenter.ask(question);
+    presenter.answer(&mut run);
+    run.to_stored().unwrap().write(dir.path()).unwrap();
+
+    stop(&presenter);
+    presenter.cluster.wait();
+    assert_eq!(StoredQuestion::read(dir.path()).unwrap(), None);
+
+    let config = ClusterConfig {
+        brokers: None,
+        ..config
+    };
+    let cluster = Cluster::start(config).unwrap();
+    let after = eventually("the topic and its clients", || {
+        let now = cluster.snapshot().unwrap();
+        (now.topic("positions").is_some() && !now.interrupted_clients.is_empty()).then_some(now)
+    });
+    (run.cluster_before().clone(), after)
+}
+
+#[test]
+fn a_stop_puts_back_settings_replicas_and_brokers() {
+    let lasting = |snapshot: &ClusterSnapshot| {
+        let topic = snapshot.topic("positions").unwrap();
+        let replicas = topic.partitions.iter().flat_map(|one| &one.replicas);
+        let configs = topic.configs.iter().filter(|config| config.set);
+        (
+            Vec::from_iter(snapshot.brokers.iter().map(|broker| broker.id)),
+            Vec::from_iter(replicas.map(|replica| replica.broker)),
+            Vec::from_iter(configs.cloned()),
+        )
+    };
+
+    // Ctrl-C and SIGTERM send the first request, and `klar ctl stop` the second.
+    let by_signal: fn(&Presenter) = |presenter| presenter.cluster.link.stop("SIGINT");
+    let by_command: fn(&Presenter) = |presenter| {
+        presenter.source.send(Command::PauseTime);
+        presenter.cluster.link.run(Command::Stop).unwrap();
+    };
+    for (brokers, stop) in [(1, by_signal), (3, by_command)] {
+        let (before, after) = stop_during(WhatIfQuestion::TooFewReplicas, brokers, stop);
+        assert_eq!(lasting(&after), lasting(&before), "{brokers} brokers");
+    }
+}
+
+#[test]
+fn a_stop_puts_back_the_clients_that_the_next_start_offers() {
+    let offered_after = |question| {
+        let (_, after) = stop_during(question, 1, |presenter| {
+            presenter.cluster.link.stop("SIGINT");
+        });
+        let clients = after.interrupted_clients.iter();
+        let mut tables = Vec::from_iter(clients.map(|client| client.start_file.clone()));
+        tables.sort();
+        tables
+    };
+
+    // This question changes no client.
+    let untouched = offered_after(WhatIfQuestion::MorePartitions);
+    for question in [
+        WhatIfQuestion::HugeCustomer,
+        WhatIfQuestion::ConsumerCrashes,
+    ] {
+        assert_eq!(offered_after(question), untouched, "{question:?}");
+    }
+}
+
+#[test]
+fn the_frozen_question_is_read() {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released/what-if-1");
+    let stored = StoredQuestion::read(&dir).unwrap().unwrap();
+    assert_eq!(stored.question(), WhatIfQuestion::TooFewReplicas);
+
+    // Every field is still understood.
+    let frozen = std::fs::read(dir.join("what-if.json")).unwrap();
+    let frozen: serde_json::Value = serde_json::from_slice(&frozen).unwrap();
+    assert_eq!(serde_json::to_value(&stored).unwrap(), frozen);
 }
 
 #[test]

@@ -56,7 +56,9 @@ pub use run::{ApplicationState, LessonPhase, LessonRun};
 pub use runner::SendCommand;
 pub use stage::{LessonStage, StageDetail, StageLayout};
 pub use validate::{LessonFileError, MAX_GUESSES, MAX_LESSON_BYTES};
-pub use what_if::{WhatIfPhase, WhatIfPlan, WhatIfQuestion, WhatIfRun, WhatIfSubject};
+pub use what_if::{
+    StoredQuestion, WhatIfPhase, WhatIfPlan, WhatIfQuestion, WhatIfRun, WhatIfSubject,
+};
 
 /// The texts of the built-in lessons, in the order of the course. A file's name begins with its lesson's number.
 const TEXTS: &[&str] = &[

@@ -9,6 +9,7 @@ use klar_model::{
     ConsumerMode, ConsumerPlan, ConsumerRequest, ConsumerSnapshot, ConsumerState, MemberPlan,
     MemberProtocol, ProducerRequest, StartConsumersRequest, TopicSubscription,
 };
+use serde::{Deserialize, Serialize};
 
 use super::setup::WhatIfSetup;
 use crate::restore::remove_leftover_group;
@@ -19,8 +20,8 @@ const COMMIT_INTERVAL_MS: u32 = 5_000;
 const SESSION_TIMEOUT_MS: i32 = 10_000;
 const POLLED_RECORDS: u32 = 10;
 
-/// The ids of the clients that a question has started or interrupted.
-#[derive(Debug, Clone, Default)]
+/// The ids of the clients that a question has started or interrupted. `what-if.json` stores them in this form.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct ChangedClients {
     producer: Option<u64>,
     members: Vec<u64>,

@@ -1,6 +1,7 @@
 //! The questions, and what each needs of a cluster.
 
 use klar_model::ClusterSnapshot;
+use serde::{Deserialize, Serialize};
 
 /// The brokers that a question about replication needs, and the replicas that it gives a partition without a follower.
 pub(super) const REPLICAS: usize = 3;
@@ -9,7 +10,9 @@ pub(super) const RACKS: &str = "a,b,c";
 /// A rack with one broker would show nothing that a broker's death does not.
 const BROKERS_IN_RACKS: usize = 6;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// `what-if.json` stores these names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum WhatIfQuestion {
     LeaderDies,
     TwoBrokersDie,

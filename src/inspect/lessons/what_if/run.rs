@@ -11,6 +11,7 @@ use super::plan::WhatIfPlan;
 use super::question::WhatIfQuestion;
 use super::script::{ScriptStep, ScriptWriter, move_replicas};
 use super::setup::{PREPARATION, SetupStage, WhatIfSetup};
+use super::stored::StoredQuestion;
 use crate::file::LessonAction;
 use crate::runner::{CommandPurpose, RetryLimits, SendCommand};
 
@@ -52,8 +53,24 @@ pub struct WhatIfRun {
 impl WhatIfRun {
     /// Begins a question on a cluster without faults. Putting it back returns to this snapshot.
     pub fn begin(plan: WhatIfPlan, snapshot: &Arc<ClusterSnapshot>) -> WhatIfRun {
+        WhatIfRun::with_setup(WhatIfSetup::new(plan, snapshot))
+    }
+
+    /// Begins to put back a question that another run has stored.
+    pub fn resume_putting_back(stored: StoredQuestion, now: &ClusterSnapshot) -> WhatIfRun {
+        let mut run = WhatIfRun::with_setup(stored.into_setup(now));
+        run.put_back();
+        run
+    }
+
+    /// What [`Self::resume_putting_back`] needs, as of now.
+    pub fn to_stored(&self) -> Option<StoredQuestion> {
+        StoredQuestion::of(&self.setup)
+    }
+
+    fn with_setup(setup: WhatIfSetup) -> WhatIfRun {
         WhatIfRun {
-            setup: WhatIfSetup::new(plan, snapshot),
+            setup,
             phase: WhatIfPhase::Preparing,
             script: VecDeque::new(),
             sentence: "Getting ready.".to_owned(),

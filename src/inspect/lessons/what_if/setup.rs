@@ -59,6 +59,20 @@ const RESTORATION: &[SetupStage] = &[
     WhatIfSetup::await_writes,
 ];
 
+/// Nobody watches the end of a resumed question, and a stop is waiting for it, so it does not wait for clients.
+const RESUMED_RESTORATION: &[SetupStage] = &[
+    WhatIfSetup::end_faults,
+    WhatIfSetup::restore_min_isr,
+    WhatIfSetup::restore_producers,
+    WhatIfSetup::restore_member_rates,
+    WhatIfSetup::remove_members,
+    WhatIfSetup::restart_crashed,
+    WhatIfSetup::restore_replicas,
+    WhatIfSetup::remove_brokers,
+    WhatIfSetup::await_replicas,
+    WhatIfSetup::restore_leaders,
+];
+
 /// The cluster before a question, and what has been changed since.
 #[derive(Debug, Clone)]
 pub(super) struct WhatIfSetup {
@@ -67,6 +81,8 @@ pub(super) struct WhatIfSetup {
     pub clients: ChangedClients,
     /// The brokers that the question has added.
     pub added: BTreeSet<BrokerId>,
+    /// It was rebuilt from the question's file.
+    pub is_resumed: bool,
     has_set_racks: bool,
     /// The brokers that were started before the racks last changed.
     stale_racks: BTreeSet<BrokerId>,
@@ -81,6 +97,7 @@ impl WhatIfSetup {
             runner: ActionRunner::new(first, ClusterChanges::with_any_fault()),
             clients: ChangedClients::default(),
             added: BTreeSet::new(),
+            is_resumed: false,
             has_set_racks: false,
             stale_racks: BTreeSet::new(),
             acked: BTreeMap::new(),
@@ -88,7 +105,9 @@ impl WhatIfSetup {
     }
 
     pub fn restoration(&self) -> &'static [SetupStage] {
-        if self.plan.question.is_about_partitions() {
+        if self.is_resumed {
+            RESUMED_RESTORATION
+        } else if self.plan.question.is_about_partitions() {
             CLIENT_RESTORATION
         } else {
             RESTORATION
@@ -371,7 +390,7 @@ fn is_moving(partition: &PartitionSnapshot) -> bool {
 }
 
 /// The replicas once a reassignment has completed, the preferred leader first.
-fn target_replicas(partition: &PartitionSnapshot) -> Vec<BrokerId> {
+pub(super) fn target_replicas(partition: &PartitionSnapshot) -> Vec<BrokerId> {
     let brokers = partition.replicas.iter().map(|replica| replica.broker);
     brokers
         .filter(|id| !partition.removing.contains(id))

@@ -179,6 +179,57 @@ fn a_topic_with_one_replica_gets_answers_that_are_true_of_it() {
 }
 
 #[test]
+fn after_a_kill_the_next_window_offers_to_put_the_question_back() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("what-if.json");
+    let start = || {
+        let mut live = LiveWindow::on(klar_cluster::ClusterConfig {
+            brokers: Some(3),
+            data_dir: Some(dir.path().to_owned()),
+            settings: steady_settings(),
+            ..Default::default()
+        });
+        live.window.state_mut().state_mut().data_dir = Some(dir.path().to_owned());
+        live
+    };
+    let min_isr =
+        |now: &klar_model::ClusterSnapshot| Some(now.topic("payroll")?.min_insync_replicas());
+
+    let mut live = start();
+    live.send(create_topic(
+        "payroll",
+        1,
+        3,
+        &[("min.insync.replicas", "2")],
+    ));
+    live.wait_until("the topic", |now| min_isr(now) == Some(2));
+    look_at(&mut live, "payroll");
+    ask(&mut live, "What if too few replicas are in sync?");
+    click(&mut live, "Go ahead");
+    live.wait_until("the setting", |now| min_isr(now) == Some(3));
+
+    // A stop that does not see the file leaves what a kill leaves.
+    let stored = std::fs::read(&file).unwrap();
+    std::fs::remove_file(&file).unwrap();
+    live.close();
+    std::fs::write(&file, stored).unwrap();
+
+    // Without an answer, the offer outlasts the next stop.
+    let offer = "was interrupted. It has left min.insync.replicas of payroll at 3.";
+    let mut live = start();
+    live.wait_for_text(offer);
+    live.close();
+
+    let mut live = start();
+    live.wait_for_text(offer);
+    click(&mut live, "Put it back");
+    live.wait_until("the old setting", |now| min_isr(now) == Some(2));
+    live.wait_for_window("the file is removed", |_| !file.exists());
+    assert!(!shows(&live.window, offer));
+    live.close();
+}
+
+#[test]
 fn replicas_move_to_a_new_broker_only_after_a_click() {
     let mut live = with_demos(1, 1);
     ask(&mut live, "What if a broker is added?");

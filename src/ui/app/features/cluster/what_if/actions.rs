@@ -34,6 +34,14 @@ pub fn state<'a>(view: &'a ViewContext<'_>) -> &'a WhatIfState {
     view.state.features.get::<WhatIfState>()
 }
 
+/// What an interrupted question has left, while this window can put it back.
+pub fn interruption(view: &ViewContext<'_>) -> Option<String> {
+    if unavailable_reason(view).is_some() {
+        return None;
+    }
+    state(view).interruption(view.snapshot)
+}
+
 /// Changes the state. The engine acts on it in the next frame.
 pub fn change(view: &mut ViewContext<'_>, change: impl FnOnce(&mut WhatIfState)) {
     change(view.state.features.get_mut::<WhatIfState>());
@@ -98,8 +106,17 @@ pub const ACTIONS: &[UiAction] = &[
     without_shortcut(
         GROUP,
         PUT_BACK,
-        |view| state(view).can_put_back(),
-        |view| change(view, WhatIfState::put_back),
+        |view| state(view).can_put_back() || interruption(view).is_some(),
+        |view| {
+            change(view, WhatIfState::put_back);
+            change(view, WhatIfState::put_interrupted_back);
+        },
+    ),
+    without_shortcut(
+        GROUP,
+        "Keep the interrupted question's changes",
+        |view| interruption(view).is_some(),
+        |view| change(view, WhatIfState::keep_interrupted),
     ),
     without_shortcut(
         GROUP,

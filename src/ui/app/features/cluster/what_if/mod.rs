@@ -3,5 +3,6 @@
 pub mod actions;
 mod answers;
 pub mod card;
+mod file;
 pub mod menu;
 pub mod state;

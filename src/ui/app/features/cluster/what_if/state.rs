@@ -8,7 +8,7 @@ use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
 use klar_base::word_lists::join_with_and;
 use klar_lessons::{
-    SendCommand, WhatIfPhase, WhatIfPlan, WhatIfQuestion, WhatIfRun, WhatIfSubject,
+    SendCommand, StoredQuestion, WhatIfPhase, WhatIfPlan, WhatIfQuestion, WhatIfRun, WhatIfSubject,
 };
 use klar_model::{ClusterSnapshot, Command};
 use klar_query::any_group::AnyGroup;
@@ -16,6 +16,7 @@ use klar_query::internal_topics;
 use klar_query::replicas::brokers_text;
 use klar_query::scenes::{self, SCENES};
 
+use super::file::QuestionFile;
 use crate::components::stall::{LessonStall, StallRemedy};
 use crate::context::sent_command::SentCommand;
 use crate::context::state::notices::NoticeQueue;
@@ -60,6 +61,10 @@ pub struct WhatIfState {
     put_back_at: Time,
     /// The group that was in view before the question showed its own.
     earlier_group: Option<String>,
+    /// `None` if this window cannot reach a data directory that outlasts klar.
+    file: Option<QuestionFile>,
+    /// The user wants the interrupted question put back, which begins in the next frame.
+    resumes_interrupted: bool,
 }
 
 impl WhatIfState {
@@ -109,6 +114,7 @@ impl WhatIfState {
     /// Asks a question, once the running one has been put back.
     pub fn ask(&mut self, question: WhatIfQuestion, topic: Option<String>) {
         self.put_back();
+        self.put_interrupted_back();
         self.chosen = Some(ChosenQuestion {
             question,
             topic,
@@ -148,7 +154,38 @@ impl WhatIfState {
 
     /// Leaves the cluster as it is now.
     pub fn abandon(&mut self) {
-        *self = WhatIfState::default();
+        *self = WhatIfState {
+            file: self.file.take(),
+            ..WhatIfState::default()
+        };
+    }
+
+    /// Says what a question has left that klar could not put back before it ended.
+    pub fn interruption(&self, snapshot: &ClusterSnapshot) -> Option<String> {
+        let stored = self.file.as_ref()?.interrupted.as_ref()?;
+        let changes = stored.remaining_changes(snapshot);
+        (!changes.is_empty()).then(|| {
+            format!(
+                "“{}” was interrupted. It has left {}.",
+                stored.question().title(),
+                join_with_and(changes)
+            )
+        })
+    }
+
+    pub fn put_interrupted_back(&mut self) {
+        self.resumes_interrupted = true;
+    }
+
+    pub fn keep_interrupted(&mut self) {
+        self.take_interrupted_if(|_| true);
+    }
+
+    fn take_interrupted_if(
+        &mut self,
+        test: impl FnOnce(&mut StoredQuestion) -> bool,
+    ) -> Option<StoredQuestion> {
+        self.file.as_mut()?.interrupted.take_if(test)
     }
 
     /// Puts the question back for a lesson that waits. If that fails, the lesson says what is broken.
@@ -367,8 +404,57 @@ fn begin_and_show(state: &mut UiState, snapshot: &Arc<ClusterSnapshot>, send: Se
     state.features.get_mut::<DiagramSubject>().group = group;
 }
 
+/// Finds a question that an earlier window has left, and begins to put it back once the user wants that.
+fn follow_interrupted(state: &mut UiState, snapshot: &ClusterSnapshot) {
+    let what_if = state.features.get_mut::<WhatIfState>();
+    if what_if.file.is_none()
+        && snapshot.data_dir.is_some()
+        && let Some(dir) = &state.data_dir
+    {
+        let mut attachment = state.attachment.iter();
+        let is_shared = attachment.any(|status| status.has_other_windows);
+        what_if.file = Some(QuestionFile::open(dir, is_shared));
+    }
+
+    what_if.take_interrupted_if(|stored| stored.has_left_nothing(snapshot));
+    if !std::mem::take(&mut what_if.resumes_interrupted) {
+        return;
+    }
+    let Some(stored) = what_if.take_interrupted_if(|_| true) else {
+        return;
+    };
+    if stored.remaining_changes(snapshot).is_empty() {
+        return;
+    }
+
+    let question = stored.question();
+    let topic = snapshot
+        .topic(stored.topic())
+        .map(|topic| topic.name.as_str());
+    what_if.run = Some(WhatIfRun::resume_putting_back(stored, snapshot));
+    what_if.last_event = snapshot.event_number;
+    show_question(state, question, topic);
+}
+
 /// Advances the question. Call once per frame, after the fault cards have seen the snapshot.
 pub fn advance(
+    state: &mut UiState,
+    notices: &mut NoticeQueue,
+    now: Time,
+    wall: WallTime,
+    snapshot: &Arc<ClusterSnapshot>,
+    send: SendCommand<'_>,
+) {
+    follow_interrupted(state, snapshot);
+    advance_run(state, notices, now, wall, snapshot, send);
+
+    let what_if = state.features.get_mut::<WhatIfState>();
+    if let Some(file) = &mut what_if.file {
+        file.update(what_if.run.as_ref().and_then(WhatIfRun::to_stored));
+    }
+}
+
+fn advance_run(
     state: &mut UiState,
     notices: &mut NoticeQueue,
     now: Time,
