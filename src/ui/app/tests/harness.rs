@@ -194,13 +194,16 @@ pub fn double_click(window: &mut Window, at: egui::Pos2) {
     window.run();
 }
 
-/// Draws a view in each of [`themes_and_sizes`], and checks it with [`save_and_check`].
+/// Draws a view in each of [`themes_and_sizes`], and checks it with [`save_and_check`] and in the smallest window.
 pub fn check_themes_and_sizes(view: &str, fixture: &Fixture, act: impl Fn(&mut Window)) {
     for (dark, size) in themes_and_sizes() {
         let mut window = open(fixture, size, dark, |_| {});
         act(&mut window);
         window.run();
         save_and_check(&mut window, view, dark, size);
+        if !dark && size == SIZES[2] && !SCROLL_SIDEWAYS.contains(&view) {
+            crate::smallest_window::check_when_smallest(&mut window, view);
+        }
     }
 }
 

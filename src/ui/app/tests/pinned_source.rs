@@ -12,7 +12,9 @@ use egui::Vec2;
 use klar_app::App;
 use klar_cluster::Cluster;
 use klar_cluster::sources::LiveSource;
-use klar_model::{ClusterSnapshot, Command, CommandId, SnapshotFocus, VisibleRows};
+use klar_model::{
+    ClusterSnapshot, Command, CommandId, RegistryCommand, SnapshotFocus, VisibleRows,
+};
 use klar_source::{SnapshotSource, SourceCapabilities};
 
 use crate::fixture::{Fixture, NOW_MS};
@@ -100,7 +102,11 @@ impl SnapshotSource for PinnedSource {
         self.source.set_sight(visible_rows);
     }
 
-    fn send(&self, command: Command) -> Option<CommandId> {
+    fn send(&self, mut command: Command) -> Option<CommandId> {
+        // The registry's usual port belongs to the developer's own klar.
+        if let Command::Registry(RegistryCommand::Start { port }) = &mut command {
+            port.get_or_insert(0);
+        }
         self.source.send(command)
     }
 
