@@ -20,14 +20,14 @@ SMALL_BUILD = CARGO_PROFILE_DEV_INCREMENTAL=false CARGO_PROFILE_DEV_DEBUG=$(or $
 TEST_BUILD = RUSTC_WORKSPACE_WRAPPER="$(CURDIR)/.ci/test-compiler" CLIPPY_ARGS=$(LINTS) \
   KLAR_LINTER=$$(cargo clippy --version >/dev/null 2>&1 && echo clippy-driver) $(SMALL_BUILD)
 
-.PHONY: help run install uninstall test test-all test-one test-build check check-targets pictures sim plant figures clients compare failover failover-time soak slow-motion resets bench frames fuzz manual looks screenshots dist licences cargo build-packages
+.PHONY: help run install uninstall test test-all test-one test-build check check-targets pictures sim plant figures random-input clients compare failover failover-time soak slow-motion resets bench frames fuzz manual looks screenshots dist licences cargo build-packages
 
 help:
 	@echo 'make run      build an unoptimised klar and open the window (without a display: serve)'
 	@echo 'make install  build the faster release, and install it with its desktop entry (PREFIX=~/.local)'
 	@echo 'make uninstall  remove it again, and keep records and settings'
 	@echo 'make test     formatting, clippy, tidy rules and every test that needs no other program'
-	@echo 'make test-all clients, compare, check-targets, plant, trial-x11 and a short fuzz; continues a stopped run (ARGS=compare for one)'
+	@echo 'make test-all clients, compare, check-targets, plant, random-input, trial-x11 and a short fuzz; continues a stopped run (ARGS=compare for one)'
 	@echo 'make test-one the tests of one crate, built incrementally (CRATE=diagnosis TEST=lag)'
 	@echo 'make check    type-check the headless build, planted bugs, benchmarks and fuzz targets, and package the crates'
 	@echo 'make check-targets  type-check klar and its tests for Windows and macOS'
@@ -36,6 +36,7 @@ help:
 	@echo 'make sim      the simulator on 300 fresh seeds (SEEDS=5000 for more, FROM=1 for the same ones each time)'
 	@echo 'make plant    bugs planted in the code, each to be caught by the simulator within its budget'
 	@echo 'make figures  what the window and ctl show against what really happened, on 500 fresh seeds (SEEDS, FROM)'
+	@echo 'make random-input  random clicks, keys, sizes and zoom in the window, on 200 fresh seeds (SEEDS, FROM)'
 	@echo 'make clients  install foreign Kafka clients and run them all against klar (ARGS=franz for one of them)'
 	@echo 'make compare  the same requests to klar and Apache Kafka, answers compared field by field (MINUTES=3)'
 	@echo 'make failover what is acked while brokers die for ten minutes (SECONDS=600)'
@@ -138,6 +139,11 @@ plant: build-packages
 figures: build-packages
 	@from=$(or $(FROM),$$(date +%s)000); echo "make figures FROM=$$from"; \
 	  KLAR_FIGURES_FROM=$$from KLAR_FIGURES_SEEDS=$(or $(SEEDS),500) $(TEST_BUILD) cargo test --locked --workspace --test figures -- --nocapture
+
+random-input: build-packages
+	@from=$(or $(FROM),$$(date +%s)000); echo "make random-input FROM=$$from"; \
+	  KLAR_RANDOM_FROM=$$from KLAR_RANDOM_SEEDS=$(or $(SEEDS),200) $(TEST_BUILD) cargo test --locked --workspace --test window \
+	  no_input_breaks_the_window -- --nocapture
 
 # Loads in real time want the machine for themselves. With `--workspace`, these reuse what `make test` has built.
 clients: build-packages
