@@ -267,10 +267,9 @@ pub fn records_to_request<'a>(
 /// Lays out one canvas.
 pub fn layout(canvas: &LaneCanvas<'_>) -> LaneLayout {
     let metrics = canvas.metrics;
-    let lanes = Rect::from_min_max(
-        canvas.rect.min + vec2(metrics.label_width, metrics.axis_height),
-        canvas.rect.max,
-    );
+    // A canvas that is smaller than its labels has empty lanes, not inverted ones.
+    let corner = canvas.rect.min + vec2(metrics.label_width, metrics.axis_height);
+    let lanes = Rect::from_min_max(corner, canvas.rect.max.max(corner));
     let detail = detail(canvas.rows.len());
     let mut plan = LaneLayout {
         quads: Vec::new(),
@@ -285,7 +284,7 @@ pub fn layout(canvas: &LaneCanvas<'_>) -> LaneLayout {
         detail,
     };
     if detail == LaneDetail::Heatmap {
-        plan.lanes = canvas.rect;
+        plan.lanes = Rect::from_min_max(canvas.rect.min, canvas.rect.max.max(canvas.rect.min));
         bars::heatmap(&mut plan, canvas);
         plan.scroll_mark(canvas);
         return plan;

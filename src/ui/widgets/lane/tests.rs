@@ -157,6 +157,43 @@ fn texts(plan: &LaneLayout) -> Vec<&str> {
 }
 
 #[test]
+fn a_canvas_of_any_size_can_be_laid_out() {
+    let metrics = metrics();
+    let sizes = [-30.0, 0.0, 1.0, 19.0, 79.0, 81.0, 200.0];
+    // Cells, bars and the heatmap.
+    for count in [3, 50, 1_000] {
+        let logs: Vec<_> = (0..count).map(|at| partition(at, 0, 990, 1_000)).collect();
+        let records = lane(0, 900, 1_000);
+        let rows = logs.iter().map(|partition| LaneRow {
+            partition,
+            lane: Some(&records),
+            flags: &[],
+            heat: 0.5,
+        });
+        let rows: Vec<LaneRow<'_>> = rows.collect();
+
+        for (width, height) in sizes.iter().flat_map(|x| sizes.map(|y| (*x, y))) {
+            let mut view = LaneViewport::following(metrics.cell);
+            view.constrain(bounds(logs.iter(), view.align, width, &metrics));
+            let plan = layout(&LaneCanvas {
+                rect: Rect::from_min_size(pos2(10.0, 50.0), vec2(width, height)),
+                rows: &rows,
+                view: &view,
+                scrolled: 0.0,
+                selected: None,
+                keys: &KeyPalette::default(),
+                transactions: None,
+                metrics: &metrics,
+            });
+
+            let (first, end) = view.visible(width);
+            assert!(first <= end, "{width}");
+            assert!(!plan.lanes.is_negative(), "{width} × {height}");
+        }
+    }
+}
+
+#[test]
 fn detail_follows_the_number_of_rows() {
     for (rows, expected) in [
         (0, LaneDetail::Cells),

@@ -73,7 +73,7 @@ impl LaneViewport {
 
     /// Positions at least partly visible in `width` points: first, and one past the last.
     pub fn visible(&self, width: f32) -> (i64, i64) {
-        (self.left, self.at_x(width).saturating_add(1))
+        (self.left, self.at_x(width.max(0.0)).saturating_add(1))
     }
 
     /// Moves the content by `dx` points (to the right when positive) and stops following.

@@ -53,7 +53,7 @@ impl BarClock {
             .max(memory.answered_at.map_or(now, |at| at.plus_ms(MARGIN_MS)));
         BarClock {
             start,
-            end: now.min(axis_end),
+            end: now.clamp(start, axis_end),
             axis_end,
         }
     }
