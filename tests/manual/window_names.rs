@@ -21,8 +21,8 @@ const LABEL_FOLDERS: &[&str] = &["src/ui/app", "src/ui/query", "src/ui/widgets"]
 /// Bold text that is no string in the window's code: a label built from parts, and the outcomes in the presets' table.
 const OTHER_BOLD_TEXT: &[&str] = &["Show ended", "duplicated", "lost"];
 
-/// The keys that text fields handle, which are therefore in no table.
-const TEXT_KEYS: &[&str] = &["Tab", "F3", "Ctrl Z"];
+/// The keys that text fields and the zoom handle, which are therefore in no table.
+const TEXT_KEYS: &[&str] = &["Tab", "F3", "Ctrl Z", "Ctrl +"];
 
 /// The buttons that are worded differently from the palette command that has their key.
 const BUTTON_COMMANDS: &[(&str, &str)] = &[

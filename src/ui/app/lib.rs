@@ -71,7 +71,7 @@ pub use self::shell::clusters::MainWindow;
 pub use self::shell::clusters::saved::{ClusterConnectionConfig, SavedClusters};
 use self::shell::pacing::WindowPacer;
 use self::shell::playback::SnapshotPlayer;
-use self::shell::reopening::{LocationKeeper, sync_zoom};
+use self::shell::reopening::LocationKeeper;
 use self::shell::{actions, dialogs, views};
 
 /// The window's content for one cluster: its state, its views and the source of its snapshots.
@@ -254,7 +254,9 @@ impl App {
     /// Draws one frame into `ui`, which is the whole window.
     pub fn draw(&mut self, ui: &mut egui::Ui) {
         self.apply_preferences(ui.ctx());
-        sync_zoom(ui.ctx(), &mut self.state);
+        if !shell::zoom::prepare_frame(ui.ctx(), self.state.preferences.zoom) {
+            return;
+        }
         self.update_attachment();
         match &self.state.attachment {
             Some(status) if status.received_at.is_none() => {
@@ -346,6 +348,7 @@ impl App {
             ),
         };
         observe_colours(&mut context);
+        shell::zoom::follow_user(&mut context);
         let order = self.views.iter().map(|view| view.key());
         actions::run_pressed_shortcuts(&ctx, order, &mut context);
         shell::draw(ui, &mut self.views, &mut context);

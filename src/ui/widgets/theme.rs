@@ -176,9 +176,9 @@ pub mod radius {
 
 /// Fixed measures of the layout, points.
 pub mod size {
-    /// The window's initial size; `WINDOW_MIN` is its minimum.
+    /// The window's initial size; `WINDOW_MIN` is the least that the layouts get, at any zoom.
     pub const WINDOW: [f32; 2] = [1440.0, 900.0];
-    pub const WINDOW_MIN: [f32; 2] = [960.0, 600.0];
+    pub const WINDOW_MIN: [f32; 2] = [960.0, 540.0];
     pub const TOP_BAR: f32 = 44.0;
     /// The band that says that the past is shown.
     pub const PAST_BAR: f32 = 36.0;

@@ -31,9 +31,10 @@ mod time_controls;
 mod topbar;
 pub(crate) mod unsent_edits;
 pub mod views;
+pub(crate) mod zoom;
 
 use egui::{
-    CentralPanel, Frame, Margin, Panel, Rect, Stroke, StrokeKind, Ui, UiBuilder, Vec2, pos2, vec2,
+    CentralPanel, Frame, Margin, Panel, Rect, Stroke, StrokeKind, Ui, UiBuilder, Vec2, vec2,
 };
 use klar_query::reported;
 use klar_widgets as widgets;
@@ -165,17 +166,8 @@ fn draw_central_area(
     context.state.keyboard.has_inline_form = false;
     // Read before drawing: a click that leads to the diagram from another page does not focus it.
     let takes_focus = has_cluster_keys(context.state);
-    let is_covered = ui.available_width() < 2.0 * room.x;
     consume::panel::draw(ui, context);
     let drawn = CentralPanel::no_frame().frame(frame).show(ui, |ui| {
-        if is_covered {
-            views.iter_mut().for_each(|view| view.on_hidden(context));
-            return pos2(
-                context.ctx.content_rect().right(),
-                ui.max_rect().bottom() + room.y,
-            );
-        }
-
         draw_below(ui, "banners", |ui| {
             groups::reset_outcome::draw_for_page(ui, context);
             banners(ui, context);

@@ -4,7 +4,7 @@
 //!
 //! The whole window is zoomed until it is [`ZOOMED_HEIGHT`] points high. Its smallest letters then are a seventieth of
 //! the screen's height, as `src/ui/app/tests/presenter.rs` checks: eight minutes of arc from six screen heights away,
-//! where the last row of a room sits.
+//! where the last row of a room sits. A screen that is narrower than 16:9 limits the zoom by its width.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::actions::time_control::toggle_pause;
 use super::shown_input::ShownInput;
-use super::{draw_central_area, draw_side_panel, topbar};
+use super::{draw_central_area, draw_side_panel, topbar, zoom};
 use crate::components::armed_rules;
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
@@ -44,20 +44,11 @@ const CLICK_RING_RADII: [f32; 2] = [8.0, 24.0];
 /// The window's state before presenter mode, to be restored afterwards.
 #[derive(Debug, Clone, Copy)]
 struct SavedWindowState {
-    zoom: f32,
     is_fullscreen: bool,
 }
 
 fn saved_state_id() -> Id {
     Id::unique("before presenting")
-}
-
-/// Whether the window's zoom is that of presenter mode, not the user's.
-pub fn has_zoomed(ctx: &Context) -> bool {
-    ctx.data(|kept| {
-        kept.get_temp::<SavedWindowState>(saved_state_id())
-            .is_some()
-    })
 }
 
 /// Zooms the window to full screen in presenter mode, and restores it afterwards.
@@ -69,33 +60,21 @@ pub fn sync_window_state(ctx: &Context, is_on: bool) {
         (true, Some(_)) => enlarge(ctx),
         (true, None) => {
             let is_fullscreen = ctx.input(|input| input.viewport().fullscreen) == Some(true);
-            let zoom = ctx.zoom_factor();
-            ctx.data_mut(|kept| {
-                kept.insert_temp(
-                    id,
-                    SavedWindowState {
-                        zoom,
-                        is_fullscreen,
-                    },
-                )
-            });
+            ctx.data_mut(|kept| kept.insert_temp(id, SavedWindowState { is_fullscreen }));
             ctx.send_viewport_cmd(ViewportCommand::Fullscreen(true));
             enlarge(ctx);
         }
         (false, Some(before)) => {
             ctx.data_mut(|kept| kept.remove::<SavedWindowState>(id));
             ctx.send_viewport_cmd(ViewportCommand::Fullscreen(before.is_fullscreen));
-            ctx.set_zoom_factor(before.zoom);
+            ctx.request_repaint();
         }
     }
 }
 
 fn enlarge(ctx: &Context) {
-    let height = ctx.content_rect().height() * ctx.zoom_factor();
-    let zoom = (height / ZOOMED_HEIGHT).max(1.0);
-    if (zoom - ctx.zoom_factor()).abs() > 0.01 {
-        ctx.set_zoom_factor(zoom);
-    }
+    let height = zoom::unzoomed_size(ctx).y;
+    zoom::request(ctx, (height / ZOOMED_HEIGHT).max(1.0));
 }
 
 /// Draws the whole window except for dialogs and notices. Returns false if presenter mode is off.

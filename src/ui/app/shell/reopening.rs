@@ -1,21 +1,17 @@
-//! Keeps each cluster's location and the zoom in the preferences, and returns to them when the window opens.
+//! Keeps each cluster's location in the preferences, and returns to it when the window opens.
 
-use egui::{Context, Id};
+use egui::Context;
 use klar_model::ClusterSnapshot;
 use klar_query::reported;
 use klar_query::source_profile::SourceProfile;
 
 use super::handover::WindowLayout;
 use super::history::{HistoryStep, LocationHistory};
-use super::presenter;
 use crate::context::state::location::StoredLocation;
 use crate::context::state::{SelectedItem, UiState, ViewKey, WindowLocation, cluster_key};
 
 /// How long a page is awaited. A cluster reports its groups and subjects later than its topics.
 const PAGE_TIMEOUT_S: f64 = 10.0;
-/// The range that egui's zoom keys reach.
-const MIN_ZOOM: f32 = 0.2;
-const MAX_ZOOM: f32 = 5.0;
 
 #[derive(Debug, Default)]
 pub struct LocationKeeper {
@@ -162,19 +158,5 @@ fn to_store(state: &UiState, snapshot: &ClusterSnapshot, hides_records: bool) ->
         location,
         topic_filters,
         latest_per_key: state.topic_filters.latest_per_key.clone(),
-    }
-}
-
-/// Applies the stored zoom in the window's first frame, and stores the user's from then on.
-pub fn sync_zoom(ctx: &Context, state: &mut UiState) {
-    if state.presenter.is_on || presenter::has_zoomed(ctx) {
-        return;
-    }
-
-    let id = Id::unique("stored zoom is applied");
-    if ctx.data_mut(|data| std::mem::replace(data.get_temp_mut_or_default(id), true)) {
-        state.preferences.zoom = ctx.zoom_factor();
-    } else if state.preferences.zoom != 1.0 {
-        ctx.set_zoom_factor(state.preferences.zoom.clamp(MIN_ZOOM, MAX_ZOOM));
     }
 }

@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use egui::{Align2, Frame, Id, InnerResponse, Margin, Panel, Rect, Sense, Ui, vec2};
 use klar_query::reported;
 use klar_widgets::status_line::with_accessible_name;
-use klar_widgets::theme::records::{BESIDE_READER, READER_MIN, READER_SHARE, READER_WITH_SIDEBAR};
+use klar_widgets::theme::records::{BESIDE_READER, READER_SHARE, READER_WITH_SIDEBAR};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::{draw_side_panel, nav, steady_view};
@@ -60,12 +60,6 @@ pub fn draw<'a>(
     let range = if is_full_size {
         let width = (available * READER_SHARE).max(READER_WITH_SIDEBAR);
         let width = width.min(available - beside).round();
-        let covers_view = width < READER_MIN && beside > BESIDE_READER;
-        let width = if covers_view {
-            available.ceil()
-        } else {
-            width.max(READER_MIN)
-        };
         width..=width
     } else {
         let range = at_most(size::INSPECTOR_RANGE, available - size::CENTRAL_MIN);
@@ -155,7 +149,7 @@ pub fn draw_handle(ui: &Ui, view: &mut ViewContext<'_>, body: Rect) {
     }
 }
 
-/// A table of records needs less room than other views. It is never covered, because it moves the reader's selection.
+/// A table of records needs less room than other views.
 fn narrowest_view(state: &UiState) -> f32 {
     match (state.location.view, state.tab()) {
         (ViewKey::Topics, Some(TopicTab::Records)) | (ViewKey::Activity, _) => BESIDE_READER,

@@ -179,7 +179,10 @@ fn a_very_low_window_gets_the_table_with_every_brokers_button() {
         }];
     });
     check_themes_and_sizes("cluster-squeezed", &fixture, show);
-    let mut window = open(&fixture, Vec2::new(1000.0, 370.0), true, |_| {});
+    let mut window = open(&fixture, Vec2::new(1000.0, 540.0), true, |state| {
+        state.preferences.timeline_expanded = true;
+        state.preferences.timeline_height = 200.0;
+    });
     show(&mut window);
     window.run();
     let buttons = ["Kill broker 1", "Restart broker 2", "Kill broker 3"];

@@ -1,11 +1,14 @@
 //! Every view and dialog works in the smallest window, which is a Full HD screen at 200 %.
 
-use egui::{Context, Vec2};
+use egui::{Context, Key, Modifiers, Vec2, vec2};
+use klar_app::context::state::{DialogKind, SelectedItem};
+use klar_widgets::theme::size::WINDOW_MIN;
 
-use crate::harness::{Window, a_second_later, save_screenshot};
+use crate::fixture::Fixture;
+use crate::harness::{SIZES, Window, a_second_later, open, save_screenshot, shows, state};
 use crate::legibility;
 
-pub const SMALLEST: Vec2 = Vec2::new(960.0, 540.0);
+pub const SMALLEST: Vec2 = Vec2::new(WINDOW_MIN[0], WINDOW_MIN[1]);
 
 /// Describes how the open dialog reaches beyond the window, if it does.
 pub fn dialog_overflow(ctx: &Context) -> Option<String> {
@@ -24,4 +27,70 @@ pub fn check_when_smallest(window: &mut Window, view: &str) {
     let mut faults = legibility::problems(window);
     faults.extend(dialog_overflow(&window.ctx));
     assert!(faults.is_empty(), "{view} in {SMALLEST:?}: {faults:#?}");
+}
+
+fn log_beside_inspector(size: Vec2) -> Window {
+    open(&Fixture::shop(), size, true, |state| {
+        state.open_log("orders");
+        state.select(SelectedItem::Topic("orders".into()));
+        state.open_inspector();
+    })
+}
+
+fn press_with_command(window: &mut Window, key: Key, times: usize) -> f32 {
+    for _ in 0..times {
+        window.key_press_modifiers(Modifiers::COMMAND, key);
+        window.run();
+    }
+    window.ctx.zoom_factor()
+}
+
+/// Resizes the window to this many points at 100 %, and returns the zoom of the very next frame.
+fn resize(window: &mut Window, size: Vec2) -> f32 {
+    let points = size / window.ctx.zoom_factor();
+    window.set_size(points).step();
+    window.ctx.zoom_factor()
+}
+
+#[test]
+fn zooming_in_ends_where_the_layouts_would_get_too_little_room() {
+    for (size, largest) in [
+        (vec2(960.0, 600.0), 1.0),
+        (vec2(1366.0, 768.0), 1.4),
+        (SIZES[0], 1.5),
+        (vec2(1920.0, 1080.0), 2.0),
+    ] {
+        let mut window = log_beside_inspector(size);
+        assert_eq!(press_with_command(&mut window, Key::Plus, 11), largest);
+        assert!(shows(&window, "too small to zoom in further"), "{size:?}");
+
+        // The presses beyond the limit were not counted.
+        assert!(press_with_command(&mut window, Key::Minus, 1) < largest);
+        assert_eq!(press_with_command(&mut window, Key::Num0, 1), 1.0);
+    }
+}
+
+#[test]
+fn a_window_that_shrinks_is_zoomed_out_at_once_and_gets_its_zoom_back() {
+    let mut window = log_beside_inspector(SIZES[0]);
+    state(&mut window).dialog = Some(DialogKind::CreateTopic);
+    assert_eq!(press_with_command(&mut window, Key::Plus, 3), 1.3);
+
+    for (size, zoom) in [
+        (SMALLEST, 1.0),
+        (vec2(880.0, 460.0), 0.85),
+        (vec2(400.0, 1000.0), 0.4),
+        (SIZES[0], 1.3),
+    ] {
+        assert_eq!(resize(&mut window, size), zoom, "{size:?}");
+        let room = window.ctx.content_rect().size().round();
+        assert_eq!(room.max(SMALLEST), room, "{size:?}");
+    }
+}
+
+#[test]
+fn a_window_can_open_smaller_than_the_layouts() {
+    let window = log_beside_inspector(vec2(480.0, 300.0));
+    assert_eq!(window.ctx.zoom_factor(), 0.5);
+    assert_eq!(legibility::problems(&window), Vec::<String>::new());
 }

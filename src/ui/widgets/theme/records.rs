@@ -18,7 +18,6 @@ pub const SHARED_FILTER_LINE: f32 = 820.0;
 pub const FILTER_LINK_WIDTH: f32 = 40.0;
 /// The share of the reader or the editor in the width beside the sidebar.
 pub const READER_SHARE: f32 = 0.6;
-pub const READER_MIN: f32 = 320.0;
 /// The sidebar is hidden if the reader would be narrower than this.
 pub const READER_WITH_SIDEBAR: f32 = 480.0;
 /// A narrower reader does not name the arrow keys.

@@ -109,7 +109,7 @@ fn a_window_reopens_with_its_page_filters_and_the_users_zoom() {
     first.state_mut().close();
 
     visit(&mut other, "shipments", "late");
-    other.ctx.set_zoom_factor(1.25);
+    state(&mut other).preferences.zoom = 1.25;
     a_second_later(&mut other);
     state(&mut other).presenter.is_on = true;
     a_second_later(&mut other);

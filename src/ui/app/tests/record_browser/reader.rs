@@ -146,7 +146,7 @@ fn the_filter_is_reached_from_the_log_and_saved_beside_the_reader() {
 
 #[test]
 fn the_reader_fits_small_windows_and_gives_the_width_back() {
-    for size in [SIZES[2], (SIZES[2] / 1.5).round()] {
+    for size in [SIZES[2], crate::smallest_window::SMALLEST] {
         let mut window = open_records_in(&avro_shop(), size, false);
         select_order(&mut window, 2);
         press_until(&mut window, Key::Enter, "Text of the record");
@@ -173,7 +173,7 @@ fn the_log_fits_beside_the_reader() {
     });
     press_until(&mut window, Key::Enter, "Text of the record");
     press_until(&mut window, Key::ArrowUp, "-0@979 · ");
-    for size in [SIZES[2], (SIZES[2] / 1.5).round()] {
+    for size in [SIZES[2], crate::smallest_window::SMALLEST] {
         window.set_size(size);
         a_second_later(&mut window);
         save_and_check(&mut window, "reader-log", true, size);
@@ -213,7 +213,7 @@ fn versions_of_an_avro_key_say_what_changed() {
     for change in [", deleted (tombstone)", ", status", ", oldest in the log"] {
         assert!(shows(&window, change), "{change}");
     }
-    for size in [(SIZES[2] / 1.5).round(), SIZES[0]] {
+    for size in [crate::smallest_window::SMALLEST, SIZES[0]] {
         window.set_size(size);
         a_second_later(&mut window);
         save_and_check(&mut window, "reader-versions", true, size);
