@@ -1,6 +1,7 @@
 //! Every view and dialog works in the smallest window, which is a Full HD screen at 200 %.
 
-use egui::{Context, Key, Modifiers, Vec2, vec2};
+use egui::{Key, Modifiers, Vec2, vec2};
+use egui_kittest::kittest::{NodeT as _, Queryable as _};
 use klar_app::context::state::{DialogKind, SelectedItem};
 use klar_widgets::theme::size::WINDOW_MIN;
 
@@ -10,12 +11,28 @@ use crate::legibility;
 
 pub const SMALLEST: Vec2 = Vec2::new(WINDOW_MIN[0], WINDOW_MIN[1]);
 
-/// Describes how the open dialog reaches beyond the window, if it does.
-pub fn dialog_overflow(ctx: &Context) -> Option<String> {
-    let dialog = ctx.memory(|memory| memory.area_rect(memory.top_modal_layer()?.id))?;
-    let window = ctx.content_rect();
-    let fits = window.expand(1.0).contains_rect(dialog);
-    (!fits).then(|| format!("the dialog takes {dialog:?} of {window:?}"))
+/// Describes how the open dialog or its row of buttons reaches beyond the window, if it does.
+pub fn dialog_overflow(window: &Window) -> Option<String> {
+    let ctx = &window.ctx;
+    let layer = ctx.memory(|memory| memory.top_modal_layer())?;
+    let dialog = ctx.memory(|memory| memory.area_rect(layer.id))?;
+    let whole = ctx.content_rect();
+    if !whole.expand(1.0).contains_rect(dialog) {
+        return Some(format!("the dialog takes {dialog:?} of {whole:?}"));
+    }
+
+    // The other buttons at a dialog's end are in the same row as these.
+    let buttons = ["Cancel", "Close"].map(|name| window.query_all_by_label(name));
+    let ids = buttons.into_iter().flatten();
+    let ids: Vec<u64> = ids.map(|node| node.accesskit_node().locate().0.0).collect();
+    ctx.viewport(|viewport| {
+        let mut widgets = viewport.prev_pass.widgets.get_layer(layer);
+        let clipped = widgets.find(|widget| {
+            ids.contains(&widget.id.value())
+                && !widget.interact_rect.expand(1.0).contains_rect(widget.rect)
+        })?;
+        Some(format!("a button at {:?} is cut off", clipped.rect))
+    })
 }
 
 /// Shrinks the window, and fails if its dialog no longer fits or a text is illegible.
@@ -25,7 +42,7 @@ pub fn check_when_smallest(window: &mut Window, view: &str) {
     save_screenshot(window, view, false, SMALLEST);
 
     let mut faults = legibility::problems(window);
-    faults.extend(dialog_overflow(&window.ctx));
+    faults.extend(dialog_overflow(window));
     assert!(faults.is_empty(), "{view} in {SMALLEST:?}: {faults:#?}");
 }
 
@@ -86,6 +103,19 @@ fn a_window_that_shrinks_is_zoomed_out_at_once_and_gets_its_zoom_back() {
         let room = window.ctx.content_rect().size().round();
         assert_eq!(room.max(SMALLEST), room, "{size:?}");
     }
+}
+
+#[test]
+fn a_dialog_that_is_higher_than_the_window_can_be_closed_by_its_button() {
+    let mut window = open(&Fixture::shop(), SMALLEST, true, |state| {
+        state.dialog = Some(DialogKind::Connect)
+    });
+    a_second_later(&mut window);
+    assert_eq!(dialog_overflow(&window), None);
+
+    window.get_by_label("Close").click();
+    window.run();
+    assert_eq!(state(&mut window).dialog, None);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use klar_query::snippets::{DEFAULT_TOPIC, SNIPPETS};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, space};
 
-use crate::components::dialog_buttons::dismiss_button;
+use crate::components::dialog_buttons::{button_row, dismiss_button};
 use crate::components::registry_address::copy_address;
 use crate::components::sample_program::{draw_code, draw_install_hint, snippet_index};
 use crate::context::ViewContext;
@@ -57,7 +57,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let program = snippet.program(&bootstrap, topic, &needs);
     let available = ui.ctx().content_rect().height() - CHROME_HEIGHT - registry_height;
     draw_code(ui, &program, available.min(CODE_MAX_HEIGHT));
-    ui.horizontal(|ui| {
+    button_row(ui, |ui| {
         if widgets::primary_button(ui, "Copy code").clicked() {
             view.copy(program, "Code copied");
         }

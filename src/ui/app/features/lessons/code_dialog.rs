@@ -5,7 +5,7 @@ use klar_lessons::CONSOLE_TOOLS;
 use klar_widgets as widgets;
 
 use super::state::LessonController;
-use crate::components::dialog_buttons::dismiss_button;
+use crate::components::dialog_buttons::{button_row, dismiss_button};
 use crate::components::sample_program::{self, draw_code};
 use crate::context::ViewContext;
 
@@ -66,7 +66,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         &program,
         ui.ctx().content_rect().height() - CHROME_HEIGHT,
     );
-    ui.horizontal(|ui| {
+    button_row(ui, |ui| {
         if widgets::primary_button(ui, "Copy code").clicked() {
             view.copy(program, "Code copied");
         }

@@ -6,7 +6,7 @@ use klar_widgets::theme::{size, space};
 use klar_widgets::{self as widgets, PropertyList};
 
 use super::state::{set_topic_formats, topic_formats};
-use crate::components::dialog_buttons::dismiss_button;
+use crate::components::dialog_buttons::{button_row, dismiss_button};
 use crate::components::file_field::{FileField, FilePurpose};
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
@@ -92,7 +92,7 @@ impl TopicFormatsDialog {
             self.value.draw(fields, "Value");
         });
         ui.add_space(space::S);
-        ui.horizontal(|ui| {
+        button_row(ui, |ui| {
             let chosen = self.key.to_choice().zip(self.value.to_choice());
             if widgets::primary_button_if(ui, chosen.is_some(), "Apply").clicked()
                 && let Some((key, value)) = chosen

@@ -11,7 +11,7 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{self as widgets, DataTable, TableCell, TableColumn};
 
 use super::unlock_dialog;
-use crate::components::dialog_buttons::{draw_command_failure, is_command_pending};
+use crate::components::dialog_buttons::{button_row, draw_command_failure, is_command_pending};
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
 
@@ -87,7 +87,7 @@ impl ConfirmDestructiveDialog {
             .or((self.typed_name != one_line(&loss.confirmation_name))
                 .then_some("Type the name first."));
         ui.add_space(space::S);
-        ui.horizontal(|ui| {
+        button_row(ui, |ui| {
             let button =
                 widgets::button_unless(ui, why_not, widgets::danger_button, loss.action_label);
             // Typing the name is the confirmation, so one press of Enter is enough.

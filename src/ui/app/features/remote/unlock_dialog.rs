@@ -5,7 +5,7 @@ use klar_model::{Command, MAX_UNLOCKED_MIN};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, space};
 
-use crate::components::dialog_buttons::{dismiss_button, draw_command_failure};
+use crate::components::dialog_buttons::{button_row, dismiss_button, draw_command_failure};
 use crate::context::ViewContext;
 
 const DURATION_CHOICES_MIN: [u32; 3] = [5, 15, MAX_UNLOCKED_MIN];
@@ -20,7 +20,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
          imports.",
     );
     ui.add_space(space::S);
-    ui.horizontal(|ui| {
+    button_row(ui, |ui| {
         for minutes in DURATION_CHOICES_MIN {
             let button = if minutes == DURATION_CHOICES_MIN[0] {
                 widgets::primary_button

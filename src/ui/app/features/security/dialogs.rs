@@ -10,7 +10,7 @@ use klar_widgets::{self as widgets, PropertyList};
 use super::forms::{AclForm, DEFAULT_ENTITY, QUOTA_KEYS, QuotaForm, UserForm, operations_of};
 use super::query::lockout_warning;
 use crate::components::dialog_buttons::{
-    dismiss_button, draw_command_failure, draw_confirm_buttons, is_command_pending,
+    button_row, dismiss_button, draw_command_failure, draw_confirm_buttons, is_command_pending,
 };
 use crate::context::ViewContext;
 
@@ -189,7 +189,7 @@ fn draw_buttons(
     warning: Option<String>,
 ) {
     ui.add_space(space::S);
-    ui.horizontal(|ui| {
+    button_row(ui, |ui| {
         let can = command.is_ok() && !is_command_pending(view);
         let is_clicked = widgets::primary_button_if(ui, can, text).clicked();
         dismiss_button(ui, view, "Cancel");

@@ -6,7 +6,7 @@ use klar_widgets as widgets;
 use klar_widgets::theme::space;
 
 use crate::components::dialog_buttons::{
-    dismiss_button, draw_command_failure, draw_confirm_buttons, is_command_pending,
+    button_row, dismiss_button, draw_command_failure, draw_confirm_buttons, is_command_pending,
 };
 use crate::components::file_field::{FileField, FilePurpose, home_dir};
 use crate::context::ViewContext;
@@ -98,7 +98,7 @@ impl StartFileDialogs {
     /// Draws the confirm and cancel buttons. Returns true if the user confirmed.
     fn draw_buttons(&self, ui: &mut Ui, view: &mut ViewContext<'_>, text: &str) -> bool {
         ui.add_space(space::S);
-        let buttons = ui.horizontal(|ui| {
+        let buttons = button_row(ui, |ui| {
             let can = !self.file.is_empty() && !is_command_pending(view);
             let clicked = widgets::primary_button_if(ui, can, text).clicked();
             dismiss_button(ui, view, "Cancel");

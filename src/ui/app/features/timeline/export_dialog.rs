@@ -10,7 +10,7 @@ use klar_query::format;
 use klar_widgets as widgets;
 use klar_widgets::theme::space;
 
-use crate::components::dialog_buttons::dismiss_button;
+use crate::components::dialog_buttons::{button_row, dismiss_button};
 use crate::components::file_field::{FileField, FilePurpose, timestamped_path};
 use crate::components::file_write::DialogFileWrite;
 use crate::context::ViewContext;
@@ -55,7 +55,7 @@ impl ExportEventsDialog {
         self.file.draw_hint(ui);
         self.write.draw_failure(ui);
         ui.add_space(space::S);
-        ui.horizontal(|ui| {
+        button_row(ui, |ui| {
             let can = !self.write.is_in_progress() && !events.is_empty() && !self.file.is_empty();
             if widgets::primary_button_if(ui, can, "Export").clicked() {
                 self.export(view, events);

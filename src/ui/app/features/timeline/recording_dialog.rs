@@ -7,7 +7,7 @@ use klar_source::recording::RecordingAppendix;
 use klar_widgets as widgets;
 use klar_widgets::theme::space;
 
-use crate::components::dialog_buttons::dismiss_button;
+use crate::components::dialog_buttons::{button_row, dismiss_button};
 use crate::components::file_field::{FileField, FilePurpose, timestamped_path};
 use crate::components::file_write::DialogFileWrite;
 use crate::context::ViewContext;
@@ -59,7 +59,7 @@ impl SaveRecordingDialog {
         widgets::small(ui, "Play it with klar --replay FILE; no cluster is needed.");
         self.write.draw_failure(ui);
         ui.add_space(space::S);
-        ui.horizontal(|ui| {
+        button_row(ui, |ui| {
             let idle = !self.write.is_in_progress();
             let can = idle && !view.recording.is_empty() && !self.file.is_empty();
             if widgets::primary_button_if(ui, can, "Save").clicked() {

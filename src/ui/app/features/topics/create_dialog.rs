@@ -5,7 +5,9 @@ use klar_widgets as widgets;
 use klar_widgets::config_value::{unit_examples, value_to_send};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
-use crate::components::dialog_buttons::{dismiss_button, draw_command_failure, is_command_pending};
+use crate::components::dialog_buttons::{
+    button_row, dismiss_button, draw_command_failure, is_command_pending,
+};
 use crate::components::forms::create_topic::{CreateTopicForm, broker_count, fault_tolerance_text};
 use crate::context::ViewContext;
 
@@ -82,7 +84,7 @@ impl CreateTopicDialog {
             ui.add(Label::new(RichText::new(text).color(color)).wrap());
         }
         ui.add_space(space::S);
-        ui.horizontal(|ui| {
+        button_row(ui, |ui| {
             let can = error.is_none() && !is_command_pending(view);
             if widgets::primary_button_if(ui, can, "Create topic").clicked()
                 && let Ok(command) = self.form.command(view.snapshot)

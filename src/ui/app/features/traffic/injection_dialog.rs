@@ -11,7 +11,9 @@ use super::injection_form::{FaultChoice, FrequencyChoice, InjectionForm, ctl_arg
 use super::query::injections::{connected_clients, prediction};
 use super::state::TrafficViewState;
 use crate::components::armed_rules::MAKE_REQUESTS_FAIL;
-use crate::components::dialog_buttons::{dismiss_button, draw_command_failure, is_command_pending};
+use crate::components::dialog_buttons::{
+    button_row, dismiss_button, draw_command_failure, is_command_pending,
+};
 use crate::context::ViewContext;
 
 /// The most names that a field suggests.
@@ -303,7 +305,7 @@ fn draw_prediction_and_buttons(ui: &mut Ui, view: &mut ViewContext<'_>) {
                 ui.add(egui::Label::new(egui::RichText::new(text).color(color)).wrap());
             });
     });
-    ui.horizontal(|ui| {
+    button_row(ui, |ui| {
         let can_arm = rule.is_some() && !is_command_pending(view);
         let arm = widgets::primary_button_if(ui, can_arm, "Arm rule");
         dismiss_button(ui, view, "Cancel");

@@ -11,7 +11,7 @@ use klar_widgets::time_field::field_hint;
 use super::export_form::{
     ExportFileType, ExportForm, FILE_TYPES, RangeBoundInput, RangeBoundKind, max_record_count,
 };
-use crate::components::dialog_buttons::dismiss_button;
+use crate::components::dialog_buttons::{button_row, dismiss_button};
 use crate::components::file_field::{FileField, FilePurpose, timestamped_path};
 use crate::components::filter_zone::draw_zone_note;
 use crate::components::forms::filter_check::{FILTER_HINT, FilterSyntaxCheck};
@@ -131,7 +131,7 @@ impl ExportRecordsDialog {
         let plan = self.filter_check.check(&self.form.filter).and(plan);
         draw_estimate(ui, view, &plan);
         ui.add_space(space::S);
-        ui.horizontal(|ui| {
+        button_row(ui, |ui| {
             let can = plan.is_ok() && self.pending_exists_check.is_none() && !self.file.is_empty();
             if widgets::primary_button_if(ui, can, "Export").clicked()
                 && let Ok(plan) = plan

@@ -10,7 +10,7 @@ use klar_widgets::{self as widgets, PropertyList};
 use super::attempt::{ConnectAttempt, ConnectAttemptResult, open_failure};
 use super::fields::{ConnectionFieldFocus, ConnectionFields};
 use super::saved::ClusterConnectionConfig;
-use crate::components::dialog_buttons::show_failure;
+use crate::components::dialog_buttons::{button_row, show_failure};
 use crate::context::background_task::BackgroundTask;
 
 const MAX_NAME_CHARS: usize = 80;
@@ -203,7 +203,7 @@ impl ConnectionForm {
             widgets::property_list(ui, |facts| self.draw_name_and_options(facts));
         });
         ui.add_space(space::S);
-        let outcome = ui.horizontal(|ui| self.draw_buttons(ui)).inner;
+        let outcome = button_row(ui, |ui| self.draw_buttons(ui)).inner;
         if let Some(failure) = &self.failure {
             show_failure(ui, failure);
         }

@@ -8,6 +8,7 @@ use klar_widgets as widgets;
 use klar_widgets::input::enter_key;
 use klar_widgets::theme::space;
 
+use crate::components::dialog_buttons::button_row;
 use crate::components::file_field::{FileField, FilePurpose};
 use crate::context::state::projects::{Project, projects_dir};
 
@@ -69,7 +70,7 @@ impl ProjectForm {
         widgets::muted(ui, &kept);
 
         ui.add_space(space::S);
-        let clicks = ui.horizontal(|ui| {
+        let clicks = button_row(ui, |ui| {
             let open = widgets::primary_button_if(ui, !self.field.is_empty(), "Open");
             (
                 enter_key::press_on_enter(open).clicked(),

@@ -5,8 +5,9 @@ mod palette;
 mod save_image;
 mod shortcuts;
 
-use egui::{Align2, Context, CornerRadius, Frame, Id, Margin, Modal, Ui, vec2};
+use egui::{Align2, Context, CornerRadius, Frame, Id, Margin, Modal, ScrollArea, Ui, vec2};
 use klar_widgets::input::enter_key;
+use klar_widgets::scroll_to_focus;
 use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 
 pub use self::palette::PaletteMode;
@@ -297,7 +298,7 @@ impl DialogAnchor {
 /// The number of frames that a dialog needs to settle on its size.
 const SIZING_FRAMES: u32 = 3;
 
-/// Draws a dialog over a dimmed backdrop.
+/// Draws a dialog over a dimmed backdrop. It scrolls if it is higher than the window.
 pub fn show_modal(
     ctx: &Context,
     dark: bool,
@@ -324,7 +325,14 @@ pub fn show_modal(
         .frame(frame)
         .show(ctx, |ui| {
             ui.set_width(width);
-            enter_key::with_dialog(ctx, id, || content(ui));
+            let room = ctx.content_rect().height() - frame.total_margin().sum().y - space::S;
+            let area = ScrollArea::vertical().auto_shrink([false, true]);
+            area.max_height(room)
+                .min_scrolled_height(room)
+                .show(ui, |ui| {
+                    enter_key::with_dialog(ctx, id, || content(ui));
+                    scroll_to_focus(ui);
+                });
         });
     keep_popups_above(ctx, shown.response.layer_id);
     if anchor.frames < SIZING_FRAMES {

@@ -10,7 +10,7 @@ use klar_query::format;
 use klar_widgets::theme::space;
 use klar_widgets::{self as widgets, status_line};
 
-use crate::components::dialog_buttons::dismiss_button;
+use crate::components::dialog_buttons::{button_row, dismiss_button};
 use crate::components::file_field::{FileField, FilePurpose, timestamped_path};
 use crate::components::file_write::DialogFileWrite;
 use crate::context::ViewContext;
@@ -75,7 +75,7 @@ impl SaveImageDialog {
         }
         self.file.draw_hint(ui);
         ui.add_space(space::S);
-        ui.horizontal(|ui| {
+        button_row(ui, |ui| {
             let can = description.is_some() && !self.is_saving() && !self.file.is_empty();
             if widgets::primary_button_if(ui, can, "Save").clicked() {
                 self.save(view, kind);

@@ -261,13 +261,13 @@ impl InputSession {
 
     fn check_dialog_fits(&mut self) -> StepResult {
         for _ in 0..SETTLING_FRAMES {
-            if dialog_overflow(&self.window.ctx).is_none() {
+            if dialog_overflow(&self.window).is_none() {
                 return Ok(());
             }
             self.frame([])?;
         }
 
-        let overflow = dialog_overflow(&self.window.ctx);
+        let overflow = dialog_overflow(&self.window);
         match (overflow, &state(&mut self.window).dialog) {
             (Some(detail), Some(dialog)) => Err(WindowFault {
                 kind: format!("{} reaches beyond the window", variant_name(dialog)),

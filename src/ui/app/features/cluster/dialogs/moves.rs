@@ -11,7 +11,9 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use crate::components::cluster_operations::perform;
-use crate::components::dialog_buttons::{dismiss_button, draw_command_failure, is_command_pending};
+use crate::components::dialog_buttons::{
+    button_row, dismiss_button, draw_command_failure, is_command_pending,
+};
 use crate::context::ViewContext;
 use crate::features::cluster::query::reassignment::ReassignmentPreview;
 use crate::features::cluster::reassignment_actions::start_reassignment;
@@ -77,7 +79,7 @@ impl ReassignDialogs {
         draw_preview(ui, &preview);
         ui.add_space(space::S);
         let blocker = preview.validation_error(&snapshot, partition);
-        ui.horizontal(|ui| {
+        button_row(ui, |ui| {
             let can = blocker.is_none() && !is_command_pending(view);
             if widgets::primary_button_if(ui, can, "Move").clicked() {
                 start_reassignment(view, name, partition, &target);
@@ -208,7 +210,7 @@ pub fn draw_move_leader(
         draw_candidate(ui, view, name, partition, replica.broker);
     }
     ui.add_space(space::S);
-    dismiss_button(ui, view, "Cancel");
+    button_row(ui, |ui| dismiss_button(ui, view, "Cancel"));
 }
 
 fn draw_candidate(

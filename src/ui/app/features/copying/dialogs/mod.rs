@@ -20,7 +20,7 @@ use self::plan::{CopyPlanReview, PlanReviewAction};
 use super::actions::MOVE;
 use super::form::{MoveTopicsForm, SliceForm};
 use super::state::{CopyList, CopyStatusLine, journal_dir};
-use crate::components::dialog_buttons::dismiss_button;
+use crate::components::dialog_buttons::{button_row, dismiss_button};
 use crate::components::forms::filter_check::FilterSyntaxCheck;
 use crate::components::registry_address::draw_confirmation_request;
 use crate::context::ViewContext;
@@ -163,7 +163,7 @@ impl CopyDialogs {
         order: Result<CopyRequest, String>,
     ) {
         ui.add_space(space::S);
-        ui.horizontal(|ui| {
+        button_row(ui, |ui| {
             let clicked = widgets::primary_button_if(ui, order.is_ok(), "Show the plan").clicked();
             dismiss_button(ui, view, "Cancel");
             match order {

@@ -7,7 +7,7 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::colored_line;
-use crate::components::dialog_buttons::show_failure;
+use crate::components::dialog_buttons::{button_row, show_failure};
 use crate::context::ViewContext;
 use crate::context::state::{ClusterListRequest, DialogKind};
 use crate::features::copying::state::{CopyList, CopyStatusLine, MAX_COPIES};
@@ -59,8 +59,7 @@ impl CopyPlanReview {
             CopyState::Planned(forecast) => Some(forecast),
             _ => None,
         };
-        ui.horizontal(|ui| self.draw_buttons(ui, view, forecast))
-            .inner
+        button_row(ui, |ui| self.draw_buttons(ui, view, forecast)).inner
     }
 
     fn draw_buttons(

@@ -13,7 +13,7 @@ use klar_widgets::theme::{size, space};
 
 use super::{ResendAction, preview, whole_topic};
 use crate::components::abandoned_runs::AbandonedRuns;
-use crate::components::dialog_buttons::{dismiss_button, show_failure};
+use crate::components::dialog_buttons::{button_row, dismiss_button, show_failure};
 use crate::components::key_placement;
 use crate::components::topic_drop_down::topic_drop_down;
 use crate::components::transfer_offers::import_blocker;
@@ -130,7 +130,7 @@ impl ResendDialog {
         }
 
         ui.add_space(space::S);
-        ui.horizontal(|ui| self.draw_buttons(ui, view));
+        button_row(ui, |ui| self.draw_buttons(ui, view));
     }
 
     fn draw_form(&mut self, ui: &mut Ui, view: &ViewContext<'_>, topic: &str) {

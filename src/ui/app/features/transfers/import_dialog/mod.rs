@@ -20,7 +20,9 @@ use klar_widgets::theme::{self, ColorTheme, space};
 
 use super::file_sample::{self, FileSample};
 use super::import_form::ImportForm;
-use crate::components::dialog_buttons::{dismiss_button, draw_command_failure, is_command_pending};
+use crate::components::dialog_buttons::{
+    button_row, dismiss_button, draw_command_failure, is_command_pending,
+};
 use crate::components::file_field::{FileField, FilePurpose};
 use crate::components::forms::create_topic::MAX_PARTITIONS;
 use crate::components::key_format;
@@ -392,7 +394,7 @@ impl ImportRecordsDialog {
     fn draw_buttons(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         ui.add_space(space::S);
         let blocker = self.blocking_reason(view);
-        ui.horizontal(|ui| {
+        button_row(ui, |ui| {
             let can = blocker.is_none() && !is_command_pending(view);
             if widgets::primary_button_if(ui, can, "Import").clicked() && can {
                 let sample = self.sample();
