@@ -150,10 +150,21 @@ fn draw_peer_links(ui: &mut Ui, view: &mut ViewContext<'_>, broker: &BrokerSnaps
             if page.on_hover_text("Open its page").clicked() {
                 view.state.open_broker(other.id);
             }
-            widgets::small(ui, broker_state_label(&other.state));
             let link = BrokerPairLink::between(&snapshot, broker.id, other.id);
             ui.with_layout(Place::right_to_left(Align::Center), |ui| {
                 link_button(ui, view, &link);
+
+                // In a narrow column, the icon alone shows the broker's state.
+                let state = broker_state_label(&other.state);
+                let font = klar_widgets::theme::small();
+                let text = ui.painter().layout_no_wrap(
+                    state.to_string(),
+                    font,
+                    egui::Color32::PLACEHOLDER,
+                );
+                if text.size().x <= ui.available_width() {
+                    ui.with_layout(left_to_right, |ui| widgets::small(ui, state));
+                }
             });
         });
     }
