@@ -55,10 +55,11 @@ use self::context::state::notices::{NoticePolicy, NoticeQueue};
 use self::context::state::{DialogKind, PlaybackPosition, ThemeChoice, UiState, ViewKey};
 use self::context::{LatestState, ViewContext};
 use self::desktop::child_instance::ChildInstances;
+
+use self::components::what_if::state::{self as what_if, WhatIfState};
 pub use self::desktop::open_error::WindowOpenError;
 pub use self::desktop::run::{WindowOptions, run, run_projects, run_with_quit_handler};
 use self::desktop::settings::SettingsFile;
-use self::features::cluster::what_if::state::{self as what_if, WhatIfState};
 use self::features::consume::state::send_watched_consumer;
 use self::features::copying::state::CopyList;
 use self::features::lessons::client_filter::LessonClientFilter;

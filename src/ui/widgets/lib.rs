@@ -5,6 +5,7 @@
 
 pub mod bidi;
 mod button;
+pub mod card_controls;
 mod cell_paint;
 pub mod config_value;
 pub mod drop_down;
@@ -23,6 +24,7 @@ mod key_legend;
 pub mod lane;
 mod list;
 pub mod notice_card;
+pub mod panels;
 pub mod playback_icon;
 mod properties;
 pub mod record_card;

@@ -1,14 +1,18 @@
 //! Parts of the window that several features draw. Unlike a widget, a component reads the context and sends commands.
 
 pub mod abandoned_runs;
+pub mod answer_card;
 pub mod armed_rules;
 pub mod banner;
+pub mod broker_buttons;
+pub mod broker_state;
 pub mod bulk_changes;
 pub mod cluster_operations;
 pub mod colour_legend;
 pub mod config_tab;
 pub mod connection_table;
 pub mod consumer_operations;
+pub mod diagram_subject;
 pub mod dialog_buttons;
 pub(crate) mod edit_file;
 pub mod file_field;
@@ -45,3 +49,4 @@ pub mod subject_choice;
 pub mod topic_drop_down;
 pub mod transfer_offers;
 pub mod typed_filter;
+pub mod what_if;

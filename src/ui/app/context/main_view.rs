@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use egui::Ui;
+use egui::{Rect, Ui};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::TopicSnapshot;
 
@@ -61,6 +61,9 @@ pub trait TopicTabContent {
 
 /// Draws a part of one feature inside another. The shell passes it from the one to the other.
 pub type DrawPart = fn(&mut Ui, &mut ViewContext<'_>);
+
+/// Like [`DrawPart`], for a card whose place the other feature chooses.
+pub type DrawCard = fn(&mut Ui, &mut ViewContext<'_>, Rect);
 
 /// Draws the contents of Overview's card for sending. Returns where the last record sent to the topic was written.
 pub type DrawSendCard =

@@ -12,6 +12,7 @@ pub mod flow;
 pub mod groups;
 pub mod help;
 pub mod lessons;
+pub mod overview;
 pub mod problems;
 pub mod produce;
 pub mod records;

@@ -8,9 +8,9 @@ use klar_model::{ClusterSnapshot, Command};
 use klar_query::source_profile::SourceProfile;
 
 use crate::App;
+use crate::components::what_if::state::WhatIfState;
 use crate::context::state::UiState;
 use crate::context::state::projects::Project;
-use crate::features::cluster::what_if::state::WhatIfState;
 use crate::features::lessons::state::{LessonController, LessonInput, advance_lesson};
 
 /// How long a closing window waits for a lesson's changes to be rolled back. The next window removes what is left.

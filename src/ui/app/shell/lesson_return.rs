@@ -3,8 +3,8 @@
 use klar_model::ClusterSnapshot;
 use klar_query::key_colours::RecordKey;
 
+use crate::components::diagram_subject::ClusterTopicChoice;
 use crate::context::state::{SelectedItem, UiState};
-use crate::features::cluster::topic_choice::ClusterTopicChoice;
 use crate::features::lessons::state::LessonController;
 
 #[derive(Debug, Clone, Default)]

@@ -12,11 +12,11 @@ use klar_widgets::notice_card::frame;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use crate::components::bulk_changes;
+use crate::components::what_if;
+use crate::components::what_if::state::WhatIfState;
 use crate::context::ViewContext;
 use crate::context::state::ViewKey;
 use crate::context::state::notices::CornerNotice;
-use crate::features::cluster::what_if;
-use crate::features::cluster::what_if::state::WhatIfState;
 use crate::features::lessons;
 
 /// A notice's width in points, if the central area is wide enough.
@@ -94,7 +94,7 @@ fn placement(ctx: &egui::Context, view: &ViewContext<'_>) -> (Align2, Vec2, f32)
     };
     let has_fault_card =
         view.state.location.view == ViewKey::Cluster && view.profile().knows_events;
-    let footer = if is_overview || has_fault_card && what_if::card::is_shown(view) {
+    let footer = if is_overview || has_fault_card && what_if::actions::is_card_shown(view) {
         theme::cluster::FAULT + size::CONTROL + space::S
     } else if has_fault_card {
         theme::cluster::FAULT + space::S

@@ -10,8 +10,8 @@ use klar_query::source_profile::SourceProfile;
 use klar_widgets::share_diagram;
 
 use super::pacing::{ANIMATION_INTERVAL, ShownContent, WindowActivity, WindowPacer};
+use crate::components::what_if::state::WhatIfState;
 use crate::context::state::{ClientsTab, FormPanel, SelectedItem, TopicTab, UiState, ViewKey};
-use crate::features::cluster::what_if::state::WhatIfState;
 use crate::features::lessons::state::LessonController;
 use crate::features::transfers::state::has_expiring_line;
 use crate::{App, WindowClock};

@@ -1,13 +1,13 @@
 //! The list of views, and the parts that features add to one another's views.
 
-use egui::Ui;
+use egui::{Rect, Ui};
 
 use crate::context::ViewContext;
 use crate::context::main_view::{CoveringPage, MainView};
 use crate::context::state::ViewKey;
 use crate::features::{
-    activity, clients, cluster, flow, groups, lessons, produce, records, remote, schemas, security,
-    share_groups, start, storage, timeline, topics, traffic, transactions,
+    activity, clients, cluster, flow, groups, lessons, overview, produce, records, remote, schemas,
+    security, share_groups, start, storage, timeline, topics, traffic, transactions,
 };
 
 /// All views, in the order of the number keys, starting at `0`. The sidebar has the first one at its bottom, and the last at its top.
@@ -19,10 +19,11 @@ pub fn all() -> Vec<Box<dyn MainView>> {
     };
     let start = covered(Box::new(start), lessons::review_page::ReviewPage);
     let topics = topics::view::TopicsView::new(topics::view::page::AddedTopicTabs {
-        overview: Box::new(cluster::overview::OverviewTab::new(
-            produce::send_card::draw,
-        )),
-        draw_overview_controls: cluster::view::draw_overview_controls,
+        overview: Box::new(overview::OverviewTab {
+            draw_send_card: produce::send_card::draw,
+            draw_question,
+        }),
+        draw_overview_controls: overview::draw_header_controls,
         records: Box::new(records::tab::RecordsTab::default()),
         transactions: Box::new(transactions::topic_tab::TopicTransactionsTab),
         schema: Box::new(schemas::view::SchemaTab::default()),
@@ -35,7 +36,7 @@ pub fn all() -> Vec<Box<dyn MainView>> {
     vec![
         covered(start, remote::connection_page::ConnectionPage),
         Box::new(flow::view::FlowView::default()),
-        Box::new(cluster::view::ClusterOverview::default()),
+        Box::new(cluster::view::ClusterOverview::new(draw_question)),
         Box::new(topics),
         covered(
             Box::new(groups::view::GroupsView::default()),
@@ -49,6 +50,11 @@ pub fn all() -> Vec<Box<dyn MainView>> {
         Box::new(timeline::view::TimelineView::default()),
         Box::new(activity::view::ActivityView::default()),
     ]
+}
+
+/// The card of a question, which Overview answers, or Cluster if it is about a failover.
+fn draw_question(ui: &mut Ui, view: &mut ViewContext<'_>, card: Rect) {
+    overview::question_card::draw(ui, view, card, cluster::view::draw_fault_answer);
 }
 
 /// A view that gives way to another feature's page while that is open.

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable;
 use klar_app::App;
+use klar_app::components::diagram_subject::ClusterTopicChoice;
 use klar_app::context::state::{DialogKind, SelectedItem, ViewKey};
-use klar_app::features::cluster::topic_choice::ClusterTopicChoice;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
 use klar_model::*;
 use klar_query::format;

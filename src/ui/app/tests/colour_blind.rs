@@ -165,7 +165,9 @@ fn states() -> MarkFamily {
     let marks = states.map(|(name, state, fenced)| {
         let draw = move |ui: &Ui, rect: Rect, theme: &ColorTheme| {
             let painter: &Painter = ui.painter();
-            cluster::view::state_icon::paint(painter, rect, &state, fenced, theme);
+            klar_app::components::broker_state::paint_state_icon(
+                painter, rect, &state, fenced, theme,
+            );
         };
         (name.to_owned(), Box::new(draw) as Draw)
     });

@@ -1,11 +1,12 @@
-//! The ways between the diagram of brokers and a topic's Overview, and which topic and group are in view.
+//! The ways between the diagram of brokers and a topic's Overview.
 
 use egui::{Role, Ui, WidgetInfo};
 use klar_widgets as widgets;
 use klar_widgets::theme::{presenter, space};
 
 use super::table_index::ReplicaTableIndex;
-use super::topic_choice::{self, ClusterTopicChoice};
+use super::topic_choice;
+use crate::components::diagram_subject::{ClusterTopicChoice, show_brokers, topic_in_view};
 use crate::components::topic_drop_down::topic_entries;
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, without_shortcut};
@@ -35,48 +36,6 @@ pub const ACTIONS: &[UiAction] = &[
         },
     ),
 ];
-
-#[derive(Debug, Clone, Default)]
-pub struct DiagramSubject {
-    /// The topic that the diagram of brokers last drew; `None` if it drew several.
-    pub topic: Option<String>,
-    pub group: Option<String>,
-}
-
-/// The topic that the user is looking at, if that is clear.
-pub fn topic_in_view(state: &UiState) -> Option<&str> {
-    let shown = match state.location.view {
-        ViewKey::Cluster => state.features.get::<DiagramSubject>().topic.as_deref(),
-        ViewKey::Topics => state.location.open_topic.as_deref(),
-        _ => None,
-    };
-    shown.or(state.location.selection.topic())
-}
-
-/// Makes the diagram of brokers draw this topic.
-pub fn show_topic(state: &mut UiState, name: &str) {
-    *state.features.get_mut() = ClusterTopicChoice::Topic(name.to_owned());
-    if state
-        .location
-        .selection
-        .topic()
-        .is_some_and(|selected| selected != name)
-    {
-        state.location.selection = SelectedItem::Nothing;
-    }
-}
-
-/// Opens the diagram of brokers on this topic.
-pub fn show_brokers(state: &mut UiState, topic: &str) {
-    show_topic(state, topic);
-    state.go_to(ViewKey::Cluster);
-    state.location.open_broker = None;
-
-    // An open topic counts as selected, and its inspector would take the diagram's room.
-    if matches!(state.location.selection, SelectedItem::Topic(_)) {
-        state.location.selection = SelectedItem::Nothing;
-    }
-}
 
 /// Opens the replica table at this topic's rows.
 pub fn show_replica_rows(state: &mut UiState, topic: String) {

@@ -5,20 +5,12 @@ use klar_model::{ClusterSnapshot, TopicSnapshot};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, cluster as measure, size};
 
+use crate::components::diagram_subject::ClusterTopicChoice;
 use crate::context::ViewContext;
 
 const ALL_TOPICS: &str = "All topics";
 /// The filter finds the others.
 const MAX_LISTED_TOPICS: usize = 100;
-
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub enum ClusterTopicChoice {
-    /// The only topic, else that of the newest demo, else all.
-    #[default]
-    Automatic,
-    Topic(String),
-    AllTopics,
-}
 
 /// The topic to show; `None` stands for all.
 pub fn shown_topic<'a>(view: &mut ViewContext<'a>) -> Option<&'a TopicSnapshot> {

@@ -19,6 +19,7 @@ use super::dialogs::PaletteMode;
 use super::location_changes::switch_view;
 use super::shown_input::record_key_press;
 use super::{history, routing};
+use crate::components::what_if;
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
 use crate::context::shortcut::{KeyEffect, KeyShortcut, SEND_KEYS, VIEW_KEYS};
@@ -27,8 +28,8 @@ use crate::context::state::{DialogKind, UiState, ViewKey};
 use crate::features::flow::state::FlowViewState;
 use crate::features::topics::state::LogRequests;
 use crate::features::{
-    activity, cluster, consume, copying, flow, groups, lessons, produce, records, remote, saved,
-    schemas, security, start, timeline, topics, traffic, transactions, transfers,
+    activity, cluster, consume, copying, flow, groups, lessons, overview, produce, records, remote,
+    saved, schemas, security, start, timeline, topics, traffic, transactions, transfers,
 };
 
 /// The actions of one view, or of every view.
@@ -67,8 +68,8 @@ pub const ACTION_TABLE: &[ActionSection] = &[
     for_all_views(cluster::reassignment_actions::ACTIONS),
     for_all_views(cluster::image_actions::ACTIONS),
     for_all_views(cluster::diagram_choice::ACTIONS),
-    for_all_views(cluster::overview::actions::ACTIONS),
-    for_all_views(cluster::what_if::actions::ACTIONS),
+    for_all_views(overview::actions::ACTIONS),
+    for_all_views(what_if::actions::ACTIONS),
     for_all_views(remote::actions::ACTIONS),
     for_all_views(start::actions::ACTIONS),
     for_all_views(super::project_menu::ACTIONS),
@@ -204,7 +205,7 @@ fn run_shortcut(press: &KeyPress, views: &[ViewKey], context: &mut ViewContext<'
     let state = &*context.state;
     let is_typing =
         ctx.text_edit_focused() || state.keyboard.focus_filter || state.consume_panel.focuses_form;
-    let is_dragging = ctx.drag_stopped_id().is_some() || cluster::overview::is_moving_flag(state);
+    let is_dragging = ctx.drag_stopped_id().is_some() || overview::is_moving_flag(state);
     let cancels_drag = press.key == Key::Escape && is_dragging;
     let moves_focus = FocusGroup::takes(ctx, press);
     if state.dialog.is_some() || egui::Popup::is_any_open(ctx) || cancels_drag || moves_focus {

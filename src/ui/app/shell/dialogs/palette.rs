@@ -13,12 +13,12 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{size, space};
 
 use crate::components::cluster_operations;
+use crate::components::diagram_subject::topic_in_view;
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
 use crate::context::main_view::MainView;
 use crate::context::shortcut::VIEW_KEYS;
 use crate::context::state::{DialogKind, SelectedItem, UiState, ViewKey};
-use crate::features::cluster::diagram_choice::topic_in_view;
 use crate::features::lessons::state::{ALL_LESSONS, begin_lesson};
 use crate::features::start::actions::supports_scenes;
 use crate::features::{cluster, groups, records, saved};

@@ -24,11 +24,11 @@ use self::offscreen::OffscreenWindow;
 pub use self::raster::{MeshRasterizer, RasterImage};
 use self::storyboard::StoryboardFrame;
 use super::playback::rate_snapshot_indices;
+use crate::components::diagram_subject::ClusterTopicChoice;
+use crate::components::diagram_subject::DiagramSubject;
 use crate::context::ViewContext;
 use crate::context::state::{FaultCards, ThemeChoice, UiState, ViewKey};
 use crate::desktop::export::ContentWriter;
-use crate::features::cluster::diagram_choice::DiagramSubject;
-use crate::features::cluster::topic_choice::ClusterTopicChoice;
 
 /// The sizes of the images in pixels. Both fill a 16:9 slide.
 pub const DIAGRAM_SIZE: [u16; 2] = [1920, 1080];

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klar_app::App;
+use klar_app::components::diagram_subject::ClusterTopicChoice;
 use klar_app::context::state::ViewKey;
-use klar_app::features::cluster::topic_choice::ClusterTopicChoice;
 use klar_base::ids::BrokerId;
 use klar_model::{ClusterSnapshot, Command};
 use klar_source::SnapshotSource as _;

@@ -13,8 +13,7 @@ use klar_widgets::theme::{self, ColorTheme, cluster as measure, radius, size, sp
 use klar_widgets::{self as widgets, glossary_label};
 
 use super::card::BrokerCard;
-use super::state_icon;
-use crate::components::remote_facts::state_color;
+use crate::components::broker_state::{ago_text, draw_state_icon, split_text, state_text_variants};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 
@@ -114,19 +113,6 @@ pub fn interact_with_broker(
     response
 }
 
-pub fn draw_state_icon(ui: &mut Ui, view: &ViewContext<'_>, broker: &BrokerSnapshot) {
-    let is_unavailable = broker.registration.is_some_and(|one| one.fenced)
-        || reported::is_unreachable(view.snapshot, broker);
-    let (mark, _) = ui.allocate_exact_size(vec2(size::DOT * 2.5, size::DOT * 2.5), Sense::hover());
-    state_icon::paint(
-        ui.painter(),
-        mark,
-        &broker.state,
-        is_unavailable,
-        ColorTheme::of(ui),
-    );
-}
-
 /// Draws the controller badge if the broker is the controller.
 pub(super) fn draw_controller_role(
     ui: &mut Ui,
@@ -190,99 +176,6 @@ fn draw_badge(ui: &mut Ui, text: &str) {
         .rect(rect, corner, theme.selected, edge, StrokeKind::Inside);
     ui.painter()
         .galley(rect.center() - galley.size() / 2.0, galley, theme.text);
-}
-
-/// The text beside a broker's name in three wordings, the longest first. They are empty for a healthy local broker.
-pub fn state_text_variants(
-    view: &ViewContext<'_>,
-    broker: &BrokerSnapshot,
-    theme: &ColorTheme,
-) -> ([String; 3], egui::Color32) {
-    if !view.profile().knows_broker_state {
-        let word = reported::broker_status_label(view.snapshot, broker).to_owned();
-        if !is_up(&broker.state) || reported::is_unreachable(view.snapshot, broker) {
-            return (
-                [word.clone(), word.clone(), word],
-                state_color(view.snapshot, broker, theme),
-            );
-        }
-        // The broker's page has the address on its own line.
-        let address = reported::address(broker)
-            .filter(|_| view.state.location.open_broker.is_none())
-            .unwrap_or_default();
-        return ([address.clone(), address.clone(), address], theme.muted);
-    }
-    let fenced = broker.registration.is_some_and(|one| one.fenced);
-    let stopping = broker
-        .registration
-        .is_some_and(|one| one.in_controlled_shutdown);
-    if let Some(split) = view.snapshot.split_of(broker.id)
-        && broker.state == BrokerState::Running
-    {
-        let fenced = if fenced { " · fenced" } else { "" };
-        let word = if split.from_clients {
-            "unreachable"
-        } else {
-            "cut off"
-        };
-        let variants = [
-            format!("{}{fenced}", split_text(split)),
-            format!("{word}{fenced}"),
-            word.to_owned(),
-        ];
-        return (variants, theme.warning);
-    }
-    let (mut description, word) = match &broker.state {
-        BrokerState::Running if fenced && view.snapshot.controller.is_none() => {
-            ("fenced, waiting for a controller".to_owned(), "fenced")
-        }
-        BrokerState::Running if fenced => ("fenced by the controller".to_owned(), "fenced"),
-        BrokerState::Running if stopping => (
-            "handing over its partitions".to_owned(),
-            broker_state_label(&BrokerState::Stopping),
-        ),
-        BrokerState::Running => return ([const { String::new() }; 3], theme.muted),
-        BrokerState::Crashed { message } => (
-            format!("crashed: {message}"),
-            broker_state_label(&broker.state),
-        ),
-        state => (
-            broker_state_label(state).to_owned(),
-            broker_state_label(state),
-        ),
-    };
-    let mut shorter = word.to_owned();
-    if !is_up(&broker.state) {
-        if let Some(time) = down_since(view.snapshot, broker.id) {
-            description = format!("{description} {}", ago_text(view.now, time));
-        }
-        if fenced {
-            description.push_str(" · fenced");
-            shorter.push_str(" · fenced");
-        }
-    }
-    let color = match &broker.state {
-        BrokerState::Killed | BrokerState::Crashed { .. } => theme.bad,
-        BrokerState::Stopped => theme.muted,
-        _ => theme.warning,
-    };
-    ([description, shorter, word.to_owned()], color)
-}
-
-fn split_text(split: &NetworkSplit) -> &'static str {
-    if split.from_clients {
-        "cut off from brokers and clients"
-    } else {
-        "cut off from other brokers"
-    }
-}
-
-/// How long ago a broker went down. A failover takes less than a second, so that is given in milliseconds.
-fn ago_text(now: Time, then: Time) -> String {
-    match now.since_us(then) / 1_000 {
-        ms @ 0..1_000 => format!("{ms} ms ago"),
-        _ => format::ago(now, then),
-    }
 }
 
 /// Describes a broker in a sentence. `counts` has its leaders and its replicas in the topics that are shown.

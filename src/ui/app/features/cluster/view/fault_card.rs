@@ -22,6 +22,7 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, cluster as measure, size, space};
 
 use super::fault_steps;
+use crate::components::answer_card::{current_trouble, draw_frame, layout_paragraph};
 use crate::components::cluster_operations::{
     can_replicate, open_replicate_topics, perform, replicate_label,
 };
@@ -29,7 +30,6 @@ use crate::context::ViewContext;
 use crate::context::replay::{can_replay_from, replay_from};
 use crate::context::state::SelectedItem;
 use crate::features::cluster::actions::copy_fault;
-use crate::features::cluster::answer_card::draw_frame;
 use crate::features::cluster::fault_text;
 use crate::features::cluster::reassignment_actions::{REBALANCE_LEADERS, rebalance_leaders};
 
@@ -206,43 +206,6 @@ fn summary(
         );
     }
     (progress.sentence.clone(), progress.severity)
-}
-
-/// The worst consequence and the faults in force, for those that were dismissed or got no broker fenced.
-pub fn current_trouble(view: &ViewContext<'_>) -> Option<(String, FaultSeverity)> {
-    let counts = view.partition_stats().problems.users;
-    let impact = match counts.offline + counts.write_blocked + counts.under_replicated {
-        0 => ClusterImpact::of_coordination(view.snapshot),
-        _ => ClusterImpact::of(view.snapshot),
-    };
-
-    let sentences = Vec::from_iter(impact.worst().into_iter().chain(faults_in_force(view)));
-    let severity = impact.severity().min(FaultSeverity::Degraded);
-    (!sentences.is_empty()).then(|| (sentences.join(" "), severity))
-}
-
-fn faults_in_force(view: &ViewContext<'_>) -> Option<String> {
-    let brokers = &view.snapshot.brokers;
-    let down = brokers.iter().filter(|broker| !is_up(&broker.state));
-    let down: Vec<BrokerId> = down.map(|broker| broker.id).collect();
-    let links = faults::faulty_links(view.snapshot).into_iter();
-    let mut problems: Vec<String> = links.map(|link| link.description).collect();
-    if !down.is_empty() {
-        let be = if down.len() == 1 { "is" } else { "are" };
-        problems.insert(0, format!("{} {be} down", brokers_text(&down)));
-    }
-    let unwritable = brokers.iter().filter(|one| one.disk_problem.is_some());
-    let unwritable: Vec<BrokerId> = unwritable.map(|broker| broker.id).collect();
-    if !unwritable.is_empty() {
-        problems.push(format!(
-            "{} cannot write to disk",
-            brokers_text(&unwritable)
-        ));
-    }
-    if view.snapshot.pace.replication_frozen {
-        problems.push("replication is frozen".to_owned());
-    }
-    (!problems.is_empty()).then(|| format!("{}.", format::capitalized(&problems.join(", "))))
 }
 
 /// The sentence while nothing is broken.
@@ -456,39 +419,4 @@ fn client_impact_text(story: &FaultReport) -> String {
     } else {
         format!("{}. {}", lost.join(", "), story.felt)
     }
-}
-
-/// Lays out a text in at most `rows` rows, with the names of settings highlighted.
-pub fn layout_paragraph(
-    ui: &Ui,
-    text: &str,
-    font: FontId,
-    color: Color32,
-    width: f32,
-    rows: usize,
-) -> Arc<Galley> {
-    let text = one_line(text);
-    let mut job = LayoutJob::default();
-    let mut rest: &str = &text;
-    let next = |rest: &str| {
-        let found = SETTINGS
-            .iter()
-            .filter_map(|name| Some((rest.find(*name)?, name.len())));
-        found.min()
-    };
-    while let Some((at, length)) = next(rest) {
-        let (before, behind) = rest.split_at(at);
-        let (setting, after) = behind.split_at(length);
-        job.append(before, 0.0, TextFormat::simple(font.clone(), color));
-        let strong = TextFormat::simple(theme::mono(), ColorTheme::of(ui).text);
-        job.append(setting, 0.0, strong);
-        rest = after;
-    }
-    job.append(rest, 0.0, TextFormat::simple(font, color));
-    job.wrap = TextWrapping {
-        max_width: width.max(0.0),
-        max_rows: rows,
-        ..TextWrapping::default()
-    };
-    ui.painter().layout_job(job)
 }

@@ -8,10 +8,11 @@ use klar_query::format;
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, cluster as measure, size, space};
 
+use crate::components::what_if;
 use crate::components::{armed_rules, cluster_operations, colour_legend};
 use crate::context::ViewContext;
 use crate::context::state::{DialogKind, NavigationTarget};
-use crate::features::cluster::{image_actions, reassignment_actions, topic_choice, what_if};
+use crate::features::cluster::{image_actions, reassignment_actions, topic_choice};
 
 const MENU_LABEL: &str = "More";
 /// The most buttons between *What if…* and the menu. Another would displace the legend.

@@ -29,7 +29,6 @@ mod racks;
 mod remote;
 mod rows;
 mod stale_leaders;
-pub mod state_icon;
 mod stranded_text;
 mod table;
 mod time_status;
@@ -42,16 +41,25 @@ use klar_widgets::theme::injections::CHIP_SHARE;
 use klar_widgets::theme::{cluster as measure, presenter, size, space};
 
 use self::diagram::ClusterDiagram;
-use crate::components::armed_rules;
+use crate::components::diagram_subject::DiagramSubject;
+use crate::components::{armed_rules, what_if};
 use crate::context::ViewContext;
-use crate::context::main_view::MainView;
+use crate::context::main_view::{DrawCard, MainView};
 use crate::context::state::{DialogKind, ViewKey};
-use crate::features::cluster::diagram_choice::DiagramSubject;
-use crate::features::cluster::{topic_choice, what_if};
+use crate::features::cluster::topic_choice;
 
-#[derive(Default)]
 pub struct ClusterOverview {
     page: broker_page::BrokerPage,
+    draw_question: DrawCard,
+}
+
+impl ClusterOverview {
+    pub fn new(draw_question: DrawCard) -> ClusterOverview {
+        ClusterOverview {
+            page: broker_page::BrokerPage::default(),
+            draw_question,
+        }
+    }
 }
 
 impl MainView for ClusterOverview {
@@ -71,7 +79,7 @@ impl MainView for ClusterOverview {
         match open_broker(view) {
             Some(broker) => self.page.draw(ui, view, &broker),
             None if view.profile().may_be_large => remote::draw(ui, view),
-            None => draw_own_cluster(ui, view),
+            None => draw_own_cluster(ui, view, self.draw_question),
         }
     }
 }
@@ -131,7 +139,7 @@ fn fit_diagram<'a>(
         needs_whole_card || diagram.layout.fit.pitch >= measure::LANE_LARGE
     };
     // A question's card cannot fold.
-    if diagram.as_ref().is_some_and(is_large_enough) || what_if::card::is_shown(view) {
+    if diagram.as_ref().is_some_and(is_large_enough) || what_if::actions::is_card_shown(view) {
         return (diagram, foot);
     }
     match above(measure::FAULT_FOLDED + space::XS) {
@@ -162,20 +170,15 @@ fn draw_status_line(ui: &mut Ui, view: &mut ViewContext<'_>, line: Rect) -> bool
     time_status::draw(ui, view, rest) || has_rules
 }
 
-/// Draws *What if…* in the header of a topic's Overview, from right to left, and the armed rules, which have no banner there.
-pub fn draw_overview_controls(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    if view.profile().controls_brokers {
-        what_if::menu::draw(ui, view);
-    }
-    if ui.available_width() >= size::COLUMN_MIN {
-        armed_rules::draw_chip(ui, view, ui.available_width());
-    }
+/// Draws the fault's steps as the answer to a question.
+pub fn draw_fault_answer(ui: &mut Ui, view: &mut ViewContext<'_>, card: Rect) {
+    fault_card::draw_contents(ui, view, card, view.state.presenter.is_on, false);
 }
 
 /// Presenter mode leaves out the header and the metrics.
-fn draw_own_cluster(ui: &mut Ui, view: &mut ViewContext<'_>) {
+fn draw_own_cluster(ui: &mut Ui, view: &mut ViewContext<'_>, draw_question: DrawCard) {
     if view.state.presenter.is_on {
-        return draw_replicas(ui, view, None);
+        return draw_replicas(ui, view, None, draw_question);
     }
 
     // The replay bar takes exactly the header's height, so that a replay begins without moving the diagram.
@@ -184,11 +187,16 @@ fn draw_own_cluster(ui: &mut Ui, view: &mut ViewContext<'_>) {
         header::draw(ui, view, None);
     }
     let (_, line) = ui.allocate_space(vec2(ui.available_width(), size::LINK_ROW));
-    draw_replicas(ui, view, Some(line));
+    draw_replicas(ui, view, Some(line), draw_question);
 }
 
 /// Draws the diagram or the table, what is below it, and the `metrics_line` above it.
-fn draw_replicas(ui: &mut Ui, view: &mut ViewContext<'_>, metrics_line: Option<Rect>) {
+fn draw_replicas(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    metrics_line: Option<Rect>,
+    draw_question: DrawCard,
+) {
     let topic = topic_choice::shown_topic(view);
     view.state.features.get_mut::<DiagramSubject>().topic = topic.map(|topic| topic.name.clone());
 
@@ -201,7 +209,7 @@ fn draw_replicas(ui: &mut Ui, view: &mut ViewContext<'_>, metrics_line: Option<R
     };
     let (diagram, foot) = fit_diagram(view, topic, whole, legend_height, is_presenting);
     let (legend, below_legend) = foot.split_top_bottom_at_y(foot.top() + legend_height);
-    let has_question = what_if::card::is_shown(view);
+    let has_question = what_if::actions::is_card_shown(view);
     let card = if has_question {
         Some(foot.with_min_y(foot.top().max(below_legend.top() - size::CONTROL)))
     } else {
@@ -241,7 +249,7 @@ fn draw_replicas(ui: &mut Ui, view: &mut ViewContext<'_>, metrics_line: Option<R
     }
 
     match card {
-        Some(card) if has_question => what_if::card::draw(ui, view, card),
+        Some(card) if has_question => draw_question(ui, view, card),
         Some(card) => fault_card::draw_contents(ui, view, card, is_presenting, true),
         None => {}
     }

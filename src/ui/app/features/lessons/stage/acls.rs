@@ -9,14 +9,12 @@ use klar_model::{
     AclBinding, AclOperation, AclPermission, AclResourceType, WILDCARD_PRINCIPAL, one_line,
 };
 use klar_query::key_colours::KeyShade;
+use klar_widgets::panels::{PanelEdge, draw_arrow, draw_panel, draw_phrases, draw_text, take_top};
 use klar_widgets::record_card::{CardStyle, RecordCard};
 use klar_widgets::theme::{self, size, space};
 
 use super::canvas::StageCanvas;
 use super::record_row::{OffsetColumns, draw_offset};
-use crate::components::stage_parts::{
-    PanelEdge, draw_arrow, draw_panel, draw_phrases, draw_text, take_top,
-};
 use crate::features::lessons::stage_measures;
 
 const MAX_USERS: usize = 3;

@@ -3,14 +3,14 @@
 
 use egui::{Align2, Rangef, Rect, Stroke, Ui, pos2, vec2};
 use klar_lessons::StageDetail;
+use klar_widgets::panels::{
+    PanelEdge, draw_arrow, draw_connector, draw_panel, draw_phrases, draw_text, take_top,
+};
 use klar_widgets::theme::{self, size, space};
 
 use super::canvas::StageCanvas;
 use super::consumers::{self, StageConsumer};
 use super::record_row::OffsetColumns;
-use crate::components::stage_parts::{
-    PanelEdge, draw_arrow, draw_connector, draw_panel, draw_phrases, draw_text, take_top,
-};
 use crate::features::lessons::stage_measures;
 
 /// The share of the stage's width that each of the two columns takes.

@@ -7,10 +7,11 @@ use klar_model::{ClusterSnapshot, PartitionSnapshot, TopicSnapshot};
 use klar_query::key_colours::KeyPalette;
 use klar_query::replicas::is_up;
 use klar_widgets as widgets;
+use klar_widgets::panels::draw_phrases;
 use klar_widgets::record_card::RecordCard;
 use klar_widgets::theme::{self, ColorTheme, size};
 
-use crate::components::stage_parts::{draw_phrases, draw_record};
+use crate::components::stage_parts::draw_record;
 use crate::context::state::SelectedItem;
 use crate::features::lessons::stage_measures;
 use crate::features::lessons::stage_memory::{MAX_STAGE_PARTITIONS, SeenRecord, StageMemory};

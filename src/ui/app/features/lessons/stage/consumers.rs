@@ -8,6 +8,7 @@ use klar_model::{
 };
 use klar_query::format;
 use klar_query::isolation::IsolationFilter;
+use klar_widgets::panels::{PanelEdge, draw_arrow, draw_panel, draw_text, take_top};
 use klar_widgets::record_card::{CardStyle, RecordCard};
 use klar_widgets::theme::{self, space};
 
@@ -15,7 +16,6 @@ use super::assignment;
 use super::canvas::StageCanvas;
 use super::log::RowLayout;
 use super::record_row::{OffsetColumns, draw_note};
-use crate::components::stage_parts::{PanelEdge, draw_arrow, draw_panel, draw_text, take_top};
 use crate::features::lessons::stage_measures;
 
 /// The most consumers of one group that have a row; the newest are shown.

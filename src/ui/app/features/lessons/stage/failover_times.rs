@@ -3,10 +3,10 @@
 use egui::{Rect, Ui, vec2};
 use klar_diagnosis::failover::{Failover, FailoverStage};
 use klar_query::format;
+use klar_widgets::panels::{PanelEdge, draw_panel, draw_phrases, take_top};
 use klar_widgets::theme::{self, radius, size, space};
 
 use super::canvas::StageCanvas;
-use crate::components::stage_parts::{PanelEdge, draw_panel, draw_phrases, take_top};
 use crate::features::lessons::stage_measures;
 
 pub const HEIGHT: f32 =

@@ -4,10 +4,10 @@ use egui::{Color32, Rect, Ui};
 use klar_base::ids::Offset;
 use klar_lessons::StageDetail;
 use klar_model::PartitionSnapshot;
+use klar_widgets::panels::take_top;
 
 use super::canvas::StageCanvas;
 use super::record_row::{OffsetColumns, draw_flag};
-use crate::components::stage_parts::take_top;
 use crate::features::lessons::stage_measures;
 
 /// A mark at an offset of a partition.

@@ -9,15 +9,14 @@ use klar_query::format::{self, TimestampMs};
 use klar_query::isolation::IsolationFilter;
 use klar_widgets::input::focus_group::FocusGroup;
 use klar_widgets::lane::paint::key_color;
+use klar_widgets::panels::{PanelEdge, draw_panel, draw_phrases, draw_text, take_top};
 use klar_widgets::record_card::{CardStyle, dashed_outline};
 use klar_widgets::theme::{self, radius, size, space};
 
 use super::canvas::StageCanvas;
 use super::record_row::{OffsetColumns, draw_bracket, draw_note, draw_offset};
 use super::{assignment, consumers, flags, produce_requests, producers};
-use crate::components::stage_parts::{
-    PanelEdge, REQUESTED_BEFORE_END, draw_panel, draw_phrases, draw_text, take_top,
-};
+use crate::components::stage_parts::REQUESTED_BEFORE_END;
 use crate::features::lessons::stage_measures;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;

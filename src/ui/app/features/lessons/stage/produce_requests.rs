@@ -11,13 +11,13 @@ use klar_model::{
 };
 use klar_protocol::ErrorCode;
 use klar_query::format;
+use klar_widgets::panels::{
+    ARROW_HEAD, PanelEdge, draw_arrow, draw_panel, draw_phrases, draw_text, take_top,
+};
 use klar_widgets::theme::{self, size, space};
 
 use super::canvas::StageCanvas;
 use super::producers;
-use crate::components::stage_parts::{
-    ARROW_HEAD, PanelEdge, draw_arrow, draw_panel, draw_phrases, draw_text, take_top,
-};
 use crate::features::lessons::stage_measures;
 use crate::features::lessons::stage_memory::SeenRecord;
 

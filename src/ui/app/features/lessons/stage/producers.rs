@@ -8,13 +8,13 @@ use klar_query::format;
 use klar_query::key_colours::KeyShade;
 use klar_query::requests::waiting_records;
 use klar_widgets as widgets;
+use klar_widgets::panels::{
+    PanelEdge, draw_arrow, draw_connector, draw_panel, draw_phrases, draw_text, take_top,
+};
 use klar_widgets::record_card::{CardStyle, RecordCard};
 use klar_widgets::theme::{self, size, space};
 
 use super::canvas::StageCanvas;
-use crate::components::stage_parts::{
-    PanelEdge, draw_arrow, draw_connector, draw_panel, draw_phrases, draw_text, take_top,
-};
 use crate::features::lessons::stage_measures;
 use crate::features::lessons::state::LessonInput;
 

@@ -4,13 +4,13 @@
 use egui::{Rect, Ui, vec2};
 use klar_base::ids::PartitionIndex;
 use klar_query::format;
+use klar_widgets::panels::{PanelEdge, draw_panel, draw_phrases, take_top};
 use klar_widgets::record_card::RecordCard;
 use klar_widgets::share_diagram::{ShareDiagram, ShareDiagramOutput};
 use klar_widgets::theme::{self, space};
 
 use super::canvas::StageCanvas;
 use super::record_row::{OffsetColumns, draw_note};
-use crate::components::stage_parts::{PanelEdge, draw_panel, draw_phrases, take_top};
 use crate::context::state::SelectedItem;
 use crate::features::lessons::stage_measures;
 

@@ -7,13 +7,11 @@ use klar_base::ids::Time;
 use klar_model::{ConsumerMode, ConsumerState, MemberProtocol};
 use klar_query::format;
 use klar_widgets::first_that_fits;
+use klar_widgets::panels::{PanelEdge, draw_arrow, draw_panel, draw_phrases, draw_text, take_top};
 use klar_widgets::theme::{self, radius, space};
 
 use super::canvas::StageCanvas;
 use super::consumers::{self, StageConsumer};
-use crate::components::stage_parts::{
-    PanelEdge, draw_arrow, draw_panel, draw_phrases, draw_text, take_top,
-};
 use crate::features::lessons::stage_measures;
 use crate::features::lessons::stage_memory::{ReadingSpan, revokes_everything};
 

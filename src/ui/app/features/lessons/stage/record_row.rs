@@ -5,9 +5,9 @@ use std::ops::Range;
 use egui::{Align2, Color32, Rangef, Rect, Stroke, Ui, pos2};
 use klar_base::ids::Offset;
 use klar_query::format;
+use klar_widgets::panels::draw_text;
 use klar_widgets::theme::{self, ColorTheme, record, size, space};
 
-use crate::components::stage_parts::draw_text;
 use crate::features::lessons::stage_measures;
 
 /// A row leaves space for at least this many records, so that cards keep their size while the first ones arrive.

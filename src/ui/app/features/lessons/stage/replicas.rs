@@ -9,15 +9,13 @@ use klar_model::{BrokerSnapshot, BrokerState, PartitionSnapshot, ReplicaSnapshot
 use klar_query::replicas::{ReplicaDisplayRole, broker_state_label, is_up};
 use klar_query::requests::waiting_records;
 use klar_widgets::input::focus_group::FocusGroup;
+use klar_widgets::panels::{PanelEdge, draw_arrow, draw_panel, draw_phrases, draw_text, take_top};
 use klar_widgets::record_card::CardStyle;
 use klar_widgets::theme::{self, size, space};
 
 use super::canvas::StageCanvas;
 use super::record_row::{OffsetColumns, draw_bracket, draw_offset};
 use super::{failover_times, producers};
-use crate::components::stage_parts::{
-    PanelEdge, draw_arrow, draw_panel, draw_phrases, draw_text, take_top,
-};
 use crate::features::lessons::stage_measures;
 use crate::features::lessons::stage_memory::epoch_at;
 

@@ -7,6 +7,7 @@ use klar_query::{format, reported};
 use klar_widgets as widgets;
 use klar_widgets::theme::{ColorTheme, size, space};
 
+use crate::components::broker_state::draw_state_icon;
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 use crate::features::cluster::broker_inspector::{add_cluster_facts, no_log_dir_text, state_label};
@@ -145,7 +146,7 @@ fn draw_peer_links(ui: &mut Ui, view: &mut ViewContext<'_>, broker: &BrokerSnaps
     {
         let left_to_right = Place::left_to_right(Align::Center);
         ui.allocate_ui_with_layout(row, left_to_right, |ui| {
-            card_header::draw_state_icon(ui, view, other);
+            draw_state_icon(ui, view, other);
             let page = widgets::link(ui, &format!("Broker {}", other.id));
             if page.on_hover_text("Open its page").clicked() {
                 view.state.open_broker(other.id);

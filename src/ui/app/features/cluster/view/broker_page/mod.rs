@@ -16,6 +16,7 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, space};
 
 use super::card_header;
+use crate::components::broker_state::draw_state_icon;
 use crate::components::cluster_operations::perform;
 use crate::components::connection_table;
 use crate::context::ViewContext;
@@ -118,7 +119,7 @@ fn draw_page_header(ui: &mut Ui, view: &mut ViewContext<'_>, broker: &BrokerSnap
             view.state.location.open_broker = None;
         }
         widgets::muted(ui, "/");
-        card_header::draw_state_icon(ui, view, broker);
+        draw_state_icon(ui, view, broker);
         widgets::title(ui, &format!("Broker {}", broker.id));
         card_header::draw_controller_role(ui, view, broker, true);
         card_header::draw_state_text(ui, view, broker, |ui, view| {

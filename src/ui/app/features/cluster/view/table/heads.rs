@@ -7,19 +7,18 @@ use klar_model::{BrokerSnapshot, ClusterSnapshot, TopicSnapshot};
 use klar_query::format;
 use klar_query::replicas::leader_and_replica_counts;
 use klar_widgets as widgets;
+use klar_widgets::card_controls::{control_line, fitted_label};
+use klar_widgets::panels::take_top;
 use klar_widgets::theme::{self, ColorTheme, cluster as measure, space};
 
 use super::columns::{NUMBER_TITLES, ReplicaTableColumns, clipped};
-use crate::components::stage_parts::take_top;
+use crate::components::broker_buttons::draw_operations;
+use crate::components::broker_state::{draw_state_icon, state_text_variants};
 use crate::context::ViewContext;
-use crate::features::cluster::broker_buttons::draw_operations;
-use crate::features::cluster::cards::{control_line, fitted_label};
 use crate::features::cluster::query::links::{BrokerPairLink, LinkAppearance};
 use crate::features::cluster::topic_choice::listed_topics;
 use crate::features::cluster::view::card::draw_broker_frame;
-use crate::features::cluster::view::card_header::{
-    describe, draw_state_icon, interact_with_broker, state_text_variants,
-};
+use crate::features::cluster::view::card_header::{describe, interact_with_broker};
 
 /// Counting a broker's leaders reads every partition, so a larger cluster goes without.
 const MAX_COUNTED_PARTITIONS: usize = 1_000;

@@ -4,10 +4,10 @@ use egui::Ui;
 use klar_widgets::{button, row_menu};
 
 use crate::components::cluster_operations::{open_move_leader, open_reassign};
+use crate::components::diagram_subject::ClusterTopicChoice;
 use crate::components::item_menu;
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
-use crate::features::cluster::topic_choice::ClusterTopicChoice;
 
 /// Call it in every frame that draws the table.
 pub fn draw(ui: &Ui, view: &mut ViewContext<'_>, right_clicked: Option<SelectedItem>) {

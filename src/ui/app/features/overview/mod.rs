@@ -4,9 +4,11 @@
 //! only on the space and on the number of cards, so a fault moves nothing. Only the cards in view are drawn.
 
 pub mod actions;
+mod answers;
 mod applications;
 mod brokers;
 mod caption;
+mod cards;
 pub mod explanation;
 mod flag;
 mod lag_card;
@@ -14,6 +16,7 @@ mod lag_causes;
 mod member_column;
 pub mod members;
 mod producer_column;
+pub mod question_card;
 mod record_strip;
 mod rows;
 mod slots;
@@ -27,21 +30,17 @@ use klar_model::TopicSnapshot;
 use klar_widgets::theme::{cluster, overview as measure, size, space};
 
 use self::state::OverviewState;
+
 pub use self::state::{choose_group, is_moving_flag};
 use self::traffic::TopicTraffic;
-use super::what_if;
-use crate::components::stage_parts::take_top;
+use crate::components::{armed_rules, what_if};
 use crate::context::ViewContext;
-use crate::context::main_view::{DrawSendCard, TopicTabContent};
+use crate::context::main_view::{DrawCard, DrawSendCard, TopicTabContent};
+use klar_widgets::panels::take_top;
 
 pub struct OverviewTab {
-    draw_send_card: DrawSendCard,
-}
-
-impl OverviewTab {
-    pub fn new(draw_send_card: DrawSendCard) -> OverviewTab {
-        OverviewTab { draw_send_card }
-    }
+    pub draw_send_card: DrawSendCard,
+    pub draw_question: DrawCard,
 }
 
 impl TopicTabContent for OverviewTab {
@@ -54,7 +53,7 @@ impl TopicTabContent for OverviewTab {
         let traffic = TopicTraffic::measure(view, topic, group);
 
         let whole = ui.available_rect_before_wrap();
-        let has_question = what_if::card::is_shown(view);
+        let has_question = what_if::actions::is_card_shown(view);
         let keeps_producers = OverviewState::of(view).keeps_producers;
         let layout = OverviewLayout::new(whole, has_question, keeps_producers);
         brokers::draw(ui, view, topic, layout.brokers);
@@ -87,7 +86,7 @@ impl TopicTabContent for OverviewTab {
             None => layout.caption.union(layout.lag),
         };
         if has_question {
-            what_if::card::draw(ui, view, caption);
+            (self.draw_question)(ui, view, caption);
         } else {
             caption::draw(ui, view, &traffic, caption);
         }
@@ -98,6 +97,16 @@ impl TopicTabContent for OverviewTab {
         let state = OverviewState::of(view);
         state.moving_flag = None;
         state.keeps_producers = false;
+    }
+}
+
+/// Draws *What if…* in the header of the topic's page, from right to left, and the armed rules, which have no banner there.
+pub fn draw_header_controls(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    if view.profile().controls_brokers {
+        what_if::menu::draw(ui, view);
+    }
+    if ui.available_width() >= size::COLUMN_MIN {
+        armed_rules::draw_chip(ui, view, ui.available_width());
     }
 }
 

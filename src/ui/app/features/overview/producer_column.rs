@@ -6,21 +6,19 @@ use klar_diagnosis::flow::FlowDirection;
 use klar_model::{Acks, Command, ProducerRequest, ProducerSnapshot, TopicSnapshot};
 use klar_query::format;
 use klar_widgets as widgets;
+use klar_widgets::card_controls::{card_button, card_menu, column_head, form_menu, rate_entries};
+use klar_widgets::panels::{PanelEdge, draw_connector};
 use klar_widgets::theme::{ColorTheme, overview as measure, radius, size, space};
 
 use super::actions::{add_producer, takes_made_up_values, typed_rate_and_keys};
 use super::applications::{application_edges, draw_application};
+use super::cards::{CardStack, ClientCard, controls_clients};
 use super::rows::PlacedPartitions;
 use super::state::OverviewState;
 use super::traffic::TopicTraffic;
-use crate::components::stage_parts::{PanelEdge, draw_connector};
 use crate::context::ViewContext;
 use crate::context::main_view::DrawSendCard;
 use crate::context::state::SelectedItem;
-use crate::features::cluster::cards::{
-    CardStack, ClientCard, card_button, card_menu, column_head, controls_clients, form_menu,
-    rate_entries,
-};
 
 /// In records per second.
 const OFFERED_RATES: [f64; 7] = [0.5, 1.0, 2.0, 5.0, 20.0, 100.0, 1_000.0];

@@ -4,9 +4,9 @@ use klar_lessons::WhatIfQuestion;
 use klar_model::Failure;
 
 use super::state::{WhatIfState, choose_topic, show_question};
+use crate::components::diagram_subject::topic_in_view;
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, without_shortcut};
-use crate::features::cluster::diagram_choice::topic_in_view;
 
 const GROUP: &str = "What if";
 pub const WHAT_IF: &str = "What if…";
@@ -136,4 +136,9 @@ mod tests {
             assert_eq!(question.title(), action.name);
         }
     }
+}
+
+/// Whether the card of a question takes the place of a caption or a legend.
+pub fn is_card_shown(view: &ViewContext<'_>) -> bool {
+    state(view).is_active() && view.present.is_none() && !view.state.presenter.is_exporting
 }

@@ -10,10 +10,10 @@ use klar_query::format::pluralize;
 use klar_query::replicas::is_up;
 use klar_query::requests::waiting_records;
 
+use crate::components::answer_card::CardText;
 use crate::context::ViewContext;
-use crate::features::cluster::answer_card::CardText;
-use crate::features::cluster::overview::explanation;
-use crate::features::cluster::overview::traffic::TopicTraffic;
+use crate::features::overview::explanation;
+use crate::features::overview::traffic::TopicTraffic;
 
 const MAX_NAMED_PARTITIONS: usize = 3;
 

@@ -5,13 +5,11 @@ use klar_base::word_lists::join_at_most;
 use klar_diagnosis::faults::partitions_text;
 
 use super::changes::{SeekDirection, TopicChange};
-use crate::features::cluster::answer_card::CardText;
-use crate::features::cluster::overview::explanation::{
-    self, MAX_NAMED_ITEMS, consumers_text, record_rate,
-};
-use crate::features::cluster::overview::lag_causes::{self, backlog_sentence};
-use crate::features::cluster::overview::members::MemberTraffic;
-use crate::features::cluster::overview::traffic::TopicTraffic;
+use crate::components::answer_card::CardText;
+use crate::features::overview::explanation::{self, MAX_NAMED_ITEMS, consumers_text, record_rate};
+use crate::features::overview::lag_causes::{self, backlog_sentence};
+use crate::features::overview::members::MemberTraffic;
+use crate::features::overview::traffic::TopicTraffic;
 
 /// `None` if the diagram no longer bears the change out.
 pub fn describe(change: &TopicChange, traffic: &TopicTraffic<'_>) -> Option<CardText> {

@@ -12,13 +12,13 @@ use klar_query::any_group::AnyGroup;
 use klar_query::consumers::AnyConsumer;
 use klar_widgets::typed_number::parse_within;
 
+use super::cards::controls_clients;
 use super::state::{OverviewState, show_group, shown_group};
 use super::traffic::TopicTraffic;
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, without_shortcut};
 use crate::context::group_move::GroupMove;
 use crate::context::state::NavigationTarget;
-use crate::features::cluster::cards::controls_clients;
 
 const GROUP: &str = "Overview";
 const MIN_PRODUCER_RATE: f64 = 0.1;

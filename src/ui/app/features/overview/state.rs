@@ -6,9 +6,9 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_query::any_group::AnyGroup;
 
 use super::slots::LogSlots;
+use crate::components::diagram_subject::DiagramSubject;
 use crate::context::ViewContext;
 use crate::context::state::UiState;
-use crate::features::cluster::diagram_choice::DiagramSubject;
 
 /// A flag that the user has moved and not dropped yet.
 #[derive(Debug, Clone)]

@@ -13,7 +13,7 @@ use klar_model::{
 use klar_query::consumers::AnyConsumer;
 use klar_query::reassignment::is_reassigning;
 
-use crate::features::cluster::overview::traffic::{
+use crate::features::overview::traffic::{
     CHANGE_SHOWN_US, FAILURE_SHOWN_US, PartitionTraffic, TopicTraffic,
 };
 

@@ -12,21 +12,19 @@ use klar_query::format;
 use klar_query::reassignment::is_reassigning;
 use klar_query::replicas::ReplicaDisplayRole;
 use klar_widgets as widgets;
+use klar_widgets::card_controls::{card_button, column_head, control_line, fitted_label};
 use klar_widgets::input::focus_group::FocusGroup;
+use klar_widgets::panels::{PanelEdge, take_top};
 use klar_widgets::record_card::dashed_outline;
 use klar_widgets::theme::{self, ColorTheme, overview as measure, radius, size, space};
 
+use super::cards::{CardStack, controls_clients, draw_selectable_panel};
 use super::lag_card::{lag_color, lag_text};
 use super::record_strip::RecordStrips;
 use super::state::OverviewState;
 use super::traffic::{PartitionTraffic, TopicTraffic};
-use crate::components::stage_parts::{PanelEdge, take_top};
 use crate::context::ViewContext;
 use crate::context::state::{DialogKind, SelectedItem};
-use crate::features::cluster::cards::{
-    CardStack, card_button, column_head, control_line, controls_clients, draw_selectable_panel,
-    fitted_label,
-};
 
 /// A low row has room for this many replicas, and its leader is always among them.
 const MAX_REPLICAS_IN_LOW_ROW: usize = 5;

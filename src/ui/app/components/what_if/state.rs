@@ -17,11 +17,11 @@ use klar_query::replicas::brokers_text;
 use klar_query::scenes::{self, SCENES};
 
 use super::file::QuestionFile;
+use crate::components::diagram_subject::{DiagramSubject, show_topic};
 use crate::components::stall::{LessonStall, StallRemedy};
 use crate::context::sent_command::SentCommand;
 use crate::context::state::notices::NoticeQueue;
 use crate::context::state::{UiState, ViewKey};
-use crate::features::cluster::diagram_choice::{DiagramSubject, show_topic};
 
 /// Why a chosen question has not begun.
 #[derive(Debug, Clone, PartialEq, Eq)]

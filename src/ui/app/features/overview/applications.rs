@@ -3,12 +3,12 @@
 use egui::{Rect, Ui};
 use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph, state_of, symptom_of};
 use klar_widgets::health::health_colour;
+use klar_widgets::panels::PanelEdge;
 use klar_widgets::theme::ColorTheme;
 
-use crate::components::stage_parts::PanelEdge;
+use super::cards::ClientCard;
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
-use crate::features::cluster::cards::ClientCard;
 
 /// The running applications that use the topic in this direction, other than as members of a group.
 pub fn application_edges<'a>(

@@ -6,20 +6,16 @@ use egui::{
 use klar_lessons::{WhatIfPhase, WhatIfRun};
 use klar_widgets::theme::{self, ColorTheme, cluster as measure, size, space};
 
-use super::actions::{ABANDON, PUT_BACK, change, state};
 use super::answers::{answer, failover_note, failover_of_topic};
-use super::state::WhatIfState;
+use crate::components::answer_card::{CardText, draw_fitted, draw_frame};
 use crate::components::stage_parts::newest_records_request;
+use crate::components::what_if::actions::{ABANDON, PUT_BACK, change, state};
+use crate::components::what_if::state::WhatIfState;
 use crate::context::ViewContext;
-use crate::features::cluster::answer_card::{CardText, draw_fitted, draw_frame};
-use crate::features::cluster::view::fault_card;
+use crate::context::main_view::DrawCard;
 
 /// The most partitions whose keys an answer samples while the diagram does not show them.
 const MAX_SAMPLED_PARTITIONS: usize = 24;
-
-pub fn is_shown(view: &ViewContext<'_>) -> bool {
-    state(view).is_active() && view.present.is_none() && !view.state.presenter.is_exporting
-}
 
 /// `None` if the fault's card gives the answer.
 fn text(view: &ViewContext<'_>) -> Option<CardText> {
@@ -50,7 +46,8 @@ fn text(view: &ViewContext<'_>) -> Option<CardText> {
     })
 }
 
-pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, card: Rect) {
+/// `draw_fault` follows a failover, if that is the answer.
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, card: Rect, draw_fault: DrawCard) {
     // All this is read before the buttons change it.
     let (theme, text, run) = (ColorTheme::of(ui), text(view), state(view).run());
     let (progress, has_failed) = (
@@ -80,7 +77,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, card: Rect) {
     let (top, body) = card.split_top_bottom_at_y(card.top() + title_height);
     match &text {
         Some(text) => text.draw(ui, view, body, is_answering && !question.is_disruptive()),
-        None => fault_card::draw_contents(ui, view, body, view.state.presenter.is_on, false),
+        None => draw_fault(ui, view, body),
     }
     if let Some(share) = progress {
         draw_progress(ui, card, share);

@@ -9,24 +9,23 @@ use klar_query::any_group::AnyGroup;
 use klar_query::consumers::{AnyConsumer, ConsumerAction, available_actions, state_label};
 use klar_query::format;
 use klar_widgets as widgets;
+use klar_widgets::card_controls::{card_button, card_menu, column_head, rate_entries};
 use klar_widgets::health::health_colour;
+use klar_widgets::panels::{PanelEdge, draw_connector};
 use klar_widgets::record_card::RecordCard;
 use klar_widgets::theme::{ColorTheme, overview as measure, size, space};
 
 use super::actions::{add_group, add_member};
 use super::applications::{application_edges, draw_application};
+use super::cards::{CardStack, ClientCard, controls_clients};
 use super::lag_card::lag_color;
 use super::members::MemberTraffic;
 use super::rows::PlacedPartitions;
 use super::state::show_group;
 use super::traffic::TopicTraffic;
 use crate::components::consumer_operations::perform;
-use crate::components::stage_parts::{PanelEdge, draw_connector};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
-use crate::features::cluster::cards::{
-    CardStack, ClientCard, card_button, card_menu, column_head, controls_clients, rate_entries,
-};
 
 const MAX_LISTED_GROUPS: usize = 100;
 const MAX_LISTED_PARTITIONS: usize = 6;

@@ -24,8 +24,8 @@ use klar_widgets::record_card::RecordCard;
 use super::caption::broker_checks::leadership_return;
 use super::caption::changes::TopicChanges;
 use super::members::{MemberCrash, MemberTraffic, measure_members};
+use crate::components::what_if::state::WhatIfState;
 use crate::context::ViewContext;
-use crate::features::cluster::what_if::state::WhatIfState;
 
 /// How long a failover, a crash and its repeated records stay in view, unless they are a question's answer.
 pub const FAILURE_SHOWN_US: u64 = 60_000_000;

@@ -11,7 +11,7 @@ use klar_query::format::{capitalized, counted_as, pluralize};
 use super::explanation::{MAX_NAMED_ITEMS, record_rate};
 use super::members::MemberTraffic;
 use super::traffic::{DeletedUnread, PartitionTraffic, TopicTraffic};
-use crate::features::cluster::answer_card::CardText;
+use crate::components::answer_card::CardText;
 
 /// Measured rates vary, so a limited consumer is too slow only from this lag on.
 const MIN_LAG_OF_SLOW_MEMBER: i64 = 5;

@@ -2,14 +2,20 @@
 //!
 //! It covers the space of the legend and of the fault's card, so a question moves nothing.
 
+use std::sync::Arc;
+
+use egui::text::{LayoutJob, TextFormat, TextWrapping};
 use egui::{
-    Color32, FontId, Label, Rect, Role, ScrollArea, Sense, Stroke, StrokeKind, Ui, UiBuilder,
-    WidgetInfo, pos2, vec2,
+    Color32, FontId, Galley, Label, Rect, Role, ScrollArea, Sense, Stroke, StrokeKind, Ui,
+    UiBuilder, WidgetInfo, pos2, vec2,
 };
-use klar_diagnosis::faults::FaultSeverity;
+use klar_base::ids::BrokerId;
+use klar_diagnosis::faults::{ClusterImpact, FaultSeverity, SETTINGS};
+use klar_model::one_line;
+use klar_query::faults;
+use klar_query::replicas::{brokers_text, is_up};
 use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 
-use super::view::fault_card::{current_trouble, layout_paragraph};
 use crate::context::ViewContext;
 
 #[derive(Debug, Clone, Default)]
@@ -148,4 +154,76 @@ pub fn draw_fitted(ui: &Ui, area: Rect, text: &str, fonts: &[FontId], ink: Color
     }
     ui.painter().galley(rect.min, galley, ink);
     rect
+}
+
+/// The worst consequence and the faults in force, for those that were dismissed or got no broker fenced.
+pub fn current_trouble(view: &ViewContext<'_>) -> Option<(String, FaultSeverity)> {
+    let counts = view.partition_stats().problems.users;
+    let impact = match counts.offline + counts.write_blocked + counts.under_replicated {
+        0 => ClusterImpact::of_coordination(view.snapshot),
+        _ => ClusterImpact::of(view.snapshot),
+    };
+
+    let sentences = Vec::from_iter(impact.worst().into_iter().chain(faults_in_force(view)));
+    let severity = impact.severity().min(FaultSeverity::Degraded);
+    (!sentences.is_empty()).then(|| (sentences.join(" "), severity))
+}
+
+fn faults_in_force(view: &ViewContext<'_>) -> Option<String> {
+    let brokers = &view.snapshot.brokers;
+    let down = brokers.iter().filter(|broker| !is_up(&broker.state));
+    let down: Vec<BrokerId> = down.map(|broker| broker.id).collect();
+    let links = faults::faulty_links(view.snapshot).into_iter();
+    let mut problems: Vec<String> = links.map(|link| link.description).collect();
+    if !down.is_empty() {
+        let be = if down.len() == 1 { "is" } else { "are" };
+        problems.insert(0, format!("{} {be} down", brokers_text(&down)));
+    }
+    let unwritable = brokers.iter().filter(|one| one.disk_problem.is_some());
+    let unwritable: Vec<BrokerId> = unwritable.map(|broker| broker.id).collect();
+    if !unwritable.is_empty() {
+        problems.push(format!(
+            "{} cannot write to disk",
+            brokers_text(&unwritable)
+        ));
+    }
+    if view.snapshot.pace.replication_frozen {
+        problems.push("replication is frozen".to_owned());
+    }
+    (!problems.is_empty()).then(|| format!("{}.", format::capitalized(&problems.join(", "))))
+}
+
+/// Lays out a text in at most `rows` rows, with the names of settings highlighted.
+pub fn layout_paragraph(
+    ui: &Ui,
+    text: &str,
+    font: FontId,
+    color: Color32,
+    width: f32,
+    rows: usize,
+) -> Arc<Galley> {
+    let text = one_line(text);
+    let mut job = LayoutJob::default();
+    let mut rest: &str = &text;
+    let next = |rest: &str| {
+        let found = SETTINGS
+            .iter()
+            .filter_map(|name| Some((rest.find(*name)?, name.len())));
+        found.min()
+    };
+    while let Some((at, length)) = next(rest) {
+        let (before, behind) = rest.split_at(at);
+        let (setting, after) = behind.split_at(length);
+        job.append(before, 0.0, TextFormat::simple(font.clone(), color));
+        let strong = TextFormat::simple(theme::mono(), ColorTheme::of(ui).text);
+        job.append(setting, 0.0, strong);
+        rest = after;
+    }
+    job.append(rest, 0.0, TextFormat::simple(font, color));
+    job.wrap = TextWrapping {
+        max_width: width.max(0.0),
+        max_rows: rows,
+        ..TextWrapping::default()
+    };
+    ui.painter().layout_job(job)
 }

@@ -1,8 +1,6 @@
 //! *What if…*: questions that are tried on the topic in view and then put back. `klar_lessons` runs them.
 
 pub mod actions;
-mod answers;
-pub mod card;
 mod file;
 pub mod menu;
 pub mod state;

@@ -1,13 +1,14 @@
-//! What Overview's columns and the replica table share: a scrolling stack of cards, a client's card, and small controls.
+//! What Overview's columns share: a scrolling stack of cards, and a client's card.
 
 use egui::{
-    Align, Color32, FontId, Id, Layout, Popup, PopupCloseBehavior, Rect, Response, Role,
-    ScrollArea, Sense, TextWrapMode, Ui, UiBuilder, WidgetInfo, pos2, vec2,
+    Align, Color32, Id, Layout, Rect, Response, Role, ScrollArea, Sense, Ui, UiBuilder, WidgetInfo,
+    pos2, vec2,
 };
 use klar_widgets as widgets;
+use klar_widgets::card_controls::{control_line, fitted_label};
+use klar_widgets::panels::{PanelEdge, draw_panel, take_top};
 use klar_widgets::theme::{self, ColorTheme, overview as measure, size, space};
 
-use crate::components::stage_parts::{PanelEdge, draw_panel, take_top};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 
@@ -157,79 +158,6 @@ impl ClientCard<'_> {
         self.has_buttons
             .then(|| control_line(ui, id.with("buttons"), buttons, Align::Min))
     }
-}
-
-/// A line of small controls that begins at one side. Its own id keeps their menus open while other cards come and go.
-pub fn control_line(ui: &mut Ui, id: Id, rect: Rect, side: Align) -> Ui {
-    let layout = match side {
-        Align::Max => Layout::right_to_left(Align::Center),
-        Align::Min | Align::Center => Layout::left_to_right(Align::Center),
-    };
-    let mut line = ui.new_child(UiBuilder::new().max_rect(rect).layout(layout).scope_id(id));
-    let style = line.style_mut();
-    // A click on a text belongs to the card below it.
-    style.interaction.selectable_labels = false;
-    style.spacing.item_spacing.x = space::XS;
-    style.spacing.button_padding = vec2(measure::BUTTON_PADDING, 0.0);
-    style.spacing.interact_size.y = measure::BUTTON.min(rect.height());
-    line
-}
-
-/// Takes the line above a column's cards off the column. It fills from the right.
-pub fn column_head(ui: &mut Ui, name: &str, column: &mut Rect) -> Ui {
-    let id = ui.scope_id().with(("column head", name));
-    control_line(ui, id, take_top(column, size::CONTROL), Align::Max)
-}
-
-/// Adds the first of these wordings that fits into the rest of the line.
-pub fn fitted_label(ui: &mut Ui, variants: &[String], font: FontId, color: Color32) {
-    let width = ui.available_width();
-    if width >= space::L && variants.first().is_some_and(|text| !text.is_empty()) {
-        ui.label(widgets::first_that_fits(ui, variants, font, color, width));
-    }
-}
-
-/// A button for a [`control_line`]. `name` also says what it acts on.
-pub fn card_button(ui: &mut Ui, label: &str, name: &str) -> Response {
-    let text = egui::RichText::new(label).font(theme::small());
-    let button = egui::Button::new(text).min_size(egui::Vec2::splat(measure::BUTTON));
-    ui.add(button).accessible_name(name)
-}
-
-pub fn card_menu(ui: &mut Ui, label: &str, name: &str, entries: impl FnOnce(&mut Ui)) {
-    let button = card_button(ui, label, name);
-    widgets::show_menu(&button, Popup::menu(&button), |ui| {
-        ui.spacing_mut().item_spacing.y = 0.0;
-        ui.style_mut().wrap_mode = Some(TextWrapMode::Extend);
-        entries(ui);
-    });
-}
-
-/// A menu with text fields, which a click inside does not close.
-pub fn form_menu(button: &Response, contents: impl FnOnce(&mut Ui)) {
-    let menu = Popup::menu(button).close_behavior(PopupCloseBehavior::CloseOnClickOutside);
-    widgets::show_menu(button, menu, |ui| {
-        ui.set_width(measure::MENU_WIDTH);
-        ui.spacing_mut().item_spacing.y = space::XS;
-        contents(ui);
-    });
-}
-
-/// Draws an entry for each rate, and returns the one that was clicked. 0 stands for no limit.
-pub fn rate_entries(ui: &mut Ui, rates: &[f64], current: f64) -> Option<f64> {
-    let mut chosen = None;
-    for &rate in rates {
-        let label = match rate {
-            0.0 => "No limit".to_owned(),
-            1.0 => "1 record/s".to_owned(),
-            _ => format!("{rate} records/s"),
-        };
-        if ui.selectable_label(rate == current, label).clicked() {
-            chosen = Some(rate);
-            ui.close();
-        }
-    }
-    chosen
 }
 
 /// Whether klar's own clients can be started and controlled from here.

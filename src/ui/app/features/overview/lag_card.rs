@@ -10,16 +10,16 @@ use klar_query::any_group::AnyGroup;
 use klar_query::format;
 use klar_query::reported::has_offsets;
 use klar_widgets as widgets;
+use klar_widgets::card_controls::{card_button, control_line, fitted_label, form_menu};
 use klar_widgets::health::health_colour;
+use klar_widgets::panels::{PanelEdge, draw_panel, take_top};
 use klar_widgets::theme::{self, ColorTheme, overview as measure, size, space};
 use klar_widgets::time_field::{field_hint, parse_time};
 
 use super::actions::{can_seek, seek_topic};
 use super::state::OverviewState;
 use super::traffic::{PartitionTraffic, TopicTraffic};
-use crate::components::stage_parts::{PanelEdge, draw_panel, take_top};
 use crate::context::ViewContext;
-use crate::features::cluster::cards::{card_button, control_line, fitted_label, form_menu};
 
 const CURVE_US: u64 = 60_000_000;
 /// The curve of a larger topic would take too long to add up in every frame.

@@ -9,6 +9,7 @@ use klar_query::isolation::{ConsumingGroup, IsolationFilter, consuming_groups};
 use klar_query::key_colours::KeyShade;
 use klar_query::reported::has_offsets;
 use klar_widgets as widgets;
+use klar_widgets::panels::draw_text;
 use klar_widgets::record_card::{CardStyle, RecordCard};
 use klar_widgets::theme::{self, ColorTheme, cluster, overview as measure, radius, size, space};
 
@@ -16,9 +17,7 @@ use super::flag::{GroupFlag, StripGeometry, draw_other_flags};
 use super::slots::{LogSlot, LogSlots, MIN_SLOTS};
 use super::state::{MovingFlag, OverviewState};
 use super::traffic::{PartitionTraffic, TopicTraffic};
-use crate::components::stage_parts::{
-    REQUESTED_BEFORE_END, draw_record, draw_text, previewed_range,
-};
+use crate::components::stage_parts::{REQUESTED_BEFORE_END, draw_record, previewed_range};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 

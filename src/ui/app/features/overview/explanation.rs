@@ -16,7 +16,7 @@ use klar_query::reassignment::{description, is_reassigning};
 
 use super::lag_causes;
 use super::traffic::{PartitionTraffic, TopicTraffic};
-use crate::features::cluster::answer_card::CardText;
+use crate::components::answer_card::CardText;
 
 pub const MAX_NAMED_ITEMS: usize = 3;
 /// A key with this share of a hot partition's newest records is named as the cause.

@@ -4,8 +4,8 @@ use egui::Ui;
 use klar_model::BrokerSnapshot;
 use klar_query::faults::{self, OperationKind};
 use klar_query::single_replicas::kill_warning;
+use klar_widgets::card_controls::{card_button, card_menu};
 
-use super::cards::{card_button, card_menu};
 use crate::components::cluster_operations::perform;
 use crate::context::ViewContext;
 

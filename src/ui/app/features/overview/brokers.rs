@@ -6,14 +6,15 @@ use klar_model::{BrokerSnapshot, TopicSnapshot};
 use klar_query::format;
 use klar_query::replicas::is_up;
 use klar_widgets as widgets;
+use klar_widgets::card_controls::{control_line, fitted_label};
+use klar_widgets::panels::PanelEdge;
 use klar_widgets::theme::{self, ColorTheme, overview as measure, space};
 
-use crate::components::stage_parts::PanelEdge;
+use super::cards::draw_selectable_panel;
+use crate::components::broker_buttons::draw_operations;
+use crate::components::broker_state::{draw_state_icon, state_text_variants};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
-use crate::features::cluster::broker_buttons::draw_operations;
-use crate::features::cluster::cards::{control_line, draw_selectable_panel, fitted_label};
-use crate::features::cluster::view::card_header::{draw_state_icon, state_text_variants};
 
 const MAX_NAMED_PARTITIONS: usize = 3;
 

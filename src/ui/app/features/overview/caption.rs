@@ -20,10 +20,10 @@ use self::changes::TopicChanges;
 use super::explanation;
 use super::members::MemberTraffic;
 use super::traffic::{CHANGE_SHOWN_US, FAILURE_SHOWN_US, TopicTraffic};
+use crate::components::answer_card::{CardText, draw_frame, trouble_note};
+use crate::components::diagram_subject::show_brokers;
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
-use crate::features::cluster::answer_card::{CardText, draw_frame, trouble_note};
-use crate::features::cluster::diagram_choice::show_brokers;
 
 const COUNTER_STEP_US: u64 = 1_000_000;
 /// A button's width in heights, roughly. In a narrower card, it takes less room below the text than beside it.
