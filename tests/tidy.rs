@@ -58,6 +58,7 @@ const WITHOUT_EGUI: &[&str] = &[
     "context/followed_id.rs",
     "context/record_search.rs",
     "widgets/config_value.rs",
+    "widgets/topic_diagram/scene.rs",
     "widgets/json_format.rs",
     "widgets/text_document/",
     "widgets/time_field.rs",

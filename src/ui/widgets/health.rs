@@ -1,15 +1,11 @@
-//! The colours of the health model's states. Green needs evidence, so what is idle or unknown is grey.
+//! The colours of the health model's states.
 
 use egui::Color32;
 use klar_diagnosis::health::HealthState;
 
 use crate::theme::ColorTheme;
+use crate::topic_diagram::scene::SceneTone;
 
 pub fn health_colour(theme: &ColorTheme, state: HealthState) -> Color32 {
-    match state {
-        HealthState::Blocked | HealthState::Stopped => theme.bad,
-        HealthState::Waiting | HealthState::FallingBehind => theme.warning,
-        HealthState::Working => theme.ok,
-        HealthState::Unknown | HealthState::Idle => theme.muted,
-    }
+    SceneTone::of_health(state).color(theme)
 }

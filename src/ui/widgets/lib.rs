@@ -23,6 +23,7 @@ pub mod json_format;
 mod key_legend;
 pub mod lane;
 mod list;
+pub mod marks;
 pub mod notice_card;
 pub mod panels;
 pub mod playback_icon;
@@ -39,6 +40,7 @@ pub mod text_view;
 pub mod theme;
 pub mod time_field;
 pub mod titled_card;
+pub mod topic_diagram;
 pub mod typed_number;
 
 pub use self::button::*;

@@ -7,7 +7,7 @@ use egui::{
 };
 
 use crate::elided;
-use crate::record_card::dashed_outline;
+use crate::marks::dashed_outline;
 use crate::theme::{ColorTheme, radius, size, space};
 
 pub const ARROW_HEAD: f32 = space::S;

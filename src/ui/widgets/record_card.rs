@@ -2,7 +2,9 @@
 //!
 //! Every view that has space for it draws records with this. The caller decides where a card goes and how large it is.
 
-use egui::{Color32, FontId, Rect, Shape, Stroke, StrokeKind, Ui, pos2};
+use egui::{
+    Color32, FontId, Id, Rect, Response, Role, Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2,
+};
 use klar_model::{
     CONSUMED_BYTES, CellKind, ConsumedRecord, RecordCell, RecordLane, TransactionOutcome,
 };
@@ -11,6 +13,7 @@ use klar_query::record_text::{key_preview, preview};
 
 use crate::elided;
 use crate::lane::paint::key_color;
+use crate::marks::{self, dashed_outline};
 use crate::theme::{self, ColorTheme, radius, record, size};
 
 /// The most characters of a key or value that a card is given.
@@ -143,6 +146,12 @@ impl RecordCard {
         if !ui.is_rect_visible(rect) {
             return;
         }
+        if let CardStyle::Marker(outcome) = self.style
+            && rect.width() < record::KEY_MIN[0]
+        {
+            return marks::paint_marker_tick(ui, rect, outcome);
+        }
+
         let theme = ColorTheme::of(ui);
         let ink = self.paint_shape(ui, rect, theme);
         if rect.width() < record::KEY_MIN[0] || rect.height() < record::KEY_MIN[1] {
@@ -171,6 +180,35 @@ impl RecordCard {
             top += galley.size().y;
             ui.painter().galley(at.round(), galley.clone(), ink);
         }
+    }
+
+    /// Paints the card as a button, with an outline if it is selected or under the pointer.
+    pub fn show(
+        &self,
+        ui: &Ui,
+        id: Id,
+        rect: Rect,
+        is_selected: bool,
+        name: impl Fn() -> String,
+    ) -> Response {
+        self.paint(ui, rect);
+        let response = ui.interact(rect, id, Sense::click());
+        response.widget_info(|| WidgetInfo::labeled(Role::Button, true, name()));
+
+        if is_selected || response.hovered() {
+            let theme = ColorTheme::of(ui);
+            paint_outline(
+                ui,
+                rect,
+                if is_selected {
+                    theme.accent
+                } else {
+                    theme.muted
+                },
+            );
+        }
+        crate::focus_ring(ui, &response, rect);
+        response
     }
 
     /// Paints the card without its label, and returns the colour for that.
@@ -215,20 +253,11 @@ impl RecordCard {
     }
 }
 
-/// Draws a dashed line just inside a rectangle.
-pub fn dashed_outline(ui: &Ui, rect: Rect, color: Color32) {
-    let rect = rect.shrink(size::LINE / 2.0);
-    let (first, second) = (rect.left_top(), rect.right_top());
-    let corners = [
-        first,
-        second,
-        rect.right_bottom(),
-        rect.left_bottom(),
-        first,
-    ];
-    let (stroke, dash) = (Stroke::new(size::LINE, color), theme::lane::DASH);
+/// Makes a card stand out.
+pub fn paint_outline(ui: &Ui, card: Rect, color: Color32) {
+    let stroke = Stroke::new(size::LINE_STRONG, color);
     ui.painter()
-        .extend(Shape::dashed_line(&corners, stroke, dash, dash));
+        .rect_stroke(card, radius::CONTROL, stroke, StrokeKind::Outside);
 }
 
 /// The first bytes of a value of `len` bytes, as one line of text.

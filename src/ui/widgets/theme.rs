@@ -8,6 +8,7 @@ pub mod cluster;
 pub mod group;
 pub mod injections;
 pub mod log;
+pub mod marks;
 pub mod overview;
 pub mod partitioning;
 pub mod presenter;

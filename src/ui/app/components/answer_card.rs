@@ -12,8 +12,8 @@ use egui::{
 use klar_base::ids::BrokerId;
 use klar_diagnosis::faults::{ClusterImpact, FaultSeverity, SETTINGS};
 use klar_model::one_line;
-use klar_query::faults;
 use klar_query::replicas::{brokers_text, is_up};
+use klar_query::{faults, format};
 use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 
 use crate::context::ViewContext;

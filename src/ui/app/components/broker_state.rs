@@ -109,7 +109,7 @@ pub fn split_text(split: &NetworkSplit) -> &'static str {
 }
 
 /// How long ago a broker went down. A failover takes less than a second, so that is given in milliseconds.
-pub fn ago_text(now: Time, then: Time) -> String {
+fn ago_text(now: Time, then: Time) -> String {
     match now.since_us(then) / 1_000 {
         ms @ 0..1_000 => format!("{ms} ms ago"),
         _ => format::ago(now, then),

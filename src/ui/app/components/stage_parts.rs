@@ -1,18 +1,16 @@
 //! What a lesson's stage and a topic's Overview share: the request for their records, and a record that can be selected.
 
-use egui::{Rect, Role, Sense, Stroke, StrokeKind, Ui, WidgetInfo};
+use egui::{Rect, Ui};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{LaneFocus, PREVIEWED_CELLS, PartitionSnapshot};
-use klar_widgets as widgets;
 use klar_widgets::record_card::RecordCard;
-use klar_widgets::theme::{ColorTheme, radius, size};
 
 use crate::context::state::SelectedItem;
 
 /// Requested ranges begin at multiples of this, so that most new records need no new request.
 const REQUEST_STEP: i64 = 16;
 /// At least this many offsets before a partition's end are requested.
-pub const REQUESTED_BEFORE_END: i64 = 32;
+pub const REQUESTED_BEFORE_END: i64 = klar_widgets::topic_diagram::MAX_SLOTS as i64;
 
 /// Requests each partition's newest records, few enough to come with their keys and values.
 pub fn newest_records_request<'a>(
@@ -43,30 +41,9 @@ pub fn draw_record(
     place: &str,
     selection: &SelectedItem,
 ) -> bool {
-    card.paint(ui, rect);
-    let response = ui.interact(
-        rect,
-        ui.scope_id().with(("record", place, at)),
-        Sense::click(),
-    );
-    let name = || format!("{place}, offset {}: {} {}", at.2, card.key, card.value);
-    response.widget_info(|| WidgetInfo::labeled(Role::Button, true, name()));
-
     let is_selected = matches!(selection, SelectedItem::Record(topic, partition, offset)
         if (topic.as_str(), *partition, *offset) == at);
-    if is_selected || response.hovered() {
-        let theme = ColorTheme::of(ui);
-        let stroke = Stroke::new(
-            size::LINE_STRONG,
-            if is_selected {
-                theme.accent
-            } else {
-                theme.muted
-            },
-        );
-        ui.painter()
-            .rect_stroke(rect, radius::CONTROL, stroke, StrokeKind::Outside);
-    }
-    widgets::focus_ring(ui, &response, rect);
-    response.clicked()
+    let id = ui.scope_id().with(("record", place, at));
+    let name = || format!("{place}, offset {}: {} {}", at.2, card.key, card.value);
+    card.show(ui, id, rect, is_selected, name).clicked()
 }

@@ -15,7 +15,7 @@ use super::{
     DiagramFrame, ShareDiagramClick, ShareMemberCard, line_end, paint_line, paint_text, take_line,
 };
 use crate::fewer_phrases;
-use crate::record_card::dashed_outline;
+use crate::marks::dashed_outline;
 use crate::theme::{self, radius, share, space};
 
 /// Draws as many cards as there are `slots` into `area`, and says in `note` which members they are.

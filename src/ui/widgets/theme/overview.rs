@@ -1,4 +1,4 @@
-//! Measures of a topic's Overview, in points. A pair is the least and the greatest value.
+//! Measures of a topic's diagram and of Overview around it, in points. A pair is the least and the greatest value.
 
 /// The columns beside the partitions: their share of the width, and its limits.
 pub const PRODUCER_COLUMN: (f32, [f32; 2]) = (0.185, [160.0, 208.0]);
@@ -24,8 +24,17 @@ pub const MIN_WIDTH_FOR_BROKER_NAME: f32 = 220.0;
 
 /// The distances from one card to the next. With less than the least, a column scrolls.
 pub const PARTITION_PITCH: [f32; 2] = [27.0, 184.0];
-pub const PRODUCER_PITCH: [f32; 2] = [52.0, 84.0];
-pub const MEMBER_PITCH: [f32; 2] = [44.0, 136.0];
+pub const MIN_PRODUCER_PITCH: f32 = 52.0;
+pub const MIN_MEMBER_PITCH: f32 = 44.0;
+/// The greatest heights of the clients' cards.
+pub const PRODUCER_HEIGHT: f32 = 76.0;
+pub const MEMBER_HEIGHT: f32 = 128.0;
+/// A line above a client's card.
+pub const CLIENT_HEADING: f32 = 22.0;
+/// The sizes of the cards in a consumer's inbox, the largest first, and the line for a mark below each.
+pub const INBOX_CARDS: [[f32; 2]; 4] = [[64.0, 48.0], [54.0, 38.0], [40.0, 20.0], [26.0, 16.0]];
+pub const INBOX_MARK: f32 = 12.0;
+pub const INBOX_MARK_FONT: f32 = 11.0;
 
 /// A partition at least this tall has its name and its lag above its records, and a lower one beside them.
 pub const TALL_PARTITION: f32 = 84.0;
@@ -39,8 +48,17 @@ pub const REPLICA: f32 = 16.0;
 
 pub const RECORD_WIDTH: [f32; 2] = [54.0, 104.0];
 pub const RECORD_HEIGHT: [f32; 2] = [18.0, 60.0];
-pub const OFFSET_LINE: f32 = 14.0;
+/// A scene that asks for many slots gets cards that are at least this wide.
+pub const NARROW_RECORD: f32 = 40.0;
+pub const BRACKET_LINE: f32 = 22.0;
+/// The offsets stand below the fetched bar.
+pub const OFFSET_LINE: f32 = 17.0;
+pub const NOTE_LINE: f32 = 14.0;
 pub const FLAG_LINE: f32 = 18.0;
-/// The greatest width of a group's name on its flag, and the width of a flag without a label.
+/// The greatest width of a group's name on its flag.
 pub const FLAG_NAME: f32 = 120.0;
-pub const FLAG_HANDLE: f32 = 12.0;
+
+/// A share of a length, within its limits.
+pub fn share_of(total: f32, (share, [least, most]): (f32, [f32; 2])) -> f32 {
+    (total * share).clamp(least, most).round()
+}

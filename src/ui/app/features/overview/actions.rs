@@ -12,7 +12,6 @@ use klar_query::any_group::AnyGroup;
 use klar_query::consumers::AnyConsumer;
 use klar_widgets::typed_number::parse_within;
 
-use super::cards::controls_clients;
 use super::state::{OverviewState, show_group, shown_group};
 use super::traffic::TopicTraffic;
 use crate::context::ViewContext;
@@ -58,6 +57,11 @@ pub const ACTIONS: &[UiAction] = &[
         },
     ),
 ];
+
+/// Whether klar's own clients can be started and controlled from here.
+pub fn controls_clients(view: &ViewContext<'_>) -> bool {
+    view.abilities.produce && !view.state.presenter.is_exporting
+}
 
 fn can_add(view: &ViewContext<'_>) -> bool {
     view.state.shows_overview() && controls_clients(view)

@@ -1,17 +1,27 @@
 //! The cards of the user's applications that write to the topic, or read it without a group.
 
-use egui::{Rect, Ui};
 use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph, state_of, symptom_of};
-use klar_widgets::health::health_colour;
 use klar_widgets::panels::PanelEdge;
-use klar_widgets::theme::ColorTheme;
+use klar_widgets::topic_diagram::scene::{ClientCard, SceneText, SceneTone, SceneWire, WireEnd};
 
-use super::cards::ClientCard;
+use super::client_ids::ShownClient;
 use crate::context::ViewContext;
-use crate::context::state::SelectedItem;
 
-/// The running applications that use the topic in this direction, other than as members of a group.
-pub fn application_edges<'a>(
+/// The cards of the running applications that use the topic in this direction, other than as members of a group.
+pub fn build<'a>(
+    view: &mut ViewContext<'_>,
+    topic: &str,
+    direction: FlowDirection,
+) -> Vec<(ShownClient<'a>, ClientCard)> {
+    let flow = view.flow();
+    let edges = application_edges(view, &flow, topic, direction);
+    edges
+        .into_iter()
+        .map(|edge| card_of(view, &flow, edge, direction))
+        .collect()
+}
+
+fn application_edges<'a>(
     view: &ViewContext<'_>,
     flow: &'a FlowGraph,
     topic: &str,
@@ -32,41 +42,46 @@ pub fn application_edges<'a>(
     edges.collect()
 }
 
-pub fn draw_application(
-    ui: &mut Ui,
-    view: &mut ViewContext<'_>,
+fn card_of<'a>(
+    view: &ViewContext<'_>,
     flow: &FlowGraph,
     edge: &FlowEdge,
-    rect: Rect,
-) {
+    direction: FlowDirection,
+) -> (ShownClient<'a>, ClientCard) {
     let application = &flow.applications[edge.application];
     let health = view.state.problems.health();
-    let direction = health.direction_of(flow, edge).unwrap_or(edge.direction);
     let progress = health.of_edge(&application.id, direction, &flow.topics[edge.topic].name);
-    let kind = match direction {
-        FlowDirection::Write => "your application",
-        FlowDirection::Read => "reads without a group",
+    let client = ShownClient::Application(application.id.clone(), direction);
+    let (mut card, kind) = match direction {
+        FlowDirection::Write => (
+            ClientCard::producer(client.id(), &application.name),
+            "your application",
+        ),
+        FlowDirection::Read => (
+            ClientCard::consumer(client.id(), &application.name),
+            "reads without a group",
+        ),
     };
 
     let state = state_of(progress);
+    card.status = SceneText::new(view.edge_text(flow, edge), SceneTone::of_health(state));
+    if state.needs_attention() {
+        card.edge = PanelEdge::Warning;
+    }
     let details = symptom_of(progress)
         .into_iter()
         .chain([kind, &application.software]);
-    let card = ClientCard {
-        name: &application.name,
-        status: (
-            view.edge_text(flow, edge),
-            health_colour(ColorTheme::of(ui), state),
-        ),
-        details: details.map(str::to_owned).collect(),
-        records: Vec::new(),
-        edge: if state.needs_attention() {
-            PanelEdge::Warning
-        } else {
-            PanelEdge::Plain
-        },
-        item: SelectedItem::Application(application.id.clone()),
-        has_buttons: false,
-    };
-    card.draw(ui, view, rect);
+    card.details = details
+        .map(|text| SceneText::new(text, SceneTone::Muted))
+        .collect();
+    card.inbox = None;
+
+    // A snapshot has the topics of an application, but not its partitions.
+    if direction == FlowDirection::Write {
+        card.wires.push(SceneWire {
+            to: WireEnd::AllPartitions,
+            tone: SceneTone::Muted,
+        });
+    }
+    (client, card)
 }

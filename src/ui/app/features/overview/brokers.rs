@@ -9,8 +9,8 @@ use klar_widgets as widgets;
 use klar_widgets::card_controls::{control_line, fitted_label};
 use klar_widgets::panels::PanelEdge;
 use klar_widgets::theme::{self, ColorTheme, overview as measure, space};
+use klar_widgets::topic_diagram::draw_selectable_panel;
 
-use super::cards::draw_selectable_panel;
 use crate::components::broker_buttons::draw_operations;
 use crate::components::broker_state::{draw_state_icon, state_text_variants};
 use crate::context::ViewContext;
@@ -58,7 +58,11 @@ fn draw_broker(
     let name = format!("Broker {}", broker.id);
     let description = format!("{name}: {}", status[0]);
     let item = SelectedItem::Broker(broker.id);
-    let id = draw_selectable_panel(ui, view, (rect, edge), item, &description).id;
+    let id = ui.scope_id().with(("broker", broker.id));
+    let is_selected = view.state.location.selection == item;
+    if draw_selectable_panel(ui, id, (rect, edge), is_selected, &description).clicked() {
+        view.state.select(item);
+    }
 
     let inside = rect.shrink2(vec2(space::S, 0.0));
     let mut line = control_line(ui, id.with("line"), inside, Align::Max);

@@ -11,10 +11,10 @@ use klar_query::format;
 use klar_query::reported::has_offsets;
 use klar_widgets as widgets;
 use klar_widgets::card_controls::{card_button, control_line, fitted_label, form_menu};
-use klar_widgets::health::health_colour;
 use klar_widgets::panels::{PanelEdge, draw_panel, take_top};
 use klar_widgets::theme::{self, ColorTheme, overview as measure, size, space};
 use klar_widgets::time_field::{field_hint, parse_time};
+use klar_widgets::topic_diagram::scene::SceneTone;
 
 use super::actions::{can_seek, seek_topic};
 use super::state::OverviewState;
@@ -59,12 +59,11 @@ pub fn lag_text(
 }
 
 /// Red or amber if the health report finds that the group is blocked or falls behind in one of these partitions.
-pub fn lag_color(
+pub fn lag_tone(
     view: &ViewContext<'_>,
     traffic: &TopicTraffic<'_>,
     rows: &[PartitionTraffic<'_>],
-) -> Color32 {
-    let theme = ColorTheme::for_mode(view.is_dark);
+) -> SceneTone {
     let health = view.state.problems.health();
     let progress = rows.iter().filter_map(|row| {
         health.of_partition(
@@ -74,8 +73,8 @@ pub fn lag_color(
         )
     });
     match progress.map(|progress| progress.state).min() {
-        Some(state) if state.needs_attention() => health_colour(theme, state),
-        _ => theme.text,
+        Some(state) if state.needs_attention() => SceneTone::of_health(state),
+        _ => SceneTone::Plain,
     }
 }
 
@@ -94,7 +93,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, traffic: &TopicTraffic<'_>,
         });
     }
 
-    let color = lag_color(view, traffic, &traffic.partitions);
+    let color = lag_tone(view, traffic, &traffic.partitions).color(ColorTheme::of(ui));
     let text = match lag_text(view, traffic, &traffic.partitions).as_str() {
         "" => "Nothing to read".to_owned(),
         lag => format::capitalized(lag),

@@ -1,102 +1,198 @@
 //! The column right of the partitions: the choice of a group, and its members with their last records and their buttons.
 
-use egui::{Align, Color32, Layout, Rect, Stroke, Ui, UiBuilder};
+use egui::{Align, Layout, Rect, Ui, UiBuilder};
 use klar_base::word_lists::comma_list_at_most;
 use klar_diagnosis::flow::FlowDirection;
 use klar_diagnosis::group_order::inactive_groups_text;
-use klar_model::{AutoOffsetReset, Command, ConsumerRequest, ConsumerState};
+use klar_model::{AcknowledgeType, AutoOffsetReset, Command, ConsumerRequest, ConsumerState};
 use klar_query::any_group::AnyGroup;
 use klar_query::consumers::{AnyConsumer, ConsumerAction, available_actions, state_label};
 use klar_query::format;
 use klar_widgets as widgets;
 use klar_widgets::card_controls::{card_button, card_menu, column_head, rate_entries};
-use klar_widgets::health::health_colour;
-use klar_widgets::panels::{PanelEdge, draw_connector};
+use klar_widgets::panels::PanelEdge;
 use klar_widgets::record_card::RecordCard;
-use klar_widgets::theme::{ColorTheme, overview as measure, size, space};
+use klar_widgets::theme::space;
+use klar_widgets::topic_diagram::scene::{
+    ClientCard, InboxCard, SceneText, SceneTone, SceneWire, WireEnd,
+};
 
-use super::actions::{add_group, add_member};
-use super::applications::{application_edges, draw_application};
-use super::cards::{CardStack, ClientCard, controls_clients};
-use super::lag_card::lag_color;
+use super::actions::{add_group, add_member, controls_clients};
+use super::applications;
+use super::client_ids::ShownClient;
+use super::lag_card::lag_tone;
 use super::members::MemberTraffic;
-use super::rows::PlacedPartitions;
 use super::state::show_group;
 use super::traffic::TopicTraffic;
 use crate::components::consumer_operations::perform;
 use crate::context::ViewContext;
-use crate::context::state::SelectedItem;
 
 const MAX_LISTED_GROUPS: usize = 100;
 const MAX_LISTED_PARTITIONS: usize = 6;
-const MAX_LISTED_RECORDS: usize = 4;
+const MAX_LISTED_RECORDS: usize = 8;
 /// In records per second; 0 is no limit.
 const OFFERED_RATES: [f64; 7] = [0.2, 0.5, 1.0, 2.0, 5.0, 20.0, 0.0];
 
-pub fn draw(
+/// The cards of the group's members, and of the applications that read without a group.
+pub fn build<'a>(
+    view: &mut ViewContext<'_>,
+    traffic: &TopicTraffic<'a>,
+) -> Vec<(ShownClient<'a>, ClientCard)> {
+    let mut cards = Vec::new();
+    if let Some(group) = traffic.group {
+        cards.extend(
+            traffic
+                .members
+                .iter()
+                .map(|member| member_card(view, traffic, group, member)),
+        );
+    }
+    cards.extend(applications::build(
+        view,
+        &traffic.topic.name,
+        FlowDirection::Read,
+    ));
+    cards
+}
+
+fn member_card<'a>(
+    view: &mut ViewContext<'_>,
+    traffic: &TopicTraffic<'a>,
+    group: AnyGroup<'a>,
+    member: &MemberTraffic<'a>,
+) -> (ShownClient<'a>, ClientCard) {
+    let listed = comma_list_at_most(&member.partitions, MAX_LISTED_PARTITIONS);
+    let mut details = vec![match member.partitions.len() {
+        0 if member.crash.as_ref().is_some_and(|crash| crash.is_removed) => {
+            "removed from the group".to_owned()
+        }
+        0 if member.is_idle => "has no partition".to_owned(),
+        0 => "no partition of this topic".to_owned(),
+        1 => format!("partition {listed}"),
+        _ => format!("partitions {listed}"),
+    }];
+    if member.own.is_none() {
+        details.extend(application_details(view, group, member));
+    }
+
+    let wires = traffic.rows(&member.partitions).map(|row| SceneWire {
+        to: WireEnd::Partition(row.partition.index),
+        tone: match member.crash {
+            Some(_) => SceneTone::Bad,
+            None => lag_tone(view, traffic, std::slice::from_ref(row)),
+        },
+    });
+    let client = member.own.map_or(
+        ShownClient::Member(group.name(), member.id),
+        ShownClient::Consumer,
+    );
+    let (status, edge) = member_status(member, group);
+    let card = ClientCard {
+        status,
+        edge,
+        details: details
+            .into_iter()
+            .map(|text| SceneText::new(text, SceneTone::Muted))
+            .collect(),
+        inbox: member
+            .own
+            .map(|own| inbox_of(view, &traffic.topic.name, own)),
+        has_controls: member.own.is_some() && controls_clients(view),
+        wires: wires.collect(),
+        ..ClientCard::consumer(client.id(), &member.name)
+    };
+    (client, card)
+}
+
+fn inbox_of(view: &ViewContext<'_>, topic: &str, own: AnyConsumer<'_>) -> Vec<InboxCard> {
+    let (newest, count) = match own {
+        AnyConsumer::Regular(own) => (Vec::from_iter(own.newest.iter()), own.records),
+        AnyConsumer::Share(own) => {
+            // A renewal is not counted, and the record comes again with its outcome.
+            let settled = own
+                .newest
+                .iter()
+                .filter(|(_, how)| *how != AcknowledgeType::Renew);
+            let count = own.counts.accepted + own.counts.released + own.counts.rejected;
+            (settled.map(|(record, _)| record).collect(), count)
+        }
+    };
+    let numbered = newest.into_iter().zip((0..=count).rev());
+    let of_topic = numbered.filter(|(record, _)| record.topic == topic);
+
+    let cards = of_topic.take(MAX_LISTED_RECORDS).map(|(record, number)| {
+        let mut card = RecordCard::of_consumed(record, &view.state.key_palette);
+        let position = format!("{}:{}", record.partition, record.offset);
+        let name = widgets::bidi::join_fields(&[&position, &card.key, &card.value]);
+        card.value = position;
+        InboxCard {
+            number,
+            partition: record.partition,
+            offset: record.offset,
+            card,
+            name,
+            mark: None,
+        }
+    });
+    let mut cards = Vec::from_iter(cards);
+    cards.reverse();
+    cards
+}
+
+fn member_status(member: &MemberTraffic<'_>, group: AnyGroup<'_>) -> (SceneText, PanelEdge) {
+    let state = member.own.map(AnyConsumer::state);
+    if member.crash.is_some() {
+        return (
+            SceneText::new(state.map_or("exited", state_label), SceneTone::Bad),
+            PanelEdge::Dead,
+        );
+    }
+    if let Some(state) = state.filter(|state| *state != ConsumerState::Running) {
+        return (
+            SceneText::new(state_label(state), SceneTone::Warning),
+            PanelEdge::Warning,
+        );
+    }
+    if member.partitions.is_empty() {
+        let status = match group.state() {
+            "Stable" if member.is_idle => "idle",
+            "Stable" => "",
+            _ => "rebalancing",
+        };
+        return (
+            SceneText::new(status, SceneTone::Muted),
+            PanelEdge::Inactive,
+        );
+    }
+
+    let rate = member
+        .own
+        .and(member.rate)
+        .map(format::rate)
+        .unwrap_or_default();
+    let edge = if member.health.needs_attention() {
+        PanelEdge::Warning
+    } else {
+        PanelEdge::Plain
+    };
+    (
+        SceneText::new(rate, SceneTone::of_health(member.health)),
+        edge,
+    )
+}
+
+/// Draws the choice of a group at the top of the column, and below it why the column is empty, if it is.
+pub fn draw_head(
     ui: &mut Ui,
     view: &mut ViewContext<'_>,
     traffic: &TopicTraffic<'_>,
-    mut column: Rect,
-    rows: &PlacedPartitions,
+    column: &mut Rect,
+    is_empty: bool,
 ) {
-    draw_head(&mut column_head(ui, "members", &mut column), view, traffic);
-
-    let flow = view.flow();
-    let standalone = application_edges(view, &flow, &traffic.topic.name, FlowDirection::Read);
-    let count = traffic.members.len() + standalone.len();
-    if count == 0 {
+    draw_group_choice(&mut column_head(ui, "members", column), view, traffic);
+    if is_empty {
         let mut empty = ui.new_child(UiBuilder::new().max_rect(column.shrink(space::XS)));
         widgets::small_wrapped(&mut empty, &empty_text(view, traffic));
-    }
-
-    let stack = CardStack {
-        id: ui.scope_id().with("members"),
-        column,
-        count,
-        pitch: measure::MEMBER_PITCH,
-        revealed: None,
-    };
-    let cards = stack.show(ui, |ui, index, rect| {
-        match traffic.group.zip(traffic.members.get(index)) {
-            Some((group, member)) => {
-                draw_member(ui, view, &traffic.topic.name, group, member, rect)
-            }
-            None => draw_application(
-                ui,
-                view,
-                &flow,
-                standalone[index - traffic.members.len()],
-                rect,
-            ),
-        }
-    });
-
-    let theme = ColorTheme::of(ui);
-    for (index, card) in cards {
-        let Some(member) = traffic.members.get(index) else {
-            continue;
-        };
-        for (row, rect) in rows {
-            let row = &traffic.partitions[*row];
-            if member
-                .partitions
-                .binary_search(&row.partition.index)
-                .is_err()
-            {
-                continue;
-            }
-
-            let color = lag_color(view, traffic, std::slice::from_ref(row));
-            let stroke = if member.crash.is_some() {
-                Stroke::new(size::LINE_STRONG, theme.bad)
-            } else if color == theme.text {
-                Stroke::new(size::LINE, theme.muted)
-            } else {
-                Stroke::new(size::LINE_STRONG, color)
-            };
-            draw_connector(ui, rect.right_center(), card.left_center(), stroke);
-        }
     }
 }
 
@@ -115,7 +211,7 @@ fn empty_text(view: &ViewContext<'_>, traffic: &TopicTraffic<'_>) -> String {
     format!("{fact}{hint}")
 }
 
-fn draw_head(ui: &mut Ui, view: &mut ViewContext<'_>, traffic: &TopicTraffic<'_>) {
+fn draw_group_choice(ui: &mut Ui, view: &mut ViewContext<'_>, traffic: &TopicTraffic<'_>) {
     let topic = &traffic.topic.name;
     if controls_clients(view)
         && card_button(ui, "+", "Add a member")
@@ -163,47 +259,6 @@ fn draw_head(ui: &mut Ui, view: &mut ViewContext<'_>, traffic: &TopicTraffic<'_>
     });
 }
 
-fn draw_member(
-    ui: &mut Ui,
-    view: &mut ViewContext<'_>,
-    topic: &str,
-    group: AnyGroup<'_>,
-    member: &MemberTraffic<'_>,
-    rect: Rect,
-) {
-    let theme = ColorTheme::of(ui);
-    let (status, color, edge) = member_status(member, group, theme);
-    let listed = comma_list_at_most(&member.partitions, MAX_LISTED_PARTITIONS);
-    let mut details = vec![match member.partitions.len() {
-        0 if member.crash.as_ref().is_some_and(|crash| crash.is_removed) => {
-            "removed from the group".to_owned()
-        }
-        0 if member.is_idle => "has no partition".to_owned(),
-        0 => "no partition of this topic".to_owned(),
-        1 => format!("partition {listed}"),
-        _ => format!("partitions {listed}"),
-    }];
-    if member.own.is_none() {
-        details.extend(application_details(view, group, member));
-    }
-
-    let card = ClientCard {
-        name: &member.name,
-        status: (status, color),
-        details,
-        records: last_records(view, topic, member),
-        edge,
-        item: match member.own {
-            Some(own) => SelectedItem::Consumer(own.id()),
-            None => SelectedItem::Member(group.name().to_owned(), member.id.to_owned()),
-        },
-        has_buttons: member.own.is_some() && controls_clients(view),
-    };
-    if let Some((mut line, own)) = card.draw(ui, view, rect).zip(member.own) {
-        draw_buttons(&mut line, view, &member.name, own);
-    }
-}
-
 /// What klar knows of a member that is not its own. It sees the commits, but not what was processed.
 fn application_details(
     view: &mut ViewContext<'_>,
@@ -230,66 +285,9 @@ fn application_details(
     details
 }
 
-/// Such as `0:39 dev sent`, the newest first.
-fn last_records(view: &ViewContext<'_>, topic: &str, member: &MemberTraffic<'_>) -> Vec<String> {
-    let records = match member.own {
-        Some(AnyConsumer::Regular(own)) => Vec::from_iter(own.newest.iter()),
-        Some(AnyConsumer::Share(own)) => own.newest.iter().map(|(record, _)| record).collect(),
-        None => Vec::new(),
-    };
-    let records = records.iter().filter(|record| record.topic == topic);
-    let lines = records.take(MAX_LISTED_RECORDS).map(|record| {
-        let card = RecordCard::of_consumed(record, &view.state.key_palette);
-        let position = format!("{}:{}", record.partition, record.offset);
-        klar_widgets::bidi::join_fields(&[&position, &card.key, &card.value])
-    });
-    lines.collect()
-}
-
-fn member_status(
-    member: &MemberTraffic<'_>,
-    group: AnyGroup<'_>,
-    theme: &ColorTheme,
-) -> (String, Color32, PanelEdge) {
-    let state = member.own.map(AnyConsumer::state);
-    if member.crash.is_some() {
-        return (
-            state.map_or("exited", state_label).to_owned(),
-            theme.bad,
-            PanelEdge::Dead,
-        );
-    }
-    if let Some(state) = state.filter(|state| *state != ConsumerState::Running) {
-        return (
-            state_label(state).to_owned(),
-            theme.warning,
-            PanelEdge::Warning,
-        );
-    }
-    if member.partitions.is_empty() {
-        let status = match group.state() {
-            "Stable" if member.is_idle => "idle",
-            "Stable" => "",
-            _ => "rebalancing",
-        };
-        return (status.to_owned(), theme.muted, PanelEdge::Inactive);
-    }
-
-    let rate = member
-        .own
-        .and(member.rate)
-        .map(format::rate)
-        .unwrap_or_default();
-    let edge = if member.health.needs_attention() {
-        PanelEdge::Warning
-    } else {
-        PanelEdge::Plain
-    };
-    (rate, health_colour(theme, member.health), edge)
-}
-
-fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str, own: AnyConsumer<'_>) {
+pub fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, own: AnyConsumer<'_>) {
     let id = own.id();
+    let name = own.name();
     let Some((&first, endings)) = available_actions(own.state()).split_first() else {
         return;
     };

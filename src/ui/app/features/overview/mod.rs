@@ -1,25 +1,23 @@
 //! A topic's Overview: its partitions below their brokers, between its producers and the members of one group.
 //!
-//! `traffic` and `members` measure, `explanation` and `caption` word the result, and the others draw it. The layout depends
-//! only on the space and on the number of cards, so a fault moves nothing. Only the cards in view are drawn.
+//! `traffic` and `members` measure, and `explanation` and `caption` word the result. `diagram` turns it into a scene,
+//! which `klar_widgets::topic_diagram` draws.
 
 pub mod actions;
 mod answers;
 mod applications;
 mod brokers;
 mod caption;
-mod cards;
+mod client_ids;
+mod diagram;
 pub mod explanation;
-mod flag;
 mod lag_card;
 mod lag_causes;
 mod member_column;
 pub mod members;
 mod producer_column;
 pub mod question_card;
-mod record_strip;
 mod rows;
-mod slots;
 mod state;
 pub mod traffic;
 
@@ -27,16 +25,16 @@ use std::sync::Arc;
 
 use egui::{Rect, Sense, Ui};
 use klar_model::TopicSnapshot;
+use klar_widgets::panels::take_top;
 use klar_widgets::theme::{cluster, overview as measure, size, space};
+use klar_widgets::topic_diagram::DiagramColumns;
 
 use self::state::OverviewState;
-
 pub use self::state::{choose_group, is_moving_flag};
 use self::traffic::TopicTraffic;
 use crate::components::{armed_rules, what_if};
 use crate::context::ViewContext;
 use crate::context::main_view::{DrawCard, DrawSendCard, TopicTabContent};
-use klar_widgets::panels::take_top;
 
 pub struct OverviewTab {
     pub draw_send_card: DrawSendCard,
@@ -58,22 +56,12 @@ impl TopicTabContent for OverviewTab {
         let layout = OverviewLayout::new(whole, has_question, keeps_producers);
         brokers::draw(ui, view, topic, layout.brokers);
 
-        // `Tab` follows the order of drawing, and so the path of a record.
-        let producers = layout
-            .producers
-            .map(|column| producer_column::draw(ui, view, topic, column, self.draw_send_card));
-        let sent = producers.as_ref().and_then(|producers| producers.sent);
-        let placed = rows::draw(ui, view, &traffic, layout.partitions, sent);
-        if let Some(producers) = producers {
-            producers.draw_connectors(ui, &traffic, &placed);
-        }
-        if let Some(column) = layout.members {
-            member_column::draw(ui, view, &traffic, column, &placed);
-        }
+        diagram::draw(ui, view, &traffic, layout.columns, self.draw_send_card);
 
         // A press on *Send* takes the focus until the button is released.
         let is_pressed = ui.input(|input| input.pointer.any_down());
         let is_typing = layout
+            .columns
             .producers
             .is_some_and(|column| is_typing_in(ui, column));
         OverviewState::of(view).keeps_producers = is_typing || keeps_producers && is_pressed;
@@ -95,7 +83,7 @@ impl TopicTabContent for OverviewTab {
 
     fn on_hidden(&mut self, view: &mut ViewContext<'_>) {
         let state = OverviewState::of(view);
-        state.moving_flag = None;
+        state.diagram = None;
         state.keeps_producers = false;
     }
 }
@@ -119,24 +107,20 @@ fn is_typing_in(ui: &Ui, column: Rect) -> bool {
 
 struct OverviewLayout {
     brokers: Rect,
-    producers: Option<Rect>,
-    partitions: Rect,
-    members: Option<Rect>,
+    columns: DiagramColumns,
     caption: Rect,
     lag: Rect,
 }
 
 impl OverviewLayout {
     fn new(whole: Rect, has_question: bool, keeps_producers: bool) -> OverviewLayout {
-        let part = |total: f32, (share, [least, most]): (f32, [f32; 2])| {
-            (total * share).clamp(least, most).round()
-        };
         let mut area = whole;
         let brokers = take_top(&mut area, measure::BROKER_HEIGHT);
         take_top(&mut area, space::XS);
 
-        let gap = part(whole.width(), measure::CONNECTOR_COLUMN);
-        let members_left = area.right() - part(whole.width(), measure::MEMBER_COLUMN);
+        let gap = measure::share_of(whole.width(), measure::CONNECTOR_COLUMN);
+        let members_width = measure::share_of(whole.width(), measure::MEMBER_COLUMN);
+        let members_left = area.right() - members_width;
         let caption_right = members_left - gap;
         let text_height = (measure::CAPTION_AREA / (caption_right - area.left()))
             .min(whole.height() * measure::MAX_CAPTION_SHARE)
@@ -144,23 +128,19 @@ impl OverviewLayout {
         let caption_height = if has_question {
             text_height.max(cluster::FAULT) + size::CONTROL
         } else {
-            text_height.max(part(whole.height(), measure::CAPTION))
+            text_height.max(measure::share_of(whole.height(), measure::CAPTION))
         };
         let bottom = area.with_min_y(area.bottom() - caption_height);
         area.max.y = (bottom.top() - space::XS).max(area.top() + 2.0 * size::CONTROL);
 
         let is_wide = whole.width() >= measure::MIN_WIDTH_FOR_PRODUCERS;
-        let producers = (is_wide || keeps_producers)
-            .then(|| area.with_max_x(area.left() + part(whole.width(), measure::PRODUCER_COLUMN)));
-        let members = (is_wide || !keeps_producers).then(|| area.with_min_x(members_left));
-        let left = producers.map_or(area.left(), |column| column.right() + gap);
-        let right = members.map_or(area.right(), |column| column.left() - gap);
+        let producers_width = measure::share_of(whole.width(), measure::PRODUCER_COLUMN);
+        let producers_width = (is_wide || keeps_producers).then_some(producers_width);
+        let members_width = (is_wide || !keeps_producers).then_some(members_width);
 
         OverviewLayout {
             brokers,
-            producers,
-            partitions: area.with_min_x(left).with_max_x(right),
-            members,
+            columns: DiagramColumns::new(area, producers_width, members_width),
             caption: bottom.with_max_x(caption_right),
             lag: bottom.with_min_x(members_left),
         }

@@ -1,47 +1,115 @@
 //! The column left of the partitions: the card that sends one record, klar's own producers, and the user's applications.
 
-use egui::{Align, Frame, Layout, Rect, ScrollArea, Stroke, Ui, UiBuilder, pos2};
-use klar_base::ids::{Offset, PartitionIndex};
+use egui::{Align, Frame, Layout, Rect, ScrollArea, Ui, UiBuilder};
 use klar_diagnosis::flow::FlowDirection;
 use klar_model::{Acks, Command, ProducerRequest, ProducerSnapshot, TopicSnapshot};
 use klar_query::format;
 use klar_widgets as widgets;
 use klar_widgets::card_controls::{card_button, card_menu, column_head, form_menu, rate_entries};
-use klar_widgets::panels::{PanelEdge, draw_connector};
-use klar_widgets::theme::{ColorTheme, overview as measure, radius, size, space};
+use klar_widgets::panels::PanelEdge;
+use klar_widgets::theme::{ColorTheme, radius, size, space};
+use klar_widgets::topic_diagram::scene::{ClientCard, SceneText, SceneTone, SceneWire, WireEnd};
 
-use super::actions::{add_producer, takes_made_up_values, typed_rate_and_keys};
-use super::applications::{application_edges, draw_application};
-use super::cards::{CardStack, ClientCard, controls_clients};
-use super::rows::PlacedPartitions;
+use super::actions::{add_producer, controls_clients, takes_made_up_values, typed_rate_and_keys};
+use super::applications;
+use super::client_ids::ShownClient;
 use super::state::OverviewState;
 use super::traffic::TopicTraffic;
 use crate::context::ViewContext;
 use crate::context::main_view::DrawSendCard;
-use crate::context::state::SelectedItem;
 
 /// In records per second.
 const OFFERED_RATES: [f64; 7] = [0.5, 1.0, 2.0, 5.0, 20.0, 100.0, 1_000.0];
 
-/// Where the producers were drawn. Their connectors follow once the partitions have their places.
-#[derive(Default)]
-pub struct PlacedProducers<'a> {
-    /// Where the user's last record was written.
-    pub sent: Option<(PartitionIndex, Offset)>,
-    send_card: Option<Rect>,
-    /// `None` stands for an application.
-    cards: Vec<(Option<&'a ProducerSnapshot>, Rect)>,
+/// The cards of klar's own producers and of the applications that write. Wires lead to these rows only.
+pub fn build<'a>(
+    view: &mut ViewContext<'a>,
+    traffic: &TopicTraffic<'_>,
+    rows: std::ops::Range<usize>,
+) -> Vec<(ShownClient<'a>, ClientCard)> {
+    let topic = &traffic.topic.name;
+    let hot = traffic.hot_partition().map(|hot| hot.partition.index);
+    let own = view.snapshot.producers.iter();
+    let own = own.filter(|producer| producer.running && producer.plan.topic == *topic);
+
+    let mut cards = Vec::new();
+    for producer in own {
+        let is_cause = !producer.is_paused
+            && traffic
+                .rate()
+                .is_some_and(|total| producer.plan.rate > total / 2.0);
+        let partitions = traffic.partitions[rows.clone()]
+            .iter()
+            .map(|row| row.partition.index);
+        let written = partitions.filter(|index| producer.routes.partition(topic, *index).is_some());
+        let wires = written.map(|index| SceneWire {
+            to: WireEnd::Partition(index),
+            tone: if is_cause && hot == Some(index) {
+                SceneTone::Warning
+            } else {
+                SceneTone::Muted
+            },
+        });
+
+        let card = ClientCard {
+            wires: wires.collect(),
+            has_controls: controls_clients(view),
+            ..producer_card(producer)
+        };
+        cards.push((ShownClient::Producer(producer), card));
+    }
+    cards.extend(applications::build(view, topic, FlowDirection::Write));
+    cards
 }
 
-pub fn draw<'a>(
+fn producer_card(producer: &ProducerSnapshot) -> ClientCard {
+    let plan = &producer.plan;
+    let waiting = producer
+        .sent
+        .saturating_sub(producer.acked + producer.failed);
+    // More than a second's records without an acknowledgement are not just in flight.
+    let (status, edge) = if waiting as f64 > plan.rate.max(1.0) {
+        ("waiting", PanelEdge::Warning)
+    } else if producer.is_paused {
+        ("paused", PanelEdge::Plain)
+    } else {
+        ("", PanelEdge::Plain)
+    };
+    let progress = if edge == PanelEdge::Warning {
+        format!("{} not acknowledged", format::count(waiting))
+    } else if producer.failed > 0 {
+        format!("{} failed", format::count(producer.failed))
+    } else {
+        format!("{} sent", format::count(producer.sent))
+    };
+    let acks = match plan.settings.acks {
+        Acks::None => "0",
+        Acks::Leader => "1",
+        Acks::All => "all",
+    };
+
+    ClientCard {
+        status: SceneText::new(status, SceneTone::Warning),
+        details: vec![SceneText::new(
+            format!("{progress} · acks={acks}"),
+            SceneTone::Muted,
+        )],
+        edge,
+        ..ClientCard::producer(ShownClient::Producer(producer).id(), &plan.name)
+    }
+}
+
+/// Draws the column's title and the card *You*, and takes their room off the column. Returns that card.
+pub fn draw_head(
     ui: &mut Ui,
-    view: &mut ViewContext<'a>,
+    view: &mut ViewContext<'_>,
     topic: &TopicSnapshot,
-    mut column: Rect,
+    column: &mut Rect,
     draw_send_card: DrawSendCard,
-) -> PlacedProducers<'a> {
+    is_empty: bool,
+) -> Option<(ClientCard, Rect)> {
     let can_write = controls_clients(view) && !topic.internal;
-    let mut head = column_head(ui, "producers", &mut column);
+    let mut head = column_head(ui, "producers", column);
     if can_write {
         let button = card_button(&mut head, "+", "Add a producer").on_hover_text("Add a producer");
         form_menu(&button, |ui| draw_new_producer(ui, view, &topic.name));
@@ -50,62 +118,44 @@ pub fn draw<'a>(
         widgets::muted(ui, "Producers")
     });
 
-    let own = view.snapshot.producers.iter();
-    let own = Vec::from_iter(
-        own.filter(|producer| producer.running && producer.plan.topic == topic.name),
-    );
-    let flow = view.flow();
-    let applications = application_edges(view, &flow, &topic.name, FlowDirection::Write);
-    let count = own.len() + applications.len();
-
-    let mut placed = PlacedProducers::default();
     column.min.y += space::XS;
     let top = UiBuilder::new()
-        .max_rect(column)
+        .max_rect(*column)
         .scope_id(ui.scope_id().with("send card"));
     let mut top = ui.new_child(top);
     // On a locked cluster, the card says how to unlock it.
-    if can_write || view.read_only_reason().is_some() {
-        let theme = ColorTheme::of(ui);
-        let frame = Frame::new()
-            .fill(theme.card)
-            .stroke((size::LINE, theme.accent));
-        let card = frame
-            .corner_radius(radius::CARD)
-            .inner_margin(space::S)
-            .show(&mut top, |ui| {
-                ui.take_available_width();
-                ScrollArea::vertical()
-                    .show(ui, |ui| draw_send_card(ui, view, topic))
-                    .inner
-            });
-        placed.sent = card.inner;
-        placed.send_card = Some(card.response.rect);
-        column.min.y = card.response.rect.bottom() + space::XS;
-    } else if !view.profile().knows_requests {
-        widgets::small_wrapped(&mut top, "Kafka does not report who writes to a topic.");
-        column.min.y = top.cursor().top();
-    } else if count == 0 {
-        widgets::small_wrapped(&mut top, "None is connected.");
+    if !can_write && view.read_only_reason().is_none() {
+        if !view.profile().knows_requests {
+            widgets::small_wrapped(&mut top, "Kafka does not report who writes to a topic.");
+            column.min.y = top.cursor().top();
+        } else if is_empty {
+            widgets::small_wrapped(&mut top, "None is connected.");
+        }
+        return None;
     }
 
-    let stack = CardStack {
-        id: ui.scope_id().with("producers"),
-        column,
-        count,
-        pitch: measure::PRODUCER_PITCH,
-        revealed: None,
-    };
-    let cards = stack.show(ui, |ui, index, rect| match own.get(index) {
-        Some(producer) => draw_own_producer(ui, view, producer, rect),
-        None => draw_application(ui, view, &flow, applications[index - own.len()], rect),
+    let theme = ColorTheme::of(ui);
+    let frame = Frame::new()
+        .fill(theme.card)
+        .stroke((size::LINE, theme.accent));
+    let frame = frame.corner_radius(radius::CARD).inner_margin(space::S);
+    let drawn = frame.show(&mut top, |ui| {
+        ui.take_available_width();
+        ScrollArea::vertical()
+            .show(ui, |ui| draw_send_card(ui, view, topic))
+            .inner
     });
-    placed.cards.extend(
-        cards
-            .into_iter()
-            .map(|(index, rect)| (own.get(index).copied(), rect)),
-    );
-    placed
+    column.min.y = drawn.response.rect.bottom() + space::XS;
+    OverviewState::of(view).sent = drawn.inner;
+
+    let mut card = ClientCard::producer(ShownClient::You.id(), "You");
+    if let Some((partition, _)) = drawn.inner {
+        card.wires.push(SceneWire {
+            to: WireEnd::Partition(partition),
+            tone: SceneTone::Accent,
+        });
+    }
+    Some((card, drawn.response.rect))
 }
 
 fn draw_new_producer(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str) {
@@ -144,53 +194,7 @@ fn draw_new_producer(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str) {
     }
 }
 
-fn draw_own_producer(
-    ui: &mut Ui,
-    view: &mut ViewContext<'_>,
-    producer: &ProducerSnapshot,
-    rect: Rect,
-) {
-    let theme = ColorTheme::of(ui);
-    let plan = &producer.plan;
-    let waiting = producer
-        .sent
-        .saturating_sub(producer.acked + producer.failed);
-    // More than a second's records without an acknowledgement are not just in flight.
-    let (status, color, edge) = if waiting as f64 > plan.rate.max(1.0) {
-        ("waiting".to_owned(), theme.warning, PanelEdge::Warning)
-    } else if producer.is_paused {
-        ("paused".to_owned(), theme.warning, PanelEdge::Plain)
-    } else {
-        (String::new(), theme.muted, PanelEdge::Plain)
-    };
-    let progress = if edge == PanelEdge::Warning {
-        format!("{} not acknowledged", format::count(waiting))
-    } else if producer.failed > 0 {
-        format!("{} failed", format::count(producer.failed))
-    } else {
-        format!("{} sent", format::count(producer.sent))
-    };
-    let acks = match plan.settings.acks {
-        Acks::None => "0",
-        Acks::Leader => "1",
-        Acks::All => "all",
-    };
-
-    let card = ClientCard {
-        name: &plan.name,
-        status: (status, color),
-        details: vec![format!("{progress} · acks={acks}")],
-        records: Vec::new(),
-        edge,
-        item: SelectedItem::Producer(producer.id),
-        has_buttons: controls_clients(view),
-    };
-    if let Some(mut line) = card.draw(ui, view, rect) {
-        draw_buttons(&mut line, view, producer);
-    }
-}
-
-fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, producer: &ProducerSnapshot) {
+pub fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, producer: &ProducerSnapshot) {
     let ProducerSnapshot { id, ref plan, .. } = *producer;
     let label = if plan.rate < 1_000.0 {
         format!("{}/s ▾", (plan.rate * 100.0).round() / 100.0)
@@ -215,60 +219,5 @@ fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, producer: &ProducerSnap
     let stop = format!("Stop {}", plan.name);
     if card_button(ui, "×", &stop).on_hover_text(&stop).clicked() {
         view.send_reporting_failure(Command::StopProducer { id });
-    }
-}
-
-impl PlacedProducers<'_> {
-    pub fn draw_connectors(&self, ui: &Ui, traffic: &TopicTraffic<'_>, rows: &PlacedPartitions) {
-        let theme = ColorTheme::of(ui);
-        let plain = Stroke::new(size::LINE, theme.faint);
-        let hot = traffic.hot_partition().map(|hot| hot.partition.index);
-        let partitions = rows
-            .iter()
-            .map(|(index, rect)| (traffic.partitions[*index].partition.index, *rect));
-        let Some(all) = partitions.clone().map(|(_, rect)| rect).reduce(Rect::union) else {
-            return;
-        };
-
-        for (producer, card) in &self.cards {
-            let Some(producer) = producer else {
-                // A snapshot has the topics of an application but not its partitions, so its connector ends at a bar beside all.
-                let end = pos2(all.left() - space::XS, all.y_range().clamp(card.center().y));
-                ui.painter().vline(end.x, all.y_range(), plain);
-                draw_connector(ui, card.right_center(), end, plain);
-                continue;
-            };
-
-            let is_cause = !producer.is_paused
-                && traffic
-                    .rate()
-                    .is_some_and(|total| producer.plan.rate > total / 2.0);
-            for (index, row) in partitions.clone() {
-                if producer
-                    .routes
-                    .partition(&traffic.topic.name, index)
-                    .is_some()
-                {
-                    let stroke = if is_cause && hot == Some(index) {
-                        Stroke::new(2.0 * size::LINE_STRONG, theme.warning)
-                    } else {
-                        plain
-                    };
-                    draw_connector(ui, card.right_center(), row.left_center(), stroke);
-                }
-            }
-        }
-
-        let sent = self
-            .sent
-            .and_then(|(sent, _)| partitions.clone().find(|(index, _)| *index == sent));
-        if let Some((card, (_, row))) = self.send_card.zip(sent) {
-            draw_connector(
-                ui,
-                card.right_center(),
-                row.left_center(),
-                Stroke::new(size::LINE_STRONG, theme.accent),
-            );
-        }
     }
 }

@@ -1,85 +1,122 @@
-//! The partitions' rows: each with its replicas, what is notable about it and the group's lag, around its records.
+//! The scene's rows: each partition with its records, its replicas, the groups' flags and what is notable about it.
 
-use egui::{
-    Align, Align2, Color32, Layout, Rect, Role, Sense, Stroke, StrokeKind, Ui, Vec2, WidgetInfo,
-    vec2,
-};
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use egui::{Align, Layout, Ui};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_diagnosis::PartitionAvailability;
-use klar_model::PartitionSnapshot;
+use klar_model::{DeliveryState, Isolation, LaneFocus, RecordLane};
 use klar_query::added_clients::restart_offer;
+use klar_query::any_group::AnyGroup;
+use klar_query::consumers::AnyConsumer;
 use klar_query::format;
+use klar_query::isolation::{ConsumingGroup, IsolationFilter, consuming_groups};
+use klar_query::key_colours::KeyShade;
 use klar_query::reassignment::is_reassigning;
 use klar_query::replicas::ReplicaDisplayRole;
+use klar_query::reported::has_offsets;
 use klar_widgets as widgets;
-use klar_widgets::card_controls::{card_button, column_head, control_line, fitted_label};
-use klar_widgets::input::focus_group::FocusGroup;
-use klar_widgets::panels::{PanelEdge, take_top};
-use klar_widgets::record_card::dashed_outline;
-use klar_widgets::theme::{self, ColorTheme, overview as measure, radius, size, space};
+use klar_widgets::card_controls::{card_button, fitted_label};
+use klar_widgets::panels::PanelEdge;
+use klar_widgets::record_card::{CardStyle, RecordCard};
+use klar_widgets::theme::{self, ColorTheme};
+use klar_widgets::topic_diagram::scene::{
+    PartitionRow, RowId, SceneCard, SceneFlag, SceneFlagKind, SceneReplica, SceneText, SceneTone,
+};
 
-use super::cards::{CardStack, controls_clients, draw_selectable_panel};
-use super::lag_card::{lag_color, lag_text};
-use super::record_strip::RecordStrips;
-use super::state::OverviewState;
+use super::actions::controls_clients;
+use super::lag_card::{lag_text, lag_tone};
 use super::traffic::{PartitionTraffic, TopicTraffic};
+use crate::components::stage_parts::{REQUESTED_BEFORE_END, previewed_range};
 use crate::context::ViewContext;
-use crate::context::state::{DialogKind, SelectedItem};
+use crate::context::state::DialogKind;
 
-/// A low row has room for this many replicas, and its leader is always among them.
-const MAX_REPLICAS_IN_LOW_ROW: usize = 5;
+const MAX_FLAGS: usize = 5;
 /// With fewer records per second in the topic, its partitions' rates differ mostly by chance.
 const MIN_RATE_FOR_ROW_RATES: f64 = 8.0;
 
-/// The partitions in view, each by its index in [`TopicTraffic::partitions`] and with its place.
-pub type PlacedPartitions = Vec<(usize, Rect)>;
-
 /// `sent` is where the user's last record was written.
-pub fn draw(
-    ui: &mut Ui,
-    view: &mut ViewContext<'_>,
+pub fn build(
+    view: &ViewContext<'_>,
     traffic: &TopicTraffic<'_>,
-    mut column: Rect,
+    wanted: Range<usize>,
     sent: Option<(PartitionIndex, Offset)>,
-) -> PlacedPartitions {
-    draw_head(
-        &mut column_head(ui, "partitions", &mut column),
-        view,
-        traffic,
-    );
-
-    let revealed = std::mem::replace(&mut OverviewState::of(view).revealed, sent);
-    let arrived = sent.filter(|sent| revealed != Some(*sent));
-    let stack = CardStack {
-        id: ui.scope_id().with(("partitions", &traffic.topic.name)),
-        column,
-        count: traffic.partitions.len(),
-        pitch: measure::PARTITION_PITCH,
-        revealed: arrived.map(|(partition, _)| partition.0 as usize),
-    };
-
+) -> Vec<PartitionRow> {
+    let mut other_groups = consuming_groups(view.snapshot, &traffic.topic.name, MAX_FLAGS);
+    other_groups.retain(|other| traffic.group.map(AnyGroup::name) != Some(other.group));
     let hot = traffic.hot_partition().map(|hot| hot.partition.index);
     let is_busy = traffic.rate() >= Some(MIN_RATE_FOR_ROW_RATES);
-    let mut strips = RecordStrips::new(view, traffic, sent);
-    let placed = stack.show(ui, |ui, index, rect| {
-        let row = &traffic.partitions[index];
+
+    let rows = traffic.partitions[wanted].iter().map(|row| {
+        let log = row.partition;
         let rate = if is_busy { row.rate } else { None };
-        let note = RowNote::new(
-            ColorTheme::of(ui),
-            row,
-            rate,
-            hot == Some(row.partition.index),
-        );
-        let tab_stop = FocusGroup::begin(ui);
-        let records = draw_row(ui, view, traffic, row, note, rect);
-        strips.draw(ui, view, row, records);
-        tab_stop.end(ui);
+        let (note, edge) = note_of(row, rate, hot == Some(log.index));
+
+        let lag = lag_text(view, traffic, std::slice::from_ref(row));
+        let replicas = log.replicas.iter().map(|replica| SceneReplica {
+            broker: replica.broker,
+            role: ReplicaDisplayRole::of(log, replica),
+        });
+        let mut replicas = Vec::from_iter(replicas);
+        replicas.sort_by_key(|replica| replica.broker);
+
+        let mut cards = cards_of(view, &traffic.topic.name, row);
+        if let Some((_, offset)) = sent.filter(|(partition, _)| *partition == log.index) {
+            cards
+                .entry(offset)
+                .and_modify(|card| card.outline = Some(SceneTone::Accent));
+        }
+
+        let is_known = has_offsets(log) && log.log_end.0 >= 0;
+        PartitionRow {
+            edge,
+            note,
+            lag: SceneText::optional(
+                &[&lag, lag.trim_start_matches("lag ")],
+                lag_tone(view, traffic, std::slice::from_ref(row)),
+            ),
+            replicas,
+            known_end: known_end(row),
+            cards,
+            high_watermark: Some(log.high_watermark),
+            fetched: fetched_offsets(traffic, row),
+            flags: flags_of(view, traffic, log.index, &other_groups),
+            ..PartitionRow::new(
+                RowId::Log(log.index),
+                is_known.then_some(log.log_start.0..log.log_end.0),
+            )
+        }
     });
-    strips.finish(view);
-    placed
+    rows.collect()
 }
 
-fn draw_head(ui: &mut Ui, view: &mut ViewContext<'_>, traffic: &TopicTraffic<'_>) {
+/// Requests the records of the rows in view. Each comes with the first offset that it shows.
+pub fn request_records(
+    view: &mut ViewContext<'_>,
+    traffic: &TopicTraffic<'_>,
+    visible: &[(PartitionIndex, Offset)],
+) {
+    let mut ranges = Vec::new();
+    for &(index, first) in visible {
+        let Some(row) = traffic.rows(&[index]).next().map(|row| row.partition) else {
+            continue;
+        };
+        let newest = previewed_range(index, row.log_end.0 - REQUESTED_BEFORE_END);
+        ranges.push(newest);
+
+        // A remote cluster is asked for one range of each partition, so there the records at a distant flag stay blank.
+        if first < newest.1 && !view.profile().is_polled {
+            ranges.push(previewed_range(index, first.0));
+        }
+    }
+    view.focus.lanes.push(LaneFocus {
+        topic: traffic.topic.name.clone(),
+        ranges,
+    });
+}
+
+pub fn draw_head(ui: &mut Ui, view: &mut ViewContext<'_>, traffic: &TopicTraffic<'_>) {
     let topic = traffic.topic;
     if controls_clients(view)
         && !topic.internal
@@ -106,219 +143,191 @@ fn draw_head(ui: &mut Ui, view: &mut ViewContext<'_>, traffic: &TopicTraffic<'_>
     });
 }
 
-/// The most important fact about a partition.
-struct RowNote {
-    /// The longest wording first.
-    variants: Vec<String>,
-    color: Color32,
-    edge: PanelEdge,
+/// The most important fact about a partition, and the edge that goes with it.
+fn note_of(row: &PartitionTraffic<'_>, rate: Option<f64>, is_hot: bool) -> (SceneText, PanelEdge) {
+    let note = |wordings: &[&str], tone, edge| (SceneText::optional(wordings, tone), edge);
+    match row.availability {
+        PartitionAvailability::Available => {}
+        PartitionAvailability::Offline => {
+            return note(&["offline"], SceneTone::Bad, PanelEdge::Dead);
+        }
+        PartitionAvailability::UnderMinIsr => {
+            let wordings = ["too few in sync for acks=all", "too few in sync", "low ISR"];
+            return note(&wordings, SceneTone::Bad, PanelEdge::Dead);
+        }
+        _ => return note(&["writes wait"], SceneTone::Warning, PanelEdge::Warning),
+    }
+
+    if is_reassigning(row.partition) {
+        return note(
+            &["being reassigned", "moving"],
+            SceneTone::Accent,
+            PanelEdge::Plain,
+        );
+    }
+    if row.has_new_leader
+        && let Some(leader) = row.partition.leader
+    {
+        let long = format!("broker {leader} is the new leader");
+        return note(&[&long, "new leader"], SceneTone::Ok, PanelEdge::Plain);
+    }
+    if let Some(repeated) = &row.repeated {
+        let count = format::count(repeated.count);
+        let text = if repeated.is_done {
+            format!("{count} {} twice", repeated.verb())
+        } else {
+            format!("{count} not committed")
+        };
+        return note(&[&text], SceneTone::Warning, PanelEdge::Plain);
+    }
+
+    let rate = rate.map(format::rate).unwrap_or_default();
+    if !is_hot {
+        return note(&[&rate], SceneTone::Muted, PanelEdge::Plain);
+    }
+    let with_key = row.keys.first().map_or(rate.clone(), |key| {
+        let share = format!("{:.0} %", key.share * 100.0);
+        format!(
+            "{rate} · {}",
+            widgets::bidi::join_fields(&[&key.name, &share])
+        )
+    });
+    note(&[&with_key, &rate], SceneTone::Warning, PanelEdge::Warning)
 }
 
-impl RowNote {
-    fn new(
-        theme: &ColorTheme,
-        row: &PartitionTraffic<'_>,
-        rate: Option<f64>,
-        is_hot: bool,
-    ) -> RowNote {
-        let note = |variants: &[&str], color, edge| RowNote {
-            variants: variants
-                .iter()
-                .chain(&[""])
-                .map(|text| (*text).to_owned())
-                .collect(),
-            color,
-            edge,
+fn known_end(row: &PartitionTraffic<'_>) -> Option<i64> {
+    // Its records come from a follower, which may be far behind the dead leader and cannot catch up.
+    if row.availability == PartitionAvailability::Offline {
+        return None;
+    }
+    let lane = row.lane.filter(|lane| !lane.cells.is_empty())?;
+    Some(lane.to.0)
+}
+
+/// The cards of all offsets that the snapshot has of this partition.
+fn cards_of(
+    view: &ViewContext<'_>,
+    topic: &str,
+    row: &PartitionTraffic<'_>,
+) -> BTreeMap<Offset, SceneCard> {
+    let lanes = view.snapshot.lanes.iter();
+    let lanes = lanes.filter(|lane| lane.partition == row.partition.index && lane.topic == topic);
+
+    let mut cards = BTreeMap::new();
+    for lane in lanes {
+        let filter = IsolationFilter::new(row.partition, Some(lane), Isolation::ReadCommitted);
+        // Another view may have asked for a long lane, of which a row can show only the end.
+        let first = lane
+            .from
+            .0
+            .max(lane.to.0 - i64::from(klar_model::PREVIEWED_CELLS));
+        for offset in (first..lane.to.0).map(Offset) {
+            let mut card = SceneCard::of(card_at(view, row, lane, &filter, offset));
+            if row
+                .repeated
+                .as_ref()
+                .is_some_and(|repeated| repeated.offsets.contains(&offset))
+            {
+                card.outline = Some(SceneTone::Warning);
+            }
+            cards.entry(offset).or_insert(card);
+        }
+    }
+    cards
+}
+
+fn card_at(
+    view: &ViewContext<'_>,
+    row: &PartitionTraffic<'_>,
+    lane: &RecordLane,
+    filter: &IsolationFilter,
+    offset: Offset,
+) -> RecordCard {
+    let Ok(index) = lane.cells.binary_search_by_key(&offset, |cell| cell.offset) else {
+        return RecordCard {
+            key: "gap".to_owned(),
+            value: String::new(),
+            shade: KeyShade::Null,
+            style: CardStyle::Hollow,
         };
-        match row.availability {
-            PartitionAvailability::Available => {}
-            PartitionAvailability::Offline => {
-                return note(&["offline"], theme.bad, PanelEdge::Dead);
-            }
-            PartitionAvailability::UnderMinIsr => {
-                let variants = ["too few in sync for acks=all", "too few in sync", "low ISR"];
-                return note(&variants, theme.bad, PanelEdge::Dead);
-            }
-            _ => return note(&["writes wait"], theme.warning, PanelEdge::Warning),
-        }
+    };
 
-        if is_reassigning(row.partition) {
-            let variants = ["being reassigned", "moving"];
-            return note(&variants, theme.accent, PanelEdge::Plain);
-        }
-        if row.has_new_leader
-            && let Some(leader) = row.partition.leader
-        {
-            let long = format!("broker {leader} is the new leader");
-            return note(&[&long, "new leader"], theme.ok, PanelEdge::Plain);
-        }
-        if let Some(repeated) = &row.repeated {
-            let count = format::count(repeated.count);
-            let text = if repeated.is_done {
-                format!("{count} {} twice", repeated.verb())
-            } else {
-                format!("{count} not committed")
-            };
-            return note(&[&text], theme.warning, PanelEdge::Plain);
-        }
-
-        let rate = rate.map(format::rate).unwrap_or_default();
-        if !is_hot {
-            return note(&[&rate], theme.muted, PanelEdge::Plain);
-        }
-        let with_key = row.keys.first().map_or(rate.clone(), |key| {
-            let share = format!("{:.0} %", key.share * 100.0);
-            format!(
-                "{rate} · {}",
-                widgets::bidi::join_fields(&[&key.name, &share])
-            )
-        });
-        note(&[&with_key, &rate], theme.warning, PanelEdge::Warning)
+    let mut card = RecordCard::of_cell(lane, &lane.cells[index], &view.state.key_palette);
+    if row.availability == PartitionAvailability::Offline {
+        card.with_style(CardStyle::Faded)
+    } else if filter.is_aborted(offset) {
+        "aborted".clone_into(&mut card.value);
+        card.with_style(CardStyle::Hollow)
+    } else if offset < row.partition.high_watermark && filter.hides(offset) {
+        card.with_style(CardStyle::Hollow)
+    } else {
+        card
     }
 }
 
-/// Draws everything but the records, and returns the space for those.
-fn draw_row(
-    ui: &mut Ui,
-    view: &mut ViewContext<'_>,
+/// What the partition's owner has fetched and not committed.
+fn fetched_offsets(
     traffic: &TopicTraffic<'_>,
     row: &PartitionTraffic<'_>,
-    note: RowNote,
-    rect: Rect,
-) -> Rect {
-    let index = row.partition.index;
-    let name = format!("Partition {index}");
-    let lag = lag_text(view, traffic, std::slice::from_ref(row));
-    let description = format!("{name}: {lag}; {}", note.variants[0]);
-    let item = SelectedItem::Partition(traffic.topic.name.clone(), index);
-    let id = draw_selectable_panel(ui, view, (rect, note.edge), item, &description).id;
+) -> Option<Range<Offset>> {
+    let owner = traffic.owner(row.partition.index)?;
+    let ranges = row.delivered?.ranges.iter();
+    let fetched = ranges.filter(|range| range.state == DeliveryState::Fetched);
+    let offsets = fetched
+        .map(|range| range.offsets.clone())
+        .reduce(|first, last| first.start..last.end)?;
 
-    let is_tall = rect.height() >= measure::TALL_PARTITION;
-    let spare = rect.height() - measure::TALL_PARTITION;
-    let padding = (spare / space::S)
-        .clamp(size::LINE_STRONG, space::M)
-        .floor();
-    let mut records = rect.shrink2(vec2(space::S + size::LINE_STRONG, padding));
-    let line = if is_tall {
-        take_top(&mut records, measure::PARTITION_HEAD)
-    } else {
-        records
+    // A consumer fetches ahead of its position, but only klar's own report how far.
+    let Some(AnyConsumer::Regular(own)) = owner.own else {
+        return Some(offsets);
     };
-    let lag_color = lag_color(view, traffic, std::slice::from_ref(row));
-
-    if is_tall {
-        let mut line = control_line(ui, id.with("head"), line, Align::Max);
-        fitted_label(&mut line, &[lag], theme::heading(), lag_color);
-        line.with_layout(Layout::left_to_right(Align::Center), |ui| {
-            widgets::heading(ui, &name);
-            ui.add_space(space::XS);
-            if rect.width() >= measure::MIN_WIDTH_FOR_NOTE {
-                widgets::small(ui, "on brokers");
-            }
-            let room = ui.available_width() / (measure::REPLICA + space::XS);
-            draw_replicas(ui, row.partition, room as usize);
-            ui.add_space(space::XS);
-            fitted_label(ui, &note.variants, theme::body(), note.color);
-        });
-        return records;
-    }
-
-    let is_wide = rect.width() >= measure::MIN_WIDTH_FOR_NOTE;
-    let room = if is_wide { MAX_REPLICAS_IN_LOW_ROW } else { 1 };
-    let replicas = room.min(traffic.topic.replication_factor as usize);
-    records = draw_number_and_replicas(ui, id, row.partition, replicas, records);
-
-    let mut draw_at_right = |name: &str, width: f32, variants: &[String], color| {
-        let rect = records.with_min_x(records.right() - width);
-        records.max.x = rect.left();
-        fitted_label(
-            &mut control_line(ui, id.with(name), rect, Align::Max),
-            variants,
-            theme::small(),
-            color,
-        );
-    };
-    let bare_lag = lag.trim_start_matches("lag ").to_owned();
-    draw_at_right("lag", measure::PARTITION_LAG, &[lag, bare_lag], lag_color);
-    if is_wide {
-        draw_at_right("note", measure::PARTITION_NOTE, &note.variants, note.color);
-    }
-    records
+    let mut owned = own.partitions.iter();
+    let owned = owned.find(|owned| {
+        owned.partition == row.partition.index && owned.topic == traffic.topic.name
+    })?;
+    Some(offsets.start..offsets.end.min(owned.position?))
 }
 
-/// Draws the left end of a low row, and returns the rest of it.
-fn draw_number_and_replicas(
-    ui: &mut Ui,
-    id: egui::Id,
-    partition: &PartitionSnapshot,
-    replicas: usize,
-    mut records: Rect,
-) -> Rect {
-    let mut number = control_line(ui, id.with("number"), records, Align::Min);
-    fitted_label(
-        &mut number,
-        &[partition.index.to_string()],
-        theme::heading(),
-        ColorTheme::of(ui).text,
-    );
-    records.min.x = number
-        .cursor()
-        .left()
-        .max(records.left() + measure::PARTITION_NUMBER);
-    draw_replicas(
-        &mut control_line(ui, id.with("replicas"), records, Align::Min),
-        partition,
-        replicas,
-    );
-    records.min.x += replicas as f32 * (measure::REPLICA + space::XS) + space::XS;
-    records
-}
+fn flags_of(
+    view: &ViewContext<'_>,
+    traffic: &TopicTraffic<'_>,
+    partition: PartitionIndex,
+    other_groups: &[ConsumingGroup<'_>],
+) -> Vec<SceneFlag> {
+    let topic = &traffic.topic.name;
+    let flag = |name: &str, kind, offset| SceneFlag {
+        name: name.to_owned(),
+        kind,
+        offset,
+        detail: None,
+    };
 
-/// Draws a square with its broker's number for at most `room` replicas. The shape shows the role.
-fn draw_replicas(ui: &mut Ui, partition: &PartitionSnapshot, room: usize) {
-    let theme = ColorTheme::of(ui);
-    let mut replicas = Vec::from_iter(&partition.replicas);
-    replicas.sort_by_key(|replica| partition.leader != Some(replica.broker));
-    replicas.truncate(room.max(1));
-    replicas.sort_by_key(|replica| replica.broker);
-
-    for replica in replicas {
-        let (rect, response) =
-            ui.allocate_exact_size(Vec2::splat(measure::REPLICA), Sense::hover());
-        let role = ReplicaDisplayRole::of(partition, replica);
-        let ink = match role {
-            ReplicaDisplayRole::Leader => theme.on_leader,
-            ReplicaDisplayRole::InSync => theme.text,
-            ReplicaDisplayRole::OutOfSync | ReplicaDisplayRole::Adding => theme.warning,
-            ReplicaDisplayRole::Offline | ReplicaDisplayRole::Failed => theme.bad,
-            ReplicaDisplayRole::Unknown => theme.muted,
+    let shown = traffic.group.and_then(|group| {
+        let committed = match group {
+            AnyGroup::Consumer(group) => group.offset(topic, partition)?.committed,
+            AnyGroup::Share(group) => group.partition(topic, partition)?.start_offset?,
         };
-        if role == ReplicaDisplayRole::Leader {
-            ui.painter().rect_filled(rect, radius::SMALL, theme.leader);
-        } else if role == ReplicaDisplayRole::InSync {
-            let stroke = Stroke::new(size::LINE, theme.muted);
-            ui.painter()
-                .rect_stroke(rect, radius::SMALL, stroke, StrokeKind::Inside);
-        } else {
-            dashed_outline(ui, rect, ink);
-        }
+        let can_move = view.can_preview_move(group.name());
+        Some(flag(
+            group.name(),
+            SceneFlagKind::Committed { can_move },
+            committed,
+        ))
+    });
 
-        let number = widgets::elided(
-            ui,
-            &replica.broker.to_string(),
-            theme::small(),
-            ink,
-            rect.width() + space::XS,
-        );
-        let place = Align2::CENTER_CENTER.anchor_size(rect.center(), number.size());
-        ui.painter().galley(place.min.round(), number, ink);
-        let name = format!(
-            "Partition {} on broker {}: {}",
-            partition.index,
-            replica.broker,
-            role.label()
-        );
-        response.widget_info(|| WidgetInfo::labeled(Role::Label, true, &name));
-        response.on_hover_text(name);
-    }
+    let health = view.state.problems.health();
+    let others = other_groups.iter().filter_map(|other| {
+        let tone = match health.of_partition(other.group, topic, partition) {
+            Some(progress) if progress.state.needs_attention() => {
+                SceneTone::of_health(progress.state)
+            }
+            _ => SceneTone::Muted,
+        };
+        Some(flag(
+            other.group,
+            SceneFlagKind::Minor(tone),
+            *other.committed.get(&partition)?,
+        ))
+    });
+    shown.into_iter().chain(others).collect()
 }

@@ -1,39 +1,21 @@
-//! What Overview keeps between frames: the chosen group, the flag that is being moved, and its menus' fields.
+//! What Overview keeps between frames: the chosen group, the diagram's state, and its menus' fields.
 
 use std::cmp::Reverse;
 
-use klar_base::ids::{Offset, PartitionIndex};
+use klar_base::ids::{Offset, PartitionIndex, TopicId};
 use klar_query::any_group::AnyGroup;
+use klar_widgets::topic_diagram::DiagramState;
 
-use super::slots::LogSlots;
 use crate::components::diagram_subject::DiagramSubject;
 use crate::context::ViewContext;
 use crate::context::state::UiState;
 
-/// A flag that the user has moved and not dropped yet.
-#[derive(Debug, Clone)]
-pub struct MovingFlag {
-    pub partition: PartitionIndex,
-    pub target: Offset,
-    /// `None` if the keyboard moves it.
-    pub grip: Option<FlagGrip>,
-}
-
-/// How things were when the pointer was pressed on a flag.
-#[derive(Debug, Clone)]
-pub struct FlagGrip {
-    /// The row keeps these, so that new records do not move the target away.
-    pub slots: LogSlots,
-    pub offset: Offset,
-    /// The pointer's distance from the flag's pole, in points.
-    pub distance: f32,
-}
-
 #[derive(Debug, Clone)]
 pub struct OverviewState {
-    pub moving_flag: Option<MovingFlag>,
-    /// The user's last record, once the rows have scrolled to it.
-    pub revealed: Option<(PartitionIndex, Offset)>,
+    /// The diagram's state, and the topic that it belongs to.
+    pub diagram: Option<(TopicId, DiagramState)>,
+    /// Where the user's last record was written.
+    pub sent: Option<(PartitionIndex, Offset)>,
     /// Whether the user types in the producers' column. If it went away, the next letters would be shortcuts.
     pub keeps_producers: bool,
     pub seek_time: String,
@@ -44,8 +26,8 @@ pub struct OverviewState {
 impl Default for OverviewState {
     fn default() -> OverviewState {
         OverviewState {
-            moving_flag: None,
-            revealed: None,
+            diagram: None,
+            sent: None,
             keeps_producers: false,
             seek_time: String::new(),
             producer_rate: "1".to_owned(),
@@ -63,7 +45,8 @@ impl OverviewState {
 
 /// Whether `Esc` cancels the move of a flag, instead of leaving the page.
 pub fn is_moving_flag(state: &UiState) -> bool {
-    state.shows_overview() && state.features.get::<OverviewState>().moving_flag.is_some()
+    let diagram = state.features.get::<OverviewState>().diagram.as_ref();
+    state.shows_overview() && diagram.is_some_and(|(_, diagram)| diagram.is_moving_flag())
 }
 
 /// The chosen group if it reads the topic, or else the largest that does. Among equals, the usual order decides.

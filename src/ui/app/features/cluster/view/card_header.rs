@@ -5,15 +5,15 @@ use egui::{
     WidgetInfo, vec2,
 };
 use klar_base::ids::Time;
-use klar_model::{BrokerSnapshot, BrokerState, ClusterSnapshot, NetworkSplit};
-use klar_query::replicas::{ReplicaDisplayRole, broker_state_label, down_since, is_up};
+use klar_model::{BrokerSnapshot, ClusterSnapshot};
+use klar_query::replicas::{ReplicaDisplayRole, down_since, is_up};
 use klar_query::source_profile::SourceProfile;
 use klar_query::{format, glossary, reported};
 use klar_widgets::theme::{self, ColorTheme, cluster as measure, radius, size, space};
 use klar_widgets::{self as widgets, glossary_label};
 
 use super::card::BrokerCard;
-use crate::components::broker_state::{ago_text, draw_state_icon, split_text, state_text_variants};
+use crate::components::broker_state::{draw_state_icon, split_text, state_text_variants};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 

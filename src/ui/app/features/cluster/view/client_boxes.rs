@@ -19,7 +19,7 @@ use klar_query::replicas::is_up;
 use klar_query::source_profile::SourceProfile;
 use klar_widgets::health::health_colour;
 use klar_widgets::theme::{self, ColorTheme, cluster as measure, radius, size, space};
-use klar_widgets::{self as widgets, record_card};
+use klar_widgets::{self as widgets};
 
 use super::curve::LinkCurve;
 use super::diagram::DiagramScope;
@@ -163,7 +163,7 @@ impl BrokerCards<'_, '_> {
         } else {
             theme.muted
         };
-        record_card::dashed_outline(ui, rect, theme.faint);
+        klar_widgets::marks::dashed_outline(ui, rect, theme.faint);
         let centred = Align2::CENTER_CENTER;
         ui.painter()
             .text(rect.center(), centred, label, theme::small(), ink);

@@ -3,20 +3,16 @@
 //! It exists only while there is a fault to report, and stays until the user dismisses it. A folded card has its steps in
 //! the details, which cover part of the diagram when the user asks for them.
 
-use std::sync::Arc;
-
-use egui::text::{LayoutJob, TextFormat, TextWrapping};
 use egui::{
-    Align, Color32, FontId, Galley, Layout, Rect, RichText, Role, Sense, Ui, UiBuilder, WidgetInfo,
-    pos2, vec2,
+    Align, Color32, Layout, Rect, RichText, Role, Sense, Ui, UiBuilder, WidgetInfo, pos2, vec2,
 };
 use klar_base::ids::BrokerId;
 use klar_diagnosis::faults::{
-    ClusterImpact, FailoverMilestone, FailoverProgress, FaultReport, FaultSeverity, ProgressState,
-    SETTINGS, TrackedFault, timeout_and_default,
+    FailoverMilestone, FailoverProgress, FaultReport, FaultSeverity, ProgressState, TrackedFault,
+    timeout_and_default,
 };
-use klar_model::{ClusterSnapshot, one_line};
-use klar_query::replicas::{brokers_text, is_up};
+use klar_model::ClusterSnapshot;
+use klar_query::replicas::is_up;
 use klar_query::{faults, format, injections, single_replicas};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, cluster as measure, size, space};

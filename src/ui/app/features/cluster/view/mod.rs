@@ -78,7 +78,7 @@ impl MainView for ClusterOverview {
     fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         match open_broker(view) {
             Some(broker) => self.page.draw(ui, view, &broker),
-            None if view.profile().may_be_large => remote::draw(ui, view),
+            None if view.profile().may_be_large => remote::draw(ui, view, self.draw_question),
             None => draw_own_cluster(ui, view, self.draw_question),
         }
     }

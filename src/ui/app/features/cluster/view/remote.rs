@@ -15,6 +15,7 @@ use super::{draw_replicas, header};
 use crate::components::partition_table::{self, NamedPartition, PartitionTableKind};
 use crate::components::remote_facts::state_color;
 use crate::context::ViewContext;
+use crate::context::main_view::DrawCard;
 use crate::context::state::{ClusterTab, SelectedItem};
 
 /// A cluster with more brokers opens on their list.
@@ -40,7 +41,7 @@ const QUORUM_COLUMNS: &[TableColumn] = &[
     TableColumn::number("last caught up", 104.0).hide_order(1),
 ];
 
-pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, draw_question: DrawCard) {
     let first = || {
         if view.snapshot.brokers.len() > MAX_MAP_BROKERS {
             ClusterTab::Brokers
@@ -66,7 +67,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     }
     let wanted = view.state.location.filters.cluster.trim().to_lowercase();
     let clear = match tab {
-        ClusterTab::Map => return draw_replicas(ui, view, None),
+        ClusterTab::Map => return draw_replicas(ui, view, None, draw_question),
         ClusterTab::Brokers => draw_brokers_tab(ui, view, &wanted),
         ClusterTab::Unhealthy => draw_unhealthy_tab(ui, view, &wanted),
         ClusterTab::Quorum => draw_quorum_tab(ui, view, &wanted),

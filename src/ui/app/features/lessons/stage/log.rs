@@ -9,8 +9,9 @@ use klar_query::format::{self, TimestampMs};
 use klar_query::isolation::IsolationFilter;
 use klar_widgets::input::focus_group::FocusGroup;
 use klar_widgets::lane::paint::key_color;
+use klar_widgets::marks::dashed_outline;
 use klar_widgets::panels::{PanelEdge, draw_panel, draw_phrases, draw_text, take_top};
-use klar_widgets::record_card::{CardStyle, dashed_outline};
+use klar_widgets::record_card::CardStyle;
 use klar_widgets::theme::{self, radius, size, space};
 
 use super::canvas::StageCanvas;

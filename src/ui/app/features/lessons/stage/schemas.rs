@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use egui::{Align2, Color32, Rect, Role, Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2};
+use klar_widgets::marks::dashed_outline;
 use klar_widgets::panels::{PanelEdge, draw_panel, draw_text, take_top};
-use klar_widgets::record_card::dashed_outline;
 use klar_widgets::theme::{self, radius, size, space};
 
 use super::canvas::StageCanvas;

@@ -12,7 +12,6 @@ use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 use crate::features::cluster::broker_inspector::{add_cluster_facts, no_log_dir_text, state_label};
 use crate::features::cluster::query::links::{BrokerPairLink, LinkAppearance};
-use crate::features::cluster::view::card_header;
 
 /// The share of the width that each of the three columns gets.
 const COLUMN_SHARES: [f32; 3] = [0.33, 0.37, 0.3];

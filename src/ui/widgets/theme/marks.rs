@@ -1,0 +1,8 @@
+//! Measures of the marks on a partition's records, in points. A pair is a width and a height.
+
+pub const WATERMARK_TRIANGLE: [f32; 2] = [10.0, 6.0];
+/// Between the dots of its line.
+pub const WATERMARK_GAP: f32 = 3.0;
+pub const FETCHED_BAR: f32 = 3.0;
+pub const MARKER_TICK: f32 = 3.0;
+pub const BARE_BANNER: [f32; 2] = [6.0, 6.0];

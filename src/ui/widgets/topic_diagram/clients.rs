@@ -1,0 +1,136 @@
+//! The cards of the producers and the consumers.
+
+use egui::{Align, Layout, Rect, Ui, vec2};
+
+use super::scene::{ClientCard, SceneItem};
+use super::stack::{self, StackLayout};
+use super::{DiagramColumn, DiagramHost, DiagramPass, inbox};
+use crate::card_controls::{control_line, fitted_label};
+use crate::panels::take_top;
+use crate::theme::{self, ColorTheme, overview as measure, size, space};
+
+pub fn draw(
+    ui: &mut Ui,
+    pass: &mut DiagramPass<'_>,
+    host: &mut dyn DiagramHost,
+    side: DiagramColumn,
+    column: Rect,
+) {
+    let (cards, least) = if side == DiagramColumn::Producers {
+        (&pass.scene.producers, measure::MIN_PRODUCER_PITCH)
+    } else {
+        (&pass.scene.consumers, measure::MIN_MEMBER_PITCH)
+    };
+    let layout = StackLayout::new(column.height(), cards.len(), [least, f32::INFINITY]);
+
+    let id = ui.scope_id().with(side);
+    stack::show(ui, id, column, layout.height(), |ui, view| {
+        for index in layout.within(view.visible) {
+            let card = &cards[index];
+            let heading_height = f32::from(card.heading.is_some()) * measure::CLIENT_HEADING;
+            let span = layout.span(index);
+            let excess = (span.span() - heading_height - card.max_height).max(0.0);
+            let mut rect = view.place(span.shrink(excess / 2.0));
+
+            if let Some(heading) = &card.heading {
+                let id = ui.scope_id().with((&card.id, "heading"));
+                let mut line =
+                    control_line(ui, id, take_top(&mut rect, heading_height), Align::Min);
+                fitted_label(
+                    &mut line,
+                    &crate::fewer_phrases(heading),
+                    theme::body(),
+                    ColorTheme::of(ui).text,
+                );
+            }
+            draw_card(ui, pass, host, card, rect);
+            if view.shows_middle_of(rect) {
+                pass.clients.insert(card.id.clone(), rect);
+            }
+        }
+    });
+}
+
+fn draw_card(
+    ui: &mut Ui,
+    pass: &mut DiagramPass<'_>,
+    host: &mut dyn DiagramHost,
+    card: &ClientCard,
+    rect: Rect,
+) {
+    let theme = ColorTheme::of(ui);
+    let id = ui.scope_id().with(&card.id);
+    let details = Vec::from_iter(card.details.iter().map(|line| line.longest()));
+    let description = format!(
+        "{}: {}; {}",
+        card.name,
+        card.status.longest(),
+        details.join("; ")
+    );
+    pass.draw_panel(
+        ui,
+        id,
+        (rect, card.edge),
+        SceneItem::Client(card.id.clone()),
+        &description,
+    );
+
+    let spare = rect.height() - measure::TEXT_LINE - measure::BUTTON;
+    let padding = (spare / space::S)
+        .clamp(size::LINE_STRONG, space::S)
+        .floor();
+    let mut inside = rect.shrink2(vec2(space::S, padding));
+    let head = take_top(&mut inside, measure::TEXT_LINE);
+    let mut head = control_line(ui, id.with("head"), head, Align::Max);
+    fitted_label(
+        &mut head,
+        &card.status.wordings,
+        theme::small(),
+        card.status.tone.color(theme),
+    );
+    head.with_layout(Layout::left_to_right(Align::Center), |ui| {
+        crate::elided_label(ui, &card.name, theme::heading(), theme.text)
+            .on_hover_text(&description);
+    });
+
+    let controls = inside.with_min_y(inside.bottom() - measure::BUTTON);
+    if card.has_controls {
+        inside.max.y = controls.top();
+    }
+
+    // The inbox takes precedence over the details, but its greatest cards only over those after the first.
+    let mut room = inside.height();
+    if card.inbox.is_some() && room >= inbox::LEAST_HEIGHT {
+        let has_first_line = room >= inbox::LEAST_HEIGHT + measure::TEXT_LINE;
+        room = (room - inbox::USUAL_HEIGHT).max(f32::from(has_first_line) * measure::TEXT_LINE);
+    }
+    for (index, text) in card
+        .details
+        .iter()
+        .take((room / measure::TEXT_LINE) as usize)
+        .enumerate()
+    {
+        let line = take_top(&mut inside, measure::TEXT_LINE);
+        let mut line = control_line(ui, id.with(index), line, Align::Min);
+        let wordings = text
+            .wordings
+            .iter()
+            .flat_map(|wording| crate::fewer_phrases(wording));
+        fitted_label(
+            &mut line,
+            &Vec::from_iter(wordings),
+            theme::small(),
+            text.tone.color(theme),
+        );
+    }
+    if let Some(received) = &card.inbox {
+        inbox::draw(ui, pass, id, received, inside);
+    }
+
+    if card.has_controls {
+        host.draw_controls(
+            &mut control_line(ui, id.with("controls"), controls, Align::Min),
+            &card.id,
+        );
+    }
+}

@@ -1,0 +1,249 @@
+//! The flags on a row. One that can move reports a seek when it is dragged, or moved with the arrow keys.
+
+use egui::{Rangef, Rect, Role, Sense, Ui, WidgetInfo, pos2, vec2};
+use klar_base::ids::Offset;
+use klar_query::format;
+
+use super::DiagramPass;
+use super::geometry::StripGeometry;
+use super::scene::{PartitionRow, RowId, SceneFlag, SceneFlagKind, SceneItem};
+use super::slots::LogSlots;
+use crate::marks::flag_drag::{FlagInput, FlagMove, FlagTrack, explain_flag};
+use crate::marks::{self, FlagLabel, FlagStyle};
+use crate::theme::{ColorTheme, overview as measure, size, space};
+
+#[derive(Debug, Clone)]
+pub struct MovingFlag {
+    pub row: RowId,
+    pub state: FlagMove,
+    /// While the pointer holds the flag, the row keeps these, so that new records do not move the target away.
+    pub slots: Option<LogSlots>,
+}
+
+/// A flag with the place that it has found.
+struct PlacedFlag<'a> {
+    flag: &'a SceneFlag,
+    /// It differs from the flag's while the user moves it.
+    offset: Offset,
+    x: f32,
+    style: FlagStyle,
+    label: Option<(FlagLabel, Rect)>,
+}
+
+pub fn draw(
+    ui: &Ui,
+    pass: &mut DiagramPass<'_>,
+    row: &PartitionRow,
+    strip: &StripGeometry,
+    moving: Option<MovingFlag>,
+) {
+    let moving = moving.map(|moving| moving.state);
+
+    // Minor flags take the room that the others leave.
+    let is_minor = |flag: &&SceneFlag| matches!(flag.kind, SceneFlagKind::Minor(_));
+    let mut placed = Vec::new();
+    for (line, flag) in row.flags.iter().filter(|flag| !is_minor(flag)).enumerate() {
+        let line = line.min(pass.scene.style.flag_lines.saturating_sub(1));
+        placed.push(place_on_line(ui, flag, line, strip, moving));
+    }
+    for flag in row.flags.iter().filter(is_minor) {
+        placed.push(place_in_free_room(ui, flag, strip, &placed));
+    }
+
+    // The poles come first, so that none crosses a label, and those of minor flags lie below the others.
+    let y = strip.cards.y_range().expand(size::LINE);
+    let mut handles = Vec::from_iter(
+        placed
+            .iter()
+            .rev()
+            .map(|flag| flag.paint_pole(ui, y, strip)),
+    );
+    handles.reverse();
+    for (mut flag, handle) in placed.into_iter().zip(handles) {
+        if let Some((label, rect)) = flag.label.take() {
+            label.paint(ui, rect);
+        }
+        flag.interact(ui, pass, row, handle, strip, moving);
+    }
+}
+
+fn label_rect(left: f32, top: f32, width: f32) -> Rect {
+    Rect::from_min_size(
+        pos2(left, top),
+        vec2(width, measure::FLAG_LINE - size::LINE),
+    )
+}
+
+fn detail_of(flag: &SceneFlag, offset: Offset) -> String {
+    flag.detail
+        .clone()
+        .unwrap_or_else(|| format::signed(offset.0))
+}
+
+/// Puts a label right of its pole if it fits there, and otherwise left of it.
+fn place_on_line<'a>(
+    ui: &Ui,
+    flag: &'a SceneFlag,
+    line: usize,
+    strip: &StripGeometry,
+    moving: Option<FlagMove>,
+) -> PlacedFlag<'a> {
+    let (offset, style, prefix) = match (flag.kind, moving) {
+        (SceneFlagKind::Committed { can_move: true }, Some(moving)) => {
+            (moving.target, FlagStyle::Moving, "↔ ")
+        }
+        (SceneFlagKind::Committed { can_move: true }, None) => {
+            (flag.offset, FlagStyle::Chosen, "↔ ")
+        }
+        (SceneFlagKind::Committed { can_move: false }, _) => (flag.offset, FlagStyle::Chosen, ""),
+        (SceneFlagKind::Position(tone) | SceneFlagKind::Minor(tone), _) => (
+            flag.offset,
+            FlagStyle::Minor(tone.color(ColorTheme::of(ui))),
+            "",
+        ),
+    };
+    let x = strip.pole_x(offset);
+
+    let label = strip.flags_top.map(|top| {
+        let name_room = measure::FLAG_NAME.min(strip.cards.width() / 2.0);
+        let name = format!("{prefix}{}", flag.name);
+        let label = FlagLabel::new(ui, &name, &detail_of(flag, offset), style, name_room);
+        let width = label.width();
+        let left = if x + width <= strip.cards.right() {
+            x
+        } else {
+            (x - width).max(strip.cards.left())
+        };
+        (
+            label,
+            label_rect(left, top + line as f32 * measure::FLAG_LINE, width),
+        )
+    });
+    PlacedFlag {
+        flag,
+        offset,
+        x,
+        style,
+        label,
+    }
+}
+
+/// Puts a label beside its pole, or beside a label of the same offset. Anywhere else, it would name another offset.
+fn place_in_free_room<'a>(
+    ui: &Ui,
+    flag: &'a SceneFlag,
+    strip: &StripGeometry,
+    others: &[PlacedFlag<'_>],
+) -> PlacedFlag<'a> {
+    let mut placed = place_on_line(ui, flag, 0, strip, None);
+    let Some((mut label, rect)) = placed.label.take() else {
+        return placed;
+    };
+    let is_before_row = |offset: Offset| offset.0 < strip.slots.first;
+    if is_before_row(flag.offset) {
+        let name = format!("← {}", flag.name);
+        label = FlagLabel::new(
+            ui,
+            &name,
+            &detail_of(flag, flag.offset),
+            placed.style,
+            measure::FLAG_NAME,
+        );
+    }
+
+    let width = label.width();
+    let taken = others
+        .iter()
+        .filter_map(|other| Some((other.offset, other.label.as_ref()?.1)));
+    let alike = taken.clone().filter(|(offset, _)| {
+        *offset == flag.offset || is_before_row(*offset) && is_before_row(flag.offset)
+    });
+    let beside = alike.flat_map(|(_, other)| [other.right(), other.left() - width]);
+    let lefts = [placed.x, placed.x - width].into_iter().chain(beside);
+    let free = lefts
+        .map(|left| label_rect(left, rect.top(), width))
+        .find(|place| {
+            let text = place.shrink(space::XS);
+            let is_inside =
+                strip.cards.left() <= text.left() && text.right() <= strip.cards.right();
+            is_inside && !taken.clone().any(|(_, other)| other.intersects(text))
+        });
+    placed.label = free.map(|rect| (label, rect));
+    placed
+}
+
+impl PlacedFlag<'_> {
+    /// Returns the part of the flag that can be clicked.
+    fn paint_pole(&self, ui: &Ui, cards: Rangef, strip: &StripGeometry) -> Rect {
+        let is_position = matches!(self.flag.kind, SceneFlagKind::Position(_));
+        let Some((_, label)) = self.label else {
+            if is_position {
+                return Rect::from_x_y_ranges(self.x..=self.x, cards);
+            }
+            return marks::paint_bare_flag(ui, self.x, cards, self.style);
+        };
+
+        // Only a committed offset has a pole through the cards. A position's line hangs from the fetched bar.
+        let top = if is_position { cards.max } else { cards.min };
+        if self.offset.0 >= strip.slots.first || !matches!(self.style, FlagStyle::Minor(_)) {
+            marks::paint_flag_pole(ui, self.x, Rangef::new(top, label.bottom()), self.style);
+        }
+        label
+    }
+
+    fn interact(
+        &self,
+        ui: &Ui,
+        pass: &mut DiagramPass<'_>,
+        row: &PartitionRow,
+        handle: Rect,
+        strip: &StripGeometry,
+        moving: Option<FlagMove>,
+    ) {
+        let (flag, partition) = (self.flag, row.id.partition());
+        let (sense, role) = match flag.kind {
+            SceneFlagKind::Committed { can_move: true } => (Sense::click_and_drag(), Role::Slider),
+            SceneFlagKind::Committed { can_move: false } | SceneFlagKind::Position(_) => {
+                (Sense::hover(), Role::Label)
+            }
+            SceneFlagKind::Minor(_) => (Sense::CLICK, Role::Button),
+        };
+        let id = ui
+            .scope_id()
+            .with((row.id, &flag.name, std::mem::discriminant(&flag.kind)));
+        let response = ui.interact(handle, id, sense);
+        if let SceneFlagKind::Position(_) = flag.kind {
+            let name = format!("{} {}", flag.name, detail_of(flag, flag.offset));
+            response.widget_info(|| WidgetInfo::labeled(role, true, &name));
+            return;
+        }
+
+        let name = marks::name_flag(&response, role, &flag.name, partition, self.offset);
+        let Some(log) = row.log.as_ref().filter(|_| role == Role::Slider) else {
+            if response.on_hover_text(name).clicked() {
+                pass.output.clicked = Some(SceneItem::Flag(flag.name.clone()));
+            }
+            return;
+        };
+
+        let track = FlagTrack {
+            committed: flag.offset,
+            limits: Offset(log.start)..=row.high_watermark.unwrap_or(Offset(log.end)),
+            pole_x: self.x,
+            offset_at: &|x| strip.offset_at(x),
+        };
+        match track.follow(ui, &response, moving) {
+            FlagInput::Idle => {}
+            FlagInput::Dropped(offset) => pass.output.seek = Some((partition, offset)),
+            FlagInput::Moving(state) => {
+                let slots = state.grip.map(|_| strip.slots.clone());
+                pass.state.moving_flag = Some(MovingFlag {
+                    row: row.id,
+                    state,
+                    slots,
+                });
+            }
+        }
+        explain_flag(response, &name, moving, strip.flags_top.is_some());
+    }
+}

@@ -1,0 +1,117 @@
+//! The small cards that a consumer collects, in lines from left to right. The oldest give way.
+
+use egui::{Align2, FontId, Id, Rect, Ui, Vec2, vec2};
+
+use super::DiagramPass;
+use super::scene::{InboxCard, SceneItem};
+use crate::input::focus_group::FocusGroup;
+use crate::panels::draw_text;
+use crate::record_card::paint_outline;
+use crate::theme::{self, ColorTheme, overview as measure, size, space};
+
+const GAP: f32 = space::XS;
+pub const LEAST_HEIGHT: f32 = measure::INBOX_CARDS[3][1] + GAP;
+/// One line of cards that show a key and a value, with their marks.
+pub const USUAL_HEIGHT: f32 = measure::INBOX_CARDS[1][1] + measure::INBOX_MARK + GAP;
+
+#[derive(Debug, Clone, Copy)]
+struct InboxGrid {
+    area: Rect,
+    card: Vec2,
+    has_mark_line: bool,
+}
+
+impl InboxGrid {
+    /// The grid with the largest cards that has this many slots, or else the one with the smallest.
+    fn fitting(area: Rect, slots: usize) -> InboxGrid {
+        let grid = |card: [f32; 2], has_mark_line| InboxGrid {
+            area,
+            card: card.into(),
+            has_mark_line,
+        };
+        let [.., small, smallest] = measure::INBOX_CARDS;
+        let with_marks = measure::INBOX_CARDS[..3]
+            .iter()
+            .map(|card| grid(*card, true));
+        let mut grids = with_marks.chain([grid(small, false)]);
+        grids
+            .find(|grid| grid.capacity() >= slots)
+            .unwrap_or(grid(smallest, false))
+    }
+
+    fn pitch(&self) -> Vec2 {
+        self.card
+            + vec2(
+                GAP,
+                GAP + f32::from(self.has_mark_line) * measure::INBOX_MARK,
+            )
+    }
+
+    fn columns(&self) -> usize {
+        ((self.area.width() + GAP) / self.pitch().x) as usize
+    }
+
+    fn capacity(&self) -> usize {
+        self.columns() * (self.area.height() / self.pitch().y) as usize
+    }
+
+    fn place(&self, index: usize) -> Rect {
+        assert!(index < self.capacity());
+        let cell = vec2(
+            (index % self.columns()) as f32,
+            (index / self.columns()) as f32,
+        );
+        Rect::from_min_size(
+            self.area.min + cell * self.pitch() + vec2(0.0, GAP - size::LINE),
+            self.card,
+        )
+    }
+}
+
+pub fn draw(ui: &Ui, pass: &mut DiagramPass<'_>, id: Id, received: &[InboxCard], area: Rect) {
+    let theme = ColorTheme::of(ui);
+    let grid = InboxGrid::fitting(area, pass.scene.style.inbox_slots);
+    let newest = &received[received.len().saturating_sub(grid.capacity())..];
+
+    let tab_stop = FocusGroup::begin(ui);
+    for (index, received) in newest.iter().enumerate() {
+        let rect = grid.place(index);
+        let item = SceneItem::Record(received.partition, received.offset);
+        let is_selected = pass.scene.selected.as_ref() == Some(&item);
+        let name = || match &received.mark {
+            Some(mark) => format!("{} ({})", received.name, mark.longest()),
+            None => received.name.clone(),
+        };
+        let response = received.card.show(
+            ui,
+            id.with(("inbox", received.number)),
+            rect,
+            is_selected,
+            name,
+        );
+        if response.on_hover_ui(|ui| _ = ui.label(name())).clicked() {
+            pass.output.clicked = Some(item);
+        }
+
+        let Some(mark) = &received.mark else {
+            continue;
+        };
+        let ink = mark.tone.color(theme);
+        if grid.has_mark_line {
+            let font = FontId::new(measure::INBOX_MARK_FONT, theme::small().family);
+            let text =
+                crate::first_that_fits(ui, &mark.wordings, font.clone(), ink, grid.pitch().x);
+            draw_text(
+                ui,
+                rect.center_bottom(),
+                Align2::CENTER_TOP,
+                text.text(),
+                (font, ink),
+                grid.pitch().x,
+            );
+        } else {
+            paint_outline(ui, rect, ink);
+        }
+    }
+    tab_stop.end(ui);
+}

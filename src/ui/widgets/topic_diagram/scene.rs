@@ -1,0 +1,309 @@
+//! What a topic's diagram shows, as plain data. Overview and the lessons each build one for every frame.
+//!
+//! Everything has an id that stays the same from one scene to the next. Whatever is left empty is not drawn.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use klar_base::ids::{BrokerId, Offset, PartitionIndex};
+use klar_diagnosis::health::HealthState;
+use klar_query::replicas::ReplicaDisplayRole;
+
+use crate::panels::PanelEdge;
+use crate::record_card::RecordCard;
+use crate::theme::overview as measure;
+
+#[derive(Debug, Clone, Default)]
+pub struct TopicScene {
+    pub style: SceneStyle,
+    /// A large topic's scene has only the rows around [`super::DiagramState::rows_to_build`].
+    pub rows: Vec<PartitionRow>,
+    pub rows_before: usize,
+    pub rows_after: usize,
+    pub producers: Vec<ClientCard>,
+    pub consumers: Vec<ClientCard>,
+    pub selected: Option<SceneItem>,
+}
+
+/// The room that a scene reserves. It does not follow the contents, so that no event changes the layout.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct SceneStyle {
+    /// The least and the greatest distance from one row to the next.
+    pub row_pitch: [f32; 2],
+    /// Cards get narrower if that makes room for this many.
+    pub min_slots: usize,
+    pub has_brackets: bool,
+    pub has_card_notes: bool,
+    /// Each flag that is not minor takes a line.
+    pub flag_lines: usize,
+    /// An inbox has the largest cards of which this many fit.
+    pub inbox_slots: usize,
+}
+
+impl Default for SceneStyle {
+    fn default() -> SceneStyle {
+        SceneStyle {
+            row_pitch: measure::PARTITION_PITCH,
+            min_slots: 0,
+            has_brackets: false,
+            has_card_notes: false,
+            flag_lines: 1,
+            inbox_slots: 3,
+        }
+    }
+}
+
+/// Something that can be clicked.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SceneItem {
+    Partition(PartitionIndex),
+    Record(PartitionIndex, Offset),
+    Client(SceneClientId),
+    /// A minor flag, by its group.
+    Flag(String),
+}
+
+/// What the colour of a text or a line means.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum SceneTone {
+    Plain,
+    #[default]
+    Muted,
+    Accent,
+    Ok,
+    Warning,
+    Bad,
+}
+
+impl SceneTone {
+    /// Green needs evidence, so what is idle or unknown is grey.
+    pub fn of_health(state: HealthState) -> SceneTone {
+        match state {
+            HealthState::Blocked | HealthState::Stopped => SceneTone::Bad,
+            HealthState::Waiting | HealthState::FallingBehind => SceneTone::Warning,
+            HealthState::Working => SceneTone::Ok,
+            HealthState::Unknown | HealthState::Idle => SceneTone::Muted,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SceneText {
+    /// The first that fits is drawn.
+    pub wordings: Vec<String>,
+    pub tone: SceneTone,
+}
+
+impl SceneText {
+    pub fn new(text: impl Into<String>, tone: SceneTone) -> SceneText {
+        SceneText {
+            wordings: vec![text.into()],
+            tone,
+        }
+    }
+
+    /// A text with shorter wordings, which is left out if none fits.
+    pub fn optional(wordings: &[&str], tone: SceneTone) -> SceneText {
+        let wordings = wordings.iter().chain(&[""]).map(|text| (*text).to_owned());
+        SceneText {
+            wordings: wordings.collect(),
+            tone,
+        }
+    }
+
+    pub fn longest(&self) -> &str {
+        self.wordings.first().map_or("", String::as_str)
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum RowId {
+    Log(PartitionIndex),
+    /// Every record that the partition has had, in lessons about deleting.
+    History(PartitionIndex),
+}
+
+impl RowId {
+    pub fn partition(self) -> PartitionIndex {
+        match self {
+            RowId::Log(partition) | RowId::History(partition) => partition,
+        }
+    }
+}
+
+#[derive(Debug, Clone)]
+pub struct PartitionRow {
+    pub id: RowId,
+    pub title: String,
+    pub edge: PanelEdge,
+    /// The most important fact about it.
+    pub note: SceneText,
+    /// It stands at the right.
+    pub lag: SceneText,
+    /// In the order of their brokers.
+    pub replicas: Vec<SceneReplica>,
+    /// `None` if its offsets are unknown.
+    pub log: Option<Range<i64>>,
+    /// Where the cards end, if the log of a busy partition is already further.
+    pub known_end: Option<i64>,
+    /// An offset of the log that has no card here gets a blank one.
+    pub cards: BTreeMap<Offset, SceneCard>,
+    /// Cards from this offset on are faded.
+    pub high_watermark: Option<Offset>,
+    /// What a member has fetched and not committed.
+    pub fetched: Option<Range<Offset>>,
+    pub flags: Vec<SceneFlag>,
+    pub brackets: Vec<SceneBracket>,
+    /// Whether an empty slot shows where the next record goes.
+    pub shows_next: bool,
+}
+
+impl PartitionRow {
+    /// A row that shows nothing but its title and its offsets.
+    pub fn new(id: RowId, log: Option<Range<i64>>) -> PartitionRow {
+        PartitionRow {
+            id,
+            title: format!("Partition {}", id.partition()),
+            edge: PanelEdge::Plain,
+            note: SceneText::default(),
+            lag: SceneText::default(),
+            replicas: Vec::new(),
+            log,
+            known_end: None,
+            cards: BTreeMap::new(),
+            high_watermark: None,
+            fetched: None,
+            flags: Vec::new(),
+            brackets: Vec::new(),
+            shows_next: false,
+        }
+    }
+}
+
+#[derive(Debug, Clone)]
+pub struct SceneReplica {
+    pub broker: BrokerId,
+    pub role: ReplicaDisplayRole,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct SceneCard {
+    /// `None` leaves the slot empty, as for a record that was deleted.
+    pub card: Option<RecordCard>,
+    pub outline: Option<SceneTone>,
+    /// It stands below the offset, if the style has room for notes.
+    pub note: SceneText,
+}
+
+impl SceneCard {
+    pub fn of(card: RecordCard) -> SceneCard {
+        SceneCard {
+            card: Some(card),
+            ..SceneCard::default()
+        }
+    }
+}
+
+#[derive(Debug, Clone)]
+pub struct SceneFlag {
+    /// The group, or the member for a position. It is the flag's id, together with the kind.
+    pub name: String,
+    pub kind: SceneFlagKind,
+    pub offset: Offset,
+    /// It follows the name. `None` stands for the offset.
+    pub detail: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SceneFlagKind {
+    /// The committed offset of a group that the scene is about.
+    Committed { can_move: bool },
+    /// The committed offset of another group. It has a label only where one has room.
+    Minor(SceneTone),
+    /// A label without a pole, such as the name of the fetched bar's end.
+    Position(SceneTone),
+}
+
+/// A labelled bracket above some cards.
+#[derive(Debug, Clone)]
+pub struct SceneBracket {
+    pub offsets: Range<i64>,
+    pub label: SceneText,
+}
+
+/// Any text that tells a scene's clients apart.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct SceneClientId(pub String);
+
+/// A producer or a consumer.
+#[derive(Debug, Clone)]
+pub struct ClientCard {
+    pub id: SceneClientId,
+    pub name: String,
+    /// A line above the card, such as the name of the group that begins with it.
+    pub heading: Option<String>,
+    pub edge: PanelEdge,
+    /// It stands beside the name.
+    pub status: SceneText,
+    /// As many of these lines as fit, the most important first.
+    pub details: Vec<SceneText>,
+    /// The last records that a consumer received, oldest first. `None` for a card that never has any.
+    pub inbox: Option<Vec<InboxCard>>,
+    /// Whether the host draws a line of controls on it.
+    pub has_controls: bool,
+    pub max_height: f32,
+    pub wires: Vec<SceneWire>,
+}
+
+impl ClientCard {
+    pub fn producer(id: SceneClientId, name: impl Into<String>) -> ClientCard {
+        ClientCard {
+            id,
+            name: name.into(),
+            heading: None,
+            edge: PanelEdge::Plain,
+            status: SceneText::default(),
+            details: Vec::new(),
+            inbox: None,
+            has_controls: false,
+            max_height: measure::PRODUCER_HEIGHT,
+            wires: Vec::new(),
+        }
+    }
+
+    pub fn consumer(id: SceneClientId, name: impl Into<String>) -> ClientCard {
+        ClientCard {
+            inbox: Some(Vec::new()),
+            max_height: measure::MEMBER_HEIGHT,
+            ..ClientCard::producer(id, name)
+        }
+    }
+}
+
+#[derive(Debug, Clone)]
+pub struct InboxCard {
+    /// Grows with every card that this consumer gets, so that a record that arrives again is a new card.
+    pub number: u64,
+    pub partition: PartitionIndex,
+    pub offset: Offset,
+    pub card: RecordCard,
+    /// For screen readers and the tooltip.
+    pub name: String,
+    /// Such as *again* or *skipped*.
+    pub mark: Option<SceneText>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SceneWire {
+    pub to: WireEnd,
+    pub tone: SceneTone,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WireEnd {
+    Partition(PartitionIndex),
+    /// A bar beside all rows, for a client whose partitions are unknown.
+    AllPartitions,
+    /// The next card of the same column, as from a producer to its partitioner.
+    NextCard,
+}
