@@ -105,6 +105,8 @@ impl KeyTestSetup {
         let fixture = three_brokers::shop_with(|snapshot| {
             snapshot.pace.slowdown = 10;
             snapshot.links = vec![cut_link(BrokerId(1), BrokerId(2))];
+            // Beside clients that may write, Delete topic would ask first.
+            snapshot.connections.clear();
         });
         let mut app = App::new(Box::new(fixture.clone()), None).with_frozen_clock();
         app.state_mut().go_to(ViewKey::Cluster);
