@@ -2,8 +2,8 @@
 //!
 //! After a power loss, every partition can have one. A broker's thread therefore leaves it to the cluster to log them.
 
+use klar_base::event_cause::EventCause;
 use klar_base::ids::{BrokerId, Time};
-use klar_broker::UNCLEAN_ELECTION_CAUSE;
 use klar_model::EventKind;
 
 /// The events that the brokers emit until all have joined. Only the first unclean election is kept.
@@ -16,8 +16,8 @@ pub struct StartupEvents {
 
 impl StartupEvents {
     pub fn push(&mut self, broker: BrokerId, time: Time, kind: EventKind) {
-        if let EventKind::MorePartitionsChanged { count, cause } = &kind
-            && cause == UNCLEAN_ELECTION_CAUSE
+        if let EventKind::MorePartitionsChanged { count, .. } = &kind
+            && kind.typed_cause() == Some(EventCause::UncleanElection)
         {
             self.other_unclean_elections += count;
             return;
@@ -44,7 +44,7 @@ impl StartupEvents {
         let count = self.other_unclean_elections;
         (count > 0).then(|| EventKind::MorePartitionsChanged {
             count,
-            cause: format!("{UNCLEAN_ELECTION_CAUSE} during the start"),
+            cause: format!("{} during the start", EventCause::UncleanElection),
         })
     }
 }
@@ -87,7 +87,10 @@ mod tests {
     fn the_count_includes_the_unclean_elections_that_a_broker_has_summed_up() {
         for (single_elections, kept, others) in [(256, 2, 299), (0, 1, 44)] {
             let mut events = after_elections(single_elections, true);
-            for cause in [UNCLEAN_ELECTION_CAUSE, "broker 2 caught up"].map(str::to_owned) {
+            for cause in [
+                EventCause::UncleanElection.to_string(),
+                "broker 2 caught up".into(),
+            ] {
                 let sum = EventKind::MorePartitionsChanged { count: 44, cause };
                 events.push(BrokerId(1), Time(0), sum);
             }

@@ -1,7 +1,6 @@
 //! The causes of events on which code decides.
 //!
-//! An event holds its cause as text, and may come from an older klar or a recording. `Display` writes that text and
-//! [`EventCause::parse`] reads it. When a wording changes, `parse` keeps the old one.
+//! A released event holds its cause as text, which `Display` writes. Only `EventKind::typed_cause` reads it again.
 
 use std::fmt;
 
@@ -24,6 +23,8 @@ pub enum EventCause {
     OffsetReset,
     /// A connection was refused for lack of file descriptors. The text goes on with the details.
     OpenFileLimit,
+    /// The changes that a `MorePartitionsChanged` event counts are unclean elections.
+    UncleanElection,
 }
 
 impl fmt::Display for EventCause {
@@ -37,6 +38,7 @@ impl fmt::Display for EventCause {
             Self::Emptying => f.write_str("DeleteRecords requested in klar"),
             Self::OffsetReset => f.write_str("Reset"),
             Self::OpenFileLimit => f.write_str("the open file limit is reached"),
+            Self::UncleanElection => f.write_str("unclean election"),
         }
     }
 }
@@ -44,34 +46,6 @@ impl fmt::Display for EventCause {
 impl EventCause {
     /// The library exports this text.
     pub const POWER_LOSS_TEXT: &str = "the plug was pulled";
-
-    /// `None` for a cause that is only shown.
-    pub fn parse(text: &str) -> Option<EventCause> {
-        match text.split(' ').collect::<Vec<_>>()[..] {
-            ["retention.ms", "=", ms, "passed"] => ms.parse().ok().map(Self::RetentionTime),
-            ["retention.bytes", "=", bytes, "reached"] => {
-                bytes.parse().ok().map(Self::RetentionSize)
-            }
-            [
-                "auto.create.topics.enable" | "auto.create.topics.enable,",
-                ..,
-            ] => Some(Self::AutoCreation),
-            ["requested", "in", "klar,", "completed", "early", ..] => Some(Self::EarlyDeletion),
-            ["DeleteRecords", "requested", "in", "klar"] => Some(Self::Emptying),
-            ["Reset", ..] => Some(Self::OffsetReset),
-            ["the", "open", "file", "limit", "is", "reached", ..] => Some(Self::OpenFileLimit),
-            _ => (text == Self::POWER_LOSS_TEXT).then_some(Self::PowerLoss),
-        }
-    }
-
-    /// Reads the cause of a `TopicCreated` event. In older recordings, a broker requests auto-creation in its own name.
-    pub fn parse_topic_creation(text: &str) -> Option<EventCause> {
-        let broker = text.strip_prefix("requested by broker-");
-        match broker.and_then(|rest| rest.split(' ').next()?.parse::<i32>().ok()) {
-            Some(_) => Some(Self::AutoCreation),
-            None => Self::parse(text),
-        }
-    }
 
     pub fn is_retention(self) -> bool {
         matches!(self, Self::RetentionTime(_) | Self::RetentionSize(_))
@@ -84,62 +58,4 @@ pub enum MemberRemoval {
     /// With the timeout in milliseconds.
     SessionTimeout(u32),
     PollTimeout,
-}
-
-impl MemberRemoval {
-    /// Reads the cause of a rebalance, which quotes the reason that a Java client or klar's own gave for leaving.
-    pub fn parse(cause: &str) -> Option<MemberRemoval> {
-        if let Some((_, rest)) = cause.rsplit_once(" sent no heartbeat ") {
-            let timeout_ms = rest.split(' ').find_map(|word| word.parse().ok());
-            return timeout_ms.map(Self::SessionTimeout);
-        }
-
-        let (_, reason) = cause.split_once(" left (")?;
-        let is_late = reason.contains("poll timeout") || reason.contains("max.poll.interval.ms");
-        is_late.then_some(Self::PollTimeout)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::EventCause::{self, *};
-
-    #[test]
-    fn the_released_texts_are_read_and_so_is_the_present_one() {
-        for (text, cause) in [
-            ("the plug was pulled", PowerLoss),
-            ("retention.ms = 1000 passed", RetentionTime(1_000)),
-            ("retention.bytes = 0 reached", RetentionSize(0)),
-            (
-                "auto.create.topics.enable, metadata requested in klar",
-                AutoCreation,
-            ),
-            ("requested in klar, completed early by a", EarlyDeletion),
-            ("DeleteRecords requested in klar", Emptying),
-            (
-                "the open file limit is reached (9 connections)",
-                OpenFileLimit,
-            ),
-            ("Reset 1 offset of group billing.", OffsetReset),
-            ("Reset group billing: orders-0 7 → 0.", OffsetReset),
-        ] {
-            assert_eq!(EventCause::parse(text), Some(cause));
-            assert_eq!(EventCause::parse(&cause.to_string()), Some(cause));
-        }
-        assert_eq!(EventCause::parse("requested by retention.job"), None);
-        assert_eq!(EventCause::parse("DeleteRecords requested by app"), None);
-    }
-
-    #[test]
-    fn a_topic_that_a_broker_requested_was_created_automatically() {
-        for (text, cause) in [
-            (
-                "requested by broker-2 through another broker",
-                Some(AutoCreation),
-            ),
-            ("requested by broker-admin (127.0.0.1:5000)", None),
-        ] {
-            assert_eq!(EventCause::parse_topic_creation(text), cause);
-        }
-    }
 }

@@ -1,6 +1,7 @@
 //! The events that a cluster reports, each with its cause.
 
 pub(crate) mod category;
+mod cause;
 pub(crate) mod severity;
 
 use klar_base::event_cause::EventCause;

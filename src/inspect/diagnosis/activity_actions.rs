@@ -60,21 +60,16 @@ fn concerns_topic(snapshot: &ClusterSnapshot, event: &EventKind, topic: &str) ->
 }
 
 fn action_text(event: &ClusterEvent) -> Option<String> {
+    let cause = event.kind.typed_cause();
     Some(match &event.kind {
-        EventKind::BrokerKilled { cause }
-            if EventCause::parse(cause) != Some(EventCause::PowerLoss) =>
-        {
+        EventKind::BrokerKilled { .. } if cause != Some(EventCause::PowerLoss) => {
             format!("Killed {}.", event.reporter())
         }
         EventKind::PlugPulled { .. } => "Cut the power of all brokers.".to_owned(),
-        EventKind::GroupReset { change, .. }
-            if EventCause::parse(change) == Some(EventCause::OffsetReset) =>
-        {
+        EventKind::GroupReset { change, .. } if cause == Some(EventCause::OffsetReset) => {
             change.clone()
         }
-        EventKind::SegmentsDeleted { topic, cause, .. }
-            if EventCause::parse(cause) == Some(EventCause::Emptying) =>
-        {
+        EventKind::SegmentsDeleted { topic, .. } if cause == Some(EventCause::Emptying) => {
             format!("Emptied topic {}.", one_line(topic))
         }
         EventKind::TopicDeleted { .. } => event.kind.sentence(),

@@ -122,9 +122,9 @@ impl SnapshotPair<'_> {
 
     pub(super) fn poll_timeouts(&self, subject: &str) -> usize {
         let removals = self.events().filter_map(|(_, kind)| match kind {
-            EventKind::GroupChanged {
-                group, from, cause, ..
-            } if group == subject && from == STABLE => MemberRemoval::parse(cause),
+            EventKind::GroupChanged { group, from, .. } if group == subject && from == STABLE => {
+                kind.member_removal()
+            }
             _ => None,
         });
         removals

@@ -95,7 +95,6 @@ pub use config::{
     ConnectionInfo,
 };
 pub use connections::MAX_CONNECTIONS_IN_SNAPSHOT;
-pub use control::metadata_events::UNCLEAN_ELECTION_CAUSE;
 pub use delivery_facts::DeliveryReport;
 pub use event_rate::EventRateLimiter;
 pub use klar_state::group::{

@@ -274,8 +274,8 @@ impl FaultTracker {
     ) -> Option<(FaultKind, BrokerId, Time)> {
         let own = |kind| Some((kind, event.broker?, event.time));
         match &event.kind {
-            EventKind::BrokerKilled { cause }
-                if EventCause::parse(cause) == Some(EventCause::PowerLoss) =>
+            EventKind::BrokerKilled { .. }
+                if event.kind.typed_cause() == Some(EventCause::PowerLoss) =>
             {
                 let last = self
                     .faults

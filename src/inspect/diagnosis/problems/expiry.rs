@@ -97,7 +97,6 @@ pub(crate) fn unread_retention<'a>(
         topic,
         partition,
         log_start,
-        cause,
         ..
     } = &event.kind
     else {
@@ -118,7 +117,10 @@ pub(crate) fn unread_retention<'a>(
         return None;
     }
 
-    let cause = EventCause::parse(cause).filter(|cause| cause.is_retention())?;
+    let cause = event
+        .kind
+        .typed_cause()
+        .filter(|cause| cause.is_retention())?;
     Some((deletion, cause))
 }
 

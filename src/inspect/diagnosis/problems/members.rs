@@ -373,11 +373,9 @@ fn expulsions<'a>(
 ) -> BTreeMap<&'a str, (&'a GroupSnapshot, Vec<Expulsion>)> {
     let mut found = BTreeMap::new();
     for event in &search.snapshot.events {
-        if let EventKind::GroupChanged {
-            group, from, cause, ..
-        } = &event.kind
+        if let EventKind::GroupChanged { group, from, .. } = &event.kind
             && from == "Stable"
-            && let Some(removal) = MemberRemoval::parse(cause)
+            && let Some(removal) = event.kind.member_removal()
             && let Some(group) = search.snapshot.group(group)
             && (group.members.is_empty() && group.since <= event.time
                 || !search.has_reached(event.time.plus_ms(EXPULSION_REMEMBERED_MS)))

@@ -214,8 +214,8 @@ pub(crate) fn was_auto_created(snapshot: &ClusterSnapshot, name: &str) -> Option
         .iter()
         .rev()
         .find_map(|event| match &event.kind {
-            EventKind::TopicCreated { topic, cause, .. } if topic == name => {
-                Some(EventCause::parse_topic_creation(cause) == Some(EventCause::AutoCreation))
+            EventKind::TopicCreated { topic, .. } if topic == name => {
+                Some(event.kind.typed_cause() == Some(EventCause::AutoCreation))
             }
             _ => None,
         })

@@ -207,7 +207,6 @@ fn membership(evidence: &SummaryEvidence<'_>, group: &GroupSnapshot) -> String {
             group: name,
             from,
             members,
-            cause,
             ..
         } = &event.kind
             && *name == group.group
@@ -216,7 +215,7 @@ fn membership(evidence: &SummaryEvidence<'_>, group: &GroupSnapshot) -> String {
                 joined = Some(event.time);
             }
             most_members = most_members.max(u64::from(*members));
-            removal = MemberRemoval::parse(cause).or(removal);
+            removal = event.kind.member_removal().or(removal);
         }
     }
 

@@ -6,6 +6,7 @@
 //! history being read again.
 
 use klar_auth::{SaslMechanism, ScramHash};
+use klar_base::event_cause::EventCause;
 use klar_base::ids::Offset;
 use klar_model::{EventKind, one_line};
 use klar_state::metadata::{BrokerImage, ConfigResourceId, MetadataRecord, PartitionImage};
@@ -17,8 +18,6 @@ use crate::node::BrokerNode;
 const MAX_PARTITION_EVENTS: u64 = 256;
 /// How many changes of ACLs one batch of applied metadata reports individually.
 const MAX_ACL_EVENTS: u64 = 64;
-/// The cause of the `MorePartitionsChanged` that counts a batch's suppressed unclean elections.
-pub const UNCLEAN_ELECTION_CAUSE: &str = "unclean election";
 
 /// Counts and limits the partition and ACL events of one batch of applied metadata.
 #[derive(Debug, Default)]
@@ -143,7 +142,7 @@ impl BrokerNode {
         if suppressed_unclean_elections > 0 {
             self.emit_event(EventKind::MorePartitionsChanged {
                 count: suppressed_unclean_elections,
-                cause: UNCLEAN_ELECTION_CAUSE.to_owned(),
+                cause: EventCause::UncleanElection.to_string(),
             });
         }
     }

@@ -293,9 +293,7 @@ impl NoticeQueue {
             .events
             .partition_point(|event| event.number <= seen);
         for event in &snapshot.events[first_new..] {
-            if let EventKind::TopicDeleted { cause, .. } = &event.kind
-                && EventCause::parse(cause) == Some(EventCause::EarlyDeletion)
-            {
+            if event.kind.typed_cause() == Some(EventCause::EarlyDeletion) {
                 self.show(CornerNotice {
                     severity: EventSeverity::Warning,
                     title: "Too late to undo".into(),

@@ -64,9 +64,7 @@ pub fn client_took_topic(run: &LessonRun, snapshot: &ClusterSnapshot) -> bool {
     }
     let mut events = snapshot.events.iter().rev();
     let cause = events.find_map(|event| match &event.kind {
-        EventKind::TopicCreated { topic, cause, .. } if topic == name => {
-            Some(EventCause::parse_topic_creation(cause))
-        }
+        EventKind::TopicCreated { topic, .. } if topic == name => Some(event.kind.typed_cause()),
         EventKind::TopicDeleted { topic, .. } if topic == name => Some(None),
         _ => None,
     });

@@ -84,8 +84,11 @@ pub fn short_label(event: &ClusterEvent) -> String {
         PartitionsAdded { to, .. } => format!("{place} has {to} partitions"),
         ConfigChanged { key, .. } => format!("{place} {key}"),
         SegmentRolled { .. } => format!("{place} new segment"),
-        SegmentsDeleted { cause, .. }
-            if EventCause::parse(cause).is_some_and(EventCause::is_retention) =>
+        SegmentsDeleted { .. }
+            if event
+                .kind
+                .typed_cause()
+                .is_some_and(EventCause::is_retention) =>
         {
             format!("{place} retention")
         }
