@@ -345,7 +345,7 @@ fn check_assignment(
         group.state,
         pluralize(count, "member")
     );
-    if group.state != "Stable" || wanted.is_some_and(|wanted| wanted != count) {
+    if !group.is_stable() || wanted.is_some_and(|wanted| wanted != count) {
         return Err(Pending(format!("group {state}")));
     }
     let topics = subscribed_topics(snapshot, group);

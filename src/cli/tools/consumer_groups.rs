@@ -14,7 +14,7 @@ use clap::{ArgGroup, Parser};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_client::{ClientError, GroupChange, OffsetSpec, RawRequest};
 use klar_cluster::clients::{GroupDescription, MemberDescription, check_error_code};
-use klar_model::one_line;
+use klar_model::{GroupState, one_line};
 use klar_protocol::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 use klar_protocol::{ApiKey, ErrorCode};
 
@@ -189,7 +189,7 @@ fn print_list(states: BTreeMap<String, String>, shows_state: bool) -> Result<(),
 /// Fails for a group that does not exist, and warns of one that is not stable.
 fn report_state(group: &str, described: &GroupDescription) -> Result<(), ClientError> {
     let name = one_line(group);
-    match described.state.as_deref() {
+    match described.state.as_deref().map(GroupState::from_name) {
         None => {
             let why = format!("Group {name} not found.");
             return Err(ClientError::broker(
@@ -197,8 +197,8 @@ fn report_state(group: &str, described: &GroupDescription) -> Result<(), ClientE
                 Some(why),
             ));
         }
-        Some("Stable") => {}
-        Some("Empty") => eprintln!("\nConsumer group '{name}' has no active members."),
+        Some(GroupState::Stable) => {}
+        Some(GroupState::Empty) => eprintln!("\nConsumer group '{name}' has no active members."),
         Some(_) => eprintln!("\nWarning: Consumer group '{name}' is rebalancing."),
     }
     Ok(())
@@ -342,7 +342,10 @@ async fn reset_offsets(
     for group in &groups {
         let described = connection.with_retries(async |admin| admin.describe_group(group).await);
         let described = described.await?;
-        if let Some(state) = described.state.filter(|state| state != "Empty") {
+        if let Some(state) = described
+            .state
+            .filter(|state| state != GroupState::Empty.name())
+        {
             print_error(&format!(
                 "Assignments can only be reset if the group '{group}' is inactive, but the current state is {state}."
             ))?;

@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 
 use klar_base::ids::Time;
 use klar_model::amounts::pluralize;
-use klar_model::{ClusterSnapshot, GroupSnapshot};
+use klar_model::{ClusterSnapshot, GroupSnapshot, GroupState};
 
 /// A list with no more stopped groups than this folds none.
 const MAX_UNFOLDED_GROUPS: usize = 5;
@@ -92,15 +92,15 @@ pub fn inactive_groups_text(count: usize) -> String {
 /// Whether the group may have members, or has a connected consumer that assigns itself.
 pub fn is_running(snapshot: &ClusterSnapshot, name: &str) -> bool {
     // A remote cluster lists a group's state before its members. A group of unknown state must not fold.
-    let may_have_members = |state: &str| !matches!(state, "Empty" | "Dead");
+    let may_have_members = |state| !matches!(state, GroupState::Empty | GroupState::Dead);
     if let Some(group) = snapshot.share_group(name) {
-        return may_have_members(&group.state);
+        return may_have_members(group.typed_state());
     }
 
     let group = snapshot.group(name);
     let deliveries = snapshot.deliveries.group(name);
     let mut partitions = deliveries.iter().flat_map(|known| &known.partitions);
-    group.is_some_and(|group| may_have_members(&group.state))
+    group.is_some_and(|group| may_have_members(group.typed_state()))
         || partitions.any(|partition| partition.is_consumer_connected)
 }
 

@@ -1,6 +1,6 @@
 //! Which groups may be deleted in bulk. The window and `klar ctl groups delete-empty` share this rule.
 
-use klar_model::{ClusterSnapshot, GroupOffset};
+use klar_model::{ClusterSnapshot, GroupOffset, GroupState};
 
 use crate::group_order::is_running;
 
@@ -40,9 +40,9 @@ pub fn is_unused(snapshot: &ClusterSnapshot, name: &str) -> bool {
 
     // Without a coordinator, the members are unknown. Pending offsets belong to a transaction that is still open.
     match (snapshot.share_group(name), snapshot.group(name)) {
-        (Some(group), _) => group.state == "Empty" && !group.orphaned,
+        (Some(group), _) => group.typed_state() == GroupState::Empty && !group.orphaned,
         (None, Some(group)) => {
-            group.state == "Empty" && !group.orphaned && group.pending.is_empty()
+            group.typed_state() == GroupState::Empty && !group.orphaned && group.pending.is_empty()
         }
         (None, None) => false,
     }

@@ -1,17 +1,13 @@
 //! Measurements of consumer groups: assignments, progress, and records that were reread or skipped.
 
 use klar_base::event_cause::MemberRemoval;
-use klar_base::ids::Time;
 use klar_model::{
     ClusterSnapshot, ConsumedRecord, ConsumerSnapshot, ConsumerState, EventKind, GroupMember,
-    GroupSnapshot,
+    GroupSnapshot, GroupState,
 };
 
 use super::probes::{SnapshotPair, parse_partition};
 use super::share_groups::assigned_members;
-
-const STABLE: &str = "Stable";
-pub(super) const EMPTY: &str = "Empty";
 
 impl SnapshotPair<'_> {
     /// The member count, once the group is stable or empty.
@@ -20,7 +16,7 @@ impl SnapshotPair<'_> {
             return Some(group.members.len());
         }
         let group = self.now.group(group)?;
-        let stable = [STABLE, EMPTY].contains(&group.state.as_str());
+        let stable = matches!(group.typed_state(), GroupState::Stable | GroupState::Empty);
         stable.then_some(group.members.len())
     }
 
@@ -122,7 +118,9 @@ impl SnapshotPair<'_> {
 
     pub(super) fn poll_timeouts(&self, subject: &str) -> usize {
         let removals = self.events().filter_map(|(_, kind)| match kind {
-            EventKind::GroupChanged { group, from, .. } if group == subject && from == STABLE => {
+            EventKind::GroupChanged { group, from, .. }
+                if group == subject && GroupState::from_name(from) == GroupState::Stable =>
+            {
                 kind.member_removal()
             }
             _ => None,
@@ -143,24 +141,17 @@ impl SnapshotPair<'_> {
         if dead.since < self.before.time || group.members.iter().any(|member| member.id == *id) {
             return None;
         }
-        let stable = self.changes(subject).filter(|(_, _, to)| *to == STABLE);
-        let (time, ..) = stable.last()?;
+        let stable = self.events().filter(|(_, kind)| {
+            matches!(kind, EventKind::GroupChanged { group, to, .. }
+                if group == subject && GroupState::from_name(to) == GroupState::Stable)
+        });
+        let (time, _) = stable.last()?;
         (time > dead.since).then(|| time.since_us(dead.since).div_ceil(1_000))
     }
 
     fn stable_group(&self, group: &str) -> Option<&GroupSnapshot> {
         let group = self.now.group(group)?;
-        (group.state == STABLE).then_some(group)
-    }
-
-    /// The group's state changes, each with its time, old state and new state.
-    fn changes(&self, subject: &str) -> impl Iterator<Item = (Time, &str, &str)> {
-        self.events().filter_map(move |(time, kind)| match kind {
-            EventKind::GroupChanged {
-                group, from, to, ..
-            } if group == subject => Some((time, from.as_str(), to.as_str())),
-            _ => None,
-        })
+        group.is_stable().then_some(group)
     }
 }
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_base::ids::BrokerId;
 use klar_model::{
     BrokerState, ClusterSnapshot, Command, CommandOutcome, CommandProperty, ConsumerState,
-    ShareCommand,
+    GroupState, ShareCommand,
 };
 
 use crate::runner::NextStep;
@@ -31,7 +31,7 @@ pub fn remove_leftover_group(
             let group = now.group(name)?;
             let client_ids = group.members.iter().map(|one| one.client_id.as_str());
             // A group without members may still be in a rebalance, waiting for one that asked for an id and never joined.
-            let is_empty = group.members.is_empty() && group.state == super::groups::EMPTY;
+            let is_empty = group.members.is_empty() && group.typed_state() == GroupState::Empty;
             (is_empty, client_ids.collect())
         };
         if is_empty {

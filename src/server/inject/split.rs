@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use klar_base::ids::{PartitionIndex, TopicId};
+use klar_model::GroupState;
 use klar_protocol::fields::{FieldSchema, WireType};
 use klar_protocol::request::RequestHeader;
 use klar_protocol::{ApiKey, ErrorCode, RecordRanges, WireReader, WireWriter, response};
@@ -451,7 +452,7 @@ pub(crate) fn set_error(api: ApiKey, result: &mut MessageStruct, error: ErrorCod
             result.set("leader_id", MessageValue::Int(-1));
         }
         (ApiKey::DescribeGroups, ErrorCode::GroupIdNotFound) => {
-            result.set("group_state", text("Dead"));
+            result.set("group_state", text(GroupState::Dead.name()));
         }
         // A client would take the zeros for broker 0.
         (ApiKey::ShareFetch | ApiKey::ShareAcknowledge, _) => {

@@ -8,7 +8,7 @@ use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_client::{GroupChange, RawRequest};
 use klar_cluster::clients::{group_failure, span_length};
 use klar_model::amounts::pluralize;
-use klar_model::{CopyGroups, CopyReport, Failure, GroupForecast};
+use klar_model::{CopyGroups, CopyReport, Failure, GroupForecast, GroupState};
 use klar_protocol::ApiKey;
 use klar_protocol::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 
@@ -43,7 +43,10 @@ async fn list_groups(
         let listed = session.with_retries("groups", send).await?;
         for group in listed {
             let is_share_group = group.protocol_type == "share";
-            let has_members = !["", "Empty", "Dead"].contains(&group.group_state.as_str());
+            let has_members = !matches!(
+                GroupState::from_name(&group.group_state),
+                GroupState::Unreported | GroupState::Empty | GroupState::Dead
+            );
             groups.insert(
                 group.group_id,
                 ListedGroupInfo {

@@ -3,7 +3,7 @@
 use klar_base::ids::BrokerId;
 use klar_diagnosis::deliveries::LagSum;
 use klar_diagnosis::group_order::sort_groups;
-use klar_model::{ClusterSnapshot, GroupSnapshot, ShareGroupSnapshot};
+use klar_model::{ClusterSnapshot, GroupSnapshot, GroupState, ShareGroupSnapshot};
 
 use crate::groups::{can_join, committed_lags, group_type_label};
 use crate::reported;
@@ -70,12 +70,16 @@ impl<'a> AnyGroup<'a> {
         }
     }
 
-    /// Kafka's name of its state.
+    /// Kafka's name of its state, to show and to sort by.
     pub fn state(self) -> &'a str {
         match self {
             AnyGroup::Consumer(group) => &group.state,
             AnyGroup::Share(group) => &group.state,
         }
+    }
+
+    pub fn is_stable(self) -> bool {
+        GroupState::from_name(self.state()) == GroupState::Stable
     }
 
     pub fn assignor(self) -> &'a str {

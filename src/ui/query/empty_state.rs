@@ -301,7 +301,7 @@ fn no_assignment(snapshot: &ClusterSnapshot, consumer: &ConsumerSnapshot) -> Opt
         return Some(empty_state(reason, EmptyStateRemedy::CreateTopic));
     };
     let group = snapshot.group(&plan.group)?;
-    if group.state != "Stable" {
+    if !group.is_stable() {
         let state = state_label(&group.state);
         let reason = format!(
             "{} is {state}. Partitions are assigned when the rebalance completes.",

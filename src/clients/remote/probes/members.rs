@@ -2,8 +2,8 @@
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_model::{
-    EventKind, GroupMember, GroupSnapshot, GroupType, MemberReconciliation, TopicPartitions,
-    one_line,
+    EventKind, GroupMember, GroupSnapshot, GroupState, GroupType, MemberReconciliation,
+    TopicPartitions, one_line,
 };
 use klar_protocol::ErrorCode;
 use klar_protocol::consumer_protocol::{assigned_partitions, subscribed_topics};
@@ -64,7 +64,7 @@ pub fn handle_classic(
     decoder.throttle_ms = response.throttle_time_ms;
     for group in response.groups {
         // Before version 6, this is the response for a group that does not exist or has another type (KIP-1043).
-        let code = if group.group_state == "Dead" {
+        let code = if group.group_state == GroupState::Dead.name() {
             ErrorCode::GroupIdNotFound.code()
         } else {
             group.error_code

@@ -2,6 +2,7 @@
 
 use klar_base::ids::BrokerId;
 use klar_client::{ClientError, RawRequest};
+use klar_model::GroupState;
 use klar_protocol::consumer_protocol::assigned_partitions;
 use klar_protocol::messages::consumer_group_describe::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, Member,
@@ -77,7 +78,7 @@ impl AdminConnection {
         let response = self.call(call, DescribeGroupsResponse::decode).await?;
 
         let mut groups = response.groups.into_iter();
-        if let Some(described) = groups.find(|group| group.group_state != "Dead") {
+        if let Some(described) = groups.find(|group| group.group_state != GroupState::Dead.name()) {
             check_error_code(described.error_code)?;
             description.state = Some(described.group_state);
             description.assignor = described.protocol_data;

@@ -20,6 +20,51 @@ pub enum GroupType {
     Consumer,
 }
 
+/// The state of a group of any type. Snapshots, events and the protocol hold its name.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum GroupState {
+    #[default]
+    Empty,
+    PreparingRebalance,
+    CompletingRebalance,
+    /// The group epoch has grown, and the target assignment is not computed yet (KIP-848).
+    Assigning,
+    /// Some members have not reached their target assignment (KIP-848).
+    Reconciling,
+    Stable,
+    Dead,
+    /// A remote cluster has not reported the state.
+    Unreported,
+    /// A remote cluster has reported a state that klar does not know.
+    Unknown,
+}
+
+impl GroupState {
+    /// Kafka's name.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Empty => "Empty",
+            Self::PreparingRebalance => "PreparingRebalance",
+            Self::CompletingRebalance => "CompletingRebalance",
+            Self::Assigning => "Assigning",
+            Self::Reconciling => "Reconciling",
+            Self::Stable => "Stable",
+            Self::Dead => "Dead",
+            Self::Unreported => "",
+            Self::Unknown => "Unknown",
+        }
+    }
+
+    pub fn from_name(name: &str) -> GroupState {
+        use GroupState::*;
+        #[rustfmt::skip]
+        let known = [Stable, Empty, PreparingRebalance, CompletingRebalance, Assigning, Reconciling, Dead, Unreported];
+        let found = known.into_iter().find(|state| state.name() == name);
+        found.unwrap_or(Unknown)
+    }
+}
+
 /// A partition of `__consumer_offsets` or `__transaction_state` that its leader is still loading, or whose loaded
 /// records still wait for replication. Until then, the leader serves none of the partition's groups or transactional ids.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -223,6 +268,16 @@ impl<'a> GroupLag<'a> {
 }
 
 impl GroupSnapshot {
+    #[doc(hidden)]
+    pub fn typed_state(&self) -> GroupState {
+        GroupState::from_name(&self.state)
+    }
+
+    #[doc(hidden)]
+    pub fn is_stable(&self) -> bool {
+        self.typed_state() == GroupState::Stable
+    }
+
     /// When its state last changed. A group that only commits offsets has never changed its state.
     pub fn changed(&self) -> Option<Time> {
         (self.since.as_ms() > 0).then_some(self.since)

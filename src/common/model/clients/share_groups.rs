@@ -8,7 +8,7 @@ use std::sync::Arc;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
 use serde::{Deserialize, Serialize};
 
-use crate::{ClusterSnapshot, Isolation, TopicPartitions};
+use crate::{ClusterSnapshot, GroupState, Isolation, TopicPartitions};
 
 /// The internal topic in which share coordinators store the state of records.
 pub const SHARE_STATE_TOPIC: &str = "__share_group_state";
@@ -282,6 +282,10 @@ impl SharePartitionSnapshot {
 }
 
 impl ShareGroupSnapshot {
+    pub fn typed_state(&self) -> GroupState {
+        GroupState::from_name(&self.state)
+    }
+
     pub fn partition(
         &self,
         topic: &str,

@@ -227,7 +227,7 @@ pub(super) fn wait(
     } else if group.pending_offset(lag.topic, lag.partition).is_some() {
         text += " An open transaction holds a new offset for that partition, and a consumer cannot start there until it ends.";
         "Let that transaction's producer commit, or abort the transaction."
-    } else if lag.owner.is_none() && group.state == "Stable" {
+    } else if lag.owner.is_none() && group.is_stable() {
         text += " No member has that partition.";
         "Check that all members have the same subscription."
     } else if stalled.waiting().upper_bound() == 1 && lag.committed == stalled.next {

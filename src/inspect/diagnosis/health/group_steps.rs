@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::OFFSETS_TOPIC;
 use klar_model::amounts::pluralize;
-use klar_model::{GroupSnapshot, RecordCount, short_position};
+use klar_model::{GroupSnapshot, GroupState, RecordCount, short_position};
 
 use super::HealthState::{Blocked, FallingBehind, Idle, Stopped, Unknown, Waiting, Working};
 use super::ProgressStep::{GetPartitions, JoinGroup, MoveOn, ReceiveRecords};
@@ -188,13 +188,13 @@ impl<'a> GroupReading<'a> {
         list.hold_up_by(&[REBALANCE_WAITS], JoinGroup, "Waits for a rebalance");
 
         let members = pluralize(group.members.len() as u64, "member");
-        match group.state.as_str() {
+        match group.typed_state() {
             // Its consumers assign their partitions themselves.
             _ if self.runs_outside && !has_left_group(group) => {}
             _ if group.members.is_empty() => {
                 list.add(JoinGroup, Pending, "Has no members", String::new())
             }
-            "Stable" => list.add(JoinGroup, Passed, "Joined its group", members),
+            GroupState::Stable => list.add(JoinGroup, Passed, "Joined its group", members),
             _ => list.add(JoinGroup, Pending, "Its group is rebalancing", members),
         }
     }

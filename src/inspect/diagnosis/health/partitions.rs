@@ -392,7 +392,7 @@ impl<'a> PartitionJudge<'a> {
         // kafkajs assigns its leader's topics to every member, and those that have not subscribed ignore them.
         let subscribes = |topics: &[String]| topics.contains(&known.topic);
         let is_unread = (verdict.lag.owner).is_none_or(|owner| !subscribes(&owner.subscribed))
-            && group.state == "Stable"
+            && group.is_stable()
             && !group.orphaned
             && (group.members.iter()).any(|member| subscribes(&member.subscribed));
         let next = known.next_unfetched.filter(|_| !is_ambiguous(known));

@@ -215,7 +215,7 @@ fn consequences(
     }
     let rebalancing = kept.iter().copied().filter(|name| {
         let group = snapshot.group(name);
-        group.is_some_and(|group| group.members.len() > 1 && group.state != "Stable")
+        group.is_some_and(|group| group.members.len() > 1 && !group.is_stable())
     });
     let rebalancing = BTreeSet::from_iter(rebalancing);
     if !rebalancing.is_empty() {

@@ -8,7 +8,7 @@ use klar_libraries::{ClientSetting, streams_instance};
 use klar_model::amounts::pluralize;
 use klar_model::{
     AwaitedMember, ConnectionSnapshot, EventKind, ExitedMember, GroupReset, GroupResetState,
-    GroupSnapshot, PauseWait, RunSilence,
+    GroupSnapshot, GroupState, PauseWait, RunSilence,
 };
 
 use super::consequences::CONSUMER_FAILURES;
@@ -374,7 +374,7 @@ fn expulsions<'a>(
     let mut found = BTreeMap::new();
     for event in &search.snapshot.events {
         if let EventKind::GroupChanged { group, from, .. } = &event.kind
-            && from == "Stable"
+            && GroupState::from_name(from) == GroupState::Stable
             && let Some(removal) = event.kind.member_removal()
             && let Some(group) = search.snapshot.group(group)
             && (group.members.is_empty() && group.since <= event.time

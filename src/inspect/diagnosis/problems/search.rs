@@ -290,7 +290,7 @@ impl<'a> ProblemSearch<'a> {
     }
 
     pub fn is_settled(&self, group: &GroupSnapshot) -> bool {
-        group.state == "Stable" && self.has_settled(group.since.plus_ms(SETTLING_MS))
+        group.is_stable() && self.has_settled(group.since.plus_ms(SETTLING_MS))
     }
 
     /// Whether what these connections did still matters: one is open, or the last has only just closed and its program has

@@ -137,7 +137,7 @@ fn stop_of(
     };
     let is_stalled = story.run.state == RunState::Connected
         && story.totals.activity.groups.contains(&group.group)
-        && group.state == "Stable"
+        && group.is_stable()
         && group.since <= last_progress
         && reading.partitions.iter().any(|read| {
             read.uncommitted() > 0 && !read.fetches.has_fetched_on() && is_readable(read)

@@ -10,8 +10,8 @@ use klar_libraries::{AdvisedClient, ClientSetting};
 use klar_model::amounts::pluralize;
 use klar_model::{
     ClientLibrary, ClusterSnapshot, ConnectionSnapshot, DeliveryCounts, DeliveryEventKind,
-    EventKind, GroupSnapshot, Isolation, PartitionDeliveries, SkipReason, TopicActivity,
-    TopicSnapshot,
+    EventKind, GroupSnapshot, GroupState, Isolation, PartitionDeliveries, SkipReason,
+    TopicActivity, TopicSnapshot,
 };
 
 use super::{MAX_NAMED, SummaryEvidence, grouped, name_list};
@@ -211,7 +211,7 @@ fn membership(evidence: &SummaryEvidence<'_>, group: &GroupSnapshot) -> String {
         } = &event.kind
             && *name == group.group
         {
-            if from == "Empty" {
+            if GroupState::from_name(from) == GroupState::Empty {
                 joined = Some(event.time);
             }
             most_members = most_members.max(u64::from(*members));
@@ -233,7 +233,7 @@ fn membership(evidence: &SummaryEvidence<'_>, group: &GroupSnapshot) -> String {
     if !topics.is_empty() {
         text += &format!(", subscribed to {}", name_list(topics));
     }
-    if !group.members.is_empty() && group.state != "Stable" {
+    if !group.members.is_empty() && !group.is_stable() {
         text += &format!(", still rebalancing ({})", group.cause);
     }
 

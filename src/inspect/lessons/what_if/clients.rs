@@ -197,5 +197,5 @@ fn is_stable_member(consumer: &ConsumerSnapshot, now: &ClusterSnapshot) -> bool 
         return false;
     };
     let is_member = group.members.iter().any(|member| member.id == own.id);
-    is_member && group.state == "Stable" && !group.orphaned
+    is_member && group.is_stable() && !group.orphaned
 }

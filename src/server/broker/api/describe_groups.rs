@@ -5,6 +5,7 @@
 //!
 //! Differs from Apache Kafka: a request may name 10 groups twice; further duplicates get INVALID_REQUEST.
 
+use klar_model::GroupState;
 use klar_protocol::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,
 };
@@ -76,7 +77,7 @@ fn described_group(
         };
         let unknown = context.version >= FIRST_VERSION_WITH_GROUP_NOT_FOUND;
         return DescribedGroup {
-            group_state: "Dead".to_owned(),
+            group_state: GroupState::Dead.name().to_owned(),
             error_code: if unknown {
                 context.error_code(ErrorCode::GroupIdNotFound)
             } else {

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
 use klar_broker::PartitionKey;
 use klar_model::{
-    DeliverySnapshot, GroupDeliveries, GroupSnapshot, GroupType, TopicSnapshot, UnreadDeletion,
+    DeliverySnapshot, GroupDeliveries, GroupSnapshot, GroupState, GroupType, TopicSnapshot,
+    UnreadDeletion,
 };
 
 use super::{DeliveryLedger, GroupConsumers, mark_stale};
@@ -403,7 +404,8 @@ fn has_unseen_past(group: &GroupSnapshot, has_claims: bool) -> bool {
     if has_claims {
         group.kind == GroupType::Classic && group.generation > 1 && !group.members.is_empty()
     } else {
-        group.generation > 0 && matches!(group.state.as_str(), "Stable" | "Empty")
+        group.generation > 0
+            && matches!(group.typed_state(), GroupState::Stable | GroupState::Empty)
     }
 }
 

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, Time};
+use klar_model::GroupState;
 use klar_protocol::consumer_protocol::subscribed_topics;
 
 use super::output::{GroupContext, GroupNotice, GroupOutput, GroupReply};
@@ -34,11 +35,11 @@ impl ClassicState {
     /// Kafka's name for it.
     pub fn name(self) -> &'static str {
         match self {
-            ClassicState::Empty => "Empty",
-            ClassicState::PreparingRebalance => "PreparingRebalance",
-            ClassicState::CompletingRebalance => "CompletingRebalance",
-            ClassicState::Stable => "Stable",
-            ClassicState::Dead => "Dead",
+            ClassicState::Empty => GroupState::Empty.name(),
+            ClassicState::PreparingRebalance => GroupState::PreparingRebalance.name(),
+            ClassicState::CompletingRebalance => GroupState::CompletingRebalance.name(),
+            ClassicState::Stable => GroupState::Stable.name(),
+            ClassicState::Dead => GroupState::Dead.name(),
         }
     }
 }

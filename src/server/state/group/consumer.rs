@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{Time, TopicId};
+use klar_model::GroupState;
 
 use super::consumer_record::{
     ConsumerMemberInfo, ConsumerPart, CurrentAssignment, GroupEpoch, ReconciliationState,
@@ -20,30 +21,6 @@ use super::record::GroupRecord;
 pub(super) const STATIC_LEAVE_EPOCH: i32 = -2;
 /// The epoch of a group that nobody has joined yet, as in Kafka since KAFKA-20268. The first member brings the second.
 pub(super) const FIRST_EPOCH: i32 = 1;
-
-/// The state of a group of the consumer protocol.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum ConsumerGroupState {
-    #[default]
-    Empty,
-    /// The group epoch has grown, and the target assignment is not computed yet.
-    Assigning,
-    /// Some members have not reached their target assignment.
-    Reconciling,
-    Stable,
-}
-
-impl ConsumerGroupState {
-    /// Kafka's name for it.
-    pub fn name(self) -> &'static str {
-        match self {
-            ConsumerGroupState::Empty => "Empty",
-            ConsumerGroupState::Assigning => "Assigning",
-            ConsumerGroupState::Reconciling => "Reconciling",
-            ConsumerGroupState::Stable => "Stable",
-        }
-    }
-}
 
 /// One member of such a group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -69,7 +46,7 @@ pub struct ConsumerGroup {
     /// When this coordinator last computed the target assignment.
     pub(super) assigned_at: Option<Time>,
     /// The last reported state, when it began, and why the epoch last grew.
-    pub(super) reported_state: ConsumerGroupState,
+    pub(super) reported_state: GroupState,
     pub(super) since_ms: i64,
     pub(super) rebalance_reason: String,
     /// Set by an operation that leaves only classic members. The shard downgrades the group right after it.
@@ -126,17 +103,17 @@ impl ConsumerGroup {
         })
     }
 
-    pub fn state(&self) -> ConsumerGroupState {
+    pub fn state(&self) -> GroupState {
         let stored = &self.stored;
         let is_reconciled = |member: &ConsumerMember| {
             member.current.state == ReconciliationState::Stable
                 && member.current.epoch == stored.target_epoch
         };
         match () {
-            () if stored.members.is_empty() => ConsumerGroupState::Empty,
-            () if stored.epoch > stored.target_epoch => ConsumerGroupState::Assigning,
-            () if stored.members.values().all(is_reconciled) => ConsumerGroupState::Stable,
-            () => ConsumerGroupState::Reconciling,
+            () if stored.members.is_empty() => GroupState::Empty,
+            () if stored.epoch > stored.target_epoch => GroupState::Assigning,
+            () if stored.members.values().all(is_reconciled) => GroupState::Stable,
+            () => GroupState::Reconciling,
         }
     }
 

@@ -59,7 +59,7 @@ pub use classic_leave::LeavingMember;
 pub use classic_sync::SyncGroupResult;
 pub use commit_rules::CommitIdentity;
 pub use config::{GroupConfig, GroupTimeoutOverrides, MigrationPolicy};
-pub use consumer::{ConsumerGroup, ConsumerGroupState, ConsumerMember};
+pub use consumer::{ConsumerGroup, ConsumerMember};
 pub use consumer_heartbeat::ConsumerHeartbeatResult;
 pub use consumer_record::{
     AssignmentEpochs, ClassicMemberInfo, ConsumerMemberInfo, ConsumerPart, CurrentAssignment,

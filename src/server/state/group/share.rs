@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::Time;
+use klar_model::GroupState;
 
 use super::output::GroupContext;
 use super::partitions::PartitionSet;
@@ -66,9 +67,9 @@ impl ShareGroup {
     /// Kafka's name for the group's state.
     pub fn state_name(&self) -> &'static str {
         if self.members.is_empty() {
-            "Empty"
+            GroupState::Empty.name()
         } else {
-            "Stable"
+            GroupState::Stable.name()
         }
     }
 

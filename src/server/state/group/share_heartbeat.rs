@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use klar_model::GroupState;
 use klar_protocol::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
 
 use super::assignor::{AssignorMember, assign_shared};
@@ -296,7 +297,7 @@ impl ShareGroup {
         if self.members.is_empty() {
             self.write(context, ShareGroupPart::TargetEpoch(Some(epoch)));
         }
-        self.report_state(context, "Stable", reason);
+        self.report_state(context, GroupState::Stable.name(), reason);
         Ok(())
     }
 

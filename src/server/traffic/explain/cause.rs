@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use klar_base::ids::{PartitionIndex, Time};
 use klar_model::amounts;
-use klar_model::{ClusterEvent, EventKind, RequestEnding, TracedError};
+use klar_model::{ClusterEvent, EventKind, GroupState, RequestEnding, TracedError};
 use klar_protocol::fields::{DecodedField, FrameDirection};
 use klar_protocol::{ApiKey, ErrorCode};
 
@@ -258,7 +258,8 @@ impl<'a> ErrorFacts<'a> {
     fn rebalance(&self) -> Option<String> {
         self.causing_event(|kind| {
             matches!(kind, EventKind::GroupChanged { group, to, .. }
-                if self.entry.row.group.as_ref() == Some(group) && !matches!(to.as_str(), "CompletingRebalance" | "Stable"))
+                if self.entry.row.group.as_ref() == Some(group)
+                    && !matches!(GroupState::from_name(to), GroupState::CompletingRebalance | GroupState::Stable))
         })
     }
 

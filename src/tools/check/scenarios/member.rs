@@ -7,7 +7,7 @@ use std::io::{self, Write as _};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use klar_model::{GroupSnapshot, GroupType};
+use klar_model::{GroupSnapshot, GroupState, GroupType};
 use klar_protocol::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use klar_protocol::messages::join_group::JoinGroupRequest;
 use klar_protocol::request::RequestHeader;
@@ -87,7 +87,7 @@ fn wait_for_rebalance(
 ) -> Result<(), CheckError> {
     let has_rebalanced = |(now, before): (&GroupSnapshot, &GroupSnapshot)| {
         let is_assigned = match now.kind {
-            GroupType::Classic => now.state != "CompletingRebalance",
+            GroupType::Classic => now.typed_state() != GroupState::CompletingRebalance,
             _ => now
                 .members
                 .iter()

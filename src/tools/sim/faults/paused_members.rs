@@ -113,7 +113,7 @@ impl SimWorld {
         };
 
         let is_member = view.members.iter().any(|known| known.id == *member);
-        if is_member && view.state == "Stable" {
+        if is_member && view.is_stable() {
             pause.coordinator = coordinator;
             self.counters.count("paused member held");
         } else if !is_member && pause.coordinator == coordinator {

@@ -7,7 +7,7 @@ use klar_base::OFFSETS_TOPIC;
 use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_broker::Broker;
 use klar_broker::effect::BrokerEffect;
-use klar_model::EventKind;
+use klar_model::{EventKind, GroupState};
 use klar_storage::CleanerRun;
 
 use crate::faults::full_disk::is_justified_stop;
@@ -247,8 +247,11 @@ fn counter_name(kind: &EventKind) -> Option<&'static str> {
         EventKind::IsrChanged { from, to, .. } if to.len() > from.len() => Some("ISR grew"),
         EventKind::LogTruncated { .. } => Some("divergent log truncated"),
         EventKind::ReassignmentEnded { .. } => Some("moves ended"),
-        EventKind::GroupChanged { to, .. } if to == "Stable" => Some("group stable"),
-        EventKind::GroupChanged { to, .. } if to == "Empty" => Some("group empty"),
+        EventKind::GroupChanged { to, .. } => match GroupState::from_name(to) {
+            GroupState::Stable => Some("group stable"),
+            GroupState::Empty => Some("group empty"),
+            _ => None,
+        },
         EventKind::SnapshotWritten { .. } => Some("snapshot written"),
         EventKind::SnapshotDamaged { .. } => Some("snapshot damaged"),
         EventKind::SnapshotFetched { .. } => Some("snapshot fetched"),

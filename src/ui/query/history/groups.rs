@@ -8,7 +8,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::ops::Range;
 
 use klar_base::ids::{PartitionIndex, Time};
-use klar_model::{ClusterSnapshot, EventKind, GroupSnapshot};
+use klar_model::{ClusterSnapshot, EventKind, GroupSnapshot, GroupState};
 use serde::{Deserialize, Serialize};
 
 use crate::any_group::AnyGroup;
@@ -548,7 +548,11 @@ fn map_partitions<T>(
 
 /// Whether a group in this state is not rebalancing.
 fn is_settled(state: &str) -> bool {
-    matches!(state, "Stable" | "Empty" | "Dead" | "")
+    use GroupState::{Dead, Empty, Stable, Unreported};
+    matches!(
+        GroupState::from_name(state),
+        Stable | Empty | Dead | Unreported
+    )
 }
 
 /// A hash of the group's partition assignment.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use klar_model::{
-    ClusterSnapshot, GroupMember, GroupOffset, GroupSnapshot, GroupType, RecordCount,
+    ClusterSnapshot, GroupMember, GroupOffset, GroupSnapshot, GroupState, GroupType, RecordCount,
     ShareGroupSnapshot, ShareMemberSnapshot, SharePartitionSnapshot,
 };
 use klar_model::{Command, ShareCommand};
@@ -96,7 +96,9 @@ pub fn share_lag_text(snapshot: &ClusterSnapshot, group: &ShareGroupSnapshot) ->
 /// The line beside a group's name.
 pub fn share_subtitle(group: &ShareGroupSnapshot) -> String {
     let mut facts = vec!["share group".to_owned()];
-    facts.extend((group.state != "Stable").then(|| state_label(&group.state)));
+    if group.typed_state() != GroupState::Stable {
+        facts.push(state_label(&group.state));
+    }
     facts.extend(group.coordinator.map(|broker| {
         if group.orphaned {
             format!("no coordinator since broker {broker} died")

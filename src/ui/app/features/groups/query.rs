@@ -1,6 +1,6 @@
 //! Describes a group and its members for their pages.
 
-use klar_model::{ClusterSnapshot, ConsumerState, GroupMember, GroupSnapshot};
+use klar_model::{ClusterSnapshot, ConsumerState, GroupMember, GroupSnapshot, GroupState};
 use klar_query::any_group::AnyGroup;
 use klar_query::groups::{client_software, host, state_label};
 use klar_query::{consumers, format};
@@ -33,9 +33,9 @@ pub fn subtitle(group: &GroupSnapshot) -> String {
     if group.orphaned {
         return format!("no coordinator; the last was broker {}", group.coordinator);
     }
-    match group.state.as_str() {
-        "Stable" | "Empty" => String::new(),
-        state => state_label(state),
+    match group.typed_state() {
+        GroupState::Stable | GroupState::Empty => String::new(),
+        _ => state_label(&group.state),
     }
 }
 
@@ -55,7 +55,7 @@ pub fn idle_members_explanation(
         2 => format!("{name} and {} have no partitions", idle[1].1),
         several => format!("{name} and {} others have no partitions", several - 1),
     };
-    if group.state != "Stable" {
+    if !group.is_stable() {
         let state = state_label(&group.state);
         return Some(format!(
             "{who} yet: the group is {state}, and partitions are assigned when the rebalance completes."

@@ -276,7 +276,9 @@ impl ConsumerFixture {
     pub(super) fn is_stable(&self) -> bool {
         match self.shard.groups().get("g").map(GroupEntry::kind) {
             Some(GroupKind::Classic(classic)) => classic.state() == ClassicState::Stable,
-            Some(GroupKind::Consumer(consumer)) => consumer.state() == ConsumerGroupState::Stable,
+            Some(GroupKind::Consumer(consumer)) => {
+                consumer.state() == klar_model::GroupState::Stable
+            }
             Some(GroupKind::Share(_)) | None => false,
         }
     }

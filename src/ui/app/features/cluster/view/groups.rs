@@ -402,7 +402,7 @@ fn describe_group_activity(snapshot: &ClusterSnapshot, group: AnyGroup<'_>) -> V
     if group.member_count() == 0 {
         return vec!["no members".to_owned()];
     }
-    if group.state() != "Stable" {
+    if !group.is_stable() {
         return vec![state_label(group.state())];
     }
     let subscribed = group.members().flat_map(|(.., subscribed)| subscribed);

@@ -299,7 +299,7 @@ pub fn headline(facts: &LogFacts<'_>) -> Option<String> {
         .members
         .iter()
         .any(|member| member.subscribed.contains(name));
-    if is_subscribed && group.state == "Stable" {
+    if is_subscribed && group.is_stable() {
         let indexes = facts
             .topic
             .partitions
