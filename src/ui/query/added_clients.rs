@@ -5,10 +5,10 @@ use std::cmp::Reverse;
 
 use klar_base::word_lists::join_with_and;
 use klar_model::{
-    AutoOffsetReset, ClassicAssignor, ClusterSnapshot, Command, CommitWhen, ConsumerMode,
-    ConsumerPlan, ConsumerState, KeptClient, MemberPlan, MemberProtocol, PRODUCER_NAME_PREFIX,
-    ProducerPlan, ProducerSettings, RESTARTED_CLIENTS_START_FILE, ShareCommand, ShareConsumerPlan,
-    StartConsumersRequest, StartFrom, TopicSubscription,
+    AutoOffsetReset, ClassicAssignor, ClusterSnapshot, Command, ConsumerMode, ConsumerPlan,
+    ConsumerState, KeptClient, MemberPlan, PRODUCER_NAME_PREFIX, ProducerPlan, ProducerSettings,
+    RESTARTED_CLIENTS_START_FILE, ShareCommand, ShareConsumerPlan, StartConsumersRequest,
+    StartFrom,
 };
 use klar_start_file::StartFile;
 
@@ -17,8 +17,6 @@ use crate::format;
 
 /// Records per second: a member catches up with a slow producer, and the eye can still follow it.
 const MEMBER_RATE: f64 = 5.0;
-/// The shortest that a broker accepts by default.
-const SESSION_TIMEOUT_MS: i32 = 6_000;
 pub(crate) const GROUP_NAMES: [&str; 4] = ["billing", "analytics", "marketing", "support"];
 const CLIENT_NOUNS: [&str; 4] = [
     "producer",
@@ -40,32 +38,33 @@ pub fn add_member_command(snapshot: &ClusterSnapshot, topic: &str, group: &str) 
         .filter(reads_topic)
         .min_by_key(|own| (!own.state().is_staying(), own.number(), Reverse(own.id())));
 
-    let (mut request, user) = match model {
-        Some(share @ AnyConsumer::Share(_)) => return share.restart_command(),
-        Some(AnyConsumer::Regular(own)) => (
-            StartConsumersRequest::from_consumer(own, 1),
-            own.user.as_deref(),
-        ),
-        None if snapshot.share_group(group).is_some() => {
-            let plan = ShareConsumerPlan {
-                group: group.to_owned(),
-                topics: vec![topic.to_owned()],
-                ..ShareConsumerPlan::default()
-            };
-            return Command::share(ShareCommand::StartConsumers { plan, members: 1 });
-        }
-        None => (
-            first_member(snapshot, topic, group, AutoOffsetReset::Earliest),
-            None,
-        ),
+    let number = free_member_number(snapshot, group);
+    if let Some(model) = model {
+        return member_like(model, number);
+    }
+    if snapshot.share_group(group).is_some() {
+        let plan = ShareConsumerPlan {
+            group: group.to_owned(),
+            topics: vec![topic.to_owned()],
+            ..ShareConsumerPlan::default()
+        };
+        return Command::share(ShareCommand::StartConsumers { plan, members: 1 });
+    }
+
+    let mut request = first_member(snapshot, topic, group, AutoOffsetReset::Earliest);
+    request.number = number;
+    request.into_command()
+}
+
+/// Starts another member with the settings and the user of `model`. Without `number`, it gets the model's if that is free.
+pub fn member_like(model: AnyConsumer<'_>, number: Option<u32>) -> Command {
+    let AnyConsumer::Regular(own) = model else {
+        return model.restart_command();
     };
 
-    // With the same static name, the new member would fence the other one.
-    if let ConsumerMode::Group(member) = &mut request.plan.reads {
-        member.instance = None;
-    }
-    request.number = free_member_number(snapshot, group);
-    request.into_command().with_user(user)
+    let mut request = StartConsumersRequest::beside(own, 1);
+    request.number = number.or(own.number);
+    request.into_command().with_user(own.user.as_deref())
 }
 
 /// A member that is easy to follow.
@@ -81,16 +80,8 @@ pub fn first_member(
     let assignor = assignors.find(|assignor| Some(assignor.name()) == in_use);
 
     let reads = ConsumerMode::Group(MemberPlan {
-        group: group.to_owned(),
-        subscription: TopicSubscription::Topics(vec![topic.to_owned()]),
-        protocol: MemberProtocol::Classic {
-            assignor: assignor.unwrap_or_default(),
-            session_timeout_ms: SESSION_TIMEOUT_MS,
-        },
-        instance: None,
         reset,
-        commit: CommitWhen::After,
-        max_poll_records: 1,
+        ..MemberPlan::classic(group, topic, assignor.unwrap_or_default())
     });
     StartConsumersRequest::new(
         ConsumerPlan {

@@ -46,6 +46,30 @@ pub struct MemberPlan {
     pub max_poll_records: u32,
 }
 
+/// The session timeout of the members that the window starts. Kafka's 45 s are too long to watch a crashed member's
+/// session expire.
+#[doc(hidden)]
+pub const ADDED_MEMBER_SESSION_TIMEOUT_MS: i32 = 10_000;
+
+#[doc(hidden)]
+impl MemberPlan {
+    /// A classic member that reads a topic from its start, and commits each record after processing it.
+    pub fn classic(group: &str, topic: &str, assignor: ClassicAssignor) -> MemberPlan {
+        MemberPlan {
+            group: group.to_owned(),
+            subscription: TopicSubscription::Topics(vec![topic.to_owned()]),
+            protocol: MemberProtocol::Classic {
+                assignor,
+                session_timeout_ms: ADDED_MEMBER_SESSION_TIMEOUT_MS,
+            },
+            instance: None,
+            reset: AutoOffsetReset::Earliest,
+            commit: CommitWhen::After,
+            max_poll_records: 1,
+        }
+    }
+}
+
 /// The topics a member subscribes to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

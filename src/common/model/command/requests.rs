@@ -5,8 +5,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    BrowseFrom, BrowseQuery, Command, ConsumerPlan, ConsumerSnapshot, ExportDecoding, ExportPlan,
-    Isolation, MAX_BROWSE_ROWS, RecordSelection, SearchSlot,
+    BrowseFrom, BrowseQuery, Command, ConsumerMode, ConsumerPlan, ConsumerSnapshot, ExportDecoding,
+    ExportPlan, Isolation, MAX_BROWSE_ROWS, RecordSelection, SearchSlot,
 };
 
 /// Starts consumers with the same plan. Static members get their number appended to their name.
@@ -56,6 +56,17 @@ impl StartConsumersRequest {
             number: consumer.number,
             is_temporary: false,
         }
+    }
+
+    /// Like [`Self::from_consumer`], for members that run beside it.
+    #[doc(hidden)]
+    pub fn beside(consumer: &ConsumerSnapshot, members: u32) -> StartConsumersRequest {
+        let mut request = StartConsumersRequest::from_consumer(consumer, members);
+        // With the same static name, a new member would fence the existing one.
+        if let ConsumerMode::Group(member) = &mut request.plan.reads {
+            member.instance = None;
+        }
+        request
     }
 
     pub fn into_command(self) -> Command {

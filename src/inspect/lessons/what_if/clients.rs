@@ -5,9 +5,9 @@
 use std::collections::BTreeSet;
 
 use klar_model::{
-    AutoOffsetReset, ClassicAssignor, ClusterSnapshot, Command, CommandSuccess, CommitWhen,
-    ConsumerMode, ConsumerPlan, ConsumerRequest, ConsumerSnapshot, ConsumerState, MemberPlan,
-    MemberProtocol, ProducerRequest, StartConsumersRequest, TopicSubscription,
+    ClassicAssignor, ClusterSnapshot, Command, CommandSuccess, CommitWhen, ConsumerMode,
+    ConsumerPlan, ConsumerRequest, ConsumerSnapshot, ConsumerState, MemberPlan, ProducerRequest,
+    StartConsumersRequest,
 };
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +17,6 @@ use crate::runner::NextStep;
 
 /// Kafka's default `auto.commit.interval.ms`. A member that commits every record would leave nothing to read twice.
 const COMMIT_INTERVAL_MS: u32 = 5_000;
-const SESSION_TIMEOUT_MS: i32 = 10_000;
 const POLLED_RECORDS: u32 = 10;
 
 /// The ids of the clients that a question has started or interrupted. `what-if.json` stores them in this form.
@@ -62,15 +61,11 @@ impl WhatIfSetup {
 
         let count = self.plan.new_members as u32;
         let mut request = match members.first() {
-            Some(model) => StartConsumersRequest::from_consumer(model, count),
+            Some(model) => StartConsumersRequest::beside(model, count),
             None => StartConsumersRequest::new(member_plan(group, &subject.topic), count),
         };
         request.number = None;
         request.is_temporary = true;
-        // A second member with the same instance id would fence the first.
-        if let ConsumerMode::Group(member) = &mut request.plan.reads {
-            member.instance = None;
-        }
 
         let user = members.first().and_then(|model| model.user.as_deref());
         Some(NextStep::send(
@@ -170,18 +165,11 @@ impl WhatIfSetup {
 
 fn member_plan(group: &str, topic: &str) -> ConsumerPlan {
     let member = MemberPlan {
-        group: group.to_owned(),
-        subscription: TopicSubscription::Topics(vec![topic.to_owned()]),
-        protocol: MemberProtocol::Classic {
-            assignor: ClassicAssignor::Range,
-            session_timeout_ms: SESSION_TIMEOUT_MS,
-        },
-        instance: None,
-        reset: AutoOffsetReset::Earliest,
         commit: CommitWhen::Interval {
             ms: COMMIT_INTERVAL_MS,
         },
         max_poll_records: POLLED_RECORDS,
+        ..MemberPlan::classic(group, topic, ClassicAssignor::Range)
     };
     ConsumerPlan {
         reads: ConsumerMode::Group(member),

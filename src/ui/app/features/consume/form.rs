@@ -3,11 +3,11 @@
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_base::wall_clock::WallTime;
 use klar_model::{
-    AutoOffsetReset, ClassicAssignor, ClusterSnapshot, Command, CommitWhen, ConsumerMode,
-    ConsumerPlan, GroupSnapshot, GroupType, Isolation, MAX_CONSUMER_RATE, MAX_POLL_RECORDS,
-    MAX_RUNNING_CONSUMERS, MAX_SHARE_POLL_RECORDS, MAX_SHARE_PROCESSING_MS, MemberPlan,
-    MemberProtocol, ReadFrom, ShareBehaviour, ShareCommand, ShareConsumerPlan, ShareGroupSnapshot,
-    StartConsumersRequest, TopicSubscription,
+    ADDED_MEMBER_SESSION_TIMEOUT_MS, AutoOffsetReset, ClassicAssignor, ClusterSnapshot, Command,
+    CommitWhen, ConsumerMode, ConsumerPlan, GroupSnapshot, GroupType, Isolation, MAX_CONSUMER_RATE,
+    MAX_POLL_RECORDS, MAX_RUNNING_CONSUMERS, MAX_SHARE_POLL_RECORDS, MAX_SHARE_PROCESSING_MS,
+    MemberPlan, MemberProtocol, ReadFrom, ShareBehaviour, ShareCommand, ShareConsumerPlan,
+    ShareGroupSnapshot, StartConsumersRequest, TopicSubscription,
 };
 use klar_query::any_group::AnyGroup;
 use klar_query::consumers::AnyConsumer;
@@ -108,8 +108,7 @@ impl Default for ConsumeForm {
             assignor: ClassicAssignor::Range,
             remote_assignor: "",
             is_protocol_prefilled: false,
-            // Short enough to watch the session of a crashed member expire.
-            session_timeout: "10000".to_owned(),
+            session_timeout: ADDED_MEMBER_SESSION_TIMEOUT_MS.to_string(),
             instance_id: String::new(),
             reset: AutoOffsetReset::Earliest,
             commit: CommitChoice::Interval,

@@ -3,9 +3,9 @@
 use egui::{Align, Layout, Ui};
 use klar_diagnosis::deliveries::LagSum;
 use klar_model::{
-    Command, ConsumerMode, ConsumerOutput, ConsumerRequest, ConsumerSnapshot, ConsumerState,
-    Isolation,
+    Command, ConsumerOutput, ConsumerRequest, ConsumerSnapshot, ConsumerState, Isolation,
 };
+use klar_query::added_clients::member_like;
 use klar_query::consumers::{AnyConsumer, ConsumerAction, assignment_text, available_actions};
 use klar_query::empty_state::no_records_consumed;
 use klar_query::format;
@@ -76,16 +76,7 @@ pub fn commit(view: &mut ViewContext<'_>, id: u64) {
 }
 
 pub fn add_member(view: &mut ViewContext<'_>, consumer: AnyConsumer<'_>) {
-    let AnyConsumer::Regular(own) = consumer else {
-        return state::start(view, consumer.restart_command());
-    };
-
-    // With the same static name, the new member would fence this one.
-    let mut other = own.clone();
-    if let ConsumerMode::Group(member) = &mut other.plan.reads {
-        member.instance = None;
-    }
-    state::start(view, AnyConsumer::Regular(&other).restart_command());
+    state::start(view, member_like(consumer, None));
 }
 
 pub fn draw_footer(
