@@ -16,9 +16,6 @@ use klar_model::{
 
 use crate::flow::id_or_program;
 
-const NO_COMMIT: &str = "no commit";
-const BEYOND_END: &str = "beyond the end";
-
 pub fn state_name(state: DeliveryState) -> &'static str {
     match state {
         DeliveryState::Committed => "committed",
@@ -257,10 +254,10 @@ impl LagSum {
 
     /// As it is shown without a heading: `lag 30`, `lag ≥ 30`, `lag unknown`, `no commit` or `beyond the end`.
     pub fn labelled(self) -> String {
-        match self.to_string() {
-            text if text == NO_COMMIT || text == BEYOND_END => text,
-            text => format!("lag {text}"),
+        if self.number().is_none() && (self.has_commit_beyond_end || self.known.is_none()) {
+            return self.to_string();
         }
+        format!("lag {self}")
     }
 }
 
@@ -269,9 +266,9 @@ impl fmt::Display for LagSum {
         match self.number().map(|lag| count(lag.unsigned_abs())) {
             Some(lag) if self.is_whole() => out.write_str(&lag),
             Some(lag) => write!(out, "≥ {lag}"),
-            None if self.has_commit_beyond_end => out.write_str(BEYOND_END),
+            None if self.has_commit_beyond_end => out.write_str("beyond the end"),
             None if self.known.is_some() => out.write_str("unknown"),
-            None => out.write_str(NO_COMMIT),
+            None => out.write_str("no commit"),
         }
     }
 }

@@ -20,7 +20,7 @@ use crate::problems::{
 
 /// A step fails, and klar cannot see why. Read the application's log.
 /// Title: "billing is blocked"
-const BLOCKED: &str = "blocked";
+pub(super) const BLOCKED: &str = "blocked";
 /// Records arrive faster than a consumer processes them. Process faster, or add consumers. If only one partition lags,
 /// look for a very frequent key.
 /// Title: "billing is falling behind"

@@ -2,8 +2,12 @@
 //!
 //! Steps, kinds and severities stay as they are, because they decide whether a finished run has failed.
 
+use klar_model::{one_line, short_position};
+
 use super::HealthReport;
 use super::HealthState::{Blocked, Stopped};
+use super::explanations::{BLOCKED, linked_place};
+use crate::problems::stuck::is_retrying_group;
 
 pub(super) fn apply(report: &mut HealthReport) {
     let graph = &report.graph;
@@ -28,28 +32,39 @@ pub(super) fn apply(report: &mut HealthReport) {
             if *state == Blocked {
                 *state = Stopped;
             }
-            if label.starts_with(Blocked.name()) {
+            if is_blocked_label(label) {
                 Stopped.name().clone_into(label);
             }
         }
     }
 
     for problem in &mut report.problems {
-        let have_all_stopped = || {
-            let applications = graph.applications_of_problem(&problem.subject);
-            !applications.is_empty() && applications.into_iter().all(is_stopped)
-        };
-        if let Some(rest) = problem.label.strip_prefix(Blocked.name())
-            && have_all_stopped()
-        {
-            // A place still applies, but a duration is not the time since the exit.
-            let place = if rest.starts_with(" at ") { rest } else { "" };
-            problem.label = format!("{}{place}", Stopped.name());
+        let is_retrying = is_retrying_group(problem);
+        let is_blocked = is_retrying || problem.kind == BLOCKED;
+        if !is_blocked && !is_blocked_label(&problem.label) {
+            continue;
         }
-        if let Some(name) = problem.title.strip_suffix(" is blocked")
-            && have_all_stopped()
-        {
-            problem.title = format!("{name} was stuck, and has stopped");
+        let applications = graph.applications_of_problem(&problem.subject);
+        if applications.is_empty() || !applications.iter().copied().all(is_stopped) {
+            continue;
+        }
+
+        // A place still applies, but a duration is not the time since the exit.
+        if is_retrying && let Some((partition, offset)) = linked_place(problem) {
+            let place = short_position(partition, offset);
+            problem.label = format!("{} at {place}", Stopped.name());
+        } else if is_blocked_label(&problem.label) {
+            Stopped.name().clone_into(&mut problem.label);
+        }
+        if is_blocked {
+            let application = &graph.applications[applications[0]];
+            let name = problem.subject.group.as_ref().unwrap_or(&application.name);
+            problem.title = format!("{} was stuck, and has stopped", one_line(name));
         }
     }
+}
+
+/// Whether a label names the state instead of a symptom. Snapshots and recordings remember only its text.
+fn is_blocked_label(label: &str) -> bool {
+    label.starts_with(Blocked.name())
 }

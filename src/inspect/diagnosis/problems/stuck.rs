@@ -32,7 +32,7 @@ const MIN_RESTART_SILENCE_US: u64 = 60_000_000;
 /// Keeps a report linear in the number of partitions.
 pub(crate) const MAX_COMPARED_PARTITIONS: usize = 256;
 pub(super) const MAX_LINKED_RECORDS: usize = 3;
-pub(super) const RETRY_FIX: &str = "Limit the retries, and then skip the record or send it to a dead-letter topic. If it does not fail, check that the consumer marks it as done.";
+const RETRY_FIX: &str = "Limit the retries, and then skip the record or send it to a dead-letter topic. If it does not fail, check that the consumer marks it as done.";
 const RESTART_FIX: &str = "Catch the error, and skip the record or send it to a dead-letter topic. If the program ends normally, let it commit first, or keep one consumer open.";
 
 /// A record to which a consumer has gone back several times.
@@ -241,6 +241,11 @@ fn group_problem(
         links,
         ..search.problem(STUCK_CONSUMER, &[name, topic], repeated.first)
     })
+}
+
+/// Whether the problem is that of a group which keeps seeking back to a record, as opposed to restarting there.
+pub(crate) fn is_retrying_group(problem: &DiagnosedProblem) -> bool {
+    problem.kind == STUCK_CONSUMER && problem.subject.group.is_some() && problem.fix == RETRY_FIX
 }
 
 /// A consumer without a group has no deliveries and no commits, so its connection is the only evidence.

@@ -2,7 +2,7 @@
 
 use klar_model::{ClusterSnapshot, RecordAddress};
 
-use super::stuck::RETRY_FIX;
+use super::stuck::is_retrying_group;
 use super::{DiagnosedProblem, ProblemLink, STUCK_CONSUMER};
 
 const ODD_FORMAT: &str =
@@ -29,7 +29,7 @@ pub fn suspect_records(
         return Vec::new();
     };
 
-    let is_retrying = problem.fix == RETRY_FIX;
+    let is_retrying = is_retrying_group(problem);
     let evidence = match problem.links.len() {
         2.. if is_retrying => RETRIED_WITH_OTHERS,
         _ => RETRIED,
