@@ -5,9 +5,8 @@
 use klar_model::amounts::pluralize;
 use klar_model::{BrokerState, ClusterSnapshot};
 
-use super::phrases::list;
+use super::phrases::{MAX_LISTED, list};
 use super::queries::lost_majority;
-use super::report::MAX_LISTED;
 use crate::{AvailabilityCheck, PartitionAvailability};
 
 /// Ordered from worst to best.

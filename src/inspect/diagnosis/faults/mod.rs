@@ -3,25 +3,23 @@
 //! A snapshot carries only the newest events, so each snapshot is read as it arrives and added to what is known about
 //! each fault. A fault therefore keeps its full history after its events have expired. Nothing is guessed: a report
 //! contains only what snapshots showed.
+//!
+//! [`TrackedFault`] has the facts, and `wording` makes reports, captions and labels from them.
 
 mod clients;
 mod fault;
-mod headline;
 mod impact;
-mod leaderless;
 mod losses;
 mod milestone;
-mod outcome;
+mod outages;
 mod phrases;
 mod progress;
 mod queries;
 mod reads;
 mod recovery;
-mod report;
 mod slow_link;
 mod stranded;
-mod timeline;
-mod topic_failover;
+mod wording;
 mod write_waits;
 
 use std::collections::VecDeque;
@@ -38,14 +36,17 @@ pub use impact::{ClusterImpact, FaultSeverity};
 pub use losses::LostRange;
 pub use milestone::FailoverMilestone;
 pub(crate) use milestone::FailureDetection;
-pub use phrases::{format_elapsed, list, partitions_text, timeout_and_default, whole_seconds};
-pub use progress::{FailoverProgress, KILL_STEP_LABELS, ProgressState, ProgressStep};
+pub(crate) use phrases::SESSION_TIMEOUT_KEY;
+pub use phrases::{
+    SETTINGS, format_elapsed, list, partitions_text, timeout_and_default, whole_seconds,
+};
+pub use progress::{FailoverProgress, ProgressState, ProgressStep};
 pub(crate) use queries::{is_running, lost_majority};
-pub(crate) use report::SESSION_TIMEOUT_KEY;
-pub use report::{FaultReport, SETTINGS};
 use slow_link::SlowControllerLink;
-pub use timeline::{AvailabilityPeriod, FaultStep, LeaderAvailability};
-pub use topic_failover::TopicFailover;
+pub use wording::report::FaultReport;
+pub use wording::steps::KILL_STEP_LABELS;
+pub use wording::timeline::{AvailabilityPeriod, FaultStep, LeaderAvailability};
+pub use wording::topic_failover::TopicFailover;
 
 /// The earlier name of [`count`](klar_model::amounts::count).
 pub use klar_model::amounts::count as grouped;

@@ -1,9 +1,18 @@
-//! Formats lists of brokers and partitions, and durations for fault reports.
+//! Formats lists of brokers and partitions, and durations for fault reports, and names their settings.
 
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_base::word_lists::join_with_and;
 use klar_model::amounts::pluralize;
 
+pub(crate) const SESSION_TIMEOUT_KEY: &str = "broker.session.timeout.ms";
+pub(super) const UNCLEAN_ELECTION_KEY: &str = "unclean.leader.election.enable";
+pub(super) const MIN_ISR_KEY: &str = "min.insync.replicas";
+/// The settings that fault reports mention.
+pub const SETTINGS: [&str; 3] = [SESSION_TIMEOUT_KEY, UNCLEAN_ELECTION_KEY, MIN_ISR_KEY];
+/// Apache Kafka's default for [`SESSION_TIMEOUT_KEY`].
+pub(super) const KAFKA_DEFAULT_SESSION_MS: i64 = 9_000;
+/// The most names that are listed. Beyond that, only a count is given.
+pub(super) const MAX_LISTED: usize = 3;
 const MAX_NAMED_PARTITIONS: usize = 6;
 
 /// `partition 1`, `partitions 0 and 1`, `40 partitions`.
@@ -74,4 +83,10 @@ pub fn whole_seconds(us: u64) -> String {
         seconds @ 0..60 => format!("{seconds} s"),
         seconds => format!("{} min {} s", seconds / 60, seconds % 60),
     }
+}
+
+/// Joins the non-empty sentences into one line.
+pub fn join_sentences(sentences: impl IntoIterator<Item = String>) -> String {
+    let sentences = sentences.into_iter().filter(|one| !one.is_empty());
+    sentences.collect::<Vec<_>>().join(" ")
 }

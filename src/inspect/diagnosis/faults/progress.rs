@@ -3,16 +3,14 @@
 //! Finished steps come from events. The countdown comes from the controller's deadline in the snapshot.
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
-use klar_model::{BrokerSessionSnapshot, ClusterSnapshot, NamedPartition};
+use klar_model::{BrokerSessionSnapshot, ClusterSnapshot};
 
-use super::fault::{BrokerFailure, FaultKind, TrackedFault};
+use super::fault::TrackedFault;
 use super::impact::FaultSeverity;
 use super::milestone::FailoverMilestone::{
-    self, Back, Began, CaughtUp, ConnectionLost, DeclaredDead, Fenced, NewLeader, ReadsResume,
-    Recovered, Writable, WritesResume,
+    self, Back, CaughtUp, ConnectionLost, DeclaredDead, Fenced, NewLeader, ReadsResume, Recovered,
+    Writable, WritesResume,
 };
-use super::phrases::{brokers, format_elapsed};
-use super::report::join_sentences;
 use crate::{ClientTrigger, PartitionAvailability, StrandedClient, StrandedRoute};
 
 /// The state of a failover at one moment.
@@ -64,19 +62,6 @@ pub enum ProgressState {
     Unknown,
 }
 
-/// The steps that follow a kill.
-pub const KILL_STEP_LABELS: [&str; 5] = [
-    "Killed",
-    CONNECTION_LOST,
-    DECLARED_DEAD,
-    NEW_LEADER,
-    WRITES_RESUME,
-];
-const CONNECTION_LOST: &str = "Connection lost";
-const DECLARED_DEAD: &str = "Declared dead";
-const NEW_LEADER: &str = "New leader";
-const WRITES_RESUME: &str = "Writes resume";
-
 /// The state of a step that is reached when the last of these clients has left its broker.
 fn await_clients<'a>(
     routes: impl Iterator<Item = &'a StrandedRoute>,
@@ -113,11 +98,15 @@ impl TrackedFault {
         self.stranded.last_waiting_write.is_some()
     }
 
-    /// The failover's progress at `now`. `snapshot` is the newest one at that time.
-    pub fn progress(&self, snapshot: &ClusterSnapshot, now: Time) -> FailoverProgress {
-        let session = self.session(snapshot);
+    /// The state of each of these steps, which are in the order in which they happen.
+    pub(super) fn step_states(
+        &self,
+        milestones: impl Iterator<Item = FailoverMilestone>,
+        session: Option<BrokerSessionSnapshot>,
+        now: Time,
+    ) -> Vec<ProgressState> {
         let mut is_next = true;
-        let steps = self.expected_steps().into_iter().map(|(milestone, label)| {
+        let states = milestones.map(|milestone| {
             let held = self.held_state(milestone, now);
             let state = match (held, self.progress_time(milestone, session)) {
                 // Reads wait for writes, whatever else holds them up.
@@ -136,26 +125,9 @@ impl TrackedFault {
                 _ if std::mem::take(&mut is_next) => self.next_state(milestone, session, now),
                 _ => ProgressState::Pending,
             };
-            let state = self.refined_state(milestone, state);
-            let waited_us = match (milestone, state) {
-                (WritesResume, ProgressState::Done { .. }) => self.longest_write_wait_us(),
-                _ => None,
-            };
-            ProgressStep {
-                milestone,
-                label: waited_us.map_or(label, |_| "Writes waited"),
-                state,
-                waited_us,
-            }
+            self.refined_state(milestone, state)
         });
-        let steps = steps.collect();
-
-        let sentence = self.waiting_sentence(snapshot, session, now);
-        FailoverProgress {
-            sentence: sentence.unwrap_or_else(|| self.short_headline()),
-            severity: self.severity(),
-            steps,
-        }
+        states.collect()
     }
 
     /// The broker that took this partition over, for as long as the failed broker is not back.
@@ -170,13 +142,13 @@ impl TrackedFault {
     }
 
     /// Whether the cluster still has to notice that the broker failed.
-    fn awaits_detection(&self) -> bool {
+    pub(super) fn awaits_detection(&self) -> bool {
         let has_failover = !self.single_broker && !self.is_power_loss();
         has_failover && !self.failures.awaited_brokers().is_empty()
     }
 
     /// The failed brokers' last session, while a running controller waits for it to expire.
-    fn session(&self, snapshot: &ClusterSnapshot) -> Option<BrokerSessionSnapshot> {
+    pub(super) fn session(&self, snapshot: &ClusterSnapshot) -> Option<BrokerSessionSnapshot> {
         let quorum = snapshot.quorum.as_ref()?;
         let has_controller = quorum.leader.is_some_and(|id| !self.is_active_on(id));
         if !has_controller || !self.awaits_detection() || self.lacks_quorum() {
@@ -187,60 +159,6 @@ impl TrackedFault {
         sessions
             .filter(|session| awaited.contains(&session.broker))
             .max_by_key(|session| session.expires_at)
-    }
-
-    /// The steps of the failover, each with its label. Those of the recovery replace them once the broker is back, or
-    /// if there is nothing to fail over.
-    fn expected_steps(&self) -> Vec<(FailoverMilestone, &'static str)> {
-        let is_split = |failure: &BrokerFailure| failure.split.is_some();
-        let is_split = self.failures.last().is_some_and(is_split);
-        let first = match self.kind {
-            FaultKind::Killed => KILL_STEP_LABELS[0],
-            FaultKind::Crashed { .. } => "Crashed",
-            FaultKind::Stopped => "Stop requested",
-            FaultKind::Paused => "Paused",
-            FaultKind::Cut { .. } if is_split && self.rack.is_some() => "Cut off",
-            FaultKind::Cut { .. } if is_split => "Isolated",
-            FaultKind::Cut { .. } => "Link cut",
-            FaultKind::Silent => "No heartbeat",
-            FaultKind::Plug { .. } => "Power cut",
-        };
-        if self.single_broker
-            || self.is_power_loss()
-            || self.back.is_some()
-            || self.is_skipped(NewLeader)
-        {
-            let mut steps = vec![(Began, first), (Back, self.return_label())];
-            if !self.single_broker {
-                steps.push((CaughtUp, "Caught up"));
-                steps.extend(
-                    self.writes_need_recovery()
-                        .then_some((Writable, "Writable")),
-                );
-                steps.push((Recovered, "All in sync"));
-            }
-            return steps;
-        }
-
-        let mut steps = vec![(Began, first)];
-        if matches!(self.kind, FaultKind::Killed | FaultKind::Crashed { .. }) {
-            steps.push((ConnectionLost, CONNECTION_LOST));
-        }
-        if self.kind != FaultKind::Stopped {
-            steps.push((DeclaredDead, DECLARED_DEAD));
-        }
-        steps.extend([(NewLeader, NEW_LEADER), (WritesResume, WRITES_RESUME)]);
-        if !self.reads.is_empty() {
-            steps.push((ReadsResume, "Reads resume"));
-        }
-        steps
-    }
-
-    fn return_label(&self) -> &'static str {
-        match self.kind {
-            FaultKind::Cut { .. } | FaultKind::Silent => "Reconnected",
-            _ => "Running again",
-        }
     }
 
     /// Whether some writes have or had to wait for the broker's return.
@@ -309,7 +227,7 @@ impl TrackedFault {
     }
 
     /// Whether a step that has not happened never will.
-    fn is_skipped(&self, milestone: FailoverMilestone) -> bool {
+    pub(super) fn is_skipped(&self, milestone: FailoverMilestone) -> bool {
         let mut failures = self.failures.iter();
         let is_detected = failures.all(|one| one.declared_dead.is_some() || !one.is_pending());
         let has_no_outage = self.user_outages().next().is_none();
@@ -348,50 +266,5 @@ impl TrackedFault {
             }
             _ => ProgressState::Waiting,
         }
-    }
-
-    /// Describes the wait for the controller; `None` once it has decided, or if it cannot.
-    fn waiting_sentence(
-        &self,
-        snapshot: &ClusterSnapshot,
-        session: Option<BrokerSessionSnapshot>,
-        now: Time,
-    ) -> Option<String> {
-        if !self.awaits_detection() || self.lacks_quorum() {
-            return None;
-        }
-        let awaited = self.failures.awaited_brokers();
-        let has_successor = |partition: &NamedPartition| {
-            let leader = self.outages.get(partition).and_then(|outage| outage.leader);
-            leader.is_some_and(|id| !awaited.contains(&id))
-        };
-        let led = Vec::from_iter(
-            self.led
-                .iter()
-                .filter(|partition| !has_successor(partition)),
-        );
-        let effect = match led.len() {
-            0 => self.impact.worst().unwrap_or_default(),
-            1 => format!("{} has no working leader.", self.partition_names(&led)),
-            _ => format!("{} have no working leader.", self.partition_names(&led)),
-        };
-        // The wait names a single broker, and the first step says what happened to it.
-        let is_plain = self.brokers.len() == 1 && self.rack.is_none() && !effect.is_empty();
-        let summary = (!is_plain).then(|| self.current_summary());
-
-        let broker = brokers(&awaited);
-        let controller = snapshot.controller;
-        let wait = match session.map(|session| session.expires_at.since_us(now)) {
-            Some(0) => format!("The controller is declaring {broker} dead."),
-            Some(left_us) => format!(
-                "The controller waits {} more before it declares {broker} dead.",
-                format_elapsed(left_us)
-            ),
-            None if controller.is_none_or(|id| self.is_active_on(id)) => {
-                "The other brokers must first elect a new controller.".to_owned()
-            }
-            None => format!("The controller is still waiting for a heartbeat from {broker}."),
-        };
-        Some(join_sentences([summary.unwrap_or_default(), effect, wait]))
     }
 }

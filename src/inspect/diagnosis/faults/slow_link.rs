@@ -2,7 +2,7 @@
 
 use klar_model::{ClusterEvent, ClusterSnapshot, EventKind};
 
-use super::report::{KAFKA_DEFAULT_SESSION_MS, SESSION_TIMEOUT_KEY};
+use super::phrases::{KAFKA_DEFAULT_SESSION_MS, SESSION_TIMEOUT_KEY};
 
 /// Apache Kafka 4.4 keeps a broker with this delay each way. With 1000 ms, its metadata fetches time out, and it is fenced too.
 const MAX_DELAY_KAFKA_TOLERATES_MS: u64 = 500;

@@ -7,7 +7,7 @@ impl FaultFixture {
         self.observe();
         let fault = self.faults.reportable().next().expect("a fault");
         let failover = fault.for_topic(&self.snapshot.topics[0]);
-        report::join_sentences([failover.summary, failover.takeover, failover.detail])
+        phrases::join_sentences([failover.summary, failover.takeover, failover.detail])
     }
 
     /// Makes the newest event one of orders-2.

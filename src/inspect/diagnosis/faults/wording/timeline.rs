@@ -5,12 +5,13 @@ use std::fmt::Write as _;
 use klar_base::ids::Time;
 use klar_model::NamedPartition;
 
-use super::fault::{FaultKind, TrackedFault};
-use super::milestone::FailoverMilestone::{
+use super::FaultWording;
+use crate::faults::fault::FaultKind;
+use crate::faults::milestone::FailoverMilestone::{
     self, Back, Began, CaughtUp, ConnectionLost, DeclaredDead, Fenced, NewController, NewLeader,
     ReadsResume, Recovered, Stopped, Writable, WritesResume,
 };
-use super::phrases::MIN_ELAPSED_US;
+use crate::faults::phrases::MIN_ELAPSED_US;
 
 /// Steps closer together than this are merged, in microseconds.
 const MERGE_WINDOW_US: u64 = 20_000;
@@ -42,7 +43,7 @@ pub enum LeaderAvailability {
     Everybody,
 }
 
-impl TrackedFault {
+impl FaultWording<'_> {
     pub(super) fn steps(&self) -> Vec<FaultStep> {
         let began = match self.kind {
             FaultKind::Killed => "killed",

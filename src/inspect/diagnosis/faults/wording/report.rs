@@ -7,22 +7,17 @@ use klar_base::ids::Time;
 use klar_model::amounts::pluralize;
 use klar_model::{Durability, NamedPartition, RecordCount, one_line};
 
-use super::fault::{FaultKind, PartitionOutage, TrackedFault, UnderMinIsr};
-use super::losses::{LostRange, ProducerAcks, records_capitalized};
-use super::milestone::{FailoverMilestone, FailureDetection};
-use super::phrases::{brokers, brokers_capitalized, format_elapsed, list, timeout_and_default};
+use super::FaultWording;
 use super::timeline::{AvailabilityPeriod, FaultStep};
 use crate::PartitionAvailability;
+use crate::faults::fault::{FaultKind, PartitionOutage, UnderMinIsr};
+use crate::faults::losses::{LostRange, ProducerAcks, records_capitalized};
+use crate::faults::milestone::{FailoverMilestone, FailureDetection};
+use crate::faults::phrases::{
+    KAFKA_DEFAULT_SESSION_MS, MAX_LISTED, MIN_ISR_KEY, SESSION_TIMEOUT_KEY, brokers,
+    brokers_capitalized, format_elapsed, join_sentences, list, timeout_and_default,
+};
 
-pub(crate) const SESSION_TIMEOUT_KEY: &str = "broker.session.timeout.ms";
-pub(super) const UNCLEAN_ELECTION_KEY: &str = "unclean.leader.election.enable";
-pub(super) const MIN_ISR_KEY: &str = "min.insync.replicas";
-/// The settings that fault reports mention.
-pub const SETTINGS: [&str; 3] = [SESSION_TIMEOUT_KEY, UNCLEAN_ELECTION_KEY, MIN_ISR_KEY];
-/// Apache Kafka's default for [`SESSION_TIMEOUT_KEY`].
-pub(super) const KAFKA_DEFAULT_SESSION_MS: i64 = 9_000;
-/// The most names that are listed. Beyond that, only a count is given.
-pub(super) const MAX_LISTED: usize = 3;
 /// The most characters shown of a crash message.
 const MESSAGE_CHARS: usize = 200;
 pub(super) const NOTHING_LOST: &str = "No acknowledged records were lost.";
@@ -64,8 +59,8 @@ impl FaultReport {
     }
 }
 
-impl TrackedFault {
-    pub fn report(&self) -> FaultReport {
+impl FaultWording<'_> {
+    pub(super) fn report(&self) -> FaultReport {
         let lost = self.lost.iter();
         let named =
             |lost: &LostRange| format!("{}-{}: {}", lost.topic, lost.partition, lost.describe());
@@ -81,60 +76,6 @@ impl TrackedFault {
 
     pub(super) fn elapsed_text(&self, time: Time) -> String {
         format_elapsed(time.since_us(self.began))
-    }
-
-    pub(super) fn is_power_loss(&self) -> bool {
-        matches!(self.kind, FaultKind::Plug { .. })
-    }
-
-    /// The users' partitions that lost their leader.
-    pub(super) fn user_outages(&self) -> impl Iterator<Item = (&NamedPartition, &PartitionOutage)> {
-        self.outages.iter().filter(|(_, outage)| !outage.internal)
-    }
-
-    /// The user partitions that were leaderless for a while.
-    pub(super) fn interrupted_outages(
-        &self,
-    ) -> impl Iterator<Item = (&NamedPartition, &PartitionOutage)> {
-        self.user_outages().filter(|(_, outage)| outage.was_down)
-    }
-
-    /// The user partitions that still have no leader.
-    pub(super) fn leaderless(&self) -> Vec<&NamedPartition> {
-        let none = self
-            .user_outages()
-            .filter(|(_, outage)| outage.leader.is_none());
-        none.map(|(place, _)| place).collect()
-    }
-
-    /// When the last of these partitions had a leader again.
-    pub(super) fn last_election_time<'a>(
-        &self,
-        of: impl Iterator<Item = (&'a NamedPartition, &'a PartitionOutage)>,
-    ) -> Option<Time> {
-        let elected =
-            of.map(|(_, outage)| Some(self.failures.rebased(outage.elected?, outage.since)));
-        let all: Option<Vec<Time>> = elected.collect();
-        all?.into_iter()
-            .max()
-            .filter(|_| !self.failures.has_pending())
-    }
-
-    /// Whether the affected brokers themselves lead their partitions again, because no other could.
-    pub(super) fn is_leader_again(&self) -> bool {
-        let mut outages = self.user_outages().peekable();
-        outages.peek().is_some() && outages.all(|(_, outage)| outage.needed_return)
-    }
-
-    /// Whether the broker was back before the controller noticed.
-    pub(super) fn returned_undetected(&self) -> bool {
-        self.back.is_some() && self.failures.is_undetected()
-    }
-
-    /// Whether none of the broker's partitions is still waiting for the controller.
-    pub(super) fn is_taken_over(&self) -> bool {
-        let decided = self.failures.fenced().is_some() || self.failures.ended().is_some();
-        self.kind == FaultKind::Stopped || self.back.is_some() || decided && self.led.is_empty()
     }
 
     /// What was lost, or that nothing was where that is known.
@@ -157,24 +98,10 @@ impl TrackedFault {
         format!("{} in {of} {were} lost.", records_capitalized(records))
     }
 
-    pub(super) fn is_known_lossless<'a>(
-        &self,
-        outages: impl Iterator<Item = (&'a NamedPartition, &'a PartitionOutage)>,
-    ) -> bool {
-        if self.is_power_loss() {
-            return self.back.is_some();
-        }
-        let mut users = outages.peekable();
-        users.peek().is_some()
-            && !self.failures.has_pending()
-            && self.untracked_partitions == 0
-            && users.all(|(_, outage)| outage.is_lossless())
-    }
-
     /// The effect on clients, sentence by sentence.
     fn client_impact(&self) -> Vec<String> {
         let mut felt = vec![self.outage()];
-        felt.extend(self.stranded.details(self));
+        felt.extend(self.stranded_details());
         felt.extend(self.blocked_writes());
         felt.extend(self.impact.coordination_sentences());
         felt.push(self.unaffected_partitions());
@@ -244,7 +171,7 @@ impl TrackedFault {
         if let Some(us) = self.longest_write_wait_us() {
             let _ = write!(text, "; a write waited {}", format_elapsed(us));
         }
-        if let Some(time) = self.reads.resumed_time(self) {
+        if let Some(time) = self.time_of(FailoverMilestone::ReadsResume) {
             let _ = write!(text, "; reads resumed after {}", self.elapsed_text(time));
         }
         text + "."
@@ -412,6 +339,14 @@ impl TrackedFault {
         self.partition_names(subset)
     }
 
+    /// Like [`Self::partition_names`], to begin a sentence. A topic's name keeps its case.
+    pub(super) fn leading_partition_names(&self, places: &[&NamedPartition]) -> String {
+        match self.untracked_partitions {
+            0 => self.partition_names(places),
+            _ => format!("More than {}", pluralize(places.len() as u64, "partition")),
+        }
+    }
+
     /// Names up to [`MAX_LISTED`] partitions, or counts them if there are more.
     pub(super) fn partition_names(&self, places: &[&NamedPartition]) -> String {
         if places.len() > MAX_LISTED || self.untracked_partitions > 0 {
@@ -470,10 +405,4 @@ fn explain_durability(durability: Durability) -> &'static str {
             "With durability memory, nothing is written to disk, so everything is lost."
         }
     }
-}
-
-/// Joins the non-empty sentences into one line.
-pub(super) fn join_sentences(sentences: impl IntoIterator<Item = String>) -> String {
-    let sentences = sentences.into_iter().filter(|one| !one.is_empty());
-    sentences.collect::<Vec<_>>().join(" ")
 }

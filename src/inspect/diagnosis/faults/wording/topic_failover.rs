@@ -5,10 +5,13 @@ use std::collections::BTreeSet;
 use klar_base::ids::{PartitionIndex, Time};
 use klar_model::TopicSnapshot;
 
-use super::fault::{PartitionOutage, TrackedFault};
-use super::losses::{LostRange, records_capitalized};
-use super::phrases::{brokers_capitalized, elapsed_clause, partitions_text};
-use super::report::{NOTHING_LOST, join_sentences, time_without_leader};
+use super::FaultWording;
+use super::report::{NOTHING_LOST, time_without_leader};
+use crate::faults::fault::PartitionOutage;
+use crate::faults::losses::{LostRange, records_capitalized};
+use crate::faults::phrases::{
+    brokers_capitalized, elapsed_clause, join_sentences, partitions_text,
+};
 
 type TopicOutage<'a> = (PartitionIndex, &'a PartitionOutage);
 
@@ -28,15 +31,8 @@ pub struct TopicFailover {
     pub moved: Vec<PartitionIndex>,
 }
 
-#[doc(hidden)]
-impl TrackedFault {
-    /// When one of its brokers last failed or returned.
-    pub fn changed_at(&self) -> Time {
-        let returns = self.failures.iter().filter_map(|failure| failure.back);
-        returns.fold(self.began, Time::max)
-    }
-
-    pub fn for_topic(&self, topic: &TopicSnapshot) -> TopicFailover {
+impl FaultWording<'_> {
+    pub(super) fn for_topic(&self, topic: &TopicSnapshot) -> TopicFailover {
         let outages = self
             .outages
             .iter()
@@ -78,15 +74,6 @@ impl TrackedFault {
         }
     }
 
-    /// Whether the brokers are still out, and are known to have led no partition of the topic.
-    fn has_spared(&self, topic: &TopicSnapshot) -> bool {
-        let mut leaders = topic.partitions.iter().map(|partition| partition.leader);
-        self.is_open()
-            && self.untracked_partitions == 0
-            && self.led.iter().all(|(name, _)| *name != topic.name)
-            && leaders.all(|leader| leader.is_some_and(|id| !self.is_active_on(id)))
-    }
-
     fn topic_takeover(&self, moved: &[TopicOutage<'_>]) -> Option<String> {
         let waits = moved
             .iter()
@@ -111,7 +98,7 @@ impl TrackedFault {
         if self.single_broker || self.lacks_quorum() || self.failures.has_pending() {
             return self.outcome();
         }
-        self.stranded.topic_sentence(topic).unwrap_or_default()
+        self.stranded_topic_sentence(topic).unwrap_or_default()
     }
 
     fn topic_loss(&self, topic: &str) -> String {

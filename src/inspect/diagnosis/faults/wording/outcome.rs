@@ -5,12 +5,14 @@ use std::mem::discriminant;
 
 use klar_base::ids::BrokerId;
 
-use super::fault::{BrokerFailure, FaultKind, TrackedFault};
-use super::impact::FaultSeverity;
-use super::milestone::FailoverMilestone;
-use super::phrases::{brokers, brokers_capitalized, elapsed_clause};
-use super::report::{MIN_ISR_KEY, join_sentences};
+use super::FaultWording;
 use crate::PartitionAvailability;
+use crate::faults::fault::{BrokerFailure, FaultKind};
+use crate::faults::impact::FaultSeverity;
+use crate::faults::milestone::FailoverMilestone;
+use crate::faults::phrases::{
+    MIN_ISR_KEY, brokers, brokers_capitalized, elapsed_clause, join_sentences,
+};
 
 /// What was done to `subject`, which stands for all brokers that failed like this one.
 fn describe_failure(failure: &BrokerFailure, subject: &str, were: &str) -> String {
@@ -66,9 +68,8 @@ fn is_alike(one: &BrokerFailure, other: &BrokerFailure) -> bool {
         && from_clients(one) == from_clients(other)
 }
 
-impl TrackedFault {
-    /// What was done: `Broker 2 was killed.`
-    pub fn summary(&self) -> String {
+impl FaultWording<'_> {
+    pub(super) fn summary(&self) -> String {
         let mut alike: Vec<(&BrokerFailure, Vec<BrokerId>)> = Vec::new();
         for failure in self.failures.iter() {
             match alike.iter().position(|(one, _)| is_alike(one, failure)) {
@@ -89,7 +90,7 @@ impl TrackedFault {
         }))
     }
 
-    /// Like [`TrackedFault::summary`], but it gives the state of a rack for as long as all of it is out.
+    /// Like [`Self::summary`], but it gives the state of a rack for as long as all of it is out.
     pub(super) fn current_summary(&self) -> String {
         let state = |failure: &BrokerFailure| match (&failure.kind, &failure.split) {
             _ if failure.back.is_some() || !self.is_open() => None,
@@ -169,12 +170,6 @@ impl TrackedFault {
         }
     }
 
-    /// The brokers that lead the user partitions which lost their leader.
-    pub(super) fn new_leaders(&self) -> Vec<BrokerId> {
-        let leaders = self.user_outages().filter_map(|(_, outage)| outage.leader);
-        Vec::from_iter(BTreeSet::from_iter(leaders))
-    }
-
     fn takeover(&self, elapsed_us: u64) -> String {
         let after = elapsed_clause("after", elapsed_us);
         let leaders = self.new_leaders();
@@ -204,16 +199,6 @@ impl TrackedFault {
             }
             _ => format!("{first} took over{after}."),
         }
-    }
-
-    /// Whether a partition has a new leader but takes no writes.
-    pub(super) fn has_stalled_writes(&self) -> bool {
-        let mut partitions = self.user_outages().map(|(partition, _)| partition);
-        let has_outage = self.user_outages().next().is_some();
-        let has_write = self.user_outages().any(|(_, one)| one.acked.is_some());
-        partitions.any(|partition| self.unavailable.contains_key(partition))
-            || self.stranded.has_producers()
-            || self.failures.keeps_clients() && has_outage && !has_write
     }
 
     fn no_takeover(&self) -> String {

@@ -2,30 +2,20 @@
 
 use klar_model::NamedPartition;
 
-use super::fault::TrackedFault;
-use super::phrases::brokers;
-use super::report::{UNCLEAN_ELECTION_KEY, join_sentences};
+use super::FaultWording;
+use crate::faults::phrases::{UNCLEAN_ELECTION_KEY, brokers, join_sentences};
 
-impl TrackedFault {
-    /// The leaderless user partitions that had a single replica, and those that had more.
-    fn leaderless_by_replicas(&self) -> (Vec<&NamedPartition>, Vec<&NamedPartition>) {
-        let leaderless = self.leaderless().into_iter();
-        leaderless.partition(|place| self.outages[*place].had_single_replica)
-    }
-
+impl FaultWording<'_> {
     /// Why some partitions have no leader.
     pub(super) fn no_successor(&self) -> String {
         let sentence = |places: Vec<&NamedPartition>, lack: &str| {
-            let names = self.partition_names(&places);
+            let names = self.leading_partition_names(&places);
             match places.len() {
                 0 => String::new(),
                 1 if self.untracked_partitions == 0 => {
                     format!("{names} has {lack}, so it is offline.")
                 }
-                _ => {
-                    let names = names.replacen("more than ", "More than ", 1);
-                    format!("{names} have {lack}, so they are offline.")
-                }
+                _ => format!("{names} have {lack}, so they are offline."),
             }
         };
         let (single, replicated) = self.leaderless_by_replicas();

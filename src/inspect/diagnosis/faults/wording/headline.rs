@@ -1,11 +1,11 @@
 //! The first line of a fault's report: the worst consequence, then the fault, then how far the cluster has recovered.
 
-use super::fault::TrackedFault;
-use super::impact::FaultSeverity;
-use super::phrases::{brokers_capitalized, format_elapsed};
-use super::report::{join_sentences, time_without_leader};
+use super::FaultWording;
+use super::report::time_without_leader;
+use crate::faults::impact::FaultSeverity;
+use crate::faults::phrases::{brokers_capitalized, format_elapsed, join_sentences};
 
-impl TrackedFault {
+impl FaultWording<'_> {
     pub(super) fn headline(&self) -> String {
         self.headline_with(self.recovery_summary())
     }
@@ -21,7 +21,7 @@ impl TrackedFault {
 
     fn headline_with(&self, recovery: String) -> String {
         // This sentence has the worst consequence and the new leaders in it.
-        if let Some(stranded) = self.stranded.sentence(self) {
+        if let Some(stranded) = self.stranded_sentence() {
             let lost = (!self.lost.is_empty()).then(|| self.loss_summary());
             return join_sentences([
                 lost.unwrap_or_default(),
@@ -68,7 +68,7 @@ impl TrackedFault {
         let worst = self.impact.worst().or_else(|| self.past_outage());
         let worst = worst.or_else(|| self.past_rejections());
         worst
-            .or_else(|| self.stranded.past_wait(self))
+            .or_else(|| self.past_stranded_wait())
             .unwrap_or_default()
     }
 
@@ -84,9 +84,7 @@ impl TrackedFault {
             _ => "were",
         };
 
-        let names = self
-            .partition_names(&partitions)
-            .replacen("more than ", "More than ", 1);
+        let names = self.leading_partition_names(&partitions);
         let lasted = time_without_leader(partitions.iter().map(|place| &self.outages[*place]))?;
         Some(format!("{names} {were} offline for {lasted}."))
     }
