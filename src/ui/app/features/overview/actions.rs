@@ -179,8 +179,7 @@ fn seeks_at_once(view: &ViewContext<'_>, traffic: &TopicTraffic<'_>) -> bool {
     let staying = members.filter(|member| member.own.is_some_and(|own| own.state().is_staying()));
     let seekable: usize = staying.map(|member| member.partitions.len()).sum();
 
-    let is_stable =
-        matches!(traffic.group, Some(AnyGroup::Consumer(group)) if group.state == "Stable");
+    let is_stable = matches!(traffic.group, Some(AnyGroup::Consumer(group)) if group.is_stable());
     is_stable && seekable == traffic.partitions.len() && is_own_group(view, traffic)
 }
 

@@ -427,7 +427,7 @@ pub fn consumers_text(traffic: &TopicTraffic<'_>) -> String {
     if group.member_count() == 0 {
         return format!("{name} has no members.");
     }
-    if group.state() != "Stable" {
+    if !group.is_stable() {
         return format!("{name} is rebalancing: its members get their partitions anew.");
     }
     if let Some(symptom) = &traffic.group_symptom {

@@ -154,9 +154,9 @@ fn member_status(member: &MemberTraffic<'_>, group: AnyGroup<'_>) -> (SceneText,
         );
     }
     if member.partitions.is_empty() {
-        let status = match group.state() {
-            "Stable" if member.is_idle => "idle",
-            "Stable" => "",
+        let status = match (group.is_stable(), member.is_idle) {
+            (true, true) => "idle",
+            (true, false) => "",
             _ => "rebalancing",
         };
         return (

@@ -182,7 +182,7 @@ fn current_members<'a>(
         .iter()
         .zip(distinct_member_names(names.into_iter()))
         .map(|(member, label)| {
-            let is_stable = group.state == "Stable";
+            let is_stable = group.is_stable();
             let mut traffic = MemberTraffic::new(view, name, &member.id, label).assign(
                 topic,
                 is_stable,

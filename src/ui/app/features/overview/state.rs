@@ -67,7 +67,7 @@ pub fn choose_group<'a>(view: &mut ViewContext<'a>, topic: &str) -> Option<AnyGr
     // A group that the user has just added reads nothing until its first member has joined.
     let chosen = view.state.features.get::<DiagramSubject>().group.as_deref();
     let is_awaited = chosen.is_some_and(|name| match AnyGroup::find(view.snapshot, name) {
-        Some(AnyGroup::Consumer(chosen)) => chosen.state != "Stable" && chosen.offsets.is_empty(),
+        Some(AnyGroup::Consumer(chosen)) => !chosen.is_stable() && chosen.offsets.is_empty(),
         Some(AnyGroup::Share(_)) => false,
         None => true,
     });
