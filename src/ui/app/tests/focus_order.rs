@@ -138,6 +138,11 @@ fn tab_reaches_every_control_of_overview() {
     };
     outside.extend(control_names(&window).into_iter().filter(is_in_partition));
 
+    // They also reach the cards in a member's inbox, whose names begin with their position.
+    let position = regex::Regex::new(r"^\d+:\d+ ").unwrap();
+    let names = control_names(&window).into_iter();
+    outside.extend(names.filter(|(_, name)| position.is_match(name)));
+
     window.get_by_label("Key to send");
     check_order(&mut window, &outside);
 }

@@ -308,7 +308,9 @@ fn a_small_flag_s_label_stands_only_at_its_own_offset() {
             let main = rect(format!("Flag of billing in partition {index}"));
             let small = rect(format!("Flag of audit in partition {index}"));
             if lag == main_lag {
-                assert_eq!(texts_within(&window, small).len(), 1);
+                let offset = now.topics[0].partitions[index].log_end.0 - lag;
+                let label = ["audit".to_owned(), offset.to_string()];
+                assert_eq!(texts_within(&window, small), label);
                 assert!(small.expand(1.0).intersects(main));
             } else if lag == 500 {
                 assert!(small.center().x < main.left());
