@@ -146,10 +146,8 @@ impl RecordCard {
         if !ui.is_rect_visible(rect) {
             return;
         }
-        if let CardStyle::Marker(outcome) = self.style
-            && rect.width() < record::KEY_MIN[0]
-        {
-            return marks::paint_marker_tick(ui, rect, outcome);
+        if let CardStyle::Marker(outcome) = self.style {
+            return self.paint_marker(ui, rect, outcome);
         }
 
         let theme = ColorTheme::of(ui);
@@ -180,6 +178,26 @@ impl RecordCard {
             top += galley.size().y;
             ui.painter().galley(at.round(), galley.clone(), ink);
         }
+    }
+
+    /// Paints a marker's tick. A large slot also has room for its outcome, below the tick.
+    fn paint_marker(&self, ui: &Ui, mut slot: Rect, outcome: TransactionOutcome) {
+        if slot.width() >= record::KEY_MIN[0] && slot.height() >= record::VALUE_MIN[1] {
+            let ink = ColorTheme::of(ui).outcome(outcome);
+            let word = elided(
+                ui,
+                &self.key.to_lowercase(),
+                theme::small(),
+                ink,
+                slot.width(),
+            );
+            if !word.elided {
+                slot.max.y -= word.size().y;
+                let corner = pos2(slot.center().x - word.size().x / 2.0, slot.bottom());
+                ui.painter().galley(corner.round(), word, ink);
+            }
+        }
+        marks::paint_marker_tick(ui, slot, outcome);
     }
 
     /// Paints the card as a button, with an outline if it is selected or under the pointer.
@@ -232,10 +250,7 @@ impl RecordCard {
                 painter.rect_filled(rect, corners, theme.not_committed(color));
             }
             CardStyle::Tombstone => outline(color),
-            CardStyle::Marker(outcome) => {
-                outline(theme.outcome(outcome));
-                return theme.outcome(outcome);
-            }
+            CardStyle::Marker(_) => unreachable!("a marker is a tick, and has no card"),
             CardStyle::Hollow | CardStyle::StruckOut => {
                 dashed_outline(ui, rect, color);
                 if self.style == CardStyle::StruckOut {

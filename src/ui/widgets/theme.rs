@@ -326,8 +326,6 @@ pub mod record {
 pub mod font {
     pub const BODY: f32 = 13.0;
     pub const SMALL: f32 = 11.5;
-    /// A letter on a cell of a lane, between its edges.
-    pub const LETTER: f32 = 9.0;
     pub const HEADING: f32 = 13.0;
     pub const HEADLINE: f32 = 15.0;
     pub const TITLE: f32 = 18.0;
@@ -361,11 +359,6 @@ pub fn heading() -> FontId {
 /// Small semibold text: badges, column group names.
 pub fn small_heading() -> FontId {
     FontId::new(font::SMALL, semibold_family())
-}
-
-/// Letters within cells.
-pub fn letter() -> FontId {
-    FontId::new(font::LETTER, semibold_family())
 }
 
 /// A sentence that an audience reads, a lesson's question, and names on its stage.

@@ -125,23 +125,8 @@ struct MarkFamily {
 
 fn badges() -> MarkFamily {
     let marks = ReplicaDisplayRole::ALL.map(|role| {
-        let draw = move |ui: &Ui, rect: Rect, theme: &ColorTheme| {
-            let metrics = paint::metrics(1.0);
-            let mesh = paint::mesh(&[cluster::view::lanes::badge(role, rect)], &metrics, theme);
-            ui.painter().add(Shape::mesh(mesh));
-            let ink = match role {
-                ReplicaDisplayRole::Leader => theme.on_leader,
-                role => paint::role_color(role, theme),
-            };
-            let centred = egui::Align2::CENTER_CENTER;
-            let font = theme::small_heading();
-            ui.painter().text(
-                rect.center(),
-                centred,
-                cluster::view::lanes::badge_letter(role),
-                font,
-                ink,
-            );
+        let draw = move |ui: &Ui, rect: Rect, _: &ColorTheme| {
+            cluster::view::lanes::draw_badge(ui, role, rect)
         };
         (role.label().to_owned(), Box::new(draw) as Draw)
     });

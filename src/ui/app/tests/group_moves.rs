@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use egui::{Key, Pos2, vec2};
+use egui::{Key, Pos2};
 use egui_kittest::kittest::Queryable as _;
 use klar_app::context::state::PlaybackPosition;
 use klar_app::features::groups::state::open_reset;
@@ -187,14 +187,8 @@ fn a_dropped_flag_opens_the_preview_and_escape_only_cancels_the_drag() {
     for (fixture, label, partition) in [(skewed(3), "865", 1), (small, "billing", 0)] {
         let mut window = open(&fixture, SIZES[0], true, |state| state.open_log("orders"));
         a_second_later(&mut window);
-        let mut shapes = window.output().shapes.iter().rev();
-        let flag = shapes.find_map(|clipped| match &clipped.shape {
-            egui::Shape::Text(text) if text.galley.text() == label => {
-                Some(text.pos + vec2(4.0, 4.0))
-            }
-            _ => None,
-        });
-        let from = flag.unwrap();
+        let flag = format!("Flag of billing in partition {partition}: offset ");
+        let from = window.get_by_label_contains(&flag).rect().center();
         let before_the_log = Pos2::new(230.0, from.y + 90.0);
 
         for is_cancelled in [true, false] {
@@ -205,7 +199,7 @@ fn a_dropped_flag_opens_the_preview_and_escape_only_cancels_the_drag() {
                 true,
                 SIZES[0],
             );
-            window.get_by_label("Move billing to offset 0 · Esc cancels");
+            window.get_by_label(&format!("{flag}0"));
             if is_cancelled {
                 window.key_press(Key::Escape);
                 window.step();

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable;
-use klar_widgets::theme::{lane, log};
+use klar_widgets::theme::{lane, marks};
 
 use crate::harness::{a_second_later, check_themes_and_sizes};
 use crate::legibility::is_fully_visible;
@@ -30,7 +30,8 @@ fn zoomed_in_lanes_mark_exactly_the_fetched_records() {
         let shapes = window.output().shapes.iter();
         let strips = shapes.map(|clipped| clipped.shape.visual_bounding_rect().size());
         let strips = Vec::from_iter(strips.filter(|size| size.is_finite()));
-        assert!(strips.contains(&egui::vec2(4.0 * lane::CELL, log::STATE_STRIP)));
+        assert!(strips.contains(&egui::vec2(4.0 * lane::CELL, marks::FETCHED_BAR)));
+        assert!(!is_fully_visible(window, "waiting"));
         assert!(is_fully_visible(window, "fetched again"));
         assert!(window.query_by_label("not committed").is_none());
     });

@@ -54,6 +54,7 @@ mod keys;
 mod legibility;
 mod lesson_leftovers;
 mod lessons;
+mod log_marks;
 mod log_states;
 mod looks;
 mod names;

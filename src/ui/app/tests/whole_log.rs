@@ -155,7 +155,7 @@ fn counts_and_lag_stay_visible_when_zoomed_in() {
 fn a_flag_or_a_lag_selects_the_group_and_another_group_can_be_chosen() {
     let mut window = open_log(&skewed(3));
     for label in [
-        "billing is at offset 865",
+        "Flag of billing in partition 1: offset 865",
         "billing in partition 1: lag 589",
     ] {
         click(&mut window, label);
@@ -169,7 +169,7 @@ fn a_flag_or_a_lag_selects_the_group_and_another_group_can_be_chosen() {
     click(&mut window, "audit · ");
     window.hover_at(Pos2::ZERO);
     a_second_later(&mut window);
-    window.get_by_label("audit is at offset 1,454 of partition 1");
+    window.get_by_label("Flag of audit in partition 1: offset 1,454");
 }
 
 #[test]

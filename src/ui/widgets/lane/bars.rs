@@ -1,11 +1,12 @@
 //! Lane layout for many partitions: one bar each (filled to the high watermark, hatched to the log end), and past
 //! `MAX_BAR_ROWS` one square each, brighter with a higher write rate. Shows no record contents.
 
-use egui::{Align2, Rect, pos2};
+use egui::{Align2, Rangef, Rect, pos2};
 use klar_model::TransactionOutcome;
 use klar_query::replicas::{ReplicaDisplayRole, is_under_replicated, replication_factor};
 use klar_query::reported;
 
+use super::flags::{self, FlagPlacement};
 use super::parts::RowPlacement;
 use super::shapes::{ColorRole, LabelStyle, QuadStyle};
 use super::{HEAT_LEVELS, HeatGrid, LaneCanvas, LaneLayout, LaneMetrics, LaneRow, anchor, snap};
@@ -46,28 +47,21 @@ pub fn layout_row(
         ColorRole::Waiting,
         QuadStyle::Hatched,
     );
-    let tick = x(hw);
-    if p.log_end.0 > 0 && layout.lanes.x_range().contains(tick) {
-        let tick = Rect::from_min_max(
-            pos2(tick - m.line, top - m.line),
-            pos2(tick + m.line, top + m.bar_height + m.line),
-        );
-        layout.add_quad(tick, ColorRole::Watermark, QuadStyle::Filled);
+    if p.log_end.0 > 0 && layout.lanes.x_range().contains(x(hw)) {
+        let height = Rangef::new(top - m.gap, top + m.bar_height + m.line);
+        layout.watermarks.push((x(hw), height));
     }
     if p.last_stable < p.high_watermark {
         unstable_range(layout, stretch(p.last_stable.0, hw), m);
     }
-    for flag in row.flags {
-        let at = x(flag.offset.0);
-        if layout.lanes.x_range().contains(at) {
-            let pole = Rect::from_min_max(
-                pos2(at - m.line, top - m.line * 2.0),
-                pos2(at + m.line, top + m.bar_height),
-            );
-            layout.add_quad(pole, ColorRole::Flag, QuadStyle::Filled);
-            super::flags::add_small_banner(layout, pole, flag, m);
-        }
-    }
+    let place = FlagPlacement {
+        partition: p.index,
+        cells: top,
+        cells_end: top + m.bar_height,
+        names: false,
+        metrics: m,
+    };
+    flags::add_flags(layout, row.flags, &place, x);
     if let Some((_, offset)) = canvas.selected.filter(|(index, _)| *index == p.index) {
         let cell = stretch(offset.0, offset.0 + 1).expand2(egui::vec2(m.line, m.line));
         layout.add_clipped(cell, ColorRole::Selected, QuadStyle::Outline);

@@ -73,6 +73,7 @@ pub fn layout_row(
     records(layout, &scale, row, parts);
     let (mut barred, flags) = split_flags_by_bar(canvas, row, parts);
     let place = FlagPlacement {
+        partition: row.partition.index,
         cells: parts.cells,
         cells_end: parts.cells_end,
         names: parts.placement().names_above,
@@ -80,7 +81,7 @@ pub fn layout_row(
     };
     let taken = flags::add_flags(layout, &flags, &place, |offset| scale.x(offset));
     // A bar ends at a record, which may be before the committed offset. It already has the group's name.
-    barred.retain(|flag| flag.is_chosen);
+    barred.retain(|flag| flag.is_chosen || flag.is_moving);
     let unnamed = FlagPlacement {
         names: false,
         ..place
@@ -348,17 +349,16 @@ fn small_cell(
     }
     layout.add_clipped(rect, color_role, style);
     let is_visible = layout.lanes.x_range().contains(rect.center().x);
-    if let Some(letter) = letter(cell.kind)
+    if cell.kind == CellKind::OtherControl
         && is_visible
         && width >= m.cell_glyph
         && canvas.keys.followed().is_none()
     {
-        let label_style = outcome(cell.kind).map_or(LabelStyle::Glyph, LabelStyle::Marker);
         layout.add_text(
             rect.center(),
             Align2::CENTER_CENTER,
-            letter.into(),
-            label_style,
+            "·".into(),
+            LabelStyle::Glyph,
         );
     }
 }
@@ -429,19 +429,9 @@ pub fn cell_style(kind: CellKind, width: f32, m: &LaneMetrics) -> QuadStyle {
     match kind {
         CellKind::Tombstone if width >= m.cell_glyph => QuadStyle::Struck,
         CellKind::Tombstone => QuadStyle::Outline,
-        CellKind::Commit | CellKind::Abort if width >= m.cell_glyph => QuadStyle::Outline,
+        CellKind::Commit | CellKind::Abort => QuadStyle::Tick,
         _ if width >= m.cell_round => QuadStyle::Round,
         _ => QuadStyle::Filled,
-    }
-}
-
-/// What is written on a control record.
-fn letter(kind: CellKind) -> Option<&'static str> {
-    match kind {
-        CellKind::Record | CellKind::Tombstone => None,
-        CellKind::Commit => Some("C"),
-        CellKind::Abort => Some("A"),
-        CellKind::OtherControl => Some("·"),
     }
 }
 

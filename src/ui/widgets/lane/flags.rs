@@ -1,12 +1,12 @@
 //! Committed offsets of consumer groups as flags above a lane: a pole at the offset, with the group's name beside it.
 //!
 //! A share group's flag is at its start offset. Groups whose flags would overlap share one.
-//! A flag left of the visible range is drawn at the edge.
+//! A flag left of the visible range has its label at the edge. [`crate::marks`] paints them.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use egui::{Align2, Rect, pos2};
+use egui::{Rangef, Rect, Ui, pos2};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_base::word_lists::comma_list_at_most;
 use klar_model::ClusterSnapshot;
@@ -14,8 +14,9 @@ use klar_query::any_group::AnyGroup;
 use klar_query::format::signed;
 use klar_query::short_names::ShortNames;
 
-use super::shapes::{ColorRole, LabelStyle, QuadStyle};
 use super::{LaneLayout, LaneMetrics};
+use crate::marks::{self, FlagLabel, FlagStyle};
+use crate::theme::{ColorTheme, marks as measure};
 
 /// Characters of a group's name on its flag.
 const MAX_NAME_CHARS: usize = 18;
@@ -32,6 +33,8 @@ pub struct CommitFlag<'a> {
     pub(super) label: Rc<str>,
     pub offset: Offset,
     pub(super) is_chosen: bool,
+    /// The user is moving it, and `offset` is its target.
+    pub(super) is_moving: bool,
 }
 
 /// The flags of a topic's partitions, sorted by offset within each partition. An inactive group has flags only if it is `chosen`.
@@ -51,6 +54,7 @@ pub fn for_topic<'a>(
             label: Rc::clone(label),
             offset,
             is_chosen: chosen == Some(group),
+            is_moving: false,
         }
     };
     let mut flags: BTreeMap<PartitionIndex, Vec<CommitFlag<'_>>> = BTreeMap::new();
@@ -77,13 +81,24 @@ pub fn for_topic<'a>(
     }
 
     for flags in flags.values_mut() {
-        flags.sort_by_key(|flag| flag.offset);
+        // Flags of one offset merge under the name of the first.
+        flags.sort_by_key(|flag| (flag.offset, !flag.is_chosen));
     }
     flags
 }
 
+/// Shows a group's flag at the offset to which the user is moving it.
+pub fn move_flag(flags: &mut [CommitFlag<'_>], group: &str, target: Offset) {
+    for flag in flags.iter_mut().filter(|flag| flag.group == group) {
+        flag.offset = target;
+        flag.is_moving = true;
+    }
+    flags.sort_by_key(|flag| flag.offset);
+}
+
 /// The geometry of a row's flags.
 pub struct FlagPlacement<'a> {
+    pub partition: PartitionIndex,
     /// Top of the cells.
     pub cells: f32,
     pub cells_end: f32,
@@ -92,97 +107,171 @@ pub struct FlagPlacement<'a> {
     pub metrics: &'a LaneMetrics,
 }
 
-/// Lays out a row's flags; `x` maps an offset to its left edge. Returns the areas they cover.
+/// A flag with its place in a lane.
+#[derive(Debug, Clone, PartialEq)]
+pub struct LaneFlag {
+    pub group: String,
+    pub partition: PartitionIndex,
+    pub offset: Offset,
+    pub is_chosen: bool,
+    pub is_moving: bool,
+    pub pole_x: f32,
+    pub pole_y: Rangef,
+    pub label: Option<LaneFlagLabel>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct LaneFlagLabel {
+    name: String,
+    /// The offset, or how many other flags this one stands for.
+    detail: String,
+    /// What the layout keeps free. It only estimates the width of the text.
+    pub(super) room: Rect,
+}
+
+impl LaneFlag {
+    /// Paints the flag, and returns the part that can be gripped.
+    pub fn paint(&self, ui: &Ui) -> Rect {
+        let style = match (self.is_moving, self.is_chosen) {
+            (true, _) => FlagStyle::Moving,
+            (false, true) => FlagStyle::Chosen,
+            (false, false) => FlagStyle::Minor(ColorTheme::of(ui).muted),
+        };
+        let Some(LaneFlagLabel { name, detail, room }) = &self.label else {
+            // The rest of the pole stands between records, whose clicks it must not take.
+            let whole = marks::paint_bare_flag(ui, self.pole_x, self.pole_y, style);
+            return whole.with_min_y(whole.bottom() - 2.0 * measure::BARE_BANNER[1]);
+        };
+
+        let label = FlagLabel::new(ui, name, detail, style, room.width());
+        let left = self.pole_x.min(room.right() - label.width()).round();
+        let rect = room.with_min_x(left).with_max_x(left + label.width());
+        marks::paint_flag_pole(ui, self.pole_x, self.pole_y, style);
+        label.paint(ui, rect);
+        rect
+    }
+}
+
+/// Lays out a row's flags; `x` maps an offset to its left edge. Returns the areas that their labels cover.
 pub fn add_flags(
     layout: &mut LaneLayout,
     flags: &[CommitFlag<'_>],
     place: &FlagPlacement<'_>,
     x: impl Fn(i64) -> f32,
 ) -> Vec<Rect> {
-    let (m, lanes) = (place.metrics, layout.lanes.x_range());
-    let mut taken: Vec<Rect> = Vec::new();
-    let mut at = 0;
-    while at < flags.len() {
-        let first = &flags[at];
-        let left = x(first.offset.0).max(lanes.min);
-        if left > lanes.max {
-            break;
-        }
-        let before = x(first.offset.0) < lanes.min;
-        let (name, count) = merged_label(&flags[at..], left, m, &x, before);
-        at += count;
-        let color_role = ColorRole::Flag;
-        let top = place.cells - m.text_height - m.line * 2.0;
-        let end = if place.names {
-            place.cells
+    let lanes = layout.lanes.x_range();
+    let (moving, resting): (Vec<_>, Vec<_>) = flags.iter().partition(|flag| flag.is_moving);
+
+    let mut placed = if place.names {
+        place_labelled(&resting, place, lanes, &x)
+    } else {
+        place_bare(&resting, place, lanes, &x)
+    };
+    // A moving flag merges with no other and stays in view, or its drag would end.
+    for flag in moving {
+        let x = |offset| lanes.clamp(x(offset));
+        placed.extend(if place.names {
+            place_labelled(&[flag], place, lanes, &x)
         } else {
-            place.cells_end
-        };
-        let top = if place.names {
-            top
-        } else {
-            place.cells - m.gap
-        };
-        let pole = Rect::from_min_max(pos2(left, top), pos2(left + m.line * 2.0, end));
-        layout.add_clipped(pole, color_role, QuadStyle::Filled);
-        if !place.names {
-            add_small_banner(layout, pole, first, m);
-            continue;
-        }
-        // Near the right edge the banner moves left to keep its name, as far as the one before it allows.
-        let free_from = taken
-            .last()
-            .map_or(lanes.min, |before| before.right() + m.line);
-        let left = left.min((lanes.max - width(&name, m)).floor().max(free_from));
-        let label_rect = Rect::from_min_max(
-            pos2(left, top),
-            pos2(left + width(&name, m), place.cells - m.line),
-        );
-        layout.add_clipped(label_rect, color_role, QuadStyle::Round);
-        let inner = pos2(left + m.gap, label_rect.center().y);
-        if label_rect.right() <= lanes.max {
-            layout.add_text(inner, Align2::LEFT_CENTER, name, LabelStyle::Glyph);
-        }
-        layout.flags.push((label_rect, first.group.to_owned()));
-        taken.push(label_rect);
+            place_bare(&[flag], place, lanes, &x)
+        });
     }
+
+    let labels = placed.iter().filter_map(|flag| flag.label.as_ref());
+    let taken = labels.map(|label| label.room).collect();
+    layout.flags.extend(placed);
     taken
 }
 
-/// Adds a banner without a name to a pole, which would otherwise look like the high watermark.
-pub(super) fn add_small_banner(
-    layout: &mut LaneLayout,
-    pole: Rect,
-    flag: &CommitFlag<'_>,
-    m: &LaneMetrics,
-) {
-    let banner = Rect::from_min_size(pole.min, egui::vec2(m.gap * 2.0, m.bracket));
-    layout.add_clipped(banner, ColorRole::Flag, QuadStyle::Filled);
-    layout.flags.push((banner, flag.group.to_owned()));
-}
-
-/// What is written on a flag, and how many flags it stands for.
-fn merged_label(
-    flags: &[CommitFlag<'_>],
-    left: f32,
-    m: &LaneMetrics,
-    x: &impl Fn(i64) -> f32,
-    before: bool,
-) -> (String, usize) {
-    let short = &flags[0].label;
-    let arrow = if before { "← " } else { "" };
-    let plus = format!("{arrow}{short} +{}", flags.len());
-    let right = left + width(&plus, m);
-    let covered = flags.iter().take_while(|flag| x(flag.offset.0) < right);
-    let count = covered.count().max(1);
-    match count {
-        1 => (format!("{arrow}{short}"), 1),
-        _ => (format!("{arrow}{short} +{}", count - 1), count),
+fn bare_flag(flag: &CommitFlag<'_>, place: &FlagPlacement<'_>, pole_x: f32) -> LaneFlag {
+    LaneFlag {
+        group: flag.group.to_owned(),
+        partition: place.partition,
+        offset: flag.offset,
+        is_chosen: flag.is_chosen,
+        is_moving: flag.is_moving,
+        pole_x,
+        pole_y: Rangef::new(place.cells, place.cells_end + place.metrics.gap),
+        label: None,
     }
 }
 
-fn width(name: &str, m: &LaneMetrics) -> f32 {
-    name.chars().count() as f32 * m.mono_char * CHAR_WIDTH_RATIO + m.gap * 2.0
+/// Places flags without labels. The width of the lanes limits their number, however many groups there are.
+fn place_bare(
+    flags: &[&CommitFlag<'_>],
+    place: &FlagPlacement<'_>,
+    lanes: Rangef,
+    x: &impl Fn(i64) -> f32,
+) -> Vec<LaneFlag> {
+    let mut placed = Vec::new();
+    let mut free_from = lanes.min;
+    for flag in flags {
+        let pole_x = x(flag.offset.0);
+        if lanes.contains(pole_x) && (pole_x >= free_from || flag.is_chosen) {
+            placed.push(bare_flag(flag, place, pole_x));
+            free_from = pole_x + measure::BARE_BANNER[0];
+        }
+    }
+    placed
+}
+
+fn place_labelled(
+    mut flags: &[&CommitFlag<'_>],
+    place: &FlagPlacement<'_>,
+    lanes: Rangef,
+    x: &impl Fn(i64) -> f32,
+) -> Vec<LaneFlag> {
+    let m = place.metrics;
+    let line = Rangef::new(
+        place.cells - m.text_height - m.line * 2.0,
+        place.cells - m.line,
+    );
+    let mut placed = Vec::new();
+    let mut free_from = lanes.min;
+    while let Some(first) = flags.first().filter(|flag| x(flag.offset.0) <= lanes.max) {
+        let is_before = x(first.offset.0) < lanes.min;
+        let pole_x = x(first.offset.0).max(lanes.min);
+        let name = format!("{}{}", if is_before { "← " } else { "" }, first.label);
+
+        let offset = signed(first.offset.0);
+        let widest = width(&name, &offset, m).max(width(&name, &format!("+{}", flags.len()), m));
+        let covered = flags
+            .iter()
+            .take_while(|flag| x(flag.offset.0) < pole_x + widest);
+        let count = covered.count().max(1);
+        let detail = if count == 1 {
+            offset
+        } else {
+            format!("+{}", count - 1)
+        };
+
+        // Near the right edge the label moves left to keep its name, as far as the one before it allows.
+        let wanted = width(&name, &detail, m);
+        let left = pole_x.min((lanes.max - wanted).floor().max(free_from));
+        let room = Rect::from_min_max(pos2(left, line.min), pos2(left + wanted, line.max));
+        let mut flag = bare_flag(first, place, pole_x);
+        if room.right() <= lanes.max {
+            // At the edge, a pole through the records would name another offset.
+            let bottom = if is_before {
+                line.max
+            } else {
+                place.cells_end + m.line
+            };
+            flag.pole_y = Rangef::new(line.min, bottom);
+            flag.label = Some(LaneFlagLabel { name, detail, room });
+            free_from = room.right() + m.line;
+        }
+        if flag.label.is_some() || !is_before {
+            placed.push(flag);
+        }
+        flags = &flags[count..];
+    }
+    placed
+}
+
+fn width(name: &str, detail: &str, m: &LaneMetrics) -> f32 {
+    let chars = name.chars().count() + detail.chars().count();
+    chars as f32 * m.mono_char * CHAR_WIDTH_RATIO + m.gap * 3.0
 }
 
 /// A row's flags as words; empty without any.

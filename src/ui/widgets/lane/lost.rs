@@ -1,4 +1,4 @@
-//! Draws lost records as a red gap in their lane, labelled with their offsets.
+//! Draws lost records as a red, dashed slot in their lane, labelled with their offsets.
 //!
 //! If the log ends before them, the gap is drawn in their place. If their offsets have been reused, it is drawn on top
 //! of the new records. A gap that is off screen is labelled at the edge.
@@ -42,7 +42,7 @@ fn gap(layout: &mut LaneLayout, canvas: &LaneCanvas<'_>, lost: &LostRange) {
     let within = |from, to, bottom| Rect::from_min_max(pos2(x(from), top), pos2(x(to), bottom));
     if lost.below > log_end {
         let lost_rect = within(lost.from.max(log_end), lost.below, bottom);
-        layout.add_clipped(lost_rect, ColorRole::Lost, QuadStyle::Hatched);
+        layout.add_clipped(lost_rect, ColorRole::Lost, QuadStyle::Dashed);
     }
     if lost.from < log_end {
         let reused_rect = within(lost.from, lost.below.min(log_end), top + m.gap);
@@ -80,6 +80,9 @@ fn flag(layout: &mut LaneLayout, words: String, at: egui::Pos2, inside: f32, m: 
         .filter(|text| text.align.x() == egui::Align::LEFT && line.contains(&text.at.y))
         .map(|text| (text.at.x - m.gap, text.at.x + text_width(&text.text)))
         .collect();
+    let labels = layout.flags.iter().filter_map(|flag| flag.label.as_ref());
+    let in_line = labels.filter(|label| line.contains(&label.room.center().y));
+    taken.extend(in_line.map(|label| (label.room.left(), label.room.right())));
     taken.sort_by(|a, b| a.0.total_cmp(&b.0));
     for (from, to) in taken {
         if from < left + width && to > left {
@@ -157,13 +160,13 @@ mod tests {
 
     #[test]
     fn a_gap_marks_the_lost_records_and_its_label_stays_visible() {
-        use QuadStyle::{Filled, Hatched, Round};
+        use QuadStyle::{Dashed, Filled, Round};
         for (log_end, from, below, forms, words) in [
             (
                 1_000,
                 1_000,
                 1_047,
-                &[Hatched, Round][..],
+                &[Dashed, Round][..],
                 "1,000 to 1,046 lost",
             ),
             (1_000, 960, 980, &[Filled, Round], "960 to 979 lost"),
@@ -171,7 +174,7 @@ mod tests {
                 1_000,
                 990,
                 1_010,
-                &[Hatched, Filled, Round],
+                &[Dashed, Filled, Round],
                 "990 to 1,009 lost",
             ),
             (9_000, 1, 3, &[Round], "\u{2190} 1 to 2 lost"),

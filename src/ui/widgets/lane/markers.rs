@@ -1,6 +1,6 @@
 //! Lays out what marks the structure of a log around a row of cells: leader epochs, the high watermark and segments.
 
-use egui::{Align2, Rect, pos2};
+use egui::{Align2, Rangef, Rect, pos2};
 use klar_model::{PartitionSnapshot, SegmentSnapshot};
 use klar_query::format::signed;
 use klar_query::replicas::{brokers_text, lagging_isr_followers};
@@ -83,14 +83,11 @@ pub fn watermark(
     let p = row.partition;
     let m = scale.canvas.metrics;
     let hw = p.high_watermark.0;
-    if p.log_end.0 > 0 && hw >= scale.first && hw <= scale.end {
-        let x = scale.x(hw) - m.line;
-        let tick = Rect::from_min_max(
-            pos2(x, parts.cells - m.gap),
-            pos2(x + m.line * 2.0, parts.cells_end + m.gap),
-        );
-        layout.add_clipped(tick, ColorRole::Watermark, QuadStyle::Filled);
+    if p.log_end.0 > 0 && layout.lanes.x_range().contains(scale.x(hw)) {
+        let height = Rangef::new(parts.cells - m.line, parts.cells_end + m.gap);
+        layout.watermarks.push((scale.x(hw), height));
     }
+
     let waiting = p.log_end - p.high_watermark;
     let x = scale.x(p.log_end.0) + m.gap * 2.0;
     if waiting > 0 && p.log_end.0 <= scale.end && layout.lanes.x_range().contains(x) {

@@ -19,7 +19,7 @@ pub mod shapes;
 pub mod transactions;
 pub mod viewport;
 
-use egui::{Align2, Pos2, Rect, Vec2, pos2, vec2};
+use egui::{Align2, Pos2, Rangef, Rect, Vec2, pos2, vec2};
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
 use klar_model::{LANE_CELLS, LaneFocus, MAX_SNAPSHOT_CELLS, PartitionSnapshot, RecordLane};
 use klar_query::format::{pluralize, signed};
@@ -27,7 +27,7 @@ use klar_query::key_colours::KeyPalette;
 use klar_query::replicas::ReplicaDisplayRole;
 use klar_query::reported;
 
-use self::flags::CommitFlag;
+use self::flags::{CommitFlag, LaneFlag};
 use self::parts::RowPlacement;
 use self::shapes::{ColorRole, LabelStyle, LaneLabel, LaneQuad, QuadStyle};
 use self::transactions::TransactionOverlay;
@@ -121,8 +121,10 @@ pub struct LaneLayout {
     pub texts: Vec<LaneLabel>,
     /// The records whose cells are wide enough for a label.
     pub cards: Vec<(Rect, RecordCard)>,
-    /// The banner of each flag, and its group.
-    pub flags: Vec<(Rect, String)>,
+    /// The x coordinate and the height of each visible high watermark.
+    pub watermarks: Vec<(f32, Rangef)>,
+    /// The caller paints these last, because it also handles their input.
+    pub flags: Vec<LaneFlag>,
     /// Where the records are: right of the labels, below the axis.
     pub lanes: Rect,
     rows: Vec<RowBox>,
@@ -275,6 +277,7 @@ pub fn layout(canvas: &LaneCanvas<'_>) -> LaneLayout {
         quads: Vec::new(),
         texts: Vec::new(),
         cards: Vec::new(),
+        watermarks: Vec::new(),
         flags: Vec::new(),
         lanes,
         rows: Vec::new(),

@@ -10,6 +10,7 @@ use klar_query::replicas::ReplicaDisplayRole;
 
 use super::shapes::{ColorRole, LabelStyle, LaneLabel, LaneQuad, QuadStyle};
 use super::{HEAT_LEVELS, LaneLayout, LaneMetrics, cells, transactions};
+use crate::marks::{self, FlagStyle};
 use crate::theme::{self, ColorTheme};
 
 /// Points between the strokes of a hatching, in line widths.
@@ -47,7 +48,7 @@ pub fn metrics(pixels_per_point: f32) -> LaneMetrics {
     }
 }
 
-/// Paints the layout into `canvas`: its rectangles, its cards, then its labels.
+/// Paints the layout into `canvas`: its rectangles, its cards, its high watermarks, then its labels.
 pub fn paint(ui: &mut Ui, canvas: Rect, layout: &LaneLayout, metrics: &LaneMetrics) {
     let (theme, painter) = (ColorTheme::of(ui), ui.painter().with_clip_rect(canvas));
     let mut below_axis = ui.new_child(UiBuilder::new().max_rect(canvas));
@@ -68,6 +69,9 @@ pub fn paint(ui: &mut Ui, canvas: Rect, layout: &LaneLayout, metrics: &LaneMetri
             card.paint(&below_axis, *rect);
         }
         add(&above);
+    }
+    for (x, height) in &layout.watermarks {
+        marks::paint_high_watermark_within(&below_axis, *x, *height);
     }
     for text in &layout.texts {
         let on_axis = text.at.y < layout.lanes.top() && text.style == LabelStyle::Mono;
@@ -95,7 +99,6 @@ fn font_and_color(face: LabelStyle, theme: &ColorTheme) -> (FontId, Color32) {
         LabelStyle::Mono => (theme::mono_small(), theme.muted),
         LabelStyle::Glyph => (theme::small_heading(), theme.on_leader),
         LabelStyle::Outcome(outcome) => (theme::small(), theme.outcome(outcome)),
-        LabelStyle::Marker(outcome) => (theme::letter(), theme.outcome(outcome)),
         LabelStyle::Warning => (theme::small_heading(), theme.warning),
         LabelStyle::Trouble => (theme::small_heading(), theme.bad),
     }
@@ -116,6 +119,7 @@ pub fn mesh(quads: &[LaneQuad], metrics: &LaneMetrics, theme: &ColorTheme) -> Me
                 outline(&mut mesh, rect, color, theme::size::LINE);
                 strike(&mut mesh, rect, color, theme::size::LINE);
             }
+            QuadStyle::Tick => mesh.add_colored_rect(marks::marker_tick(rect), color),
             QuadStyle::Hatched => hatch(&mut mesh, rect, color, metrics),
             QuadStyle::Dashed => dashed(&mut mesh, rect, color),
         }
@@ -172,6 +176,8 @@ pub enum LegendSymbol {
     /// Offsets below the log's start.
     Deleted,
     Lost,
+    /// The place of lost records in a lane.
+    LostSlot,
     /// Records above the last stable offset.
     Unstable,
     EpochStart,
@@ -190,44 +196,31 @@ pub fn symbol_size(mark: LegendSymbol) -> Vec2 {
         | LegendSymbol::Replica(_)
         | LegendSymbol::Deleted
         | LegendSymbol::Lost
+        | LegendSymbol::LostSlot
         | LegendSymbol::Unstable => 2.0,
         _ => 1.0,
     };
     vec2(theme::lane::CELL * cells, theme::lane::MARK_HEIGHT)
 }
 
-/// A committed offset's flag.
-fn flag(rect: Rect, metrics: &LaneMetrics) -> Vec<LaneQuad> {
-    let pole = vec2(metrics.line * 2.0, rect.height());
-    let banner = vec2(rect.width(), rect.height() * 0.6);
-    let part = |size: Vec2| LaneQuad {
-        rect: Rect::from_min_size(rect.min, size),
-        color_role: ColorRole::Flag,
-        style: QuadStyle::Filled,
-    };
-    vec![part(pole), part(banner)]
-}
-
-/// A vertical line, such as the high watermark.
-fn tick(rect: Rect, width: f32, color_role: ColorRole) -> Vec<LaneQuad> {
-    vec![LaneQuad {
-        rect: Rect::from_center_size(rect.center(), vec2(width, rect.height())),
-        color_role,
-        style: QuadStyle::Filled,
-    }]
+fn replica_strip(symbol: Rect, role: ReplicaDisplayRole) -> LaneQuad {
+    let height = theme::lane::STRIP.min(symbol.height());
+    LaneQuad {
+        rect: Rect::from_center_size(symbol.center(), vec2(symbol.width(), height)),
+        color_role: ColorRole::Replica(role),
+        style: QuadStyle::for_replica(role),
+    }
 }
 
 /// Paints one shape of the legend.
-pub fn paint_symbol(painter: &Painter, rect: Rect, mark: LegendSymbol, theme: &ColorTheme) {
-    let metrics = metrics(painter.ctx().pixels_per_point());
+pub fn paint_symbol(ui: &Ui, rect: Rect, mark: LegendSymbol) {
+    let metrics = metrics(ui.ctx().pixels_per_point());
     let cell = |index: usize, color_role: ColorRole, style: QuadStyle| {
         let left = rect.left() + theme::lane::CELL * index as f32;
-        let cell = Rect::from_min_max(
-            pos2(left, rect.top()),
-            pos2(left + theme::lane::CELL - metrics.line, rect.bottom()),
-        );
+        let right = left + theme::lane::CELL - metrics.line;
+        let rect = rect.with_min_x(left).with_max_x(right);
         LaneQuad {
-            rect: cell,
+            rect,
             color_role,
             style,
         }
@@ -256,7 +249,7 @@ pub fn paint_symbol(painter: &Painter, rect: Rect, mark: LegendSymbol, theme: &C
         LegendSymbol::Control => single(ColorRole::Control { committed: true }, QuadStyle::Round),
         LegendSymbol::Marker => {
             let (outcome, committed) = (Committed, true);
-            single(ColorRole::Marker { outcome, committed }, QuadStyle::Outline)
+            single(ColorRole::Marker { outcome, committed }, QuadStyle::Tick)
         }
         LegendSymbol::Hidden => single(ColorRole::Hidden(first_hue), QuadStyle::Outline),
         LegendSymbol::Obsolete => {
@@ -268,25 +261,28 @@ pub fn paint_symbol(painter: &Painter, rect: Rect, mark: LegendSymbol, theme: &C
             let top = rect.center().y - metrics.bracket / 2.0;
             transactions::bracket(rect.x_range(), top, outcome, &metrics)
         }
-        LegendSymbol::Watermark => tick(rect, metrics.line * 2.0, ColorRole::Watermark),
-        LegendSymbol::EpochStart => tick(rect, metrics.line, ColorRole::Epoch),
-        LegendSymbol::Flag => flag(rect, &metrics),
-        LegendSymbol::Band => bar(ColorRole::Band, QuadStyle::Filled),
-        LegendSymbol::Replica(role) => {
-            let height = theme::lane::STRIP.min(rect.height());
-            let strip = Rect::from_center_size(rect.center(), vec2(rect.width(), height));
-            vec![LaneQuad {
-                rect: strip,
-                color_role: ColorRole::Replica(role),
-                style: QuadStyle::for_replica(role),
-            }]
+        LegendSymbol::Watermark => {
+            return marks::paint_high_watermark_within(ui, rect.center().x, rect.y_range());
         }
+        LegendSymbol::Flag => {
+            marks::paint_bare_flag(ui, rect.left(), rect.y_range(), FlagStyle::Chosen);
+            return;
+        }
+        LegendSymbol::LostSlot => return marks::paint_missing_slot(ui, rect, true),
+        LegendSymbol::EpochStart => {
+            let rect = Rect::from_center_size(rect.center(), vec2(metrics.line, rect.height()));
+            let line = cell(0, ColorRole::Epoch, QuadStyle::Filled);
+            vec![LaneQuad { rect, ..line }]
+        }
+        LegendSymbol::Band => bar(ColorRole::Band, QuadStyle::Filled),
+        LegendSymbol::Replica(role) => vec![replica_strip(rect, role)],
         LegendSymbol::Hatched => bar(ColorRole::Waiting, QuadStyle::Hatched),
         LegendSymbol::Deleted => bar(ColorRole::Waiting, QuadStyle::Dashed),
         LegendSymbol::Lost => bar(ColorRole::Lost, QuadStyle::Hatched),
         LegendSymbol::Unstable => bar(ColorRole::Outcome(Open), QuadStyle::Dashed),
     };
-    painter.add(Shape::mesh(mesh(&quads, &metrics, theme)));
+    let mesh = mesh(&quads, &metrics, ColorTheme::of(ui));
+    ui.painter().add(Shape::mesh(mesh));
 }
 
 fn role_to_color(color_role: ColorRole, theme: &ColorTheme) -> Color32 {
@@ -304,8 +300,6 @@ fn role_to_color(color_role: ColorRole, theme: &ColorTheme) -> Color32 {
         ColorRole::Waiting => theme.muted,
         ColorRole::Grid => theme.hover,
         ColorRole::Bracket => theme.faint,
-        ColorRole::Watermark => theme.watermark,
-        ColorRole::Flag => theme.leader,
         ColorRole::Epoch => theme.muted,
         ColorRole::Selected => theme.accent,
         ColorRole::Cut => theme.offline,
@@ -321,7 +315,7 @@ fn role_to_color(color_role: ColorRole, theme: &ColorTheme) -> Color32 {
 }
 
 /// The colour of a replica's role.
-pub fn role_color(role: ReplicaDisplayRole, theme: &ColorTheme) -> Color32 {
+fn role_color(role: ReplicaDisplayRole, theme: &ColorTheme) -> Color32 {
     match role {
         ReplicaDisplayRole::Leader => theme.leader,
         ReplicaDisplayRole::InSync | ReplicaDisplayRole::Adding => theme.muted,

@@ -28,9 +28,6 @@ pub enum ColorRole {
     Waiting,
     Grid,
     Bracket,
-    Watermark,
-    /// A group's committed offset. It has no health colour, because an offset alone says nothing about progress.
-    Flag,
     Epoch,
     Selected,
     Cut,
@@ -52,6 +49,8 @@ pub enum QuadStyle {
     Outline,
     /// An outline with a stroke through it: a tombstone.
     Struck,
+    /// A thin bar in the middle: a transaction's marker.
+    Tick,
     Hatched,
     Dashed,
 }
@@ -88,8 +87,6 @@ pub enum LabelStyle {
     Glyph,
     /// A transaction's label.
     Outcome(TransactionOutcome),
-    /// The letter on a transaction marker.
-    Marker(TransactionOutcome),
     Warning,
     Trouble,
 }

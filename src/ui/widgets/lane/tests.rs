@@ -231,10 +231,7 @@ fn every_visible_record_is_one_cell_faded_above_the_watermark() {
         )
     };
     assert_eq!(count(&plan, faded), 3);
-    assert_eq!(
-        count(&plan, |quad| quad.color_role == ColorRole::Watermark),
-        1
-    );
+    assert_eq!(plan.watermarks.len(), 1);
     assert!(
         texts(&plan).contains(&"3 waiting"),
         "there is no room for more"
@@ -262,7 +259,7 @@ fn tombstones_and_control_records_have_their_own_signs() {
         )),
         2
     );
-    assert!(texts(&plan).contains(&"C") && texts(&plan).contains(&"A"));
+    assert_eq!(count(&plan, |quad| quad.style == QuadStyle::Tick), 2);
 }
 
 #[test]
@@ -381,12 +378,39 @@ fn only_the_chosen_group_has_a_flag_besides_its_delivery_bar() {
             label: "ledger".into(),
             offset: Offset(999),
             is_chosen,
+            is_moving: false,
         };
         let log = partition(0, 0, 1_000, 1_000);
         let (plan, _) = layout_with_flags(&[log], &[], &[flag], Some(&overlay), |_, _| {});
 
         assert!(texts(&plan).contains(&"offset of group ledger"));
         assert_eq!(plan.flags.len(), flags);
+    }
+}
+
+#[test]
+fn flags_that_overlap_merge_except_the_one_that_moves() {
+    for rows in [1, 50] {
+        let logs = Vec::from_iter((0..rows).map(|index| partition(index, 0, 1_000, 1_000)));
+        let mut both = ["audit", "billing"].map(|group| CommitFlag {
+            group,
+            label: group.into(),
+            offset: Offset(990),
+            is_chosen: false,
+            is_moving: false,
+        });
+        let groups = |flags: &[CommitFlag<'_>]| {
+            let (plan, _) = layout_with_flags(&logs, &[], flags, None, |_, _| {});
+            let first_row = plan.flags.into_iter().filter(|flag| flag.partition.0 == 0);
+            Vec::from_iter(first_row.map(|flag| flag.group))
+        };
+        assert_eq!(groups(&both), ["audit"]);
+
+        // Offset 0 is out of view.
+        for target in [990, 0] {
+            flags::move_flag(&mut both, "billing", Offset(target));
+            assert_eq!(groups(&both), ["audit", "billing"]);
+        }
     }
 }
 
@@ -401,6 +425,7 @@ fn an_epochs_label_yields_to_flags_and_to_later_epochs() {
         label: "booking".into(),
         offset: Offset(999),
         is_chosen: false,
+        is_moving: false,
     };
     let (plan, _) = layout_with_flags(&[p], &[], &[flag], None, |_, _| {});
 

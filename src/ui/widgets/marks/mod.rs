@@ -40,6 +40,12 @@ pub fn paint_high_watermark(ui: &Ui, x: f32, y: Rangef) {
     ));
 }
 
+/// Paints the high watermark with its triangle inside `y`, for rows that have no room above their records.
+pub fn paint_high_watermark_within(ui: &Ui, x: f32, y: Rangef) {
+    let [_, triangle] = measure::WATERMARK_TRIANGLE;
+    paint_high_watermark(ui, x, Rangef::new(y.min + triangle, y.max));
+}
+
 /// Paints the bar below records that a member has fetched and not committed. It ends at the member's position.
 pub fn paint_fetched_bar(ui: &Ui, x: Rangef, top: f32) {
     if x.span() >= size::LINE {
@@ -57,12 +63,16 @@ pub fn paint_missing_slot(ui: &Ui, rect: Rect, is_lost: bool) {
 
 /// Paints a transaction's marker in the middle of `slot`.
 pub fn paint_marker_tick(ui: &Ui, slot: Rect, outcome: TransactionOutcome) {
-    let half = measure::MARKER_TICK.min(slot.width()) / 2.0;
-    let tick = slot
-        .with_min_x(slot.center().x - half)
-        .with_max_x(slot.center().x + half);
+    let color = ColorTheme::of(ui).outcome(outcome);
     ui.painter()
-        .rect_filled(tick, size::LINE, ColorTheme::of(ui).outcome(outcome));
+        .rect_filled(marker_tick(slot), size::LINE, color);
+}
+
+/// The part of `slot` that a marker fills. Lanes of small cells add it to their mesh.
+pub fn marker_tick(slot: Rect) -> Rect {
+    let half = measure::MARKER_TICK.min(slot.width()) / 2.0;
+    slot.with_min_x(slot.center().x - half)
+        .with_max_x(slot.center().x + half)
 }
 
 /// Paints a replica's square: filled for the leader, outlined if it is in sync, and otherwise dashed.

@@ -73,8 +73,6 @@ pub const MIN_WIDTH_FOR_FAULT_DETAILS: f32 = 640.0;
 pub const STEP_BAR: f32 = 5.0;
 /// The opacity of the tint behind a partition that has no working leader.
 pub const LEADERLESS_TINT: f32 = 0.14;
-/// The opacity at which a dead broker's replicas are drawn.
-pub const DIMMED: f32 = 0.45;
 /// The least and the greatest width of the replica table's names, and their share of its width.
 pub const TABLE_NAME: [f32; 2] = [132.0, 320.0];
 pub const TABLE_NAME_SHARE: f32 = 0.24;

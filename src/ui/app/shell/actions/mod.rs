@@ -26,7 +26,7 @@ use crate::context::shortcut::{KeyEffect, KeyShortcut, SEND_KEYS, VIEW_KEYS};
 use crate::context::shortcut_scope::ShortcutScope;
 use crate::context::state::{DialogKind, UiState, ViewKey};
 use crate::features::flow::state::FlowViewState;
-use crate::features::topics::state::LogRequests;
+use crate::features::topics::state::{LogRequests, MovingLogFlag};
 use crate::features::{
     activity, cluster, consume, copying, flow, groups, lessons, overview, produce, records, remote,
     saved, schemas, security, start, timeline, topics, traffic, transactions, transfers,
@@ -206,7 +206,8 @@ fn run_shortcut(press: &KeyPress, views: &[ViewKey], context: &mut ViewContext<'
     let is_typing =
         ctx.text_edit_focused() || state.keyboard.focus_filter || state.consume_panel.focuses_form;
     let is_dragging = ctx.drag_stopped_id().is_some() || overview::is_moving_flag(state);
-    let cancels_drag = press.key == Key::Escape && is_dragging;
+    let is_moving_log_flag = MovingLogFlag::current(ctx, state).is_some();
+    let cancels_drag = press.key == Key::Escape && (is_dragging || is_moving_log_flag);
     let moves_focus = FocusGroup::takes(ctx, press);
     if state.dialog.is_some() || egui::Popup::is_any_open(ctx) || cancels_drag || moves_focus {
         return false;

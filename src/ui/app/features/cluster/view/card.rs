@@ -3,8 +3,8 @@
 use egui::epaint::RoundedRect;
 use egui::epaint::tessellator::path::rounded_rectangle;
 use egui::{
-    CornerRadius, Rect, Response, Role, Sense, Shape, Stroke, StrokeKind, Ui, UiBuilder,
-    WidgetInfo, pos2, vec2,
+    CornerRadius, Rect, Response, Role, Sense, Shape, Stroke, StrokeKind, Ui, WidgetInfo, pos2,
+    vec2,
 };
 use klar_diagnosis::AvailabilityCheck;
 use klar_diagnosis::faults::LostRange;
@@ -13,8 +13,8 @@ use klar_query::replicas::{ReplicaDisplayRole, is_up};
 use klar_query::short_names::ShortNames;
 use klar_widgets as widgets;
 use klar_widgets::input::file_drop::register_drop_target;
-use klar_widgets::lane::shapes::LaneQuad;
-use klar_widgets::lane::{LaneMetrics, paint};
+use klar_widgets::lane::LaneMetrics;
+use klar_widgets::marks;
 use klar_widgets::theme::{self, ColorTheme, cluster as measure, radius, size, space};
 
 use super::drag::DraggedReplica;
@@ -69,7 +69,7 @@ impl BrokerCard<'_> {
     /// Draws every replica as a lane of records.
     fn draw_lanes(&self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         let body = card_body(self.rect);
-        let (mut normal, mut dim) = (LaneShapes::default(), LaneShapes::default());
+        let mut shapes = LaneShapes::default();
         let mut gaps = Vec::new();
         for (nth, row) in self.rows.iter().enumerate() {
             let rect = self.replica_layout.row_rect(body, nth);
@@ -78,13 +78,8 @@ impl BrokerCard<'_> {
             let mut parts = self.columns.parts(rect);
             let lost = lost_records(view, row);
             gaps.extend(lost.and_then(|lost| LostRecordsGap::reserve(ui, row, lost, &mut parts)));
-            let into = match row.role {
-                ReplicaDisplayRole::Offline => &mut dim,
-                _ => &mut normal,
-            };
-            into.quads.push(lanes::badge(row.role, parts.badge));
             if row.is_stale_leader() {
-                stale_leaders::push_lane(ui, view, into, row, parts, self.metrics);
+                stale_leaders::push_lane(ui, view, &mut shapes, row, parts, self.metrics);
                 continue;
             }
 
@@ -95,19 +90,12 @@ impl BrokerCard<'_> {
             }
             let lane = view.snapshot.lane(row.topic_name(), row.partition.index);
             let keys = &view.state.key_palette;
-            lanes::push_cells(into, row, lane, keys, &parts, self.metrics);
+            lanes::push_cells(&mut shapes, row, lane, keys, &parts, self.metrics);
             if !self.is_presenting {
-                lanes::push_flags(&mut into.quads, row, &view.snapshot.groups, &parts);
+                lanes::push_flags(&mut shapes, row, &view.snapshot.groups, &parts);
             }
         }
-        for (shapes, opacity) in [(normal, 1.0), (dim, measure::DIMMED)] {
-            let mut layer = ui.new_child(UiBuilder::new().max_rect(body));
-            layer.multiply_opacity(opacity);
-            for (record, rect) in &shapes.records {
-                record.paint(&layer, *rect);
-            }
-            self.paint(ui, &shapes.quads, opacity);
-        }
+        shapes.draw(ui, self.metrics);
         gaps.iter().for_each(|gap| gap.draw(ui));
         for (nth, row) in self.rows.iter().enumerate() {
             let rect = self.replica_layout.row_rect(body, nth);
@@ -117,25 +105,21 @@ impl BrokerCard<'_> {
         }
     }
 
-    /// Draws the letter in a replica's badge and the name of its partition.
+    /// Draws a replica's square and the name of its partition.
     fn draw_row_name(&self, ui: &Ui, row: &ReplicaRow<'_>, parts: &ReplicaRowRects) {
         let theme = ColorTheme::of(ui);
         let painter = ui.painter();
-        let color = match row.role {
-            ReplicaDisplayRole::Leader => theme.on_leader,
-            role => paint::role_color(role, theme),
-        };
+
         // A dead broker remains the leader until the controller replaces it.
         let is_offline = row.role == ReplicaDisplayRole::Offline;
-        let (letter, color) = if is_offline && row.partition.leader == Some(self.broker.id) {
-            (lanes::badge_letter(ReplicaDisplayRole::Leader), theme.bad)
-        } else if row.is_stale_leader() {
-            (lanes::badge_letter(ReplicaDisplayRole::Leader), color)
+        let is_dead_leader = is_offline && row.partition.leader == Some(self.broker.id);
+        let letter = if is_dead_leader || row.is_stale_leader() {
+            lanes::badge_letter(ReplicaDisplayRole::Leader)
         } else {
-            (lanes::badge_letter(row.role), color)
+            lanes::badge_letter(row.role)
         };
-        let (at, centred) = (parts.badge.center(), egui::Align2::CENTER_CENTER);
-        painter.text(at, centred, letter, theme::small_heading(), color);
+        marks::paint_replica(ui, parts.badge, row.role, letter);
+
         let color = if is_offline { theme.muted } else { theme.text };
         let font = self.columns.name_font.clone();
         let name = row.local_name(self.topic_names);
@@ -203,16 +187,6 @@ impl BrokerCard<'_> {
             urgency_font(urgency),
             urgency_color(urgency, theme),
         );
-    }
-
-    fn paint(&self, ui: &Ui, quads: &[LaneQuad], share: f32) {
-        let mut mesh = paint::mesh(quads, self.metrics, ColorTheme::of(ui));
-        if share < 1.0 {
-            for vertex in &mut mesh.vertices {
-                vertex.color = vertex.color.gamma_multiply(share);
-            }
-        }
-        ui.painter().add(Shape::mesh(mesh));
     }
 
     fn draw_row_background(

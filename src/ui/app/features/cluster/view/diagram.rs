@@ -94,6 +94,7 @@ impl<'a> ClusterDiagram<'a> {
             profile: SourceProfile::of(self.snapshot),
             has_multiple_brokers: self.snapshot.brokers.len() > 1,
             has_reassignment: shown.any(|row| row.role == ReplicaDisplayRole::Adding),
+            has_flags: !self.scope.is_presenting && !self.snapshot.groups.is_empty(),
         }
     }
 

@@ -1,4 +1,4 @@
-//! One replica as shapes: its badge and its records. Plain data for `lane_paint`.
+//! One replica as shapes: its badge, its records and the marks on them.
 //!
 //! Guarantees: role and commit state are recognizable without colour. A cell is drawn only for a record the replica
 //! provably has; any further records are a band. A column is the same offset on every replica of a partition.
@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use egui::{Color32, FontId, Galley, Rangef, Rect, Ui, Vec2, pos2, vec2};
-use klar_base::ids::{BrokerId, Offset};
+use egui::{Color32, FontId, Galley, Rangef, Rect, Role, Sense, Ui, Vec2, pos2, vec2};
+use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_model::{GroupSnapshot, LaneFocus, PartitionSnapshot, RecordLane};
 use klar_query::format;
 use klar_query::key_colours::KeyPalette;
@@ -16,6 +16,7 @@ use klar_query::replicas::ReplicaDisplayRole;
 use klar_widgets::lane::cells::{cell_color_role, cell_style};
 use klar_widgets::lane::shapes::{ColorRole, LaneQuad, QuadStyle};
 use klar_widgets::lane::{LaneMetrics, paint};
+use klar_widgets::marks::{self, FlagStyle};
 use klar_widgets::record_card::{CardStyle, RecordCard};
 use klar_widgets::theme::{
     self, ColorTheme, cluster as measure, lane as lane_measure, size, space,
@@ -27,8 +28,6 @@ use crate::context::ViewContext;
 
 /// The most groups whose committed offsets are marked with flags.
 const MAX_FLAGGED_GROUPS: usize = 12;
-/// The size of a flag, without its pole.
-const FLAG_SIZE: egui::Vec2 = vec2(5.0, 3.0);
 /// Records that a replica has beyond its leader take at most this part of a lane: one third.
 const MAX_AHEAD_DIVISOR: i64 = 3;
 /// Requested ranges begin and end at multiples of this, so that a few new records ask for nothing new.
@@ -223,8 +222,50 @@ impl ReplicaRowRects {
 /// The shapes of some lanes.
 #[derive(Default)]
 pub struct LaneShapes {
-    pub quads: Vec<LaneQuad>,
+    quads: Vec<LaneQuad>,
     pub records: Vec<(RecordCard, Rect)>,
+    /// The places of records that a replica lacks.
+    missing: Vec<Rect>,
+    watermarks: Vec<(f32, Rangef)>,
+    flags: Vec<ReplicaFlag>,
+}
+
+/// A group's committed offset on a leader's lane.
+struct ReplicaFlag {
+    group: Arc<GroupSnapshot>,
+    partition: PartitionIndex,
+    offset: Offset,
+    x: f32,
+    height: Rangef,
+}
+
+impl LaneShapes {
+    pub fn draw(&self, ui: &Ui, metrics: &LaneMetrics) {
+        let theme = ColorTheme::of(ui);
+        for (record, rect) in &self.records {
+            record.paint(ui, *rect);
+        }
+        ui.painter()
+            .add(egui::Shape::mesh(paint::mesh(&self.quads, metrics, theme)));
+
+        for slot in &self.missing {
+            marks::paint_missing_slot(ui, *slot, false);
+        }
+        for (x, height) in &self.watermarks {
+            marks::paint_high_watermark_within(ui, *x, *height);
+        }
+        for flag in &self.flags {
+            let handle = marks::paint_bare_flag(ui, flag.x, flag.height, FlagStyle::Chosen);
+            let group = &flag.group.group;
+            // A group has one flag in each lane, and no two lanes share a place.
+            let id = ui
+                .scope_id()
+                .with((group, flag.x.to_bits(), flag.height.min.to_bits()));
+            let response = ui.interact(handle, id, Sense::hover());
+            let name = marks::name_flag(&response, Role::Label, group, flag.partition, flag.offset);
+            response.on_hover_text(name);
+        }
+    }
 }
 
 fn round(rect: Rect) -> Rect {
@@ -269,34 +310,9 @@ pub fn lane_request<'a>(
     }
 }
 
-/// The shape of a replica's badge; its letter is written upon it.
-pub fn badge(role: ReplicaDisplayRole, rect: Rect) -> LaneQuad {
-    LaneQuad {
-        rect,
-        color_role: ColorRole::Replica(role),
-        style: QuadStyle::for_replica(role),
-    }
-}
-
-/// Draws a badge with its letter.
+/// Draws a replica's square with its letter.
 pub fn draw_badge(ui: &Ui, role: ReplicaDisplayRole, rect: Rect) {
-    let theme = ColorTheme::of(ui);
-    let metrics = paint::metrics(ui.ctx().pixels_per_point());
-    let mesh = paint::mesh(&[badge(role, round(rect))], &metrics, theme);
-    ui.painter().add(egui::Shape::mesh(mesh));
-
-    let color = match role {
-        ReplicaDisplayRole::Leader => theme.on_leader,
-        role => paint::role_color(role, theme),
-    };
-    let centred = egui::Align2::CENTER_CENTER;
-    ui.painter().text(
-        rect.center(),
-        centred,
-        badge_letter(role),
-        theme::small_heading(),
-        color,
-    );
+    marks::paint_replica(ui, round(rect), role, badge_letter(role));
 }
 
 /// The letter shown in a replica's badge.
@@ -392,7 +408,7 @@ pub fn draw_distance(ui: &Ui, row: &ReplicaRow<'_>, parts: &mut ReplicaRowRects)
     true
 }
 
-/// Adds a replica's newest records, as far as they are known, and the gap to its leader.
+/// Adds a replica's newest records, as far as they are known, the slots of those that it lacks, and the high watermark.
 pub fn push_cells(
     shapes: &mut LaneShapes,
     row: &ReplicaRow<'_>,
@@ -401,8 +417,65 @@ pub fn push_cells(
     parts: &ReplicaRowRects,
     metrics: &LaneMetrics,
 ) {
-    let LaneShapes { quads, records } = shapes;
+    let LaneShapes { quads, records, .. } = shapes;
     let scale = ReplicaLaneScale::new(row, parts);
+    let known = push_bands(quads, row, lane, &scale);
+
+    // A follower learns the high watermark one fetch later, but its records are replicated all the same.
+    let hw = if row.partition.high_watermark >= Offset::ZERO {
+        row.partition.high_watermark
+    } else {
+        row.high_watermark()
+    };
+    let is_offline = row.role == ReplicaDisplayRole::Offline;
+    let cells = lane
+        .iter()
+        .flat_map(|lane| lane.cells.iter().map(move |cell| (*lane, cell)));
+    for (lane, cell) in cells.filter(|(_, cell)| (known.0..known.1).contains(&cell.offset.0)) {
+        let mut rect = scale.rect(cell.offset.0, cell.offset.0 + 1);
+        let is_hollow = parts.hollow_from.is_some_and(|from| cell.offset.0 >= from);
+        let is_faded = is_offline || cell.offset >= hw;
+        if parts.is_labelled {
+            let mut card = RecordCard::of_cell(lane, cell, keys);
+            // These cards are too narrow to tell JSON objects apart.
+            if card.value.starts_with('{') {
+                card.value.clear();
+            }
+            if is_hollow {
+                card = card.with_style(CardStyle::Hollow);
+            } else if is_faded && card.style == CardStyle::Solid {
+                card.style = CardStyle::Faded;
+            }
+            records.push((card, rect.shrink2(vec2(measure::RECORD_GAP / 2.0, 0.0))));
+            continue;
+        }
+        rect.max.x -= size::LINE;
+        let style = if is_hollow {
+            QuadStyle::Outline
+        } else {
+            cell_style(cell.kind, lane_measure::CELL, metrics)
+        };
+        quads.push(LaneQuad {
+            rect,
+            color_role: cell_color_role(keys, lane, cell, is_hollow || !is_faded),
+            style,
+        });
+    }
+
+    push_missing_slots(shapes, row, &scale);
+    if !is_offline && hw.0 > 0 && (scale.first..=scale.columns.end).contains(&hw.0) {
+        let height = parts.cells.y_range().expand(size::LINE);
+        shapes.watermarks.push((scale.x(hw.0), height));
+    }
+}
+
+/// Adds a band for the records that the snapshot does not hold, and returns the range of the others.
+fn push_bands(
+    quads: &mut Vec<LaneQuad>,
+    row: &ReplicaRow<'_>,
+    lane: Option<&RecordLane>,
+    scale: &ReplicaLaneScale<'_>,
+) -> (i64, i64) {
     let known = lane.map_or((scale.first, scale.first), |lane| {
         let upto = lane.to.0.min(row.common_log_end()).min(scale.end);
         let from = lane.from.0.clamp(scale.first, upto.max(scale.first));
@@ -418,54 +491,33 @@ pub fn push_cells(
             });
         }
     }
-    let hw = row.high_watermark();
-    let cells = lane
-        .iter()
-        .flat_map(|lane| lane.cells.iter().map(move |cell| (*lane, cell)));
-    for (lane, cell) in cells.filter(|(_, cell)| (known.0..known.1).contains(&cell.offset.0)) {
-        let mut rect = scale.rect(cell.offset.0, cell.offset.0 + 1);
-        let is_hollow = parts.hollow_from.is_some_and(|from| cell.offset.0 >= from);
-        if parts.is_labelled {
-            let mut card = RecordCard::of_cell(lane, cell, keys);
-            // These cards are too narrow to tell JSON objects apart.
-            if card.value.starts_with('{') {
-                card.value.clear();
-            }
-            if is_hollow {
-                card = card.with_style(CardStyle::Hollow);
-            } else if cell.offset >= hw && card.style == CardStyle::Solid {
-                card.style = CardStyle::Faded;
-            }
-            records.push((card, rect.shrink2(vec2(measure::RECORD_GAP / 2.0, 0.0))));
-            continue;
-        }
-        rect.max.x -= size::LINE;
-        let style = if is_hollow {
-            QuadStyle::Outline
-        } else {
-            cell_style(cell.kind, lane_measure::CELL, metrics)
-        };
-        quads.push(LaneQuad {
-            rect,
-            color_role: cell_color_role(keys, lane, cell, is_hollow || cell.offset < hw),
-            style,
-        });
-    }
-    let gap = scale.rect(scale.end, row.reference_log_end());
-    if gap.width() > 0.0 && row.log_end() >= Offset::ZERO {
-        let rect = gap.shrink2(vec2(size::LINE, space::XS));
-        quads.push(LaneQuad {
-            rect,
-            color_role: ColorRole::Replica(row.role),
-            style: QuadStyle::Dashed,
-        });
-    }
-    push_high_watermark(quads, &scale, hw.min(row.log_end()).0);
+    known
 }
 
-/// Adds a small flag on a pole for each committed offset among a leader's cells.
+fn push_missing_slots(shapes: &mut LaneShapes, row: &ReplicaRow<'_>, scale: &ReplicaLaneScale<'_>) {
+    let missing = scale.end..row.reference_log_end().min(scale.columns.end);
+    if missing.is_empty() || row.log_end() < Offset::ZERO {
+        return;
+    }
+
+    let slot = |from, to| {
+        scale
+            .rect(from, to)
+            .shrink2(vec2(measure::RECORD_GAP / 2.0, 0.0))
+    };
+    if scale.parts.is_labelled {
+        shapes
+            .missing
+            .extend(missing.map(|offset| slot(offset, offset + 1)));
+    } else {
+        // Small cells have no room for dashes, so they share one slot.
+        shapes.missing.push(slot(missing.start, missing.end));
+    }
+}
+
+/// Adds a flag for each committed offset among a leader's cells.
 pub fn push_flags(
-    quads: &mut Vec<LaneQuad>,
+    shapes: &mut LaneShapes,
     row: &ReplicaRow<'_>,
     groups: &[Arc<GroupSnapshot>],
     parts: &ReplicaRowRects,
@@ -473,40 +525,23 @@ pub fn push_flags(
     if row.role != ReplicaDisplayRole::Leader {
         return;
     }
-    let scale = ReplicaLaneScale::new(row, parts);
-    let cells = parts.cells;
-    let committed = groups.iter().take(MAX_FLAGGED_GROUPS);
-    let committed =
-        committed.filter_map(|group| group.offset(row.topic_name(), row.partition.index));
-    for offset in committed.map(|offset| offset.committed) {
-        if offset.0 < scale.first || offset.0 > scale.end {
-            continue;
-        }
-        let x = scale.x(offset.0);
-        let color_role = ColorRole::Flag;
-        let top = cells.top() - FLAG_SIZE.y;
-        let pole = Rect::from_min_max(pos2(x, top), pos2(x + size::LINE, cells.bottom()));
-        let cloth = Rect::from_min_size(pos2(x, top), FLAG_SIZE);
-        quads.extend([pole, cloth].map(|rect| LaneQuad {
-            rect,
-            color_role,
-            style: QuadStyle::Filled,
-        }));
-    }
-}
 
-fn push_high_watermark(quads: &mut Vec<LaneQuad>, scale: &ReplicaLaneScale<'_>, hw: i64) {
-    if hw <= 0 || hw < scale.first || hw > scale.columns.end {
-        return;
+    let scale = ReplicaLaneScale::new(row, parts);
+    let partition = row.partition.index;
+    for group in groups.iter().take(MAX_FLAGGED_GROUPS) {
+        let committed = group
+            .offset(row.topic_name(), partition)
+            .map(|offset| offset.committed);
+        if let Some(offset) =
+            committed.filter(|offset| (scale.first..=scale.end).contains(&offset.0))
+        {
+            shapes.flags.push(ReplicaFlag {
+                group: Arc::clone(group),
+                partition,
+                offset,
+                x: scale.x(offset.0),
+                height: parts.cells.y_range().expand(size::LINE),
+            });
+        }
     }
-    let (middle, cells) = (scale.x(hw), scale.parts.cells);
-    let tick = Rect::from_min_max(
-        pos2(middle - size::LINE, cells.top() - 1.0),
-        pos2(middle + size::LINE, cells.bottom() + 1.0),
-    );
-    quads.push(LaneQuad {
-        rect: tick,
-        color_role: ColorRole::Watermark,
-        style: QuadStyle::Filled,
-    });
 }

@@ -15,6 +15,7 @@ pub struct DiagramLegend {
     pub profile: SourceProfile,
     pub has_multiple_brokers: bool,
     pub has_reassignment: bool,
+    pub has_flags: bool,
 }
 
 impl DiagramLegend {
@@ -65,10 +66,12 @@ impl DiagramLegend {
         let marks: &[(LegendSymbol, &str)] = &[
             (LegendSymbol::Watermark, "high watermark"),
             (LegendSymbol::Waiting, "not replicated"),
+            (LegendSymbol::Flag, "group"),
             (LegendSymbol::Keys, "colour = key"),
         ];
         for (mark, text) in marks {
             if !self.profile.knows_logs && *mark == LegendSymbol::Waiting
+                || !self.has_flags && *mark == LegendSymbol::Flag
                 || !has_key_colours && *mark == LegendSymbol::Keys
             {
                 continue;
@@ -77,7 +80,7 @@ impl DiagramLegend {
                 return;
             }
             let (rect, _) = ui.allocate_exact_size(paint::symbol_size(*mark), Sense::hover());
-            paint::paint_symbol(ui.painter(), rect, *mark, ColorTheme::of(ui));
+            paint::paint_symbol(ui, rect, *mark);
             term_entry(ui, text);
         }
     }

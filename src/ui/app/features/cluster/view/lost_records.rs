@@ -77,6 +77,7 @@ impl LostRecordsGap {
         let corner = f32::from(radius::SMALL);
         ui.painter()
             .rect_filled(rect, corner, theme.span_background(theme.bad));
+        widgets::marks::paint_missing_slot(ui, rect, true);
         let variants = [self.text.clone(), "lost".to_owned()];
         let room = rect.width() - space::S;
         let caption = widgets::first_that_fits(ui, &variants, theme::small(), theme.text, room);

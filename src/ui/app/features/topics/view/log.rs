@@ -252,7 +252,7 @@ impl LogTab {
                 rect = log_events::draw(ui, view, facts, rect);
             }
             if rect.height() >= bars {
-                rect = log_deliveries::draw_legend(ui, rect, facts);
+                rect = log_deliveries::draw_legend(ui, rect, facts, false);
             }
         }
 

@@ -1,7 +1,7 @@
 //! Paints what became of a partition's records in the shown group, and says it in words: the legend, the notes below a
 //! bar, and the headline. Without deliveries, it shows only the committed offset.
 
-use egui::{Align2, Color32, Rangef, Rect, Ui, UiBuilder, pos2, vec2};
+use egui::{Align2, Color32, Rangef, Rect, Shape, Stroke, Ui, UiBuilder, pos2, vec2};
 use klar_base::ids::Offset;
 use klar_base::word_lists::join_at_most;
 use klar_diagnosis::deliveries::{bound, is_loss, offsets_text, state_name, unknown_text};
@@ -16,6 +16,7 @@ use klar_widgets::health::health_colour;
 use klar_widgets::lane::LaneLayout;
 use klar_widgets::lane::shapes::{ColorRole, LaneQuad, QuadStyle};
 use klar_widgets::lane::viewport::LaneViewport;
+use klar_widgets::marks;
 use klar_widgets::theme::{self, ColorTheme, log as measure, radius, size, space};
 
 use super::log_facts::{GroupPosition, LogFacts};
@@ -80,6 +81,14 @@ pub fn paint_log(
         }
     }
 
+    paint_skips_and_repeats(ui, known, part);
+}
+
+fn paint_skips_and_repeats(
+    ui: &Ui,
+    known: &PartitionDeliveries,
+    part: impl Fn(Offset, Offset) -> Option<Rect>,
+) {
     for (range, is_lost) in skips(known) {
         if let Some(rect) = part(range.offsets.start, range.offsets.end) {
             let rect = rect.with_max_x(rect.right().max(rect.left() + measure::SKIP_MIN));
@@ -99,7 +108,9 @@ pub fn paint_log(
     }
 }
 
-/// Paints the same bar as a strip below each lane's cells.
+/// Paints the fetched bar below each lane's cells, and what was skipped, repeated or is unknown.
+///
+/// Committed and waiting records get no bar, because the flag divides them.
 pub fn draw_below_cells(
     ui: &mut Ui,
     facts: &LogFacts<'_>,
@@ -111,8 +122,8 @@ pub fn draw_below_cells(
     let (first, end) = viewport.visible(plan.lanes.width());
 
     for log in &facts.topic.partitions {
-        let position = facts.position(log).filter(|own| own.deliveries.is_some());
-        let Some((position, (row, anchor))) = position.zip(plan.row_placement(log.index)) else {
+        let known = facts.position(log).and_then(|position| position.deliveries);
+        let Some((known, (row, anchor))) = known.zip(plan.row_placement(log.index)) else {
             continue;
         };
         let x = |offset: Offset| {
@@ -120,10 +131,21 @@ pub fn draw_below_cells(
             (plan.lanes.left() + viewport.x_of(place.clamp(first - 1, end + 1))).round()
         };
         let top = row.cells_end + space::XS;
-        paint_log(&ui, Some(&position), log.high_watermark, |from, to| {
+        let part = |from, to| {
             let part = Rect::from_x_y_ranges(x(from)..=x(to), top..=top + measure::STATE_STRIP);
             (part.width() > 0.0).then_some(part)
-        });
+        };
+
+        for range in &known.ranges {
+            match (range.state, part(range.offsets.start, range.offsets.end)) {
+                (DeliveryState::Fetched, Some(rect)) => {
+                    marks::paint_fetched_bar(&ui, rect.x_range(), top)
+                }
+                (DeliveryState::Unknown, Some(rect)) => paint_state(&ui, rect, range.state, false),
+                _ => {}
+            }
+        }
+        paint_skips_and_repeats(&ui, known, part);
     }
 }
 
@@ -175,13 +197,24 @@ fn paint_state(ui: &Ui, rect: Rect, state: DeliveryState, is_lost: bool) {
     );
 }
 
+/// Paints a dashed line, because a solid one means fetched and not committed.
 fn paint_again(ui: &Ui, across: Rangef, top: f32) {
-    let mark = Rect::from_x_y_ranges(across, top..=top + measure::AGAIN_MARK);
-    ui.painter().rect_filled(mark, 0, ColorTheme::of(ui).accent);
+    let across = across.intersection(ui.clip_rect().x_range());
+    if across.span() > 0.0 {
+        let y = top + measure::AGAIN_MARK / 2.0;
+        let line = [pos2(across.min, y), pos2(across.max, y)];
+        let stroke = Stroke::new(measure::AGAIN_MARK, ColorTheme::of(ui).accent);
+        ui.painter().extend(Shape::dashed_line(
+            &line,
+            stroke,
+            measure::AGAIN_MARK,
+            size::LINE_STRONG,
+        ));
+    }
 }
 
-/// Draws the legend at the bottom of `rect`, and returns the space above it.
-pub fn draw_legend(ui: &Ui, rect: Rect, facts: &LogFacts<'_>) -> Rect {
+/// Draws the legend of the lanes or of the whole log at the bottom of `rect`, and returns the space above it.
+pub fn draw_legend(ui: &Ui, rect: Rect, facts: &LogFacts<'_>, shows_lanes: bool) -> Rect {
     let muted = ColorTheme::of(ui).muted;
     let states = [
         DeliveryState::Committed,
@@ -198,7 +231,15 @@ pub fn draw_legend(ui: &Ui, rect: Rect, facts: &LogFacts<'_>) -> Rect {
     };
     let top = rect.bottom() - measure::LEGEND_LINE * lines as f32;
 
-    let entries = Vec::from_iter(states.map(Some).into_iter().chain([None]));
+    let mut entries = Vec::from_iter(states.map(Some).into_iter().chain([None]));
+    if shows_lanes {
+        entries.retain(|entry| {
+            !matches!(
+                entry,
+                Some(DeliveryState::Committed | DeliveryState::Waiting)
+            )
+        });
+    }
     for (line, entries) in entries.chunks(entries.len() / lines).enumerate() {
         let mut at = pos2(
             rect.left() + space::S,
@@ -208,6 +249,9 @@ pub fn draw_legend(ui: &Ui, rect: Rect, facts: &LogFacts<'_>) -> Rect {
             let symbol = Align2::LEFT_CENTER.anchor_size(at, vec2(space::L, space::M));
             match *entry {
                 Some(state @ DeliveryState::Skipped(_)) => paint_state(ui, symbol, state, is_lost),
+                Some(DeliveryState::Fetched) if shows_lanes => {
+                    marks::paint_fetched_bar(ui, symbol.x_range(), at.y - size::LINE);
+                }
                 Some(state) => paint_state(ui, symbol, state, false),
                 None => paint_again(ui, symbol.x_range(), at.y - size::LINE),
             }

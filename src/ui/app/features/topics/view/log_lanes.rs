@@ -4,7 +4,7 @@
 //! and shows a tooltip for what is under the pointer. `klar_widgets::lane` decides what is drawn.
 
 use egui::{Rect, Response, Role, Sense, Ui, WidgetInfo};
-use klar_base::ids::{Offset, PartitionIndex};
+use klar_base::ids::PartitionIndex;
 use klar_model::TopicSnapshot;
 use klar_query::reported;
 use klar_query::transactions::has_transactions;
@@ -17,13 +17,12 @@ use klar_widgets::lane::{
 use klar_widgets::small;
 use klar_widgets::theme::{log as measure, space};
 
-use super::flag_drag::GrabbedFlag;
 use super::log_facts::LogFacts;
 use super::log_overview::ZoomTarget;
-use super::{log_deliveries, log_legend, log_summary, log_tooltip, log_transactions};
+use super::{log_deliveries, log_flags, log_legend, log_summary, log_tooltip, log_transactions};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
-use crate::features::topics::state::LaneMove;
+use crate::features::topics::state::{LaneMove, MovingLogFlag};
 
 const ZOOM_PER_SCROLL_POINT: f32 = 0.005;
 const ZOOM_PER_KEY_PRESS: f32 = 1.4;
@@ -69,7 +68,7 @@ impl LogLanes {
         let rows = topic.partitions.len().min(super::log::ROWS_BEFORE_LEGEND) as f32;
         let spare = rect.height() - metrics.axis_height - rows * metrics.row_min;
         let rect = if shows_states(facts) && spare >= measure::LEGEND_LINE {
-            log_deliveries::draw_legend(ui, rect, facts)
+            log_deliveries::draw_legend(ui, rect, facts, true)
         } else {
             rect
         };
@@ -80,6 +79,7 @@ impl LogLanes {
             .min(canvas.width() * MAX_END_MARGIN_SHARE);
         let (mut viewport, bounds) = self.sized_viewport(context, topic, canvas, &metrics);
         let response = ui.allocate_rect(canvas, Sense::click_and_drag());
+        self.follow_moving_flag(context, &mut viewport);
         self.scroll_to_target(topic, &mut viewport, bounds, canvas, &metrics);
 
         let before = viewport;
@@ -88,8 +88,9 @@ impl LogLanes {
         self.draw_footer(footer, context, facts, &mut viewport);
         let log_width = bounds.end.saturating_sub(bounds.first) as f32 * before.cell_width();
         let zooms_out = lane_move == Some(LaneMove::ZoomOut) || (wheel_zoom < 1.0 && !is_heatmap);
+        let is_moving_flag = MovingLogFlag::current(context.ctx, context.state).is_some();
         let input = LaneInput {
-            is_used: viewport != before || response.clicked(),
+            is_used: viewport != before || response.clicked() || is_moving_flag,
             zooms_out_fully: zooms_out && (is_heatmap || log_width <= bounds.width),
         };
         viewport.constrain(bounds);
@@ -104,6 +105,7 @@ impl LogLanes {
             .has_transactions
             .then(|| log_transactions::lane_transactions(context, facts.snapshot, &topic.name));
         let plan = self.paint(ui, context, facts, &viewport, canvas, shown.as_ref());
+        log_flags::draw_on_lanes(ui, context, topic, &plan, &viewport);
         let max_scroll = (plan.content_height - plan.lanes.height()).max(0.0);
         self.scroll_y = self.scroll_y.clamp(0.0, max_scroll);
         if !is_heatmap {
@@ -147,6 +149,23 @@ impl LogLanes {
             viewport.suggest_cell_width(width);
         }
         (viewport, bounds)
+    }
+
+    /// Stops the records while a flag is aimed at them, and keeps one that the keys move in view.
+    fn follow_moving_flag(&mut self, context: &ViewContext<'_>, viewport: &mut LaneViewport) {
+        let Some(moving) = MovingLogFlag::current(context.ctx, context.state) else {
+            return;
+        };
+        if moving.state.grip.is_none() {
+            self.target = Some(ZoomTarget {
+                partition: moving.partition,
+                offset: Some(moving.state.target),
+            });
+        } else if context.ctx.dragged_id().is_none() {
+            // The press may still be a click.
+            return;
+        }
+        viewport.follow = false;
     }
 
     fn scroll_to_target(
@@ -197,10 +216,7 @@ impl LogLanes {
         bounds: ViewportBounds,
         metrics: &LaneMetrics,
     ) -> f32 {
-        if GrabbedFlag::dragged(ui.ctx()).is_some() {
-            // The records must stand still to be aimed at.
-            viewport.follow = false;
-        } else if response.dragged() {
+        if response.dragged() {
             let moved = response.drag_delta();
             if moved.x != 0.0 {
                 viewport.pan(moved.x);
@@ -242,7 +258,12 @@ impl LogLanes {
         }
         let groups = &context.history.names().groups;
         let chosen = facts.group.map(|group| group.name());
-        let flags = flags::for_topic(context.snapshot, &topic.name, chosen, groups);
+        let mut flags = flags::for_topic(context.snapshot, &topic.name, chosen, groups);
+        if let Some(moving) = MovingLogFlag::current(context.ctx, context.state)
+            && let Some(flags) = flags.get_mut(&moving.partition)
+        {
+            flags::move_flag(flags, &moving.group, moving.state.target);
+        }
         let flags_of = |index: &PartitionIndex| flags.get(index).map_or(&[][..], Vec::as_slice);
         let rows: Vec<LaneRow<'_>> = topic
             .partitions
@@ -279,10 +300,8 @@ impl LogLanes {
             log_deliveries::draw_below_cells(ui, facts, &plan, viewport);
         }
 
-        let mut quads = plan.quads.iter();
-        if let Some(tick) = quads.find(|quad| quad.color_role == lane::shapes::ColorRole::Watermark)
-        {
-            let beyond = tick.rect.with_max_x(plan.lanes.right());
+        if let Some((x, height)) = plan.watermarks.first() {
+            let beyond = Rect::from_x_y_ranges(*x..=plan.lanes.right(), *height);
             klar_widgets::mark_target(ui, "high watermark", beyond);
         }
         plan
@@ -406,34 +425,6 @@ pub fn set_accessibility_text(
     });
 }
 
-fn drag_flag(
-    ui: &Ui,
-    view: &mut ViewContext<'_>,
-    topic: &TopicSnapshot,
-    flag: &GrabbedFlag,
-    viewport: &LaneViewport,
-    plan: &LaneLayout,
-) {
-    let row = plan
-        .visible_rows()
-        .find(|(index, ..)| *index == flag.partition);
-    let Some(((_, row, _), log)) = row.zip(topic.partition(flag.partition)) else {
-        return;
-    };
-
-    let (anchor, across) = (lane::anchor(viewport.align, log), plan.lanes.x_range());
-    let offset_at = |x| {
-        Offset(
-            viewport
-                .at_x(across.clamp(x) - across.min)
-                .saturating_add(anchor),
-        )
-    };
-    let x_of = |offset: Offset| across.clamp(across.min + viewport.x_of(offset.0 - anchor));
-    let height = row.intersect(plan.lanes).y_range();
-    flag.follow_pointer(ui, view, (&topic.name, log), height, offset_at, x_of);
-}
-
 /// Selects what was clicked, and shows a tooltip for what is under the pointer.
 fn handle_click_and_hover(
     ui: &Ui,
@@ -444,21 +435,6 @@ fn handle_click_and_hover(
     plan: &LaneLayout,
 ) {
     let topic = facts.topic;
-    if let Some(flag) = GrabbedFlag::dragged(ui.ctx()) {
-        return drag_flag(ui, context, topic, &flag, viewport, plan);
-    }
-
-    // In a slow frame, the pointer has already left the place of the press.
-    let pointer = ui
-        .input(|input| input.pointer.press_origin())
-        .or(response.hover_pos());
-    let is_hovered = |banner: &Rect| pointer.is_some_and(|at| banner.contains(at));
-    if let Some((banner, group)) = plan.flags.iter().find(|(banner, _)| is_hovered(banner))
-        && let Some(row) = plan.hit(viewport, banner.left_bottom())
-    {
-        return GrabbedFlag::offer(context, response.clone(), group, row.partition, group);
-    }
-
     let Some(hit) = response.hover_pos().and_then(|at| plan.hit(viewport, at)) else {
         return;
     };

@@ -29,8 +29,14 @@ const FLAG_ENTRY: (LegendSymbol, &str) = (
     "A group's committed offset, or a share group's start offset",
 );
 
+const WATERMARK_ENTRY: (LegendSymbol, &str) = (
+    LegendSymbol::Watermark,
+    "The high watermark: consumers read up to here",
+);
+
 const WHOLE_LOG_LIST: &[(LegendSymbol, &str)] = &[
     FLAG_ENTRY,
+    WATERMARK_ENTRY,
     (LegendSymbol::Hatched, "Not yet on all in-sync replicas"),
     (LegendSymbol::Unstable, "Held back by an open transaction"),
     (LegendSymbol::Deleted, "Deleted offsets, not to scale"),
@@ -42,12 +48,9 @@ const WHOLE_LOG_LIST: &[(LegendSymbol, &str)] = &[
 
 const LANES_LIST: &[(LegendSymbol, &str)] = &[
     FLAG_ENTRY,
-    (
-        LegendSymbol::Watermark,
-        "The high watermark: consumers read up to here",
-    ),
+    WATERMARK_ENTRY,
     (LegendSymbol::Waiting, "Not yet on all in-sync replicas"),
-    (LegendSymbol::Lost, "Lost in a fault"),
+    (LegendSymbol::LostSlot, "Lost in a fault"),
     (
         LegendSymbol::EpochStart,
         "The start of a leader epoch, such as e3",
@@ -91,7 +94,7 @@ pub fn draw_button(ui: &mut Ui, shows_whole_log: bool) {
         Grid::new("log legend").show(ui, |ui| {
             for (symbol, text) in entries {
                 let (rect, _) = ui.allocate_exact_size(paint::symbol_size(*symbol), Sense::hover());
-                paint::paint_symbol(ui.painter(), rect, *symbol, ColorTheme::of(ui));
+                paint::paint_symbol(ui, rect, *symbol);
                 ui.label(*text);
                 ui.end_row();
             }
@@ -164,7 +167,7 @@ pub fn draw(
         }
         let symbol = match mark {
             // Cards have labels instead of these shapes.
-            LegendSymbol::Tombstone | LegendSymbol::Control | LegendSymbol::Marker if has_cards => {
+            LegendSymbol::Tombstone | LegendSymbol::Control if has_cards => {
                 continue;
             }
             LegendSymbol::Obsolete if has_cards => LegendSymbol::Tombstone,
@@ -179,7 +182,7 @@ pub fn draw(
             return;
         }
         let (rect, _) = ui.allocate_exact_size(size, Sense::hover());
-        paint::paint_symbol(ui.painter(), rect, symbol, theme);
+        paint::paint_symbol(ui, rect, symbol);
         match mark {
             // The glossary has no terms for these.
             LegendSymbol::Band | LegendSymbol::Span(_) | LegendSymbol::Obsolete => small(ui, text),

@@ -4,22 +4,24 @@
 //! others by far. Only the visible rows are drawn, and only their records are requested.
 
 use egui::{
-    Align, Align2, CursorIcon, Pos2, Rangef, Rect, Response, Role, Sense, Shape, Ui, UiBuilder,
-    WidgetInfo, pos2, vec2,
+    Align, CursorIcon, Pos2, Rangef, Rect, Response, Role, Sense, Shape, Ui, UiBuilder, WidgetInfo,
+    pos2, vec2,
 };
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_diagnosis::deliveries::counts_text;
 use klar_model::{LaneFocus, PartitionSnapshot, TransactionOutcome};
 use klar_query::format::signed;
 use klar_query::record_count::with_record_noun;
+use klar_widgets::input::focus_group::FocusGroup;
 use klar_widgets::lane::shapes::{ColorRole, LaneQuad, QuadStyle};
 use klar_widgets::lane::{LaneHit, cells, paint};
+use klar_widgets::marks::{self, FlagLabel, FlagStyle};
 use klar_widgets::theme::{self, ColorTheme, log as measure, radius, size, space};
 use klar_widgets::{ScrollingRows, fewer_phrases};
 
-use super::flag_drag::GrabbedFlag;
 use super::log_deliveries;
 use super::log_facts::{GroupPosition, LogFacts, offsets_in_log};
+use super::log_flags::{self, PaintedFlag};
 use super::log_summary::{draw_lag, draw_name, group_link, line_at, paint_fitting};
 use super::log_tooltip;
 use crate::context::ViewContext;
@@ -310,6 +312,11 @@ impl<'a> LogOverview<'a> {
             add(stub, ColorRole::Waiting, QuadStyle::Dashed);
         }
         paint_quads(ui, &quads);
+
+        if (start..partition.log_end).contains(&committed) {
+            let x = self.x_of(partition, committed).round();
+            marks::paint_high_watermark_within(ui, x, bar.y_range().expand(size::LINE_STRONG));
+        }
     }
 
     /// Draws the line below a bar: the count and the rate, and what is missing from the log.
@@ -388,59 +395,57 @@ impl<'a> LogOverview<'a> {
         position: &GroupPosition<'_>,
         bar: Rect,
     ) {
-        let Some(offset) = position.offset.filter(|_| partition.log_end.0 > 0) else {
+        let Some(committed) = position.offset.filter(|_| partition.log_end.0 > 0) else {
             return;
         };
-        let (theme, painter) = (ColorTheme::of(ui), ui.painter());
+        let (group, index) = (position.group, partition.index);
+        let (offset, style) = match log_flags::move_of(view, group, partition) {
+            Some(moving) => (moving.target, FlagStyle::Moving),
+            None => (committed, FlagStyle::Chosen),
+        };
         let x = if offset < partition.log_start {
             self.deleted.min
         } else {
             self.x_of(partition, offset).round()
         };
 
-        let number = painter.layout_no_wrap(signed(offset.0), theme::mono_small(), theme.on_leader);
-        let banner = if self.has_flag_numbers() {
-            let size = vec2(
-                number.size().x + space::M,
-                measure::FLAG - size::LINE_STRONG,
+        let handle = if self.has_flag_numbers() {
+            // The column's title already names the group.
+            let label = FlagLabel::new(ui, "", &signed(offset.0), style, measure::NAME);
+            let size = vec2(label.width(), measure::FLAG - size::LINE_STRONG);
+            let rect = Rect::from_min_size(pos2(x, bar.top() - measure::FLAG), size);
+            marks::paint_flag_pole(
+                ui,
+                x,
+                Rangef::new(rect.top(), bar.bottom() + size::LINE_STRONG),
+                style,
             );
-            Rect::from_min_size(pos2(x, bar.top() - measure::FLAG), size)
+            label.paint(ui, rect);
+            rect
         } else {
-            Rect::from_min_size(pos2(x, bar.top() - space::XS), vec2(space::M, space::S))
+            marks::paint_bare_flag(ui, x, bar.y_range().expand(space::XS), style)
         };
-        let pole = Rect::from_min_max(
-            banner.min,
-            pos2(x + size::LINE_STRONG, bar.bottom() + size::LINE_STRONG),
-        );
-        painter.rect_filled(pole, 0, theme.leader);
-        painter.rect_filled(banner, radius::SMALL, theme.leader);
-        if self.has_flag_numbers() {
-            let place = Align2::CENTER_CENTER.align_size_within_rect(number.size(), banner);
-            painter.galley(place.min, number, theme.on_leader);
-        }
 
-        let (group, index) = (position.group, partition.index);
-        let name = format!(
-            "{group} is at offset {} of partition {index}",
-            signed(offset.0)
-        );
-        let unread = bar.with_min_x(x).with_max_x(bar.right().max(pole.right()));
+        let unread = bar
+            .with_min_x(x)
+            .with_max_x(bar.right().max(x + size::LINE_STRONG));
         let unread_name = format!("What {group} has yet to commit in partition {index}");
         group_link(ui, view, unread, ("unread", index.0), group, &unread_name);
-        let flag = ui.interact(
-            banner,
-            ui.scope_id().with(("flag", index.0)),
-            Sense::click_and_drag(),
-        );
-        flag.widget_info(|| WidgetInfo::labeled(Role::Link, true, &name));
-        GrabbedFlag::offer(view, flag, group, index, &name);
 
-        if let Some(flag) = GrabbedFlag::dragged(ui.ctx()).filter(|flag| flag.partition == index) {
-            let log = (self.facts.topic.name.as_str(), partition);
-            let offset_at = |x| self.offset_at(partition, x);
-            let x_of = |offset| self.x_of(partition, offset);
-            flag.follow_pointer(ui, view, log, pole.y_range(), offset_at, x_of);
-        }
+        let flag = PaintedFlag {
+            topic: &self.facts.topic.name,
+            log: partition,
+            group,
+            offset,
+            pole_x: x,
+            handle,
+            has_offset: self.has_flag_numbers(),
+        };
+        // A pole stands between two records, so it goes to the nearer edge of one.
+        let half_record = self.points_per_offset as f32 / 2.0;
+        let focus_group = FocusGroup::begin(ui);
+        flag.interact(ui, view, &|x| self.offset_at(partition, x + half_record));
+        focus_group.end(ui);
     }
 
     /// Draws the newest records as cells, and returns the one under the pointer.

@@ -4,13 +4,13 @@
 //! records that are drawn are requested for the snapshots.
 
 mod cleaning;
-mod flag_drag;
 mod isolation_selector;
 mod list;
 mod log;
 mod log_deliveries;
 mod log_events;
 mod log_facts;
+mod log_flags;
 mod log_lanes;
 mod log_legend;
 mod log_overview;

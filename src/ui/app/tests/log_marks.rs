@@ -1,0 +1,155 @@
+//! Log and Cluster draw the marks that Overview draws, and Log's flags move in the same way.
+
+use std::sync::Arc;
+
+use egui::{Key, Shape};
+use egui_kittest::kittest::{NodeT as _, Queryable as _};
+use klar_base::ids::Offset;
+use klar_model::{ClusterSnapshot, PartitionSnapshot};
+use klar_widgets::theme::{ColorTheme, marks};
+
+use crate::fixture::{Fixture, fake_topic};
+use crate::groups::{commit, group};
+use crate::harness::{
+    SIZES, Window, a_second_later, check_themes_and_sizes, open, selected, shows,
+};
+use crate::three_brokers::{broker, spread};
+
+const FLAG: &str = "Flag of billing in partition 0: offset ";
+
+fn log(snapshot: &mut ClusterSnapshot) -> &mut PartitionSnapshot {
+    &mut Arc::make_mut(&mut snapshot.topics[0]).partitions[0]
+}
+
+/// One partition on three brokers, of which the second is dead. `billing` is three records behind.
+fn replicated(records: i64, change: impl Fn(&mut PartitionSnapshot) + 'static) -> Fixture {
+    Fixture::new(vec![fake_topic("orders", 1, 8, 0.0)]).with_groups(move |snapshot| {
+        let first = snapshot.brokers[0].clone();
+        snapshot.brokers = (1..=3).map(|id| broker(&first, id)).collect();
+        Arc::make_mut(&mut snapshot.topics[0]).replication_factor = 3;
+
+        let partition = log(snapshot);
+        partition.log_start = Offset(0);
+        [
+            partition.last_stable,
+            partition.high_watermark,
+            partition.log_end,
+        ] = [Offset(records); 3];
+        spread(partition, 3);
+        change(partition);
+
+        let mut billing = group("billing", Vec::new());
+        commit(snapshot, &mut billing, "orders", |_| 3);
+        snapshot.groups = vec![Arc::new(billing)];
+    })
+}
+
+/// The follower lacks the two newest records.
+fn fall_behind(partition: &mut PartitionSnapshot) {
+    let end = partition.log_end + -2;
+    [partition.last_stable, partition.high_watermark] = [end; 2];
+    partition.replicas[0].high_watermark = end;
+    [
+        partition.replicas[2].high_watermark,
+        partition.replicas[2].log_end,
+    ] = [end; 2];
+}
+
+/// The x coordinates of the high watermarks' triangles.
+fn watermarks(window: &Window) -> Vec<f32> {
+    let ink = ColorTheme::for_mode(window.ctx.theme() == egui::Theme::Dark).watermark;
+    let shapes = window.output().shapes.iter();
+    let tips = shapes.filter_map(|clipped| match &clipped.shape {
+        Shape::Path(path) if path.fill == ink => match path.points[..] {
+            [left, right, tip] if (right.x - left.x).round() == marks::WATERMARK_TRIANGLE[0] => {
+                Some(tip.x)
+            }
+            _ => None,
+        },
+        _ => None,
+    });
+    tips.collect()
+}
+
+fn flag_value(window: &Window) -> Option<f64> {
+    window
+        .get_by_label_contains(FLAG)
+        .accesskit_node()
+        .numeric_value()
+}
+
+#[test]
+fn log_and_cluster_have_the_triangle_and_a_flag_with_a_value() {
+    for records in [8, 60] {
+        let fixture = replicated(records, fall_behind);
+        let check = |window: &Window| {
+            assert!(!watermarks(window).is_empty());
+            assert_eq!(flag_value(window), Some(records as f64 - 5.0));
+        };
+
+        check_themes_and_sizes(&format!("marks-log-{records}"), &fixture, |window| {
+            window.state_mut().state_mut().open_log("orders");
+            a_second_later(window);
+            check(window);
+        });
+        let mut window = open(&fixture, SIZES[0], true, |_| {});
+        crate::cluster::show(&mut window);
+        a_second_later(&mut window);
+        check(&window);
+        check_themes_and_sizes(
+            &format!("marks-cluster-{records}"),
+            &fixture,
+            crate::cluster::show,
+        );
+    }
+}
+
+#[test]
+fn a_follower_s_own_high_watermark_changes_nothing_in_cluster() {
+    let drawn = |lag: i64| {
+        let fixture = replicated(8, move |log| log.replicas[2].high_watermark += -lag);
+        let mut window = open(&fixture, SIZES[0], true, |_| {});
+        crate::cluster::show(&mut window);
+        a_second_later(&mut window);
+
+        let shapes = window.output().shapes.iter();
+        let fills = shapes.filter_map(|clipped| match &clipped.shape {
+            Shape::Rect(card) => Some(card.fill),
+            _ => None,
+        });
+        (Vec::from_iter(fills), watermarks(&window))
+    };
+
+    assert_eq!(drawn(2), drawn(0));
+}
+
+#[test]
+fn the_keys_move_a_flag_in_the_lanes_and_in_the_whole_log() {
+    for records in [8, 1_000] {
+        let fixture = replicated(records, |_| {});
+        let mut window = open(&fixture, SIZES[0], true, |state| state.open_log("orders"));
+        a_second_later(&mut window);
+        let selection = selected(&mut window);
+        let committed = records as f64 - 3.0;
+
+        for (key, expected) in [
+            (Key::ArrowLeft, committed - 1.0),
+            (Key::ArrowLeft, committed - 2.0),
+            (Key::Escape, committed),
+            (Key::End, records as f64),
+            (Key::Home, 0.0),
+        ] {
+            window.get_by_label_contains(FLAG).focus();
+            window.run_steps(3);
+            window.key_press(key);
+            window.run_steps(4);
+            assert_eq!(flag_value(&window), Some(expected), "{key:?}");
+        }
+        assert_eq!(selected(&mut window), selection);
+
+        window.key_press(Key::Enter);
+        window.run();
+        assert!(shows(&window, "Move the group"));
+        assert!(fixture.commands().is_empty());
+    }
+}
