@@ -76,9 +76,13 @@ fn draw_card(
     );
 
     let spare = rect.height() - measure::TEXT_LINE - measure::BUTTON;
-    let padding = (spare / space::S)
-        .clamp(size::LINE_STRONG, space::S)
-        .floor();
+    let padding = if card.has_controls || card.inbox.is_some() {
+        spare / space::S
+    } else {
+        // Nothing but text needs the room.
+        (rect.height() - (1 + card.details.len()) as f32 * measure::TEXT_LINE) / 2.0
+    };
+    let padding = padding.clamp(size::LINE_STRONG, space::S).floor();
     let mut inside = rect.shrink2(vec2(space::S, padding));
     let head = take_top(&mut inside, measure::TEXT_LINE);
     let mut head = control_line(ui, id.with("head"), head, Align::Max);

@@ -32,6 +32,7 @@ pub struct SceneStyle {
     pub row_pitch: [f32; 2],
     /// Cards get narrower if that makes room for this many.
     pub min_slots: usize,
+    pub max_card_height: f32,
     pub has_brackets: bool,
     pub has_card_notes: bool,
     /// Each flag that is not minor takes a line.
@@ -45,6 +46,7 @@ impl Default for SceneStyle {
         SceneStyle {
             row_pitch: measure::PARTITION_PITCH,
             min_slots: 0,
+            max_card_height: measure::RECORD_HEIGHT[1],
             has_brackets: false,
             has_card_notes: false,
             flag_lines: 1,

@@ -129,7 +129,7 @@ pub fn draw(
 
 /// Gives the lines around the cards their room, in the order of their importance, and the cards the rest.
 fn lay_out(style: &SceneStyle, area: Rect, widths: CardWidths) -> StripGeometry {
-    let [lowest, highest] = measure::RECORD_HEIGHT;
+    let [lowest, _] = measure::RECORD_HEIGHT;
     let mut spare = area.height() - lowest;
     let mut reserve = |height: f32| {
         spare -= height;
@@ -140,7 +140,7 @@ fn lay_out(style: &SceneStyle, area: Rect, widths: CardWidths) -> StripGeometry 
     let brackets = reserve(f32::from(style.has_brackets) * measure::BRACKET_LINE);
     let notes = reserve(f32::from(style.has_card_notes) * measure::NOTE_LINE);
     let around = offsets + flags + brackets + notes;
-    let height = (area.height() - around).min(highest);
+    let height = (area.height() - around).min(style.max_card_height);
     let top = (area.center().y - (height + around) / 2.0 + brackets).round();
 
     let [narrowest, widest] = measure::RECORD_WIDTH;
